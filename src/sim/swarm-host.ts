@@ -130,9 +130,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
       originZone: this.zone,
       runChunks: this.content.runChunks,
       runBytes: this.content.runChunks * this.world.options.chunkBytes,
-      contentBytes: this.world.options.contentBytes,
       canMesh: true,
-      receivers: this.world.options.peers.length,
       random: this.#random.fork('tracker'),
     })
   }

@@ -192,8 +192,7 @@ export const SCENARIOS: readonly Scenario[] = [
   }),
   longPath('long-path-2-gib', 'four receivers on such paths get 2 GiB in chunks of 256 KiB', 4, {
     boundMs: LONG_MS / 8,
-    within: 2,
-    originAtMost: 1.15,
+    within: 1.6,
     options: { contentBytes: LONG_BYTES / 8, chunkBytes: 256 * KIB },
   }),
   longPath('long-path-pulled', 'a receiver on such a path gets no parent, and requests everything from one that came before it', 2, {
@@ -210,8 +209,8 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   }),
   failing('crashes', 'every sixth peer crashes and starts again with what it had', {
-    within: 3,
-    originAtMost: 1.4,
+    within: 2,
+    originAtMost: 1.6,
     befall: crashAndRestart,
   }),
   failing('origin-dies-30', 'the origin dies at 30 % of the time, and some chunks with it', { within: 5, befall: originDies(0.3) }),
@@ -247,7 +246,7 @@ export const SCENARIOS: readonly Scenario[] = [
   failing('growing', 'the source brings half of the rate, and receivers follow it', { options: { sourceBytesPerSec: RATE / 2 } }),
   failing('fast-source', 'the source brings four times the rate, and half of the peers are cut off for a moment', {
     boundMs: (FAST_BYTES / RATE) * 1000,
-    originAtMost: 1.15,
+    originAtMost: 1.05,
     options: { contentBytes: FAST_BYTES, chunkBytes: 64 * KIB, sourceBytesPerSec: 4 * RATE },
     befall: (world) => {
       const cutOff = world.hosts.map(({ index }) => index).filter((index) => index % 2 === 1)

@@ -73,20 +73,20 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
   uneven('busy-uplinks', 'three of eight uplinks fall to a tenth after 4 s', {
     // Until then the peers get 20 Mbit/s, and from then on 15.75.
     ...{ megabytes: 32, bound: 16.8, origin: link(20), peer: () => link(20) },
-    within: 1.45,
+    within: 1.35,
     befall: (world) => world.network.at(4000, () => [2, 5, 7].forEach((host) => world.setUplink(host, bytesPerSec(2)))),
   }),
-  uneven('two-generations-24', 'the trees of 24 peers become a mesh, because half have a quarter of the rate; the others count', {
+  uneven('two-generations-24', 'half of 24 peers have a quarter of the rate; the others count', {
     ...{ ...twoGenerations, receivers: 24, bound: 40, within: 1.35 },
     counted: (peer) => !isOdd(peer),
   }),
   uneven('hubs-16', 'two of 16 peers have nine tenths of all uplinks', {
     ...{ megabytes: 32, receivers: 16, bound: 20, origin: link(40), peer: (peer) => (peer % 8 === 0 ? link(160) : link(20, 2)) },
-    within: 1.5,
+    within: 1.35,
   }),
-  uneven('strong-origin-16', 'the origin alone can fill the downlinks of 16 peers with thin uplinks, which begin in trees', {
+  uneven('strong-origin-16', 'the origin alone can fill the downlinks of 16 peers with thin uplinks', {
     ...{ megabytes: 24, receivers: 16, bound: 20, origin: link(400), peer: () => link(20, 2) },
-    ...{ within: 2, originAtMost: 16.1 },
+    ...{ within: 1.45, originAtMost: 16.1 },
   }),
   uneven('sites-without-tags-24', 'two sites of twelve, each behind a quarter of the rate', {
     ...{ ...twoSites, receivers: 24, within: 1.1 },

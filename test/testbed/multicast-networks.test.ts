@@ -44,7 +44,7 @@ test('agents without options change to multicast behind thin uplinks, and say wh
   const cluster = await Cluster.open(t)
   const [sender, ...receivers] = await agentsOn(cluster, lan, [0, 1, 2, 3, 4])
   await reaches(sender!, receivers.length)
-  for (let host = 1; host < lan.hosts; host++) lan.rate(host, '40mbit', '2mbit')
+  for (let host = 1; host < lan.hosts; host++) lan.rate(host, '40mbit', '3mbit')
   const begun = await Sending.begin(cluster, sender!, 'app.bin', 2 * SIZE)
   for (const bytes of await begun.delivered(receivers)) assert.ok(bytes > 0, 'nothing came by multicast')
   assert.match((await sender!.cli('why')).stdout, /h0 chose .*multicast.* Mbit\/s/)

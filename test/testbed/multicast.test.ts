@@ -63,7 +63,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
 
   await t.test('a file to four hosts leaves the sender once', async () => {
     const bytes = sampleBytes('four', 16 * MIB)
-    const { receipts, copies } = await send('four.bin', bytes)
+    const { receipts, copies } = await send('four.bin', bytes, receivers)
     for (const receipt of receipts.values()) assertMostly(receipt, bytes)
     assert.ok(copies < ONE_COPY, `${copies} copies`)
   })

@@ -88,6 +88,12 @@ export class HandOut {
     else if (lead >= LEAD_RUNS * 0.75 && this.#leadSince === Infinity) this.#leadSince = now
   }
 
+  /** Multicast carries these chunks. They fill the origin's link as new ranges do. */
+  carried(firstChunk: number, count: number, now: number): void {
+    this.#newAt = now
+    this.elsewhere(firstChunk, count)
+  }
+
   /** A peer already has these chunks, from its own disk or from others. They no longer need to be handed out. */
   elsewhere(firstChunk: number, count: number): void {
     this.released.setRange(firstChunk, Math.min(count, this.released.length - firstChunk))

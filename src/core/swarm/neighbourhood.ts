@@ -8,7 +8,6 @@ import { Contacts } from './contacts.ts'
 import { MAX_NAMED_PEERS, type NamedPeer, type PlanMessage } from './frames.ts'
 import { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
-import { MAX_FED } from './planning/mesh-plan.ts'
 
 export class Neighbourhood {
   readonly #state: PeerState
@@ -28,7 +27,8 @@ export class Neighbourhood {
 
   /** The most neighbours. The origin of a mesh also has room for the peers that it feeds. */
   get limit(): number {
-    return this.#state.limits.maxNeighbours + (this.#state.isFeeding ? MAX_FED : 0)
+    const { limits, isFeeding } = this.#state
+    return limits.maxNeighbours + (isFeeding ? limits.fedNeighbours : 0)
   }
 
   // ---- arriving and leaving ----

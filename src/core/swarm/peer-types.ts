@@ -2,6 +2,7 @@
 import type { Random } from '../lib/random.ts'
 import type { ContentView } from './content-view.ts'
 import type { PlanMessage, SwarmMessage } from './frames.ts'
+import { DEFAULT_TRACKER_LIMITS } from './planning/tracker-types.ts'
 import type { Ranges } from './ranges.ts'
 
 export type PeerInput =
@@ -93,6 +94,8 @@ export interface PeerOptions {
 export interface PeerLimits {
   /** Limit for neighbours; more are refused. */
   readonly maxNeighbours: number
+  /** The origin of a mesh takes this many more, for the peers that it feeds. */
+  readonly fedNeighbours: number
   /**
    * How often new chunks are announced to neighbours that request nothing, ms. Shorter: late runs are noticed sooner, at the cost of more
    * frames.
@@ -146,6 +149,7 @@ export interface PeerLimits {
 
 export const DEFAULT_PEER_LIMITS: PeerLimits = {
   maxNeighbours: 64,
+  fedNeighbours: DEFAULT_TRACKER_LIMITS.maxFed,
   haveIntervalMs: 200,
   fastHaveIntervalMs: 20,
   tickMs: 100,

@@ -180,8 +180,7 @@ export class SwarmPeer {
       case 'skip':
         return this.#skip(input.toChunk, now)
       case 'handed-out':
-        this.#handOut?.elsewhere(input.firstChunk, input.count)
-        return this.#seeding?.carried(input.firstChunk, input.count, now)
+        return (this.#seeding ?? this.#handOut)?.carried(input.firstChunk, input.count, now)
       case 'planned':
         return this.#planned(input, now)
       case 'tracker':

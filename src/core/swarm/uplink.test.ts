@@ -59,6 +59,7 @@ class World {
 class Sender implements UplinkUser {
   underWayBytes = 0
   movedAt = 0
+  helloMs = 1
   ackedBytes = 0
   windowBytes = 128 * 1024
   leftBytes = Infinity
@@ -161,16 +162,23 @@ test('the queue of trees drains when a mesh begins', () => {
   assert.ok(world.underWay() < 400 * 200, `${world.underWay()} bytes`)
 })
 
-test('a node that serves only trees lets seconds of data wait', () => {
-  const world = new World(200, 30)
+test('a node that serves only trees keeps a longer queue, but less than a second', () => {
+  const world = new World(1000, 30)
   world.isMesh = false
   world.start(30_000)
-  assert.ok(world.underWay() > 1500 * 200 && world.underWay() < 2500 * 200, `${world.underWay()} bytes`)
+  assert.ok(world.underWay() > 500 * 1000 && world.underWay() < 1000 * 1000, `${world.underWay()} bytes`)
 })
 
-test('two links are limited only by their own windows, and an ended link frees its bytes for a third', () => {
+test('two links on short paths share the first window, so that a thin uplink begins with a short queue', () => {
+  const world = new World(0, 2)
+  for (const sender of world.senders) sender.pump()
+  assert.equal(world.underWay(), 64 * 1024)
+})
+
+test('two links on long paths have only their own windows, and an ended link frees its bytes for a third', () => {
   const world = new World(0, 3)
   const [first, second, third] = world.senders
+  for (const sender of world.senders) sender.helloMs = 600
   for (const sender of world.senders) sender.pump()
   assert.deepEqual([first!.underWayBytes, second!.underWayBytes, third!.underWayBytes], [128 * 1024, 128 * 1024, 0])
   first!.leftBytes = 0

@@ -22,13 +22,17 @@ const THIN_WAIT_MS = 40
 const THIN_BYTES = 96 * 1024
 /** The same for a node that has received no data for `RECENT_MS`. It has no download to protect. */
 const SENDER_WAIT_MS = 180
-/** The same for a node that has served no mesh for as long. Trees have fixed loads, and a short queue only lets a slow uplink run dry. */
-const TREE_WAIT_MS = 2000
+/** The same for a node that has served no mesh for as long. A longer queue would slow its parent down, and so hide an overload. */
+const TREE_WAIT_MS = 700
 /** If frames wait this many times too long, the limit falls at once and not within a round trip. */
 const FULL_TIMES = 5
 const RECENT_MS = 2000
-/** This many links are limited only by their own windows, as a node of a tree needs. A mesh needs a limit above `FREE_BYTES` for that. */
+/**
+ * This many links are limited only by their own windows, once the limit is above `FREE_BYTES`. In trees that also holds for a link whose
+ * round trip is above `FREE_TRIP_MS`, because the limit takes many round trips to grow.
+ */
 const FREE_LINKS = 2
+const FREE_TRIP_MS = 200
 const FREE_BYTES = 256 * 1024
 /** A link is not counted if it acknowledges nothing for this many usual round trips, and at least for `MIN_STALLED_MS`. */
 const STALLED_TRIPS = 4
@@ -40,6 +44,8 @@ export interface UplinkUser {
   readonly underWayBytes: number
   /** When the last of them was acknowledged, or the first handed over, ms. */
   readonly movedAt: number
+  /** The round trip of its hello, ms; Infinity if the other side does not tell. */
+  readonly helloMs: number
 }
 
 /** The limit for the data under way on all links, and the time that data waits in the uplink's queue, ms. */
@@ -91,9 +97,14 @@ export class Uplink<User extends UplinkUser> {
   /** A mesh is about to send. From now on the limit keeps the queue short. */
   meshLoad(now: number): UplinkLoad {
     // The queue that trees have left must drain, or the mesh's new links would take it for the delay of their paths.
-    if (now - this.#meshAt > RECENT_MS) this.limitBytes = this.waitMs > AIMED_WAIT_MS ? MIN_BYTES : START_BYTES
+    if (!this.servesMesh(now)) this.limitBytes = this.waitMs > AIMED_WAIT_MS ? MIN_BYTES : START_BYTES
     this.#meshAt = now
     return this
+  }
+
+  /** Whether a mesh has had something to send lately. */
+  servesMesh(now: number): boolean {
+    return now - this.#meshAt <= RECENT_MS
   }
 
   /** The bytes under way on all links. */
@@ -109,7 +120,7 @@ export class Uplink<User extends UplinkUser> {
   measured(bytes: number, loadBytes: number, tripMs: number, linkWaitMs: number, delayMs: number, now: number): void {
     if (tripMs <= 0) return
     const meshMs = now - this.receivedAt >= RECENT_MS ? SENDER_WAIT_MS : this.limitBytes < THIN_BYTES ? THIN_WAIT_MS : AIMED_WAIT_MS
-    const aimMs = now - this.#meshAt < RECENT_MS ? meshMs : TREE_WAIT_MS
+    const aimMs = this.servesMesh(now) ? meshMs : TREE_WAIT_MS
     this.#tripMs += (tripMs - this.#tripMs) / 8
     // A link that was made behind a queue takes that for its delay, and sees too little wait. So its longer delay counts as wait.
     const waitMs = Math.min(tripMs, this.#waits.add(linkWaitMs + delayMs, now) - this.#delays.add(delayMs, now))
@@ -152,7 +163,7 @@ export class Uplink<User extends UplinkUser> {
       bytes += other.underWayBytes
       if (other !== user) others++
     }
-    const isFree = others < FREE_LINKS && (now - this.#meshAt > RECENT_MS || this.limitBytes > FREE_BYTES)
+    const isFree = others < FREE_LINKS && (this.limitBytes > FREE_BYTES || (!this.servesMesh(now) && user.helloMs > FREE_TRIP_MS))
     // While links wait, each takes one run in its turn.
     return bytes < this.limitBytes || (isFree && (this.#waiting.size === 0 || user.underWayBytes === 0))
   }

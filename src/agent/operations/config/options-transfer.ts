@@ -97,7 +97,7 @@ export const SWARM_OPTIONS = {
     min: 1,
     max: 32,
     summary: 'number of relay trees that a content is spread over',
-    doc: "The number of stripes that a content's runs are divided into. Each is relayed along its own tree through the receivers. Raising it makes the trees lower, limits the harm of one slow relay, and fills lossy links better. But more connections then meet at each receiver's port and hold each other up: 16 receivers took 1.20 times the time that their links need with 4 stripes, and 1.08 with 2. Raise it to 4 for lossy networks. Deliveries on uneven links use a mesh and no stripes, and so do those of 4 MiB or more to 2 to 12 receivers from a sender without a zone.",
+    doc: "The number of stripes that a content's runs are divided into. Each is relayed along its own tree through the receivers. Raising it makes the trees lower, limits the harm of one slow relay, and fills lossy links better. But more connections then meet at each receiver's port and hold each other up: 16 receivers took 1.20 times the time that their links need with 4 stripes, and 1.08 with 2. Raise it to 4 for lossy networks. Deliveries on uneven links use a mesh and no stripes.",
   },
   swarmMaxNeighbours: {
     key: 'swarm-max-neighbours',
@@ -106,7 +106,7 @@ export const SWARM_OPTIONS = {
     min: 2,
     max: 1024,
     summary: 'peers that a node exchanges one content with at the same time',
-    doc: 'How many peers a node exchanges one content with at the same time; further ones are turned away and find others. Raising it survives more failing peers at once, and costs a connection and have-messages for each. The sender of a mesh takes up to 1,000 more.',
+    doc: 'How many peers a node exchanges one content with at the same time; further ones are turned away and find others. Raising it survives more failing peers at once, and costs a connection and have-messages for each. With the default, the sender of a mesh takes up to 1,000 more. Any other value holds for that sender too.',
   },
   swarmUploadWindowBytes: {
     key: 'swarm-upload-window',

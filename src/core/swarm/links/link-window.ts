@@ -64,6 +64,7 @@ interface SentFrame {
 export class LinkWindow implements UplinkUser {
   /** When data was last acknowledged, or handed over while none was under way, ms. */
   movedAt = 0
+  helloMs: number = Infinity
   /** The number of lanes that carry the link's data. The driver sets it. */
   lanes = 0
   /** Whether the full window stood still until the last acknowledgement, for as long as the receiver's timer takes. */
@@ -86,8 +87,6 @@ export class LinkWindow implements UplinkUser {
   #quickestAt = 0
   /** The least time from sending to arrival, with the difference between the two clocks, ms. */
   #leastOneWayMs = Infinity
-  /** The round trip of the hello, ms. */
-  #helloMs = Infinity
   /** The recent acknowledgement rate, bytes per ms, and the byte count and time at which the current measurement began. */
   #ackRate = Infinity
   #ratedBytes = 0
@@ -158,7 +157,7 @@ export class LinkWindow implements UplinkUser {
 
   /** The other side has told when the hello arrived. That gives the delay of the empty path. */
   greeted(sentAt: number, arrivedAt: number, now: number): void {
-    this.#helloMs = now - sentAt
+    this.helloMs = now - sentAt
     this.#waitMs(sentAt, arrivedAt, now)
   }
 
@@ -185,17 +184,16 @@ export class LinkWindow implements UplinkUser {
       this.#quickestMs = tripMs
       this.#quickestAt = now
     }
-    this.#uplink.measured(
-      ackedBytes,
-      frame.loadBytes,
-      tripMs,
-      this.#waitMs(frame.at, arrivedAt, now),
-      Math.min(this.#helloMs, this.#path.delayMs),
-      now,
-    )
-    const neededBytes = PRODUCTS * this.#path.bytes + this.#laneBytes(frame.bytes)
+    const waitMs = this.#waitMs(frame.at, arrivedAt, now)
+    const { delayMs, rate } = this.#path
+    this.#uplink.measured(ackedBytes, frame.loadBytes, tripMs, waitMs, Math.min(this.helloMs, delayMs), now)
+    // The wait of the acknowledgement in the other side's queue. On a long path it adds up to one more product.
+    const returnWaitMs = arrivedAt === undefined ? 0 : Math.max(0, tripMs - waitMs - delayMs)
+    const neededBytes = PRODUCTS * this.#path.bytes + rate * Math.min(delayMs, returnWaitMs) + this.#laneBytes(frame.bytes)
     const mostBytes = Math.min(this.#limits.maxWindowBytes, Math.max(MAX_QUEUED_BYTES, neededBytes))
-    const isLate = tripMs > Math.min(MAX_TRIP_MS, this.#quickestMs + MAX_WAIT_MS)
+    // A parent that slowed down for the queue of its child would hide that the child is overloaded.
+    const allowedMs = MAX_WAIT_MS + (this.#uplink.servesMesh(now) ? 0 : returnWaitMs)
+    const isLate = tripMs > Math.min(MAX_TRIP_MS, this.#quickestMs + allowedMs)
     if (isLate || this.#windowBytes > mostBytes)
       this.#windowBytes = Math.max(isLate ? this.#leastWindowBytes() : mostBytes, this.#windowBytes - ackedBytes / 2)
     // The rate of a whole period lags far behind a window that doubles in each round trip.

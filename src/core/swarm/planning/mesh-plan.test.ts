@@ -4,6 +4,7 @@ import * as fc from 'fast-check'
 import { Random } from '../../lib/random.ts'
 import type { AnnounceMessage } from '../frames.ts'
 import { MeshPlan, siteOf, type MeshNode } from './mesh-plan.ts'
+import { DEFAULT_TRACKER_LIMITS } from './tracker-types.ts'
 import type { TrackedPeer } from './tracker-types.ts'
 
 const RUN_BYTES = 64 * 1024
@@ -17,7 +18,7 @@ function peerOf(peer: number, sites: number, zone = ''): TrackedPeer {
 
 function meshOf(count: number, sites = 1, zone = ''): MeshPlan {
   const origin = { originId: 'origin', originAddress: '10.9.9.1:7', originZone: '' }
-  const mesh = new MeshPlan({ ...origin, runChunks: 1, runBytes: RUN_BYTES, random: new Random('mesh') })
+  const mesh = new MeshPlan({ ...origin, runChunks: 1, runBytes: RUN_BYTES, random: new Random('mesh') }, DEFAULT_TRACKER_LIMITS.maxFed)
   for (let peer = 0; peer < count; peer++) mesh.add(peerOf(peer, sites, zone))
   mesh.takePlans(0)
   return mesh

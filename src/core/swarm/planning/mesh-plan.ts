@@ -36,9 +36,8 @@ const REMOTE_NEIGHBOURS = 4
 /** The neighbours of a peer that sends as much as the others, and the most that a plan names. */
 const NEIGHBOURS = 12
 const MAX_NEIGHBOURS = 48
-/** The peers that the origin feeds at first, and at most. */
-const MIN_FED = 24
-export const MAX_FED = 1000
+/** The peers that the origin feeds at first. */
+const FIRST_FED = 24
 /** A node gets further neighbours once its share of the sending calls for this many times their number. */
 const GROWTH = 1.5
 /** A node that has lost this many neighbours may have a low limit for them. It then gets no more than `MIN_NEIGHBOURS`. */
@@ -63,11 +62,14 @@ export class MeshPlan {
   readonly #changed: Set<MeshNode> = new Set()
   #covered: ReadonlySet<string> = new Set()
   #fed: ReadonlySet<MeshNode> = new Set()
-  #fedPlaces = MIN_FED
+  #fedPlaces: number
+  readonly #maxFed: number
   #isFeedingDue = false
 
-  constructor(options: TrackerOptions) {
+  constructor(options: TrackerOptions, maxFed: number) {
     this.#options = options
+    this.#maxFed = maxFed
+    this.#fedPlaces = Math.min(FIRST_FED, maxFed)
     this.#originSite = siteOf(options.originAddress, options.originZone)
     this.#shares = new UploadShares(options.runBytes)
   }
@@ -179,7 +181,7 @@ export class MeshPlan {
       }
       this.#appointGateways(members)
     }
-    const fed = Math.min(MAX_FED, Math.floor(NEIGHBOURS * this.#shares.originShare))
+    const fed = Math.min(this.#maxFed, Math.floor(NEIGHBOURS * this.#shares.originShare))
     if (fed > GROWTH * this.#fedPlaces) [this.#fedPlaces, this.#isFeedingDue] = [fed, true]
     for (const node of this.#all) {
       const wanted = Math.min(MAX_NEIGHBOURS, NEIGHBOURS * this.#shares.shareOf(node))

@@ -30,9 +30,6 @@ export interface TrackerOptions {
   readonly runChunks: number
   /** The approximate length of a run. */
   readonly runBytes: number
-  /** The number of peers that are expected, and the size of the content, where they are known. */
-  readonly receivers?: number | undefined
-  readonly contentBytes?: number | undefined
   /** The content is consumed while it is made. Trees have the least delay. */
   readonly isLive?: boolean
   /** The swarm may become a mesh. The driver must then give the origin's peer each plan as `planned`, and older agents `withoutMesh`. */
@@ -48,6 +45,8 @@ export interface TrackerLimits {
   readonly extraNeighbours: number
   /** Limit for the number of peers. */
   readonly maxPeers: number
+  /** The most peers that the origin of a mesh feeds. Its own limit for neighbours must leave room for them. */
+  readonly maxFed: number
   /** A peer is not moved in a stripe again within this time, ms. */
   readonly reparentPauseMs: number
   /** The shortest time over which a peer's progress is compared with the leader's, ms. */
@@ -60,6 +59,7 @@ export const DEFAULT_TRACKER_LIMITS: TrackerLimits = {
   stripes: 2,
   extraNeighbours: 4,
   maxPeers: 20_000,
+  maxFed: 1000,
   reparentPauseMs: 4000,
   ratePeriodMs: 180,
   maxSlowShare: 0.5,

@@ -19,7 +19,6 @@ function trackerWith(limits: Partial<TrackerLimits> = {}, options: Partial<Track
     runChunks: 4,
     runBytes: RUN_BYTES,
     random: new Random('tracker'),
-    contentBytes: 1e9,
     canMesh: true,
     limits,
     ...options,
@@ -348,9 +347,17 @@ void test('no peer is made a leaf if multicast reaches none of the tracked peers
   assert.ok([...tracker.forest().nodes.values()].every((node) => node.canPassOn))
 })
 
-test('a few peers are a mesh from the start: all know each other, and the origin is their only parent', () => {
-  const tracker = trackerWith({}, { receivers: 12 })
-  const ids = join(tracker, 12)
+/** A tracker whose trees have ended, because a peer has reported overload. */
+function meshOf(count: number, limits: Partial<TrackerLimits> = {}): { tracker: SwarmTracker; ids: string[] } {
+  const tracker = trackerWith(limits)
+  const ids = join(tracker, count)
+  announce(tracker, 'p0', 0, { slowPeers: ['p0'] })
+  assert.ok(tracker.isMesh)
+  return { tracker, ids }
+}
+
+test('in a small mesh all know each other, and the origin is their only parent', () => {
+  const { tracker, ids } = meshOf(12)
   const plans = plansOf(tracker)
   for (const id of ids) {
     const plan = plans.get(id)!
@@ -358,22 +365,15 @@ test('a few peers are a mesh from the start: all know each other, and the origin
     assert.deepEqual(plan.peers.map((peer) => peer.id).sort(), ['origin', ...ids.filter((other) => other !== id)].sort())
     assert.deepEqual(plan.mesh, { remote: [], gateways: [...plan.peers.keys()].slice(1), isGateway: true, isZoned: false })
   }
-  for (const other of [
-    { receivers: 13 },
-    { receivers: 1 },
-    { contentBytes: 1e6 },
-    { contentBytes: undefined },
-    { originZone: 'a' },
-    { canMesh: false },
-    LIVE,
-  ]) {
-    assert.ok(!trackerWith({}, { receivers: 5, ...other }).isMesh, JSON.stringify(other))
-  }
+})
+
+test('the origin of a mesh feeds no more peers than its limit', () => {
+  const { tracker } = meshOf(12, { maxFed: 3 })
+  assert.equal([...plansOf(tracker).values()].filter((plan) => parentsIn(plan).includes('origin')).length, 3)
 })
 
 test('in a mesh, an accused peer is named to nobody and is not fed, but keeps its neighbours', () => {
-  const tracker = trackerWith({}, { receivers: 5 })
-  join(tracker, 5)
+  const { tracker } = meshOf(5)
   plansOf(tracker)
   tracker.handle({ type: 'accused', from: 'p1', id: 'p0' }, 100)
   const plans = plansOf(tracker)
@@ -382,8 +382,7 @@ test('in a mesh, an accused peer is named to nobody and is not fed, but keeps it
 })
 
 test('in a mesh, the origin feeds no peer that multicast does not reach, while the session lasts', () => {
-  const tracker = trackerWith({}, { receivers: 6 })
-  const ids = join(tracker, 6)
+  const { tracker, ids } = meshOf(6)
   const outside = ids.slice(0, 2)
   const covered = ids.filter((id) => !outside.includes(id))
   const fed = (): string[] => [...plansOf(tracker)].filter(([, plan]) => parentsIn(plan).includes('origin')).map(([id]) => id)

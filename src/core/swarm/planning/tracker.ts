@@ -3,8 +3,8 @@
  *
  * A peer joins by announcing itself, and gets a new plan whenever its place changes. There are two kinds of plan. Trees (`tree-plan.ts`)
  * cost the least, but give every peer the same load, so they suit only equal links. A mesh (`mesh-plan.ts`) lets each link carry what it
- * can. A large swarm begins with trees, and becomes a mesh for good as soon as one peer cannot carry its load. A small one is a mesh from
- * the start. A live content stays in its trees, which have the least delay, and such a peer becomes a leaf.
+ * can. A swarm begins with trees, and becomes a mesh for good as soon as one peer cannot carry its load. A live content stays in its
+ * trees, which have the least delay, and such a peer becomes a leaf.
  *
  * The tracker holds nothing that the peers cannot tell it again: a restarted tracker plans from the announcements that come in. Peers go on
  * without it in the meantime. docs/specs/02-swarm.md §6.
@@ -16,10 +16,6 @@ import { DEFAULT_TRACKER_LIMITS } from './tracker-types.ts'
 import type { TrackedPeer, TrackerInput, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 import { TreePlan } from './tree-plan.ts'
 
-/** A swarm of at most this many peers begins as a mesh. Each peer then knows all others of its site. */
-const FEW_PEERS = 12
-/** A smaller content is usually there before a mesh has measured anything. */
-const MIN_MESH_BYTES = 4 * 1024 * 1024
 /** An accusation cannot be checked, so one peer is believed only this often. */
 const MAX_ACCUSATIONS = 4
 
@@ -42,10 +38,7 @@ export class SwarmTracker {
     this.#options = options
     this.#limits = { ...DEFAULT_TRACKER_LIMITS, ...options.limits }
     this.#trees = new TreePlan(options, this.#limits)
-    const { originZone, receivers = Infinity, contentBytes = 0 } = options
     this.#canMesh = options.canMesh === true && options.isLive !== true
-    // Between zones, traffic costs money. A mesh may send runs out of the origin's zone and fetch them back.
-    if (this.#canMesh && receivers > 1 && receivers <= FEW_PEERS && contentBytes >= MIN_MESH_BYTES && originZone === '') this.#becomeMesh()
   }
 
   get isMesh(): boolean {
@@ -108,7 +101,7 @@ export class SwarmTracker {
   }
 
   #becomeMesh(): void {
-    this.#mesh = new MeshPlan(this.#options)
+    this.#mesh = new MeshPlan(this.#options, this.#limits.maxFed)
     for (const peer of this.#options.random.shuffle(this.peers())) this.#place(peer)
   }
 

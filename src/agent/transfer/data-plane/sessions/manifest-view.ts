@@ -16,12 +16,12 @@ export class ManifestView implements ContentView {
   readonly #isByContentId: boolean
   /** Called when parts from another node have extended the manifest. */
   readonly #grew: () => void
-  readonly receivers: number | undefined
+  readonly #receivers: number | undefined
 
   /** `receivers` is their approximate number, if that is known. */
   constructor(manifest: Manifest, swarmId: Uint8Array, grew: () => void, receivers?: number) {
     this.manifest = manifest
-    this.receivers = receivers
+    this.#receivers = receivers
     this.#grew = grew
     const contentId = manifest.contentId()
     this.#isByContentId = contentId !== undefined && equalBytes(contentId, swarmId)
@@ -41,7 +41,7 @@ export class ManifestView implements ContentView {
 
   get runChunks(): number {
     if (this.isLive) return 1
-    return runChunksFor(this.manifest.expectedBytes, this.manifest.averageBytes, this.receivers)
+    return runChunksFor(this.manifest.expectedBytes, this.manifest.averageBytes, this.#receivers)
   }
 
   rangeBytes(first: number, count: number): number {

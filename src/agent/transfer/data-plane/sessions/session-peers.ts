@@ -60,8 +60,6 @@ export class SessionPeers {
       originZone: host.zone,
       runChunks,
       runBytes: runChunks * manifest.averageBytes,
-      contentBytes: manifest.expectedBytes,
-      receivers: view.receivers,
       isLive: view.isLive,
       canMesh: true,
       random: new Random(`tracker ${swarmId}`),

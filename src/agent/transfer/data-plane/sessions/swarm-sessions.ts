@@ -4,6 +4,7 @@
  */
 import type { LogFunction } from '../../../base/coded-log.ts'
 import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
+import { DEFAULT_PEER_LIMITS } from '../../../../core/swarm/peer-types.ts'
 import { whenAborted } from '../../../base/waiting.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
@@ -335,6 +336,8 @@ export class SwarmSessions {
   #sessionHost(): SessionHost<Session> {
     const host = this.#host
     const { name, maxNeighbours, requestTimeoutMs, stripes, stallTimeoutMs, restMs } = host.options
+    // A limit that the operator has chosen holds for the origin of a mesh too.
+    const isChosen = maxNeighbours !== DEFAULT_PEER_LIMITS.maxNeighbours
     /** The node first met at each address. Another node at that address is not the one that the ticket meant. */
     const names = new Map<string, string>()
     return {
@@ -343,8 +346,8 @@ export class SwarmSessions {
         return host.address()
       },
       zone: host.zone(),
-      peerLimits: { maxNeighbours, minRequestTimeoutMs: requestTimeoutMs },
-      trackerLimits: { stripes },
+      peerLimits: { maxNeighbours, minRequestTimeoutMs: requestTimeoutMs, ...(isChosen && { fedNeighbours: 0 }) },
+      trackerLimits: { stripes, ...(isChosen && { maxFed: maxNeighbours }) },
       stallTimeoutMs,
       idleMs: restMs > 0 ? Math.min(restMs, IDLE_MS) : IDLE_MS,
       canReuse: host.store().count > 1,
