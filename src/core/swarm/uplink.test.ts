@@ -169,10 +169,19 @@ test('a node that serves only trees keeps a longer queue, but less than a second
   assert.ok(world.underWay() > 500 * 1000 && world.underWay() < 1000 * 1000, `${world.underWay()} bytes`)
 })
 
-test('two links on short paths share the first window, so that a thin uplink begins with a short queue', () => {
+test('two links on short paths have the first window and one frame, so that a thin uplink begins with a short queue', () => {
   const world = new World(0, 2)
   for (const sender of world.senders) sender.pump()
-  assert.equal(world.underWay(), 64 * 1024)
+  assert.equal(world.underWay(), 64 * 1024 + FRAME_BYTES)
+})
+
+test('in trees, a frozen receiver that has taken the first window does not hold up another', () => {
+  const world = new World(10_000, 2)
+  const [frozen, other] = world.senders
+  world.isMesh = false
+  frozen!.isStuck = true
+  world.start(500)
+  assert.ok(other!.ackedBytes > 2_000_000, `${other!.ackedBytes} bytes`)
 })
 
 test('two links on long paths have only their own windows, and an ended link frees its bytes for a third', () => {

@@ -82,7 +82,7 @@ export class Uplink<User extends UplinkUser> {
 
   /** Whether a link may send now; if not, its turn comes. */
   admits(user: User, now: number): boolean {
-    if ((this.#waiting.size === 0 || this.#turn === user) && this.#hasRoom(user, now)) return true
+    if (this.#mayBegin(user, now) || ((this.#waiting.size === 0 || this.#turn === user) && this.#hasRoom(user, now))) return true
     this.#waiting.add(user)
     return false
   }
@@ -145,12 +145,20 @@ export class Uplink<User extends UplinkUser> {
   release(now: number): void {
     if (this.#turn !== undefined) return
     for (const user of this.#waiting) {
-      if (!this.#hasRoom(user, now)) return
+      if (!this.#mayBegin(user, now) && !this.#hasRoom(user, now)) {
+        if (this.#users.size >= FREE_LINKS) return
+        continue
+      }
       this.#waiting.delete(user)
       this.#turn = user
       this.#onTurn(user)
       this.#turn = undefined
     }
+  }
+
+  /** In trees a second link may always send one run, so that a single slow or frozen receiver holds up nobody else. */
+  #mayBegin(user: User, now: number): boolean {
+    return user.underWayBytes === 0 && this.#users.size < FREE_LINKS && !this.servesMesh(now)
   }
 
   #hasRoom(user: User, now: number): boolean {
