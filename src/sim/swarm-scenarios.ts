@@ -236,13 +236,18 @@ export const SCENARIOS: readonly Scenario[] = [
   failing(
     'slow-links',
     'every fifth peer has a tenth of the rate, and all of them finish',
-    { boundMs: 10 * SMALL_MS, within: 1.5 },
+    { boundMs: 10 * SMALL_MS, within: 1.2, originAtMost: 1.5 },
     (peer) => even(isSlow(peer) ? 0.1 : 1),
   ),
-  failing('weak-uplinks', 'every fifth peer sends with a tenth of the rate and takes with all of it', { within: 1.7 }, (peer) => ({
-    upBytesPerSec: isSlow(peer) ? RATE / 10 : RATE,
-    downBytesPerSec: RATE,
-  })),
+  failing(
+    'weak-uplinks',
+    'every fifth peer sends with a tenth of the rate and takes with all of it',
+    { within: 1.7, originAtMost: 1.5 },
+    (peer) => ({
+      upBytesPerSec: isSlow(peer) ? RATE / 10 : RATE,
+      downBytesPerSec: RATE,
+    }),
+  ),
   failing('growing', 'the source brings half of the rate, and receivers follow it', { options: { sourceBytesPerSec: RATE / 2 } }),
   failing('fast-source', 'the source brings four times the rate, and half of the peers are cut off for a moment', {
     boundMs: (FAST_BYTES / RATE) * 1000,

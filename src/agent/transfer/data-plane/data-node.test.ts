@@ -44,6 +44,25 @@ test('a peer opens a session for a stored content, and the totals outlive the se
   await assert.rejects(fetch(second, ticket), { code: 'content-not-found', message: /on origin/ })
 })
 
+test('a chosen limit for neighbours holds for the origin of a mesh, which otherwise takes more', async (t) => {
+  for (const [settings, limit] of [
+    [{ maxNeighbours: 3 }, 3],
+    [{}, 1064],
+  ] as const) {
+    const [origin, receiver] = await Promise.all([openNode(t, 'origin', settings), openNode(t, 'receiver')])
+    const ticket = await publish(origin, randomBytes(50_000))
+    await fetch(receiver, ticket)
+    const session = origin.node.sessions.get(ticket.swarmId)!
+    const overloaded = { type: 'announce', address: '127.0.0.1:1', zone: '', haveBytes: 0, isComplete: false } as const
+    session.peers.tracker!.handle(
+      { type: 'announce', from: 'thin', message: { ...overloaded, lateStripes: [], slowPeers: ['thin'], lostPeers: [] } },
+      0,
+    )
+    session.flush()
+    assert.deepEqual([session.peer.isMesh, session.peer.maxNeighbours], [true, limit])
+  }
+})
+
 test('a watch keeps a content and a delivery sets its rate, each until its signal aborts', async (t) => {
   const origin = await openNode(t, 'origin')
   const { sessions, contents } = origin.node
