@@ -102,13 +102,22 @@ test("sending the running release again repairs its files, and leaves the hook's
   assert.deepEqual(texts, ['v1', '', 'password=real', 'started'])
 })
 
-test('when a wider path becomes shared, the files that the application has made in it are kept', async (context) => {
+test('when a wider path becomes shared, the files in it are kept, also the delivered ones', async (context) => {
   const bed = new Bed(fastDirectory(context))
   await release(bed, 'one', 'v1', ['storage/logs/'])
   put(bed.at('current/storage/uploads/picture'), 'a picture')
   await release(bed, 'two', 'v2', ['storage/'])
-  assert.deepEqual(fs.readdirSync(bed.at('shared/storage')).toSorted(), ['logs', 'uploads'])
+  assert.deepEqual(fs.readdirSync(bed.at('shared/storage')).toSorted(), ['logs', 'shop.db', 'uploads'])
   assert.equal(read(bed.at('current/storage/uploads/picture')), 'a picture')
+})
+
+test("a shared folder that the machine has prepared gets the application's files, but no delivered ones", async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  await release(bed, 'one', 'v1')
+  put(bed.at('current/storage/upload'), 'a picture')
+  put(bed.at('shared/storage/real.db'), 'all orders')
+  await release(bed, 'two', 'v2', ['storage/'])
+  assert.deepEqual(fs.readdirSync(bed.at('shared/storage')).toSorted(), ['real.db', 'upload'])
 })
 
 test("a sample never takes the place of the machine's file that the running release links to", async (context) => {

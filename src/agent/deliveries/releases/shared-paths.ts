@@ -173,26 +173,43 @@ function nextLinkOf(name: string): string {
   return `.polycast-link-${name.slice(0, 60)}`
 }
 
-/** Gives each file that the application has made in the running release's own directory a second name in DEST/shared, if that lacks it. */
+/**
+ * Gives each file that the application has made in the running release's own directory a second name in DEST/shared, if that lacks it.
+ * If only a part of the directory was shared so far, its delivered files get one too, as if the directory had been moved there.
+ */
 async function keepOwnFiles(sharing: Sharing, running: string, top: string): Promise<void> {
   const { layout, rights, records } = sharing
   const folder = layout.pathOf(linkTo(running))
   if (!(await isOwnEntry(join(folder, top)))) return
-  const delivered = (await records.read(folder))?.entries
+  const files: string[] = []
+  let isWidened = false
   const visit = async (path: string): Promise<void> => {
     const kind = (await lookAt(nativePath(join(folder, path))))?.kind
     if (kind === 'directory') for (const name of await namesIn(nativePath(join(folder, path)))) await visit(join(path, name))
-    if (kind !== 'file' || delivered?.has(path) === true || (await layout.leadsSomewhere(join(SHARED, path)))) return
+    else if (kind === 'file') files.push(path)
+    else isWidened ||= await isLinked(layout, running, path)
+  }
+  await visit(top)
+  const delivered = (await records.read(folder))?.entries
+  for (const path of files) {
+    const isDelivered = delivered?.has(path) === true
+    if ((isDelivered && !isWidened) || (await layout.leadsSomewhere(join(SHARED, path)))) continue
     await inSharedParent(sharing, running, path, (shared) =>
       layout.inDirectory(dirname(join(linkTo(running), path)), rights, (own) =>
         fs.promises.link(own.at(basename(path)), shared.at(basename(path))).catch((error: unknown) => {
+          if (isDelivered) return // It can be sent again, so it is no reason to refuse the release.
           const reason = `${join(folder, path)} would be lost with its release, and cannot be linked there (${explainError(error)})`
           throw fail('shared-path-missing', { path: layout.pathOf(join(SHARED, path)), reason }, error)
         }),
       ),
     )
   }
-  await visit(top)
+}
+
+/** Whether a path of a release leads to the same path in DEST/shared, by its own link or by one above it. */
+async function isLinked(layout: Layout, folder: string, path: string): Promise<boolean> {
+  const real = await existingPath(layout.pathOf(join(linkTo(folder), path)))
+  return real !== undefined && real === (await existingPath(layout.pathOf(join(SHARED, path))))
 }
 
 /** The text of the link from a release to a shared path. */
@@ -226,8 +243,7 @@ async function copy(
 
 async function link({ layout, rights }: Sharing, folder: string, path: string): Promise<void> {
   const place = join(linkTo(folder), path)
-  // It is linked already, or a directory above it is.
-  if ((await existingPath(layout.pathOf(place))) === (await realPath(layout.pathOf(join(SHARED, path))))) return
+  if (await isLinked(layout, folder, path)) return
   const [name, target] = [basename(path), targetOf(layout, folder, path)]
   await layout.inDirectory(dirname(place), rights, async (parent) => {
     const found = await lookAt(parent.at(name))
