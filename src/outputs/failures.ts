@@ -15,6 +15,7 @@ export type Refusal =
       readonly params: { readonly path: string; readonly removed: number; readonly files: number; readonly limit: string }
     }
   | { readonly code: 'no-space'; readonly params: { readonly path: string; readonly neededBytes: number; readonly freeBytes: number } }
+  | { readonly code: 'no-space'; readonly params: { readonly path: string; readonly shortage: string } }
   // The failure's `cause` says why.
   | { readonly code: 'dest-unfinished'; readonly params: { readonly path: string } }
   | { readonly code: 'content-damaged'; readonly params: { readonly id: string; readonly reason: string } }

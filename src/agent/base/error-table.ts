@@ -352,7 +352,7 @@ export const ERRORS = {
   },
   'dest-missing-directory': {
     message: 'The directory {path} of the destination does not exist.',
-    advice: 'Create it with --mkdir, or give another --dest. If a file has that name, move it away first.',
+    advice: 'Create it with --mkdir, or give another --dest. If a file or a broken link has that name, move it away first.',
     status: 404,
   },
   'dest-outside-root': {

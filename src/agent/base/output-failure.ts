@@ -8,7 +8,8 @@ import { type ErrorCode } from './error-table.ts'
 export function wordedFailure(error: unknown, dest: string): PolycastError {
   if (!(error instanceof OutputFailure)) return fromErrno(error, { doing: 'write-dest', path: dest })
   const { refusal, path, cause } = error
-  if (refusal?.code === 'no-space') return noRoom(refusal.params.path, refusal.params.neededBytes, refusal.params.freeBytes)
+  if (refusal?.code === 'no-space' && 'neededBytes' in refusal.params)
+    return noRoom(refusal.params.path, refusal.params.neededBytes, refusal.params.freeBytes)
   if (refusal?.code === 'dest-unfinished')
     return fail('dest-unfinished', { ...refusal.params, reason: wordedFailure(cause, dest).message.replace(/\.$/, '') }, cause)
   if (refusal !== undefined) return fail<ErrorCode>(refusal.code, refusal.params as ErrorParams<ErrorCode>, cause)

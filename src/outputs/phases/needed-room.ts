@@ -1,8 +1,12 @@
 /** Checks that the files of a plan fit on their disks. Files that stay need no room. Replaced ones give theirs back only afterwards. */
+import * as fs from 'node:fs'
 import { appendTo } from '../../core/lib/multimaps.ts'
 import { OutputFailure } from '../failures.ts'
 import { solidBytes } from '../file-bytes.ts'
 import { shownPath, type Job, type Step } from '../job.ts'
+
+/** ext4 and tmpfs, as statfs(2) names them. Other file systems make inodes as they need them, and only estimate the free ones. */
+const FIXED_INODE_TYPES: ReadonlySet<number> = new Set([0xef53, 0x01021994])
 
 /** Refuses only steps that certainly do not fit. A source without `roomAt` is not checked. */
 export async function checkRoom(job: Job, steps: readonly Step[]): Promise<void> {
@@ -11,17 +15,28 @@ export async function checkRoom(job: Job, steps: readonly Step[]): Promise<void>
   const points = new Map<string, string>()
   const byPoint = new Map<string, Step[]>()
   for (const step of steps) {
-    if (step.action !== 'make' || step.entry.bytes === 0) continue
+    if (step.action !== 'make') continue
     const point = points.get(step.home) ?? mounts.above(await directories.realPathOf(step.home))
     points.set(step.home, point)
     appendTo(byPoint, point, step)
   }
-  for (const files of byPoint.values()) {
+  for (const made of byPoint.values()) {
+    await checkInodes(job, made)
+    const files = made.filter(({ entry }) => entry.bytes > 0)
+    if (files.length === 0) continue
     const freeBytes = await source.roomAt(await directories.realPathOf(files[0]!.home))
     const neededBytes = files.reduce((sum, { entry }) => sum + entry.bytes, 0)
     if (neededBytes <= freeBytes || (await fitWithHoles(job, files, freeBytes))) continue
     throw OutputFailure.refused({ code: 'no-space', params: { path: shownPath(job, ''), neededBytes, freeBytes } })
   }
+}
+
+async function checkInodes(job: Job, made: readonly Step[]): Promise<void> {
+  const { type, files, ffree } = await job.directories.in(made[0]!.home, (home) => fs.promises.statfs(home.at('.')))
+  // A tmpfs without a limit reports no inodes at all.
+  if (!FIXED_INODE_TYPES.has(type) || files === 0 || made.length <= ffree) return
+  const shortage = `: ${made.length} inodes are needed, and ${ffree} are free`
+  throw OutputFailure.refused({ code: 'no-space', params: { path: shownPath(job, ''), shortage } })
 }
 
 /** Zeros become holes, and only reading finds them. */

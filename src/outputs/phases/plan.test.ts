@@ -7,7 +7,7 @@ import { OutputFailure } from '../failures.ts'
 import { writeOutput } from '../output.ts'
 import type { Placing } from '../placing.ts'
 import { asNobody, NOBODY } from '../testing/as-nobody.ts'
-import { previewOf, SampleHost, temporaryDirectory, treeOf, type Files } from '../testing/sample-source.ts'
+import { mount, previewOf, SampleHost, temporaryDirectory, treeOf, type Files } from '../testing/sample-source.ts'
 
 const onlyRoot = { skip: process.getuid?.() !== 0 && 'only root can act as another user' }
 const modeOf = (path: string): number => fs.statSync(path).mode & 0o7777
@@ -124,4 +124,20 @@ test('only the files that are written need room, and their zeros need none', asy
   assert.deepEqual(await outcomes({ large, note: 'new', image: Buffer.alloc(3_000_000) }), [undefined, undefined])
   assert.deepEqual(await outcomes({ large, copy: large }), ['no-space', 'no-space'])
   assert.deepEqual(fs.readdirSync(site), ['image', 'large', 'note'])
+})
+
+test('a lack of inodes is named, also by a dry run', async (context) => {
+  const [disk, host] = [join(temporaryDirectory(context), 'disk'), new SampleHost(temporaryDirectory(context))]
+  fs.mkdirSync(disk)
+  if (!mount(context, disk, '-t', 'tmpfs', '-o', 'nr_inodes=20', 'tmpfs')) return
+  const sourceOf = (count: number) => {
+    const files = Object.fromEntries(Array.from({ length: count }, (_, at) => [`f${at}`, '']))
+    return Object.assign(treeOf(files), { roomAt: () => Promise.resolve(Infinity) })
+  }
+  const site = join(disk, 'site')
+  await writeOutput(sourceOf(5), site, {}, host)
+  const { refusal } = await previewOf(sourceOf(40), site, {}, host)
+  const failure = await writeOutput(sourceOf(40), site, { overwrite: true }, host).catch((error: unknown) => error)
+  for (const one of [refusal, failure]) assert.match(JSON.stringify(one), /no-space.*35 inodes are needed, and 1\d are free/)
+  assert.equal(fs.readdirSync(site).length, 5)
 })

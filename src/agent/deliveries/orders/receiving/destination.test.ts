@@ -80,6 +80,8 @@ test('missing directories are created only where that is asked for, never throug
   await assert.rejects(to('out/new/x', true), failsWith('dest-outside-root'))
   await assert.rejects(stat(join(outside, 'new')))
   await assert.rejects(to('file/new/x', true), failsWith('dest-missing-directory'))
+  await symlink('nowhere/deep', join(root, 'broken'))
+  await assert.rejects(to('broken/x', true), { code: 'dest-missing-directory', message: /root\/broken / })
 })
 
 test('absolute destinations may be below any root, relative ones are below the first', async (t) => {

@@ -162,10 +162,8 @@ async function realDirectory(path: string, realRoot: string, create: boolean): P
   await mkdir(nativePath(made)).catch((error: unknown) => {
     if (errnoOf(error) !== 'EEXIST') throw fromErrno(error, { doing: 'write-dest', path: made })
   })
-  const real = await realPath(made).catch((error: unknown) => {
-    throw fromErrno(error, { doing: 'write-dest', path: made })
-  })
-  return real
+  // This fails if a link that leads nowhere has the name.
+  return realDirectory(made, realRoot, false)
 }
 
 function isBelow(root: string, path: string): boolean {
