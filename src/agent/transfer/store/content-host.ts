@@ -22,6 +22,8 @@ export interface ContentHost<Content> {
   record(content: Content, isDurable: boolean): Promise<void>
   /** The content was sealed, so it is known by its content id as well. */
   sealed(content: Content): void
+  /** A crash has lost the seal that the journal knows of. A manifest without it takes no pages, so its content id must not lead to it. */
+  unsealed(content: Content): void
   /** A complete content's manifest was read. */
   loaded(content: Content): void
   /** Where the content lies, or whether it is complete, has changed. */

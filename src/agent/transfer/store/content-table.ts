@@ -49,6 +49,12 @@ export class ContentTable {
     if (contentId !== undefined) addTo(this.#byContentId, contentId, content)
   }
 
+  /** The content is no longer known by its content id. */
+  forgetContentId(content: Content): void {
+    removeFrom(this.#byContentId, content.contentId ?? '', content)
+    content.contentId = undefined
+  }
+
   /** Other complete contents with the same content id. */
   twins(content: Content): Content[] {
     return this.ofContentId(content.contentId).filter((other) => other !== content && other.stamp !== undefined)

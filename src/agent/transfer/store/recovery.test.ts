@@ -311,6 +311,29 @@ test('a manifest that lost its end is known as far as it is good, its bytes kept
   assert.equal(again.store.contents()[0]?.state, 'complete')
 })
 
+test('a content whose seal a crash has lost is not found by its content id, and can be fetched by it', async (context) => {
+  const directory = fastDirectory(context)
+  const author = makeAuthor(256)
+  const { store } = await openSample(context, directory)
+  const content = await store.create(author.manifest, { name: 'g' })
+  const manifestPath = join(directory, 'contents', content.id, 'manifest')
+  const unsealed = fs.readFileSync(manifestPath)
+  author.append(100, hash(randomBytes('growing', 100)))
+  author.flush()
+  author.finish()
+  await content.manifestGrew()
+  const { id } = content.info()
+  await store.close()
+  // The journal has the content id, but the last parts of the manifest were not written.
+  fs.writeFileSync(manifestPath, unsealed)
+
+  const again = (await openSample(context, directory)).store
+  assert.equal(again.find(id)?.id, undefined)
+  assert.equal(again.find(content.id)?.info().id, content.id)
+  const fetched = await again.create(Manifest.sealed(author.manifest.rootBytes()!, hash) as Manifest, { name: 'g' })
+  assert.equal(fetched.manifest.addPage(0, author.manifest.page(0)!), 1)
+})
+
 test('chunks that a crash left without their entries are not believed when these come again', async (context) => {
   const directory = fastDirectory(context)
   const author = makeAuthor(256)

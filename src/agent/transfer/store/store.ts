@@ -202,7 +202,10 @@ class StoreOnDisk implements Store, ContentHost<Content> {
 
   find(idOrPrefix: string): Content | undefined {
     const content = this.#table.find(idOrPrefix)
-    return content && this.#readable(content)
+    const contentId = content?.contentId
+    const readable = content && this.#readable(content)
+    // Reading the manifest may have shown that its seal is lost.
+    return contentId !== undefined && content?.contentId === undefined ? this.find(idOrPrefix) : readable
   }
 
   async create(manifest: Manifest, info: NewContent): Promise<StoredContent> {
@@ -372,6 +375,11 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     if (content.isRemoved || !this.#table.has(content.id)) return // not in the table yet; it will be added with its content id
     this.changed(content)
     this.#inBackground('record the content id', this.record(content, false))
+  }
+
+  unsealed(content: Content): void {
+    this.#table.forgetContentId(content)
+    this.changed(content)
   }
 
   loaded(content: Content): void {

@@ -748,6 +748,7 @@ export class Content implements StoredContent, ContentState {
       this.stamp = undefined
       this.#reportBad(this.chunkCount - files.manifest.knownChunks)
     }
+    if (files.manifest.isGrowing && this.contentId !== undefined) this.#host.unsealed(this)
     return files
   }
 
