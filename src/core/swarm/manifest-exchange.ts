@@ -49,7 +49,6 @@ export class ManifestExchange {
     const { parents, neighbours } = this.#state
     if (parents.length === 0 || neighbour.id === this.#silent) return
     const isServed = this.#parent !== undefined && neighbours.has(this.#parent)
-    if (isServed && this.#state.isMesh) return
     if (parents[0] === neighbour.id || (parents[0] === undefined && !isServed)) this.#choose(neighbour.id, now)
   }
 
