@@ -108,11 +108,18 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
         await new Promise((resolve) => setTimeout(resolve, 50))
       }
     })()
-    await p1.output('keys', 'install', freshFile)
-    const list = await s1.output('keys', '-list')
+    // A busy member may miss a query. The command then fails, and says to run it again.
+    const keysAt = async (agent: SerfAgent | PolycastAgent, ...words: string[]): Promise<string> => {
+      for (let tries = 1; ; tries++) {
+        const output = await agent.output('keys', ...words).catch((error: unknown) => (tries < 3 ? undefined : Promise.reject(error)))
+        if (output !== undefined) return output
+      }
+    }
+    await keysAt(p1, 'install', freshFile)
+    const list = await keysAt(s1, '-list')
     for (const one of [old, fresh]) assert.ok(list.replaceAll(/ +/g, ' ').includes(`${one} [5/5]`), list)
-    await s1.output('keys', '-use', fresh)
-    await p2.output('keys', 'remove', oldFile)
+    await keysAt(s1, '-use', fresh)
+    await keysAt(p2, 'remove', oldFile)
     isRotating = false
     await flow
     for (const [k, agent] of all.entries()) {
