@@ -25,7 +25,7 @@ export const SANDBOX_FAULTS: Readonly<Record<string, Strike>> = {
   'full disk': fillDisk,
 }
 
-/** No agent gives a server up after a shorter silence. */
+/** The shortest pause of this process that counts as an outage. It is half of the mirror's timeout for a registry. */
 const MIN_STALL_MS = 5000
 
 export function isFaulty({ recorder }: World, party: string): boolean {
@@ -52,7 +52,7 @@ export async function reviveCrashed(world: World): Promise<void> {
   }
 }
 
-/** The upstreams run in the storm's process. So it is an outage too if a busy disk blocks that process for long. */
+/** Records each long pause of the storm's process as an outage, because the upstreams run in that process. A busy disk can block it. */
 export async function recordStalls({ recorder }: World): Promise<never> {
   for (;;) {
     const from = recorder.now()

@@ -93,7 +93,7 @@ async function download(scene: Scene, { way, subject, read }: Offering, hashes: 
   })
 }
 
-/** The `fetch` of Node 20 does not do here: it never settles if a server closes its first connection at once. */
+/** Downloads with `http.get`, whose events tell of every end of a connection. Agents stop at any moment, and the storm must notice. */
 async function bodyOf(url: string, signal: AbortSignal, onProgress: () => void): Promise<Buffer> {
   const request = http.get(url, { signal, agent: false, headers: { accept: `${OCI_MANIFEST}, */*` } })
   // After the head, the body tells of each error too.

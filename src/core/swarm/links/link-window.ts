@@ -64,6 +64,7 @@ interface SentFrame {
 export class LinkWindow implements UplinkUser {
   /** When data was last acknowledged, or handed over while none was under way, ms. */
   movedAt = 0
+  /** The round trip of the hello, ms. */
   helloMs: number = Infinity
   /** The number of lanes that carry the link's data. The driver sets it. */
   lanes = 0
