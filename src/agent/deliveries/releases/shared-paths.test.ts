@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
 import { test } from 'node:test'
-import { treeOf } from '../../../outputs/testing/sample-source.ts'
+import { mount, temporaryDirectory, treeOf } from '../../../outputs/testing/sample-source.ts'
 import { fastDirectory } from '../../transfer/store/testing/store-fixture.ts'
 import type { Readied, ReleaseContent } from './releases.ts'
 import { checkShared } from './shared-paths.ts'
@@ -109,6 +109,17 @@ test('when a wider path becomes shared, the files in it are kept, also the deliv
   await release(bed, 'two', 'v2', ['storage/'])
   assert.deepEqual(fs.readdirSync(bed.at('shared/storage')).toSorted(), ['logs', 'shop.db', 'uploads'])
   assert.equal(read(bed.at('current/storage/uploads/picture')), 'a picture')
+})
+
+test('when a wider path becomes shared on another file system, its delivered files are copied there', async (context) => {
+  const bed = new Bed(temporaryDirectory(context))
+  await release(bed, 'one', 'v1')
+  fs.mkdirSync(bed.at('shared'), { recursive: true })
+  if (!mount(context, bed.at('shared'), '-t', 'tmpfs', 'tmpfs')) return
+  await release(bed, 'two', 'v2', ['config/cache/'])
+  await release(bed, 'three', 'v3', ['config/'])
+  assert.deepEqual(fs.readdirSync(bed.at('shared/config')).toSorted(), ['cache', 'settings.env'])
+  assert.equal(read(bed.at('current/config/settings.env')), 'password=example')
 })
 
 test("a shared folder that the machine has prepared gets the application's files, but no delivered ones", async (context) => {

@@ -197,12 +197,25 @@ async function keepOwnFiles(sharing: Sharing, running: string, top: string): Pro
     await inSharedParent(sharing, running, path, (shared) =>
       layout.inDirectory(dirname(join(linkTo(running), path)), rights, (own) =>
         fs.promises.link(own.at(basename(path)), shared.at(basename(path))).catch((error: unknown) => {
-          if (isDelivered) return // It can be sent again, so it is no reason to refuse the release.
+          // The application may still be writing its own files, so only delivered ones can be copied.
+          if (isDelivered) return copyOver(own, shared, basename(path), rights)
           const reason = `${join(folder, path)} would be lost with its release, and cannot be linked there (${explainError(error)})`
           throw fail('shared-path-missing', { path: layout.pathOf(join(SHARED, path)), reason }, error)
         }),
       ),
     )
+  }
+}
+
+async function copyOver(from: Directory, to: Directory, name: string, rights: OrderedRights): Promise<void> {
+  const handle = await fs.promises.open(from.at(name), fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW)
+  try {
+    const mode = (await handle.stat()).mode & 0o777
+    await removeTree(to.at(UNFINISHED))
+    await copy(to, UNFINISHED, { kind: 'file', mode, pieces: handle.createReadStream({ autoClose: false }) }, rights)
+    await fs.promises.rename(to.at(UNFINISHED), to.at(name))
+  } finally {
+    await handle.close()
   }
 }
 
