@@ -581,7 +581,8 @@ export const ERRORS = {
   'member-unreachable': {
     message: '{address} cannot be reached: {reason}.',
     advice: 'Check that its agent runs and that its swarm port is open from this machine; polycast members lists the members.',
-    details: ['errno'],
+    // `port` is "open" if the member's machine has accepted the connection, and only its agent is silent.
+    details: ['errno', 'port'],
     status: 502,
     isRetryable: true,
   },

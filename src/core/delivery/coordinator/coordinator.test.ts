@@ -109,21 +109,24 @@ test('a coordinator answers no receiver before it is known to lead, or after it 
   assert.equal(confirm(), 'refused')
 })
 
-test('a silent member is unreachable after 15 s, and later where the others answer slowly too', () => {
-  const silenceUntilUnreachable = (answerMs: number): number => {
+test('a silent member is unreachable after 15 s, and later if its port is open or the others answer slowly too', () => {
+  const silenceUntilUnreachable = (answerMs: number, params = {}): number => {
+    const error = { ...failed('silent', 'member-unreachable').error!, params }
     const harness = new Harness(['silent', 'a', 'b', 'c', 'd', 'e'])
     harness.give({ type: 'start' })
     let { calls } = harness
     harness.now = answerMs
     for (const call of calls.splice(1)) harness.give({ type: 'called', call, result: { state: 'running' } })
     for (;;) {
-      harness.give({ type: 'called', call: calls[0]!, result: { state: 'failed', error: failed('silent', 'member-unreachable').error! } })
+      harness.give({ type: 'called', call: calls[0]!, result: { state: 'failed', error } })
       if (harness.order.members['silent'] !== null) return harness.now
       calls = harness.nextCalls()
     }
   }
   const [quick, slow] = [silenceUntilUnreachable(20), silenceUntilUnreachable(6000)]
   assert.ok(quick >= 15_000 && quick < 25_000, `${quick} ms`)
+  const blocked = silenceUntilUnreachable(20, { port: 'open' })
+  assert.ok(blocked >= 45_000 && blocked < 55_000, `${blocked} ms`)
   assert.ok(slow >= 50_000 && slow < 72_000, `${slow} ms`)
 })
 

@@ -31,6 +31,8 @@ interface Contact {
   failures: number
   misunderstoodCount: number
   unreachedSince: number
+  /** A call has failed although the member's machine had accepted the connection. */
+  isPortOpen: boolean
 }
 
 const OFFER_BACKOFF = { firstMs: 200, maxMs: 5_000 }
@@ -38,6 +40,8 @@ const OFFER_BACKOFF = { firstMs: 200, maxMs: 5_000 }
 const MAX_MISUNDERSTOOD = 5
 /** A member whose port does not answer for this long is reported as unreachable. A booting machine opens its port sooner. */
 const UNREACHED_MS = 15_000
+/** An open port may be silent for longer: its thread may be waiting for a disk, and is restarted only after 30 s. */
+const SILENT_AGENT_MS = 45_000
 /** Where the other members answer slowly too, the machines are busy. A member then has this many times their recent answer time. */
 const UNREACHED_ANSWER_TIMES = 12
 /** How often an unreachable member is tried again. */
@@ -149,7 +153,8 @@ export class Offers<Request> {
     const { recipient } = contact
     if (error.code === 'delivery-moved') this.#context.emit({ type: 'doubt' })
     contact.unreachedSince = error.code === 'member-unreachable' ? Math.min(contact.unreachedSince, calledAt) : Infinity
-    const patienceMs = Math.max(UNREACHED_MS, UNREACHED_ANSWER_TIMES * this.#answerMs)
+    contact.isPortOpen ||= error.params['port'] === 'open'
+    const patienceMs = Math.max(contact.isPortOpen ? SILENT_AGENT_MS : UNREACHED_MS, UNREACHED_ANSWER_TIMES * this.#answerMs)
     // One failed call is not enough, because this node may have been frozen during it.
     if (now - contact.unreachedSince >= patienceMs && contact.failures > 0 && recipient.isLive) return { is: 'unreached', recipient, error }
     const isEarly = MISUNDERSTOOD.has(error.code) && ++contact.misunderstoodCount < MAX_MISUNDERSTOOD
@@ -161,7 +166,15 @@ export class Offers<Request> {
   }
 
   #contact(recipient: Recipient, purpose: Contact['purpose']): Contact {
-    const contact: Contact = { recipient, purpose, stage: 'queued', failures: 0, misunderstoodCount: 0, unreachedSince: Infinity }
+    const contact: Contact = {
+      recipient,
+      purpose,
+      stage: 'queued',
+      failures: 0,
+      misunderstoodCount: 0,
+      unreachedSince: Infinity,
+      isPortOpen: false,
+    }
     this.#contacts.set(recipient.name, contact)
     return contact
   }

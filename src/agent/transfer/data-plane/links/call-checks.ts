@@ -29,11 +29,14 @@ export async function makeCall(
 ): Promise<unknown> {
   const abort = new AbortController()
   const unlisten = onAbort(signal, () => abort.abort(fail('cancelled', { reason: `while ${method} was under way` })))
+  let isReached = false
   const timer = setTimeout(() => {
-    abort.abort(fail('member-unreachable', { address, reason: `no answer to ${method} within ${timeoutMs} ms` }))
+    const reason = `no answer to ${method} within ${timeoutMs} ms`
+    abort.abort(fail('member-unreachable', { address, reason, ...(isReached && { port: 'open' }) }))
   }, timeoutMs)
   try {
     const { name, identity, send } = await unlessAborted(reach(), abort.signal)
+    isReached = true
     if (needsSeedRole === true && identity?.role !== 'seed') throw fail('not-a-seed', { name })
     checkFixedTags(name, identity?.tags, allowedTags)
     return await send(abort.signal)

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import test from 'node:test'
 import { encodeFrame, FRAME_TYPES } from '../../../../core/swarm/frames.ts'
 import { LinkWindow, MAX_QUEUED_BYTES } from '../../../../core/swarm/links/link-window.ts'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError, type PolycastError } from '../../../base/errors.ts'
 import { Payload, Slab, SLAB_BYTES } from '../buffers/slabs.ts'
 import { frame, hello, LinksNode, speakTo, until, WINDOW_BYTES } from '../testing/links-node.ts'
 import type { Link } from './link.ts'
@@ -230,6 +230,19 @@ test('a connection without a complete hello is closed, even if it keeps sending 
     return isEnded
   })
   assert.equal(node.links.count, 0)
+})
+
+test('a dial that is accepted but not greeted says that the port is open, and a refused one does not', async (t) => {
+  const mute = createServer((socket) => socket.on('error', () => undefined).resume())
+  mute.listen(0, '127.0.0.1')
+  await once(mute, 'listening')
+  const address = `127.0.0.1:${(mute.address() as AddressInfo).port}`
+  const { links } = await LinksNode.open(t, 'a', () => 1000, 40)
+  const port = (): Promise<unknown> => links.dial(address).catch((error: PolycastError) => error.params['port'])
+  // On a busy machine a dial may time out before it is connected.
+  while ((await port()) !== 'open');
+  await once(mute.close(), 'close')
+  assert.equal(await port(), undefined)
 })
 
 test('each dial that nobody answers in time makes the next one more patient, until one is answered', async (t) => {

@@ -245,9 +245,10 @@ export class Links {
     return new Promise((resolve, reject) => {
       const giveUp = (reason: string, cause?: Error): void => {
         clearTimeout(timer)
-        socket.destroy()
         const errno = errnoOf(cause)
-        reject(fail('member-unreachable', { address, reason, ...(errno === undefined ? {} : { errno }) }, cause))
+        const isSilent = cause === undefined && !socket.connecting
+        socket.destroy()
+        reject(fail('member-unreachable', { address, reason, ...(errno && { errno }), ...(isSilent && { port: 'open' }) }, cause))
       }
       const startedAt = this.#options.now()
       const { limitMs } = this.#patience
