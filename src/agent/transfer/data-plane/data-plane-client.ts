@@ -102,7 +102,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
   readonly #thread: PlaneThread
   readonly #handlers: Map<string, Handler> = new Map()
   /** Emits a method's name when it is declared. */
-  readonly #declared: EventEmitter = new EventEmitter()
+  readonly #declared: EventEmitter = new EventEmitter().setMaxListeners(0)
   /** Those of the prefixes that are being published. A function cannot be sent to the worker, so it gets the key in this map. */
   readonly #signers: Map<number, SignObjects> = new Map()
   /** The same for the producers of `publishMade`. */

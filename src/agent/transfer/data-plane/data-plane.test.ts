@@ -1,7 +1,9 @@
+import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { connect, type AddressInfo } from 'node:net'
+import { test } from 'node:test'
 import { temporaryDirectory } from '../store/testing/store-fixture.ts'
 import { testDataPlane } from './testing/plane-conformance.ts'
 import { planeOfModules } from './testing/real-plane.ts'
@@ -36,4 +38,22 @@ testDataPlane('the real data plane', async (t) => {
       return `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`
     },
   }
+})
+
+test('many calls wait for a method that is not declared yet, and Node warns of no leak', async (t) => {
+  const warnings: Error[] = []
+  const note = (warning: Error): number => warnings.push(warning)
+  process.on('warning', note)
+  t.after(() => process.off('warning', note))
+  const [a, b] = await Promise.all([planeOfModules(t, 'a'), planeOfModules(t, 'b')])
+  const call = (method: string): Promise<unknown> => a.call(`127.0.0.1:${b.swarmPort}`, method, null, { timeoutMs: 60_000 })
+  // On a busy machine the node's start may be over, and the calls then fail at once.
+  const calls = Promise.allSettled(Array.from({ length: 12 }, () => call('late')))
+  b.onCall('declare', () => {
+    b.onCall('late', () => Promise.resolve(null))
+    return Promise.resolve(null)
+  })
+  await call('declare')
+  await calls
+  assert.deepEqual(warnings, [])
 })
