@@ -206,7 +206,8 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
 
   receive(from: number, frame: unknown, now: number): void {
     const message = this.links.receive(from, frame as Frame, now)
-    if (message?.type === 'announce') this.tracker?.handle({ type: 'announce', from: idOf(from), message }, now)
+    if (message?.type === 'announce')
+      this.tracker?.handle({ type: 'announce', from: idOf(from), message, isShortOfCpu: this.peer.isShortOfCpu }, now)
     else if (message !== undefined) this.#heard(from, message, now)
     this.flush(now)
   }

@@ -40,6 +40,8 @@ const UPLINK_PARTS = 4
 /** A complete receiver rests after this long without an input. Its timers then run only once in `REST_MS`. */
 const QUIET_MS = 1000
 const REST_MS = 5000
+/** Timers run about 1 ms late on a machine with free cores. */
+const BUSY_LAG_MS = 4
 
 export class SwarmPeer {
   readonly options: PeerOptions
@@ -66,6 +68,8 @@ export class SwarmPeer {
   #lastInputAt: number
   /** No timer runs before this. */
   #restsUntil = -Infinity
+  /** How late the timers run, smoothed, ms. */
+  #timerLagMs = 0
 
   constructor(options: PeerOptions, have: Bitfield, now: number) {
     this.options = options
@@ -119,6 +123,11 @@ export class SwarmPeer {
 
   get isMesh(): boolean {
     return this.#state.isMesh
+  }
+
+  /** At the origin: whether it keeps waiting for the CPU. The driver passes this to the tracker with each announcement. */
+  get isShortOfCpu(): boolean {
+    return this.#timerLagMs > BUSY_LAG_MS
   }
 
   get isDone(): boolean {
@@ -189,6 +198,7 @@ export class SwarmPeer {
   }
 
   handleTimeout(now: number): void {
+    if (this.options.isOrigin) this.#timerLagMs += (Math.max(0, now - this.nextDeadline()) - this.#timerLagMs) / 8
     for (;;) {
       const name = this.#state.timers.takeDue(now)
       switch (name) {

@@ -3,8 +3,8 @@ import type { Random } from '../../lib/random.ts'
 import type { AnnounceMessage, PlanMessage } from '../frames.ts'
 
 export type TrackerInput =
-  /** A peer announces that it takes part, and its progress. */
-  | { readonly type: 'announce'; readonly from: string; readonly message: AnnounceMessage }
+  /** A peer announces that it takes part, and its progress. `isShortOfCpu` is that of the origin's `SwarmPeer`. */
+  | { readonly type: 'announce'; readonly from: string; readonly message: AnnounceMessage; readonly isShortOfCpu?: boolean }
   /** The connection to a peer is gone. */
   | { readonly type: 'gone'; readonly id: string }
   /** The peer `from` says that the peer `id` sent it wrong bytes. `id` still gets the content, but is no longer used to pass it on. */

@@ -259,6 +259,25 @@ test('a peer that reports overload ends the trees, but in a live content it beco
   assert.deepEqual([file.isMesh, live.isMesh, childrenOf(live, 'p0')], [true, false, []])
 })
 
+test('while the origin is short of CPU, a fast transfer keeps its trees until a peer has fallen behind for long', () => {
+  /** The step in which the trees end. One peer has 0.7 of the others' rate. */
+  const lastStep = (isShortOfCpu: boolean, rate: number): number => {
+    const tracker = trackerWith()
+    const ids = join(tracker, 8)
+    const idle = { type: 'announce', zone: '', isComplete: false, lateStripes: [], slowPeers: [], lostPeers: [] } as const
+    let step = 0
+    while (!tracker.isMesh && ++step < 100) {
+      for (const id of ids) {
+        const message = { ...idle, address: `${id}:1`, haveBytes: step * STEP_BYTES * rate * (id === 'p7' ? 0.7 : 1) }
+        tracker.handle({ type: 'announce', from: id, message, isShortOfCpu }, step * STEP_MS)
+      }
+    }
+    return step
+  }
+  assert.equal(lastStep(true, 1), lastStep(false, 1) + 9)
+  assert.equal(lastStep(true, 0.1), lastStep(false, 0.1), 'a slow transfer is not the cause of the shortage')
+})
+
 test('in a live content, a peer that keeps starving its children becomes a leaf', () => {
   const tracker = trackerWith({ reparentPauseMs: 1000 }, LIVE)
   join(tracker, 40)

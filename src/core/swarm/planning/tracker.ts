@@ -66,6 +66,7 @@ export class SwarmTracker {
   handle(input: TrackerInput, now: number): void {
     switch (input.type) {
       case 'announce':
+        if (input.isShortOfCpu === true) this.#trees.lag.shortOfCpuAt = now
         this.#announce(input.from, input.message, now)
         break
       case 'banned':

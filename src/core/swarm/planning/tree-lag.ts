@@ -20,6 +20,10 @@ const PERIOD_RUNS = 16
 /** It also lasts as long as the first run took, up to this limit, ms. */
 const MAX_PERIOD_MS = 3000
 const LONG_PERIOD_MS = 1500
+/** Below this rate a transfer takes little CPU, bytes per ms. */
+const FAST_RATE = 6000
+/** A shortage counts for this long, because the origin has nothing left to send before the last peers have it all. */
+const SHORTAGE_MS = 5000
 
 interface Progress {
   /** The start of the current period, with the peer's bytes and the leader's. */
@@ -34,6 +38,8 @@ interface Progress {
 }
 
 export class TreeLag {
+  /** When the origin was last short of CPU, ms. */
+  shortOfCpuAt: number = -Infinity
   readonly #runBytes: number
   #periodMs: number
   #startedAt: number | undefined
@@ -65,13 +71,17 @@ export class TreeLag {
         slowPeriods = last.slowPeriods + (last.hasBacklog ? BAD_PERIOD : 1) * (2 * (bytes - last.bytes) < leaderGain ? BAD_PERIOD : 1)
     }
     this.#peers.set(id, { at: now, bytes, leaderBytes, rate, slowPeriods, hasBacklog: false })
-    const times = this.isPathLong ? MAX_TIMES : 1 + Math.floor((now - this.#firstAt) / (HELD_MS + this.#periodMs))
+    const times = this.isUnsteady(now) ? MAX_TIMES : 1 + Math.floor((now - this.#firstAt) / (HELD_MS + this.#periodMs))
     return slowPeriods >= PERIODS * Math.min(MAX_TIMES, times)
   }
 
-  /** On long paths the windows take many seconds to grow, and until then relays seem overloaded and runs late. */
-  get isPathLong(): boolean {
-    return this.#periodMs > LONG_PERIOD_MS
+  /**
+   * Whether peers may seem overloaded or late although their links are equal. On long paths the windows take many seconds to grow. In a
+   * fast transfer on busy cores the peers fall behind in turns, and a mesh would take even more CPU.
+   */
+  isUnsteady(now: number): boolean {
+    const isFast = this.#leaderBytes > FAST_RATE * (now - this.#firstAt)
+    return this.#periodMs > LONG_PERIOD_MS || (isFast && now - this.shortOfCpuAt < SHORTAGE_MS)
   }
 
   /** A parent says that runs pile up for the peer. */

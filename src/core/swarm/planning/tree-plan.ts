@@ -32,9 +32,9 @@ interface Member {
 
 export class TreePlan {
   readonly forest: StripeForest
+  readonly lag: TreeLag
   readonly #options: TrackerOptions
   readonly #limits: TrackerLimits
-  readonly #lag: TreeLag
   readonly #members: Map<string, Member> = new Map()
   /** The members that may be named as extra neighbours, in the order of joining. */
   #named: ForestNode[] = []
@@ -49,7 +49,7 @@ export class TreePlan {
     const { originId, runBytes } = options
     const originZone = this.#zoneOf(options.originAddress, options.originZone)
     this.forest = new StripeForest({ originId, originZone, stripes: limits.stripes, slackBytes: 64 * runBytes })
-    this.#lag = new TreeLag(runBytes, limits.ratePeriodMs)
+    this.lag = new TreeLag(runBytes, limits.ratePeriodMs)
   }
 
   add({ id, address, zone, haveBytes, isComplete }: TrackedPeer): void {
@@ -65,7 +65,7 @@ export class TreePlan {
     this.#uncovered.delete(this.#members.get(id)!.node)
     this.#members.delete(id)
     this.forest.remove(id)
-    this.#lag.forget(id)
+    this.lag.forget(id)
     this.#unname(id)
   }
 
@@ -94,10 +94,10 @@ export class TreePlan {
       if (member.extra.delete(lost)) this.#giveNeighbours(member)
       for (const [stripe, parent] of node.parents.entries()) if (parent?.id === lost) this.forest.reparent(node, stripe)
     }
-    for (const slow of slowPeers) if (this.forest.nodes.get(slow)?.parents.includes(node) === true) this.#lag.noteBacklog(slow)
-    const isBehind = !node.isComplete && this.#lag.isFallingBehind(id, haveBytes, now)
+    for (const slow of slowPeers) if (this.forest.nodes.get(slow)?.parents.includes(node) === true) this.lag.noteBacklog(slow)
+    const isBehind = !node.isComplete && this.lag.isFallingBehind(id, haveBytes, now)
     const blamed = lateStripes.flatMap((stripe) => this.#late(member, stripe, now))
-    if (this.#lag.isPathLong && this.#options.isLive !== true) return isBehind ? [node] : []
+    if (this.lag.isUnsteady(now) && this.#options.isLive !== true) return isBehind ? [node] : []
     return isBehind || slowPeers.includes(id) ? [node, ...blamed] : blamed
   }
 

@@ -200,7 +200,10 @@ export class SessionPeers {
       return this.linkClosed(old)
     }
     this.#tracked.set(link.name, link)
-    this.tracker?.handle({ type: 'announce', from: link.name, message }, session.host.now())
+    const tracker = this.tracker!
+    const wasMesh = tracker.isMesh
+    tracker.handle({ type: 'announce', from: link.name, message, isShortOfCpu: session.peer.isShortOfCpu }, session.host.now())
+    if (tracker.isMesh && !wasMesh) session.host.becameMesh(session.swarmId)
     session.flush()
     session.multicast?.candidatesChanged()
   }

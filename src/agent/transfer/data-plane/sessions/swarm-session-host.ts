@@ -42,6 +42,7 @@ export interface SessionHost<Session> {
   /** Bytes were sent by multicast: the upload rate holds for all together. */
   uploaded(bytes: number): void
   peerDropped(name: string, swarmId: string, reason: string): void
+  becameMesh(swarmId: string): void
   /** Tells the tracker at the other end of a link that the peer `name` sent wrong bytes. */
   accuse(tracker: Link, swarmId: string, name: string): void
   /** The session begins or ceases to use a link. */

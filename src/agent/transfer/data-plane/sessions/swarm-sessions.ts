@@ -370,6 +370,7 @@ export class SwarmSessions {
         this.#ended.droppedPeers++
         host.log('warn', `peer ${peer} was dropped: ${reason}`, { logCode: 'peer-dropped', peer, content: swarmId, reason })
       },
+      becameMesh: (content) => host.log('info', 'a peer cannot keep up, so the swarm becomes a mesh', { content }),
       accuse: (tracker, swarmId, peer) => {
         // An older tracker does not know the call, and any tracker may be gone. This node has dropped the peer either way.
         host.calls.ask(tracker, 'swarm.accuse', { swarmId, peer }).catch(() => undefined)
