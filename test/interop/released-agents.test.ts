@@ -25,6 +25,7 @@ import { Minio, REGION, skipWithoutMinio } from './testing/minio.ts'
 
 const VERSION_0_1 = 'fa99943'
 const VERSION_0_2 = '4762cadf'
+const SECOND_BUILD = '80253fad'
 const ROOT = path.join(import.meta.dirname, '../../..')
 
 function skipWithout(commit: string): string | false {
@@ -40,7 +41,8 @@ after(() => rmSync(builds, { recursive: true }))
 function programOf(commit: string): string {
   const folder = path.join(builds, commit)
   if (!existsSync(folder)) build(commit, folder)
-  return path.join(folder, 'dist/cli/main.js')
+  // In the second build, main.js only starts the bundle.
+  return path.join(folder, 'dist/cli', commit === SECOND_BUILD ? 'command-line.js' : 'main.js')
 }
 
 /** The sources have only erasable syntax. Removing their types takes a tenth of the compiler's CPU. */
@@ -131,6 +133,27 @@ test('old and new agents deliver to each other, and share events, state and depa
       await upgradeByBackup(cluster, old1!, new1!, main)
     },
   )
+})
+
+test('agents of all three releases go on when the trees become a mesh', { skip: skipWithout(VERSION_0_1) }, async (t) => {
+  const cluster = await Cluster.open(t)
+  const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD]
+  const rates: Record<string, string[]> = { origin: ['--upload-rate', '4MiB'], slow: ['--download-rate', '128KiB'] }
+  const [origin, slow, ...old] = (await cluster.startAll(['origin', 'slow', ...released], (name) =>
+    released.includes(name) ? { main: programOf(name) } : { flags: [...rates[name]!, '--no-multicast'] },
+  )) as [Agent, Agent, ...Agent[]]
+  const bytes = sampleBytes('mesh', 24 * MIB)
+  const { id } = await origin.begin(await cluster.file('mesh.bin', bytes), { selector: 'all', dest: 'mesh.bin' })
+  await until('the swarm is a mesh', () => origin.logged('becomes a mesh').length > 0)
+  for (const { name } of old)
+    await until(`${name} does not wait for the slow one`, async () => (await origin.haveBytes(id, name)) === bytes.length)
+  await slow.api('PUT', '/v1/rates', { download: '0' })
+  const delivery = await origin.ended(id)
+  t.diagnostic(
+    `${(delivery.sentBytes / bytes.length).toFixed(2)} copies; ${old.map(({ name }) => receiptOf(delivery, name).durationMs).join(', ')} ms`,
+  )
+  for (const member of [slow, ...old]) assert.equal(await hashOf(member.received('mesh.bin')), sha256(bytes), member.name)
+  for (const agent of cluster.agents) assert.deepEqual(agent.logged('was dropped'), [], agent.name)
 })
 
 test('images, streams and topics go in both directions with agents of version 0.2', { skip: skipWithout(VERSION_0_2) }, async (t) => {
