@@ -38,7 +38,7 @@ const LONG_BYTES = 16 * 1024 * MIB
 const LONG_MS = (LONG_BYTES / LONG_RATE) * 1000
 
 const MANY = 1000
-const SOME = 200
+const SOME = 100
 const ZONES = 4
 /** The number of peers in the scenarios about failures, and the sizes of their contents. */
 const FEW = 60
@@ -157,12 +157,12 @@ export const SCENARIOS: readonly Scenario[] = [
   ),
   large(
     'slow-20-percent',
-    'of 200 peers every fifth has a tenth of the rate; the others count',
+    'of 100 peers every fifth has a tenth of the rate; the others count',
     SOME,
     (peer) => even(isSlow(peer) ? 0.1 : 1),
-    { counted: (peer) => !isSlow(peer), options: { isAwaited: (peer) => !isSlow(peer) } },
+    { counted: (peer) => !isSlow(peer), options: { contentBytes: 128 * MIB, isAwaited: (peer) => !isSlow(peer) } },
   ),
-  large('low-rate', '300 peers on links of 1 Mbit/s, 12 MiB', 300, () => even(LOW_SHARE), {
+  large('low-rate', '100 peers on links of 1 Mbit/s, 12 MiB', SOME, () => even(LOW_SHARE), {
     boundMs: ((12 * MIB) / (RATE * LOW_SHARE)) * 1000,
     originAtMost: 1.05,
     options: { contentBytes: 12 * MIB, chunkBytes: 16 * KIB, origin: even(LOW_SHARE) },

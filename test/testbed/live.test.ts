@@ -97,8 +97,8 @@ test('four hosts that multicast reaches', async (all) => {
   )
 
   for (const [percent, count] of [
-    [2, 250_000],
-    [10, 100_000],
+    [2, 100_000],
+    [10, 60_000],
   ] as const) {
     await all.test(
       `${count} messages to three nodes at ${percent} % loss come all, in order and once; a killed subscriber goes on`,

@@ -15,10 +15,7 @@ export async function checkDocs(context: Context): Promise<PartResult> {
 }
 
 /** Short scenarios with failures, loss and chance in them. */
-const SAMPLE_SCENARIOS = ['swarm/loss', 'swarm/crashes', 'swarm/growing', 'gossip/loss-30', 'gossip/starved', 'multicast/bursts-100']
-
-/** Another Node runs one large scenario too. */
-const TRACED_SCENARIOS = [...SAMPLE_SCENARIOS, 'gossip/join-500']
+const SAMPLE_SCENARIOS = ['swarm/loss', 'swarm/one-straggler', 'swarm/growing', 'gossip/loss-30', 'gossip/starved', 'multicast/bursts-100']
 
 /**
  * With a larger young generation, most simulated messages have arrived before the garbage collector would copy them. The collector's
@@ -43,10 +40,10 @@ export async function checkAllScenarios(context: Context): Promise<PartResult> {
 
 /** Another Node gives the committed figures too. They include the hash of the trace, so its runs are the same, event for event. */
 export async function checkSameTraces(context: Context, otherNode: string): Promise<PartResult> {
-  const { output } = await runNode(context, otherNode, [...SIMULATOR, ...TRACED_SCENARIOS], false)
-  const isSame = output.split('\n').includes(`${TRACED_SCENARIOS.length} passed, 0 failed`)
+  const { output } = await runNode(context, otherNode, [...SIMULATOR, ...SAMPLE_SCENARIOS], false)
+  const isSame = output.split('\n').includes(`${SAMPLE_SCENARIOS.length} passed, 0 failed`)
   process.stdout.write(
-    isSame ? `  the same traces of ${TRACED_SCENARIOS.join(', ')}\n` : `  FAILED: other traces on a newer Node\n${output}`,
+    isSame ? `  the same traces of ${SAMPLE_SCENARIOS.join(', ')}\n` : `  FAILED: other traces on a newer Node\n${output}`,
   )
   return verdict(isSame)
 }

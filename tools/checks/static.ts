@@ -11,6 +11,9 @@ import { FOREGROUND } from './turns.ts'
 /** The longest that one tool may take, in milliseconds. */
 const TOOL_LIMIT_MS = 10 * 60_000
 
+/** The linter's type checker is written in Go. With this setting it collects garbage less often. */
+const TOOL_ENVIRONMENT = { GOGC: '300' }
+
 export async function checkFormat(context: Context): Promise<PartResult> {
   return await runTool(context, 'oxfmt/bin/oxfmt', ['--list-different'], 'These files are formatted otherwise. Run `npm run format`.')
 }
@@ -45,7 +48,7 @@ async function runTool(context: Context, script: string, args: readonly string[]
   const file = path.join(context.root, 'node_modules', script)
   // These go before all tests, because their complaints are the quickest to fix.
   const child = await FOREGROUND.run(Infinity, () =>
-    runChild(process.execPath, [file, ...args], { cwd: context.root, limitMs: TOOL_LIMIT_MS }),
+    runChild(process.execPath, [file, ...args], { cwd: context.root, env: TOOL_ENVIRONMENT, limitMs: TOOL_LIMIT_MS }),
   )
   if (child.status === 0) return verdict(true)
   process.stdout.write(`${stripVTControlCharacters(child.output).trimEnd()}\n`)

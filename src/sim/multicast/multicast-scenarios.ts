@@ -144,6 +144,7 @@ const SCENARIOS: readonly MulticastScenario[] = [
     options: { lossOf: lossy(0.02), ...MANY },
     withinMs: 800,
     mostSent: 1.3,
+    isByHand: true,
   },
   {
     name: 'slow-port',
