@@ -20,12 +20,13 @@ import {
   wrongCopies,
 } from '../bed.mjs'
 import { missingPrograms } from '../peers/peer.mjs'
+import { chartOf } from './chart.mjs'
 import { CONTENDERS, polycastIn } from './contenders.mjs'
 import { boundOf, networkOf, SHAPES } from './shapes.mjs'
 import { makeSites, setLinks } from './shaping.mjs'
 
 const USAGE = `usage: npm run bench -- networks [--shapes A,B] [--contenders A,B] [--checkout NAME=DIR]
-         [--receivers N] [--runs R] [--size F] [--json FILE]
+         [--receivers N] [--runs R] [--size F] [--json FILE] [--svg FILE]
   shapes: ${Object.keys(SHAPES).join(', ')}
   contenders: ${Object.keys(CONTENDERS).join(', ')}`
 /** With fewer, a site or a group of receivers would be empty. */
@@ -36,7 +37,7 @@ const SPARE_MS = 60_000
 const PIECE_POWER = '16'
 const INTERRUPTED = 130
 
-const { shapes, contenders, n, rounds, size, json } = readOptions()
+const { shapes, contenders, n, rounds, size, json, svg } = readOptions()
 const parent = mkdtempSync('/dev/shm/polycast-networks-')
 // `down` ends all processes on the hosts. It also removes a testbed that was only half made.
 process.on('exit', () => {
@@ -60,6 +61,7 @@ for (let turn = 1; turn <= rounds; turn++) {
   }
 }
 process.stdout.write(summary())
+if (svg !== undefined) writeFileSync(svg, chart())
 process.exitCode = runs.some(({ errors }) => errors.length > 0) ? 1 : 0
 
 function readOptions() {
@@ -73,6 +75,7 @@ function readOptions() {
         runs: { type: 'string', default: '1' },
         size: { type: 'string' },
         json: { type: 'string' },
+        svg: { type: 'string' },
       },
     })
     const options = {
@@ -82,6 +85,7 @@ function readOptions() {
       rounds: atLeast(1, Number(values.runs), '--runs'),
       size: values.size === undefined ? undefined : atLeast(1, parseBytes(values.size), '--size'),
       json: values.json,
+      svg: values.svg,
     }
     if (process.getuid() !== 0) throw new Error('the testbed needs root')
     return options
@@ -195,10 +199,26 @@ function summary() {
   return table(head, rows)
 }
 
-/** The median of a figure over the runs that succeeded, and the number of the others. */
+function chart() {
+  const names = [...contenders.keys()]
+  const rows = works.flatMap(({ shape, network }) =>
+    network.groups.map(({ name }) => ({
+      label: name === 'all' ? SHAPES[shape].title : `${SHAPES[shape].title}: the ${name} ones`,
+      ratios: names.map((contender) => medianOf(shape, contender, (run) => run.groups[name].ratio).value),
+    })),
+  )
+  return chartOf(`Time until the last of ${n} receivers has the file; shorter is better`, names, rows)
+}
+
 function cellOf(shape, contender, figure) {
+  const { value, failed } = medianOf(shape, contender, figure)
+  const text = value?.toFixed(2) ?? '–'
+  return failed === 0 ? text : `${text} (${failed} failed)`
+}
+
+/** The median of a figure over the runs that succeeded, and the number of the others. */
+function medianOf(shape, contender, figure) {
   const all = runs.filter((run) => run.shape === shape && run.contender === contender)
   const good = all.filter(({ errors }) => errors.length === 0).map((run) => ({ value: figure(run) }))
-  const text = median(good, 'value')?.toFixed(2) ?? '–'
-  return good.length === all.length ? text : `${text} (${all.length - good.length} failed)`
+  return { value: median(good, 'value'), failed: all.length - good.length }
 }

@@ -11,6 +11,7 @@ const OLD = [1, 3, 5, 7]
 /**
  * A shape has these fields. A place is a receiver's number in the pattern, 1 to 8.
  *
+ * - `title`: its label in the chart.
  * - `megabytes`: the file's size.
  * - `rate`: every link in both directions, unless another field changes it.
  * - `up`: the uplink of every receiver.
@@ -20,14 +21,26 @@ const OLD = [1, 3, 5, 7]
  * - `counted`: the groups whose last receiver is timed, by name. `usual` are the receivers outside `except`. By default all count.
  */
 export const SHAPES = {
-  even: { megabytes: 32, rate: 20 },
-  'one-straggler': { megabytes: 16, rate: 20, except: { places: STRAGGLER, down: 2, up: 2 }, counted: { others: 'usual' } },
-  'some-thin-uplinks': { megabytes: 32, rate: 20, except: { places: THIN, up: 2 } },
-  'thin-uplinks': { megabytes: 8, rate: 20, up: 2 },
-  'strong-origin': { megabytes: 24, rate: 20, up: 2, originPerReceiver: 25 },
-  'two-generations': { megabytes: 48, rate: 40, except: { places: OLD, down: 10, up: 10 }, counted: { quick: 'usual', slow: 'except' } },
-  'sites-without-tags': { megabytes: 16, rate: 40, sites: { count: 2, rate: 10 } },
-  'busy-uplinks': { megabytes: 32, rate: 20, except: { places: THIN, up: 2, afterSec: 4 } },
+  even: { title: 'equal links', megabytes: 32, rate: 20 },
+  'one-straggler': {
+    title: 'one slow machine',
+    megabytes: 16,
+    rate: 20,
+    except: { places: STRAGGLER, down: 2, up: 2 },
+    counted: { other: 'usual' },
+  },
+  'some-thin-uplinks': { title: 'some thin uplinks', megabytes: 32, rate: 20, except: { places: THIN, up: 2 } },
+  'thin-uplinks': { title: 'only thin uplinks', megabytes: 8, rate: 20, up: 2 },
+  'strong-origin': { title: 'thin uplinks and a strong sender', megabytes: 24, rate: 20, up: 2, originPerReceiver: 25 },
+  'two-generations': {
+    title: 'two generations of machines',
+    megabytes: 48,
+    rate: 40,
+    except: { places: OLD, down: 10, up: 10 },
+    counted: { quick: 'usual', slow: 'except' },
+  },
+  'sites-without-tags': { title: 'two sites behind slow links', megabytes: 16, rate: 40, sites: { count: 2, rate: 10 } },
+  'busy-uplinks': { title: 'uplinks that become busy', megabytes: 32, rate: 20, except: { places: THIN, up: 2, afterSec: 4 } },
 }
 
 /**
