@@ -175,6 +175,12 @@ describe('excuses', () => {
   const spoiled = { ...v1.source, spoiled: { from: 100_500, to: 100_600 } }
   fires('fails', 'an intact source has changed', failed('path-changed'), failed('path-changed', { source: spoiled }))
   fires('fails', 'a source that was copied has changed', failed('path-changed', { source: spoiled, isCopied: true }))
+  const [copied] = failed('path-changed', { source: spoiled, isCopied: true }).orders!
+  const editedBeside = (version: string): Entries => ({
+    orders: [copied!, done(version, 100, 101, { id: 'other', place: 'other', at: copied!.at })],
+    edits: [{ at: 100_700, place: 'other', member: copied!.at, path: '' }],
+  })
+  fires('fails', 'a copied source is lost though only a file with other bytes was edited', editedBeside('v2'), editedBeside('v1'))
   const url = source('v1', [''], 'url')
   fires(
     'fails',

@@ -151,8 +151,12 @@ function noHolder({ history, order, member, span }: Failed): string | undefined 
   return isReplaced || holders.every(mayLack) ? 'the loss of each copy' : undefined
 }
 
-function isEditedAtOrigin({ edits }: History, order: Order): boolean {
-  return edits.some(({ member, place }) => member === order.at && place === order.place)
+/** The store has each content once, so the file may also be that of the node's other order with the same bytes. */
+function isEditedAtOrigin({ edits, orders }: History, order: Order): boolean {
+  const version = order.source.versions[0]?.name
+  const isTwin = ({ at, source }: Order): boolean => at === order.at && version !== undefined && source.versions[0]?.name === version
+  const places = [order, ...orders.filter(isTwin)].map(({ place }) => place)
+  return edits.some(({ member, place }) => member === order.at && places.includes(place))
 }
 
 /**
