@@ -168,6 +168,14 @@ describe('excuses', () => {
     { orders: [failing(done('v1', 100, 141), 'member-unreachable')] },
     { faults: [fault('kill', 'm', 60, 140)] },
   )
+  const { acceptedAt: _acceptedAt, ...given } = v1
+  const refused = { ...given, receipts: {}, result: { error: { code: 'selector-empty', message: 'selector-empty' } } }
+  fires(
+    'fails',
+    'a node that still reaches one member finds none',
+    { orders: [refused], faults: [partition(['m', 's1'], 95, 105)] },
+    { faults: [partition(['m', 's1'], 95, 105), fault('kill', 's2', 95, 105)] },
+  )
   fires('fails', 'a killed member has not left', { ...failed('member-left'), ...during('kill', 'm') }, during('restart', 'm'))
   fires('fails', 'delivered files vanish by themselves', failed('delivered-files-missing', { isStanding: true }), {
     edits: [{ at: 0, place: PLACE, member: 'm', path: '' }],

@@ -52,6 +52,7 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'transfer-stalled': [noHolder, failedRenewal],
   'member-unreachable': [silentMember],
   'member-left': [stoppedMember],
+  'selector-empty': [nobodyInReach],
   'api-unreachable': [agentDown],
   'shutting-down': [agentDown],
   [NO_ANSWER]: [agentDown],
@@ -173,6 +174,17 @@ function silentMember({ history, order, member, span }: Failed): string | undefi
   const faults = faultsAmong(history, [member, ...coordinatorsOf(history, order)]).filter(isSilencing)
   const silence = { from: span.to! - SILENCE_MS, to: span.to! }
   return nameOf(faults.find((fault) => overlaps(effectOf(fault), silence) && !isAwaited(fault)))
+}
+
+/** A node refuses a new order while it can reach no other member. */
+function nobodyInReach({ history, order, span }: Failed): string | undefined {
+  const refusal = { from: span.to!, to: span.to! }
+  const isAway = (name: string): boolean =>
+    faultsAmong(history, [name, order.at]).some(
+      (fault) => (fault.kind === 'partition' || (fault.at === name && isDown(fault))) && overlaps(effectOf(fault), refusal),
+    )
+  const others = history.members.filter(({ name }) => name !== order.at)
+  return order.acceptedAt === undefined && others.every(({ name }) => isAway(name)) ? 'a node that reaches nobody' : undefined
 }
 
 function stoppedMember({ history, member, span }: Failed): string | undefined {
