@@ -117,9 +117,21 @@ test('when a wider path becomes shared on another file system, its delivered fil
   fs.mkdirSync(bed.at('shared'), { recursive: true })
   if (!mount(context, bed.at('shared'), '-t', 'tmpfs', 'tmpfs')) return
   await release(bed, 'two', 'v2', ['config/cache/'])
+  fs.chownSync(bed.at('current/config/settings.env'), 12, 34)
+  fs.chmodSync(bed.at('current/config/settings.env'), 0o660)
   await release(bed, 'three', 'v3', ['config/'])
   assert.deepEqual(fs.readdirSync(bed.at('shared/config')).toSorted(), ['cache', 'settings.env'])
   assert.equal(read(bed.at('current/config/settings.env')), 'password=example')
+  const { uid, gid, mode } = fs.statSync(bed.at('shared/config/settings.env'))
+  assert.deepEqual([uid, gid, mode & 0o777], [12, 34, 0o660])
+})
+
+test('when a wider path becomes shared, a broken link in it is not replaced by a delivered file', async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  await release(bed, 'one', 'v1', ['storage/logs/'])
+  fs.symlinkSync('/unmounted/shop.db', bed.at('shared/storage/shop.db'))
+  await release(bed, 'two', 'v2', ['storage/'])
+  assert.equal(fs.readlinkSync(bed.at('shared/storage/shop.db')), '/unmounted/shop.db')
 })
 
 test("a shared folder that the machine has prepared gets the application's files, but no delivered ones", async (context) => {

@@ -196,23 +196,30 @@ async function keepOwnFiles(sharing: Sharing, running: string, top: string): Pro
     if ((isDelivered && !isWidened) || (await layout.leadsSomewhere(join(SHARED, path)))) continue
     await inSharedParent(sharing, running, path, (shared) =>
       layout.inDirectory(dirname(join(linkTo(running), path)), rights, (own) =>
-        fs.promises.link(own.at(basename(path)), shared.at(basename(path))).catch((error: unknown) => {
-          // The application may still be writing its own files, so only delivered ones can be copied.
-          if (isDelivered) return copyOver(own, shared, basename(path), rights)
-          const reason = `${join(folder, path)} would be lost with its release, and cannot be linked there (${explainError(error)})`
-          throw fail('shared-path-missing', { path: layout.pathOf(join(SHARED, path)), reason }, error)
-        }),
+        fs.promises
+          .link(own.at(basename(path)), shared.at(basename(path)))
+          .catch((error: unknown) => {
+            // The application may still be writing its own files, so only delivered ones can be copied.
+            if (!isDelivered) throw error
+            return errnoOf(error) === 'EEXIST' ? undefined : copyOver(own, shared, basename(path))
+          })
+          .catch((error: unknown) => {
+            const reason = `${join(folder, path)} would be lost with its release, and cannot be linked there (${explainError(error)})`
+            throw fail('shared-path-missing', { path: layout.pathOf(join(SHARED, path)), reason }, error)
+          }),
       ),
     )
   }
 }
 
-async function copyOver(from: Directory, to: Directory, name: string, rights: OrderedRights): Promise<void> {
+/** Copies a file with its owner and permissions. */
+async function copyOver(from: Directory, to: Directory, name: string): Promise<void> {
   const handle = await fs.promises.open(from.at(name), fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW)
   try {
-    const mode = (await handle.stat()).mode & 0o777
+    const { mode, uid, gid } = await handle.stat()
+    const pieces = handle.createReadStream({ autoClose: false })
     await removeTree(to.at(UNFINISHED))
-    await copy(to, UNFINISHED, { kind: 'file', mode, pieces: handle.createReadStream({ autoClose: false }) }, rights)
+    await copy(to, UNFINISHED, { kind: 'file', mode: mode & 0o777, pieces }, { mode: undefined, uid, gid, umask: 0 })
     await fs.promises.rename(to.at(UNFINISHED), to.at(name))
   } finally {
     await handle.close()
