@@ -21,7 +21,7 @@ type Rule = (failed: Failed) => string | undefined
 /** The storm's own code for an undo whose agent was lost before it answered. It is not given again, since that would go back further. */
 export const NO_ANSWER = 'no-answer'
 
-/** A member that gossip still calls alive is given up after this silence. */
+/** A member that gossip still calls alive is given up after this silence at the earliest. */
 const SILENCE_MS = 15_000
 /** After this silence gossip has declared a member dead, even on a busy machine. */
 const DEAD_AFTER_MS = 35_000
@@ -104,7 +104,7 @@ function fullDisk({ history, order, member, span }: Failed): string | undefined 
 function spoiledSource({ history, order, span }: Failed): string | undefined {
   const { spoiled } = order.source
   if (spoiled === undefined || !overlaps(spoiled, span)) return undefined
-  const hasCopy = order.isCopied === true && (order.acceptedAt ?? Infinity) < spoiled.from && !isEditedAtOrigin(history, order)
+  const hasCopy = order.isCopied === true && (order.acceptedAt ?? Infinity) < spoiled.from && !isEditedAtOrigin(history, order, span)
   return hasCopy ? undefined : 'a changed source'
 }
 
@@ -138,7 +138,7 @@ function outage({ history, order, span }: Failed): string | undefined {
  * file may be its only copy of a source that cannot be read again.
  */
 function noHolder({ history, order, member, span }: Failed): string | undefined {
-  const isGone = (order.kind === 'upload' || order.source.spoiled !== undefined) && isEditedAtOrigin(history, order)
+  const isGone = (order.kind === 'upload' || order.source.spoiled !== undefined) && isEditedAtOrigin(history, order, span)
   const delivery = isGone ? order : history.orders.find(({ id }) => id === order.source.deliveredBy)
   if (delivery === undefined) return undefined
   const since = { from: delivery.from, to: span.to! }
@@ -153,11 +153,11 @@ function noHolder({ history, order, member, span }: Failed): string | undefined 
 }
 
 /** The store has each content once, so the file may also be that of the node's other order with the same bytes. */
-function isEditedAtOrigin({ edits, orders }: History, order: Order): boolean {
+function isEditedAtOrigin({ edits, orders }: History, order: Order, span: Span): boolean {
   const version = order.source.versions[0]?.name
   const isTwin = ({ at, source }: Order): boolean => at === order.at && version !== undefined && source.versions[0]?.name === version
   const places = [order, ...orders.filter(isTwin)].map(({ place }) => place)
-  return edits.some(({ member, place }) => member === order.at && places.includes(place))
+  return edits.some(({ at, member, place }) => at <= span.to! && member === order.at && places.includes(place))
 }
 
 /**

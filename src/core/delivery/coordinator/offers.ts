@@ -40,7 +40,7 @@ const OFFER_BACKOFF = { firstMs: 200, maxMs: 5_000 }
 const MAX_MISUNDERSTOOD = 5
 /** A member whose port does not answer for this long is reported as unreachable. A booting machine opens its port sooner. */
 const UNREACHED_MS = 15_000
-/** An open port may be silent for longer: its thread may be waiting for a disk, and is restarted only after 30 s. */
+/** An open port may be silent for longer: its thread may be waiting for a disk, or hang for 30 s until it is replaced. */
 const SILENT_AGENT_MS = 45_000
 /** Where the other members answer slowly too, the machines are busy. A member then has this many times their recent answer time. */
 const UNREACHED_ANSWER_TIMES = 12

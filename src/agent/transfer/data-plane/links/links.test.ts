@@ -240,7 +240,9 @@ test('a dial that is accepted but not greeted says that the port is open, and a 
   const { links } = await LinksNode.open(t, 'a', () => 1000, 40)
   const port = (): Promise<unknown> => links.dial(address).catch((error: PolycastError) => error.params['port'])
   // On a busy machine a dial may time out before it is connected.
-  while ((await port()) !== 'open');
+  let found = await port()
+  for (let tries = 1; tries < 100 && found !== 'open'; tries++) found = await port()
+  assert.equal(found, 'open')
   await once(mute.close(), 'close')
   assert.equal(await port(), undefined)
 })
