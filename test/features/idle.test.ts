@@ -7,11 +7,11 @@ import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 
-/** The threads of an agent by their ids, which go by the order of their starts. The data plane's has not started. */
-const THREADS = ['main', 'gossip'] as const
+/** The threads of an agent by their ids, which go by the order of their starts. The data plane's has only loaded its code. */
+const THREADS = ['main', 'gossip', 'data'] as const
 const WATCHED_MS = 6000
 /** Timers that may fire per second: in the main thread the lock's heartbeat, in gossip's the turns of probes and of state. */
-const MAX_TIMERS_PER_SEC = { main: 0.9, gossip: 3 }
+const MAX_TIMERS_PER_SEC = { main: 0.9, gossip: 3, data: 0 }
 /** Timers of the start that may still fire during the watch: one saves the code cache, and one sets V8's flags. */
 const START_TIMERS = 2
 /** Libraries and parts that are loaded at their first use. */

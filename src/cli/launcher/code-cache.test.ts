@@ -49,3 +49,18 @@ test('a folder that cannot be made, that others can enter or that is a link is p
   assert.deepEqual([isCached([...unusable, at('own')]), isCached([...unusable, at('own')])], [false, true])
   assert.deepEqual([...readdirSync(at('open')), ...readdirSync(at('target'))], [])
 })
+
+test('an eager cache has the functions that were never called, and leaves the flags as they were', (t) => {
+  const folder = folderOf(t)
+  const source = `() => () => [${Array.from({ length: 200 }, (_, at) => `function (a) { return a.b${at} }`).join()}]`
+  const compile = (isEager: boolean): boolean | undefined => {
+    const cache = new CodeCache([folder], 'one', isEager)
+    const { cachedDataRejected } = cache.compile('chunk', source, { filename: String(Math.random()) })
+    cache.save()
+    return cachedDataRejected
+  }
+  assert.deepEqual([compile(false), compile(true), compile(false), compile(true)], [undefined, undefined, false, false])
+  const [lazy, eager] = readdirSync(folder).toSorted()
+  assert.equal(eager, `${lazy}.eager`)
+  assert.ok(readFileSync(path.join(folder, eager)).length > 5 * readFileSync(path.join(folder, lazy!)).length)
+})

@@ -1,13 +1,14 @@
 /**
  * Keeps V8's compiled code of each chunk on disk, so that later starts need not parse it. The first thread that loads a chunk saves it
- * a few seconds later, when the functions of a start have been compiled. The cache is never needed: after any failure, the source is used.
+ * a few seconds later, when the functions of a start have been compiled. An eager cache has all functions, so that the first transfer
+ * need not compile any. The cache is never needed: after any failure, the source is used.
  *
  * V8 runs cached code unchecked. So each file has a checksum, which also covers the build and the version of Node. And the cache is only
  * in a folder that belongs to this user alone.
  */
 import { accessSync, constants, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { cachedDataVersionTag } from 'node:v8'
+import { cachedDataVersionTag, setFlagsFromString } from 'node:v8'
 import { Script, type ScriptOptions } from 'node:vm'
 import { threadId } from 'node:worker_threads'
 import { crc32 } from 'node:zlib'
@@ -18,10 +19,12 @@ const SUM_BYTES = 4
 export class CodeCache {
   readonly #folder: string | undefined
   readonly #firstSum: number
+  readonly #isEager: boolean
   readonly #unsaved: { readonly file: string; readonly tag: number; readonly script: Script }[] = []
 
   /** The cache is in the first of the folders that is fit for it, or off. `build` tells this code from all other. */
-  constructor(folders: readonly string[], build: string) {
+  constructor(folders: readonly string[], build: string, isEager = false) {
+    this.#isEager = isEager
     this.#folder = folders.find((folder) => make(folder) && isPrivate(folder))
     this.#firstSum = crc32(`${build} ${process.version} ${process.arch}`)
   }
@@ -31,11 +34,13 @@ export class CodeCache {
     if (this.#folder === undefined) return new Script(source, options)
     // A cache fits one version of V8 with one set of flags, and an agent has other flags than a command.
     const tag = cachedDataVersionTag()
-    const file = path.join(this.#folder, `${name}.${tag}`)
+    const file = path.join(this.#folder, `${name}.${tag}${this.#isEager ? '.eager' : ''}`)
     const cachedData = this.#read(file)
-    const script = new Script(source, { ...options, ...(cachedData && { cachedData }) })
-    if (cachedData !== undefined && script.cachedDataRejected !== true) return script
-    if (this.#unsaved.push({ file, tag, script }) === 1) setTimeout(() => this.save(), SAVED_AFTER_MS).unref()
+    const cached = cachedData && new Script(source, { ...options, cachedData })
+    if (cached !== undefined && cached.cachedDataRejected !== true) return cached
+    const script = this.#isEager ? compileEagerly(source, options) : (cached ?? new Script(source, options))
+    const delayMs = this.#isEager ? 0 : SAVED_AFTER_MS
+    if (this.#unsaved.push({ file, tag, script }) === 1) setTimeout(() => this.save(), delayMs).unref()
     return script
   }
 
@@ -72,6 +77,16 @@ export class CodeCache {
     } catch {
       // The disk may be full. The next start compiles the chunk again.
     }
+  }
+}
+
+/** V8 compiles a function at its first call, and only a flag changes that. With the flag restored, the result fits the usual cache tag. */
+function compileEagerly(source: string, options: ScriptOptions): Script {
+  setFlagsFromString('--no-lazy')
+  try {
+    return new Script(source, options)
+  } finally {
+    setFlagsFromString('--lazy')
   }
 }
 

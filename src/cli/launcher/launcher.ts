@@ -31,7 +31,9 @@ if (threads.isMainThread && process.argv[2] === 'agent') guardAgainstEarlySignal
 const opened = (threads.getEnvironmentData(OPENED) as Opened | undefined) ?? open()
 const file = path.join(opened.folder, FILE)
 const bundle = new BundleFile(file, opened.descriptor === undefined ? carried() : readerOf(opened.descriptor), opened.id)
-const cache = new CodeCache(cacheFolders(), `${bundle.id} ${file}`)
+const entry = threads.isMainThread ? 'command-line' : process.argv.pop()!
+// The data plane's thread loads its code long before it is needed, so it has the time to compile all of it.
+const cache = new CodeCache(cacheFolders(), `${bundle.id} ${file}`, entry === 'data-plane.worker')
 const requireInstalled = createRequire(file)
 const loaded = new Map<string, { exports: unknown }>()
 
@@ -46,7 +48,7 @@ class Worker extends threads.Worker {
 
 process.once('exit', () => cache.save())
 threads.setEnvironmentData(OPENED, { ...opened, id: bundle.id })
-for (const name of [...bundle.preloads, threads.isMainThread ? 'command-line' : process.argv.pop()!]) load(`./${name}`)
+for (const name of [...bundle.preloads, entry]) load(`./${name}`)
 
 function open(): Opened {
   const folder = import.meta.dirname

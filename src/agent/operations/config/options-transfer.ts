@@ -161,7 +161,7 @@ export const SWARM_OPTIONS = {
     min: 0,
     max: 86_400_000,
     summary: 'idle time after which the thread for transfers ends',
-    doc: 'The thread that moves data starts at its first use, and ends after this long without a transfer or a call of another member. That frees its memory, and the next delivery begins about 0.1 s later. With 0 it runs all the time; choose that where every delivery has to begin at once.',
+    doc: 'The thread that moves data is replaced by an idle one after this long without a transfer or a call of another member. That closes its connections and frees its buffers, and the next delivery begins about 0.1 s later. With 0 it stays; choose that where every delivery has to begin at once.',
   },
   workerSemiSpaceBytes: {
     key: 'worker-semi-space',

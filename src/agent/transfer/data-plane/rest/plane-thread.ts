@@ -3,7 +3,7 @@
  *
  * The main thread holds all that must last through a rest: the lock of the data directory, the port, the settings, and the saved state
  * of the last thread. It accepts each connection, and hands its descriptor to the thread. That needs the C library. Without it the
- * thread holds the port itself, and never rests.
+ * thread holds the port itself, and never rests. During a rest the next thread has loaded its code, and waits.
  *
  * A thread that stops answering is ended by its watch. The next one starts when the old one has exited, and opens the store as after a
  * crash (docs/decisions/0016-thread-watch.md).
@@ -13,6 +13,7 @@ import { formatAddress } from '../../../base/addresses.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../../base/errors.ts'
 import { returnFreeMemory } from '../../../base/threads/free-memory.ts'
 import { RestingThread } from '../../../base/threads/resting-thread.ts'
+import { SpareWorker } from '../../../base/threads/spare-worker.ts'
 import type { Remote } from '../../../base/threads/thread-port.ts'
 import { WorkerThread } from '../../../base/threads/worker-thread.ts'
 import type { Clock } from '../../../base/time/clock.ts'
@@ -69,6 +70,7 @@ export class PlaneThread {
   #lastStats: SavedState['stats'] = INITIAL_STATE.stats
   /** The thread from its start until it has exited. */
   #thread: Thread | undefined
+  readonly #spare: SpareWorker
   #lock: DirectoryLock | undefined
   #cancelLook: (() => void) | undefined
   #cancelRetry: (() => void) | undefined
@@ -79,6 +81,7 @@ export class PlaneThread {
     const { settings, clock } = options
     this.#options = options
     this.#settings = settings
+    this.#spare = new SpareWorker(options.spawn)
     this.#canRest = settings.restMs > 0 && this.#isHosted
     this.#resting = new RestingThread({
       start: () => this.#start(),
@@ -121,6 +124,7 @@ export class PlaneThread {
     try {
       await this.#claim()
       if (this.#saved === undefined || !this.#canRest) await this.#maintainStore()
+      else this.#spare.prepare()
       this.#isOpen = true
     } catch (error) {
       await this.close()
@@ -132,6 +136,7 @@ export class PlaneThread {
     this.#isOpen = false
     this.#port.close()
     this.#wakeUps.close()
+    this.#spare.close()
     try {
       await this.#resting.close()
     } finally {
@@ -241,7 +246,7 @@ export class PlaneThread {
   // ---- the thread ----
 
   async #start(): Promise<Thread> {
-    const { spawn, owner, onCrash, clock } = this.#options
+    const { owner, onCrash, clock } = this.#options
     this.#cancelLook?.()
     this.#cancelRetry?.()
     owner.log('debug', 'the thread for transfers starts', {})
@@ -251,7 +256,7 @@ export class PlaneThread {
       // A call of another node puts off the rest, because more are likely to follow.
       const serve: DataNodeOwner['serve'] = (...call) => this.use(() => this.#options.serve(...call))
       const watched = { watch: { stallTimeoutMs: settings.stallTimeoutMs, clock }, onStuck: () => this.#replace(), onCrash }
-      const thread: Thread = new WorkerThread(spawn(), { name: 'data', settings, owner: { ...owner, serve }, ...watched })
+      const thread: Thread = new WorkerThread(this.#spare.take(), { name: 'data', settings, owner: { ...owner, serve }, ...watched })
       this.#thread = thread
       void thread.exited.then(() => (this.#thread = undefined))
       thread.remote.tell('setMulticast', ...this.#multicast)
@@ -317,6 +322,7 @@ export class PlaneThread {
       void thread.terminate()
     }
     returnFreeMemory()
+    this.#spare.prepare()
     this.#options.owner.log('debug', 'the thread for transfers rests', {})
     this.#watchDisk()
   }
