@@ -8,6 +8,7 @@ import type { SwarmMessage } from '../core/swarm/frames.ts'
 import { TrackerDials } from '../core/swarm/links/link-dials.ts'
 import { SwarmPeer } from '../core/swarm/peer.ts'
 import type { PeerOutput } from '../core/swarm/peer-types.ts'
+import type { OriginLoad, TrackerInput } from '../core/swarm/planning/tracker-types.ts'
 import { SwarmTracker } from '../core/swarm/planning/tracker.ts'
 import type { ChunkRange } from '../core/swarm/upload.ts'
 import { BytesOnlyContent, RIGHT_BYTES, WRONG_BYTES } from './bytes-only-content.ts'
@@ -95,6 +96,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   #trackers: TrackerDials
   /** Counts its lives, so that callbacks from an earlier life are ignored. */
   #life = 0
+  #sentBytes = 0
 
   constructor(world: HostWorld, index: number, place: { zone: string; address: string }, behaviour: Behaviour) {
     this.world = world
@@ -142,7 +144,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   /** Frames that wait for the uplink besides data. */
   get waitingFrames(): number {
     const waiting = this.world.network.waiting(this.index) as Frame[]
-    return waiting.filter((frame) => frame.kind === 'link' || frame.bytes === 0).length
+    return waiting.filter((frame) => frame.kind !== 'swarm' || frame.bytes === 0).length
   }
 
   // ---- its lives ----
@@ -197,7 +199,9 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     if (range === undefined) return undefined
     const { firstChunk, count } = range
     this.world.checks.uploaded(this, to, range)
-    return { message: { type: 'data', firstChunk, count, payload: this.#payload() }, bytes: this.content.rangeBytes(firstChunk, count) }
+    const bytes = this.content.rangeBytes(firstChunk, count)
+    this.#sentBytes += bytes
+    return { message: { type: 'data', firstChunk, count, payload: this.#payload() }, bytes }
   }
 
   #payload(): Uint8Array {
@@ -206,10 +210,23 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
 
   receive(from: number, frame: unknown, now: number): void {
     const message = this.links.receive(from, frame as Frame, now)
-    if (message?.type === 'announce')
-      this.tracker?.handle({ type: 'announce', from: idOf(from), message, isShortOfCpu: this.peer.isShortOfCpu }, now)
+    if (message?.type === 'announce') this.#track({ type: 'announce', from: idOf(from), message, origin: this.#load() }, now)
     else if (message !== undefined) this.#heard(from, message, now)
     this.flush(now)
+  }
+
+  #track(input: TrackerInput, now: number): void {
+    this.tracker?.handle(input, now)
+    const probe = this.tracker?.nextProbe(now)
+    if (probe !== undefined) this.links.probe(indexOf(probe.to), probe.bytes)
+  }
+
+  #load(): OriginLoad {
+    return { ...this.peer.load, sentBytes: this.#sentBytes, uplinkBytes: this.#sentBytes }
+  }
+
+  probed(from: number, now: number): void {
+    this.#track({ type: 'probed', from: idOf(from), canTakeMore: true }, now)
   }
 
   #heard(from: number, message: SwarmMessage, now: number): void {

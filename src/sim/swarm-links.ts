@@ -16,6 +16,7 @@ import type { Network } from './network.ts'
 export type Frame =
   | { readonly kind: 'link'; readonly message: LinkMessage }
   | { readonly kind: 'swarm'; readonly message: SwarmMessage; readonly bytes: number }
+  | { readonly kind: 'probe' | 'probed' }
 
 /** The Ethernet, IP and TCP headers of a packet. Data travels in full packets, so its headers are part of the link rate instead. */
 const PACKET_HEADER_BYTES = 66
@@ -30,6 +31,8 @@ export interface SwarmLinksOwner {
   /** The next chunks for a neighbour, as a message and its size; undefined if there are none now. */
   nextData(to: number, now: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined
   linkDown(other: number, now: number): void
+  /** A peer has answered a probe. */
+  probed(from: number, now: number): void
   /** Carries out pending outputs after a change that did not come from a callback of the network. */
   flush(now: number): void
 }
@@ -194,6 +197,9 @@ export class SwarmLinks {
       return undefined
     }
     if (!link.machine.isGreeted(now)) return undefined
+    if (frame.kind === 'probe') this.put(from, PACKET_HEADER_BYTES, { kind: 'probed' })
+    if (frame.kind === 'probed') this.#owner.probed(from, now)
+    if (frame.kind !== 'swarm') return undefined
     if (frame.bytes > 0) link.machine.received(frame.bytes, now)
     return frame.message
   }
@@ -206,6 +212,10 @@ export class SwarmLinks {
 
   send(to: number, message: Exclude<SwarmMessage, { type: 'data' }>): void {
     if (this.has(to)) this.put(to, frameBytes(message) + PACKET_HEADER_BYTES, { kind: 'swarm', message, bytes: 0 })
+  }
+
+  probe(to: number, bytes: number): void {
+    if (this.has(to)) this.put(to, bytes + PACKET_HEADER_BYTES, { kind: 'probe' })
   }
 
   /** The peer machine has data for a neighbour. */

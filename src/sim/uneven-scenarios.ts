@@ -44,6 +44,10 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
     ...{ megabytes: 32, bound: 20, origin: link(20), peer: () => link(20) },
     ...{ within: 1.15, originAtMost: 1.05 },
   }),
+  uneven('even-strong-origin', 'the same peers; the origin has ten times their rate, and gains nothing by repeating', {
+    ...{ megabytes: 32, bound: 20, origin: link(200), peer: () => link(20) },
+    ...{ within: 1.15, originAtMost: 1.05 },
+  }),
   uneven('one-straggler', 'one of eight has a tenth of the rate; the others count', {
     ...{ megabytes: 16, bound: 20, origin: link(20), peer: (peer) => link(peer === 2 ? 2 : 20) },
     counted: (peer) => peer !== 2,
@@ -66,6 +70,15 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
     counted: (peer) => !isOdd(peer),
   }),
   uneven('two-generations-slow', 'the same network; all peers count', { ...twoGenerations, bound: 10, within: 1.1 }),
+  uneven('slow-roots', 'the same rates; two slow peers join first, and get the places next to the origin', {
+    ...{ ...twoGenerations, bound: 40, within: 1.9 },
+    counted: (peer) => !isOdd(peer),
+    options: { joinAt: (peer) => (peer === 1 || peer === 3 ? 0 : 20) },
+  }),
+  uneven('short-straggler', 'one of eight has a tenth of the rate, and a copy takes less than two seconds; the others count', {
+    ...{ megabytes: 4, bound: 20, origin: link(20), peer: (peer) => link(peer === 2 ? 2 : 20), within: 1.8 },
+    counted: (peer) => peer !== 2,
+  }),
   uneven('sites-without-tags', 'two sites of four, each behind a quarter of the rate', {
     ...twoSites,
     options: { sites: sitesOf(2, bytesPerSec(10)) },

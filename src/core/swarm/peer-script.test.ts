@@ -67,13 +67,13 @@ function partOf(kind: 'segment' | 'seal', index: number, isRight: boolean = true
 /** Shorter times than in production, so that scripts are short. A script may set its own. */
 const SCRIPT_LIMITS = { minLateMs: 400, originGraceMs: 500, originHelpMs: 3000, markMs: 2000, forgottenMs: 3000, maxQuietMs: 10_000 }
 
-test('an origin is short of CPU while its timers keep running late', () => {
+test('an origin measures how late its timers keep running', () => {
   const content = new ScriptedContent(1, 8, true, 16384)
   const options = { id: 'me', address: 'me:1', zone: '', content, isOrigin: true, canReuse: false, random: new Random('late') }
   const peer = new SwarmPeer(options, new Bitfield(8), 0)
   const isShortAfter = (timers: number, lateMs: number): boolean => {
     for (let count = 0; count < timers; count++) peer.handleTimeout(peer.nextDeadline() + lateMs)
-    return peer.isShortOfCpu
+    return peer.load.cpuWaitMs > 4
   }
   assert.deepEqual([isShortAfter(50, 1), isShortAfter(1, 15), isShortAfter(10, 15), isShortAfter(20, 1)], [false, false, true, false])
 })

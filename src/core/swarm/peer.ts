@@ -28,6 +28,7 @@ import { Neighbourhood } from './neighbourhood.ts'
 import { PeerState } from './peer-state.ts'
 import type { PeerInput, PeerLimits, PeerOptions, PeerOutput, PeerStatus } from './peer-types.ts'
 import { SuperSeeding } from './mesh/super-seeding.ts'
+import type { OriginLoad } from './planning/tracker-types.ts'
 import type { UplinkLoad } from './uplink.ts'
 import { noteAsked, noteServed, pushFresh, takeNext, type ChunkRange } from './upload.ts'
 
@@ -40,8 +41,8 @@ const UPLINK_PARTS = 4
 /** A complete receiver rests after this long without an input. Its timers then run only once in `REST_MS`. */
 const QUIET_MS = 1000
 const REST_MS = 5000
-/** Timers run about 1 ms late on a machine with free cores. */
-const BUSY_LAG_MS = 4
+/** With fewer runs waiting at the origin, its source may be the limit. */
+const HELD_UP_RUNS = 64
 
 export class SwarmPeer {
   readonly options: PeerOptions
@@ -125,9 +126,11 @@ export class SwarmPeer {
     return this.#state.isMesh
   }
 
-  /** At the origin: whether it keeps waiting for the CPU. The driver passes this to the tracker with each announcement. */
-  get isShortOfCpu(): boolean {
-    return this.#timerLagMs > BUSY_LAG_MS
+  /** At the origin: its part of the `OriginLoad` that the driver gives the tracker. */
+  get load(): Pick<OriginLoad, 'cpuWaitMs' | 'haveBytes' | 'isHeldUp'> {
+    const { have, runChunks } = this.#state
+    const isHeldUp = have.count - (this.#handOut?.released.count ?? Infinity) > HELD_UP_RUNS * runChunks
+    return { cpuWaitMs: this.#timerLagMs, haveBytes: this.#haveBytes, isHeldUp }
   }
 
   get isDone(): boolean {

@@ -24,6 +24,8 @@ const THIN_BYTES = 96 * 1024
 const SENDER_WAIT_MS = 180
 /** The same for a node that has served no mesh for as long. A longer queue would slow its parent down, and so hide an overload. */
 const TREE_WAIT_MS = 700
+/** In trees the least limit grows by this share of the sent bytes, up to `FREE_BYTES`. Children that wait for the CPU look like a queue. */
+const TREE_GROWTH = 0.5
 /** If frames wait this many times too long, the limit falls at once and not within a round trip. */
 const FULL_TIMES = 5
 const RECENT_MS = 2000
@@ -70,6 +72,8 @@ export class Uplink<User extends UplinkUser> {
   /** The link that has its turn right now. */
   #turn: User | undefined
   #underWayBytes = 0
+  /** The least limit in trees. */
+  #treeBytes = START_BYTES
   readonly #waits: RecentLeast = new RecentLeast(WAIT_SAMPLES, WAIT_SPAN_MS)
   readonly #delays: RecentLeast = new RecentLeast(WAIT_SAMPLES, WAIT_SPAN_MS)
   /** The smoothed round trip of data, ms. */
@@ -128,9 +132,10 @@ export class Uplink<User extends UplinkUser> {
     // A short wait says little if only a few frames were under way.
     const isFree = waitMs < aimMs / 2 && (loadBytes > 3 * bytes || delayMs > aimMs)
     const fitBytes = isFree ? 2 * loadBytes : (loadBytes * (tripMs - waitMs + aimMs)) / tripMs
+    this.#treeBytes = aimMs === TREE_WAIT_MS ? Math.min(FREE_BYTES, this.#treeBytes + bytes * TREE_GROWTH) : START_BYTES
     if (fitBytes < this.limitBytes && waitMs <= aimMs) return
     this.limitBytes = Math.max(
-      aimMs === TREE_WAIT_MS ? START_BYTES : MIN_BYTES,
+      aimMs === TREE_WAIT_MS ? this.#treeBytes : MIN_BYTES,
       this.limitBytes + (fitBytes - this.limitBytes) * (waitMs > FULL_TIMES * aimMs ? 1 : Math.min(1, bytes / loadBytes)),
     )
   }

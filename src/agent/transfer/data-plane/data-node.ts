@@ -396,6 +396,7 @@ export class DataNode {
     if (isCall('swarm.close')) return this.#links.serveClose(link, (asked as Unchecked<'swarm.close'>).frames)
     if (isCall('swarm.head')) return this.fetching.serveHead(asked, from)
     if (isCall('swarm.accuse')) return this.sessions.serveAccusation(asked, from)
+    if (isCall('swarm.probe')) return this.#downloadLimit.bytesPerSec === Infinity
     // The call may be the receipt that ends a delivery, whose count of sent bytes is then written down.
     this.sessions.reportSent()
     return this.#owner.call('serve', method, params, from)

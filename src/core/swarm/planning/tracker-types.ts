@@ -3,8 +3,10 @@ import type { Random } from '../../lib/random.ts'
 import type { AnnounceMessage, PlanMessage } from '../frames.ts'
 
 export type TrackerInput =
-  /** A peer announces that it takes part, and its progress. `isShortOfCpu` is that of the origin's `SwarmPeer`. */
-  | { readonly type: 'announce'; readonly from: string; readonly message: AnnounceMessage; readonly isShortOfCpu?: boolean }
+  /** A peer announces that it takes part, and its progress. With `origin` the tracker judges better when the trees should end. */
+  | { readonly type: 'announce'; readonly from: string; readonly message: AnnounceMessage; readonly origin?: OriginLoad }
+  /** A peer has answered a probe, or cannot. `canTakeMore` is false then, and also if the peer limits its download rate. */
+  | { readonly type: 'probed'; readonly from: string; readonly canTakeMore: boolean }
   /** The connection to a peer is gone. */
   | { readonly type: 'gone'; readonly id: string }
   /** The peer `from` says that the peer `id` sent it wrong bytes. `id` still gets the content, but is no longer used to pass it on. */
@@ -20,6 +22,24 @@ export interface TrackerOutput {
   readonly message: PlanMessage
   /** In a mesh: how well the peer suits new runs; 0 is the best. The driver passes it to the origin's peer machine with `planned`. */
   readonly rank?: number
+}
+
+/** The origin at the time of an announcement. Its `SwarmPeer` has the first three. */
+export interface OriginLoad {
+  /** How late its timers run, smoothed. */
+  readonly cpuWaitMs: number
+  readonly haveBytes: number
+  /** Runs wait for the links, and not for the source. It must be false under a limit on the rate, which a probe would pass. */
+  readonly isHeldUp: boolean
+  /** The bytes that it has sent: of this content, and of all contents. */
+  readonly sentBytes: number
+  readonly uplinkBytes: number
+}
+
+/** Padding that the origin sends to a peer, which answers when all of it has come. */
+export interface Probe {
+  readonly to: string
+  readonly bytes: number
 }
 
 export interface TrackerOptions {

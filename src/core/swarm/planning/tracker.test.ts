@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../../lib/random.ts'
 import type { AnnounceMessage, PlanMessage } from '../frames.ts'
-import type { TrackerLimits, TrackerOptions } from './tracker-types.ts'
+import type { OriginLoad, TrackerLimits, TrackerOptions } from './tracker-types.ts'
 import { SwarmTracker } from './tracker.ts'
 
 const RUN_BYTES = 64 * 1024
@@ -25,7 +25,7 @@ function trackerWith(limits: Partial<TrackerLimits> = {}, options: Partial<Track
   })
 }
 
-function announce(tracker: SwarmTracker, id: string, now: number, what: Partial<AnnounceMessage> = {}): void {
+function announce(tracker: SwarmTracker, id: string, now: number, what: Partial<AnnounceMessage> = {}, load?: Partial<OriginLoad>): void {
   const message: AnnounceMessage = {
     type: 'announce',
     address: `${id}:1`,
@@ -37,13 +37,18 @@ function announce(tracker: SwarmTracker, id: string, now: number, what: Partial<
     lostPeers: [],
     ...what,
   }
-  tracker.handle({ type: 'announce', from: id, message }, now)
+  const origin = { cpuWaitMs: 0, haveBytes: 0, isHeldUp: false, sentBytes: Infinity, uplinkBytes: 0, ...load }
+  tracker.handle({ type: 'announce', from: id, message, ...(load && { origin }) }, now)
 }
 
 function join(tracker: SwarmTracker, count: number): string[] {
   const ids = Array.from({ length: count }, (_, peer) => `p${peer}`)
   for (const id of ids) announce(tracker, id, 0)
   return ids
+}
+
+function rootsOf(tracker: SwarmTracker): string[] {
+  return tracker.forest().origin.children.flatMap((children) => [...children].map(({ id }) => id))
 }
 
 /** All peers announce their progress `steps` times, at a relative rate of 1 unless another is given. */
@@ -250,32 +255,102 @@ test('one slow period is enough if a parent reports a backlog, but not if a stra
   assert.deepEqual([isMeshAfter(true, 0.1), isMeshAfter(false, 0.1), isMeshAfter(true, 1)], [true, false, false])
 })
 
-test('a peer that reports overload ends the trees, but in a live content it becomes a leaf', () => {
-  const [file, live] = [trackerWith(), trackerWith({}, LIVE)]
-  for (const tracker of [file, live]) {
-    join(tracker, 40)
-    announce(tracker, 'p0', 1000, { slowPeers: ['p0'] })
+test('a peer that reports overload ends the trees, unless that may be a burst of the origin; in a live content it becomes a leaf', () => {
+  const overload = (tracker: SwarmTracker, isRoot: boolean, haveBytes = 0): string => {
+    const id = join(tracker, 40).find((one) => childrenOf(tracker, one).length > 0 && rootsOf(tracker).includes(one) === isRoot)!
+    announce(tracker, id, 1000, { slowPeers: [id], haveBytes })
+    return id
   }
-  assert.deepEqual([file.isMesh, live.isMesh, childrenOf(live, 'p0')], [true, false, []])
+  const [inner, root, ahead, live] = [trackerWith(), trackerWith(), trackerWith(), trackerWith({}, LIVE)]
+  overload(inner, false)
+  overload(root, true)
+  overload(ahead, true, STEP_BYTES)
+  const leaf = overload(live, true)
+  assert.deepEqual([inner.isMesh, root.isMesh, ahead.isMesh, live.isMesh, childrenOf(live, leaf)], [true, false, true, false, []])
+})
+
+test('the trees end for a peer that gets only a run or two in each period', () => {
+  const tracker = trackerWith()
+  const ids = join(tracker, 8)
+  for (let step = 1; step <= 6; step++)
+    for (const id of ids)
+      announce(tracker, id, step * STEP_MS, { haveBytes: id === 'p7' ? Math.ceil(1.5 * step) * RUN_BYTES : step * STEP_BYTES })
+  assert.ok(tracker.isMesh)
+})
+
+test('the trees end for a slow peer after the first one has finished, but not for one that keeps the pace', () => {
+  const isMeshAfter = (rate: number): boolean => {
+    const tracker = trackerWith()
+    join(tracker, 2)
+    for (let step = 1; step <= 9; step++) {
+      if (step <= 2) announce(tracker, 'p0', step * STEP_MS, { haveBytes: step * STEP_BYTES, isComplete: step === 2 })
+      announce(tracker, 'p1', step * STEP_MS, { haveBytes: 2 * step * STEP_BYTES * rate })
+    }
+    return tracker.isMesh
+  }
+  assert.deepEqual([isMeshAfter(0.1), isMeshAfter(1)], [true, false])
+})
+
+test('a peer that has found most of the content on its disk neither hides a slow one nor ends the trees', () => {
+  const isMeshAfter = (rate: number): boolean => {
+    const tracker = trackerWith()
+    const ids = join(tracker, 8)
+    for (let step = 1; step <= 12; step++) {
+      const steps = (id: string): number => (id === 'p0' ? 1000 : id === 'p7' ? rate * step : step)
+      for (const id of ids) announce(tracker, id, step * STEP_MS, { haveBytes: steps(id) * STEP_BYTES }, { sentBytes: step * STEP_BYTES })
+    }
+    return tracker.isMesh
+  }
+  assert.deepEqual([isMeshAfter(0.2), isMeshAfter(1)], [true, false])
+})
+
+test('the trees end when a burst reaches a peer faster than the content, and bursts keep to their budget', () => {
+  const contentBytes = 100 * STEP_BYTES
+  /** Every probe takes 1 ms, and its bytes pass at `rate` times the content's. */
+  const run = (
+    rate: number,
+    { canTakeMore = true, isHeldUp = true, contents = 1, options = {} } = {},
+  ): { isMesh: boolean; share: number } => {
+    const tracker = trackerWith({}, options)
+    const ids = join(tracker, 8)
+    let sentBytes = 0
+    for (let step = 1; step <= 100 && !tracker.isMesh; step++) {
+      let now = step * STEP_MS
+      const haveBytes = step * STEP_BYTES
+      const load = { haveBytes: contentBytes, isHeldUp, sentBytes: haveBytes, uplinkBytes: contents * haveBytes }
+      for (const id of ids) announce(tracker, id, now, { haveBytes }, load)
+      for (let probe; (probe = tracker.nextProbe(now)) !== undefined; sentBytes += probe.bytes) {
+        assert.ok(!rootsOf(tracker).includes(probe.to))
+        now += 1 + probe.bytes / ((rate * STEP_BYTES) / STEP_MS)
+        tracker.handle({ type: 'probed', from: probe.to, canTakeMore }, now)
+      }
+    }
+    return { isMesh: tracker.isMesh, share: sentBytes / contentBytes }
+  }
+  const equal = run(1)
+  assert.ok(!equal.isMesh && equal.share > 0.004 && equal.share < 0.0075, `bursts of ${equal.share} of the content`)
+  assert.ok(run(3).isMesh)
+  assert.ok(!run(3, { contents: 3 }).isMesh, 'other contents fill the link')
+  assert.deepEqual(run(3, { isHeldUp: false }), { isMesh: false, share: 0 }, 'the source is the limit')
+  assert.deepEqual(run(3, { canTakeMore: false }), { isMesh: false, share: 0 }, 'a peer with a limit on its rate')
+  assert.deepEqual(run(3, { options: LIVE }), { isMesh: false, share: 0 }, 'a live content')
 })
 
 test('while the origin is short of CPU, a fast transfer keeps its trees until a peer has fallen behind for long', () => {
   /** The step in which the trees end. One peer has 0.7 of the others' rate. */
-  const lastStep = (isShortOfCpu: boolean, rate: number): number => {
+  const lastStep = (cpuWaitMs: number, rate: number): number => {
     const tracker = trackerWith()
     const ids = join(tracker, 8)
-    const idle = { type: 'announce', zone: '', isComplete: false, lateStripes: [], slowPeers: [], lostPeers: [] } as const
     let step = 0
     while (!tracker.isMesh && ++step < 100) {
-      for (const id of ids) {
-        const message = { ...idle, address: `${id}:1`, haveBytes: step * STEP_BYTES * rate * (id === 'p7' ? 0.7 : 1) }
-        tracker.handle({ type: 'announce', from: id, message, isShortOfCpu }, step * STEP_MS)
-      }
+      for (const id of ids)
+        announce(tracker, id, step * STEP_MS, { haveBytes: step * STEP_BYTES * rate * (id === 'p7' ? 0.7 : 1) }, { cpuWaitMs })
     }
     return step
   }
-  assert.equal(lastStep(true, 1), lastStep(false, 1) + 9)
-  assert.equal(lastStep(true, 0.1), lastStep(false, 0.1), 'a slow transfer is not the cause of the shortage')
+  assert.equal(lastStep(15, 1), lastStep(1, 1) + 9)
+  assert.equal(lastStep(15, 0.1), lastStep(1, 0.1), 'a slow transfer is not the cause of the shortage')
+  assert.equal(lastStep(200, 0.1), 100, 'on an overloaded machine the trees stay')
 })
 
 test('in a live content, a peer that keeps starving its children becomes a leaf', () => {
@@ -370,7 +445,7 @@ void test('no peer is made a leaf if multicast reaches none of the tracked peers
 function meshOf(count: number, limits: Partial<TrackerLimits> = {}): { tracker: SwarmTracker; ids: string[] } {
   const tracker = trackerWith(limits)
   const ids = join(tracker, count)
-  announce(tracker, 'p0', 0, { slowPeers: ['p0'] })
+  announce(tracker, ids.at(-1)!, 0, { slowPeers: [ids.at(-1)!] })
   assert.ok(tracker.isMesh)
   return { tracker, ids }
 }

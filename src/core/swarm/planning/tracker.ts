@@ -3,8 +3,8 @@
  *
  * A peer joins by announcing itself, and gets a new plan whenever its place changes. There are two kinds of plan. Trees (`tree-plan.ts`)
  * cost the least, but give every peer the same load, so they suit only equal links. A mesh (`mesh-plan.ts`) lets each link carry what it
- * can. A swarm begins with trees, and becomes a mesh for good as soon as one peer cannot carry its load. A live content stays in its
- * trees, which have the least delay, and such a peer becomes a leaf.
+ * can. A swarm begins with trees, and becomes a mesh for good as soon as one peer cannot carry its load, or has room for more. A live
+ * content stays in its trees, which have the least delay, and such a peer becomes a leaf.
  *
  * The tracker holds nothing that the peers cannot tell it again: a restarted tracker plans from the announcements that come in. Peers go on
  * without it in the meantime. docs/specs/02-swarm.md §6.
@@ -13,8 +13,9 @@ import type { AnnounceMessage } from '../frames.ts'
 import { MeshPlan } from './mesh-plan.ts'
 import type { StripeForest } from './stripe-forest.ts'
 import { DEFAULT_TRACKER_LIMITS } from './tracker-types.ts'
-import type { TrackedPeer, TrackerInput, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
+import type { Probe, TrackedPeer, TrackerInput, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 import { TreePlan } from './tree-plan.ts'
+import { TreeProbes } from './tree-probes.ts'
 
 /** An accusation cannot be checked, so one peer is believed only this often. */
 const MAX_ACCUSATIONS = 4
@@ -23,6 +24,7 @@ export class SwarmTracker {
   readonly #options: TrackerOptions
   readonly #limits: TrackerLimits
   readonly #trees: TreePlan
+  readonly #probes: TreeProbes
   readonly #canMesh: boolean
   /** Once there is a mesh, the trees are no longer kept up. */
   #mesh: MeshPlan | undefined
@@ -37,8 +39,9 @@ export class SwarmTracker {
   constructor(options: TrackerOptions) {
     this.#options = options
     this.#limits = { ...DEFAULT_TRACKER_LIMITS, ...options.limits }
-    this.#trees = new TreePlan(options, this.#limits)
     this.#canMesh = options.canMesh === true && options.isLive !== true
+    this.#trees = new TreePlan(options, this.#limits)
+    this.#probes = new TreeProbes(this.#trees.forest)
   }
 
   get isMesh(): boolean {
@@ -63,11 +66,19 @@ export class SwarmTracker {
     return this.#outputs.splice(0)
   }
 
+  /** The probe that the origin should send now, if any. The driver asks after each input, and must answer each probe with `probed`. */
+  nextProbe(now: number): Probe | undefined {
+    return this.#mayProbe(now) ? this.#probes.next(now) : undefined
+  }
+
   handle(input: TrackerInput, now: number): void {
     switch (input.type) {
       case 'announce':
-        if (input.isShortOfCpu === true) this.#trees.lag.shortOfCpuAt = now
+        if (input.origin !== undefined) for (const part of [this.#trees.lag, this.#probes]) part.note(input.origin, now)
         this.#announce(input.from, input.message, now)
+        break
+      case 'probed':
+        if (this.#probes.answered(input.from, input.canTakeMore, now) && this.#mayProbe(now)) this.#becomeMesh()
         break
       case 'banned':
         this.#banned.add(input.id)
@@ -98,7 +109,12 @@ export class SwarmTracker {
     if (this.#mesh !== undefined) return this.#mesh.reported(id, message, now)
     const strained = this.#trees.reported(id, message, now)
     if (!this.#canMesh) for (const node of strained) this.#trees.makeLeaf(node)
-    else if (strained.length > 0) this.#becomeMesh()
+    else if (strained.length > 0 && !this.#trees.lag.isStarved(now)) this.#becomeMesh()
+  }
+
+  #mayProbe(now: number): boolean {
+    const { lag } = this.#trees
+    return this.#canMesh && !this.isMesh && this.#covered.size === 0 && !lag.isUnsteady(now) && !lag.isStarved(now)
   }
 
   #becomeMesh(): void {

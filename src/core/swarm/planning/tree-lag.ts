@@ -4,6 +4,7 @@
  * On equal links every peer is a fixed time behind the first one, however deep it stands. Behind a link that is too slow, that lag keeps
  * growing. The cause need not be known: a slow downlink, a thin uplink and a shared link all look like this. docs/specs/02-swarm.md §6.
  */
+import type { OriginLoad } from './tracker-types.ts'
 
 /** A peer falls behind if it gains less than this share of what the leader gains, in `PERIODS` periods in a row. */
 const KEEPING_UP = 0.8
@@ -22,6 +23,9 @@ const MAX_PERIOD_MS = 3000
 const LONG_PERIOD_MS = 1500
 /** Below this rate a transfer takes little CPU, bytes per ms. */
 const FAST_RATE = 6000
+/** Timers run about 1 ms late on a machine with free cores. Above these delays it is short of CPU, or starved of it. */
+const SHORT_WAIT_MS = 4
+const STARVED_WAIT_MS = 100
 /** A shortage counts for this long, because the origin has nothing left to send before the last peers have it all. */
 const SHORTAGE_MS = 5000
 
@@ -38,8 +42,6 @@ interface Progress {
 }
 
 export class TreeLag {
-  /** When the origin was last short of CPU, ms. */
-  shortOfCpuAt: number = -Infinity
   readonly #runBytes: number
   #periodMs: number
   #startedAt: number | undefined
@@ -47,32 +49,54 @@ export class TreeLag {
   /** The most bytes that a peer has, and when the first came. */
   #leaderBytes = 0
   #firstAt = 0
+  /** The origin's sent bytes. A peer that has more has found them on its own disk, and they do not count for the lead. */
+  #sentBytes = Infinity
+  /** When the origin was last short of CPU, and when it was last starved of it, ms. */
+  #shortAt = -Infinity
+  #starvedAt = -Infinity
+  /** The end of the first peer. From then on the leader is taken to go on at that peer's average rate. */
+  #end: { readonly at: number; readonly bytes: number } | undefined
 
   constructor(runBytes: number, periodMs: number) {
     this.#runBytes = runBytes
     this.#periodMs = periodMs
   }
 
-  /** Notes the progress of a peer that is still receiving, and returns whether it keeps falling behind. */
-  isFallingBehind(id: string, bytes: number, now: number): boolean {
-    this.#startedAt ??= now
-    // On long paths the first run takes several round trips, and so does each step of the growing windows.
-    if (this.#leaderBytes === 0 && bytes > 0) this.#periodMs = Math.max(this.#periodMs, Math.min(MAX_PERIOD_MS, now - this.#startedAt))
-    if (this.#leaderBytes === 0) this.#firstAt = now
-    const leaderBytes = (this.#leaderBytes = Math.max(this.#leaderBytes, bytes))
+  /** Notes the progress of a peer, and returns whether it keeps falling behind. */
+  isFallingBehind(id: string, bytes: number, isComplete: boolean, now: number): boolean {
     const last = this.#peers.get(id)
+    if (isComplete) {
+      if (last !== undefined && last.bytes > 0) this.#end ??= { at: now, bytes: this.#lead(bytes, now) }
+      return false
+    }
+    const leaderBytes = this.#lead(bytes, now)
     let slowPeriods = 0
-    const rate = last === undefined || now === last.at ? 0 : (bytes - last.bytes) / (now - last.at)
+    const gain = bytes - (last?.bytes ?? bytes)
+    const rate = last === undefined || now === last.at ? 0 : gain / (now - last.at)
     // The first runs of a peer come when the trees above it have filled.
     if (last !== undefined && last.bytes > 0) {
       const leaderGain = leaderBytes - last.leaderBytes
       if (now - last.at < this.#periodMs || leaderGain < PERIOD_RUNS * this.#runBytes) return false
-      if (bytes - last.bytes < KEEPING_UP * leaderGain && rate <= SPEEDING_UP * last.rate)
-        slowPeriods = last.slowPeriods + (last.hasBacklog ? BAD_PERIOD : 1) * (2 * (bytes - last.bytes) < leaderGain ? BAD_PERIOD : 1)
+      // One run more than before may be chance.
+      const isSpeedingUp = gain - this.#runBytes > SPEEDING_UP * last.rate * (now - last.at)
+      if (bytes < leaderBytes && gain < KEEPING_UP * leaderGain && !isSpeedingUp)
+        slowPeriods = last.slowPeriods + (last.hasBacklog ? BAD_PERIOD : 1) * (2 * gain < leaderGain ? BAD_PERIOD : 1)
     }
     this.#peers.set(id, { at: now, bytes, leaderBytes, rate, slowPeriods, hasBacklog: false })
     const times = this.isUnsteady(now) ? MAX_TIMES : 1 + Math.floor((now - this.#firstAt) / (HELD_MS + this.#periodMs))
     return slowPeriods >= PERIODS * Math.min(MAX_TIMES, times)
+  }
+
+  /** Notes a peer's bytes, and returns the leader's. */
+  #lead(bytes: number, now: number): number {
+    this.#startedAt ??= now
+    // On long paths the first run takes several round trips, and so does each step of the growing windows.
+    if (this.#leaderBytes === 0 && Math.min(bytes, this.#sentBytes) > 0)
+      this.#periodMs = Math.max(this.#periodMs, Math.min(MAX_PERIOD_MS, now - this.#startedAt))
+    if (this.#leaderBytes === 0) this.#firstAt = now
+    const end = this.#end
+    const goneOnBytes = end === undefined ? 0 : (end.bytes * (now - this.#firstAt)) / Math.max(this.#periodMs, end.at - this.#firstAt)
+    return (this.#leaderBytes = Math.max(this.#leaderBytes, Math.min(bytes, this.#sentBytes), goneOnBytes))
   }
 
   /**
@@ -81,7 +105,18 @@ export class TreeLag {
    */
   isUnsteady(now: number): boolean {
     const isFast = this.#leaderBytes > FAST_RATE * (now - this.#firstAt)
-    return this.#periodMs > LONG_PERIOD_MS || (isFast && now - this.shortOfCpuAt < SHORTAGE_MS)
+    return this.#periodMs > LONG_PERIOD_MS || (isFast && now - this.#shortAt < SHORTAGE_MS)
+  }
+
+  /** Whether the origin's machine is so overloaded that no measurement says anything about the links. */
+  isStarved(now: number): boolean {
+    return now - this.#starvedAt < SHORTAGE_MS
+  }
+
+  note({ cpuWaitMs, sentBytes }: OriginLoad, now: number): void {
+    this.#sentBytes = sentBytes
+    if (cpuWaitMs > SHORT_WAIT_MS) this.#shortAt = now
+    if (cpuWaitMs > STARVED_WAIT_MS) this.#starvedAt = now
   }
 
   /** A parent says that runs pile up for the peer. */

@@ -15,6 +15,8 @@ const MAX_COMPLAINTS = 3
 const COMPLAINT_PAUSES = 4
 /** Limit for the peers that are moved down in one stripe at a time, to make way for a peer that multicast reaches. */
 const MAX_UNCOVERED_MOVES = 8
+/** A child with less than this share of its parent's bytes is far behind. */
+const FAR_BEHIND_SHARE = 0.25
 /** The most recent children of the origin that are named to a new one. */
 const MAX_ROOTS = 6
 
@@ -94,11 +96,20 @@ export class TreePlan {
       if (member.extra.delete(lost)) this.#giveNeighbours(member)
       for (const [stripe, parent] of node.parents.entries()) if (parent?.id === lost) this.forest.reparent(node, stripe)
     }
-    for (const slow of slowPeers) if (this.forest.nodes.get(slow)?.parents.includes(node) === true) this.lag.noteBacklog(slow)
-    const isBehind = !node.isComplete && this.lag.isFallingBehind(id, haveBytes, now)
+    const isOverloaded = slowPeers.includes(id)
+    for (const children of node.children)
+      for (const child of children) if (isOverloaded || slowPeers.includes(child.id)) this.lag.noteBacklog(child.id)
+    const isBehind = this.lag.isFallingBehind(id, haveBytes, node.isComplete, now)
     const blamed = lateStripes.flatMap((stripe) => this.#late(member, stripe, now))
-    if (this.lag.isUnsteady(now) && this.#options.isLive !== true) return isBehind ? [node] : []
-    return isBehind || slowPeers.includes(id) ? [node, ...blamed] : blamed
+    const isLive = this.#options.isLive === true
+    if (this.lag.isUnsteady(now) && !isLive) return isBehind ? [node] : []
+    return isBehind || (isOverloaded && (isLive || !this.#isBurst(node))) ? [node, ...blamed] : blamed
+  }
+
+  /** Whether a peer's overload may be a burst of a strong origin, with which the trees keep up all the same. */
+  #isBurst({ parents, children, haveBytes }: ForestNode): boolean {
+    const isFarBehind = (child: ForestNode): boolean => child.haveBytes < FAR_BEHIND_SHARE * haveBytes
+    return parents.includes(this.forest.origin) && !children.some((some) => [...some].some(isFarBehind))
   }
 
   /**

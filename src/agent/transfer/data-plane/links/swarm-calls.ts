@@ -7,6 +7,8 @@ export interface SwarmCalls {
   'swarm.head': { swarmId: string; proofs: string | undefined }
   /** Tells a tracker of a peer that sent wrong bytes (docs/specs/02-swarm.md §6). */
   'swarm.accuse': { swarmId: string; peer: string }
+  /** Tests a peer's spare capacity (docs/specs/02-swarm.md §6). The answer is false if the peer limits its download rate. */
+  'swarm.probe': { padding: string }
   /** Opens a bundle. The answer says whether the receiver accepts it. */
   'swarm.lanes': { swarmId: string; token: string }
   /** Ends a bundle after so many bytes. The answer is the other end's total. */
@@ -20,6 +22,7 @@ export type Unchecked<Name extends keyof SwarmCalls> = Partial<Record<keyof Swar
 export const SWARM_CALL_TIMEOUTS_MS: Readonly<Record<keyof SwarmCalls, number>> = {
   'swarm.head': 10_000,
   'swarm.accuse': 10_000,
+  'swarm.probe': 10_000,
   'swarm.lanes': 30_000,
   'swarm.lanes-end': 30_000,
   'swarm.close': 10_000,

@@ -11,6 +11,7 @@ import type { Session } from '../sessions/session.ts'
 const SOON = Promise.resolve()
 
 export class Pump {
+  sentBytes = 0
   readonly #uploadLimit: RateLimit
   readonly #now: () => number
   readonly #offers: Map<Link, Set<Session>> = new Map()
@@ -58,6 +59,7 @@ export class Pump {
       const bytes = session.sendNext(link, this.#now())
       if (bytes > 0) {
         offered.add(session)
+        this.sentBytes += bytes
         this.#uploadLimit.take(bytes)
         session.uploadLimit.take(bytes)
       }

@@ -5,7 +5,7 @@
 import { Random } from '../../../../core/lib/random.ts'
 import { withoutMesh, type AnnounceMessage, type SwarmMessage } from '../../../../core/swarm/frames.ts'
 import type { PeerOutput } from '../../../../core/swarm/peer-types.ts'
-import type { TrackerOutput } from '../../../../core/swarm/planning/tracker-types.ts'
+import type { Probe, TrackerInput, TrackerOutput } from '../../../../core/swarm/planning/tracker-types.ts'
 import { SwarmTracker } from '../../../../core/swarm/planning/tracker.ts'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import { deserialiseError, fail, type PolycastError } from '../../../base/errors.ts'
@@ -200,12 +200,34 @@ export class SessionPeers {
       return this.linkClosed(old)
     }
     this.#tracked.set(link.name, link)
+    const { peer, sentBytes, uploadBytesPerSec, host } = session
+    const { cpuWaitMs, haveBytes, isHeldUp } = peer.load
+    const origin = {
+      cpuWaitMs,
+      haveBytes,
+      isHeldUp: isHeldUp && uploadBytesPerSec === Infinity,
+      sentBytes,
+      uplinkBytes: host.uplinkBytes(),
+    }
+    this.#track({ type: 'announce', from: link.name, message, origin })
+    session.multicast?.candidatesChanged()
+  }
+
+  #track(input: TrackerInput): void {
+    const { host, swarmId } = this.#session
     const tracker = this.tracker!
     const wasMesh = tracker.isMesh
-    tracker.handle({ type: 'announce', from: link.name, message, isShortOfCpu: session.peer.isShortOfCpu }, session.host.now())
-    if (tracker.isMesh && !wasMesh) session.host.becameMesh(session.swarmId)
-    session.flush()
-    session.multicast?.candidatesChanged()
+    tracker.handle(input, host.now())
+    if (tracker.isMesh && !wasMesh) host.becameMesh(swarmId)
+    this.#session.flush()
+    const probe = tracker.nextProbe(host.now())
+    if (probe !== undefined) void this.#probe(probe)
+  }
+
+  async #probe({ to, bytes }: Probe): Promise<void> {
+    const link = this.#tracked.get(to)
+    const canTakeMore = await (link === undefined ? Promise.resolve(false) : this.#session.host.probe(link, bytes))
+    if (!this.#session.isEnded) this.#track({ type: 'probed', from: to, canTakeMore })
   }
 
   /** Both ends forget each other. The peer announces itself again after a pause. */

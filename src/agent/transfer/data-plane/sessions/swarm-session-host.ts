@@ -37,6 +37,8 @@ export interface SessionHost<Session> {
   uploadLimitOf(swarmId: string): RateLimit
   /** The upload limit for all contents together; Infinity for none. */
   uploadBytesPerSec(): number
+  /** The bytes of all contents that this thread has sent. */
+  uplinkBytes(): number
   /** Whether an order on this node follows the content's swarm. */
   isWatched(swarmId: string): boolean
   /** Bytes were sent by multicast: the upload rate holds for all together. */
@@ -45,6 +47,8 @@ export interface SessionHost<Session> {
   becameMesh(swarmId: string): void
   /** Tells the tracker at the other end of a link that the peer `name` sent wrong bytes. */
   accuse(tracker: Link, swarmId: string, name: string): void
+  /** Sends so many bytes of padding, and resolves with whether the other end could take more. Never rejects. */
+  probe(link: Link, bytes: number): Promise<boolean>
   /** The session begins or ceases to use a link. */
   linkChanged(session: Session, link: Link): void
   sessionEnded(session: Session): void
@@ -61,6 +65,8 @@ export interface SessionState {
   readonly lanes: SessionLanes
   readonly multicast: ContentMulticast | undefined
   readonly arrivals: Arrivals
+  readonly sentBytes: number
+  readonly uploadBytesPerSec: number
   readonly isEnded: boolean
   readonly isFinished: boolean
   handle(input: PeerInput): void

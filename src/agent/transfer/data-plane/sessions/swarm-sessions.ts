@@ -366,15 +366,18 @@ export class SwarmSessions {
       isWatched: (swarmId) => this.#isWatched(swarmId),
       uploadLimitOf: (swarmId) => this.#rates.limitOf(swarmId),
       uploadBytesPerSec: () => host.uploadLimit.bytesPerSec,
+      uplinkBytes: () => this.pump.sentBytes,
       peerDropped: (peer, swarmId, reason) => {
         this.#ended.droppedPeers++
         host.log('warn', `peer ${peer} was dropped: ${reason}`, { logCode: 'peer-dropped', peer, content: swarmId, reason })
       },
-      becameMesh: (content) => host.log('info', 'a peer cannot keep up, so the swarm becomes a mesh', { content }),
+      becameMesh: (content) => host.log('info', 'the links are uneven, so the swarm becomes a mesh', { content }),
       accuse: (tracker, swarmId, peer) => {
         // An older tracker does not know the call, and any tracker may be gone. This node has dropped the peer either way.
         host.calls.ask(tracker, 'swarm.accuse', { swarmId, peer }).catch(() => undefined)
       },
+      // An older agent does not know the call, and any peer may be gone.
+      probe: async (link, bytes) => (await host.calls.ask(link, 'swarm.probe', { padding: ' '.repeat(bytes) }).catch(() => false)) === true,
       linkChanged: (session, link) => this.meters.linkChanged(session, link),
       sessionEnded: (session) => {
         this.meters.end(session)

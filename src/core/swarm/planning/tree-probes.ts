@@ -1,0 +1,91 @@
+/**
+ * Finds quick peers that wait for slow ones at the top of the trees.
+ *
+ * If the origin's children are equally slow, all peers move at their pace, and nobody falls behind. So the origin looks for a peer whose
+ * links have no queue, and sends it a burst of padding. If that passes faster than all that the origin sends, both ends have room.
+ * docs/specs/02-swarm.md §6.
+ */
+import type { ForestNode, StripeForest } from './stripe-forest.ts'
+import type { OriginLoad, Probe } from './tracker-types.ts'
+
+/** The origin's rate is that of the last period of at least this length, or its average over all periods if that is more. */
+const PERIOD_MS = 400
+/** A peer gets a burst if it answers an empty probe within this many times the quickest of such answers, plus 1 ms. */
+const QUICK_TIMES = 2
+/** A burst has the bytes that the origin sends in `BURST_MS` and `BURST_TRIPS` round trips. */
+const BURST_MS = 20
+const BURST_TRIPS = 3
+const MAX_BURST_BYTES = 1_000_000
+/** A peer has room if its burst passes at this many times the origin's rate. */
+const ROOM_TIMES = 1.3
+/** Bursts delay the content on equal links. So they may take this share of its bytes at once, and half as much while it flows. */
+const BUDGET_SHARE = 0.005
+/** A round ends with a burst, or after this many empty probes. A pause of one period keeps a busy moment from spoiling all bursts. */
+const ROUND_PROBES = 8
+
+export class TreeProbes {
+  readonly #forest: StripeForest
+  /** The starts of the first period and of the current one, since runs have waited for the links. */
+  #marks: { readonly at: number; readonly bytes: number }[] = []
+  /** Bytes per ms; 0 until two periods have passed. */
+  #rate = 0
+  #budgetBytes = 0
+  #spentBytes = 0
+  /** The peers that are still to be probed, before all have their turn again. */
+  #waiting: ForestNode[] = []
+  /** The probe under way. A burst must be answered within `inTimeMs`, which is 0 for an empty probe. */
+  #open: { readonly to: string; readonly at: number; readonly inTimeMs: number } | undefined
+  /** The peer whose burst is next. */
+  #due: { readonly to: string; readonly tripMs: number } | undefined
+  #quickestMs = Infinity
+  #emptyProbes = 0
+  #nextAt = -Infinity
+
+  constructor(forest: StripeForest) {
+    this.#forest = forest
+  }
+
+  note({ isHeldUp, haveBytes, sentBytes, uplinkBytes }: OriginLoad, now: number): void {
+    this.#budgetBytes = BUDGET_SHARE * (haveBytes + Math.min(haveBytes, sentBytes) / 2)
+    const marks = isHeldUp ? this.#marks : []
+    if (now - (marks.at(-1)?.at ?? -Infinity) < PERIOD_MS) return
+    this.#rate = marks.length < 2 ? 0 : Math.max(...marks.map(({ at, bytes }) => (uplinkBytes - bytes) / (now - at)))
+    this.#marks = isHeldUp ? [...marks.slice(0, 1), { at: now, bytes: uplinkBytes }] : []
+  }
+
+  /** The probe to send now, if any. */
+  next(now: number): Probe | undefined {
+    const rate = this.#rate
+    if (this.#open !== undefined || now < this.#nextAt || rate === 0) return undefined
+    const due = this.#due
+    this.#due = undefined
+    const burstBytes = Math.min(MAX_BURST_BYTES, Math.ceil(rate * (BURST_MS + BURST_TRIPS * (due?.tripMs ?? 0))))
+    // No single burst may use up the budget.
+    const to = this.#spentBytes + 2 * burstBytes > this.#budgetBytes ? undefined : (due?.to ?? this.#nextPeer())
+    if (to === undefined) return undefined
+    const bytes = due === undefined ? 0 : burstBytes
+    this.#spentBytes += bytes
+    this.#open = { to, at: now, inTimeMs: bytes / rate / ROOM_TIMES }
+    return { to, bytes }
+  }
+
+  /** Takes the answer to a probe, and returns whether it shows that the peer has room. */
+  answered(id: string, canTakeMore: boolean, now: number): boolean {
+    const open = this.#open
+    if (open?.to !== id) return false
+    const tookMs = now - open.at
+    this.#open = undefined
+    if (canTakeMore && open.inTimeMs === 0) {
+      this.#quickestMs = Math.min(this.#quickestMs, tookMs)
+      if (tookMs <= QUICK_TIMES * this.#quickestMs + 1) this.#due = { to: id, tripMs: tookMs }
+    }
+    if (open.inTimeMs > 0 || ++this.#emptyProbes % ROUND_PROBES === 0) this.#nextAt = now + PERIOD_MS
+    return canTakeMore && tookMs < open.inTimeMs
+  }
+
+  #nextPeer(): string | undefined {
+    const { nodes, origin } = this.#forest
+    if (this.#waiting.length === 0) this.#waiting = [...nodes.values()].filter((one) => !one.isComplete && !one.parents.includes(origin))
+    return this.#waiting.pop()?.id
+  }
+}
