@@ -15,6 +15,7 @@ interface Network {
   readonly receiver: (k: number) => number
   readonly session: number
   readonly source?: number
+  readonly limit?: number
 }
 
 interface Delivery {
@@ -50,7 +51,13 @@ function deliver(at: Network | ((ms: number) => Network), delivery: Delivery = {
       panel = new Map(have.flatMap((bytes, k) => (bytes < totalBytes ? [[`n${k}`, bytes - (bytes % RUN_BYTES)] as const] : [])))
     const sample: WaySample = {
       ...{ receivers: panel.size, panel, haveBytes: panel.get(`n${middle}`)!, totalBytes, readableBytes, runBytes: RUN_BYTES },
-      ...{ sentBytes, acknowledgedBytes: sentBytes, sessionBytes, isSessionWaiting: false, limitBytesPerSec: Infinity },
+      ...{
+        sentBytes,
+        acknowledgedBytes: sentBytes,
+        sessionBytes,
+        isSessionWaiting: false,
+        limitBytesPerSec: (network.limit ?? Infinity) * MB,
+      },
       ...{ areReportsFresh: reportMs === STEP_MS, areReceiversBusy: false, isOriginBusy: false },
     }
     rule.observe({ ...sample, ...delivery.sample }, startAt + ms)
@@ -178,6 +185,12 @@ test('a swarm at the rate limit gets no trial, and a session at the limit gives 
   assert.deepEqual(deliver(swarm, limited).choices, [])
   const { choices, finding } = deliver({ origin: 2, receiver: () => 0.2, session: 2 }, limited)
   assert.deepEqual([choices, finding], [WON, undefined])
+})
+
+test('a content whose rate limit has changed leaves no finding', () => {
+  const limitedUntil = (endMs: number) => deliver((ms) => ({ ...THIN, limit: ms < endMs ? 20 : Infinity }))
+  assert.notEqual(limitedUntil(Infinity).finding, undefined)
+  assert.deepEqual([limitedUntil(1000).choices, limitedUntil(1000).finding], [WON, undefined])
 })
 
 test('a slow source is no evidence, with a known length or without', () => {

@@ -110,6 +110,9 @@ export class WayChoice {
   #trialAt = -Infinity
   #pauseMs = PAUSE_MS
   #hasChanged = false
+  /** The rate limit at the last sample. Once it has changed, the two ways were not measured under the same conditions. */
+  #limitBytesPerSec: number | undefined
+  #hasLimitChanged = false
 
   /** The same object until the way or its reason changes. */
   get choice(): Choice {
@@ -135,6 +138,11 @@ export class WayChoice {
 
   observe(sample: WaySample, now: number): void {
     if (this.#finding !== undefined && now - this.#finding.at > FINDING_MS) this.#finding = undefined
+    if (sample.limitBytesPerSec !== (this.#limitBytesPerSec ?? sample.limitBytesPerSec)) {
+      this.#hasLimitChanged = true
+      this.resume(now)
+    }
+    this.#limitBytesPerSec = sample.limitBytesPerSec
     const isSourceBound = sample.readableBytes - sample.haveBytes < MIN_BACKLOG_BYTES
     if (this.#choice.way === 'swarm') this.#observeSwarm(sample, isSourceBound, now)
     else this.#observeSession(sample, isSourceBound || sample.isSessionWaiting, now)
@@ -208,7 +216,8 @@ export class WayChoice {
     if (sessionBytesPerSec === undefined) return
     const rates = { reason: 'compared', swarmBytesPerSec, sessionBytesPerSec } as const
     const isFaster = sessionBytesPerSec >= KEEP_GAIN * swarmBytesPerSec
-    if (sessionBytesPerSec < LIMITED_SHARE * sample.limitBytesPerSec) this.#finding = { swarmBytesPerSec, sessionBytesPerSec, at }
+    if (!this.#hasLimitChanged && sessionBytesPerSec < LIMITED_SHARE * sample.limitBytesPerSec)
+      this.#finding = { swarmBytesPerSec, sessionBytesPerSec, at }
     if (isFaster && !hasWon) {
       this.#choice = { way: 'multicast', ...rates }
       this.#window.restart(now - SESSION_WINDOW_MS)
