@@ -153,7 +153,8 @@ test('members and contents', async (t) => {
     error: {
       code: 'content-not-found',
       message: `There is no content ${short} here.`,
-      advice: 'List the contents of a node with: polycast content ls; list the members with: polycast members',
+      advice:
+        'List the contents of a node with: polycast content ls; list the members with: polycast members. In a secured cluster, a delivered content is hidden from members that no delivery of it was for.',
       exitCode: 1,
       isRetryable: false,
       params: { id: short, where: 'here' },

@@ -222,7 +222,8 @@ export const ERRORS = {
   // Contents and the store.
   'content-not-found': {
     message: 'There is no content {id} {where}.',
-    advice: 'List the contents of a node with: polycast content ls; list the members with: polycast members',
+    advice:
+      'List the contents of a node with: polycast content ls; list the members with: polycast members. In a secured cluster, a delivered content is hidden from members that no delivery of it was for.',
     status: 404,
   },
   'content-ambiguous': {
