@@ -10,6 +10,7 @@ import { Cluster, until, type Agent } from '../testing/cluster.ts'
 /** The threads of an agent by their ids, which go by the order of their starts. The data plane's has only loaded its code. */
 const THREADS = ['main', 'gossip', 'data'] as const
 const WATCHED_MS = 6000
+const ANSWER_MS = 1000
 /** Timers that may fire per second: in the main thread the lock's heartbeat, in gossip's the turns of probes and of state. */
 const MAX_TIMERS_PER_SEC = { main: 0.9, gossip: 3, data: 0 }
 /** Timers of the start that may still fire during the watch: one saves the code cache, and one sets V8's flags. */
@@ -103,7 +104,11 @@ test('an idle agent is woken by few timers, and has loaded nothing that it does 
 async function countsOf(agent: Agent, directory: string): Promise<Counts[]> {
   const files = THREADS.map((_, id) => path.join(directory, `thread-${id}`))
   await Promise.all(files.map((file) => rm(file, { force: true })))
-  process.kill(agent.pid!, 'SIGWINCH')
-  await until('all threads have told their counts', () => files.every((file) => existsSync(file)))
+  // The data plane's thread may still be starting, and miss a signal.
+  await until('all threads have told their counts', async () => {
+    agent.signal('SIGWINCH')
+    await delay(ANSWER_MS)
+    return files.every((file) => existsSync(file))
+  })
   return Promise.all(files.map(async (file) => JSON.parse(await readFile(file, 'utf8')) as Counts))
 }
