@@ -8,6 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { median } from '../bed.mjs'
 
 const LAST_RELEASE = '80253fad'
 const MAX_RATIO = 1.05
@@ -27,11 +28,11 @@ console.log('| work | this checkout, s | the release, s | ratio |\n| --- | --- |
 for (const { work, args, turns } of ROWS) {
   const [ours, theirs] = [[], []]
   for (let turn = 0; turn < turns; turn++) {
-    const pair = [() => ours.push(seconds(ROOT, args)), () => theirs.push(seconds(released, args))]
+    const pair = [() => ours.push(deliver(ROOT, args)), () => theirs.push(deliver(released, args))]
     // The second of two runs may find the machine warmer, so they swap places.
     for (const run of turn % 2 === 0 ? pair : pair.toReversed()) run()
   }
-  const ratio = median(ours) / median(theirs)
+  const ratio = median(ours, 'makespan') / median(theirs, 'makespan')
   console.log(`| ${work} | ${spread(ours)} | ${spread(theirs)} | ${ratio.toFixed(2)}${ratio > MAX_RATIO ? ' SLOWER' : ''} |`)
   if (ratio > MAX_RATIO) process.exitCode = 1
 }
@@ -48,18 +49,15 @@ function build(commit) {
   return folder
 }
 
-/** The time until the last of the new agents has the file. Throws if one has not. */
-function seconds(checkout, args) {
+/** One delivery to new agents. `makespan` is the time until the last one has the file. Throws if one has not. */
+function deliver(checkout, args) {
   const output = execFileSync(process.execPath, ['bench/deliver/run.mjs', ...args], { cwd: checkout, encoding: 'utf8' })
   const { makespan, failures } = JSON.parse(output.trim().split('\n').at(-1))
   if (failures > 0 || !(makespan > 0)) throw new Error(`a delivery in ${checkout} has failed: ${output}`)
-  return makespan
+  return { makespan }
 }
 
-function median(times) {
-  return times.toSorted((a, b) => a - b)[Math.floor(times.length / 2)]
-}
-
-function spread(times) {
-  return `${median(times).toFixed(2)} (${Math.min(...times).toFixed(2)} to ${Math.max(...times).toFixed(2)})`
+function spread(runs) {
+  const times = runs.map(({ makespan }) => makespan)
+  return `${median(runs, 'makespan').toFixed(2)} (${Math.min(...times).toFixed(2)} to ${Math.max(...times).toFixed(2)})`
 }
