@@ -12,6 +12,18 @@ test('this engine knows all that it is told: it says so where it does not, but g
   assert.deepEqual({ status, stdout, stderr }, { status: 0, stdout: '', stderr: '' })
 })
 
+test('lifted flags give the engine its first cache tag again', () => {
+  const script = `import { liftTuning, tuneEngine } from '${new URL('v8-tuning.js', import.meta.url).href}'
+    import { cachedDataVersionTag as tag } from 'node:v8'
+    const usual = tag()
+    tuneEngine()
+    const tuned = tag()
+    liftTuning(usual)
+    console.log(tuned === usual, tag() === usual)`
+  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8', timeout: 60_000 })
+  assert.deepEqual({ stdout, stderr }, { stdout: 'false true\n', stderr: '' })
+})
+
 test('an agent whose installation lacks the binary of the hash says what to do', () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [path.join(import.meta.dirname, 'main.js'), 'agent', '--print-config'], {
     encoding: 'utf8',

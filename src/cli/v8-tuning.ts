@@ -1,25 +1,26 @@
 /**
  * Sets V8's flags for an agent. They also apply to its threads.
  *
- * They are set only after the start. With any flag changed, V8 refuses the compiled code that Node brings for its own modules, and
- * each of them is parsed anew. That would add a third to the CPU of a start.
+ * They are set only after the start, and lifted while a thread starts. With any flag changed, V8 refuses the compiled code that Node brings
+ * for its own modules, and each of them is parsed anew. That would add a third to the CPU of the agent's start, and double that of a thread's.
  */
-import { setFlagsFromString } from 'node:v8'
+import { cachedDataVersionTag, setFlagsFromString } from 'node:v8'
 
-const FLAGS = [
+/** Each flag as it is set, and as it is by default. */
+const FLAGS: readonly (readonly [tuned: string, usual: string])[] = [
   // Young generations stay small instead of growing to 16 MiB, since delivered bytes bypass the heaps. Deliveries cost the same CPU.
-  '--semi-space-growth-factor=1',
+  ['--semi-space-growth-factor=1', '--semi-space-growth-factor=2'],
   // Each thread collects once when it rests (rest-collector.ts), so V8 need not do that three times more.
-  '--no-memory-reducer',
+  ['--no-memory-reducer', '--memory-reducer'],
   // A heap is collected when it has doubled. By default it may grow fourfold, so a burst of deliveries left 100 MB of garbage behind.
-  '--heap-growing-percent=100',
+  ['--heap-growing-percent=100', '--heap-growing-percent=0'],
   // Code that has not run for minutes stays compiled, so a delivery after a quiet hour needs no parsing (8 % of the CPU of 64 agents).
-  '--no-flush-bytecode',
+  ['--no-flush-bytecode', '--flush-bytecode'],
   // A function must run four times as long as by default before it is optimised. In a delivery of seconds, optimising costs more than it
   // brings: a third of the CPU of 17 agents on two cores with 1,000 small files (5.0 CPU seconds with this flag, 5.7 without).
   // A long delivery pays the same, only later (512 MB to 4 receivers without a limit: no difference).
   // Later engines lack the flag: V8 11.8, in Node 21, counts calls instead.
-  ...(parseInt(process.versions.node, 10) < 21 ? ['--interrupt-budget=270336'] : []),
+  ...(parseInt(process.versions.node, 10) < 21 ? [['--interrupt-budget=270336', '--interrupt-budget=67584'] as const] : []),
 ]
 
 /** By then each thread has saved the compiled code of its start, which fits only the flags that it was made with. */
@@ -31,5 +32,12 @@ export function tuneEngineSoon(): void {
 }
 
 export function tuneEngine(): void {
-  for (const flag of FLAGS) setFlagsFromString(flag)
+  for (const [tuned] of FLAGS) setFlagsFromString(tuned)
+}
+
+/** Lifts the flags for a few seconds, if they are set. `usualTag` is V8's `cachedDataVersionTag` without them. */
+export function liftTuning(usualTag: number): void {
+  if (cachedDataVersionTag() === usualTag) return
+  for (const [, usual] of FLAGS) setFlagsFromString(usual)
+  tuneEngineSoon()
 }

@@ -9,7 +9,9 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { cachedDataVersionTag } from 'node:v8'
 import type * as Threads from 'node:worker_threads'
+import { liftTuning } from '../v8-tuning.ts'
 import { BundleFile, readerOf, type ReadBytes } from './bundle-file.ts'
 import { CodeCache } from './code-cache.ts'
 import { guardAgainstEarlySignals } from './early-signals.ts'
@@ -19,6 +21,8 @@ interface Opened {
   readonly folder: string
   /** The single executable has none: it carries the bundle. */
   readonly descriptor: number | undefined
+  /** V8's version and flags at the start of the process. */
+  readonly engineTag: number
   /** The id of the build that the main thread runs. */
   readonly id?: string
 }
@@ -40,6 +44,7 @@ const loaded = new Map<string, { exports: unknown }>()
 /** Starts a worker from the open bundle, not from its file. So a thread that starts after an upgrade has the code of its owner. */
 class Worker extends threads.Worker {
   constructor(script: URL, options: Threads.WorkerOptions = {}) {
+    liftTuning(opened.engineTag)
     const argv = [...(options.argv ?? []), path.basename(script.pathname, '.js')]
     if (opened.descriptor === undefined) super(path.join(opened.folder, 'polycast.cjs'), { ...options, argv })
     else super(`(() => {${bundle.chunk('launcher').source}})()`, { ...options, argv, eval: true })
@@ -52,7 +57,8 @@ for (const name of [...bundle.preloads, entry]) load(`./${name}`)
 
 function open(): Opened {
   const folder = import.meta.dirname
-  return { folder, descriptor: process.getBuiltinModule('node:sea').isSea() ? undefined : openSync(path.join(folder, FILE), 'r') }
+  const descriptor = process.getBuiltinModule('node:sea').isSea() ? undefined : openSync(path.join(folder, FILE), 'r')
+  return { folder, descriptor, engineTag: cachedDataVersionTag() }
 }
 
 /** The places for compiled code. Node's own variable turns the cache off. */

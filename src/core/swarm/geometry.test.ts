@@ -34,9 +34,22 @@ test('a run is F/1024 bytes up to 64 KiB, F/2048 beyond up to 1 MiB, twice that 
   }
 })
 
+test('a run lasts 20 ms on a quick link, as far as that delays the end by little', () => {
+  const cases: [total: number, peers: number, bytesPerSec: number, run: number][] = [
+    [128 * MIB, 3, 1_000_000, 128 * KIB],
+    [128 * MIB, 3, 50 * 512 * KIB, 512 * KIB],
+    [128 * MIB, 3, Infinity, MIB],
+    [128 * MIB, 15, Infinity, 512 * KIB],
+    [128 * MIB, 255, Infinity, 256 * KIB],
+    [MIB, 1, Infinity, 32 * KIB],
+    [GIB, 1, Infinity, MIB],
+  ]
+  for (const [total, peers, bytesPerSec, run] of cases) assert.equal(runChunksFor(total, 16 * KIB, peers, bytesPerSec) * 16 * KIB, run)
+})
+
 test('a run of the longest chunks fits a frame, however long the content is', () => {
   for (let total = 1; total <= 2 ** 48; total *= 2) {
     const chunk = averageChunkBytes(total)
-    assert.ok(runChunksFor(total, chunk, 1) * chunk * MAX_CHUNK_FACTOR + DATA_PREAMBLE_BYTES <= MAX_DATA_BODY_BYTES, `${total} bytes`)
+    assert.ok(runChunksFor(total, chunk, 1, Infinity) * chunk * MAX_CHUNK_FACTOR + DATA_PREAMBLE_BYTES <= MAX_DATA_BODY_BYTES, `${total} bytes`)
   }
 })

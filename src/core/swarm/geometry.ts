@@ -12,15 +12,20 @@ const MAX_RUN_BYTES = 1024 * 1024
 /** With this few peers the trees are shallow, so runs may be longer. That saves CPU at every peer. */
 const FEW_PEERS = 16
 const LONGER_FOR_FEW = 2
+/** On quick links a run lasts this long, because there the CPU for each run is the limit. */
+const QUICK_RUN_MS = 20
+/** A content has at least this many runs for each level of its trees. Each level delays the end by about one run. */
+const RUNS_PER_LEVEL = 64
 
 /**
  * Chunks per run, at least one. For a content of F bytes, a run has about F/1024 bytes up to 64 KiB, and F/2048 bytes beyond 128 MiB. It is
- * between 16 KiB and 1 MiB, and twice as long for few peers. An unknown size counts as 64 MiB, and an unknown number of peers as
- * many. Alternatives that were tried: docs/decisions/0006-speed.md.
+ * between 16 KiB and 1 MiB, and twice as long for few peers. It is longer where a link carries more than that in 20 ms. An unknown size
+ * counts as 64 MiB, and an unknown number of peers as many. Alternatives that were tried: docs/decisions/0006-speed.md.
  */
-export function runChunksFor(totalBytes: number | undefined, averageChunkBytes: number, peers: number = Infinity): number {
+export function runChunksFor(totalBytes: number | undefined, averageChunkBytes: number, peers: number = Infinity, linkBytesPerSec: number = 0): number {
   const total = totalBytes ?? 64 * 1024 * 1024
   const usual = Math.max(MIN_RUN_BYTES, Math.min(total / 1024, SMALL_RUN_BYTES), Math.min(total / 2048, MAX_RUN_BYTES))
-  const wanted = peers <= FEW_PEERS ? LONGER_FOR_FEW * usual : usual
+  const quick = Math.min((linkBytesPerSec * QUICK_RUN_MS) / 1000, total / (RUNS_PER_LEVEL * Math.log2(Math.max(4, peers + 1))), MAX_RUN_BYTES)
+  const wanted = Math.max(quick, peers <= FEW_PEERS ? LONGER_FOR_FEW * usual : usual)
   return Math.max(1, Math.round(wanted / averageChunkBytes))
 }

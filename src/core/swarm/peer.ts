@@ -126,10 +126,14 @@ export class SwarmPeer {
     return this.#state.isMesh
   }
 
+  /** At the origin: the number of its chunks that no peer has or was sent. */
+  get unsentChunks(): number {
+    return Math.max(0, this.have.count - ((this.#seeding ?? this.#handOut)?.released.count ?? Infinity))
+  }
+
   /** At the origin: its part of the `OriginLoad` that the driver gives the tracker. */
   get load(): Pick<OriginLoad, 'cpuWaitMs' | 'haveBytes' | 'isHeldUp'> {
-    const { have, runChunks } = this.#state
-    const isHeldUp = have.count - (this.#handOut?.released.count ?? Infinity) > HELD_UP_RUNS * runChunks
+    const isHeldUp = !this.isMesh && this.unsentChunks > HELD_UP_RUNS * this.runChunks
     return { cpuWaitMs: this.#timerLagMs, haveBytes: this.#haveBytes, isHeldUp }
   }
 

@@ -1,10 +1,12 @@
-/** Bundled with an agent (`programWith`), it makes every link count as quick. So a large content gets lanes on a busy machine too. */
+/** Bundled with an agent (`programWith`), it makes every link count as quick, and the machine as idle. So a large content gets lanes on a busy machine too. */
 import { isMainThread } from 'node:worker_threads'
 
 if (!isMainThread) void hideBusyTimes()
 
 async function hideBusyTimes(): Promise<void> {
   const { Link } = await import('#src/agent/transfer/data-plane/links/link.js')
+  const { SessionLanes } = await import('#src/agent/transfer/data-plane/lanes/session-lanes.js')
+  Object.defineProperty(SessionLanes.prototype, 'wouldPay', { value: true })
   // oxlint-disable-next-line typescript/unbound-method -- it is called with its object below
   const { onAcknowledged } = Link.prototype
   Link.prototype.onAcknowledged = function (bytes, _busyMs, now): void {

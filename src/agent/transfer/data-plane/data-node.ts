@@ -132,6 +132,7 @@ export class DataNode {
       downloadLimit: this.#downloadLimit,
       multicast: this.#multicast,
       zone: () => this.#zone,
+      linkRates: () => this.linkRates(),
       linkTo: (name) => this.#links.byName(name),
     })
     this.#fileThreads = new FileThreads({ stallTimeoutMs: options.stallTimeoutMs, now })

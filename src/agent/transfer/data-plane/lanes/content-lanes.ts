@@ -11,6 +11,8 @@ import { SharedEntries } from './shared-entries.ts'
 export const BYTES_PER_LANE: number = 64 * 1024 * 1024
 /** Below this length one thread has done the work before lanes could help. */
 export const MIN_LANE_CONTENT_BYTES: number = 2 * BYTES_PER_LANE
+/** From this length on lanes repay their start on a busy machine too, because they need less CPU for each byte. */
+export const ALWAYS_LANES_BYTES: number = 16 * BYTES_PER_LANE
 const REMEMBERED_RUNS = 4093
 
 /** One user's hold on the lanes. */

@@ -36,3 +36,15 @@ export interface CutBlock {
 export function leadBytes({ averageBytes, runChunks }: Pick<CutPlan, 'averageBytes' | 'runChunks'>): number {
   return runChunks * averageBytes * MAX_CHUNK_FACTOR
 }
+
+/** The parts of consecutive ranges that hold `bytes` after their first `skipBytes`. */
+export function rangesWithin(ranges: readonly FileRange[], skipBytes: number, bytes: number): FileRange[] {
+  const parts: FileRange[] = []
+  let start = 0
+  for (const range of ranges) {
+    const [from, to] = [Math.max(start, skipBytes), Math.min(start + range.bytes, skipBytes + bytes)]
+    if (from < to) parts.push({ ...range, position: range.position + from - start, bytes: to - from })
+    start += range.bytes
+  }
+  return parts
+}

@@ -15,6 +15,8 @@ import type { PublishInput, Ticket } from '../data-plane.ts'
 import { Link } from '../links/link.ts'
 import { Links } from '../links/links.ts'
 import { ownPass } from '../links/swarm-passes.ts'
+import { ContentIo } from '../sessions/content-io.ts'
+import { ReadAhead } from '../sessions/read-ahead.ts'
 import { SessionIntake } from '../sessions/session-intake.ts'
 import type { Session } from '../sessions/session.ts'
 import { ClusterTrust } from '../testing/cluster-trust.ts'
@@ -25,6 +27,7 @@ import { LifeSigns } from '../../../base/threads/life-signs.ts'
 import { LanePool } from './lane-pool.ts'
 import { NodeLanes } from './node-lanes.ts'
 import { OutgoingBundle } from './outgoing-bundle.ts'
+import { SessionLanes } from './session-lanes.ts'
 
 const skip = descriptors() === undefined ? 'NOT RUN: without koffi no connection can be given to a lane' : false
 const BYTES = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(MIN_LANE_CONTENT_BYTES + 12_345))
@@ -39,7 +42,7 @@ class Bed {
   onFirstRuns: ((receiver: Session) => void) | undefined
   readonly #nodes: TestNode[] = []
 
-  /** Every link counts as quick and waits for its bundle, so the speed of the machine decides nothing. */
+  /** Every link counts as quick and waits for its bundle, and every node has cores to spare, so the speed of the machine decides nothing. */
   constructor(t: TestContext) {
     useBundledThreads(t)
     this.t = t
@@ -51,6 +54,7 @@ class Bed {
     t.mock.method(Link.prototype, 'onAcknowledged', function (this: Link, bytes: number, _busyMs: number, now: number) {
       acknowledged.call(this, bytes, 0, now)
     })
+    t.mock.getter(SessionLanes.prototype, 'wouldPay', () => true)
     t.mock.method(OutgoingBundle.prototype, 'tick', () => undefined)
     const count = (intake: SessionIntake, link: Link, bytes: number): void => {
       const session = this.#nodes.flatMap(({ node }) => node.sessions.all()).find((one) => one.intake === intake)!
@@ -132,6 +136,20 @@ test('a large file is cut as by the reference, travels in lanes, and leaves no b
   assert.deepEqual([working(sent), working(received), sent!.lanes!.threads, sent!.lanes!.obstacles], [3, 2, 3, []])
   // A packet on loopback has less than 64 KiB, and the link's own connection has carried less than half.
   assert.ok(sent!.links[0]!.tcp!.packets > (0.75 * BYTES.length) / 65_536, JSON.stringify(sent))
+})
+
+test('nodes that are short of cores start no lanes, and the sender reads each byte once', async (t) => {
+  const bed = new Bed(t)
+  t.mock.getter(SessionLanes.prototype, 'wouldPay', () => false)
+  const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
+  // The reading waits for the receiver, however slow this machine is.
+  const end = t.mock.method(ReadAhead.prototype, 'end', () => undefined)
+  const readAgain = t.mock.method(ContentIo.prototype, 'read')
+  const { ticket } = await bed.publish(origin)
+  await fetch(receiver, ticket)
+  end.mock.restore()
+  await bed.requireCopy(receiver, ticket)
+  assert.deepEqual([origin.node.stats()['swarm.lanes'], receiver.node.stats()['swarm.lanes'], readAgain.mock.callCount()], [0, 0, 0])
 })
 
 test('in a secured cluster receivers relay in lanes, and a stranger to the bundle gets none', { skip }, async (t) => {

@@ -1,12 +1,14 @@
 /**
  * Decides when a session's runs travel in lanes instead of its links, and keeps the bundles. A link gets a bundle once it has carried a
- * part of a large content at a quick rate. Until the bundle is open, and if it cannot be opened, the link carries the runs itself.
+ * part of a large content at a quick rate, if both nodes have cores to spare. Until the bundle is open, and if it cannot be opened, the link
+ * carries the runs itself.
  */
 import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { DetachedConnection, Link } from '../links/link.ts'
-import type { LaneObstacle } from '../meters/transfer-facts.ts'
-import { ContentLanes, MIN_LANE_CONTENT_BYTES } from './content-lanes.ts'
+import { threadTimes } from '../meters/cpu-times.ts'
+import type { LaneObstacle, ThreadTimes } from '../meters/transfer-facts.ts'
+import { ALWAYS_LANES_BYTES, ContentLanes, MIN_LANE_CONTENT_BYTES } from './content-lanes.ts'
 import { descriptors } from './descriptors.ts'
 import { IncomingBundle } from './incoming-bundle.ts'
 import { QUICK_BYTES_PER_SEC, type BundleHost } from './lane-bundle.ts'
@@ -22,8 +24,6 @@ export interface LanesOwner {
   readonly isOrigin: boolean
   /** The lowest of the limits on sending the content; Infinity for none. */
   uploadBytesPerSec(): number
-  /** Whether runs wait for room on a link. */
-  hasMoreFor(link: Link): boolean
   /** The link may send again, after `isAwaited`. */
   offer(link: Link): void
   received(link: Link, runs: readonly TakenRun[]): void
@@ -40,6 +40,8 @@ const SAMPLE_BYTES = 4 * 1024 * 1024
 const AGAIN_MS = 5000
 /** A write that takes longer than this for each MiB has waited for the disk. */
 const QUICK_WRITE_MS = 8
+/** A thread that waits for a core for this share of its running time would only compete with further threads. */
+const MAX_QUEUED_SHARE = 0.5
 
 /** A link that the content is sent on. */
 interface Route {
@@ -52,14 +54,12 @@ interface Route {
 
 export class SessionLanes {
   readonly content: ContentLanes
-  /** Called when a link has taken its runs, so `isBehind` may have changed. */
-  onSent: (() => void) | undefined
   readonly #host: BundleHost
   readonly #owner: LanesOwner
   readonly #routes: Map<Link, Route> = new Map()
   readonly #incoming: Map<Link, IncomingBundle> = new Map()
-  /** The end of the furthest run that a lane was given. */
-  #sentToChunk = 0
+  /** This thread's times at the beginning; undefined for a short content. */
+  readonly #firstTimes: ThreadTimes | undefined
   /** The time of the slow writes that lanes have reported, on average over those that receive. */
   #slowWritesMs = 0
   /** The time between ticks that found a lane in a slow call. A write that hangs is never reported. */
@@ -71,18 +71,25 @@ export class SessionLanes {
     this.#host = host
     this.#owner = owner
     this.content = new ContentLanes(host.pool, owner.stored, owner.isOrigin, (error) => owner.fail(error))
+    this.#firstTimes = this.content.totalBytes < MIN_LANE_CONTENT_BYTES ? undefined : ownTimes()
+  }
+
+  /** Whether further threads would make the transfer quicker. */
+  get wouldPay(): boolean {
+    const first = this.#firstTimes ?? { runMs: 0, queuedMs: 0 }
+    if (this.content.totalBytes >= ALWAYS_LANES_BYTES || this.content.running.length > 0) return true
+    const { runMs, queuedMs } = ownTimes()
+    return queuedMs - first.queuedMs <= MAX_QUEUED_SHARE * (runMs - first.runMs)
+  }
+
+  /** Whether lanes send to some peer. */
+  get isSending(): boolean {
+    return [...this.#routes.values()].some(({ bundle }) => bundle?.isOpen === true)
   }
 
   /** The time that receiving lanes have spent in slow writes, ms. It includes their waits for a processor, which `LaneMeter` takes off. */
   get diskMs(): number {
     return Math.max(this.#slowWritesMs, this.#hangingMs)
-  }
-
-  /** Whether runs wait for a bundle, and no lane has been given the chunks from `offset` on. */
-  isBehind(offset: number): boolean {
-    if (this.#owner.stored.manifest.chunkOffset(this.#sentToChunk) >= offset) return false
-    for (const [link, { bundle }] of this.#routes) if (bundle?.isEnded === false && this.#owner.hasMoreFor(link)) return true
-    return false
   }
 
   /** Whether a link should send nothing now, because its bundle is about to open. */
@@ -112,14 +119,12 @@ export class SessionLanes {
     if (location === undefined) return false
     this.content.follow()
     bundle.send({ run, location })
-    this.#sentToChunk = Math.max(this.#sentToChunk, run.firstChunk + run.count)
-    this.onSent?.()
     return true
   }
 
   /** Answers a sender's wish for a bundle. Resolves with true once the lanes are ready for its connections. */
   async accept(link: Link, token: string): Promise<boolean> {
-    if (this.content.totalBytes < MIN_LANE_CONTENT_BYTES || !canHaveLanes(link)) return false
+    if (this.content.totalBytes < MIN_LANE_CONTENT_BYTES || !canHaveLanes(link) || !this.wouldPay) return false
     let bundle: IncomingBundle | undefined
     let isRecalled = false
     const writing = await this.#owner.stored.shareWriting(() => {
@@ -184,7 +189,7 @@ export class SessionLanes {
     if (bytes - route.bytes < SAMPLE_BYTES || now < route.notBefore) return undefined
     const bytesPerSec = Math.min((1000 * (bytes - route.bytes)) / (busyMs - route.busyMs), this.#owner.uploadBytesPerSec())
     Object.assign(route, { bytes, busyMs })
-    if (bytesPerSec < QUICK_BYTES_PER_SEC || !canHaveLanes(link) || this.#host.hasFailed(link)) return undefined
+    if (bytesPerSec < QUICK_BYTES_PER_SEC || !canHaveLanes(link) || this.#host.hasFailed(link) || !this.wouldPay) return undefined
     const listener = {
       onUnread: (run: Run) => this.#owner.unread(link, run),
       onReady: () => this.#owner.offer(link),
@@ -198,6 +203,10 @@ export class SessionLanes {
     }
     return route.bundle
   }
+}
+
+function ownTimes(): ThreadTimes {
+  return threadTimes('/proc/thread-self', performance)
 }
 
 function canHaveLanes(link: Link): boolean {

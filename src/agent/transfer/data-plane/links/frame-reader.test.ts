@@ -94,3 +94,14 @@ test('a body that is retained stays as it is while more frames come', () => {
     release()
   }
 })
+
+test('after a long frame, little of the next one is read before its slab is chosen', () => {
+  const frame = encoded({ frameType: FRAME_TYPES.data, channel: 1, body: Buffer.alloc(SLAB_BYTES + 1) })
+  const reader = new FrameReader(() => undefined)
+  const reads: number[] = []
+  for (let at = 0, bytes = Buffer.concat([frame, frame, frame]); at < bytes.length; at += reads.at(-1)!) {
+    reads.push(bytes.copy(reader.space(), 0, at))
+    reader.commit(reads.at(-1)!)
+  }
+  assert.deepEqual(reads, [SLAB_BYTES, frame.length - SLAB_BYTES + 4096, frame.length, frame.length - 4096])
+})

@@ -4,15 +4,21 @@
  * The socket reads into `space()`; `commit` then hands out every frame that is complete. A frame that does not fit the rest of
  * its slab is moved to the beginning of another one. Nothing is allocated for a length that its type does not allow.
  */
-import { FRAME_HEADER_BYTES, maxBodyBytes } from '../../../../core/swarm/frames.ts'
+import { FRAME_HEADER_BYTES, FRAME_TYPES, maxBodyBytes } from '../../../../core/swarm/frames.ts'
 import { wireError, type WireError } from '../../../../core/wire/wire-error.ts'
-import { Slab } from '../buffers/slabs.ts'
+import { Slab, SLAB_BYTES } from '../buffers/slabs.ts'
 
 /** Takes a frame; `body` is valid during the call, or as long as the slab is retained. */
 export type FrameListener = (frameType: number, channel: number, body: Buffer, slab: Slab) => void
 
 /** With less room than this in a slab, the next read goes to a new one. */
 const MIN_SPACE_BYTES = 16 * 1024
+/**
+ * After a frame of this length, a read ends `NEXT_BYTES` after the current frame. The next frame is probably long too, and its beginning
+ * would have to be copied to another slab.
+ */
+const LONG_FRAME_BYTES = SLAB_BYTES / 2
+const NEXT_BYTES = 4 * 1024
 
 export class FrameReader {
   readonly #listener: FrameListener
@@ -21,6 +27,7 @@ export class FrameReader {
   #begin = 0
   #end = 0
   #missingBytes = 0
+  #isAfterLongFrame = false
   #isStopped = false
 
   constructor(listener: FrameListener) {
@@ -34,12 +41,12 @@ export class FrameReader {
 
   /** The length of `space()`. */
   get spaceBytes(): number {
-    return this.#slab.buffer.length - this.#end
+    return Math.min(this.#slab.buffer.length - this.#end, this.#isAfterLongFrame ? this.#missingBytes + NEXT_BYTES : Infinity)
   }
 
   /** Where the next bytes of the connection go; never empty. */
   space(): Buffer {
-    return this.#slab.buffer.subarray(this.#end)
+    return this.#slab.buffer.subarray(this.#end, this.#end + this.spaceBytes)
   }
 
   /** `count` bytes were read into `space()`. */
@@ -57,6 +64,7 @@ export class FrameReader {
           `a frame of type ${frameType} with ${bodyBytes} bytes, at most ${maxBodyBytes(frameType)} are allowed`,
         )
       }
+      if (frameType === FRAME_TYPES.data) this.#isAfterLongFrame = bodyBytes >= LONG_FRAME_BYTES
       const body = this.#begin + FRAME_HEADER_BYTES
       if (this.#end < body + bodyBytes) {
         needed = FRAME_HEADER_BYTES + bodyBytes

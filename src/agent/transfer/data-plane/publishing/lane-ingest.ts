@@ -1,16 +1,18 @@
 /**
- * Ingests a large content on several threads. Its bytes lie in files: those of the sender, or the store's own while a download fills it.
- * This thread deals blocks to the lanes (`lanes/thread/block-cutter.ts`), and signs their entries in order. It touches no byte.
+ * Ingests a content whose bytes lie in files: those of the sender, or the store's own while a download fills it. It deals blocks to the
+ * cutters (`lanes/block-cutter.ts`), and signs their entries in order. A large content has a cutter in each lane. This thread cuts a short
+ * one, and a large one as long as its own links send the runs.
  */
 import { HASH_BYTES, type ManifestAuthor } from '../../../../core/content/index.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
 import type { FileRange, WritableFile } from '../../store/disk/file-ranges.ts'
-import type { HeldLanes } from '../lanes/content-lanes.ts'
+import type { BlockCutter } from '../lanes/block-cutter.ts'
+import { ALWAYS_LANES_BYTES, MIN_LANE_CONTENT_BYTES, type HeldLanes } from '../lanes/content-lanes.ts'
 import { CutOrder } from '../lanes/cut-order.ts'
-import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 import { laneFailure } from '../lanes/lane-pool.ts'
 import { leadBytes, type Block, type CutBlock, type CutPlan } from '../lanes/cut-plan.ts'
+import { ownCutter } from '../lanes/own-cutter.ts'
 import type { SourceMeter } from '../meters/source-meter.ts'
 import type { Session } from '../sessions/session.ts'
 import type { Digests } from './digest-check.ts'
@@ -18,12 +20,18 @@ import type { Digests } from './digest-check.ts'
 export interface LaneInput {
   readonly name: string
   readonly totalBytes: number
+  /** Lanes download the bytes, so they cut them too. Only then is there a digest. */
+  readonly isDownload: boolean
   readonly digest: Digests | undefined
   readonly meter: SourceMeter
   /** Where a part of the content is read from. */
   readonly rangesOf: (offset: number, bytes: number) => FileRange[]
   /** The store's file, if the bytes are to be copied into it. */
   readonly copy: WritableFile | undefined
+  /** Takes the content's lanes, which are given back after the ingest. Throws `lane-failed`. */
+  readonly holdLanes: () => HeldLanes
+  /** Keeps the store's file open until this work has ended. */
+  readonly holdUntil: (work: Promise<unknown>) => void
   /** Ends the ingest. The ingest itself aborts it with the first error of a lane. */
   readonly abort: AbortController
 }
@@ -32,6 +40,8 @@ export interface LaneInput {
 const BLOCK_SHARE = 1 / 128
 const MIN_BLOCK_BYTES = 2 * 1024 * 1024
 const MAX_BLOCK_BYTES = 8 * 1024 * 1024
+/** This thread's blocks are signed one by one, so they are not the shortest. */
+const OWN_BLOCK_BYTES = 4 * 1024 * 1024
 /** Blocks are signed together, one from each lane up to this number. Each signature costs every receiver several wake-ups. */
 const MAX_SIGNED_BLOCKS = 4
 /** The bytes of a slow source are cut after this time, although they fill no block. Cut ones are signed after this time. */
@@ -43,11 +53,15 @@ export class LaneIngest {
   readonly #input: LaneInput
   readonly #author: ManifestAuthor
   readonly #session: Session
-  readonly #held: HeldLanes
+  /** Undefined while this thread cuts. */
+  #held: HeldLanes | undefined
+  #own: BlockCutter | undefined
+  #isAlone = false
+  readonly #over: AbortController = new AbortController()
   readonly #order: CutOrder = new CutOrder()
   readonly #plan: CutPlan
   /** The indexes of the lanes without a block, the longest idle first. */
-  readonly #idle: number[]
+  #idle: number[] = [0]
   /** Blocks that were cut before an earlier one, by number. */
   readonly #early: Map<number, CutBlock & { readonly lane: number }> = new Map()
   #readableBytes = 0
@@ -58,22 +72,19 @@ export class LaneIngest {
   #unsigned = { blocks: 0, since: 0 }
   #digestedBytes = 0
   #isDigesting = false
-  /** Since when an idle lane has waited for peers, and for the source; undefined if it has not. */
-  #behindSince: number | undefined
+  /** Since when an idle lane has waited for the source; undefined if it has not. */
   #starvedSince: number | undefined
   readonly #timer: DeadlineTimer = new DeadlineTimer(() => this.#advance(), { clock: performance, isLazy: true })
   #onDone: (() => void) | undefined
 
-  constructor(input: LaneInput, author: ManifestAuthor, session: Session, held: HeldLanes) {
+  constructor(input: LaneInput, author: ManifestAuthor, session: Session) {
     const { averageBytes } = author.manifest
-    const blockBytes = Math.min(MAX_BLOCK_BYTES, Math.max(MIN_BLOCK_BYTES, Math.ceil(input.totalBytes * BLOCK_SHARE)))
-    const hasDigestLane = input.digest !== undefined && held.lanes.length > FEW_LANES
+    const laneBlockBytes = Math.min(MAX_BLOCK_BYTES, Math.max(MIN_BLOCK_BYTES, Math.ceil(input.totalBytes * BLOCK_SHARE)))
     this.#input = input
     this.#author = author
     this.#session = session
-    this.#held = held
+    const blockBytes = this.#needsLanes ? laneBlockBytes : Math.min(input.totalBytes, OWN_BLOCK_BYTES)
     this.#plan = { order: this.#order.memory, averageBytes, runChunks: session.peer.runChunks, blockBytes, copy: input.copy }
-    this.#idle = [...held.lanes.keys()].slice(hasDigestLane ? 1 : 0)
   }
 
   /** The content's first `bytes` can be read now. */
@@ -84,21 +95,16 @@ export class LaneIngest {
 
   /** Resolves when all chunks are in the manifest and the digest is right. It does not wait for a lane that hangs. */
   async run(): Promise<void> {
-    const { name, digest, abort } = this.#input
-    const { id, lanes } = this.#held
-    const over = new AbortController()
-    for (const { remote } of lanes) this.#watch(remote.call('beginCutting', id, this.#plan, over.signal))
-    if (digest !== undefined) this.#watch(lanes[0]!.remote.call('beginDigest', id, name, digest, over.signal))
+    const { abort } = this.#input
     const done = new Promise<void>((resolve) => (this.#onDone = resolve))
-    this.#session.lanes.onSent = () => this.#advance()
     try {
       this.#advance()
       await unlessAborted(done, abort.signal)
     } finally {
-      this.#onDone = this.#session.lanes.onSent = undefined
+      this.#onDone = undefined
       this.#timer.stop()
       this.#order.stop()
-      over.abort()
+      this.#over.abort()
     }
   }
 
@@ -109,11 +115,42 @@ export class LaneIngest {
     const now = performance.now()
     if (this.#signAt <= now) this.#sign()
     if (abort.signal.aborted) return
+    if (this.#held === undefined && this.#idle.length > 0 && this.#dealtBytes < totalBytes && this.#needsLanes) this.#moveToLanes()
     while (this.#dealAt(now) <= now) this.#watch(this.#cut(this.#idle.shift()!))
     this.#timer.arm(Math.min(this.#signAt, this.#dealAt(now)))
     if (digest !== undefined && !this.#isDigesting && this.#digestedBytes < this.#readableBytes) this.#watch(this.#digest())
     const isDigested = digest === undefined || this.#digestedBytes === totalBytes
     if (this.#author.manifest.knownBytes === totalBytes && isDigested) this.#onDone()
+  }
+
+  /** Runs are best cut by the thread that sends them. Only the files of the machine are read at the pace of the sending. */
+  get #needsLanes(): boolean {
+    const { totalBytes, isDownload } = this.#input
+    const { stored, readAhead, lanes } = this.#session
+    if (this.#isAlone) return false
+    if (isDownload || totalBytes >= ALWAYS_LANES_BYTES) return true
+    return totalBytes >= MIN_LANE_CONTENT_BYTES && (stored.placedAt === undefined || !readAhead.isOn || lanes.isSending)
+  }
+
+  get #threads(): number {
+    return this.#held?.lanes.length ?? 1
+  }
+
+  #moveToLanes(): void {
+    const { name, digest, holdLanes } = this.#input
+    try {
+      this.#held = holdLanes()
+    } catch {
+      // The system has no thread to give, so this one goes on alone.
+      this.#isAlone = true
+      return
+    }
+    const { id, lanes } = this.#held
+    const { signal } = this.#over
+    this.#own = undefined
+    this.#idle = [...lanes.keys()].slice(digest !== undefined && lanes.length > FEW_LANES ? 1 : 0)
+    for (const { remote } of lanes) this.#watch(remote.call('beginCutting', id, this.#plan, signal))
+    if (digest !== undefined) this.#watch(lanes[0]!.remote.call('beginDigest', id, name, digest, signal))
   }
 
   /** When the next block is due; Infinity if that needs an event. */
@@ -123,7 +160,7 @@ export class LaneIngest {
       this.#starvedSince ??= now
       return this.#readableBytes > this.#dealtBytes ? this.#starvedSince + SLOW_MS : Infinity
     }
-    return this.#isAhead ? (this.#behindSince ??= now) + (1000 * this.#plan.blockBytes) / QUICK_BYTES_PER_SEC : now
+    return now
   }
 
   /** When the appended blocks are to be signed. The first and the last of the content do not wait for others. */
@@ -132,16 +169,7 @@ export class LaneIngest {
     if (blocks === 0) return Infinity
     const isFirst = this.#appendedBlocks === blocks
     const isLast = this.#dealtBytes === this.#input.totalBytes && this.#appendedBlocks === this.#dealtBlocks
-    return isFirst || isLast || blocks >= Math.min(MAX_SIGNED_BLOCKS, this.#held.lanes.length) ? since : since + SLOW_MS
-  }
-
-  /**
-   * Whether the reading should wait for the peers. Runs that leave the lanes' memory unsent would be read from the sender's files and
-   * hashed a second time. It does not wait for a peer that has become slow, and never for one without lanes.
-   */
-  get #isAhead(): boolean {
-    const { stored, lanes } = this.#session
-    return stored.placedAt !== undefined && lanes.isBehind(stored.manifest.knownBytes - this.#plan.blockBytes)
+    return isFirst || isLast || blocks >= Math.min(MAX_SIGNED_BLOCKS, this.#threads) ? since : since + SLOW_MS
   }
 
   /** The end of the next block, if the source keeps up. */
@@ -158,17 +186,30 @@ export class LaneIngest {
     const ranges = rangesOf(rangesFrom, end - rangesFrom)
     const block: Block = { number: this.#dealtBlocks++, offset, bytes: end - offset, ranges, rangesFrom, endsWith }
     meter.took(block.bytes, this.#starvedSince === undefined ? 0 : performance.now() - this.#starvedSince)
-    if (this.#behindSince !== undefined) meter.spent('heldMs', performance.now() - this.#behindSince)
     this.#dealtBytes = end
-    this.#behindSince = this.#starvedSince = undefined
+    this.#starvedSince = undefined
 
-    const cut = await this.#held.lanes[lane]!.remote.call('cut', this.#held.id, block)
+    if (this.#session.stored.placedAt !== undefined) await this.#awaitPeers()
     if (abort.signal.aborted) return
-    meter.took(0, cut.readMs / this.#held.lanes.length)
+    const cut = await (this.#held?.lanes[lane]!.remote.call('cut', this.#held.id, block) ?? this.#cutHere(block))
+    if (abort.signal.aborted) return
+    meter.took(0, cut.readMs / this.#threads)
     this.#early.set(block.number, { ...cut, lane })
     this.#idle.push(lane)
     this.#append()
     this.#advance()
+  }
+
+  #cutHere(block: Block): Promise<CutBlock> {
+    const cut = (this.#own ??= ownCutter(this.#plan, (...run) => this.#session.readAhead.keep(...run))).cut(block)
+    this.#input.holdUntil(cut)
+    return cut
+  }
+
+  async #awaitPeers(): Promise<void> {
+    const begunAt = performance.now()
+    await this.#session.readAhead.turn(this.#plan.blockBytes)
+    this.#input.meter.spent('heldMs', (performance.now() - begunAt) / this.#threads)
   }
 
   /** Gives the author the entries of the blocks that are next in order. */
@@ -207,7 +248,8 @@ export class LaneIngest {
     const offset = this.#digestedBytes
     const end = Math.min(this.#readableBytes, offset + MAX_BLOCK_BYTES)
     this.#isDigesting = true
-    const ms = await this.#held.lanes[0]!.remote.call('digest', this.#held.id, rangesOf(offset, end - offset), end === totalBytes)
+    const { id, lanes } = this.#held!
+    const ms = await lanes[0]!.remote.call('digest', id, rangesOf(offset, end - offset), end === totalBytes)
     meter.spent('digestMs', ms)
     this.#isDigesting = false
     this.#digestedBytes = end

@@ -11,17 +11,29 @@ import type { ContentView, ManifestParts } from '../../../../core/swarm/content-
 import type { ManifestPart } from '../../../../core/swarm/frames.ts'
 import { runChunksFor } from '../../../../core/swarm/geometry.ts'
 
+/** The origin's estimate of its swarm, which decides the length of runs. */
+export interface ExpectedSwarm {
+  readonly peers: number
+  readonly bytesPerSec: number
+}
+
+/** With so few peers, long runs cost little on slow links too. So links without a measured rate count as quick. */
+const MAX_UNMEASURED_PEERS = 4
+
+export function expectSwarm(peers: number, measuredBytesPerSec: number | undefined, limitBytesPerSec: number): ExpectedSwarm {
+  return { peers, bytesPerSec: Math.min(limitBytesPerSec, measuredBytesPerSec ?? (peers <= MAX_UNMEASURED_PEERS ? Infinity : 0)) }
+}
+
 export class ManifestView implements ContentView {
   readonly manifest: Manifest
   readonly #isByContentId: boolean
   /** Called when parts from another node have extended the manifest. */
   readonly #grew: () => void
-  readonly #receivers: number | undefined
+  readonly #swarm: ExpectedSwarm | undefined
 
-  /** `receivers` is their approximate number, if that is known. */
-  constructor(manifest: Manifest, swarmId: Uint8Array, grew: () => void, receivers?: number) {
+  constructor(manifest: Manifest, swarmId: Uint8Array, grew: () => void, swarm?: ExpectedSwarm) {
     this.manifest = manifest
-    this.#receivers = receivers
+    this.#swarm = swarm
     this.#grew = grew
     const contentId = manifest.contentId()
     this.#isByContentId = contentId !== undefined && equalBytes(contentId, swarmId)
@@ -41,7 +53,7 @@ export class ManifestView implements ContentView {
 
   get runChunks(): number {
     if (this.isLive) return 1
-    return runChunksFor(this.manifest.expectedBytes, this.manifest.averageBytes, this.#receivers)
+    return runChunksFor(this.manifest.expectedBytes, this.manifest.averageBytes, this.#swarm?.peers, this.#swarm?.bytesPerSec)
   }
 
   rangeBytes(first: number, count: number): number {

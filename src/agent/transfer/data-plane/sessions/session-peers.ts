@@ -200,12 +200,12 @@ export class SessionPeers {
       return this.linkClosed(old)
     }
     this.#tracked.set(link.name, link)
-    const { peer, sentBytes, uploadBytesPerSec, host } = session
+    const { peer, sentBytes, uploadBytesPerSec, host, readAhead } = session
     const { cpuWaitMs, haveBytes, isHeldUp } = peer.load
     const origin = {
       cpuWaitMs,
       haveBytes,
-      isHeldUp: isHeldUp && uploadBytesPerSec === Infinity,
+      isHeldUp: (isHeldUp || readAhead.isWaiting) && uploadBytesPerSec === Infinity,
       sentBytes,
       uplinkBytes: host.uplinkBytes(),
     }

@@ -18,6 +18,7 @@ import { MachineDriver, type DrivenMachine } from '../../../base/time/machine-dr
 import { unlessAborted, whenAborted } from '../../../base/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { Payload, Slab } from '../buffers/slabs.ts'
+import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 import { diskStalled } from '../lanes/lane-pool.ts'
 import { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Run } from '../lanes/thread/run-records.ts'
@@ -28,7 +29,8 @@ import type { TransferProgress } from '../data-plane.ts'
 import { PeerBytes } from '../meters/peer-bytes.ts'
 import { Arrivals } from './arrivals.ts'
 import { ContentIo } from './content-io.ts'
-import { ManifestView } from './manifest-view.ts'
+import { expectSwarm, ManifestView } from './manifest-view.ts'
+import { ReadAhead } from './read-ahead.ts'
 import type { SessionHost, SessionState } from './swarm-session-host.ts'
 import { SessionIntake } from './session-intake.ts'
 import { multicastHostOf } from './session-multicast.ts'
@@ -67,6 +69,7 @@ export class Session implements SessionState {
   readonly peerBytes: PeerBytes = new PeerBytes()
   readonly intake: SessionIntake = new SessionIntake(this, this.peerBytes)
   readonly io: ContentIo
+  readonly readAhead: ReadAhead
   readonly lanes: SessionLanes
   readonly multicast: ContentMulticast | undefined
   /** The local readers of the content while it arrives. */
@@ -110,6 +113,11 @@ export class Session implements SessionState {
       (error) => this.fail(error),
       () => this.arrivals.look(),
     )
+    this.readAhead = new ReadAhead({
+      mayBeQuick: () => (receivers ?? this.peer.neighbours.size) > 0 && this.uploadBytesPerSec >= QUICK_BYTES_PER_SEC,
+      unsentBytes: () => this.peer.unsentChunks * stored.manifest.averageBytes,
+      isRead: () => this.peer.isDone,
+    })
     this.lanes = this.#openLanes()
     this.#releaseHold = stored.hold('a transfer', {
       isIdle: () => !this.isUsed(host.now()),
@@ -118,7 +126,8 @@ export class Session implements SessionState {
       lost: (chunks) => this.#lost(chunks),
       removed: () => this.end('the content was removed'),
     })
-    const view = new ManifestView(stored.manifest, Buffer.from(swarmId, 'hex'), () => this.#persistManifest(), receivers)
+    const expected = receivers === undefined ? undefined : expectSwarm(receivers, host.usualBytesPerSec(), this.uploadBytesPerSec)
+    const view = new ManifestView(stored.manifest, Buffer.from(swarmId, 'hex'), () => this.#persistManifest(), expected)
     this.view = view
     this.peer = new SwarmPeer(
       {
@@ -247,6 +256,7 @@ export class Session implements SessionState {
   /** Gives the peer machine an input, and carries out its outputs. */
   handle(input: PeerInput): void {
     this.#driver.handle(input)
+    this.readAhead.look()
   }
 
   /** Carries out all that the machines want, and arms the timer. */
@@ -316,16 +326,18 @@ export class Session implements SessionState {
   sendNext(link: Link, now: number): number {
     if (this.io.isBusy(link) || this.lanes.isAwaited(link)) return 0
     const range = this.peer.nextUpload(link.name, now, this.peer.isMesh ? link.meshLoad(now) : undefined)
-    if (range === undefined) {
-      this.lanes.onSent?.()
-      return 0
-    }
+    if (range === undefined) return 0
     const { firstChunk, count } = range
+    const kept = this.readAhead.take(firstChunk, count)
+    this.readAhead.look()
     const run = { firstChunk, count, bytes: this.view.rangeBytes(firstChunk, count) }
     this.sentBytes += run.bytes
     this.peerBytes.add(link.name, 'sentBytes', run.bytes)
-    if (this.lanes.send(link, run)) return run.bytes
-    const cached = this.io.cached(firstChunk, count)
+    if (this.lanes.send(link, run)) {
+      kept?.release()
+      return run.bytes
+    }
+    const cached = kept ?? this.io.cached(firstChunk, count)
     if (cached !== undefined) link.sendData(this.swarmId, firstChunk, count, cached)
     else void this.#readAndSend(link, run)
     return run.bytes
@@ -390,6 +402,7 @@ export class Session implements SessionState {
     this.lanes.end()
     this.peers.leave(reason)
     this.io.end()
+    this.readAhead.end()
     this.#releaseHold()
     const error = this.error ?? fail('cancelled', { reason })
     for (const waiter of this.#waiters) waiter.reject(error)
@@ -466,7 +479,6 @@ export class Session implements SessionState {
     return new SessionLanes(this.host.lanes, {
       ...{ swarmId, stored, isOrigin },
       uploadBytesPerSec: () => this.uploadBytesPerSec,
-      hasMoreFor: (link) => this.peer.neighbours.get(link.name)?.isOffered === true,
       offer: (link) => this.#offer(link),
       received: (link, runs) => this.intake.fromLane(link, runs),
       unread: (link, run) => void this.#readAndSend(link, run),

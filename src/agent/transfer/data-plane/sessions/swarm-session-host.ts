@@ -10,6 +10,7 @@ import type { RateLimit } from '../rates/rate-limit.ts'
 import type { BundleHost } from '../lanes/lane-bundle.ts'
 import type { ManifestView } from './manifest-view.ts'
 import type { ContentIo } from './content-io.ts'
+import type { ReadAhead } from './read-ahead.ts'
 import type { Arrivals } from './arrivals.ts'
 
 export interface SessionHost<Session> {
@@ -37,6 +38,8 @@ export interface SessionHost<Session> {
   uploadLimitOf(swarmId: string): RateLimit
   /** The upload limit for all contents together; Infinity for none. */
   uploadBytesPerSec(): number
+  /** The usual rate of this node's last transfers to members; undefined if there were none. */
+  usualBytesPerSec(): number | undefined
   /** The bytes of all contents that this thread has sent. */
   uplinkBytes(): number
   /** Whether an order on this node follows the content's swarm. */
@@ -62,6 +65,7 @@ export interface SessionState {
   readonly view: ManifestView
   readonly peer: SwarmPeer
   readonly io: ContentIo
+  readonly readAhead: ReadAhead
   readonly lanes: SessionLanes
   readonly multicast: ContentMulticast | undefined
   readonly arrivals: Arrivals

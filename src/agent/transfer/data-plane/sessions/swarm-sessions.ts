@@ -10,7 +10,7 @@ import { fail, serialiseError } from '../../../base/errors.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
 import type { LinkCalls } from '../links/link-calls.ts'
 import type { MulticastPart } from '../multicast/content-multicast.ts'
-import type { Caller, SwarmDetail, SwarmListener, SwarmPeerProgress, SwarmUnderWay } from '../data-plane.ts'
+import type { Caller, LinkRate, SwarmDetail, SwarmListener, SwarmPeerProgress, SwarmUnderWay } from '../data-plane.ts'
 import { DeliveryRates } from '../rates/delivery-rates.ts'
 import type { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Link } from '../links/link.ts'
@@ -38,6 +38,7 @@ export interface SwarmSessionsHost {
   readonly store: () => Store
   readonly address: () => string
   readonly zone: () => string
+  readonly linkRates: () => readonly LinkRate[]
   readonly linkTo: (name: string) => Link | undefined
   readonly dial: (address: string, name?: string) => Promise<Link>
   /** A session or a watch has begun, so `tick` is needed. */
@@ -72,6 +73,8 @@ interface Watch {
 const MAX_EARLY_MESSAGES = 64
 /** A session that nobody uses is kept this long for those who may still ask, unless the thread is to rest sooner. */
 const IDLE_MS = 60_000
+/** See `usualRate`. */
+const MIN_RATED_BYTES = 4 * 1024 * 1024
 /** For messages without a payload. */
 const NO_SLAB = { retain: () => undefined, release: () => undefined } as unknown as Slab
 
@@ -366,6 +369,7 @@ export class SwarmSessions {
       isWatched: (swarmId) => this.#isWatched(swarmId),
       uploadLimitOf: (swarmId) => this.#rates.limitOf(swarmId),
       uploadBytesPerSec: () => host.uploadLimit.bytesPerSec,
+      usualBytesPerSec: () => usualRate(host.linkRates()),
       uplinkBytes: () => this.pump.sentBytes,
       peerDropped: (peer, swarmId, reason) => {
         this.#ended.droppedPeers++
@@ -394,6 +398,12 @@ export class SwarmSessions {
 /** Whether all of a content is here, after a check of the files that hold it. An earlier check may have found chunks missing, too. */
 export async function isWhole(stored: StoredContent): Promise<boolean> {
   return (await stored.checkUnchanged()) && stored.isComplete
+}
+
+/** The median rate. Short transfers are left out, because they end before a link has reached its rate. */
+function usualRate(rates: readonly LinkRate[]): number | undefined {
+  const sorted = rates.flatMap(({ bytes, bytesPerSec }) => (bytes < MIN_RATED_BYTES ? [] : [bytesPerSec])).sort((a, b) => a - b)
+  return sorted[(sorted.length - 1) >> 1]
 }
 
 function sentSince(watch: Watch, session: Session): number {

@@ -2,6 +2,8 @@
 import type { ByteLocation } from '../../../store/disk/file-ranges.ts'
 import { RelayCache } from '../../buffers/relay-cache.ts'
 import type { Payload } from '../../buffers/slabs.ts'
+import { BlockCutter } from '../block-cutter.ts'
+import type { CutPlan } from '../cut-plan.ts'
 import type { SharedEntries } from '../shared-entries.ts'
 import type { LaneFiles } from './lane-files.ts'
 import type { RunBuffers } from './run-buffers.ts'
@@ -41,6 +43,12 @@ export class LaneContent {
     this.#isOrigin = role !== 'relay'
     this.keepsBytes = KEEPS_BYTES[role]
     this.#cache = new RelayCache(this.keepsBytes)
+  }
+
+  /** A cutter whose runs this content keeps. */
+  cutter(plan: CutPlan): BlockCutter {
+    const { files } = this.tools
+    return new BlockCutter(plan, { read: files.read.bind(files), write: files.write.bind(files), keep: this.keep.bind(this) })
   }
 
   /** Takes over one use of verified chunks. The newest run stays, however long it is. */

@@ -6,6 +6,7 @@ import { fromErrno } from '../../../../base/errno.ts'
 import { fail } from '../../../../base/errors.ts'
 import { READ_FLAGS, type FileRange, type WritableFile } from '../../../store/disk/file-ranges.ts'
 import type { LifeSigns } from '../../../../base/threads/life-signs.ts'
+import { rangesWithin } from '../cut-plan.ts'
 
 export class LaneFiles {
   readonly #disk: LifeSigns
@@ -16,13 +17,8 @@ export class LaneFiles {
 
   /** Fills `buffer` from consecutive ranges, without their first `skipBytes`. Errors: path-changed for a short file, and those of reads. */
   read(ranges: readonly FileRange[], buffer: Uint8Array, skipBytes: number = 0): void {
-    let skipped = skipBytes
     let done = 0
-    for (const range of ranges) {
-      const bytes = Math.min(range.bytes - skipped, buffer.length - done)
-      if (bytes > 0) this.#readRange(range, skipped, buffer.subarray(done, (done += bytes)))
-      skipped = Math.max(0, skipped - range.bytes)
-    }
+    for (const range of rangesWithin(ranges, skipBytes, buffer.length)) this.#readRange(range, buffer.subarray(done, (done += range.bytes)))
   }
 
   /** Writes to the store's file, and leaves zeros as holes where the file has them. Errors: those of the data directory. */
@@ -41,13 +37,13 @@ export class LaneFiles {
     }
   }
 
-  #readRange({ path, fd: held, position }: FileRange, skipBytes: number, buffer: Uint8Array): void {
+  #readRange({ path, fd: held, position }: FileRange, buffer: Uint8Array): void {
     try {
       this.#disk.call(path, () => {
         const fd = held ?? fs.openSync(nativePath(path), READ_FLAGS)
         try {
           for (let done = 0; done < buffer.length;) {
-            const read = fs.readSync(fd, buffer, done, buffer.length - done, position + skipBytes + done)
+            const read = fs.readSync(fd, buffer, done, buffer.length - done, position + done)
             if (read === 0) throw fail('path-changed', { path })
             done += read
           }

@@ -13,10 +13,10 @@ import type { FileRange, WritableFile } from '../../../store/disk/file-ranges.ts
 import type { DetachedConnection } from '../../links/link.ts'
 import { DigestCheck, type Digests } from '../../publishing/digest-check.ts'
 import type { TreeReader } from '../../publishing/tree-reader.ts'
+import type { BlockCutter } from '../block-cutter.ts'
 import type { Block, CutBlock, CutPlan } from '../cut-plan.ts'
 import type { LifeSigns } from '../../../../base/threads/life-signs.ts'
 import { SharedEntries } from '../shared-entries.ts'
-import { BlockCutter } from './block-cutter.ts'
 import { LaneContent, type LaneRole, type LaneTools } from './lane-content.ts'
 import { LaneFiles } from './lane-files.ts'
 import { readLanePiece, type LanePiece } from './lane-piece.ts'
@@ -102,7 +102,7 @@ export class Lane {
 
   /** Cuts the blocks of a content until the signal aborts. */
   beginCutting(contentId: number, plan: CutPlan, signal: AbortSignal): Promise<void> {
-    return keep(this.#cutters, contentId, new BlockCutter(found(this.#contents, contentId), plan), signal)
+    return keep(this.#cutters, contentId, found(this.#contents, contentId).cutter(plan), signal)
   }
 
   cut(contentId: number, block: Block): Promise<CutBlock> {

@@ -4,16 +4,16 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { Chunker } from '../../../../../core/content/index.ts'
-import { fastDirectory, hash, randomBytes } from '../../../store/testing/store-fixture.ts'
-import { CutOrder } from '../cut-order.ts'
-import { leadBytes, type Block, type CutPlan } from '../cut-plan.ts'
-import { LifeSigns } from '../../../../base/threads/life-signs.ts'
-import { SharedEntries } from '../shared-entries.ts'
-import { BlockCutter } from './block-cutter.ts'
-import { LaneContent } from './lane-content.ts'
-import { LaneFiles } from './lane-files.ts'
-import { RunBuffers } from './run-buffers.ts'
+import { Chunker } from '../../../../core/content/index.ts'
+import { fastDirectory, hash, randomBytes } from '../../store/testing/store-fixture.ts'
+import { CutOrder } from './cut-order.ts'
+import { leadBytes, type Block, type CutPlan } from './cut-plan.ts'
+import { LifeSigns } from '../../../base/threads/life-signs.ts'
+import { SharedEntries } from './shared-entries.ts'
+import type { BlockCutter } from './block-cutter.ts'
+import { LaneContent } from './thread/lane-content.ts'
+import { LaneFiles } from './thread/lane-files.ts'
+import { RunBuffers } from './thread/run-buffers.ts'
 
 const AVERAGE_BYTES = 256
 const BLOCK_BYTES = 5000
@@ -23,7 +23,7 @@ function cutterOf(plan: CutPlan): { cutter: BlockCutter; content: LaneContent } 
   const tools = { files: new LaneFiles(new LifeSigns()), buffers: new RunBuffers() }
   const content = new LaneContent(SharedEntries.forContent(BYTES.length, AVERAGE_BYTES), 'origin', tools)
   content.senders = 1
-  return { cutter: new BlockCutter(content, plan), content }
+  return { cutter: content.cutter(plan), content }
 }
 
 function blocksOf(path: string, plan: CutPlan, shapes: readonly { bytes: number; isShort: boolean }[]): Block[] {

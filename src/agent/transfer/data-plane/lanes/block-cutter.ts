@@ -1,32 +1,41 @@
 /**
- * A lane's share of an ingest. It reads a block of the source, scans it, cuts it in its turn (`cut-order.ts`), and hashes the chunks.
+ * One thread's share of an ingest. It reads a block of the source, scans it, cuts it in its turn (`cut-order.ts`), and hashes the chunks.
  * The runs stay in the memory that they were read into, and are sent from there.
  *
- * A run that ends in the next block is left to that block's lane, which reads its beginning again. So each run lies whole in one lane.
+ * A run that ends in the next block is left to that block's thread, which reads its beginning again. So each run lies whole in one thread.
  */
-import { Chunker } from '../../../../../core/content/chunker.ts'
-import { HASH_BYTES } from '../../../../../core/content/primitives.ts'
-import { ScanAhead } from '../../../../../core/content/scan-ahead.ts'
-import { scanArea, type ScanArea } from '../../../../../core/content/scan-kernel.ts'
-import { fail } from '../../../../base/errors.ts'
-import { blake3 } from '../../blake3.ts'
-import { Payload, Slab } from '../../buffers/slabs.ts'
-import { CutOrder, type CutState } from '../cut-order.ts'
-import { leadBytes, type Block, type CutBlock, type CutPlan } from '../cut-plan.ts'
-import type { LaneContent } from './lane-content.ts'
+import { Chunker } from '../../../../core/content/chunker.ts'
+import { HASH_BYTES } from '../../../../core/content/primitives.ts'
+import { ScanAhead } from '../../../../core/content/scan-ahead.ts'
+import { scanArea, type ScanArea } from '../../../../core/content/scan-kernel.ts'
+import { fail } from '../../../base/errors.ts'
+import type { FileRange, WritableFile } from '../../store/disk/file-ranges.ts'
+import { blake3 } from '../blake3.ts'
+import { Payload, Slab } from '../buffers/slabs.ts'
+import { CutOrder, type CutState } from './cut-order.ts'
+import { leadBytes, type Block, type CutBlock, type CutPlan } from './cut-plan.ts'
+
+/** The calls that differ between a lane and the data plane's thread. */
+export interface CutterTools {
+  /** See `LaneFiles`. */
+  read(ranges: readonly FileRange[], buffer: Uint8Array, skipBytes: number): Promise<void> | void
+  write(file: WritableFile, bytes: Uint8Array, position: number): Promise<void> | void
+  /** Takes over one use of a hashed run. */
+  keep(firstChunk: number, count: number, run: Payload): void
+}
 
 /** A block is scanned in pieces that fit the processor's cache. Shorter ones cost more in calls than they save. */
 const PIECE_BYTES = 1024 * 1024
 
 export class BlockCutter {
-  readonly #content: LaneContent
+  readonly #tools: CutterTools
   readonly #plan: CutPlan
   readonly #order: CutOrder
   /** Areas that hold no run any more. */
   readonly #free: ScanArea[] = []
 
-  constructor(content: LaneContent, plan: CutPlan) {
-    this.#content = content
+  constructor(plan: CutPlan, tools: CutterTools) {
+    this.#tools = tools
     this.#plan = plan
     this.#order = new CutOrder(plan.order)
   }
@@ -38,33 +47,32 @@ export class BlockCutter {
     const memory = new Payload(area.bytes, new Slab(Buffer.from(area.bytes.buffer), () => this.#free.push(area)))
     try {
       const bytes = area.bytes.subarray(lead, lead + block.bytes)
-      const { ahead, readMs } = this.#scan(block, bytes, area)
+      const { ahead, readMs } = await this.#scan(block, bytes, area)
       const before = await this.#order.turn(block.number)
       if (before === undefined) throw fail('cancelled', { reason: 'the reading has ended' })
       const lengths = this.#takeTurn(block, bytes, ahead, before)
       const start = lead - (block.offset - before.offset)
-      if (lengths.length > 0)
-        this.#content.tools.files.read(block.ranges, area.bytes.subarray(start, lead), before.offset - block.rangesFrom)
-      return { lengths, hashes: this.#hash(before, lengths, memory, start), readMs }
+      if (lengths.length > 0) await this.#tools.read(block.ranges, area.bytes.subarray(start, lead), before.offset - block.rangesFrom)
+      return { lengths, hashes: await this.#hash(before, lengths, memory, start), readMs }
     } finally {
       memory.release()
     }
   }
 
-  #scan(block: Block, bytes: Uint8Array, area: ScanArea): { ahead: ScanAhead; readMs: number } {
+  async #scan(block: Block, bytes: Uint8Array, area: ScanArea): Promise<{ ahead: ScanAhead; readMs: number }> {
     const ahead = new ScanAhead(bytes, this.#plan.averageBytes, area.scan)
     let readMs = 0
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
       const piece = bytes.subarray(at, at + PIECE_BYTES)
       const begunAt = performance.now()
-      this.#content.tools.files.read(block.ranges, piece, block.offset - block.rangesFrom + at)
+      await this.#tools.read(block.ranges, piece, block.offset - block.rangesFrom + at)
       readMs += performance.now() - begunAt
       ahead.listTo(at + piece.length)
     }
     return { ahead, readMs }
   }
 
-  /** Cuts the block and passes the turn on. Returns the lengths of the chunks that this lane hashes. */
+  /** Cuts the block and passes the turn on. Returns the lengths of the chunks that this thread hashes. */
   #takeTurn(block: Block, bytes: Uint8Array, ahead: ScanAhead, before: CutState): number[] {
     const chunker = new Chunker(this.#plan.averageBytes, ahead.scan, before)
     const lengths = [...before.lengths, ...chunker.push(bytes), ...(block.endsWith === 'content' ? chunker.finish() : [])]
@@ -80,8 +88,8 @@ export class BlockCutter {
     return lengths
   }
 
-  /** Hashes the chunks that lie in `memory` from `start` on, and hands each run to the copy and to the content. */
-  #hash({ firstChunk, offset }: CutState, lengths: readonly number[], memory: Payload, start: number): Uint8Array {
+  /** Hashes the chunks that lie in `memory` from `start` on, and copies and keeps each run. */
+  async #hash({ firstChunk, offset }: CutState, lengths: readonly number[], memory: Payload, start: number): Promise<Uint8Array> {
     const { runChunks, copy } = this.#plan
     const hashes = new Uint8Array(lengths.length * HASH_BYTES)
     let run = { index: 0, at: start }
@@ -90,8 +98,8 @@ export class BlockCutter {
       hashes.set(blake3(memory.bytes.subarray(at, (at += length))), index * HASH_BYTES)
       if ((firstChunk + index + 1) % runChunks !== 0 && index + 1 < lengths.length) continue
       const bytes = memory.bytes.subarray(run.at, at)
-      if (copy !== undefined) this.#content.tools.files.write(copy, bytes, offset + run.at - start)
-      this.#content.keep(firstChunk + run.index, index + 1 - run.index, memory.holding(bytes))
+      if (copy !== undefined) await this.#tools.write(copy, bytes, offset + run.at - start)
+      this.#tools.keep(firstChunk + run.index, index + 1 - run.index, memory.holding(bytes))
       run = { index: index + 1, at }
     }
     return hashes

@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { Payload, Slab } from '../buffers/slabs.ts'
+import { ReadAhead } from './read-ahead.ts'
+
+const BLOCK_BYTES = 4_000_000
+
+function setUp(t: TestContext) {
+  const state = { mayBeQuick: true, unsentBytes: 0, isRead: false, now: 0, turns: 0, freed: 0 }
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  t.mock.method(performance, 'now', () => state.now)
+  const readAhead = new ReadAhead({ mayBeQuick: () => state.mayBeQuick, unsentBytes: () => state.unsentBytes, isRead: () => state.isRead })
+  /** Asks for a turn with two blocks unsent, and has the peers take them after so long. Returns whether the reading waited until then. */
+  const waitsFor = async (ms: number): Promise<boolean> => {
+    const before = state.turns
+    state.unsentBytes = 2 * BLOCK_BYTES
+    void readAhead.turn(BLOCK_BYTES).then(() => state.turns++)
+    state.now += ms
+    t.mock.timers.tick(ms)
+    await nextTurn()
+    const hasWaited = state.turns === before
+    state.unsentBytes = BLOCK_BYTES
+    readAhead.look()
+    await nextTurn()
+    assert.equal(state.turns, before + 1)
+    return hasWaited
+  }
+  const run = (): Payload => new Payload(new Uint8Array(8), new Slab(Buffer.alloc(8), () => state.freed++))
+  return { state, readAhead, waitsFor, run }
+}
+
+test('the reading waits for quick peers however long the content is, and not for one that stops', async (t) => {
+  const { waitsFor } = setUp(t)
+  for (let block = 0; block < 100; block++) assert.equal(await waitsFor(100), true)
+  assert.equal(await waitsFor(1100), false)
+})
+
+test('the reading leaves slow peers behind after a few blocks, and frees the kept runs', async (t) => {
+  const { state, readAhead, waitsFor, run } = setUp(t)
+  readAhead.keep(0, 4, run())
+  const waits: boolean[] = []
+  for (let block = 0; block < 6; block++) waits.push(await waitsFor(400))
+  assert.deepEqual(waits, [true, true, true, false, false, false])
+  assert.deepEqual([state.freed, readAhead.isOn], [1, false])
+})
+
+test('without peers nothing waits and nothing is kept', async (t) => {
+  const { state, readAhead, waitsFor, run } = setUp(t)
+  state.mayBeQuick = false
+  readAhead.keep(0, 4, run())
+  assert.deepEqual([await waitsFor(1), state.freed], [false, 1])
+})
+
+test('a run is handed out once, and those that no peer needs are freed at the end', (t) => {
+  const { state, readAhead, run } = setUp(t)
+  for (const firstChunk of [0, 4]) readAhead.keep(firstChunk, 4, run())
+  assert.notEqual(readAhead.take(0, 4), undefined)
+  assert.equal(readAhead.take(0, 4), undefined)
+  readAhead.look()
+  assert.equal(state.freed, 0)
+  state.isRead = true
+  readAhead.look()
+  assert.equal(state.freed, 1)
+})
