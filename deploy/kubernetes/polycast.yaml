@@ -141,7 +141,7 @@ spec:
           resources:
             requests:
               cpu: 50m
-              memory: 128Mi
+              memory: 192Mi
           volumeMounts:
             - name: data
               mountPath: /var/lib/polycast

@@ -75,7 +75,8 @@ agents:
   resources:
     requests:
       cpu: 50m
-      memory: 128Mi
+      # The least limit under which an agent works. Below 512Mi its buffers shrink, and below 384Mi image layers travel whole.
+      memory: 192Mi
   nodeSelector:
     kubernetes.io/os: linux
   affinity: {}

@@ -1,10 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { cpuGroupFolders, usableCores } from './process-limits.ts'
+import { affordable, cpuGroupFolders, usableCores } from './process-limits.ts'
 
 function coresWith(files: Record<string, string>): number {
   return usableCores((file) => files[file] ?? '', 64)
 }
+
+test('buffers shrink with the memory limit, down to an eighth', () => {
+  assert.deepEqual(
+    [64, 192, 256, 512, 65_536].map((limitMib) => affordable(48, limitMib * 2 ** 20)),
+    [6, 8, 16, 48, 48],
+  )
+})
 
 test('the control group is found in both versions, and on a machine that has both', () => {
   assert.deepEqual(cpuGroupFolders('0::/system.slice/polycast.service\n'), [

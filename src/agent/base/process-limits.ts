@@ -4,6 +4,10 @@ import { availableParallelism, totalmem } from 'node:os'
 import { dirname } from 'node:path'
 
 const MEMORY_VALID_MS = 1000
+/** An agent needs this much besides its buffers, and has all of them from this much on. */
+const FIXED_BYTES = 128 * 2 ** 20
+const AMPLE_BYTES = 512 * 2 ** 20
+const MIN_BUFFER_SHARE = 1 / 8
 let memory: { readonly bytes: number; readonly readAt: number } | undefined
 
 /** The memory that this process may use, in bytes: the machine's, or the limit of its cgroup if that is less. */
@@ -13,6 +17,11 @@ export function memoryBytes(): number {
   if (memory === undefined || now - memory.readAt > MEMORY_VALID_MS)
     memory = { bytes: Math.min(totalmem(), process.constrainedMemory() || Infinity), readAt: now }
   return memory.bytes
+}
+
+/** The limit of a buffer, a cache or a pool: `bytes` if there is ample memory, and a sixth of that under a limit of 192 MiB. */
+export function affordable(bytes: number, limitBytes: number = memoryBytes()): number {
+  return Math.ceil(bytes * Math.min(1, Math.max(MIN_BUFFER_SHARE, (limitBytes - FIXED_BYTES) / (AMPLE_BYTES - FIXED_BYTES))))
 }
 
 /** The most files that this process may have open. Without /proc it is the limit that every system allows. */

@@ -50,6 +50,9 @@ test('a run lasts 20 ms on a quick link, as far as that delays the end by little
 test('a run of the longest chunks fits a frame, however long the content is', () => {
   for (let total = 1; total <= 2 ** 48; total *= 2) {
     const chunk = averageChunkBytes(total)
-    assert.ok(runChunksFor(total, chunk, 1, Infinity) * chunk * MAX_CHUNK_FACTOR + DATA_PREAMBLE_BYTES <= MAX_DATA_BODY_BYTES, `${total} bytes`)
+    assert.ok(
+      runChunksFor(total, chunk, 1, Infinity) * chunk * MAX_CHUNK_FACTOR + DATA_PREAMBLE_BYTES <= MAX_DATA_BODY_BYTES,
+      `${total} bytes`,
+    )
   }
 })

@@ -22,10 +22,19 @@ const RUNS_PER_LEVEL = 64
  * between 16 KiB and 1 MiB, and twice as long for few peers. It is longer where a link carries more than that in 20 ms. An unknown size
  * counts as 64 MiB, and an unknown number of peers as many. Alternatives that were tried: docs/decisions/0006-speed.md.
  */
-export function runChunksFor(totalBytes: number | undefined, averageChunkBytes: number, peers: number = Infinity, linkBytesPerSec: number = 0): number {
+export function runChunksFor(
+  totalBytes: number | undefined,
+  averageChunkBytes: number,
+  peers: number = Infinity,
+  linkBytesPerSec: number = 0,
+): number {
   const total = totalBytes ?? 64 * 1024 * 1024
   const usual = Math.max(MIN_RUN_BYTES, Math.min(total / 1024, SMALL_RUN_BYTES), Math.min(total / 2048, MAX_RUN_BYTES))
-  const quick = Math.min((linkBytesPerSec * QUICK_RUN_MS) / 1000, total / (RUNS_PER_LEVEL * Math.log2(Math.max(4, peers + 1))), MAX_RUN_BYTES)
+  const quick = Math.min(
+    (linkBytesPerSec * QUICK_RUN_MS) / 1000,
+    total / (RUNS_PER_LEVEL * Math.log2(Math.max(4, peers + 1))),
+    MAX_RUN_BYTES,
+  )
   const wanted = Math.max(quick, peers <= FEW_PEERS ? LONGER_FOR_FEW * usual : usual)
   return Math.max(1, Math.round(wanted / averageChunkBytes))
 }

@@ -1,4 +1,4 @@
-/** A slow disk and a small CPU quota for one process, by control groups of version 1 or 2. They need root. */
+/** A slow disk, a small CPU quota and a memory limit for one process, by control groups of version 1 or 2. They need root. */
 import { execFileSync } from 'node:child_process'
 import { accessSync, constants, existsSync, mkdirSync, readFileSync, rmdirSync, truncateSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -7,7 +7,7 @@ const ROOT = '/sys/fs/cgroup'
 const IS_V2 = existsSync(`${ROOT}/cgroup.controllers`)
 const DISK_BYTES = 256 * 2 ** 20
 
-type Controller = 'cpu' | 'io'
+type Controller = 'cpu' | 'io' | 'memory'
 
 /** Why this machine cannot throttle so, or false. */
 export function whyNoThrottle(controller: Controller): string | false {
@@ -53,6 +53,25 @@ export class Throttle {
 
   #set(file: string, value: string | number): void {
     writeFileSync(path.join(this.#folder, file), String(value))
+  }
+}
+
+/** A control group with a memory limit. A process must begin in it, because an agent sizes its buffers at its start. */
+export class MemoryLimit {
+  /** Runs the command that follows it in the group. */
+  readonly launcher: readonly string[]
+  readonly #folder: string
+
+  constructor(name: string, bytes: number) {
+    this.#folder = path.join(rootOf('memory'), `polycast-test-${process.pid}-${name}`)
+    mkdirSync(this.#folder)
+    writeFileSync(path.join(this.#folder, IS_V2 ? 'memory.max' : 'memory.limit_in_bytes'), String(bytes))
+    this.launcher = ['sh', '-c', 'echo $$ >"$0" && exec "$@"', path.join(this.#folder, 'cgroup.procs')]
+  }
+
+  /** The process must have ended. */
+  remove(): void {
+    rmdirSync(this.#folder)
   }
 }
 

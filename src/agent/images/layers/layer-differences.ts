@@ -6,6 +6,7 @@
  * needed. The older blob is taken apart in a folder on the disk, where it needs up to one and a half times its own size while the job runs.
  */
 import { fail } from '../../base/errors.ts'
+import { memoryBytes } from '../../base/process-limits.ts'
 import type { LayerPiece } from './apply-difference.ts'
 import { LayerThread } from './layer-thread.ts'
 import type { Scratch } from './older-layer.ts'
@@ -14,6 +15,13 @@ export type { LayerPiece } from './apply-difference.ts'
 
 /** Layers that are rebuilt at a time: as many as `image pull` brings at once. Each takes about 20 MB of memory. */
 const MAX_APPLIED = 4
+/** The two threads and their jobs need up to 150 MB beside the transfers. */
+const MIN_MEMORY_BYTES = 384 * 2 ** 20
+
+/** Whether this agent has the memory for differences. Without them, layers travel whole. */
+export function canAffordDifferences(): boolean {
+  return memoryBytes() >= MIN_MEMORY_BYTES
+}
 
 export class LayerDifferences {
   readonly #making: LayerThread

@@ -1,10 +1,11 @@
 /** A content's bytes in order, piece by piece. */
+import { affordable } from '../../base/process-limits.ts'
 import type { DataPlane } from '../data-plane/data-plane.ts'
 import { discardRead } from '../data-plane/buffers/discard.ts'
 
 const PIECE_BYTES = 1024 * 1024
 /** No further read begins while this much is read ahead. */
-const MAX_AHEAD_BYTES = 8 * 1024 * 1024
+const MAX_AHEAD_BYTES = affordable(8 * 1024 * 1024)
 /** A reader that has caught up with an arriving content asks for the ends of pieces again after this many bytes. */
 const FIND_AGAIN_BYTES = 16 * 1024 * 1024
 

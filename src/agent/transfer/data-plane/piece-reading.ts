@@ -7,6 +7,7 @@ import { isPolycastError } from '../../base/errors.ts'
 import type { StoredContent } from '../store/contract.ts'
 import { chunksOf } from '../store/verification.ts'
 import { handOver } from '../../base/threads/thread-port.ts'
+import { affordable } from '../../base/process-limits.ts'
 import { MIN_LANE_CONTENT_BYTES } from './lanes/content-lanes.ts'
 import type { LaneLease, LanePool } from './lanes/lane-pool.ts'
 import type { LanePiece } from './lanes/thread/lane-piece.ts'
@@ -21,8 +22,8 @@ export interface PieceRequest {
 }
 
 /** A piece is at most this long, unless it is a single chunk. One for a lane is longer, because it takes four messages between threads. */
-const PIECE_BYTES = 2 * 1024 * 1024
-const LANE_PIECE_BYTES = 4 * 1024 * 1024
+const PIECE_BYTES = affordable(2 * 1024 * 1024)
+const LANE_PIECE_BYTES = affordable(4 * 1024 * 1024)
 const MAX_PIECE_ENDS = 64
 /** Reads of this length or more move to the main thread without a copy. Shorter ones may share their buffer with other bytes. */
 const MIN_HANDED_OVER_BYTES = 64 * 1024

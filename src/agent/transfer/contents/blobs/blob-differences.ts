@@ -7,7 +7,7 @@
  */
 import type { PublishedContent, Ticket } from '../../data-plane/data-plane.ts'
 import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
-import type { LayerDifferences } from '../../../images/layers/layer-differences.ts'
+import { canAffordDifferences, type LayerDifferences } from '../../../images/layers/layer-differences.ts'
 import { BlobLikeness } from './blob-likeness.ts'
 import { MAX_OLDER, type DifferenceParams, type DifferenceResult } from './blob-messages.ts'
 import { borrowedPieces, eagerPieces } from '../pieces.ts'
@@ -85,7 +85,7 @@ export class BlobDifferences {
     const { digest, older, mayWait = false } = params
     const { held, reading } = this.#parts
     const newer = reading(digest) ?? (await held(digest))
-    if (newer === undefined || (newer.totalBytes ?? Infinity) < MIN_BLOB_BYTES) return { state: 'none' }
+    if (newer === undefined || (newer.totalBytes ?? Infinity) < MIN_BLOB_BYTES || !canAffordDifferences()) return { state: 'none' }
     const candidates = await this.#candidates(digest, older)
     if (!mayWait && candidates.length > 1 && !this.#likeness.isKnown({ ...newer, digest }, candidates)) {
       this.prepare(params)

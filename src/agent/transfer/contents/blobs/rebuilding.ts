@@ -6,7 +6,7 @@ import { pause } from '../../../base/waiting.ts'
 import type { Ticket } from '../../data-plane/data-plane.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { type ErrorCode } from '../../../base/error-table.ts'
-import type { LayerDifferences } from '../../../images/layers/layer-differences.ts'
+import { canAffordDifferences, type LayerDifferences } from '../../../images/layers/layer-differences.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { orCancelled } from '../acquisitions.ts'
 import type { BlobCalls } from './blob-calls.ts'
@@ -109,7 +109,7 @@ export class Rebuilding {
 
   async #first(answered: AbortController): Promise<Found | undefined> {
     const { totalBytes = 0, isWhole, onOutcome } = this.#blob
-    if (totalBytes < MIN_BLOB_BYTES) return undefined
+    if (totalBytes < MIN_BLOB_BYTES || !canAffordDifferences()) return undefined
     const bases = await this.#bases()
     if (bases.size === 0) return undefined
     const found = await this.#find(bases, isWhole ? answered : undefined)

@@ -5,12 +5,13 @@
  */
 import { MessageChannel } from 'node:worker_threads'
 import { handOver } from '../../../base/threads/thread-port.ts'
+import { affordable } from '../../../base/process-limits.ts'
 
 /** Reads of this length or more get a spare buffer. A new buffer costs a page fault for each 4 KiB, which is more than the read. */
 const MIN_SPARE_READ_BYTES = 512 * 1024
 /** The length of a spare buffer is a multiple of this. */
 const SPARE_UNIT_BYTES = 2 * 1024 * 1024
-const MAX_SPARE_BYTES = 32 * 1024 * 1024
+const MAX_SPARE_BYTES = affordable(32 * 1024 * 1024)
 /** Spare buffers are freed after this long without a new one. */
 const SPARE_MS = 2000
 

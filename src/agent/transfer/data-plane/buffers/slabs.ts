@@ -6,6 +6,7 @@
  * late (measured at 500 MB/s: a fifth of the data plane's CPU, and 60 MiB more resident memory).
  */
 import { assert } from '../../../../core/lib/assert.ts'
+import { affordable } from '../../../base/process-limits.ts'
 import { SlabPool } from './slab-pool.ts'
 
 /** The size of a slab that sockets read into. */
@@ -16,7 +17,7 @@ const LARGEST_SLAB_BYTES = 8 * SLAB_BYTES
  * The size of the pool: as much as a transfer uses at its peak. With less, four fast transfers allocated half of their slabs anew. Every
  * few allocations triggered a collection of the whole heap, which took a quarter of the CPU.
  */
-const MAX_POOLED_BYTES = 128 * SLAB_BYTES
+const MAX_POOLED_BYTES = affordable(128 * SLAB_BYTES)
 const pool = new SlabPool(MAX_POOLED_BYTES)
 const toPool = (buffer: Buffer): void => pool.put(buffer)
 

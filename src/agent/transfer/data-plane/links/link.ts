@@ -28,6 +28,7 @@ import { MAX_QUEUED_BYTES } from '../../../../core/swarm/links/link-window.ts'
 import type { LinksMachine } from '../../../../core/swarm/links/links-machine.ts'
 import type { UplinkLoad } from '../../../../core/swarm/uplink.ts'
 import { isWireError, type WireError } from '../../../../core/wire/wire-error.ts'
+import { affordable } from '../../../base/process-limits.ts'
 import { descriptorOf } from '../../../cluster/multicast/sockets/system-calls.ts'
 import { descriptors } from '../lanes/descriptors.ts'
 import { KEY_BYTES } from '../lanes/record-cipher.ts'
@@ -43,6 +44,8 @@ export type { Hello }
 /** Limits on the unread bytes other than data. Above the first the connection is ended, and above the second pings are not answered. */
 const MAX_UNREAD_BYTES = 8 * 1024 * 1024
 const MAX_UNREAD_PONG_BYTES = 256 * 1024
+/** The most bytes of chunks that wait in this process for the kernel to take them. */
+const MAX_HELD_BYTES = affordable(MAX_QUEUED_BYTES)
 /** The length of the longest TLS record. */
 const SEALED_RECORD_BYTES = 16 * 1024 + 22
 /** The time allowed for sending the last frames. */
@@ -329,7 +332,7 @@ export class Link implements LinkOutlet {
   /** Whether more data may be sent now; if not, `onRoom` follows. */
   hasRoom(): boolean {
     if (this.isClosed || !this.#machine.window.hasRoom(this.#options.now())) return false
-    this.#isQueueFull = this.#queuedBytes >= MAX_QUEUED_BYTES
+    this.#isQueueFull = this.#queuedBytes >= MAX_HELD_BYTES
     return !this.#isQueueFull
   }
 

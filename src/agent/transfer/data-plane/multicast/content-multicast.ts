@@ -10,6 +10,7 @@ import { encodeNeeds } from '../../../../core/multicast/payload/needs.ts'
 import { MAX_APP_BYTES } from '../../../../core/multicast/packets/session-packets.ts'
 import type { PeerInput } from '../../../../core/swarm/peer-types.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
+import { affordable } from '../../../base/process-limits.ts'
 import type { MulticastSessions } from '../../../cluster/multicast/session/session-client.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { ReachedNode } from '../data-plane.ts'
@@ -97,7 +98,7 @@ const PATIENCE = {
 /** How often the search's progress is checked. */
 const SEARCH_STEP_MS = 10
 /** Bytes on their way to the disk above which nothing is taken from a session. */
-const MAX_UNWRITTEN_BYTES = 64 * 1024 * 1024
+const MAX_UNWRITTEN_BYTES = affordable(64 * 1024 * 1024)
 
 /** The one byte of an `invite` by which a receiver tells the origin whether to invite it. */
 const DO_NOT_INVITE = 0

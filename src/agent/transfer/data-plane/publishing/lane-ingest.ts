@@ -6,6 +6,7 @@
 import { HASH_BYTES, type ManifestAuthor } from '../../../../core/content/index.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
+import { affordable } from '../../../base/process-limits.ts'
 import type { FileRange, WritableFile } from '../../store/disk/file-ranges.ts'
 import type { BlockCutter } from '../lanes/block-cutter.ts'
 import { ALWAYS_LANES_BYTES, MIN_LANE_CONTENT_BYTES, type HeldLanes } from '../lanes/content-lanes.ts'
@@ -39,9 +40,9 @@ export interface LaneInput {
 /** A block is a share of the content, within these bounds. Each costs this thread a wake-up, and its lane the memory. */
 const BLOCK_SHARE = 1 / 128
 const MIN_BLOCK_BYTES = 2 * 1024 * 1024
-const MAX_BLOCK_BYTES = 8 * 1024 * 1024
+const MAX_BLOCK_BYTES = affordable(8 * 1024 * 1024)
 /** This thread's blocks are signed one by one, so they are not the shortest. */
-const OWN_BLOCK_BYTES = 4 * 1024 * 1024
+const OWN_BLOCK_BYTES = affordable(4 * 1024 * 1024)
 /** Blocks are signed together, one from each lane up to this number. Each signature costs every receiver several wake-ups. */
 const MAX_SIGNED_BLOCKS = 4
 /** The bytes of a slow source are cut after this time, although they fill no block. Cut ones are signed after this time. */

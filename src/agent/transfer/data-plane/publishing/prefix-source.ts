@@ -11,6 +11,7 @@
 import { setMaxListeners } from 'node:events'
 import { onAbort } from '../../../base/waiting.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
+import { affordable } from '../../../base/process-limits.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import { parseValidator } from '../../sources/http-identity.ts'
 import { createHttpSource, openConnections, type HttpSourceOptions } from '../../sources/http-source.ts'
@@ -37,7 +38,7 @@ export interface PrefixReading {
 
 /** Objects that are read ahead at the same time, their bytes together, and the bytes of one. A longer one is passed on as it comes. */
 const MAX_AHEAD_OBJECTS = 32
-const MAX_AHEAD_BYTES = 32 * 1024 * 1024
+const MAX_AHEAD_BYTES = affordable(32 * 1024 * 1024)
 const MAX_SMALL_BYTES = 8 * 1024 * 1024
 
 /** The length of the content. */

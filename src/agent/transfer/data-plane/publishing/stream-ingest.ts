@@ -1,6 +1,7 @@
 /** Ingests a source that comes as one stream, on the data plane's thread: it cuts, hashes and writes the bytes as they come. */
 import { Chunker, type ManifestAuthor } from '../../../../core/content/index.ts'
 import { scanArea, type ScanArea } from '../../../../core/content/scan-kernel.ts'
+import { affordable } from '../../../base/process-limits.ts'
 import { blake3 } from '../blake3.ts'
 import { SlabQueue } from '../buffers/slab-queue.ts'
 import type { Payload } from '../buffers/slabs.ts'
@@ -12,12 +13,12 @@ import type { Reading } from './ingest-stream.ts'
  * A source is handed on in batches of `BATCH_BYTES`, or after a time. That time grows with the transfer's age, from `BATCH_MS` to
  * `MAX_BATCH_MS`. Each batch costs every receiver a signature check and a message to its parents.
  */
-const BATCH_BYTES = 4 * 1024 * 1024
+const BATCH_BYTES = affordable(4 * 1024 * 1024)
 const BATCH_MS = 20
 const BATCH_SHARE = 1 / 16
 const MAX_BATCH_MS = 100
 /** Bytes written but not yet on the disk, above which the source waits. */
-const MAX_WRITING_BYTES = 4 * 1024 * 1024
+const MAX_WRITING_BYTES = affordable(4 * 1024 * 1024)
 
 let kernel: ScanArea | undefined
 

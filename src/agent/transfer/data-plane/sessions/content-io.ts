@@ -4,16 +4,17 @@
  *
  * It does not decide which chunks are requested from which peer. An error of the store ends the session.
  */
+import { affordable } from '../../../base/process-limits.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { Link } from '../links/link.ts'
 import { RelayCache } from '../buffers/relay-cache.ts'
 import { Payload, Slab } from '../buffers/slabs.ts'
 import { Stopwatch } from '../meters/stopwatch.ts'
 
-const RELAY_CACHE_BYTES = 4 * 1024 * 1024
+const RELAY_CACHE_BYTES = affordable(4 * 1024 * 1024)
 const MAX_READS_PER_LINK = 4
 /** With more unwritten bytes than this, the session takes no more from the network or from a local supply. */
-const MAX_UNWRITTEN_BYTES = 4 * 1024 * 1024
+const MAX_UNWRITTEN_BYTES = affordable(4 * 1024 * 1024)
 
 export class ContentIo {
   /** Bytes taken from other contents on this disk. */

@@ -4,6 +4,7 @@
  *
  * That cost matters only at a quick rate. So if the peers turn out slow or do not come, the rest is read at once.
  */
+import { affordable } from '../../../base/process-limits.ts'
 import { RelayCache } from '../buffers/relay-cache.ts'
 import type { Payload } from '../buffers/slabs.ts'
 import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
@@ -21,7 +22,7 @@ export interface Sending {
 /** The peers may fall behind a quick rate by this long. They also need this time to join. */
 const GRACE_MS = 1000
 /** Enough for the block that is being sent, the one after it, and their unfinished runs. */
-const KEPT_BYTES = 12 * 1024 * 1024
+const KEPT_BYTES = affordable(12 * 1024 * 1024)
 
 export class ReadAhead {
   readonly #sending: Sending

@@ -1,4 +1,5 @@
 /** One content as a lane knows it: its entries, and the runs that have just passed through this lane and may be sent on. */
+import { affordable } from '../../../../base/process-limits.ts'
 import type { ByteLocation } from '../../../store/disk/file-ranges.ts'
 import { RelayCache } from '../../buffers/relay-cache.ts'
 import type { Payload } from '../../buffers/slabs.ts'
@@ -41,7 +42,7 @@ export class LaneContent {
     this.entries = entries
     this.tools = tools
     this.#isOrigin = role !== 'relay'
-    this.keepsBytes = KEEPS_BYTES[role]
+    this.keepsBytes = affordable(KEEPS_BYTES[role])
     this.#cache = new RelayCache(this.keepsBytes)
   }
 

@@ -2,10 +2,11 @@
  * The buffers of a lane. Runs are between some KiB and 16 MiB long, so a buffer is chosen by best fit, and the pool's limit counts the
  * buffers in use too. A buffer beyond the limit is freed as soon as its run is done.
  */
+import { affordable } from '../../../../base/process-limits.ts'
 import { discard } from '../../buffers/discard.ts'
 import { Payload, Slab } from '../../buffers/slabs.ts'
 
-const MAX_POOLED_BYTES = 16 * 1024 * 1024
+const MAX_POOLED_BYTES = affordable(16 * 1024 * 1024)
 const STEP_BYTES = 512 * 1024
 
 export class RunBuffers {
