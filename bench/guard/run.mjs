@@ -1,39 +1,37 @@
 /**
- * Runs the main deliveries in turns with the last release, and exits with 1 if one has become slower.
+ * Runs the main deliveries in turns with the last release, and exits with 1 if one has become slower. This checkout drives both programs,
+ * with one testbed and one file for each row.
  *
  *   node bench/guard/run.mjs [--release COMMIT | --checkout DIR]
  */
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { median } from '../bed.mjs'
+import { addressesOfHosts, cli, makeFile, median, onBed, parseBytes, readyOrder, spread, startAgents, stop } from '../bed.mjs'
+import { touchMemory } from '../touched-memory.mjs'
 
 const LAST_RELEASE = '80253fad'
 const MAX_RATIO = 1.05
-/** The arguments of bench/deliver/run.mjs. Short deliveries vary more, so they get more turns. */
+/** Short deliveries vary more, so they get more turns. */
 const ROWS = [
-  { work: '1 KB to 4', args: ['4', '1K', 'none'], turns: 5 },
-  { work: '100 MB to 4, no limit', args: ['4', '100M', 'none'], turns: 5 },
-  { work: '512 MB to 4, no limit', args: ['4', '512M', 'none'], turns: 3 },
-  { work: '64 MB to 16 at 50 Mbit/s', args: ['16', '64M', '50mbit'], turns: 3 },
+  { work: '1 KB to 4', n: 4, size: '1K', rate: 'none', turns: 5 },
+  { work: '100 MB to 4, no limit', n: 4, size: '100M', rate: 'none', turns: 5 },
+  { work: '512 MB to 4, no limit', n: 4, size: '512M', rate: 'none', turns: 3 },
+  { work: '64 MB to 16 at 50 Mbit/s', n: 16, size: '64M', rate: '50mbit', turns: 3 },
 ]
-const ROOT = join(import.meta.dirname, '../..')
 
 const { values } = parseArgs({ options: { release: { type: 'string', default: LAST_RELEASE }, checkout: { type: 'string' } } })
-const released = values.checkout === undefined ? build(values.release) : resolve(values.checkout)
+const checkout = values.checkout === undefined ? build(values.release) : resolve(values.checkout)
+const released = join(checkout, JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).bin.polycast)
 
 console.log('| work | this checkout, s | the release, s | ratio |\n| --- | --- | --- | --- |')
-for (const { work, args, turns } of ROWS) {
-  const [ours, theirs] = [[], []]
-  for (let turn = 0; turn < turns; turn++) {
-    const pair = [() => ours.push(deliver(ROOT, args)), () => theirs.push(deliver(released, args))]
-    // The second of two runs may find the machine warmer, so they swap places.
-    for (const run of turn % 2 === 0 ? pair : pair.toReversed()) run()
-  }
-  const ratio = median(ours, 'makespan') / median(theirs, 'makespan')
-  console.log(`| ${work} | ${spread(ours)} | ${spread(theirs)} | ${ratio.toFixed(2)}${ratio > MAX_RATIO ? ' SLOWER' : ''} |`)
+for (const row of ROWS) {
+  const [ours, theirs] = await onBed([String(row.n), '--rate', row.rate], '/dev/shm', (bed) => inTurns(row, bed))
+  const ratio = median(ours, 'seconds') / median(theirs, 'seconds')
+  const verdict = `${ratio.toFixed(2)}${ratio > MAX_RATIO ? ' SLOWER' : ''}`
+  console.log(`| ${row.work} | ${spread(ours, 'seconds')} | ${spread(theirs, 'seconds')} | ${verdict} |`)
   if (ratio > MAX_RATIO) process.exitCode = 1
 }
 
@@ -42,22 +40,36 @@ function build(commit) {
   const folder = mkdtempSync(join(tmpdir(), 'polycast-guard-'))
   process.once('exit', () => rmSync(folder, { recursive: true }))
   const run = (command, ...args) => execFileSync(command, args, { cwd: folder, stdio: ['ignore', 2, 2] })
-  run('git', 'clone', '--quiet', '--no-checkout', ROOT, '.')
+  run('git', 'clone', '--quiet', '--no-checkout', join(import.meta.dirname, '../..'), '.')
   run('git', 'checkout', '--quiet', commit)
   run('npm', 'ci', '--silent')
   run('npm', 'run', '--silent', 'build')
   return folder
 }
 
-/** One delivery to new agents. `makespan` is the time until the last one has the file. Throws if one has not. */
-function deliver(checkout, args) {
-  const output = execFileSync(process.execPath, ['bench/deliver/run.mjs', ...args], { cwd: checkout, encoding: 'utf8' })
-  const { makespan, failures } = JSON.parse(output.trim().split('\n').at(-1))
-  if (failures > 0 || !(makespan > 0)) throw new Error(`a delivery in ${checkout} has failed: ${output}`)
-  return { makespan }
+/** The runs of this checkout and those of the release. */
+async function inTurns({ n, size, turns }, { directory, processes }) {
+  const source = makeFile(join(directory, 'payload.bin'), parseBytes(size))
+  const contenders = [cli, released].map((program) => ({ program, runs: [] }))
+  for (let turn = 0; turn < turns; turn++) {
+    // The second of two runs may find the machine warmer, so they swap places.
+    for (const { program, runs } of turn % 2 === 0 ? contenders : contenders.toReversed())
+      runs.push({ seconds: await deliver({ program, n, source, size, directory: join(directory, 'agents'), agents: processes }) })
+  }
+  return contenders.map(({ runs }) => runs)
 }
 
-function spread(runs) {
-  const times = runs.map(({ makespan }) => makespan)
-  return `${median(runs, 'makespan').toFixed(2)} (${Math.min(...times).toFixed(2)} to ${Math.max(...times).toFixed(2)})`
+/** One delivery to new agents. Returns the time until the last one has the file, and throws if one has not. */
+async function deliver({ source, size, ...cluster }) {
+  const { program, n, directory, agents } = cluster
+  mkdirSync(directory)
+  await startAgents({ ...cluster, addresses: addressesOfHosts(), flags: ['no-multicast'] })
+  const order = await readyOrder(source)
+  touchMemory(directory, n * parseBytes(size))
+  const { receipts, rest } = await order.go()
+  const times = receipts.filter(({ status }) => status === 'done').map(({ seconds }) => seconds)
+  if (times.length < n) throw new Error(`a delivery by ${program} has failed: ${JSON.stringify(receipts)} ${rest}`)
+  await Promise.all(agents.splice(0).map((agent) => stop(agent)))
+  rmSync(directory, { recursive: true })
+  return Math.max(...times)
 }

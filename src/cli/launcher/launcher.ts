@@ -31,13 +31,15 @@ const OPENED = 'polycast.bundle'
 const FILE = 'program.code'
 
 const threads = process.getBuiltinModule('node:worker_threads')
-if (threads.isMainThread && process.argv[2] === 'agent') guardAgainstEarlySignals()
+const isAgent = threads.isMainThread && process.argv[2] === 'agent'
+if (isAgent) guardAgainstEarlySignals()
 const opened = (threads.getEnvironmentData(OPENED) as Opened | undefined) ?? open()
 const file = path.join(opened.folder, FILE)
 const bundle = new BundleFile(file, opened.descriptor === undefined ? carried() : readerOf(opened.descriptor), opened.id)
 const entry = threads.isMainThread ? 'command-line' : process.argv.pop()!
-// The data plane's thread loads its code long before it is needed, so it has the time to compile all of it.
-const cache = new CodeCache(cacheFolders(), `${bundle.id} ${file}`, entry === 'data-plane.worker')
+// These two threads load their code long before a delivery needs it, so they have the time to compile all of it.
+const isEager = isAgent || entry === 'data-plane.worker'
+const cache = new CodeCache(cacheFolders(), `${bundle.id} ${file}`, isEager)
 const requireInstalled = createRequire(file)
 const loaded = new Map<string, { exports: unknown }>()
 
