@@ -17,6 +17,8 @@ export type SenderInput =
   | { readonly type: 'end' }
   /** A datagram came to the control address. `from` only serves the rate limits; nothing is ever sent to it. */
   | { readonly type: 'packet'; readonly from: string; readonly bytes: Uint8Array }
+  /** The system has had no room for a datagram. */
+  | { readonly type: 'blocked' }
   /** End now, and tell the group. */
   | { readonly type: 'stop' }
 
@@ -295,6 +297,8 @@ export interface SenderStatus {
   /** The longest back-off that receivers use, ms; 0 in small groups. */
   readonly backoffMs: number
   readonly rateBytesPerSec: number
+  /** See `RateControl.foundBytesPerSec`. */
+  readonly foundBytesPerSec: number | undefined
   readonly blocks: number
   readonly payloadBytes: number
   readonly sourcePackets: number

@@ -93,6 +93,8 @@ export type RateMode = 'fair' | 'scavenger' | 'fixed'
 export interface RateControl {
   /** Bytes per second, counted as UDP payload plus `packetOverheadBytes` per packet. */
   readonly rateBytesPerSec: number
+  /** The rate that the path has been found to carry, for the start of a later session. Undefined as long as nothing has shown it. */
+  readonly foundBytesPerSec?: number | undefined
   /** The rate doubles with each round of reports. The sooner they come, the sooner it reaches the path's capacity. */
   readonly isStarting: boolean
   /** The parity to send without a request, as a share of the source symbols, 0 to 1. It follows the measured loss. */
@@ -103,6 +105,8 @@ export interface RateControl {
   takeSlow(): number[]
   report(report: ReceiverReport, now: number): void
   sent(bytes: number, now: number): void
+  /** The system has had no room for a datagram. */
+  blocked?(now: number): void
   handleTimeout(now: number): void
   nextDeadline(): number
 }

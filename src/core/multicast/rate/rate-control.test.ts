@@ -43,6 +43,62 @@ test('alone, the start is at the speed of the link in 200 ms, and it stays there
   }
 })
 
+test('a slow link is full from the start, and stays so although reports are rare', () => {
+  for (const bufferBytes of [128_000, 1.5 * MB]) {
+    const { world, rate } = bedOf({}, three(), { links: [{ bytesPerSec: LINK / 20, bufferBytes }], reportEveryMs: 180 })
+    within(20 * shareIn(world, 3000), 0.9, 1.01, `the first seconds with a buffer of ${bufferBytes}`)
+    within(20 * shareIn(world, 7000), 0.93, 1.01, `later, with a buffer of ${bufferBytes}`)
+    within((20 * rate.foundBytesPerSec!) / LINK, 0.9, 1.1, 'the rate that was found')
+    assert.equal(rate.proactiveShare, 0)
+  }
+})
+
+test('a known rate is reached after one round, and spares a slow link the losses of the start', () => {
+  const quick = bedOf({ knownBytesPerSec: LINK }, three())
+  assert.equal(quick.rate.rateBytesPerSec, LINK / 2)
+  within(shareIn(quick.world, 100), 0.8, 1.01, 'the first 100 ms')
+  const sentPerArrived = (knownBytesPerSec: number): number => {
+    const { world } = bedOf({ knownBytesPerSec }, three(), { links: [{ bytesPerSec: MB, bufferBytes: 64_000 }], reportEveryMs: 100 })
+    const [arrived = 0] = world.run(1000).session
+    return world.sentBytes / arrived
+  }
+  within(sentPerArrived(MB), 1, 1.1, 'sent with the rate known')
+  within(sentPerArrived(0), 1.5, 10, 'sent without it')
+})
+
+test('a known rate that no longer holds is corrected within half a second, and a limit comes first', () => {
+  for (const factor of [1 / 20, 20]) {
+    const links = [{ bytesPerSec: LINK / 10, bufferBytes: 250_000 }]
+    const { world, rate } = bedOf({ knownBytesPerSec: (factor * LINK) / 10 }, three(), { links })
+    world.run(500)
+    world.sentBytes = 0
+    within(10 * shareIn(world, 1000), 0.9, 1.01, `arrived after ${factor} times the rate`)
+    within((10 * world.sentBytes) / LINK, 0.9, 1.05, 'sent')
+    within((10 * rate.foundBytesPerSec!) / LINK, 0.9, 1.1, 'the rate that was found')
+  }
+  assert.equal(new SessionRate({ knownBytesPerSec: LINK, mostBytesPerSec: MB }, 0).rateBytesPerSec, MB)
+})
+
+test('neither a limit nor a slow source counts as the rate of the path', () => {
+  const limited = bedOf({}, three())
+  limited.rate.limit(5 * MB, 0)
+  const trickling = bedOf({ knownBytesPerSec: LINK }, three(), { sendsBytesPerSec: MB })
+  for (const { world, rate } of [limited, trickling]) {
+    world.run(2000)
+    assert.equal(rate.foundBytesPerSec, undefined)
+  }
+})
+
+test('a rate that was found on an empty link leaves a CUBIC flow its half', () => {
+  for (const bufferBytes of BUFFERS) {
+    const links = [{ bytesPerSec: LINK, bufferBytes, hasTcp: true }]
+    const { world } = bedOf({ knownBytesPerSec: LINK }, three(), { links, reportEveryMs: 50 })
+    world.warmUp(1000)
+    const { session, tcp } = world.run(15_000)
+    within(session[0]! / (session[0]! + tcp[0]!), 0.35, 0.65, `share with a buffer of ${bufferBytes}`)
+  }
+})
+
 test('the known capacity of the link is not exceeded', () => {
   const { world, rate } = bedOf({ mostBytesPerSec: LINK, initialBytesPerSec: 60 * MB }, three())
   let most = 0
@@ -92,6 +148,38 @@ test('a session that has the link takes in a CUBIC flow', () => {
     const { session, tcp } = world.run(15_000)
     within(session[0]! / (session[0]! + tcp[0]!), 0.35, 0.65, `share with a buffer of ${bufferBytes}`)
   }
+})
+
+test('a flow that keeps a short queue without any loss is left a third of the link or more, which comes back after it', () => {
+  const linkBytesPerSec = 6 * MB
+  const rate = new SessionRate({}, 0)
+  let [now, queuedBytes] = [0, 0]
+  /** The other flow always has `otherBytes` in the sender's own queue, which holds up to 100 kB of the session. Gives the session's share. */
+  const share = (ms: number, otherBytes: number): number => {
+    let arrived = 0
+    for (const until = now + ms; now < until;) {
+      let bytes = 0
+      for (let step = 0; step < 25; step++, now++) {
+        const taken = Math.min(rate.rateBytesPerSec / 1000, 100_000 - queuedBytes)
+        if (taken < rate.rateBytesPerSec / 1000) rate.blocked(now)
+        rate.sent(taken, now)
+        queuedBytes += taken
+        const out = Math.min(queuedBytes, ((linkBytesPerSec / 1000) * queuedBytes) / (queuedBytes + otherBytes))
+        queuedBytes -= out
+        bytes += out
+      }
+      const queueMs = (1000 * (queuedBytes + otherBytes)) / linkBytesPerSec
+      const counts = { receivedPackets: Math.round(bytes / 1500), lostPackets: 0, lossBursts: 0, overrunPackets: 0 }
+      rate.report({ receiver: 0, ...counts, queueMs, receivedBytesPerSec: (0.97 * bytes) / 0.025, rttMs: 0.2 + queueMs }, now)
+      arrived += bytes
+    }
+    return (1000 * arrived) / ms / linkBytesPerSec
+  }
+  within(share(2000, 0), 0.9, 1, 'alone')
+  share(1500, 20_000)
+  within(share(10_000, 20_000), 0.35, 0.67, 'beside the flow')
+  share(500, 0)
+  within(share(1000, 0), 0.9, 1, 'alone again')
 })
 
 test('scavenger leaves the link to a CUBIC flow, and takes it when it is alone', () => {

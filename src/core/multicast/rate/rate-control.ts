@@ -4,14 +4,18 @@
  * It implements `RateControl` with the modes `fair`, `scavenger` and `fixed`. `ReceiverPath` classifies a receiver's losses, and
  * `SlowReceivers` finds the receivers that the session will not wait for.
  *
- * At the start the rate doubles with each round of reports, until a queue or a loss shows. After that, `fair` grows like a TCP flow, by
- * packets per round trip. `scavenger` grows in proportion to the room below its target queue. Three signals lower the rate:
+ * At the start the rate doubles with each round of reports, until a queue or a loss shows. A start with the rate of an earlier session
+ * begins at half of that, and passes it in small steps. After the start, `fair` grows like a TCP flow, by packets per round trip.
+ * `scavenger` grows in proportion to the room below its target queue. Three signals lower the rate:
  * - A receiver whose own socket dropped packets holds the rate at the speed that it reads. This is not congestion.
  * - A queue above the mode's limit makes the rate yield before anything is lost. If yielding does not shorten the queue, a competing flow
- *   is filling it, and further yielding would starve the session. `fair` then reacts only to losses for a while.
+ *   is filling it, and further yielding would starve the session. `fair` then reacts only to losses and to a full send buffer.
  * - Loss beyond chance cuts the rate once, as a trial that the next reports judge. If the loss does not fall with the rate, the rate did
  *   not cause it. The rate is then restored, and that loss becomes the receiver's floor. So random loss costs one trial and not the rate.
  *   (TFMCC, RFC 4654, would be left with 8 of 1,000 Mbit/s at 2 % loss and 10 ms.)
+ *
+ * While a queue stands, the receivers measure the link's capacity. If a cut drains the queue, no other flow was filling it, and `fair`
+ * returns to that capacity at once. Growth alone would take seconds for that, because a group reports rarely.
  *
  * Unlike TFMCC and NORM-CC, it uses no equation of loss and round trip, and elects no limiting receiver: any receiver's report can cut.
  */
@@ -36,6 +40,13 @@ interface Trial {
   packets: number
   lost: number
   reports: number
+}
+
+/** A queue that has lowered the rate, and the capacity of its link. That is never more than the rate before the cuts. */
+interface Drain {
+  readonly path: ReceiverPath
+  readonly queueMs: number
+  readonly fullBytesPerSec: number
 }
 
 /** The state and history of a session's rate, for diagnostics. */
@@ -63,10 +74,18 @@ const JUDGED_REPORTS = 3
 const FALLEN_LOSS = 0.5
 /** A queue below this share of the limit shows that the competing flow is gone. Such a flow never lets a queue drain. */
 const DRAINED_SHARE = 0.25
+/** Once its own queue has drained, the rate returns to this share of the link's capacity. */
+const REFILL_SHARE = 0.99
 /** After a receiver's overrun, the rate does not grow for this long, ms. */
 const OVERRUN_HOLD_MS = 1000
+/** A sender that is blocked is held back by its own interface if less than this share of its rate comes through. */
+const BLOCKED_SHARE = 0.9
+/** After giving way in its own interface, the rate does not grow for this long, ms. TCP takes no more room there than it is left. */
+const BLOCKED_HOLD_MS = 3000
 /** The rate grows only while the sender uses at least this share of it. */
 const USED_SHARE = 0.75
+/** The start's first step above a known rate, as a share of it. A link that has not changed then gets a short queue and loses nothing. */
+const FIRST_EXCESS_SHARE = 1 / 32
 /** A doubling waits for reports from up to this many different receivers. */
 const MAX_QUORUM = 3
 /** Within `NEAR_SHARE` of the rate of the last congestion, growth is slowed by `NEAR_GROWTH`, as in CUBIC. */
@@ -80,7 +99,7 @@ const MAX_GROWTH_SHARE = 0.05
 const MAX_GROWTH_INTERVAL_MS = 200
 /** With a queue, loss counts as random after this many cuts that did not reduce it. */
 const MAX_FUTILE_CUTS = 3
-/** One yield of `scavenger` keeps at least this share of the rate. */
+/** One yield keeps at least about this share of the rate. */
 const MIN_YIELD = 0.5
 /** Reports are expected only after this many bytes were sent. An idle sender still sends a few status packets. */
 const SILENT_BYTES = 65_536
@@ -96,10 +115,12 @@ export class SessionRate implements RateControl {
   /** The upper bound of the rate: the option's, or a lower one set by `limit`. */
   #mostBytesPerSec: number
   #rate: number
+  #found: number | undefined
   #proactive = 0
   #proactiveAt = -Infinity
   #isStarting: boolean
   #trial: Trial | undefined
+  #drain: Drain | undefined
   /** When the rate was last set. Reports about earlier packets say nothing about the current rate. */
   #changedAt: number
   #grownAt: number
@@ -113,7 +134,9 @@ export class SessionRate implements RateControl {
   #troubleRate = 0
   #rateBeforeYields = 0
   #isCompetitive = false
-  #overrunUntil = -Infinity
+  #blockedAt = -Infinity
+  /** The rate does not grow before this time. */
+  #heldUntil = -Infinity
   #troubleAt = -Infinity
   #worstRoundTripMs = 0
   #silenceAt: number = Infinity
@@ -124,9 +147,11 @@ export class SessionRate implements RateControl {
 
   constructor(options: Partial<RateOptions>, now: number) {
     this.#options = { ...DEFAULT_RATE_OPTIONS, ...options }
-    const { initialBytesPerSec, mostBytesPerSec, mode } = this.#options
+    const { initialBytesPerSec, knownBytesPerSec, mostBytesPerSec, leastBytesPerSec, mode } = this.#options
     this.#mostBytesPerSec = mostBytesPerSec
-    this.#rate = Math.min(initialBytesPerSec, mostBytesPerSec)
+    // The network may have changed, or another flow may use it. So a known rate is reached only after a round at half of it.
+    const first = knownBytesPerSec > 0 && mode !== 'fixed' ? Math.max(leastBytesPerSec, knownBytesPerSec / 2) : initialBytesPerSec
+    this.#rate = Math.min(first, mostBytesPerSec)
     this.#isStarting = mode !== 'fixed'
     this.#changedAt = now
     this.#grownAt = now
@@ -136,6 +161,10 @@ export class SessionRate implements RateControl {
 
   get rateBytesPerSec(): number {
     return this.#rate
+  }
+
+  get foundBytesPerSec(): number | undefined {
+    return this.#found
   }
 
   get isStarting(): boolean {
@@ -175,6 +204,10 @@ export class SessionRate implements RateControl {
       this.#silenceAt = now + this.#options.silenceMs
   }
 
+  blocked(now: number): void {
+    this.#blockedAt = now
+  }
+
   nextDeadline(): number {
     return this.#silenceAt
   }
@@ -186,6 +219,7 @@ export class SessionRate implements RateControl {
     this.#silenceAt = now + this.#options.silenceMs
     this.#set(Math.max(this.#options.silentBytesPerSec, this.#rate / 2), now)
     this.#trial = undefined
+    this.#drain = undefined
   }
 
   report(report: ReceiverReport, now: number): void {
@@ -200,7 +234,7 @@ export class SessionRate implements RateControl {
     const deviations = 3 + Math.sqrt(Math.log(1 + this.#paths.size))
     const verdict = path.take(report, now, this.#sent.bytes, deviations, this.#options)
     if (now - this.#proactiveAt >= PROACTIVE_EVERY_MS) this.#followLoss(now)
-    const roundTripMs = Math.max(path.rttMs ?? 0, path.queueMs)
+    const roundTripMs = (path.rttMs === undefined ? 0 : path.leastRttMs) + path.queueMs
     const weight = roundTripMs > this.#worstRoundTripMs ? 1 : 0.1
     this.#worstRoundTripMs += weight * (roundTripMs - this.#worstRoundTripMs)
     if (this.#slow.isSlow(path, this.#paths, now) || this.#options.mode === 'fixed') return
@@ -227,14 +261,17 @@ export class SessionRate implements RateControl {
     if (isWhole && path.queueMs < fairQueueMs / 2) this.#futileYields = 0
     if (isWhole && path.queueMs < DRAINED_SHARE * fairQueueMs) this.#isCompetitive = false
     if (path.isBusy) return isWhole ? this.#set(Math.min(this.#rate, path.pace), now) : undefined
+    if (this.#drain?.path === path && path.queueMs < DRAINED_SHARE * Math.min(limitMs, this.#drain.queueMs))
+      return this.#refill(this.#drain, now)
     if (path.queueMs > limitMs && !this.#isCompetitive) {
       if (!isWhole) return
-      if (this.#isStarting) return this.#slow.isQueueItsOwn(path, this.#paths, limitMs, now) ? undefined : this.#endStart(report, now)
+      if (this.#isStarting) return this.#slow.isQueueItsOwn(path, this.#paths, limitMs, now) ? undefined : this.#endStart(path, report, now)
       return mode === 'fair' ? this.#yield(path, now) : this.#scavengerYield(path, now)
     }
+    if (this.#isCompetitive && isWhole && this.#isBlocked(path)) return this.#giveWay(path, now)
     // During the start, a report that covers the current rate only in part is enough. In large groups reports are rare.
-    if (this.#isStarting && now >= this.#overrunUntil) return this.#startRound(path, now)
-    if (!isWhole || now < this.#overrunUntil) {
+    if (this.#isStarting && now >= this.#heldUntil) return this.#startRound(path, now)
+    if (!isWhole || now < this.#heldUntil) {
       this.#grownAt = now
       return
     }
@@ -258,7 +295,7 @@ export class SessionRate implements RateControl {
     return scavengerBytesPerSec2 * 2 ** doublings * (1 - path.queueMs / scavengerQueueMs)
   }
 
-  /** Doubles the rate once enough receivers have reported since the last doubling. */
+  /** Doubles the rate once enough receivers have reported since the last doubling. Above a known rate it doubles the excess over that. */
   #startRound(path: ReceiverPath, now: number): void {
     if (now - this.#changedAt < this.#options.leastRoundMs + (path.rttMs ?? 0)) return
     this.#heard.add(path.receiver)
@@ -267,11 +304,17 @@ export class SessionRate implements RateControl {
       this.#isStarting = false
       return
     }
-    this.#set(2 * this.#rate, now)
+    const { knownBytesPerSec: known, initialBytesPerSec } = this.#options
+    // The path may carry more. So this rate is worth remembering only if it makes the next start begin higher.
+    const through = Math.min(this.#rate, path.throughBytesPerSec)
+    if (through > Math.max(known, 2 * initialBytesPerSec)) this.#find(through)
+    const excess = this.#rate - known
+    this.#set(excess < 0 ? Math.min(2 * this.#rate, known) : this.#rate + Math.max(FIRST_EXCESS_SHARE * known, excess), now)
   }
 
   /** A queue ends the start. The new rate is based on the rate that came through the queue. */
-  #endStart(report: ReceiverReport, now: number): void {
+  #endStart(path: ReceiverPath, report: ReceiverReport, now: number): void {
+    this.#noteQueue(path, this.#isQueueCommon(path, now))
     this.#isStarting = false
     this.#counts.yields++
     const { mode, startExitShare, scavengerCongestionFactor } = this.#options
@@ -281,7 +324,13 @@ export class SessionRate implements RateControl {
   }
 
   #yield(path: ReceiverPath, now: number): void {
-    if (this.#futileYields === 0) this.#rateBeforeYields = this.#rate
+    // The last yield needs its time to drain the queue.
+    if (this.#trial?.kind === 'queue' && path.reportFrom < this.#trial.judgedAt) return
+    const isCommon = this.#isQueueCommon(path, now)
+    const through = this.#noteQueue(path, isCommon)
+    // The rate falls only in steps for a queue that few see. A slow port then overflows, and its receiver is found to be slow.
+    const usedBytesPerSec = isCommon ? Math.min(this.#rate, Math.max(MIN_YIELD * this.#rate, through)) : this.#rate
+    if (this.#futileYields === 0) this.#rateBeforeYields = usedBytesPerSec
     this.#futileYields++
     if (this.#futileYields > this.#options.mostFutileYields) {
       this.#futileYields = 0
@@ -292,7 +341,34 @@ export class SessionRate implements RateControl {
     const { yieldFactor } = this.#options
     // If the queue is this session's own, it takes this long to shrink by a quarter.
     this.#try(path, 'queue', path.queueMs, now, (0.75 * path.queueMs) / (1 - yieldFactor))
-    this.#set(yieldFactor * this.#rate, now)
+    this.#set(yieldFactor * usedBytesPerSec, now)
+  }
+
+  /** Notes a queue that is about to lower the rate, and returns the rate that comes through it. */
+  #noteQueue(path: ReceiverPath, isCommon: boolean): number {
+    let through = path.throughBytesPerSec
+    // All receivers measure a common queue. The best report is the one with the fewest pauses of the sender.
+    if (isCommon) for (const other of this.#paths.values()) through = Math.max(through, other.throughBytesPerSec)
+    // A sender that lacks CPU sends in bursts, which queue although the link is not full. So the path's recent best counts too.
+    const fullBytesPerSec = Math.min(Math.max(through, path.potential), Math.max(this.#rate, this.#drain?.fullBytesPerSec ?? 0))
+    if (this.#options.mode === 'fair') this.#drain = { path, queueMs: path.queueMs, fullBytesPerSec }
+    this.#find(fullBytesPerSec)
+    return through
+  }
+
+  /** The queue has drained, so it was this session's own. The link has room up to its capacity. */
+  #refill({ fullBytesPerSec }: Drain, now: number): void {
+    this.#drain = undefined
+    this.#heldUntil = Math.min(this.#heldUntil, now)
+    this.#troubleRate = Math.max(this.#troubleRate, fullBytesPerSec)
+    if (REFILL_SHARE * fullBytesPerSec > this.#rate) this.#set(REFILL_SHARE * fullBytesPerSec, now)
+  }
+
+  /** The queue of the sender's own interface loses nothing, and TCP puts only a few packets into it. So a full buffer counts as a loss. */
+  #giveWay(path: ReceiverPath, now: number): void {
+    this.#counts.cuts++
+    this.#heldUntil = now + BLOCKED_HOLD_MS
+    this.#set(this.#options.congestionFactor * path.throughBytesPerSec, now)
   }
 
   #scavengerYield(path: ReceiverPath, now: number): void {
@@ -304,7 +380,8 @@ export class SessionRate implements RateControl {
   #overrun(path: ReceiverPath, now: number): void {
     this.#isStarting = false
     this.#counts.overrunCuts++
-    this.#overrunUntil = now + OVERRUN_HOLD_MS
+    this.#drain = undefined
+    this.#heldUntil = now + OVERRUN_HOLD_MS
     this.#set(Math.min(this.#rate, path.potential), now)
   }
 
@@ -316,10 +393,12 @@ export class SessionRate implements RateControl {
       return this.#startRound(path, now)
     }
     this.#counts.cuts++
+    if (isQueued) this.#noteQueue(path, this.#isQueueCommon(path, now))
+    else this.#drain = undefined
     this.#cutAt = now
     if (this.#futileCuts === 0) this.#rateBeforeCuts = this.#rate
     this.#try(path, 'loss', path.netLoss - path.floor, now, 0)
-    const arrived = path.potential / (1 - Math.min(path.floor, 0.9))
+    const arrived = isQueued ? path.throughBytesPerSec : path.potential / (1 - Math.min(path.floor, 0.9))
     const congested = mode === 'fair' ? congestionFactor : scavengerCongestionFactor
     const factor = isQueued ? congested : trialFactor
     const share = mode === 'fair' ? startExitShare : congested
@@ -395,11 +474,25 @@ export class SessionRate implements RateControl {
     return path.reportFrom >= this.#changedAt - 0.2 * path.intervalMs
   }
 
+  #isBlocked(path: ReceiverPath): boolean {
+    return this.#blockedAt >= path.reportFrom && path.throughBytesPerSec < BLOCKED_SHARE * this.#rate
+  }
+
+  #isQueueCommon(path: ReceiverPath, now: number): boolean {
+    return !this.#slow.isQueueItsOwn(path, this.#paths, this.#options.fairQueueMs, now)
+  }
+
   #isUsed(now: number): boolean {
     return this.#sent.bytesPerSec(now) >= USED_SHARE * this.#rate
   }
 
+  /** A rate at the limit says nothing about the path. */
+  #find(bytesPerSec: number): void {
+    if (bytesPerSec < this.#mostBytesPerSec) this.#found = bytesPerSec
+  }
+
   #grow(bytesPerSec: number, now: number): void {
+    this.#find(this.#rate)
     this.#rate = Math.min(this.#mostBytesPerSec, this.#rate + Math.max(0, bytesPerSec))
     this.#grownAt = now
   }
@@ -440,7 +533,7 @@ export class SessionRate implements RateControl {
     const losses: number[] = []
     for (const path of this.#paths.values()) {
       if (now - path.lastReportAt > Math.max(staleMs, 6 * path.intervalMs)) this.#forget(path.receiver)
-      else losses.push(path.meanLoss)
+      else losses.push(path.lastingLoss)
     }
     losses.sort((a, b) => a - b)
     const loss = losses[Math.min(losses.length - 1, Math.floor(proactiveQuantile * losses.length))] ?? 0

@@ -8,10 +8,12 @@ export interface RateOptions {
    */
   readonly mode: RateMode
   /**
-   * The rate at the start, bytes/s on the wire. Higher: short transfers end sooner, but a link that is too slow loses the first round. The
-   * rate that an earlier session to the same receivers reached is a good value.
+   * The rate at the start where none is known, bytes/s on the wire. Higher: short transfers end sooner, but a link that is too slow loses
+   * the first round.
    */
   readonly initialBytesPerSec: number
+  /** The rate that an earlier session to the same receivers has found, bytes/s on the wire; 0 for none. The start tests it. */
+  readonly knownBytesPerSec: number
   /** The highest rate, bytes/s on the wire: the speed of the sender's link if known, or the operator's limit if that is lower. */
   readonly mostBytesPerSec: number
   /** The lowest rate, bytes/s, unless no receiver answers. A receiver that cannot keep up with it counts as slow. */
@@ -119,6 +121,7 @@ const MB = 1_000_000
 export const DEFAULT_RATE_OPTIONS: RateOptions = {
   mode: 'fair',
   initialBytesPerSec: 10 * MB,
+  knownBytesPerSec: 0,
   mostBytesPerSec: 1250 * MB,
   leastBytesPerSec: 0.1 * MB,
   leastRoundMs: 10,

@@ -25,8 +25,8 @@ const FLOOR_DOWN = 0.25
 const FLOOR_UP = 0.03
 const FOLLOW = 0.25
 const FULL_PACKETS = 200
-/** Converts the payload bytes that a receiver reports to the wire bytes that the session counts. */
-const WIRE_PER_PAYLOAD = 1.04
+/** Converts the UDP payload that was sent or received to the bytes on the wire, which the rate counts. */
+const WIRE_PER_PAYLOAD = 1.03
 /** A receiver's pace is averaged over about this long, ms, because a process that waits for the CPU reads in bursts. */
 const PACE_MS = 1000
 
@@ -40,14 +40,18 @@ export class ReceiverPath {
   /** In the last report: the loss outside the receiver's own socket, and the total loss. */
   netLoss = 0
   totalLoss = 0
-  /** The smoothed total loss, which parity must make up for. */
+  /** The smoothed total loss. */
   meanLoss = 0
+  /** The same without an excess, which a cut ends or a trial adds to the floor. Parity must make up for this loss. */
+  lastingLoss = 0
   /** The loss that occurs at any rate. */
   floor = 0
   queueMs = 0
   /** Whether the losses of the last report came in few bursts, and without a queue. */
   isInBursts = false
   rttMs: number | undefined = undefined
+  /** The shortest round trip. The others include the time that either end has waited for a processor. */
+  leastRttMs: number = Infinity
   reports = 0
   /** Bytes per second that came through to it in the last second or so. */
   pace = 0
@@ -59,6 +63,8 @@ export class ReceiverPath {
   queuedSince: number | undefined = undefined
   /** Since when it counts as slow. */
   slowSince: number | undefined = undefined
+  #seen = 0
+  #seenBefore = 0
   #capacity = Infinity
   #capacityBefore = 0
   #proven = 0
@@ -92,6 +98,7 @@ export class ReceiverPath {
     this.lastReportAt = now
     this.queueMs = Math.max(0, report.queueMs)
     this.rttMs = report.rttMs ?? this.rttMs
+    this.leastRttMs = Math.min(this.leastRttMs, report.rttMs ?? Infinity)
     const packets = report.receivedPackets + report.lostPackets
     if (packets === 0) return this.#takeNothing(unheardBytes, now)
     // The socket's counter shows a drop at once, but its gap shows only after all earlier packets are read. So carry a credit over.
@@ -100,11 +107,14 @@ export class ReceiverPath {
     this.#overrunCredit = (credit - overrun) * Math.exp(-this.intervalMs / (this.intervalMs + this.queueMs))
     this.netLoss = (report.lostPackets - overrun) / packets
     this.totalLoss = report.lostPackets / packets
-    this.meanLoss = this.reports === 1 ? this.totalLoss : this.meanLoss + weightOf(packets, FOLLOW) * (this.totalLoss - this.meanLoss)
     const verdict = this.#verdict(report, packets, overrun / packets, deviations, options)
+    const weight = this.reports === 1 ? 1 : weightOf(packets, FOLLOW)
+    this.meanLoss += weight * (this.totalLoss - this.meanLoss)
+    this.lastingLoss += weight * ((verdict === 'excess' ? this.floor : this.totalLoss) - this.lastingLoss)
     // Bytes that a growing queue absorbs have not arrived, so take the lower of the two estimates.
-    const seen = report.receivedBytesPerSec > 0 ? WIRE_PER_PAYLOAD * report.receivedBytesPerSec : Infinity
-    const arrived = Math.min(sentBytesPerSec * (1 - this.totalLoss), seen)
+    this.#seenBefore = this.#seen
+    this.#seen = WIRE_PER_PAYLOAD * report.receivedBytesPerSec
+    const arrived = Math.min(WIRE_PER_PAYLOAD * sentBytesPerSec * (1 - this.totalLoss), this.#seen || Infinity)
     this.#follow(arrived, now)
     this.isBusy = verdict === 'overrun' || this.queueMs >= options.busyQueueMs
     if (verdict === 'clean') {
@@ -143,6 +153,14 @@ export class ReceiverPath {
    */
   get potential(): number {
     return this.troubledSince === undefined ? this.#proven : Math.max(this.#capacity, this.#capacityBefore)
+  }
+
+  /**
+   * The rate that came through, bytes/s: the receiver's own count, and the bytes that are lost at any rate. While the path has a queue, this
+   * is its capacity. It is the better of the last two reports, because a pause of the sender makes one too low.
+   */
+  get throughBytesPerSec(): number {
+    return Math.max(this.#seen, this.#seenBefore) / (1 - Math.min(this.floor, 0.9))
   }
 
   #verdict(report: ReceiverReport, packets: number, overrunShare: number, deviations: number, options: RateOptions): PathVerdict {

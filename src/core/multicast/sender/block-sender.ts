@@ -46,6 +46,9 @@ const REPAIR_SHARE = 1 / 4
 const RISE_SHARE = 1 / 2
 const FALL_SHARE = 1 / 8
 
+/** A fall of the rate to this share shows that a queue has overflowed. Those losses end with the fall, and need no parity ahead. */
+const OVERFLOW_SHARE = 0.75
+
 /** One of the datagram buffers, which are used in turn. */
 interface Slot {
   readonly bytes: Uint8Array
@@ -93,7 +96,10 @@ export class BlockSender {
   requestsWithinMs = 0
   /** The target share of blocks that need no request. */
   unaskedShare = 0
-  readonly #ahead = new ParityAhead()
+  #ahead = new ParityAhead()
+  /** The first block whose requests count for it, and the rate at which the last block began. */
+  #aheadFrom = 0
+  #begunBytesPerSec = 0
   /** Blocks whose first run is over, until it is clear whether any receiver asks for them. */
   readonly #unsettled: SenderBlock[] = []
   /** How many packets of repairs may go before the next new block. */
@@ -245,11 +251,21 @@ export class BlockSender {
     this.#repairShare = Math.ceil(REPAIR_SHARE * this.#options.parameters.blockSymbols)
     this.#window.set(block.block, block)
     this.#begun++
+    this.#followRate(block)
     this.#settleAhead(now)
     const ahead = this.requestsWithinMs > 0 ? this.#ahead.symbols : 0
     block.parityAhead = Math.min(this.#maxSymbols - block.k, Math.max(ahead, Math.round(block.k * this.#options.rate.proactiveShare)))
     block.usedSymbols = block.k + block.parityAhead
     return this.#startRun(block, ascending(0, block.usedSymbols), true)
+  }
+
+  #followRate({ block }: SenderBlock): void {
+    const { rateBytesPerSec } = this.#options.rate
+    if (rateBytesPerSec <= OVERFLOW_SHARE * this.#begunBytesPerSec) {
+      this.#ahead = new ParityAhead()
+      this.#aheadFrom = block
+    }
+    this.#begunBytesPerSec = rateBytesPerSec
   }
 
   /** Lowers the parity sent ahead for each block that got no request in time. */
@@ -296,7 +312,8 @@ export class BlockSender {
   #repairOf(block: SenderBlock, most: number): Uint8Array {
     const { need } = block.requests
     // A receiver that loses far more than the others says nothing about their needs.
-    if (block.repairs === 0 && need <= block.k / 4) this.#ahead.asked(block.parityAhead + need, this.unaskedShare)
+    if (block.repairs === 0 && need <= block.k / 4 && block.block >= this.#aheadFrom)
+      this.#ahead.asked(block.parityAhead + need, this.unaskedShare)
     if (block.repairs === 0) this.#usualNeed += (need - this.#usualNeed) * (need > this.#usualNeed ? RISE_SHARE : FALL_SHARE)
     const first = block.usedSymbols
     const unused = this.#maxSymbols - first

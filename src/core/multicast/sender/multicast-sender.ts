@@ -165,6 +165,8 @@ export class MulticastSender {
         return this.#considerEnd(now)
       case 'packet':
         return this.#receive(input.from, input.bytes, now)
+      case 'blocked':
+        return this.#options.rate.blocked?.(now)
       case 'stop':
         return this.#finish('stopped', now)
     }
@@ -220,6 +222,7 @@ export class MulticastSender {
       grttMs: this.#steering.grttMs,
       backoffMs: this.#steering.backoffMs,
       rateBytesPerSec: this.rateBytesPerSec,
+      foundBytesPerSec: this.#options.rate.foundBytesPerSec,
       blocks: this.#blocks.sentBlocks,
       ...this.#blocks.counters,
       ...this.#counters,

@@ -135,6 +135,7 @@ export class SenderDriver implements Paced {
     if (!this.#isOver && !isFull) isFull = !socket.flush()
     if (this.#isOver) return Infinity
     this.#hasBeenFull ||= isFull
+    if (isFull) machine.handle({ type: 'blocked' }, now)
     if (!this.#isScavenger) this.#fitSendBuffer()
     if (now - this.#statusAt >= STATUS_MS) this.#tellStatus(now)
     else if (socket.counters.sentBytes > this.#toldBytes * (1 + STATUS_SHARE)) this.#tellSent()

@@ -72,10 +72,10 @@ export class SessionHost {
     // Prefer an address that is not link-local. It alone tells a receiver on which of its interfaces to find the sender.
     const via = addresses.find(({ isLinkLocal }) => !isLinkLocal) ?? addresses[0]
     if (via === undefined) throw interfaceGone(settings.group, settings.interface)
-    const { parameters, mode, rateBytesPerSec } = settings
+    const { parameters } = settings
     const cipher = cipherOf(settings)
     const driver = new SenderDriver(owner)
-    const rate = rateOf(mode, rateBytesPerSec, via.name, performance.now())
+    const rate = rateOf(settings, performance.now())
     this.#senders.set(id, driver)
     this.#rates.set(id, rate)
     const { gatherMs } = settings

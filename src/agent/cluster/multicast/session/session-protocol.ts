@@ -30,6 +30,8 @@ export interface SenderSettings extends SessionPlace {
   readonly mode: RateMode
   /** The rate in mode `fixed`, otherwise the highest rate; 0 if none is given. */
   readonly rateBytesPerSec: number
+  /** The rate that an earlier session to about the same receivers has found. */
+  readonly knownBytesPerSec?: number | undefined
   /** The longest wait for all invited receivers, ms, in place of the machine's short one. */
   readonly gatherMs?: number | undefined
 }
