@@ -14,7 +14,8 @@ import type { Remote } from '../../base/threads/thread-port.ts'
 import type { TrustMaterial } from '../../security/certificates/material.ts'
 import { blake3 } from './blake3.ts'
 import { newMulticastFigures, type MulticastPart } from './multicast/content-multicast.ts'
-import { Findings } from './multicast/way-chooser.ts'
+import { Findings } from './multicast/network-findings.ts'
+import { LimitShares } from './multicast/limit-shares.ts'
 import type { Caller, LinkRate, PortAnswer, ReachedNode } from './data-plane.ts'
 import { Fetching } from './sessions/fetching.ts'
 import { verifySignature } from './content-heads.ts'
@@ -338,6 +339,7 @@ export class DataNode {
       sessions: new NodeSessions(),
       figures: newMulticastFigures(),
       findings: new Findings(this.#earlier.findings),
+      shares: new LimitShares(this.#uploadLimit),
       reached: () => this.#reached,
       keys: () => this.#groupKeys,
       log: this.#log,

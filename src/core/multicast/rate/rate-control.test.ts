@@ -154,7 +154,7 @@ test('a flow that keeps a short queue without any loss is left a third of the li
   const linkBytesPerSec = 6 * MB
   const rate = new SessionRate({}, 0)
   let [now, queuedBytes] = [0, 0]
-  /** The other flow always has `otherBytes` in the sender's own queue, which holds up to 100 kB of the session. Gives the session's share. */
+  /** The other flow always has `otherBytes` in the sender's own queue, beside up to 100 kB of the session. Gives the session's share. */
   const share = (ms: number, otherBytes: number): number => {
     let arrived = 0
     for (const until = now + ms; now < until;) {

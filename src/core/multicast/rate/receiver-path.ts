@@ -156,8 +156,8 @@ export class ReceiverPath {
   }
 
   /**
-   * The rate that came through, bytes/s: the receiver's own count, and the bytes that are lost at any rate. While the path has a queue, this
-   * is its capacity. It is the better of the last two reports, because a pause of the sender makes one too low.
+   * The rate that came through, bytes/s: the receiver's own count, and the bytes that are lost at any rate. While the path has a queue,
+   * this is its capacity. It is the better of the last two reports, because a pause of the sender makes one too low.
    */
   get throughBytesPerSec(): number {
     return Math.max(this.#seen, this.#seenBefore) / (1 - Math.min(this.floor, 0.9))

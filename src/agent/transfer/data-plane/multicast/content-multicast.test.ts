@@ -4,6 +4,9 @@ import { test } from 'node:test'
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { encodeInvitation } from '../../../../core/multicast/packets/invitation.ts'
 import { ContentMulticast, newMulticastFigures, type ContentHost, type MulticastPart } from './content-multicast.ts'
+import { Findings } from './network-findings.ts'
+import { LimitShares } from './limit-shares.ts'
+import { RateLimit } from '../rates/rate-limit.ts'
 import { FakeSessions } from '../testing/fake-sessions.ts'
 import { until } from '../../../base/testing/test-time.ts'
 
@@ -65,7 +68,8 @@ test('no session is begun for receivers that make the content themselves, until 
   const open = (host: object): ContentMulticast => {
     const settings = { isReceiving: true, minReceivers: 2, minBytes: 1000, datagramBytes: 0 }
     const reached = (): object[] => names.map((name) => ({ name, interface: 'eth0', family: 4, datagramBytes: 1472 }))
-    const part = { settings, sessions, figures: newMulticastFigures(), keys: () => [], reached }
+    const shares = new LimitShares(new RateLimit(0, () => 0))
+    const part = { settings, sessions, figures: newMulticastFigures(), keys: () => [], reached, findings: new Findings(), shares }
     const common = { view: { manifest: { expectedBytes: totalBytes } }, uploadBytesPerSec: () => Infinity, now: () => 0 }
     const multicast = new ContentMulticast(part as unknown as MulticastPart, { ...common, ...host } as unknown as ContentHost)
     t.after(() => multicast.end())

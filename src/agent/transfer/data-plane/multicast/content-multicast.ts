@@ -21,7 +21,8 @@ import { MulticastIntake, type IntakeFigures } from './multicast-intake.ts'
 import { MulticastOrigin, type Candidate } from './multicast-origin.ts'
 import type { OriginFigures } from './multicast-sending.ts'
 import type { MulticastSettings } from '../data-plane-protocol.ts'
-import type { Findings } from './way-chooser.ts'
+import type { Findings } from './network-findings.ts'
+import type { LimitShares } from './limit-shares.ts'
 
 /** This node's multicast counters, for all contents together. */
 export interface MulticastFigures {
@@ -36,6 +37,7 @@ export interface MulticastPart {
   readonly sessions: MulticastSessions
   readonly figures: MulticastFigures
   readonly findings: Findings
+  readonly shares: LimitShares
   reached(): readonly ReachedNode[]
   /** The group's keys, the primary one first. */
   keys(): readonly Uint8Array[]
@@ -189,7 +191,7 @@ export class ContentMulticast {
 
   /** This node plans the content's swarm, and may send it. */
   becomeOrigin(): void {
-    const { settings, sessions, figures, findings } = this.#part
+    const { settings, sessions, figures, findings, shares } = this.#part
     const { view, stored } = this.#host
     this.#origin ??= new MulticastOrigin({
       settings,
@@ -198,6 +200,7 @@ export class ContentMulticast {
       // Topics and streams go at their source's pace, so no rate could be compared.
       isChoosing: settings.use === 'auto' && !view.isLive,
       findings,
+      shares,
       swarmSample: () => ({
         ...this.#host.linkBytes(),
         readableBytes: this.#host.haveBytes(),

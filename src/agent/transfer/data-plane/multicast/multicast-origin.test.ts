@@ -11,9 +11,13 @@ import type { OriginFigures } from './multicast-sending.ts'
 import { FakeSessions, type FakeSender } from '../testing/fake-sessions.ts'
 import type { NextBlock } from './multicast-blocks.ts'
 import { MulticastOrigin, type Candidate } from './multicast-origin.ts'
-import { Findings } from './way-chooser.ts'
+import { Findings } from './network-findings.ts'
+import { LimitShares } from './limit-shares.ts'
+import { RateLimit } from '../rates/rate-limit.ts'
 
 const MIB = 1024 * 1024
+
+const sharesOf = (bytesPerSec: number): LimitShares => new LimitShares(new RateLimit(bytesPerSec, () => 0))
 
 class Bed {
   readonly sessions: FakeSessions = new FakeSessions()
@@ -42,7 +46,7 @@ class Bed {
   readonly origin: MulticastOrigin
   uploadBytesPerSec = Infinity
 
-  constructor(totalBytes: number | undefined = 10 * MIB, { isChoosing = false, findings = new Findings() } = {}) {
+  constructor(totalBytes: number | undefined = 10 * MIB, { isChoosing = false, findings = new Findings(), shares = sharesOf(0) } = {}) {
     this.origin = new MulticastOrigin({
       settings: {
         isOn: true,
@@ -58,6 +62,7 @@ class Bed {
       },
       isChoosing,
       findings,
+      shares,
       swarmSample: () => ({
         readableBytes: totalBytes ?? 0,
         runBytes: MIB / 8,
@@ -236,6 +241,17 @@ void test('all sessions of a content share what may be sent of it, also when tha
   assert.deepEqual([first.limitBytesPerSec, second.limitBytesPerSec], [500, 500])
   first.say({ type: 'finished', reason: 'complete', status: statusOf(), sentBytes: 0 })
   assert.equal(second.limitBytesPerSec, 1000)
+})
+
+void test('the sessions of two contents share the limit of the node, until one ends', () => {
+  const shares = sharesOf(4000)
+  const [first, second] = [new Bed(10 * MIB, { shares }), new Bed(10 * MIB, { shares })]
+  first.arrive('a', 'b')
+  assert.equal(first.sender.limitBytesPerSec, 4000)
+  second.arrive('a', 'b')
+  assert.deepEqual([first.sender.limitBytesPerSec, second.sender.limitBytesPerSec], [2000, 2000])
+  first.origin.end()
+  assert.equal(second.sender.limitBytesPerSec, 4000)
 })
 
 void test('the session is given as many blocks as it wants, and its end', async () => {
@@ -428,6 +444,28 @@ test('a swarm that falls behind gets a session, and so does the next content to 
     return next.sessions.senders.length
   }
   assert.deepEqual([sessionsFor('a', 'b', 'd'), sessionsFor('a', 'd', 'e')], [1, 0])
+})
+
+test('the rate that a session has found goes to the next one to these receivers, also after a rest, but not to one to others', () => {
+  const findings = new Findings()
+  const sessionTo = (kept: Findings, ...names: string[]): FakeSender => {
+    const bed = new Bed(10 * MIB, { findings: kept })
+    for (const name of names) bed.reach(name)
+    for (const name of names) bed.candidates.set(name, { id: name, haveBytes: 0, isComplete: false })
+    bed.look()
+    bed.open()
+    for (const name of names) bed.sender.say({ type: 'reached', name })
+    return bed.sender
+  }
+  const first = sessionTo(findings, 'a', 'b', 'c')
+  assert.equal(first.settings.knownBytesPerSec, undefined)
+  for (const foundBytesPerSec of [5e6, 6e6]) first.say({ type: 'sent', status: statusOf({ foundBytesPerSec }), sentBytes: 0 })
+  // A session that finds nothing leaves the rate as it is.
+  sessionTo(findings, 'a', 'b', 'c').say({ type: 'finished', reason: 'complete', status: statusOf(), sentBytes: 0 })
+  sessionTo(findings, 'x', 'y').say({ type: 'sent', status: statusOf({ foundBytesPerSec: 1e6 }), sentBytes: 0 })
+  const rested = new Findings(structuredClone(findings.kept))
+  const knownTo = (...names: string[]): number | undefined => sessionTo(rested, ...names).settings.knownBytesPerSec
+  assert.deepEqual([knownTo('a', 'b', 'd'), knownTo('x', 'y'), knownTo('a', 'd', 'e')], [6e6, 1e6, undefined])
 })
 
 test('a session that is no faster than the swarm is stopped, and tried again only while much of the transfer is left', async () => {

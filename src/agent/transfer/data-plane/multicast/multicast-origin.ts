@@ -13,7 +13,7 @@ import type { Clock } from '../../../base/time/clock.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
 import type { ReachedNode } from '../data-plane.ts'
 import { Sending, type SendingHost } from './multicast-sending.ts'
-import { WayChooser, type Findings, type OriginSample } from './way-chooser.ts'
+import { WayChooser, type OriginSample } from './way-chooser.ts'
 
 /** A receiver as the tracker knows it. */
 export interface Candidate {
@@ -29,7 +29,6 @@ export type SwarmSample = Pick<OriginSample, 'readableBytes' | 'runBytes' | 'sen
 export interface OriginHost extends SendingHost {
   /** The way is chosen by measurement. Otherwise multicast is used wherever it reaches enough receivers. */
   readonly isChoosing: boolean
-  readonly findings: Findings
   swarmSample(): SwarmSample
   askProgress(name: string): void
   /** Tells a receiver that an invitation is coming. */

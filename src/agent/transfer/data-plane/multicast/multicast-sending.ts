@@ -16,12 +16,16 @@ import type { MulticastSessions, SenderHandle } from '../../../cluster/multicast
 import type { SenderEvent } from '../../../cluster/multicast/session/session-protocol.ts'
 import type { ReachedNode } from '../data-plane.ts'
 import type { BlockSource } from './multicast-blocks.ts'
+import type { Findings } from './network-findings.ts'
+import type { LimitShares } from './limit-shares.ts'
 import type { MulticastSettings } from '../data-plane-protocol.ts'
 
 /** The surroundings that the content's session gives to a multicast session. */
 export interface SendingHost {
   readonly settings: MulticastSettings
   readonly sessions: MulticastSessions
+  readonly findings: Findings
+  readonly shares: LimitShares
   /** The counters that all contents of the node share. */
   readonly figures: OriginFigures
   /** The primary key of the group; undefined where nothing is encrypted. */
@@ -89,6 +93,8 @@ export class Sending {
   readonly #joined: Set<string> = new Set()
   /** Known to hear the session. */
   readonly reached: Set<string> = new Set()
+  /** Those that have heard it at any time. Its rate is remembered for them. */
+  readonly #heard: Set<string> = new Set()
   readonly #left: Map<string, string> = new Map()
   #waiting: string[] = []
   #control: { readonly address: string; readonly controlPort: number } | undefined
@@ -105,6 +111,8 @@ export class Sending {
     repairPackets: 0,
   }
   #sentBytes = 0
+  /** This session's part of its content's limit. */
+  #limitBytesPerSec = Infinity
   #endFlush: (() => void) | undefined
 
   constructor(host: SendingHost, nodes: readonly ReachedNode[], owner: SendingOwner) {
@@ -132,9 +140,11 @@ export class Sending {
         family: first.family,
         mode: settings.mode,
         rateBytesPerSec: settings.rateBytesPerSec,
+        knownBytesPerSec: host.findings.about('rate', this.#waiting),
       },
       { event: (event) => this.#event(event), failed: (error) => this.#failed(error) },
     )
+    host.shares.add(this, host.now())
   }
 
   has(name: string): boolean {
@@ -163,12 +173,18 @@ export class Sending {
   }
 
   limit(bytesPerSec: number): void {
-    if (!this.#isOver) this.#handle.limit(bytesPerSec)
+    this.#limitBytesPerSec = bytesPerSec
+    this.shareChanged()
+  }
+
+  shareChanged(): void {
+    if (!this.#isOver) this.#handle.limit(Math.min(this.#limitBytesPerSec, this.#host.shares.bytesPerSec))
   }
 
   stop(): void {
     this.#endFlush?.()
     this.#isOver = true
+    this.#host.shares.remove(this)
     this.#handle.stop()
   }
 
@@ -243,6 +259,7 @@ export class Sending {
         return this.fill()
       case 'reached':
         this.reached.add(event.name)
+        this.#heard.add(event.name)
         return this.#owner.reached()
       case 'gone':
         return this.#gone(event.name, event.reason)
@@ -294,8 +311,9 @@ export class Sending {
   }
 
   #count(status: SenderStatus, sentBytes: number): void {
-    const { sourcePackets, proactivePackets, repairPackets } = status
-    const { figures } = this.#host
+    const { sourcePackets, proactivePackets, repairPackets, foundBytesPerSec } = status
+    const { figures, findings, shares } = this.#host
+    if (foundBytesPerSec !== undefined) findings.keep('rate', foundBytesPerSec, this.#heard)
     const last = this.#last
     figures.sourcePackets += sourcePackets - last.sourcePackets
     figures.proactivePackets += proactivePackets - last.proactivePackets
@@ -303,6 +321,7 @@ export class Sending {
     this.#last = { sourcePackets, proactivePackets, repairPackets }
     figures.sentBytes += sentBytes - this.#sentBytes
     this.#host.sent(sentBytes - this.#sentBytes)
+    shares.sent(this, sentBytes - this.#sentBytes, this.#host.now())
     this.#sentBytes = sentBytes
   }
 
@@ -344,6 +363,7 @@ export class Sending {
   #over(): void {
     this.#isOver = true
     this.#endFlush?.()
+    this.#host.shares.remove(this)
     this.#owner.over()
   }
 }

@@ -8,7 +8,8 @@ import type { LogFunction } from '../../../base/coded-log.ts'
 import { choiceText } from '../../../../core/multicast/choice/choice-words.ts'
 import type { ProgressReport } from '../../../../core/multicast/choice/progress-report.ts'
 import { lowerMedian, type WaySample } from '../../../../core/multicast/choice/rate-window.ts'
-import { WayChoice, type Choice, type Finding } from '../../../../core/multicast/choice/way-choice.ts'
+import { WayChoice, type Choice } from '../../../../core/multicast/choice/way-choice.ts'
+import type { Findings } from './network-findings.ts'
 
 /** The origin's own part of a sample. */
 export type OriginSample = Omit<WaySample, 'receivers' | 'panel' | 'haveBytes' | 'areReportsFresh' | 'areReceiversBusy'>
@@ -34,35 +35,6 @@ const PANEL_SIZE = 15
 const MIN_ASK_MS = 100
 const MAX_ASK_MS = 2000
 const ASK_BYTES = 128 * 1024
-/** Findings that a node keeps. The oldest one goes first. */
-const MAX_FINDINGS = 8
-
-export type KeptFindings = readonly { readonly finding: Finding; readonly names: ReadonlySet<string> }[]
-
-/** A node's findings, each with the receivers for which it was measured. */
-export class Findings {
-  #kept: KeptFindings
-
-  /** `kept` is that of an earlier thread. */
-  constructor(kept: KeptFindings = []) {
-    this.#kept = kept
-  }
-
-  get kept(): KeptFindings {
-    return this.#kept
-  }
-
-  /** The newest finding that was measured with most of these receivers. */
-  about(names: readonly string[]): Finding | undefined {
-    return this.#kept.findLast((kept) => isMostOf(kept.names, names))?.finding
-  }
-
-  /** Replaces the findings about the same receivers. */
-  keep(finding: Finding, names: ReadonlySet<string>): void {
-    const others = this.#kept.filter((kept) => kept.names !== names && !isMostOf(names, [...kept.names]))
-    this.#kept = [...others, { finding, names }].slice(-MAX_FINDINGS)
-  }
-}
 
 export class WayChooser {
   readonly #host: ChooserHost
@@ -118,7 +90,7 @@ export class WayChooser {
     else for (const name of receivers.keys()) this.#measured.add(name)
     // The last few receivers are the slowest, and their rates are not those of the network.
     const found = 2 * receivers.size >= this.#measured.size ? this.#rule.finding : undefined
-    if (found !== undefined && found !== finding) host.findings.keep(found, this.#measured)
+    if (found !== undefined && found !== finding) host.findings.keep('ways', found, this.#measured)
     if (this.#rule.choice !== choice) this.#changed(choice, receivers.size, now)
   }
 
@@ -140,7 +112,7 @@ export class WayChooser {
     const drawn = Array.from({ length: size }, (_, i) => names[Math.floor(((i + 0.5) * names.length) / size)]!)
     this.#panel = new Map(drawn.map((name) => [name, this.#panel.get(name)]))
     this.#drawnFrom = names.length
-    this.#rule.recall(this.#host.findings.about(names))
+    this.#rule.recall(this.#host.findings.about('ways', names))
   }
 
   #panelSample(receivers: ReadonlyMap<string, number>): Omit<WaySample, keyof OriginSample> {
@@ -160,8 +132,4 @@ export class WayChooser {
     this.#asked = { at: now, sentBytes }
     for (const name of this.#panel.keys()) this.#host.askProgress(name)
   }
-}
-
-function isMostOf(set: ReadonlySet<string>, names: readonly string[]): boolean {
-  return 2 * names.filter((name) => set.has(name)).length > names.length
 }

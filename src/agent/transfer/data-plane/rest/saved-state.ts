@@ -3,7 +3,7 @@ import type { DataPlaneStats } from '../../../operations/monitoring/metrics.ts'
 import type { ContentInfo } from '../../store/content-info.ts'
 import type { LinkRate, SwarmDetail } from '../data-plane.ts'
 import type { TransferFacts } from '../meters/transfer-facts.ts'
-import type { KeptFindings } from '../multicast/way-chooser.ts'
+import type { KeptFindings } from '../multicast/network-findings.ts'
 
 export interface SavedState {
   readonly stats: DataPlaneStats
@@ -18,7 +18,7 @@ export interface SavedState {
   /** The passes of this node's tickets. Without them it could not serve its contents in a secured cluster. */
   readonly passes: ReadonlyMap<string, readonly string[]>
   readonly linkRates: LinkRate[]
-  /** Whether multicast or the swarm was faster. */
+  /** Whether multicast or the swarm was faster, and the rates that sessions have found. */
   readonly findings: KeptFindings
 }
 
