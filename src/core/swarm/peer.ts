@@ -237,9 +237,9 @@ export class SwarmPeer {
 
   /**
    * The next range to send to a neighbour whose link has room. If there is none, `uploadable` will be emitted when that changes.
-   * A mesh does better on uneven links if the driver tells it the load of the `uplink`.
+   * A mesh does better on uneven links if the driver tells it the load of the `uplink`. A run goes in parts of `mostChunks`.
    */
-  nextUpload(id: string, now: number, uplink?: UplinkLoad): ChunkRange | undefined {
+  nextUpload(id: string, now: number, uplink?: UplinkLoad, mostChunks: number = Infinity): ChunkRange | undefined {
     const { have, content, neighbours, runChunks } = this.#state
     const neighbour = neighbours.get(id)
     if (neighbour === undefined) return undefined
@@ -247,11 +247,11 @@ export class SwarmPeer {
       have.count > 0
         ? Math.max(1, Math.floor(((uplink?.limitBytes ?? Infinity) / UPLINK_PARTS) * (have.count / this.#haveBytes)))
         : Infinity
-    const mostAsked = this.#handOut?.maySendAsked(neighbour, now) === false ? 0 : partChunks
+    const mostAsked = this.#handOut?.maySendAsked(neighbour, now) === false ? 0 : Math.min(partChunks, mostChunks)
     const range =
       this.#seeding === undefined
-        ? takeNext(neighbour, have, content.knownChunks, runChunks, this.#handOut?.holdFrom(now), mostAsked)
-        : this.#seeding.next(neighbour, now)
+        ? takeNext(neighbour, have, content.knownChunks, runChunks, this.#handOut?.holdFrom(now), mostAsked, mostChunks)
+        : this.#seeding.next(neighbour, now, mostChunks)
     if (range === undefined) neighbour.isOffered = false
     else if (this.#state.isMesh && this.#seeding === undefined) this.#sentInMesh(neighbour, range, uplink?.waitMs ?? 0, now)
     else this.#handOut?.sent(range, now)

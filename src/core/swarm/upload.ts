@@ -66,6 +66,7 @@ export function noteServed(neighbour: Neighbour, ranges: Ranges, known: number):
  * @param runChunks the longest range to send at once
  * @param holdFrom chunks from here on are held back
  * @param mostAsked the longest part of a requested run to send at once; with 0, requests wait
+ * @param mostPushed the same for a subscribed run
  */
 export function takeNext(
   neighbour: Neighbour,
@@ -74,8 +75,9 @@ export function takeNext(
   runChunks: number,
   holdFrom: number = Infinity,
   mostAsked: number = Infinity,
+  mostPushed: number = Infinity,
 ): ChunkRange | undefined {
-  const range = chooseNext(neighbour, have, known, runChunks, holdFrom, mostAsked)
+  const range = chooseNext(neighbour, have, known, runChunks, holdFrom, mostAsked, Math.min(runChunks, mostPushed))
   if (range !== undefined) neighbour.served.setRange(range.firstChunk, range.count)
   return range
 }
@@ -87,20 +89,21 @@ function chooseNext(
   runChunks: number,
   holdFrom: number,
   mostAsked: number,
+  mostPushed: number,
 ): ChunkRange | undefined {
   const isAskedsTurn = neighbour.freshInTurn >= FRESH_PER_ASKED
   const first = isAskedsTurn
     ? takeAsked(neighbour.asked, neighbour.served, have, runChunks, mostAsked)
-    : takeFresh(neighbour, have, runChunks, holdFrom)
+    : takeFresh(neighbour, have, mostPushed, holdFrom)
   if (first !== undefined) {
     neighbour.freshInTurn = isAskedsTurn ? 0 : neighbour.freshInTurn + 1
     return first
   }
   neighbour.freshInTurn = 0
   const second = isAskedsTurn
-    ? takeFresh(neighbour, have, runChunks, holdFrom)
+    ? takeFresh(neighbour, have, mostPushed, holdFrom)
     : takeAsked(neighbour.asked, neighbour.served, have, runChunks, mostAsked)
-  return second ?? takeScanned(neighbour, have, Math.min(known, holdFrom), runChunks)
+  return second ?? takeScanned(neighbour, have, Math.min(known, holdFrom), mostPushed)
 }
 
 /** Takes the next range out of a neighbour's requests, without the chunks that are `served`. The caller counts it as served. */
@@ -132,7 +135,7 @@ export function takeAsked(
   return undefined
 }
 
-function takeFresh(neighbour: Neighbour, have: Bitfield, runChunks: number, holdFrom: number): ChunkRange | undefined {
+function takeFresh(neighbour: Neighbour, have: Bitfield, mostChunks: number, holdFrom: number): ChunkRange | undefined {
   const limit = Math.min(neighbour.clearTo, holdFrom)
   while (neighbour.hasFresh()) {
     const first = neighbour.fresh[neighbour.freshHead]!
@@ -141,7 +144,7 @@ function takeFresh(neighbour: Neighbour, have: Bitfield, runChunks: number, hold
     let from = first
     while (from < end && (neighbour.served.has(from) || !have.has(from))) from++
     let to = from
-    const most = Math.min(end, from + runChunks)
+    const most = Math.min(end, from + mostChunks)
     while (to < most && !neighbour.served.has(to) && have.has(to)) to++
     if (to >= end) neighbour.freshHead += 2
     else {
@@ -155,7 +158,7 @@ function takeFresh(neighbour: Neighbour, have: Bitfield, runChunks: number, hold
   return undefined
 }
 
-function takeScanned(neighbour: Neighbour, have: Bitfield, below: number, runChunks: number): ChunkRange | undefined {
+function takeScanned(neighbour: Neighbour, have: Bitfield, below: number, mostChunks: number): ChunkRange | undefined {
   const { subscription, served } = neighbour
   if (subscription === undefined || subscription.mask === 0) return undefined
   const limit = Math.min(below, neighbour.clearTo)
@@ -173,7 +176,7 @@ function takeScanned(neighbour: Neighbour, have: Bitfield, below: number, runChu
       chunk = Math.min(runEnd, served.nextClear(chunk))
       continue
     }
-    const end = Math.min(runEnd, limit, chunk + runChunks, have.nextClear(chunk), served.nextSet(chunk))
+    const end = Math.min(runEnd, limit, chunk + mostChunks, have.nextClear(chunk), served.nextSet(chunk))
     neighbour.cursor = end
     return { firstChunk: chunk, count: end - chunk }
   }

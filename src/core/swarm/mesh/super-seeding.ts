@@ -78,10 +78,10 @@ export class SuperSeeding {
     return this.#hidden.length === 0
   }
 
-  /** The next range for a neighbour whose link has room. */
-  next(neighbour: Neighbour, now: number): ChunkRange | undefined {
+  /** The next range for a neighbour whose link has room, of `most` chunks at most. */
+  next(neighbour: Neighbour, now: number, most: number = Infinity): ChunkRange | undefined {
     const { have, runChunks } = this.#state
-    const take = (ranges: number[]): ChunkRange | undefined => takeAsked(ranges, neighbour.served, have, runChunks)
+    const take = (ranges: number[]): ChunkRange | undefined => takeAsked(ranges, neighbour.served, have, runChunks, most)
     let range = take(this.#begun.get(neighbour) ?? [])
     // A reader may ask for a run before it is handed out.
     const isNew = neighbour.asked.length > 0 && this.released.nextSet(neighbour.asked[0]!) !== neighbour.asked[0]
@@ -90,7 +90,7 @@ export class SuperSeeding {
       if (range !== undefined && isNew) this.#release(range.firstChunk, range.count, now)
       else if (range !== undefined) this.#newInTurn = 0
     }
-    if (range === undefined && neighbour.isChild) range = this.#give(neighbour, now)
+    if (range === undefined && neighbour.isChild) range = this.#give(neighbour, now, most)
     if (range === undefined && this.#mayRepeat(now)) range = take(neighbour.asked)
     if (range === undefined) return undefined
     neighbour.served.setRange(range.firstChunk, range.count)
@@ -102,7 +102,7 @@ export class SuperSeeding {
    * Gives a subscriber the next whole run, because peers request only from neighbours that have all of a run. For the same reason, the
    * beginning of a run in which the source has stalled goes to every subscriber.
    */
-  #give(neighbour: Neighbour, now: number): ChunkRange | undefined {
+  #give(neighbour: Neighbour, now: number, most: number): ChunkRange | undefined {
     const { have, runChunks } = this.#state
     const { clearTo, served } = neighbour
     this.released.grow(have.length)
@@ -121,7 +121,7 @@ export class SuperSeeding {
         this.#release(first, end - first, now)
         this.#newInTurn++
         this.#pushedAt = now
-        const range = takeAsked(rest, served, have, runChunks)
+        const range = takeAsked(rest, served, have, runChunks, most)
         if (range !== undefined) return range
       }
       chunk = have.nextSetOutside(this.released, end)

@@ -138,7 +138,7 @@ test('a large file is cut as by the reference, travels in lanes, and leaves no b
   assert.ok(sent!.links[0]!.tcp!.packets > (0.75 * BYTES.length) / 65_536, JSON.stringify(sent))
 })
 
-test('nodes that are short of cores start no lanes, and the sender reads each byte once', async (t) => {
+test('nodes that are short of cores start no lanes, and the sender does not read its file twice', async (t) => {
   const bed = new Bed(t)
   t.mock.getter(SessionLanes.prototype, 'wouldPay', () => false)
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
@@ -149,7 +149,9 @@ test('nodes that are short of cores start no lanes, and the sender reads each by
   await fetch(receiver, ticket)
   end.mock.restore()
   await bed.requireCopy(receiver, ticket)
-  assert.deepEqual([origin.node.stats()['swarm.lanes'], receiver.node.stats()['swarm.lanes'], readAgain.mock.callCount()], [0, 0, 0])
+  assert.deepEqual([origin.node.stats()['swarm.lanes'], receiver.node.stats()['swarm.lanes']], [0, 0])
+  // The first runs go in parts, while the link's window is small.
+  assert.ok(readAgain.mock.calls.reduce((sum, call) => sum + call.arguments[3], 0) < BYTES.length / 4)
 })
 
 test('in a secured cluster receivers relay in lanes, and a stranger to the bundle gets none', { skip }, async (t) => {

@@ -1,28 +1,52 @@
-/** Cuts the blocks of a content in the data plane's own thread, where the content is too short to repay the start of a lane. */
-import { setImmediate as nextTurn } from 'node:timers/promises'
+/**
+ * Cuts the blocks of a content in the data plane's own thread, where a lane would not repay its start. That thread has other transfers too.
+ * So unlike a lane it leaves reads to the thread pool, because the sender's files may be on a disk that hangs.
+ */
+import * as fs from 'node:fs'
+import { promisify } from 'node:util'
 import { withoutZeros } from '../../../../outputs/disk/holes.ts'
 import { rethrow } from '../../../base/errno.ts'
 import { fail } from '../../../base/errors.ts'
+import { systemClock } from '../../../base/time/clock.ts'
+import { within } from '../../../base/waiting.ts'
 import { READ_FLAGS, type FileRange, type WritableFile } from '../../store/disk/file-ranges.ts'
-import { readFully, withFile, writeFully } from '../../store/disk/files.ts'
+import { withFile, writeFully } from '../../store/disk/files.ts'
 import { BlockCutter, type CutterTools } from './block-cutter.ts'
 import { rangesWithin, type CutPlan } from './cut-plan.ts'
+import { diskStalled } from './lane-pool.ts'
 
-/** Unlike a lane, it leaves the calls of a slow disk to the thread pool, because this thread has other transfers too. */
-export function ownCutter(plan: CutPlan, keep: CutterTools['keep']): BlockCutter {
+export interface OwnCutterOptions extends Pick<CutterTools, 'keep'> {
+  /** A read that takes longer fails with `disk-stalled`. */
+  readonly stallTimeoutMs: number
+  /** After its abort no file is read, because the descriptors may be closed. */
+  readonly signal: AbortSignal
+}
+
+const readAt = promisify(fs.read)
+
+export function ownCutter(plan: CutPlan, { keep, stallTimeoutMs, signal }: OwnCutterOptions): BlockCutter {
+  const read: CutterTools['read'] = async (ranges, buffer, skipBytes) => {
+    let done = 0
+    for (const range of rangesWithin(ranges, skipBytes, buffer.length)) {
+      signal.throwIfAborted()
+      const reading = readRange(range, buffer.subarray(done, (done += range.bytes))).catch(rethrow('read-path', range.path))
+      const isWhole = await within(systemClock, stallTimeoutMs, reading)
+      if (isWhole === undefined) throw diskStalled({ path: range.path, ms: stallTimeoutMs })
+      if (!isWhole) throw fail('path-changed', { path: range.path })
+    }
+  }
   return new BlockCutter(plan, { read, write, keep })
 }
 
-async function read(ranges: readonly FileRange[], buffer: Uint8Array, skipBytes: number): Promise<void> {
-  // The links get a turn before each piece.
-  await nextTurn()
-  let done = 0
-  for (const { path, fd: held, position, bytes } of rangesWithin(ranges, skipBytes, buffer.length)) {
-    const part = buffer.subarray(done, (done += bytes))
-    const fill = (fd: number): Promise<number> => readFully(fd, part, position)
-    const readBytes = await (held === undefined ? withFile(path, READ_FLAGS, fill) : fill(held)).catch(rethrow('read-path', path))
-    if (readBytes < bytes) throw fail('path-changed', { path })
+/** Resolves with false if the file has become shorter. */
+async function readRange({ path, fd, position }: FileRange, buffer: Uint8Array): Promise<boolean> {
+  if (fd === undefined) return withFile(path, READ_FLAGS, (own) => readRange({ path, fd: own, position, bytes: buffer.length }, buffer))
+  for (let done = 0; done < buffer.length;) {
+    const { bytesRead } = await readAt(fd, buffer, done, buffer.length - done, position + done)
+    if (bytesRead === 0) return false
+    done += bytesRead
   }
+  return true
 }
 
 async function write({ fd, path, hasHoles }: WritableFile, bytes: Uint8Array, position: number): Promise<void> {

@@ -329,6 +329,11 @@ export class Link implements LinkOutlet {
     return this.#machine.window.underWayBytes
   }
 
+  /** The most bytes of chunks that may be under way. */
+  get windowBytes(): number {
+    return this.#machine.window.sizeBytes
+  }
+
   /** Whether more data may be sent now; if not, `onRoom` follows. */
   hasRoom(): boolean {
     if (this.isClosed || !this.#machine.window.hasRoom(this.#options.now())) return false

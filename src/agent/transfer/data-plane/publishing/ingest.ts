@@ -102,7 +102,7 @@ async function completeAtOnce(stored: StoredContent, manifest: Manifest, begin: 
 async function ingestGrowing(stream: Reading, store: Store, begin: Begin): Promise<Ingested> {
   const { totalBytes, mediaType, treeBytes, origin, download } = stream
   const author = newAuthor({ averageBytes: averageChunkBytes(totalBytes), mediaType, treeBytes, expectedBytes: totalBytes })
-  const isInBlocks = origin !== undefined && suitsBlocks(totalBytes, origin.files.count)
+  const isInBlocks = origin !== undefined && suitsBlocks(totalBytes, origin)
   const opened = origin !== undefined && (isInBlocks || !origin.isKept) ? await openSource(origin.path, origin.files) : undefined
   const source = origin?.isKept === true ? undefined : opened
   // The store closes the files that a content is placed in.

@@ -40,9 +40,9 @@ export interface LaneInput {
 /** A block is a share of the content, within these bounds. Each costs this thread a wake-up, and its lane the memory. */
 const BLOCK_SHARE = 1 / 128
 const MIN_BLOCK_BYTES = 2 * 1024 * 1024
-const MAX_BLOCK_BYTES = affordable(8 * 1024 * 1024)
+const MAX_BLOCK_BYTES = Math.max(MIN_BLOCK_BYTES, affordable(8 * 1024 * 1024))
 /** This thread's blocks are signed one by one, so they are not the shortest. */
-const OWN_BLOCK_BYTES = affordable(4 * 1024 * 1024)
+const OWN_BLOCK_BYTES = Math.max(MIN_BLOCK_BYTES, affordable(4 * 1024 * 1024))
 /** Blocks are signed together, one from each lane up to this number. Each signature costs every receiver several wake-ups. */
 const MAX_SIGNED_BLOCKS = 4
 /** The bytes of a slow source are cut after this time, although they fill no block. Cut ones are signed after this time. */
@@ -202,7 +202,10 @@ export class LaneIngest {
   }
 
   #cutHere(block: Block): Promise<CutBlock> {
-    const cut = (this.#own ??= ownCutter(this.#plan, (...run) => this.#session.readAhead.keep(...run))).cut(block)
+    const { readAhead, host } = this.#session
+    const { signal } = this.#input.abort
+    this.#own ??= ownCutter(this.#plan, { keep: readAhead.keep.bind(readAhead), stallTimeoutMs: host.stallTimeoutMs, signal })
+    const cut = this.#own.cut(block)
     this.#input.holdUntil(cut)
     return cut
   }

@@ -10,7 +10,7 @@ import type { WritableFile } from '../../store/disk/file-ranges.ts'
 import { readableFile } from '../../store/disk/files.ts'
 import { placedBytes, placedRanges, type Placement } from '../../store/placed/placement.ts'
 import { checkChunks, chunksOf, type ByteSource } from '../../store/verification.ts'
-import type { HeldLanes } from '../lanes/content-lanes.ts'
+import { MIN_LANE_CONTENT_BYTES, type HeldLanes } from '../lanes/content-lanes.ts'
 import { laneFailure } from '../lanes/lane-pool.ts'
 import type { Session } from '../sessions/session.ts'
 import type { Origin, Reading } from './ingest-stream.ts'
@@ -19,9 +19,13 @@ import { LaneIngest, type LaneInput } from './lane-ingest.ts'
 /** A directory with shorter files on average is read as one stream, because its listing has read most of them already. */
 const MIN_AVERAGE_FILE_BYTES = 1024 * 1024
 
-/** Whether a content that lies in this many files should be cut in blocks. */
-export function suitsBlocks(totalBytes: number | undefined, files: number): boolean {
-  return totalBytes !== undefined && totalBytes >= files * MIN_AVERAGE_FILE_BYTES
+/**
+ * Whether a content should be cut in blocks. A short directory is not: as a stream its small files come from the listing, so they may
+ * change while the large ones are read.
+ */
+export function suitsBlocks(totalBytes: number | undefined, { files, tree }: Origin): boolean {
+  if (totalBytes === undefined || files.count === 0) return false
+  return tree === undefined || totalBytes >= Math.max(MIN_LANE_CONTENT_BYTES, files.count * MIN_AVERAGE_FILE_BYTES)
 }
 
 /** Ingests the files of a placement, which are open. The store gets a copy unless the content is placed in them. */

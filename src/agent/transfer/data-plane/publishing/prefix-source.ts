@@ -39,7 +39,7 @@ export interface PrefixReading {
 /** Objects that are read ahead at the same time, their bytes together, and the bytes of one. A longer one is passed on as it comes. */
 const MAX_AHEAD_OBJECTS = 32
 const MAX_AHEAD_BYTES = affordable(32 * 1024 * 1024)
-const MAX_SMALL_BYTES = 8 * 1024 * 1024
+const MAX_SMALL_BYTES = MAX_AHEAD_BYTES / 4
 
 /** The length of the content. */
 export function lengthOf({ tree, files }: ListedPrefix): number {

@@ -17,11 +17,15 @@ export interface ExpectedSwarm {
   readonly bytesPerSec: number
 }
 
-/** With so few peers, long runs cost little on slow links too. So links without a measured rate count as quick. */
+/** With so few peers, long runs cost little on slow links too. So links without a measured rate count as 200 Mbit/s. */
 const MAX_UNMEASURED_PEERS = 4
+const UNMEASURED_BYTES_PER_SEC = 25_000_000
 
 export function expectSwarm(peers: number, measuredBytesPerSec: number | undefined, limitBytesPerSec: number): ExpectedSwarm {
-  return { peers, bytesPerSec: Math.min(limitBytesPerSec, measuredBytesPerSec ?? (peers <= MAX_UNMEASURED_PEERS ? Infinity : 0)) }
+  return {
+    peers,
+    bytesPerSec: Math.min(limitBytesPerSec, measuredBytesPerSec ?? (peers <= MAX_UNMEASURED_PEERS ? UNMEASURED_BYTES_PER_SEC : 0)),
+  }
 }
 
 export class ManifestView implements ContentView {

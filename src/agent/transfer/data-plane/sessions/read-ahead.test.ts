@@ -7,10 +7,15 @@ import { ReadAhead } from './read-ahead.ts'
 const BLOCK_BYTES = 4_000_000
 
 function setUp(t: TestContext) {
-  const state = { mayBeQuick: true, unsentBytes: 0, isRead: false, now: 0, turns: 0, freed: 0 }
+  const state = { mayBeQuick: true, tripMs: 0 as number | undefined, unsentBytes: 0, isRead: false, now: 0, turns: 0, freed: 0 }
   t.mock.timers.enable({ apis: ['setTimeout'] })
   t.mock.method(performance, 'now', () => state.now)
-  const readAhead = new ReadAhead({ mayBeQuick: () => state.mayBeQuick, unsentBytes: () => state.unsentBytes, isRead: () => state.isRead })
+  const readAhead = new ReadAhead({
+    mayBeQuick: () => state.mayBeQuick,
+    tripMs: () => state.tripMs,
+    unsentBytes: () => state.unsentBytes,
+    isRead: () => state.isRead,
+  })
   /** Asks for a turn with two blocks unsent, and has the peers take them after so long. Returns whether the reading waited until then. */
   const waitsFor = async (ms: number): Promise<boolean> => {
     const before = state.turns
@@ -38,6 +43,7 @@ test('the reading waits for quick peers however long the content is, and not for
 
 test('the reading leaves slow peers behind after a few blocks, and frees the kept runs', async (t) => {
   const { state, readAhead, waitsFor, run } = setUp(t)
+  await readAhead.turn(BLOCK_BYTES)
   readAhead.keep(0, 4, run())
   const waits: boolean[] = []
   for (let block = 0; block < 6; block++) waits.push(await waitsFor(400))
@@ -52,8 +58,31 @@ test('without peers nothing waits and nothing is kept', async (t) => {
   assert.deepEqual([await waitsFor(1), state.freed], [false, 1])
 })
 
-test('a run is handed out once, and those that no peer needs are freed at the end', (t) => {
+test('the first peer has half a second to come', async (t) => {
+  const { state, waitsFor } = setUp(t)
+  state.tripMs = undefined
+  assert.equal(await waitsFor(600), false)
+})
+
+test('on a long path the reading stays further ahead', async (t) => {
+  const { state, waitsFor } = setUp(t)
+  for (let block = 0; block < 20; block++) await waitsFor(100)
+  state.tripMs = 150
+  assert.equal(await waitsFor(100), false)
+})
+
+test('a run that no peer takes is freed some blocks later', async (t) => {
   const { state, readAhead, run } = setUp(t)
+  for (let block = 0; block < 10; block++) {
+    await readAhead.turn(BLOCK_BYTES)
+    readAhead.keep(100 * block, 4, run())
+  }
+  assert.equal(state.freed, 6)
+})
+
+test('a run is handed out once, and those that no peer needs are freed at the end', async (t) => {
+  const { state, readAhead, run } = setUp(t)
+  await readAhead.turn(BLOCK_BYTES)
   for (const firstChunk of [0, 4]) readAhead.keep(firstChunk, 4, run())
   assert.notEqual(readAhead.take(0, 4), undefined)
   assert.equal(readAhead.take(0, 4), undefined)

@@ -4,8 +4,6 @@
  *
  * That cost matters only at a quick rate. So if the peers turn out slow or do not come, the rest is read at once.
  */
-import { affordable } from '../../../base/process-limits.ts'
-import { RelayCache } from '../buffers/relay-cache.ts'
 import type { Payload } from '../buffers/slabs.ts'
 import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 
@@ -13,23 +11,30 @@ import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 export interface Sending {
   /** Whether peers are there or expected, and no limit keeps them below a quick rate. */
   mayBeQuick(): boolean
+  /** The round trip to the nearest peer, ms; undefined while there is none. */
+  tripMs(): number | undefined
   /** The bytes that were read, and that no peer has or was sent. */
   unsentBytes(): number
   /** Whether the whole content was read. */
   isRead(): boolean
 }
 
-/** The peers may fall behind a quick rate by this long. They also need this time to join. */
+/** The peers may fall behind a quick rate by this long. The first one has half of it to join. */
 const GRACE_MS = 1000
-/** Enough for the block that is being sent, the one after it, and their unfinished runs. */
-const KEPT_BYTES = affordable(12 * 1024 * 1024)
+/** A kept run holds the memory of its whole block, so it goes when so many more blocks were read. */
+const KEPT_BLOCKS = 4
 
 export class ReadAhead {
   readonly #sending: Sending
-  readonly #runs: RelayCache = new RelayCache(KEPT_BYTES)
-  /** The reading waits no longer than this. */
-  #dueAt = Infinity
-  #wait: { readonly leadBytes: number; readonly timer: NodeJS.Timeout; readonly readers: (() => void)[] } | undefined
+  /** By their first chunks, the oldest first. */
+  readonly #runs: Map<number, { readonly count: number; readonly run: Payload; readonly block: number }> = new Map()
+  #blocks = 0
+  #begunAt: number | undefined
+  /** How much longer the reading may wait. Each block adds its time at a quick rate. */
+  #creditMs = GRACE_MS
+  #wait:
+    | { readonly leadBytes: number; readonly since: number; readonly timer: NodeJS.Timeout; readonly readers: (() => void)[] }
+    | undefined
   #isOver = false
 
   constructor(sending: Sending) {
@@ -46,26 +51,34 @@ export class ReadAhead {
     return this.#wait !== undefined
   }
 
-  /** Resolves when a block of this length should be read, which is when less than that is unsent. */
-  async turn(bytes: number): Promise<void> {
+  /** Resolves when the next block should be read. All blocks have the same length. */
+  async turn(blockBytes: number): Promise<void> {
     const now = performance.now()
-    const isAhead = this.isOn && this.#sending.unsentBytes() > bytes
-    this.#dueAt = Math.min(now + GRACE_MS, isAhead ? this.#dueAt + (1000 * bytes) / QUICK_BYTES_PER_SEC : Infinity)
-    if (!isAhead) return
-    const { readers } = (this.#wait ??= { leadBytes: bytes, timer: setTimeout(() => this.end(), this.#dueAt - now), readers: [] })
-    await new Promise<void>((resolve) => readers.push(resolve))
+    const tripMs = this.#sending.tripMs()
+    const bytesPerMs = (this.#blocks * blockBytes) / Math.max(GRACE_MS, now - (this.#begunAt ??= now))
+    // A peer clears a chunk a round trip after it was read. The second round trip lets the rate grow.
+    const leadBytes = blockBytes + 2 * (tripMs ?? 0) * bytesPerMs
+    this.#creditMs = Math.min(GRACE_MS, this.#creditMs + (1000 * blockBytes) / QUICK_BYTES_PER_SEC)
+    if (this.isOn && this.#sending.unsentBytes() > leadBytes) {
+      const limitMs = tripMs === undefined ? GRACE_MS / 2 : this.#creditMs
+      const { readers } = (this.#wait ??= { leadBytes, since: now, timer: setTimeout(() => this.end(), limitMs), readers: [] })
+      await new Promise<void>((resolve) => readers.push(resolve))
+    }
+    this.#freeBefore(++this.#blocks - KEPT_BLOCKS + 1)
   }
 
-  /** Takes over one use of a run that this thread has cut. */
+  /** Takes over one use of a run that this thread has cut in its last turn. */
   keep(firstChunk: number, count: number, run: Payload): void {
-    if (!this.isOn) return run.release()
-    this.#runs.add(firstChunk, count, run)
-    this.#runs.written(firstChunk)
+    if (this.isOn && this.#blocks > 0) this.#runs.set(firstChunk, { count, run, block: this.#blocks })
+    else run.release()
   }
 
   /** A run that is still kept. The caller takes over its use. */
   take(firstChunk: number, count: number): Payload | undefined {
-    return this.#runs.take(firstChunk, count)
+    const kept = this.#runs.get(firstChunk)
+    if (kept?.count !== count) return undefined
+    this.#runs.delete(firstChunk)
+    return kept.run
   }
 
   /** Chunks may have been sent, or a peer may have found them on its own disk. */
@@ -78,13 +91,24 @@ export class ReadAhead {
   /** Frees the kept runs. The reading waits no more. */
   end(): void {
     this.#isOver = true
-    this.#runs.clear()
+    this.#freeBefore(Infinity)
     this.#goOn()
   }
 
+  #freeBefore(firstBlock: number): void {
+    for (const [firstChunk, { run, block }] of this.#runs) {
+      if (block >= firstBlock) return
+      this.#runs.delete(firstChunk)
+      run.release()
+    }
+  }
+
   #goOn(): void {
-    clearTimeout(this.#wait?.timer)
-    for (const goOn of this.#wait?.readers ?? []) goOn()
+    if (this.#wait === undefined) return
+    const { since, timer, readers } = this.#wait
     this.#wait = undefined
+    this.#creditMs -= performance.now() - since
+    clearTimeout(timer)
+    for (const goOn of readers) goOn()
   }
 }

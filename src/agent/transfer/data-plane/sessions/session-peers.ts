@@ -45,6 +45,12 @@ export class SessionPeers {
     return this.#links.values()
   }
 
+  /** The shortest round trip to a neighbour, ms; 0 if none is measured, and undefined without neighbours. */
+  get nearestMs(): number | undefined {
+    const tripMs = Math.min(...Array.from(this.links, (link) => link.tripMs))
+    return this.#links.size === 0 ? undefined : tripMs === Infinity ? 0 : tripMs
+  }
+
   /** Trackers that another order for the same swarm names. */
   addTrackers(addresses: readonly string[]): void {
     if (this.tracker === undefined) this.contact.add(addresses)

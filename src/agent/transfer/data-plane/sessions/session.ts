@@ -57,6 +57,8 @@ interface Waiter {
 
 /** A cancelled transfer continues this long, because it may be ordered again at once. */
 const GIVEN_UP_MS = 1000
+/** A slow link gets a longer run in parts, so that its peer sees progress and relays sooner. */
+const MIN_PART_BYTES = 128 * 1024
 
 export class Session implements SessionState {
   readonly host: SessionHost<Session>
@@ -115,6 +117,7 @@ export class Session implements SessionState {
     )
     this.readAhead = new ReadAhead({
       mayBeQuick: () => (receivers ?? this.peer.neighbours.size) > 0 && this.uploadBytesPerSec >= QUICK_BYTES_PER_SEC,
+      tripMs: () => this.peers.nearestMs,
       unsentBytes: () => this.peer.unsentChunks * stored.manifest.averageBytes,
       isRead: () => this.peer.isDone,
     })
@@ -325,7 +328,9 @@ export class Session implements SessionState {
   /** Sends the next range on a link with room, or in its lanes. Returns its length in bytes, or 0 if there is none. */
   sendNext(link: Link, now: number): number {
     if (this.io.isBusy(link) || this.lanes.isAwaited(link)) return 0
-    const range = this.peer.nextUpload(link.name, now, this.peer.isMesh ? link.meshLoad(now) : undefined)
+    const partBytes = Math.max(MIN_PART_BYTES, Math.min(2 * link.windowBytes, this.uploadBytesPerSec))
+    const mostChunks = Math.ceil(partBytes / this.view.manifest.averageBytes)
+    const range = this.peer.nextUpload(link.name, now, this.peer.isMesh ? link.meshLoad(now) : undefined, mostChunks)
     if (range === undefined) return 0
     const { firstChunk, count } = range
     const kept = this.readAhead.take(firstChunk, count)
