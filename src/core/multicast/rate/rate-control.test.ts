@@ -53,6 +53,15 @@ test('a slow link is full from the start, and stays so although reports are rare
   }
 })
 
+test('a link that doubles its rate is full again within two seconds, although reports are rare', () => {
+  const link = { bytesPerSec: LINK / 40, bufferBytes: 128_000 }
+  const { world } = bedOf({}, three(), { links: [link], reportEveryMs: 180 })
+  world.run(3000)
+  link.bytesPerSec *= 2
+  world.run(2000)
+  within(20 * shareIn(world, 1000), 0.85, 1.01, 'the third second')
+})
+
 test('a known rate is reached after one round, and spares a slow link the losses of the start', () => {
   const quick = bedOf({ knownBytesPerSec: LINK }, three())
   assert.equal(quick.rate.rateBytesPerSec, LINK / 2)

@@ -88,8 +88,9 @@ const USED_SHARE = 0.75
 const FIRST_EXCESS_SHARE = 1 / 32
 /** A doubling waits for reports from up to this many different receivers. */
 const MAX_QUORUM = 3
-/** Within `NEAR_SHARE` of the rate of the last congestion, growth is slowed by `NEAR_GROWTH`, as in CUBIC. */
-const NEAR_SHARE = 0.08
+/** Within these shares below and above the rate of the last congestion, growth is slowed by `NEAR_GROWTH`, as in CUBIC. */
+const NEAR_BELOW_SHARE = 0.08
+const NEAR_ABOVE_SHARE = 0.05
 const NEAR_GROWTH = 0.25
 /**
  * `fair` grows by at most this share between two reports of a receiver. TCP hears of a queue after one round trip, and a session only with
@@ -97,6 +98,8 @@ const NEAR_GROWTH = 0.25
  */
 const MAX_GROWTH_SHARE = 0.05
 const MAX_GROWTH_INTERVAL_MS = 200
+/** Further above the rate of the last congestion, its cause has gone. The rate may then grow by its distance from it, up to this share. */
+const MAX_FREE_GROWTH_SHARE = 0.25
 /** With a queue, loss counts as random after this many cuts that did not reduce it. */
 const MAX_FUTILE_CUTS = 3
 /** One yield keeps at least about this share of the rate. */
@@ -286,9 +289,11 @@ export class SessionRate implements RateControl {
       this.#options
     if (mode === 'fair') {
       const roundTripSec = Math.max(leastRoundTripMs, this.#worstRoundTripMs) / 1000
-      const isNear = Math.abs(this.#rate - this.#troubleRate) < NEAR_SHARE * this.#troubleRate
+      const above = 1 - this.#troubleRate / this.#rate
+      const isNear = above > -NEAR_BELOW_SHARE && above < NEAR_ABOVE_SHARE
+      const share = Math.min(MAX_FREE_GROWTH_SHARE, Math.max(MAX_GROWTH_SHARE, above))
       const likeTcp = (tcpGrowth * tcpPacketBytes) / (roundTripSec * roundTripSec)
-      const most = (1000 * MAX_GROWTH_SHARE * this.#rate) / Math.min(path.intervalMs, MAX_GROWTH_INTERVAL_MS)
+      const most = (1000 * share * this.#rate) / Math.min(path.intervalMs, MAX_GROWTH_INTERVAL_MS)
       return (isNear ? NEAR_GROWTH : 1) * Math.min(likeTcp, most)
     }
     const doublings = Math.floor((now - Math.max(this.#changedAt, this.#troubleAt)) / scavengerDoublingMs)
@@ -380,6 +385,7 @@ export class SessionRate implements RateControl {
   #overrun(path: ReceiverPath, now: number): void {
     this.#isStarting = false
     this.#counts.overrunCuts++
+    this.#troubleRate = this.#rate
     this.#drain = undefined
     this.#heldUntil = now + OVERRUN_HOLD_MS
     this.#set(Math.min(this.#rate, path.potential), now)
