@@ -209,7 +209,6 @@ function sourceOf(id: string, bytes: Buffer): OutputSource {
     rangeId: () => undefined,
     cloneTo: () => Promise.resolve(false),
     giveTo: () => Promise.resolve(false),
-    liesAt: () => Promise.resolve(),
   }
 }
 

@@ -3,13 +3,13 @@ import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
-import { DeliveredRecords } from './delivered.ts'
+import { DeliveredRecords, formatLine, type RecordLine } from './delivered.ts'
 
 test('a record that cannot be written is kept in memory until the next one is written', async (t) => {
   const directory = fs.mkdtempSync(join(tmpdir(), 'polycast-records-'))
   t.after(() => fs.rmSync(directory, { recursive: true }))
   const records = new DeliveredRecords(directory)
-  const write = (content: string): Promise<void> => records.write('/dest', { content, isBegun: false, at: 0, lines: [] }, false)
+  const write = (content: string): Promise<void> => records.write('/dest', { content, isBegun: false, at: 0 }, () => [], false)
   await write('first')
   const rename = t.mock.method(fs.promises, 'rename', () => Promise.reject(new Error('the disk is full')))
   await assert.rejects(write('second'), /the disk is full/)
@@ -17,4 +17,27 @@ test('a record that cannot be written is kept in memory until the next one is wr
   rename.mock.restore()
   await write('third')
   assert.equal((await records.read('/dest'))?.content, 'third')
+})
+
+test('a long record passes its lines on, and one that is cut off is not trusted', async (t) => {
+  const directory = fs.mkdtempSync(join(tmpdir(), 'polycast-records-'))
+  t.after(() => fs.rmSync(directory, { recursive: true }))
+  const records = new DeliveredRecords(directory)
+  const head = { content: 'id', isBegun: false, at: 0 }
+  const paths = Array.from({ length: 3000 }, (_, index) => `${'ü'.repeat(index % 300)}${index}`)
+  const text = paths.map((path) => `${formatLine(path, { kind: 'directory', mode: 0o755 })}\n`).join('')
+  for (const isDropped of [(index: number) => index % 7 === 0, (index: number) => index > 5]) {
+    await records.write('/dest', head, () => [Buffer.from(text)], false)
+    const [record, lines] = [(await records.open('/dest'))!, [] as RecordLine[]]
+    assert.equal(await record.forEach((line) => lines.push(line)), true)
+    await records.write('/dest', head, () => record.without(lines.filter((_, index) => isDropped(index))), false)
+    await record.close()
+    assert.deepEqual(
+      [...(await records.read('/dest'))!.entries.keys()],
+      paths.filter((_, index) => !isDropped(index)),
+    )
+  }
+  const file = join(directory, fs.readdirSync(directory)[0]!)
+  fs.truncateSync(file, fs.readFileSync(file).lastIndexOf('['))
+  assert.equal(await records.read('/dest'), undefined)
 })

@@ -4,10 +4,12 @@
  * machine's own, and none is removed.
  *
  *   DIR/HASH   the record of one destination, HASH made of its real path
- *   file       JSON {"dest", "content", "isBegun", "at", "count"}, then `count` lines: JSON [path, kind, mode, mark, …] (`formatLine`)
+ *   file       JSON {"dest", "content", "isBegun", "at", "count", "mark"?},
+ *              then `count` lines: JSON [path, kind, mode, mark, …] (`formatLine`)
  *
  * A record is replaced whole, by rename. While an output replaces files, the record has `isBegun` set and names both the old and the new
  * files. So after a crash the next output knows both. The destinations that were written longest ago are forgotten first.
+ * Records are read and written in pieces, because one may have millions of lines.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
@@ -43,6 +45,8 @@ interface RecordHead {
   readonly isBegun: boolean
   /** When it was written, milliseconds since 1970. */
   readonly at: number
+  /** The mark of all lines, which then have none of their own. */
+  readonly mark?: Mark | undefined
 }
 
 /** The record of one destination. */
@@ -51,18 +55,35 @@ export interface Delivered extends RecordHead {
   readonly entries: ReadonlyMap<string, readonly DeliveredEntry[]>
 }
 
-/** A record with one line of text for each entry. */
-export interface RecordLines extends RecordHead {
-  readonly lines: readonly string[]
+/** An entry of a record, with the place of its line in the file. */
+export interface RecordLine extends DeliveredEntry {
+  readonly path: string
+  readonly start: number
+  /** After its newline. */
+  readonly end: number
+}
+
+/** Gives whole lines, each with its newline. It may be called twice. */
+type Lines = () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>
+
+/** A file, or bytes in memory. */
+interface RecordBytes {
+  /** Gives `PIECE_BYTES`, or fewer at the end. They belong to the caller until the next call. */
+  read(position: number): Promise<Buffer>
+  close(): Promise<void>
 }
 
 /** Destinations that are remembered. */
 const MAX_DESTINATIONS = 16_384
 /** Bytes of all records together. */
-const MAX_BYTES = 1024 * 1024 * 1024
+const MAX_BYTES = 4 * 1024 * 1024 * 1024
 /** Records that are kept in memory while the disk refuses them. */
 const MAX_UNWRITTEN = 16
-const LINES_AT_A_TIME = 8192
+/** Much more than the longest line. */
+const PIECE_BYTES = 256 * 1024
+const NEWLINE = 0x0a
+/** The first line is padded to the length that it has with this count. */
+const MAX_COUNT = Number.MAX_SAFE_INTEGER
 const DECIMAL = /^-?\d+$/
 
 /** The entry that `found` still looks like. Before a file is removed, local-changes.ts takes a closer look. */
@@ -83,7 +104,7 @@ export class DeliveredRecords {
   /** The size of each record file by its name, the most recently written last. */
   #sizes: Promise<Map<string, number>> | undefined
   /** The records that could not be written, by destination. Their files are outdated. */
-  readonly #unwritten: Map<string, RecordLines> = new Map()
+  readonly #unwritten: Map<string, Buffer> = new Map()
 
   /** The directory is made when it is needed. */
   constructor(directory: string) {
@@ -92,38 +113,45 @@ export class DeliveredRecords {
 
   /** The record of a destination; undefined if there is none or it cannot be trusted. */
   async read(dest: string): Promise<Delivered | undefined> {
-    const record = await this.readLines(dest)
-    return record && parseRecord(record)
+    const record = await this.open(dest)
+    return record?.parse().finally(() => record.close())
   }
 
-  async readLines(dest: string): Promise<RecordLines | undefined> {
-    if (this.#unwritten.has(dest)) return this.#unwritten.get(dest)
-    const text = await fs.promises.readFile(join(this.#directory, nameOf(dest)), 'utf8').catch(() => '')
-    const all = text.split('\n')
+  /** Undefined if there is no record. The result stays readable when the record is replaced, and the caller closes it. */
+  async open(dest: string): Promise<OpenRecord | undefined> {
+    const unwritten = this.#unwritten.get(dest)
+    const bytes = unwritten === undefined ? await openBytes(join(this.#directory, nameOf(dest))) : inMemory(unwritten)
+    if (bytes === undefined) return undefined
     try {
-      const head = JSON.parse(all[0]!) as RecordHead & { dest: string; count: number }
-      if (head.dest !== dest || all.length !== head.count + 2) return undefined
-      return { content: head.content, isBegun: head.isBegun, at: head.at, lines: all.slice(1, -1) }
+      const first = await bytes.read(0)
+      const start = first.indexOf(NEWLINE) + 1
+      const head = JSON.parse(first.toString('utf8', 0, start)) as RecordHead & { dest: string; count: number }
+      if (head.dest === dest) return new OpenRecord(bytes, head, start)
     } catch {
-      return undefined // half a file, or another format
+      // It is half a file, or has another format.
     }
+    await bytes.close()
+    return undefined
   }
 
   /**
    * Replaces the record of a destination. With `isDurable` it also survives a power loss. Rejects with errno errors; the record is then
    * kept in memory.
    */
-  async write(dest: string, record: RecordLines, isDurable: boolean): Promise<void> {
+  async write(dest: string, head: RecordHead, lines: Lines, isDurable: boolean): Promise<void> {
     this.#unwritten.delete(dest)
     try {
-      await this.#write(dest, record, isDurable)
+      await this.#write(dest, head, lines, isDurable)
     } catch (error) {
-      if (this.#unwritten.size < MAX_UNWRITTEN) this.#unwritten.set(dest, record)
+      if (this.#unwritten.size >= MAX_UNWRITTEN) throw error
+      const pieces: Buffer[] = []
+      const count = await copyLines(lines, async (piece) => void pieces.push(Buffer.from(piece)))
+      this.#unwritten.set(dest, Buffer.concat([headLine(dest, head, count), ...pieces]))
       throw error
     }
   }
 
-  async #write(dest: string, record: RecordLines, isDurable: boolean): Promise<void> {
+  async #write(dest: string, head: RecordHead, lines: Lines, isDurable: boolean): Promise<void> {
     this.#sizes ??= this.#list().catch((error: unknown) => {
       this.#sizes = undefined
       throw error
@@ -135,10 +163,13 @@ export class DeliveredRecords {
     let bytes = 0
     try {
       await closing(fs.promises.open(aside, 'wx', 0o600), async (handle) => {
-        for (const text of format(dest, record)) {
-          await handle.writeFile(text)
-          bytes += Buffer.byteLength(text)
+        const append = (piece: Uint8Array): Promise<void> => {
+          bytes += piece.length
+          return handle.writeFile(piece)
         }
+        await append(headLine(dest, head, 0))
+        const first = headLine(dest, head, await copyLines(lines, append))
+        await handle.write(first, 0, first.length, 0)
         if (isDurable) await handle.sync()
       })
       await fs.promises.rename(aside, join(this.#directory, name))
@@ -179,6 +210,103 @@ export class DeliveredRecords {
   }
 }
 
+/** One version of a record. */
+export class OpenRecord {
+  readonly head: RecordHead
+  readonly #bytes: RecordBytes
+  readonly #count: number
+  /** Where the line of the first entry begins. */
+  readonly #start: number
+
+  constructor(bytes: RecordBytes, { content, isBegun, at, mark, count }: RecordHead & { count: number }, start: number) {
+    this.head = { content, isBegun, at, mark }
+    this.#bytes = bytes
+    this.#count = count
+    this.#start = start
+  }
+
+  /** Calls `visit` for each line. Returns false if the record cannot be trusted: it is unreadable or cut off, or a line is damaged. */
+  async forEach(visit: (line: RecordLine) => void): Promise<boolean> {
+    let count = 0
+    for (let position = this.#start; ;) {
+      const piece = await this.#bytes.read(position).catch(() => undefined)
+      if (piece === undefined || piece.length === 0) return piece !== undefined && count === this.#count
+      let at = 0
+      for (let end; (end = piece.indexOf(NEWLINE, at) + 1) > 0; at = end, count++) {
+        const line = parseLine(piece.toString('utf8', at, end), position + at, position + end)
+        if (line === undefined) return false
+        visit(line)
+      }
+      if (at === 0) return false
+      position += at
+    }
+  }
+
+  /** Undefined if the record cannot be trusted. */
+  async parse(): Promise<Delivered | undefined> {
+    const lines: RecordLine[] = []
+    return (await this.forEach((line) => lines.push(line))) ? this.only(lines) : undefined
+  }
+
+  /** A record of some of the lines. */
+  only(lines: readonly RecordLine[]): Delivered {
+    const entries = new Map<string, DeliveredEntry[]>()
+    const { mark } = this.head
+    for (const line of lines) appendTo(entries, line.path, mark === undefined ? line : { ...line, mark })
+    return { ...this.head, entries }
+  }
+
+  /** The bytes of all lines but the given ones, which are in the file's order. A piece is valid until the next one is asked for. */
+  async *without(lines: readonly Pick<RecordLine, 'start' | 'end'>[]): AsyncGenerator<Uint8Array, void> {
+    let next = 0
+    for (let position = this.#start, piece; (piece = await this.#bytes.read(position)).length > 0;) {
+      const end = position + piece.length
+      let [from, kept] = [position, 0]
+      for (let line; (line = lines[next]) !== undefined && line.start < end; next++) {
+        kept += piece.copy(piece, kept, from - position, line.start - position)
+        from = line.end
+      }
+      if (from < end) kept += piece.copy(piece, kept, from - position)
+      yield piece.subarray(0, kept)
+      position = Math.max(from, end)
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#bytes.close()
+  }
+}
+
+/** Undefined if the file cannot be opened. */
+async function openBytes(path: string): Promise<RecordBytes | undefined> {
+  const handle = await fs.promises.open(path, 'r').catch(() => undefined)
+  if (handle === undefined) return undefined
+  const buffer = Buffer.allocUnsafeSlow(PIECE_BYTES)
+  return {
+    read: async (position) => buffer.subarray(0, (await handle.read(buffer, 0, PIECE_BYTES, position)).bytesRead),
+    close: () => handle.close(),
+  }
+}
+
+function inMemory(bytes: Buffer): RecordBytes {
+  return { read: async (position) => Buffer.from(bytes.subarray(position, position + PIECE_BYTES)), close: () => Promise.resolve() }
+}
+
+/** Its length does not depend on the count, so it can be written again once that is known. */
+function headLine(dest: string, head: RecordHead, count: number): Buffer {
+  return Buffer.from(`${JSON.stringify({ dest, ...head, count })}${' '.repeat(String(MAX_COUNT).length - String(count).length)}\n`)
+}
+
+/** Returns the number of lines. */
+async function copyLines(lines: Lines, write: (piece: Uint8Array) => Promise<void>): Promise<number> {
+  let count = 0
+  for await (const piece of lines()) {
+    for (let at = 0; (at = piece.indexOf(NEWLINE, at) + 1) > 0;) count++
+    await write(piece)
+  }
+  return count
+}
+
 function nameOf(dest: string): string {
   return createHash('sha256').update(pathToBytes(dest)).digest('hex').slice(0, 40)
 }
@@ -197,7 +325,7 @@ export function formatLine(path: string, entry: DeliveredEntry): string {
 }
 
 /** Undefined for a damaged line. */
-export function parseLine(line: string): (DeliveredEntry & { readonly path: string }) | undefined {
+function parseLine(line: string, start: number, end: number): RecordLine | undefined {
   try {
     const row = JSON.parse(line) as Row
     const kind = row[1]
@@ -210,7 +338,7 @@ export function parseLine(line: string): (DeliveredEntry & { readonly path: stri
     const target = kind === 'symlink' ? String(row[4]) : undefined
     const modes = kind === 'file' ? 10 : 4
     const [checksum, givenMode, ownMode] = [numberOf(row[9]), numberOf(row[modes]), numberOf(row[modes + 1])]
-    return { path: row[0], kind, mode: row[2], mark: row[3] ?? undefined, stamp, rangeId, checksum, target, givenMode, ownMode }
+    return { path: row[0], kind, mode: row[2], mark: row[3] ?? undefined, stamp, rangeId, checksum, target, givenMode, ownMode, start, end }
   } catch {
     return undefined
   }
@@ -218,20 +346,4 @@ export function parseLine(line: string): (DeliveredEntry & { readonly path: stri
 
 function numberOf(field: unknown): number | undefined {
   return typeof field === 'number' ? field : undefined
-}
-
-/** Undefined if a line is damaged. */
-export function parseRecord({ content, isBegun, at, lines }: RecordLines): Delivered | undefined {
-  const entries = new Map<string, DeliveredEntry[]>()
-  for (const line of lines) {
-    const entry = parseLine(line)
-    if (entry === undefined) return undefined
-    appendTo(entries, entry.path, entry)
-  }
-  return { content, isBegun, at, entries }
-}
-
-function* format(dest: string, { content, isBegun, at, lines }: RecordLines): Generator<string> {
-  yield `${JSON.stringify({ dest, content, isBegun, at, count: lines.length })}\n`
-  for (let first = 0; first < lines.length; first += LINES_AT_A_TIME) yield `${lines.slice(first, first + LINES_AT_A_TIME).join('\n')}\n`
 }

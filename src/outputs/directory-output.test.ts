@@ -109,11 +109,7 @@ test('an unchanged directory is not touched, nor are its bytes read again', asyn
     before,
   )
   assert.equal(source.readBytesCount, 0)
-  assert.deepEqual(
-    source.places.map(({ path }) => path),
-    [join(site, 'b/c'), join(site, 'a')],
-    'the store is told of the files that are there already',
-  )
+  assert.deepEqual(source.places, [[join(site, 'a'), join(site, 'b/c')]], 'the store is told of the files that are there already')
   fs.rmSync(records, { recursive: true })
   const again = await deliver(files)
   assert.equal(again.files.unchanged, 3)
@@ -354,6 +350,16 @@ test('an output that was interrupted between its renames is finished by the next
   assert.deepEqual((await deliver(next)).files, { written: 0, unchanged: 4, removed: 0, changedHere: 0 })
 })
 
+test('a first output that was interrupted after its rename is counted by the next one, and only by that', async (context) => {
+  const { deliver } = makeBed(context)
+  const files: Files = { a: 'v1', 'b/c': 'v1' }
+  const source = treeOf(files)
+  source.onPlace = (path) => assert.match(path, /\.polycast-/, 'the agent was killed')
+  await assert.rejects(deliver(source), /the agent was killed/)
+  assert.deepEqual((await deliver(files)).files, { written: 2, unchanged: 0, removed: 0, changedHere: 0 })
+  assert.deepEqual((await deliver(files)).files, { written: 0, unchanged: 2, removed: 0, changedHere: 0 })
+})
+
 test('files of an interrupted output are removed when the next version lacks them', async (context) => {
   const { site, deliver } = makeBed(context)
   await deliver({ a: 'v1' })
@@ -368,20 +374,11 @@ test('files of an interrupted output are removed when the next version lacks the
 })
 
 test('the source is told of each file from its last to its first, then of its final name', async (context) => {
-  const { site, deliver } = makeBed(context)
-  const source = treeOf({ 'a/b': 'one', 'a/c': 'two', d: 'three' })
-  const modes: number[] = []
-  source.onPlace = (path) => modes.push(fs.statSync(join(path, '..')).mode & 0o777)
+  const { root, deliver } = makeBed(context)
+  const source = treeOf({ 'a/b': new Uint8Array(5 * 1024 * 1024), 'a/c': 'two', d: 'three' })
   await deliver(source)
-  const offsets = source.places.map(({ offset }) => offset)
-  assert.deepEqual(
-    offsets.slice(0, 3),
-    offsets.slice(0, 3).toSorted((a, b) => b - a),
-  )
-  assert.deepEqual(
-    source.places.slice(3).map(({ path }) => path),
-    ['a/b', 'a/c', 'd'].map((name) => join(site, name)),
-  )
+  const names = source.places.map((paths) => paths.map((path) => path.slice(root.length).replace(/-[0-9a-f]{8}/, '')))
+  assert.deepEqual(names, [['/.polycast/site/a/c', '/.polycast/site/d'], ['/.polycast/site/a/b'], ['/site/a/b', '/site/a/c', '/site/d']])
 })
 
 test('names that a file system takes for one are refused before anything changes', async (context) => {

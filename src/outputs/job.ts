@@ -1,14 +1,14 @@
 /** The types of one output: its job, which all phases share, and its steps. */
 import type { FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { TreeEntry } from '../core/content/tree.ts'
 import type { Delivered, DeliveredEntry, DeliveredRecords, Mark } from './delivered.ts'
 import type { Directories, Directory, Roots } from './disk/directory.ts'
 import { runBatchHere, type RunBatch } from './disk/file-batches.ts'
-import type { FileList } from './disk/file-list.ts'
 import type { Look } from './disk/look.ts'
+import type { Looks } from './disk/looks.ts'
 import type { Mounts } from './disk/mounts.ts'
 import type { OutputSource } from './output-source.ts'
+import type { Entries, PlannedEntry } from './phases/planned-entries.ts'
 import type { FileAttributes, Placing } from './placing.ts'
 import type { ReadOnly } from './read-only.ts'
 import type { OrderedRights, Rights } from './disk/rights.ts'
@@ -55,17 +55,16 @@ export interface Job {
   readonly readOnly: ReadOnly
   readonly roots: Roots
   readonly mounts: Mounts
-  /** The record of earlier deliveries to this destination, without the files of `unchanged`. */
+  readonly entries: Entries
+  /** The record of earlier deliveries to this destination, without the unchanged entries. */
   readonly before: Delivered | undefined
-  /** The files of the content that have no step. */
   readonly unchanged: Unchanged
 }
 
 /** The plan for one entry of the content. */
-export interface Step {
-  readonly entry: TreeEntry
-  /** Where a file's bytes begin in the content. */
-  readonly offset: number
+export interface Step extends PlannedEntry {
+  /** For a new directory: how many of the next entries are below it. Their steps are made when they are needed (inner-steps.ts). */
+  readonly inner: number
   /** The existing directory in which the entry is placed, as a path for `Directories`. */
   readonly home: string
   /** Its path below `home`. It has several names if the directories on the way are new. */
@@ -92,12 +91,7 @@ export interface Step {
   readonly mark: Mark | undefined
 }
 
-/** The paths of all entries of the content. */
-export function namedPaths({ unchanged }: Job, steps: readonly Step[]): string[] {
-  return unchanged.paths.concat(steps.map(({ entry }) => entry.path))
-}
-
-export function batchesOf({ host }: Job): RunBatch {
+export function batchesOf({ host }: Pick<Job, 'host'>): RunBatch {
   return host.runBatch ?? runBatchHere
 }
 
@@ -117,19 +111,14 @@ export function splitPath(path: string): [directory: string, name: string] {
   return slash < 0 ? ['', path] : [path.slice(0, slash), path.slice(slash + 1)]
 }
 
-/** An entry with the offset of its bytes in the content. The destination itself has the path ''. */
-export interface PlannedEntry {
-  readonly entry: TreeEntry
-  readonly offset: number
-}
-
+/** The entries that were set aside as unchanged. */
 export interface Unchanged {
-  /** Their paths below the destination. */
-  readonly paths: readonly string[]
-  /** Their lines of the record. */
-  readonly lines: readonly string[]
-  /** Their real paths and their places in the content. */
-  readonly files: FileList
+  /** How many of them are files. */
+  readonly files: number
+  /** By their indexes. */
+  readonly looks: Looks
+  /** Reads their lines of the record. */
+  lines(): AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 }
 
 /** Follows the writes to one file, so that they reach the disk while more are made. */

@@ -1,5 +1,6 @@
 import type { FileList } from './disk/file-list.ts'
-import type { Stamp } from './disk/look.ts'
+import type { Looks } from './disk/looks.ts'
+import type { Paths } from './disk/path-column.ts'
 
 /** The content that an output writes. An agent's store implements this, and so does a client of an agent's API. */
 export interface OutputSource {
@@ -16,8 +17,8 @@ export interface OutputSource {
    * different ids.
    */
   rangeId(offset: number, length: number): string | undefined
-  /** The looks at files of the destination that the source took a moment ago, if it has any. Each is given only once. */
-  takeRecentLooks?(): Pick<FileList, 'paths' | 'looks'> | undefined
+  /** The looks at files of the destination that the source took a moment ago, if it has any. The caller may free them. */
+  takeRecentLooks?(): RecentLooks | undefined
   /**
    * Stops reading these ranges from the destination's files, because they are about to be replaced. Without `isRequired`, a source that
    * has no room for copies may go on reading them there.
@@ -33,12 +34,17 @@ export interface OutputSource {
    */
   giveTo(path: string, replaces: boolean, prepare: (fd: number) => Promise<void>): Promise<boolean>
   /**
-   * Reports that the synced file `path` now holds the content's bytes from `offset` on, so the store may drop its own copy. It is called
-   * again when the file is renamed. With a `stamp` the path is a real one, and the file need not be looked at.
+   * Reports that those of `files` that begin at `start` or later are synced and hold the content's bytes, so the store may drop its own
+   * copy. They are in the content's order, and have real paths. While they are staged, the same list may come with ever lower starts.
+   * The last call has their final names and their stamps.
    */
-  liesAt(path: string, offset: number, bytes: number, stamp?: Stamp): Promise<void>
-  /** As `liesAt`, for the files that an earlier delivery wrote and that stay as they are. It is called before `liesAt`. */
-  staysIn?(files: FileList): void
+  liesIn?(files: FileList, start: number): Promise<void>
+}
+
+export interface RecentLooks {
+  /** Real paths. */
+  readonly paths: Paths
+  readonly looks: Looks
 }
 
 /** The range of a content's bytes that belongs to one file. */

@@ -19,4 +19,7 @@ export class Turns {
   }
 }
 
+/** Those of this thread's outputs. */
+export const outputTurns: Turns = new Turns()
+
 const nothing = (): void => undefined

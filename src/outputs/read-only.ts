@@ -6,7 +6,7 @@ import * as fs from 'node:fs'
 import type { Delivered } from './delivered.ts'
 import type { Directories, Directory } from './disk/directory.ts'
 import { isOwn } from './disk/permissions.ts'
-import type { TreeEntry } from '../core/content/tree.ts'
+import type { Entries } from './phases/planned-entries.ts'
 
 const MAY_WRITE = 0o200
 
@@ -14,23 +14,23 @@ const MAY_WRITE = 0o200
 export class ReadOnly {
   readonly #name: string
   readonly #before: Delivered | undefined
-  /** The paths of the source's read-only directories. */
-  readonly #atSource: ReadonlySet<string>
+  readonly #entries: Entries
   readonly #modes: Map<string, number> = new Map()
 
   /** `name` is the destination's name in its parent. */
-  constructor(name: string, before: Delivered | undefined, entries: readonly { readonly entry: TreeEntry }[]) {
+  constructor(name: string, before: Delivered | undefined, entries: Entries) {
     this.#name = name
     this.#before = before
-    const locked = entries.filter(({ entry }) => entry.kind === 'directory' && (entry.mode & MAY_WRITE) === 0)
-    this.#atSource = new Set(locked.map(({ entry }) => entry.path))
+    this.#entries = entries
   }
 
   /** Whether `open` applies to a directory of this user. `home` is relative to the destination's parent. */
   mayOpen(home: string): boolean {
     const path = home === this.#name ? '' : home.slice(this.#name.length + 1)
     if (home === '' || home.startsWith('/')) return false
-    return this.#atSource.has(path) || this.#before?.entries.get(path)?.some(({ kind }) => kind === 'directory') === true
+    if (this.#before?.entries.get(path)?.some(({ kind }) => kind === 'directory') === true) return true
+    const index = this.#entries.find(path)
+    return index !== undefined && this.#entries.kindAt(index) === 'directory' && (this.#entries.modeAt(index) & MAY_WRITE) === 0
   }
 
   /** Makes a directory writable for this user. */

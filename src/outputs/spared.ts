@@ -1,6 +1,6 @@
 /** Spared paths: an output leaves them untouched, with everything in them. Newer deliveries wrote them, or they are excluded. */
 import type { Delivered } from './delivered.ts'
-import type { PlannedEntry } from './job.ts'
+import type { Entries } from './phases/planned-entries.ts'
 import type { Placing } from './placing.ts'
 import { Selection } from './selection.ts'
 import { isWithin } from './disk/directory.ts'
@@ -20,12 +20,15 @@ export function isSpared(spared: readonly string[], path: string): boolean {
   return spared.some((one) => isWithin(one, path))
 }
 
-/** The entries without the spared ones, and without files that would replace a directory on the way to a spared path. */
-export function withoutSpared(entries: PlannedEntry[], spared: readonly string[]): PlannedEntry[] {
-  if (spared.length === 0) return entries
-  return entries.filter(
-    ({ entry: { path, kind } }) => !isSpared(spared, path) && (kind === 'directory' || !spared.some((one) => isWithin(path, one))),
-  )
+/** Sets the spared entries aside, and also files that would replace a directory on the way to a spared path. */
+export function spareEntries(entries: Entries, spared: readonly string[]): void {
+  for (const path of spared) {
+    const names = path.split('/')
+    for (let depth = 1; depth <= names.length; depth++) {
+      const index = entries.find(names.slice(0, depth).join('/'))
+      if (index !== undefined && (depth === names.length || entries.kindAt(index) !== 'directory')) entries.spare(index)
+    }
+  }
 }
 
 /** The record of earlier deliveries without the spared paths, so that these are never removed. */

@@ -79,8 +79,4 @@ export class ApiSource implements OutputSource {
   giveTo(): Promise<boolean> {
     return Promise.resolve(false)
   }
-
-  liesAt(): Promise<void> {
-    return Promise.resolve()
-  }
 }

@@ -14,7 +14,7 @@ import type { FileCopy } from '../../outputs/job.ts'
 import { lookAt } from '../../outputs/disk/look.ts'
 import { Mounts } from '../../outputs/disk/mounts.ts'
 import { isText } from '../../outputs/native-path.ts'
-import { findDestination } from '../../outputs/output.ts'
+import { findDestination } from '../../outputs/open-job.ts'
 import { TREE_MEDIA_TYPE } from '../../outputs/tree-bytes.ts'
 import type { CopyTarget } from './arriving-copy.ts'
 

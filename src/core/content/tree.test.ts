@@ -4,7 +4,18 @@ import * as fc from 'fast-check'
 import { Random } from '../lib/random.ts'
 import { Writer } from '../wire/writer.ts'
 import { assertRefused, valid } from './fixtures.test.ts'
-import { decodeTree, encodeTree, MAX_PATH_BYTES, sortTree, treeFileBytes, treeLength, treeProblem, type TreeEntry } from './tree.ts'
+import {
+  decodeTree,
+  encodeTree,
+  MAX_PATH_BYTES,
+  sortTree,
+  Tree,
+  treeFileBytes,
+  treeLength,
+  treeProblem,
+  TreeWriter,
+  type TreeEntry,
+} from './tree.ts'
 
 const file = (path: string, bytes: number = 1): TreeEntry => ({ kind: 'file', path, mode: 0o644, bytes })
 const directory = (path: string): TreeEntry => ({ kind: 'directory', path, mode: 0o755, bytes: 0 })
@@ -214,4 +225,33 @@ test('the length of a tree is known from its beginning on, whatever follows it',
     assert.equal(treeLength(content.subarray(0, bytes)), bytes < tree.length ? undefined : tree.length)
   }
   assert.equal(treeLength(Buffer.from('no tree at all')), undefined)
+})
+
+test('a tree knows the bytes, the end and the index of each entry, in whatever order they were written', () => {
+  const long = 'é'.repeat(100)
+  const writer = new TreeWriter()
+  const entries = [file('a-b', 1), directory('a'), file(`a/c/${long}`, 20), symlink('a/b', 'c'), directory('a/c'), file('a/d', 300)]
+  for (const entry of entries) writer.add(entry)
+  const written = writer.finish()
+  assert.ok(typeof written !== 'string')
+  assert.deepEqual(written.fileOrder, [1, 2, 0])
+  const tree = valid(Tree.read(written.tree))
+  const facts = [...tree].map(({ path }, index) => [
+    path,
+    tree.indexOf(path),
+    tree.offsetAt(index) - written.tree.length,
+    tree.endOf(index),
+  ])
+  assert.deepEqual(facts, [
+    ['a', 0, 0, 5],
+    ['a/b', 1, 0, 2],
+    ['a/c', 2, 0, 4],
+    [`a/c/${long}`, 3, 0, 4],
+    ['a/d', 4, 20, 5],
+    ['a-b', 5, 320, 6],
+  ])
+  assert.deepEqual(
+    ['', 'a/', 'a/bb', 'b'].map((path) => tree.indexOf(path)),
+    [undefined, undefined, undefined, undefined],
+  )
 })

@@ -12,9 +12,10 @@
  * refuse duplicates, a file used as a directory, and a path through a symbolic link.
  */
 import { assert } from '../lib/assert.ts'
+import { firstAfter } from '../lib/bisect.ts'
 import { pathFromBytes, pathToBytes } from '../lib/path-bytes.ts'
 import { Reader } from '../wire/reader.ts'
-import { wireError, type WireError } from '../wire/wire-error.ts'
+import { isWireError, wireError, type WireError } from '../wire/wire-error.ts'
 import { Writer } from '../wire/writer.ts'
 import { KIND, readPrefix, writePrefix } from './format-header.ts'
 import { MAX_TOTAL_BYTES, MAX_TREE_BYTES } from './limits.ts'
@@ -51,9 +52,153 @@ const KINDS: readonly TreeEntry['kind'][] = ['file', 'directory', 'symlink']
 /** Added to the kind of an entry that has a time. */
 const HAS_TIME = 4
 const MIN_ENTRY_BYTES = 5
+const MAX_ENTRY_BYTES = 2 * MAX_PATH_BYTES + 32
+const PART_BYTES = 1024 * 1024
+/** The prefix and the count. */
+const MAX_HEAD_BYTES = 8
 const LONE_SURROGATE = /\p{Surrogate}/u
-const ODD_NAME = /(?:^|\/)(?:[./]|$)/
 const IS_ASCII = /^[\0-\x7f]*$/
+const [SLASH, DOT] = [0x2f, 0x2e]
+const BAD_MODE = 'has a mode beyond 0777'
+const BAD_TARGET = 'is a symbolic link without a proper target'
+const NO_PATH: Uint8Array = new Uint8Array(0)
+
+/** The facts about each entry that are asked for most. `offsets` has one more row, for the end of the last file. */
+interface Columns {
+  /** Where the entry begins in the encoded tree. */
+  readonly starts: Uint32Array
+  readonly modes: Uint16Array
+  readonly offsets: Float64Array
+  /** The index after the last entry below it. */
+  readonly ends: Uint32Array
+}
+
+/** A valid tree. It stays encoded, and takes 18 more bytes for each entry. An object for each would take ten times as much. */
+export class Tree {
+  readonly bytes: Uint8Array
+  readonly count: number
+  readonly #columns: Columns
+
+  private constructor(bytes: Uint8Array, columns: Columns) {
+    this.bytes = bytes
+    this.count = columns.starts.length
+    this.#columns = columns
+  }
+
+  /** Checks an encoded tree. Every path of the result is safe to join to a directory. */
+  static read(bytes: Uint8Array): Tree | WireError {
+    if (bytes.length > MAX_TREE_BYTES) return wireError('disconnect', 'a tree is longer than the limit')
+    const { columns, problem } = scan(bytes) ?? {}
+    if (columns === undefined) return wireError('disconnect', 'a tree is malformed')
+    return problem === undefined ? new Tree(bytes, columns) : wireError('disconnect', `a tree is invalid: ${problem}`)
+  }
+
+  /** The length of the content: the tree and all its files. */
+  get totalBytes(): number {
+    return this.offsetAt(this.count)
+  }
+
+  at(index: number): TreeEntry {
+    return readEntry(new Reader(this.bytes.subarray(this.#columns.starts[index])))
+  }
+
+  kindAt(index: number): TreeEntry['kind'] {
+    return KINDS[this.bytes[this.#columns.starts[index]!]! % HAS_TIME]!
+  }
+
+  pathAt(index: number): string {
+    return pathFromBytes(pathOf(this.bytes, this.#columns.starts[index]!))
+  }
+
+  modeAt(index: number): number {
+    return this.#columns.modes[index]!
+  }
+
+  /** Where an entry's bytes begin in the content. They end where those of the next index begin. */
+  offsetAt(index: number): number {
+    return this.#columns.offsets[index]!
+  }
+
+  /** The index after an entry and all that are below it. */
+  endOf(index: number): number {
+    return this.#columns.ends[index]!
+  }
+
+  indexOf(path: string): number | undefined {
+    const wanted = pathToBytes(path)
+    const orderAt = (index: number): number => compare(pathOf(this.bytes, this.#columns.starts[index]!), wanted)
+    const index = firstAfter(this.count, (other) => orderAt(other) < 0)
+    return index < this.count && orderAt(index) === 0 ? index : undefined
+  }
+
+  *[Symbol.iterator](): Generator<TreeEntry, void> {
+    for (let index = 0; index < this.count; index++) yield this.at(index)
+  }
+}
+
+/** Encodes a tree entry by entry. They may come in any order, and the tree's own is the quickest. */
+export class TreeWriter {
+  /** The entries so far. */
+  count = 0
+  /** Why an entry could not be added. Later ones are ignored then. */
+  problem: string | undefined
+  /** The encoded entries, in parts. One buffer that doubles would leave as much garbage as it has bytes. */
+  readonly #parts: Uint8Array[] = []
+  #partsBytes = 0
+  #writer: Writer = new Writer()
+
+  add(entry: TreeEntry): void {
+    if (this.problem !== undefined) return
+    const problem = fieldProblem(entry)
+    if (problem !== undefined) return void (this.problem = `${quote(entry.path)} ${problem}`)
+    const writer = this.#writer
+    writer.u8(KINDS.indexOf(entry.kind) + (entry.modifiedAtUs === undefined ? 0 : HAS_TIME))
+    writePath(writer, entry.path)
+    writer.varint(entry.mode)
+    if (entry.kind === 'file') writer.varint(entry.bytes)
+    if (entry.kind === 'symlink') writePath(writer, entry.target ?? '')
+    if (entry.modifiedAtUs !== undefined) writer.varint(entry.modifiedAtUs)
+    if (++this.count > MAX_TREE_ENTRIES) this.problem = 'there are more entries than the limit'
+    if (this.#partsBytes + writer.length > MAX_TREE_BYTES - MAX_HEAD_BYTES)
+      this.problem = `the list of its paths has more than ${MAX_TREE_BYTES} bytes`
+    if (writer.length > PART_BYTES - MAX_ENTRY_BYTES) this.#endPart(PART_BYTES)
+  }
+
+  /**
+   * The encoded tree, or the reason why the entries are none. If they had to be sorted, `fileOrder` has the files in the tree's order, each
+   * as its number among the added files. Do not use the writer afterwards.
+   */
+  finish(): { tree: Uint8Array; fileOrder?: number[] } | string {
+    if (this.problem !== undefined) return this.problem
+    this.#endPart(0)
+    const tree = this.#withHead(this.#parts.splice(0))
+    const { columns, problem } = scan(tree)!
+    if (problem === undefined) return { tree }
+    const { starts } = columns
+    const order = Array.from(starts.keys()).sort((a, b) => compare(pathOf(tree, starts[a]!), pathOf(tree, starts[b]!)))
+    const parts = function* (): Generator<Uint8Array> {
+      for (const index of order) yield tree.subarray(starts[index], starts[index + 1])
+    }
+    const sorted = this.#withHead(parts())
+    let files = 0
+    const numbers = Int32Array.from(starts, (start) => (KINDS[tree[start]! % HAS_TIME] === 'file' ? files++ : -1))
+    return scan(sorted)!.problem ?? { tree: sorted, fileOrder: order.map((index) => numbers[index]!).filter((number) => number >= 0) }
+  }
+
+  #endPart(nextBytes: number): void {
+    this.#partsBytes += this.#writer.length
+    this.#parts.push(this.#writer.finish())
+    this.#writer = new Writer(nextBytes)
+  }
+
+  #withHead(parts: Iterable<Uint8Array>): Uint8Array {
+    const writer = new Writer(MAX_HEAD_BYTES + this.#partsBytes)
+    writePrefix(writer, KIND.tree)
+    writer.varint(this.count)
+    for (const part of parts) writer.bytes(part)
+    return writer.finish()
+  }
+}
 
 /** The entries in the tree's order, which is the order of the files' bytes in the content too. */
 export function sortTree<T extends TreeEntry>(entries: readonly T[]): T[] {
@@ -68,56 +213,36 @@ export function treeFileBytes(entries: readonly TreeEntry[]): number {
 
 /** Says which entry keeps these entries, in any order, from being a valid tree, and why. Undefined if they are valid. */
 export function treeProblem(entries: readonly TreeEntry[]): string | undefined {
-  return sortedProblem(sortTree(entries))
+  const tree = tryEncodeTree(entries)
+  return typeof tree === 'string' ? tree : undefined
 }
 
 /** Encodes entries given in any order. A `treeProblem` in them is a bug. Set-uid, set-gid and sticky bits are dropped. */
 export function encodeTree(entries: readonly TreeEntry[]): Uint8Array {
-  const tree = encodeSorted(
-    sortTree(entries).map((entry) => ((entry.mode & 0o777) === entry.mode ? entry : { ...entry, mode: entry.mode & 0o777 })),
-  )
+  const tree = tryEncodeTree(entries.map((entry) => ((entry.mode & 0o777) === entry.mode ? entry : { ...entry, mode: entry.mode & 0o777 })))
   assert(typeof tree !== 'string', `a tree to encode: ${typeof tree === 'string' ? tree : ''}`)
   return tree
 }
 
-/** Encodes entries that are in the tree's order. Gives the reason instead if they are not, or if they have a `treeProblem`. */
-export function encodeSorted(sorted: readonly TreeEntry[]): Uint8Array | string {
-  const problem = sortedProblem(sorted)
-  if (problem !== undefined) return problem
-  const writer = new Writer(64 * sorted.length + 16)
-  writePrefix(writer, KIND.tree)
-  writer.varint(sorted.length)
-  for (const entry of sorted) {
-    writer.u8(KINDS.indexOf(entry.kind) + (entry.modifiedAtUs === undefined ? 0 : HAS_TIME))
-    writePath(writer, entry.path)
-    writer.varint(entry.mode)
-    if (entry.kind === 'file') writer.varint(entry.bytes)
-    if (entry.kind === 'symlink') writePath(writer, entry.target ?? '')
-    if (entry.modifiedAtUs !== undefined) writer.varint(entry.modifiedAtUs)
-  }
-  assert(writer.length <= MAX_TREE_BYTES, 'a tree within the limit')
-  return writer.finish()
+/** Encodes entries given in any order, or gives their `treeProblem`. */
+export function tryEncodeTree(entries: readonly TreeEntry[]): Uint8Array | string {
+  const writer = new TreeWriter()
+  for (const entry of entries) writer.add(entry)
+  const result = writer.finish()
+  return typeof result === 'string' ? result : result.tree
 }
 
-/** The entries of the tree in `bytes`, in its order; every path is safe to join to a directory. */
+/** The entries of the tree in `bytes`, in its order, as objects. See `Tree.read`. */
 export function decodeTree(bytes: Uint8Array): TreeEntry[] | WireError {
-  if (bytes.length > MAX_TREE_BYTES) return wireError('disconnect', 'a tree is longer than the limit')
-  const reader = new Reader(bytes)
-  readPrefix(reader, KIND.tree)
-  const count = reader.varint()
-  if (count > MAX_TREE_ENTRIES || count * MIN_ENTRY_BYTES > reader.remaining) reader.fail()
-  const entries: TreeEntry[] = []
-  while (entries.length < count && !reader.failed) entries.push(readEntry(reader))
-  if (!reader.done()) return wireError('disconnect', 'a tree is malformed')
-  const problem = sortedProblem(entries)
-  return problem === undefined ? entries : wireError('disconnect', `a tree is invalid: ${problem}`)
+  const tree = Tree.read(bytes)
+  return isWireError(tree) ? tree : [...tree]
 }
 
 /** Length of the tree at the start of `bytes`; undefined if the tree is cut off or malformed. */
 export function treeLength(bytes: Uint8Array): number | undefined {
   const reader = new Reader(bytes)
   readPrefix(reader, KIND.tree)
-  for (let left = reader.varint(); left > 0 && !reader.failed; left--) readEntry(reader)
+  for (let left = reader.varint(); left > 0 && !reader.failed; left--) readFields(reader)
   return reader.failed ? undefined : bytes.length - reader.remaining
 }
 
@@ -135,61 +260,139 @@ function writePath(writer: Writer, path: string): void {
   for (let at = 0; at < path.length; at++) writer.u8(path.charCodeAt(at))
 }
 
-function readEntry(reader: Reader): TreeEntry {
+/** An entry as it is encoded. */
+interface Fields {
+  readonly kind: TreeEntry['kind']
+  readonly path: Uint8Array
+  readonly mode: number
+  readonly bytes: number
+  readonly target: Uint8Array | undefined
+  readonly modifiedAtUs: number | undefined
+}
+
+function readFields(reader: Reader): Fields {
   const code = reader.u8()
   const kind = KINDS[code % HAS_TIME]
   if (kind === undefined || code >= 2 * HAS_TIME) reader.fail()
-  const path = pathFromBytes(reader.lengthBytes(MAX_PATH_BYTES))
-  const entry: TreeEntry = { kind: kind ?? 'file', path, mode: reader.varint(), bytes: 0 }
-  if (kind === 'file') entry.bytes = reader.varint()
-  if (kind === 'symlink') entry.target = pathFromBytes(reader.lengthBytes(MAX_PATH_BYTES))
-  if (code >= HAS_TIME) entry.modifiedAtUs = reader.varint()
+  return {
+    kind: kind ?? 'file',
+    path: reader.lengthBytes(MAX_PATH_BYTES),
+    mode: reader.varint(),
+    bytes: kind === 'file' ? reader.varint() : 0,
+    target: kind === 'symlink' ? reader.lengthBytes(MAX_PATH_BYTES) : undefined,
+    modifiedAtUs: code >= HAS_TIME ? reader.varint() : undefined,
+  }
+}
+
+function readEntry(reader: Reader): TreeEntry {
+  const { kind, path, mode, bytes, target, modifiedAtUs } = readFields(reader)
+  const entry: TreeEntry = { kind, path: pathFromBytes(path), mode, bytes }
+  if (target !== undefined) entry.target = pathFromBytes(target)
+  if (modifiedAtUs !== undefined) entry.modifiedAtUs = modifiedAtUs
   return entry
 }
 
-/** Says why the entries are not a valid, sorted tree, if they aren't. */
-function sortedProblem(entries: readonly TreeEntry[]): string | undefined {
-  if (entries.length > MAX_TREE_ENTRIES) return 'there are more entries than the limit'
-  const open: string[] = []
-  let previous = ''
-  let totalBytes = 0
-  for (const entry of entries) {
-    const key = orderKey(entry.path)
-    const problem = entryProblem(entry, key)
-    if (problem !== undefined) return `${quote(entry.path)} ${problem}`
-    if (previous === key) return `${quote(entry.path)} is there twice`
-    if (previous > key) return `${quote(entry.path)} is not in order`
-    previous = key
-    const slash = entry.path.lastIndexOf('/')
-    const parent = slash < 0 ? '' : entry.path.slice(0, slash)
-    while (open.length > 0 && open.at(-1) !== parent) open.pop()
-    if (parent !== '' && open.length === 0) return `${quote(entry.path)} is in something that is not listed as a directory`
-    if (entry.kind === 'directory') open.push(entry.path)
-    totalBytes += entry.bytes
-    if (totalBytes > MAX_TOTAL_BYTES) return 'the files are longer together than the limit'
-  }
-  return undefined
+/** The path of the well-formed entry that begins at `start`. Its length takes one or two bytes. */
+function pathOf(tree: Uint8Array, start: number): Uint8Array {
+  const low = tree[start + 1]!
+  if (low < 0x80) return tree.subarray(start + 2, start + 2 + low)
+  return tree.subarray(start + 3, start + 3 + (low & 0x7f) + (tree[start + 2]! << 7))
 }
 
-function entryProblem(entry: TreeEntry, key: string): string | undefined {
-  const { kind, path, mode, bytes, target, modifiedAtUs = 0 } = entry
-  if (path === '') return 'is an empty path'
-  if (path.startsWith('/')) return 'is an absolute path'
-  if (path.includes('\0')) return 'has a NUL in its path'
-  if (!isPath(path)) return 'has a path that is not Unicode'
-  if (key.length > MAX_PATH_BYTES) return `has a path of more than ${MAX_PATH_BYTES} bytes`
-  // Most paths are short, and have no name that is empty or begins with a dot.
-  for (const name of key.length <= MAX_NAME_BYTES && !ODD_NAME.test(path) ? [] : key.split('\0')) {
-    if (name === '' || name === '.' || name === '..') return `has the name ${quote(name)} in its path`
-    if (name.length > MAX_NAME_BYTES) return `has a name of more than ${MAX_NAME_BYTES} bytes`
+/** Reads all entries, and names the first that keeps them from being a valid, sorted tree. Undefined if they are malformed. */
+function scan(tree: Uint8Array): { columns: Columns; problem: string | undefined } | undefined {
+  const reader = new Reader(tree)
+  readPrefix(reader, KIND.tree)
+  const count = reader.varint()
+  if (count > MAX_TREE_ENTRIES || count * MIN_ENTRY_BYTES > reader.remaining) return undefined
+  const [starts, modes, ends] = [new Uint32Array(count), new Uint16Array(count), new Uint32Array(count)]
+  const offsets = new Float64Array(count + 1)
+  offsets[0] = tree.length
+  const open: { readonly index: number; readonly length: number }[] = []
+  let previous = NO_PATH
+  let problem: string | undefined
+  for (let index = 0; index < count && !reader.failed; index++) {
+    starts[index] = tree.length - reader.remaining
+    const fields = readFields(reader)
+    const { path } = fields
+    modes[index] = fields.mode
+    offsets[index + 1] = offsets[index]! + fields.bytes
+    ends[index] = index + 1
+    const parentBytes = lastSlashOf(path)
+    // The path of each open directory is a beginning of the previous path.
+    const shared = sharedBytes(previous, path)
+    for (let last; (last = open.at(-1)) !== undefined && (last.length !== parentBytes || shared < parentBytes); open.pop())
+      ends[last.index] = index
+    const order = rankAt(previous, shared) - rankAt(path, shared)
+    const own = entryProblem(fields) ?? placeProblem(order, parentBytes < 0 || open.length > 0)
+    if (own !== undefined) problem ??= `${quote(pathFromBytes(path))} ${own}`
+    if (fields.kind === 'directory') open.push({ index, length: path.length })
+    previous = path
   }
-  if (!Number.isInteger(mode) || mode < 0 || mode > 0o777) return 'has a mode beyond 0777'
+  for (const { index } of open) ends[index] = count
+  if (offsets[count]! - tree.length > MAX_TOTAL_BYTES) problem ??= 'the files are longer together than the limit'
+  return reader.done() ? { columns: { starts, modes, offsets, ends }, problem } : undefined
+}
+
+/** `order` compares the previous path with this one. */
+function placeProblem(order: number, hasParent: boolean): string | undefined {
+  if (order >= 0) return order === 0 ? 'is there twice' : 'is not in order'
+  return hasParent ? undefined : 'is in something that is not listed as a directory'
+}
+
+function entryProblem({ path, mode, target }: Fields): string | undefined {
+  if (path.length === 0) return 'is an empty path'
+  if (path[0] === SLASH) return 'is an absolute path'
+  for (let at = 0, start = 0; at <= path.length; at++) {
+    if (at < path.length && path[at] === 0) return 'has a NUL in its path'
+    if (at < path.length && path[at] !== SLASH) continue
+    const length = at - start
+    if (length === 0 || (length <= 2 && path[start] === DOT && path[at - 1] === DOT))
+      return `has the name ${quote('.'.repeat(length))} in its path`
+    if (length > MAX_NAME_BYTES) return `has a name of more than ${MAX_NAME_BYTES} bytes`
+    start = at + 1
+  }
+  if (mode > 0o777) return BAD_MODE
+  return target !== undefined && (target.length === 0 || target.includes(0)) ? BAD_TARGET : undefined
+}
+
+/** Says why an entry has no well-formed encoding. */
+function fieldProblem({ kind, path, mode, bytes, target, modifiedAtUs = 0 }: TreeEntry): string | undefined {
+  if (!isPath(path)) return 'has a path that is not Unicode'
+  if (isTooLong(path)) return `has a path of more than ${MAX_PATH_BYTES} bytes`
+  if (!Number.isSafeInteger(mode) || mode < 0) return BAD_MODE
   if (!Number.isSafeInteger(bytes) || bytes < 0 || (kind !== 'file' && bytes !== 0)) return 'has an invalid length'
   if (!Number.isSafeInteger(modifiedAtUs) || modifiedAtUs < 0) return 'has an invalid time'
   if (kind !== 'symlink') return target === undefined ? undefined : 'has a target but is no symbolic link'
-  if (target === undefined || target === '' || target.includes('\0') || !isPath(target)) return 'is a symbolic link without a proper target'
-  if (pathToBytes(target).length > MAX_PATH_BYTES) return `has a target of more than ${MAX_PATH_BYTES} bytes`
-  return undefined
+  if (target === undefined || !isPath(target)) return BAD_TARGET
+  return isTooLong(target) ? `has a target of more than ${MAX_PATH_BYTES} bytes` : undefined
+}
+
+/** A character of a string takes at most three bytes. */
+function isTooLong(path: string): boolean {
+  return 3 * path.length > MAX_PATH_BYTES && pathToBytes(path).length > MAX_PATH_BYTES
+}
+
+function lastSlashOf(path: Uint8Array): number {
+  let at = path.length - 1
+  while (at >= 0 && path[at] !== SLASH) at--
+  return at
+}
+
+function sharedBytes(a: Uint8Array, b: Uint8Array): number {
+  let at = 0
+  while (at < a.length && at < b.length && a[at] === b[at]) at++
+  return at
+}
+
+/** The order of paths, as in `orderKey`. */
+function compare(a: Uint8Array, b: Uint8Array): number {
+  const at = sharedBytes(a, b)
+  return rankAt(a, at) - rankAt(b, at)
+}
+
+function rankAt(path: Uint8Array, at: number): number {
+  return at >= path.length ? -2 : path[at] === SLASH ? -1 : path[at]!
 }
 
 /** Whether `path` is the canonical string for its bytes. Two strings for the same bytes would give one file two names. */

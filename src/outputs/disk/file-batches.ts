@@ -5,18 +5,21 @@
  * A batch explains no error. It stops at the first entry that fails, and the caller repeats that one by its ordinary calls.
  */
 import * as fs from 'node:fs'
+import { crc32 } from 'node:zlib'
 import type { Base } from './directory.ts'
 import { syncDisk } from './disk-sync.ts'
 import { withoutZeros } from './holes.ts'
-import { lookOf, type Look, type Stamp } from './look.ts'
+import { lookOf, type Look } from './look.ts'
 import { Looks } from './looks.ts'
 import { nativePath } from '../native-path.ts'
+import type { Paths } from './path-column.ts'
 import { setRights, setTime, type Rights } from './rights.ts'
 
-const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
+const { O_RDONLY, O_WRONLY, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 
 /** Fewer entries than this are not worth the start of a thread. */
 export const MIN_BATCH_ENTRIES = 64
+const MAX_LOOKED_PATHS = 8192
 
 export interface NewFile {
   readonly path: string
@@ -45,9 +48,25 @@ export type RunBatch = <Name extends keyof FileBatches>(
 /** Runs batches in the calling thread, for a command that has nothing else to do. */
 export const runBatchHere: RunBatch = async (name, ...args) => Reflect.apply(here[name], here, args)
 
-/** Runs `FileBatches.look`. */
-export async function lookAtAll(runBatch: RunBatch, base: Base, paths: readonly string[]): Promise<Looks> {
-  return new Looks(paths.length === 0 ? 0 : await runBatch('look', base, paths.join('\0')))
+/** Runs `FileBatches.look` for the paths that are wanted, and sets their rows of `looks`. */
+export async function lookAtAll(
+  runBatch: RunBatch,
+  base: Base,
+  paths: Paths,
+  isWanted: (index: number) => boolean = () => true,
+  looks: Looks = new Looks(paths.count),
+): Promise<Looks> {
+  let closed = '\0'
+  for (let next = 0; next < paths.count;) {
+    const indexes: number[] = []
+    for (; next < paths.count && indexes.length < MAX_LOOKED_PATHS; next++) if (isWanted(next)) indexes.push(next)
+    if (indexes.length === 0) break
+    const found = await runBatch('look', base, indexes.map((index) => paths.pathAt(index)).join('\0'), closed)
+    const rows = new Looks(found.rows)
+    for (let row = 0; row < indexes.length; row++) looks.copy(indexes[row]!, rows, row)
+    closed = found.closed
+  }
+  return looks
 }
 
 export class FileBatches {
@@ -60,19 +79,20 @@ export class FileBatches {
 
   /**
    * Looks at paths that are in the order of a tree and joined by NUL, and returns the rows of `Looks`.
-   * Nothing is looked at below a name that is no directory, so no link is followed. Those looks count as failed.
+   * Nothing is looked at below a name that is no directory, so no link is followed. Those looks count as failed. The last such name is
+   * returned as `closed`, for the next batch.
    */
-  look({ prefix, shown }: Base, joined: string): BigInt64Array {
+  look({ prefix, shown }: Base, joined: string, lastClosed: string): { rows: Int32Array; closed: string } {
     const paths = joined.split('\0')
     const looks = new Looks(paths.length)
-    let closed = '\0'
+    let closed = lastClosed
     for (const [row, path] of paths.entries()) {
       const isClosed = path[closed.length] === '/' && path.startsWith(closed)
       const stats = !isClosed && this.#watched(shown, () => statusOrFalse(prefix + path))
       looks.set(row, stats)
-      if (!isClosed && (stats === false || stats?.isDirectory() !== true)) closed = path
+      if (!isClosed && !looks.isDirectory(row)) closed = path
     }
-    return looks.rows(paths.length)
+    return { rows: looks.rows(0, paths.length), closed }
   }
 
   /** The bytes of consecutive ranges. They end early at a file that is shorter, gone or unreadable. */
@@ -96,23 +116,21 @@ export class FileBatches {
     return this.#each(shown, paths, (path) => fs.mkdirSync(nativePath(prefix + path), 0o700)).length
   }
 
-  /** Writes new files, and returns their stamps. A file that fails is removed again. */
-  write({ prefix, shown }: Base, files: readonly NewFile[], buffer: Uint8Array, isSyncedLater: boolean): Stamp[] {
-    return this.#each(shown, files, ({ path, at, bytes, rights, replaces, modifiedAtUs }) =>
-      withFile(prefix + path, 'wx', (fd) => {
-        try {
-          writeWithHoles(fd, buffer.subarray(at, at + bytes))
-          setRights(fd, rights, replaces === undefined ? undefined : nativePath(prefix + replaces))
-          if (modifiedAtUs !== undefined) setTime(fd, modifiedAtUs)
-          if (!isSyncedLater) fs.fsyncSync(fd)
-          const { ino, mtimeNs, ctimeNs } = fs.fstatSync(fd, { bigint: true })
-          return { bytes, inode: String(ino), mtimeNs: String(mtimeNs), ctimeNs: String(ctimeNs) }
-        } catch (error) {
-          fs.unlinkSync(nativePath(prefix + path))
-          throw error
-        }
-      }),
-    )
+  /** Writes new files in a private directory, and returns their checksums and their rows of `Looks`. A file that fails is removed again. */
+  write(
+    { prefix, shown }: Base,
+    files: readonly NewFile[],
+    buffer: Uint8Array,
+    isSyncedLater: boolean,
+  ): { checksums: number[]; rows: Int32Array } {
+    const looks = new Looks(files.length)
+    let row = 0
+    const checksums = this.#each(shown, files, (file) => {
+      const bytes = buffer.subarray(file.at, file.at + file.bytes)
+      looks.set(row++, writeFile(prefix, file, bytes, isSyncedLater))
+      return crc32(bytes)
+    })
+    return { checksums, rows: looks.rows(0, files.length) }
   }
 
   /** Gives new directories their rights, and returns how many. */
@@ -164,8 +182,29 @@ function statusOrFalse(path: string): fs.BigIntStats | undefined | false {
   }
 }
 
-function withFile<T>(path: string, flags: string | number, work: (fd: number) => T): T {
-  const fd = fs.openSync(nativePath(path), flags, 0o600)
+/** Most files get their rights when they are made, which saves two of six calls. */
+function writeFile(prefix: string, file: NewFile, bytes: Uint8Array, isSyncedLater: boolean): fs.BigIntStats {
+  const { path, rights, replaces, modifiedAtUs } = file
+  const isPlain = replaces === undefined && rights.uid === undefined && rights.gid === undefined
+  const write = (fd: number): fs.BigIntStats => {
+    try {
+      writeWithHoles(fd, bytes)
+      const made = isPlain ? fs.fstatSync(fd, { bigint: true }) : undefined
+      const isFinished = made !== undefined && (Number(made.mode) & 0o7777) === rights.mode
+      if (!isFinished) setRights(fd, rights, replaces === undefined ? undefined : nativePath(prefix + replaces))
+      if (modifiedAtUs !== undefined) setTime(fd, modifiedAtUs)
+      if (!isSyncedLater) fs.fsyncSync(fd)
+      return isFinished && isSyncedLater && modifiedAtUs === undefined ? made : fs.fstatSync(fd, { bigint: true })
+    } catch (error) {
+      fs.unlinkSync(nativePath(prefix + path))
+      throw error
+    }
+  }
+  return withFile(prefix + path, O_WRONLY | O_CREAT | O_EXCL, write, isPlain ? rights.mode & 0o777 : 0o600)
+}
+
+function withFile<T>(path: string, flags: number, work: (fd: number) => T, mode?: number): T {
+  const fd = fs.openSync(nativePath(path), flags, mode)
   try {
     return work(fd)
   } finally {

@@ -37,7 +37,7 @@ export async function lookAt(path: NativePath): Promise<Look | undefined> {
 }
 
 export function lookOf(
-  stats: Pick<fs.BigIntStats, 'mode' | 'uid' | 'gid' | 'nlink' | 'dev' | 'ino' | 'size' | 'mtimeNs' | 'ctimeNs'>,
+  stats: Record<'mode' | 'uid' | 'gid' | 'nlink' | 'dev' | 'ino' | 'size' | 'mtimeNs' | 'ctimeNs', bigint | number>,
 ): Look {
   const type = Number(stats.mode) & S_IFMT
   return {

@@ -3,56 +3,67 @@
  * time of a delivery that changes little would go into making, copying and collecting those objects.
  */
 import type { BigIntStats } from 'node:fs'
+import { freeColumn, withLength } from './columns.ts'
 import { lookOf, type Look, type Stamp } from './look.ts'
 
-/** The fields of a row. Those of a stamp come last, so that each comparison covers consecutive ones. */
-const [MODE, UID, GID, LINKS, DEV, CTIME, INODE, SIZE, MTIME, FIELDS] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9] as const
-const REGULAR_FILE = 0o100000n
+/** The words of a row that hold a field each. */
+const [MODE, UID, GID, LINKS] = [0, 1, 2, 3] as const
+/** The fields that follow take two words each, and are counted in those. Each comparison covers consecutive ones. */
+const [DEV, CTIME, INODE, SIZE, MTIME, FIELDS] = [2, 3, 4, 5, 6, 7] as const
+const WORDS = 2 * FIELDS
+const [TYPE, REGULAR_FILE, DIRECTORY] = [0o170000, 0o100000, 0o040000]
 /** The modes of a name that does not exist, and of one that could not be looked at. */
-const [MISSING, FAILED] = [0n, -1n]
+const [MISSING, FAILED] = [0, -1]
 
 /** The fields of a file's status by which a replaced or changed file is recognized. */
 export type FileStamp = Readonly<Pick<BigIntStats, 'dev' | 'ino' | 'size' | 'mtimeNs' | 'ctimeNs'>>
 
 /** A table that grows as rows are set. A row that was not set stands for a missing name. */
 export class Looks {
-  #fields: BigInt64Array
-  /** The same memory. Numbers are compared and copied without an allocation, and bigints are not. */
+  /** Numbers are compared and copied without an allocation, and bigints are not. */
   #words: Int32Array
+  /** The same memory. */
+  #fields: BigInt64Array
 
   /** `rows` is the number of rows to make room for, or the result of `rows`. */
-  constructor(rows: number | BigInt64Array = 0) {
-    this.#fields = typeof rows === 'number' ? new BigInt64Array(rows * FIELDS) : rows
-    this.#words = wordsOf(this.#fields)
+  constructor(rows: number | Int32Array = 0) {
+    this.#words = typeof rows === 'number' ? new Int32Array(rows * WORDS) : rows.byteOffset % 8 === 0 ? rows : rows.slice()
+    this.#fields = fieldsOf(this.#words)
   }
 
-  /** A view of the first rows, as plain data for another thread or a file. */
-  rows(count: number): BigInt64Array {
-    this.#reserve(count)
-    return this.#fields.subarray(0, count * FIELDS)
+  /** A view of consecutive rows, as plain data for another thread or a file. */
+  rows(first: number, end: number): Int32Array {
+    this.#reserve(end)
+    return this.#words.subarray(first * WORDS, end * WORDS)
+  }
+
+  setRows(first: number, rows: Int32Array): void {
+    this.#reserve(first + rows.length / WORDS)
+    this.#words.set(rows, first * WORDS)
   }
 
   /** `false` stands for a look that failed. */
   set(row: number, stats: BigIntStats | undefined | false): void {
     if (stats === undefined || stats === false) {
       this.#reserve(row + 1)
-      this.#fields[row * FIELDS + MODE] = stats === false ? FAILED : MISSING
+      this.#words[row * WORDS + MODE] = stats === false ? FAILED : MISSING
       return
     }
     this.setFile(row, stats)
-    const [fields, at] = [this.#fields, row * FIELDS]
-    fields[at + MODE] = stats.mode
-    fields[at + UID] = stats.uid
-    fields[at + GID] = stats.gid
-    fields[at + LINKS] = stats.nlink
+    const words = this.#words
+    const at = row * WORDS
+    words[at + MODE] = Number(stats.mode)
+    words[at + UID] = Number(stats.uid)
+    words[at + GID] = Number(stats.gid)
+    words[at + LINKS] = Number(stats.nlink)
   }
 
   /** Sets the row of a regular file of which only the stamp is known. */
   setFile(row: number, stamp: FileStamp): void {
     this.#reserve(row + 1)
+    this.#words[row * WORDS + MODE] = REGULAR_FILE
     const fields = this.#fields
     const at = row * FIELDS
-    fields[at + MODE] = REGULAR_FILE
     fields[at + DEV] = stamp.dev
     fields[at + CTIME] = stamp.ctimeNs
     fields[at + INODE] = stamp.ino
@@ -64,16 +75,16 @@ export class Looks {
     this.#reserve(row + 1)
     const words = this.#words
     const source = from.#words
-    for (let word = 0; word < 2 * FIELDS; word++) words[2 * FIELDS * row + word] = source[2 * FIELDS * fromRow + word]!
+    for (let word = 0; word < WORDS; word++) words[WORDS * row + word] = source[WORDS * fromRow + word]!
   }
 
   /** Undefined for a missing name, and false if the look failed. */
   at(row: number): Look | undefined | false {
-    const [fields, at] = [this.#fields, row * FIELDS]
-    const mode = fields[at + MODE] ?? MISSING
+    const mode = this.#modeAt(row)
     if (mode === MISSING || mode === FAILED) return mode === FAILED ? false : undefined
+    const word = (field: number): number => this.#words[row * WORDS + field]! >>> 0
     const { dev, ino, size, mtimeNs, ctimeNs } = this.stampAt(row)
-    return lookOf({ mode, uid: fields[at + UID]!, gid: fields[at + GID]!, nlink: fields[at + LINKS]!, dev, ino, size, mtimeNs, ctimeNs })
+    return lookOf({ mode, uid: word(UID), gid: word(GID), nlink: word(LINKS), dev, ino, size, mtimeNs, ctimeNs })
   }
 
   stampAt(row: number): FileStamp {
@@ -88,8 +99,23 @@ export class Looks {
     }
   }
 
+  /** The stamp of a regular file as it is recorded on disk. */
+  recordedAt(row: number): Stamp | undefined {
+    if (!this.isFile(row)) return undefined
+    const { ino, size, mtimeNs, ctimeNs } = this.stampAt(row)
+    return { bytes: Number(size), inode: String(ino), mtimeNs: String(mtimeNs), ctimeNs: String(ctimeNs) }
+  }
+
   ctimeNsAt(row: number): bigint {
     return this.#fields[row * FIELDS + CTIME]!
+  }
+
+  isFile(row: number): boolean {
+    return (this.#modeAt(row) & TYPE) === REGULAR_FILE
+  }
+
+  isDirectory(row: number): boolean {
+    return (this.#modeAt(row) & TYPE) === DIRECTORY
   }
 
   /** Whether both rows are of regular files with the same inode, size and mtime, so that nobody has written in between. */
@@ -107,24 +133,26 @@ export class Looks {
     return this.#isEqual(row, other, otherRow, DEV)
   }
 
+  /** Frees the memory of a table that is not used any more. */
+  free(): void {
+    freeColumn(this.#words)
+  }
+
   #isEqual(row: number, other: Looks, otherRow: number, firstField: number): boolean {
     const words = this.#words
     const others = other.#words
-    for (let word = 2 * firstField; word < 2 * FIELDS; word++)
-      if (words[2 * FIELDS * row + word] !== others[2 * FIELDS * otherRow + word]) return false
-    return this.#isFile(row) && other.#isFile(otherRow)
+    for (let word = 2 * firstField; word < WORDS; word++) if (words[WORDS * row + word] !== others[WORDS * otherRow + word]) return false
+    return this.isFile(row) && other.isFile(otherRow)
   }
 
-  #isFile(row: number): boolean {
-    return ((this.#fields[row * FIELDS + MODE] ?? MISSING) & 0o170000n) === REGULAR_FILE
+  #modeAt(row: number): number {
+    return this.#words[row * WORDS + MODE] ?? MISSING
   }
 
   #reserve(rows: number): void {
-    if (rows * FIELDS <= this.#fields.length) return
-    const fields = new BigInt64Array(Math.max(rows * FIELDS, 2 * this.#fields.length))
-    fields.set(this.#fields)
-    this.#fields = fields
-    this.#words = wordsOf(fields)
+    if (rows * WORDS <= this.#words.length) return
+    this.#words = withLength(this.#words, rows * WORDS)
+    this.#fields = fieldsOf(this.#words)
   }
 }
 
@@ -133,6 +161,6 @@ export function fileStampOf({ bytes, inode, mtimeNs, ctimeNs }: Stamp): FileStam
   return { dev: 0n, ino: BigInt(inode), size: BigInt(bytes), mtimeNs: BigInt(mtimeNs), ctimeNs: BigInt(ctimeNs) }
 }
 
-function wordsOf({ buffer, byteOffset, length }: BigInt64Array): Int32Array {
-  return new Int32Array(buffer, byteOffset, 2 * length)
+function fieldsOf({ buffer, byteOffset, length }: Int32Array): BigInt64Array {
+  return new BigInt64Array(buffer, byteOffset, length / 2)
 }

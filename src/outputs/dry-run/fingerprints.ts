@@ -9,8 +9,9 @@
  * Numbers are big-endian. A single file has no tree.
  */
 import { createHash } from 'node:crypto'
-import { decodeTree, treeFileBytes, treeLength, type TreeEntry } from '../../core/content/tree.ts'
+import { Tree, treeLength } from '../../core/content/tree.ts'
 import { isWireError } from '../../core/wire/wire-error.ts'
+import { Entries } from '../phases/planned-entries.ts'
 
 export const BLOCK_BYTES: number = 1024 * 1024
 const DIGEST_BYTES = 16
@@ -29,8 +30,11 @@ export interface ReadableContent {
 export interface Fingerprints {
   readonly treeBytes: number
   readonly totalBytes: number
-  /** The entries of the tree. A single file is one entry with the path ''. */
-  readonly entries: readonly TreeEntry[]
+  /** Undefined for a single file. */
+  readonly tree: Tree | undefined
+  readonly entries: Entries
+  /** The number of each entry's first block. */
+  readonly firstBlocks: Uint32Array
   /** Whether these are the bytes of a block. The blocks of all files are counted through from 0. */
   matches(block: number, bytes: Uint8Array): boolean
   /** Whether a block of this length has only zeros. */
@@ -41,7 +45,7 @@ export interface Fingerprints {
 export async function* encodeFingerprints(content: ReadableContent): AsyncGenerator<Uint8Array, void> {
   const { totalBytes } = content
   const tree = content.isTree ? await readTree(content) : new Uint8Array()
-  const entries = entriesOf(tree, totalBytes)
+  const { entries } = listingOf(tree, totalBytes) ?? {}
   if (entries === undefined || content.isTree !== tree.length > 0) throw new Error('the tree of the directory is damaged')
   const head = Buffer.alloc(HEAD_BYTES)
   head.write(MAGIC)
@@ -51,7 +55,8 @@ export async function* encodeFingerprints(content: ReadableContent): AsyncGenera
   let offset = tree.length
   let ahead: Uint8Array = new Uint8Array()
   const digests: Uint8Array[] = []
-  for (const { bytes } of entries) {
+  for (let index = 0; index < entries.count; index++) {
+    const bytes = entries.bytesAt(index)
     for (let at = 0; at < bytes; at += BLOCK_BYTES) {
       const length = Math.min(BLOCK_BYTES, bytes - at)
       if (ahead.length < length) {
@@ -70,23 +75,24 @@ export async function* encodeFingerprints(content: ReadableContent): AsyncGenera
 export function decodeFingerprints(bytes: Buffer): Fingerprints | undefined {
   if (bytes.length < HEAD_BYTES || bytes.toString('latin1', 0, MAGIC.length) !== MAGIC) return undefined
   const [treeBytes, totalBytes] = [bytes.readUIntBE(4, 6), bytes.readUIntBE(10, 6)]
-  const entries = entriesOf(bytes.subarray(HEAD_BYTES, HEAD_BYTES + treeBytes), totalBytes)
-  const blocks = entries?.reduce((sum, entry) => sum + blocksOf(entry), 0) ?? 0
-  if (entries === undefined || bytes.length !== HEAD_BYTES + treeBytes + blocks * DIGEST_BYTES) return undefined
+  const listing = listingOf(bytes.subarray(HEAD_BYTES, HEAD_BYTES + treeBytes), totalBytes)
+  if (listing === undefined) return undefined
+  const firstBlocks = new Uint32Array(listing.entries.count)
+  let blocks = 0
+  for (let index = 0; index < firstBlocks.length; blocks += Math.ceil(listing.entries.bytesAt(index++) / BLOCK_BYTES))
+    firstBlocks[index] = blocks
+  if (bytes.length !== HEAD_BYTES + treeBytes + blocks * DIGEST_BYTES) return undefined
   const digests = bytes.subarray(HEAD_BYTES + treeBytes)
   const has = (block: number, digest: Buffer): boolean => digest.equals(digests.subarray(block * DIGEST_BYTES, (block + 1) * DIGEST_BYTES))
   const ofZeros = digestOf(Buffer.alloc(BLOCK_BYTES))
   return {
     treeBytes,
     totalBytes,
-    entries,
+    ...listing,
+    firstBlocks,
     matches: (block, found) => has(block, digestOf(found)),
     isZero: (block, length) => has(block, length === BLOCK_BYTES ? ofZeros : digestOf(Buffer.alloc(length))),
   }
-}
-
-export function blocksOf({ bytes }: TreeEntry): number {
-  return Math.ceil(bytes / BLOCK_BYTES)
 }
 
 /** The encoded tree with which a content begins; empty if it is damaged. */
@@ -100,10 +106,10 @@ async function readTree(content: ReadableContent): Promise<Uint8Array> {
   return new Uint8Array()
 }
 
-function entriesOf(tree: Uint8Array, totalBytes: number): TreeEntry[] | undefined {
-  if (tree.length === 0) return [{ kind: 'file', path: '', mode: 0o644, bytes: totalBytes }]
-  const entries = decodeTree(tree)
-  return isWireError(entries) || tree.length + treeFileBytes(entries) !== totalBytes ? undefined : entries
+function listingOf(encoded: Uint8Array, totalBytes: number): Pick<Fingerprints, 'tree' | 'entries'> | undefined {
+  const tree = encoded.length === 0 ? undefined : Tree.read(encoded)
+  if (isWireError(tree) || (tree?.totalBytes ?? totalBytes) !== totalBytes) return undefined
+  return { tree, entries: new Entries(totalBytes, tree, undefined) }
 }
 
 function digestOf(block: Uint8Array): Buffer {

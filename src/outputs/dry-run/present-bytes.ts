@@ -6,11 +6,10 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { assert } from '../../core/lib/assert.ts'
-import type { TreeEntry } from '../../core/content/tree.ts'
-import { lastAtMost } from '../../core/lib/bisect.ts'
+import { firstAfter } from '../../core/lib/bisect.ts'
 import { errnoName } from '../failures.ts'
 import { closing } from '../disk/closing.ts'
-import { BLOCK_BYTES, blocksOf, type Fingerprints } from './fingerprints.ts'
+import { BLOCK_BYTES, type Fingerprints } from './fingerprints.ts'
 import { nativePath } from '../native-path.ts'
 import type { OutputSource } from '../output-source.ts'
 
@@ -21,9 +20,6 @@ export class PresentBytes implements OutputSource {
   readonly roomAt: (path: string) => Promise<number>
   readonly #prints: Fingerprints
   readonly #dest: string
-  /** The files that have bytes, each with the number of its first block, and their offsets in the content. */
-  readonly #files: { readonly entry: TreeEntry; readonly block: number }[] = []
-  readonly #offsets: number[] = []
 
   constructor(prints: Fingerprints, dest: string, roomAt: (path: string) => Promise<number>) {
     this.roomAt = roomAt
@@ -31,14 +27,6 @@ export class PresentBytes implements OutputSource {
     this.treeBytes = prints.treeBytes
     this.#prints = prints
     this.#dest = dest
-    let [offset, block] = [prints.treeBytes, 0]
-    for (const entry of prints.entries) {
-      if (entry.bytes === 0) continue
-      this.#files.push({ entry, block })
-      this.#offsets.push(offset)
-      offset += entry.bytes
-      block += blocksOf(entry)
-    }
   }
 
   async readBytes(offset: number, length: number): Promise<Uint8Array> {
@@ -68,17 +56,17 @@ export class PresentBytes implements OutputSource {
 
   readonly cloneTo: () => never = writesNothing
   readonly giveTo: () => never = writesNothing
-  readonly liesAt: () => never = writesNothing
 
   /** The destination's bytes for the block that holds an offset of the content, filled up with zeros. */
   async #blockAt(offset: number): Promise<{ bytes: Buffer; begin: number; block: number; isRight: boolean }> {
-    const at = lastAtMost(this.#offsets, offset)
-    const file = { ...this.#files[at]!, offset: this.#offsets[at]! }
+    const { entries, firstBlocks } = this.#prints
+    const at = firstAfter(entries.count, (one) => entries.offsetAt(one + 1) <= offset)
+    const file = entries.at(at)
     const index = Math.floor((offset - file.offset) / BLOCK_BYTES)
     const position = index * BLOCK_BYTES
     const bytes = Buffer.alloc(Math.min(BLOCK_BYTES, file.entry.bytes - position))
     const isWhole = (await readInto(bytes, join(this.#dest, file.entry.path), position)) === bytes.length
-    const block = file.block + index
+    const block = firstBlocks[at]! + index
     return { bytes, begin: file.offset + position, block, isRight: isWhole && this.#prints.matches(block, bytes) }
   }
 }

@@ -4,9 +4,11 @@ import type { Directory } from '../disk/directory.ts'
 import { mayGiveAway } from '../disk/permissions.ts'
 import { NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
 import { shownPath, type Job, type OutputHost } from '../job.ts'
-import { atDestination, openJob } from '../output.ts'
+import { atDestination, withJob } from '../open-job.ts'
+import { isTurnDue } from '../parallel.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
 import { needsChange } from '../phases/adjusting.ts'
+import { withInner } from '../phases/inner-steps.ts'
 import { checkRoom } from '../phases/needed-room.ts'
 import { checkFeasible, checkRemovalLimit, makePlan, type Plan } from '../phases/plan.ts'
 import type { OutputRequest, Preview } from '../placing.ts'
@@ -38,24 +40,27 @@ export function previewOutput(
   { roomAt, ...known }: PreviewHost,
 ): Promise<{ preview: Preview; refusal?: OutputFailure }> {
   const host = { ...known, begin: () => Promise.resolve(), end: () => Promise.resolve(), tell: () => undefined }
-  return atDestination(dest, request, async (place) => {
+  return atDestination(dest, request, (place) => {
     const source = new PresentBytes(prints, shownPath(place, ''), roomAt)
-    const { job, entries } = await openJob(place, source, prints.entries, { ...request, overwrite: true }, host)
-    const plan = await makePlan(job, entries)
-    const preview = await previewOf(job, source, plan, request)
-    try {
-      checkRemovalLimit(job, plan)
-      if (request.isComparison === true) return await checkOwner(job, job.parent).then(() => ({ preview }))
-      await checkFeasible(job, plan)
-      const made = plan.steps.find(({ action }) => action === 'make')
-      if (made !== undefined) await job.directories.in(made.home, (home) => checkOwner(job, home))
-      await checkRoom(job, plan.steps)
-      return { preview }
-    } catch (error) {
-      if (!(error instanceof OutputFailure)) throw error
-      return { preview, refusal: error }
-    }
+    return withJob(place, source, prints.tree, { ...request, overwrite: true }, host, (job) => foresee(job, source, request))
   })
+}
+
+async function foresee(job: Job, source: PresentBytes, request: PreviewRequest): ReturnType<typeof previewOutput> {
+  const plan = await makePlan(job)
+  const preview = await previewOf(job, source, plan, request)
+  try {
+    checkRemovalLimit(job, plan)
+    if (request.isComparison === true) return await checkOwner(job, job.parent).then(() => ({ preview }))
+    await checkFeasible(job, plan)
+    const made = plan.steps.find(({ action }) => action === 'make')
+    if (made !== undefined) await job.directories.in(made.home, (home) => checkOwner(job, home))
+    await checkRoom(job, plan.steps)
+    return { preview }
+  } catch (error) {
+    if (!(error instanceof OutputFailure)) throw error
+    return { preview, refusal: error }
+  }
 }
 
 /** An output finds this out with its first staged file. */
@@ -66,8 +71,9 @@ async function checkOwner(job: Job, directory: Directory): Promise<void> {
 async function previewOf(job: Job, source: PresentBytes, { steps, removals }: Plan, request: PreviewRequest): Promise<Preview> {
   const [written, replaced, adjusted, left] = [new PathTally(), new PathTally(), new PathTally(), new PathTally(MAX_LEFT_BYTES)]
   let [unchanged, lackingBytes] = [0, 0]
-  for (const step of steps) {
-    const { entry, offset, found, action } = step
+  for (const step of withInner(job, steps)) {
+    const { entry, index, offset, found, action } = step
+    if (isTurnDue(index)) await new Promise(setImmediate)
     if (entry.kind === 'directory') continue
     const path = entry.path || (request.name ?? job.name)
     if (action !== 'keep') {

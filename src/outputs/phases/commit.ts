@@ -18,17 +18,19 @@ import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
 import { isOwn } from '../disk/permissions.ts'
 import type { PlacedFiles } from '../placing.ts'
 import { mayGoWith } from './entry-steps.ts'
+import { sizeOf, withInner } from './inner-steps.ts'
 import type { Plan } from './plan.ts'
 import { remove } from '../removal.ts'
 import type { Removals } from './removals.ts'
 import { setOwnerOfLink, setRights, setTime, setTimeAt } from '../disk/rights.ts'
 import { setAttributes, type Staging } from './staging.ts'
-import { inBatches, tellPlaces } from './step-batches.ts'
+import { inBatches, listFiles, type StepPlace } from './step-batches.ts'
 import { Sweep } from './sweep.ts'
 
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 /** Errors of a rename onto a name that another process has taken in the meantime. */
 const TAKEN: readonly (string | undefined)[] = ['EEXIST', 'ENOTEMPTY', 'ENOTDIR', 'EISDIR']
+const LINES_AT_A_TIME = 1024
 
 /** One plan being carried out. */
 export class Commit {
@@ -43,6 +45,7 @@ export class Commit {
   /** The entries that were moved out of the way and could not be removed. */
   #stranded: string[] = []
   #hasChanged = false
+  #isBegunRecorded = false
 
   constructor(job: Job, { steps, removals }: Plan, staging: Staging) {
     this.#job = job
@@ -75,12 +78,17 @@ export class Commit {
       if (step.entry.kind !== 'directory' && needsChange(this.#job, step))
         await this.#in(step, (directory) => this.#adjust(directory, step))
     }
-    const written = this.#steps.filter(({ entry, action }) => entry.kind === 'file' && action !== 'keep')
-    await tellPlaces(this.#job, written, (step) => [step.below, this.#finalStamp(step)])
+    const { source } = this.#job
+    await source.liesIn?.(await listFiles(this.#job, this.#steps, (step) => this.#placeOf(step), this.#staging.stamps), 0)
     this.#stranded = (await this.#staging.clear()).map((path) => relative(shownPath(this.#job, ''), path))
     if (isTree) await this.#settle()
     await this.#syncHomes()
     if (this.#hasNews()) await this.#note(false)
+  }
+
+  async #placeOf(step: Step): Promise<StepPlace> {
+    const stamp = step.entry.kind === 'file' ? (this.#knownStamp(step, false) ?? (await this.#look(step))) : undefined
+    return { path: step.below, stamp }
   }
 
   async #syncHomes(): Promise<void> {
@@ -97,11 +105,10 @@ export class Commit {
     for (const home of this.#sweep.homes) this.#homes.add(home)
     this.#hasChanged ||= this.#sweep.removed > 0
     await this.#job.readOnly.close(this.#job.directories)
-    const isUnfinished = (step: Step): boolean =>
-      step.entry.kind === 'directory' &&
-      step.record?.kind !== 'entered' &&
-      (this.#job.placing.times === true || needsChange(this.#job, step))
-    for (const step of this.#steps.filter(isUnfinished).reverse()) await this.#in(step, (at) => this.#finish(at, step))
+    const hasTimes = this.#job.placing.times === true
+    const isUnfinished = (step: Step): boolean => step.record?.kind !== 'entered' && (hasTimes || needsChange(this.#job, step))
+    for (const step of withInner(this.#job, this.#steps.filter(isUnfinished), 'directory', true))
+      await this.#in(step, (at) => this.#finish(at, step))
   }
 
   /** Gives a directory its rights and, now that its entries are final, its time. */
@@ -117,9 +124,10 @@ export class Commit {
   #count(): PlacedFiles {
     const files = this.#steps.filter(({ entry }) => entry.kind !== 'directory')
     const isWritten = (step: Step): boolean => step.action !== 'keep' || step.mark !== undefined || needsChange(this.#job, step)
-    const written = files.filter(isWritten).length
+    const kept = files.filter((step) => !isWritten(step)).length
+    const { count, directories } = sizeOf(this.#job, this.#steps)
     const changedHere = files.filter((step) => (step.action === 'keep' ? step.mark === 'changed' : step.isChangedHere)).length
-    const unchanged = files.length - written + this.#job.unchanged.paths.length
+    const [written, unchanged] = [count - directories - kept, kept + this.#job.unchanged.files]
     const removed = this.#removals.displacedCount + this.#removals.resumedCount + this.#sweep.removed
     const left = new PathTally(MAX_LEFT_BYTES)
     for (const path of [...this.#sweep.left, ...this.#stranded]) left.add(path)
@@ -225,7 +233,7 @@ export class Commit {
       writeSynced(handle, this.#job, async (copy) => {
         await writeInto(handle, this.#job.source, { offset, bytes: entry.bytes }, copy)
         this.#hasChanged = true
-        this.#staging.checksums.set(step, await checksumOf(handle, entry.bytes))
+        this.#staging.checksums[step.index] = await checksumOf(handle, entry.bytes)
         setAttributes(this.#job, step, handle.fd, directory)
       }),
     )
@@ -261,28 +269,49 @@ export class Commit {
 
   /** Records the delivered state. With `isBegun`, before the first rename, it records both the old and the new state. */
   async #note(isBegun: boolean): Promise<void> {
-    const { host, source, before } = this.#job
+    const { host, source } = this.#job
     if (host.records === undefined) return
-    const lines = [...this.#job.unchanged.lines]
-    for (const step of this.#steps) {
-      const { kind, path } = step.entry
-      const stamp = kind !== 'file' ? undefined : (this.#knownStamp(step, isBegun) ?? (isBegun ? undefined : await this.#look(step)))
-      const record = this.#recordOf(step, stamp, isBegun)
-      const isChanging = step.action !== 'keep' || needsChange(this.#job, step)
-      if (isBegun && isChanging) for (const known of before?.entries.get(path) ?? []) lines.push(formatLine(path, known))
-      if (record !== undefined) lines.push(formatLine(path, record))
-    }
-    const { excluded, dropped } = this.#removals
-    for (const [path, known] of excluded) for (const entry of known) lines.push(formatLine(path, entry))
-    for (const path of isBegun ? dropped.keys() : this.#lingering())
-      for (const entry of dropped.get(path) ?? []) lines.push(formatLine(path, { ...entry, mark: isBegun ? 'removed' : undefined }))
+    const looked = new Map<Step, Stamp | undefined>()
+    for (const step of isBegun ? [] : this.#steps)
+      if (step.entry.kind === 'file' && this.#knownStamp(step, false) === undefined) looked.set(step, await this.#look(step))
     const path = shownPath(this.#job, '')
+    const head = { content: source.id, isBegun, at: Date.now() }
+    // The lines of a new directory are final before it is renamed, so they are made only once.
+    const isNew = this.#job.before === undefined && this.#steps.length === 1 && this.#steps[0]!.inner > 0
+    const begun = isNew && this.#isBegunRecorded ? await host.records.open(path) : undefined
+    const lines = (): AsyncIterable<Uint8Array> => begun?.without([]) ?? this.#lines(isBegun && !isNew, looked)
     try {
-      await host.records.write(path, { content: source.id, isBegun, at: Date.now(), lines }, source.treeBytes > 0)
+      await host.records.write(path, isNew && isBegun ? { ...head, mark: 'written' } : head, lines, source.treeBytes > 0)
+      this.#isBegunRecorded = isBegun
     } catch (error) {
       // Not fatal: the files matter more than the record, and the old record stays true for unchanged files.
       host.tell({ what: 'unrecorded', path, reason: error instanceof Error ? error.message : String(error) })
+    } finally {
+      await begun?.close()
     }
+  }
+
+  /** The lines of the record. `looked` has the stamps that took a look. */
+  async *#lines(isBegun: boolean, looked: ReadonlyMap<Step, Stamp | undefined>): AsyncGenerator<Uint8Array, void> {
+    const { before, unchanged } = this.#job
+    yield* unchanged.lines()
+    const lines: string[] = []
+    const take = (): Uint8Array => Buffer.from([...lines.splice(0), ''].join('\n'))
+    for (const step of withInner(this.#job, this.#steps)) {
+      const { kind, path } = step.entry
+      const record = this.#recordOf(step, kind === 'file' ? (this.#knownStamp(step, isBegun) ?? looked.get(step)) : undefined, isBegun)
+      const isChanging = step.action !== 'keep' || needsChange(this.#job, step)
+      if (isBegun && isChanging) for (const known of before?.entries.get(path) ?? []) lines.push(formatLine(path, known))
+      if (record !== undefined) lines.push(formatLine(path, record))
+      if (lines.length >= LINES_AT_A_TIME) yield take()
+    }
+    const { excluded, dropped } = this.#removals
+    for (const [path, known] of excluded) for (const entry of known) lines.push(formatLine(path, entry))
+    for (const path of isBegun ? dropped.keys() : this.#lingering()) {
+      for (const entry of dropped.get(path) ?? []) lines.push(formatLine(path, { ...entry, mark: isBegun ? 'removed' : undefined }))
+      if (lines.length >= LINES_AT_A_TIME) yield take()
+    }
+    yield take()
   }
 
   /** The paths that stay in the record for a later removal: those that were left, and the directories above these and excluded ones. */
@@ -298,7 +327,8 @@ export class Commit {
     if (record === undefined) return undefined
     const mark = !isBegun ? undefined : action === 'keep' ? step.mark : isChangedHere ? 'changed' : 'written'
     const rangeId = entry.kind === 'file' ? (record.rangeId ?? this.#job.source.rangeId(offset, entry.bytes)) : undefined
-    const checksum = record.checksum ?? this.#staging.checksums.get(step)
+    const staged = this.#staging.checksums[step.index]!
+    const checksum = record.checksum ?? (staged < 0 ? undefined : staged)
     const { kind, mode, target } = record
     return { kind, mode, stamp, rangeId, checksum, target, mark, givenMode: rights.mode, ownMode: rights.ownMode }
   }
@@ -306,12 +336,12 @@ export class Commit {
   /** The stamp to record for a file, if that takes no look. */
   #knownStamp(step: Step, isBegun: boolean): Stamp | undefined {
     if (step.action === 'keep' && !needsChange(this.#job, step)) return step.found
-    return isBegun ? this.#staging.stamps.get(step) : this.#finalStamp(step)
+    return isBegun ? this.#staging.stamps.recordedAt(step.index) : this.#finalStamp(step)
   }
 
   /** The stamp of a written file in its place, if it is known. Its own rename changes its ctime, but that of its directory does not. */
   #finalStamp(step: Step): Stamp | undefined {
-    return step.below.includes('/') ? this.#staging.stamps.get(step) : this.#renamed.get(step)
+    return step.below.includes('/') ? this.#staging.stamps.recordedAt(step.index) : this.#renamed.get(step)
   }
 
   #look({ home, below }: Step): Promise<Stamp | undefined> {

@@ -12,17 +12,19 @@ import { dirname, join, resolve } from 'node:path'
 import type { TreeEntry } from '../../core/content/tree.ts'
 import { closing } from '../disk/closing.ts'
 import { needsChange } from './adjusting.ts'
-import { lookAtAll, MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
+import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { checksumIfEqual } from '../file-bytes.ts'
 import { findDelivered, type DeliveredEntry, type Mark } from '../delivered.ts'
 import { Directory, isWithin, readLink, type Roots } from '../disk/directory.ts'
 import { checkKind } from '../early-checks.ts'
 import { about, errnoName, notWritable, OutputFailure, TAKEN_FOR_ANOTHER } from '../failures.ts'
-import { batchesOf, pathIn, shownPath, splitPath, type Job, type Step, type PlannedEntry } from '../job.ts'
+import { pathIn, shownPath, splitPath, type Job, type Step } from '../job.ts'
 import { isSame, lookAt, type Look } from '../disk/look.ts'
 import type { Looks } from '../disk/looks.ts'
 import { nativePath } from '../native-path.ts'
-import { forEachOf } from '../parallel.ts'
+import { forEachOf, isTurnDue } from '../parallel.ts'
+import type { PlannedEntry } from './planned-entries.ts'
+import { lookAtEntries } from './unchanged.ts'
 import { findStaying, type MayGo } from '../removal.ts'
 import { compareWithRecord } from '../local-changes.ts'
 import { unlinkingIn } from '../disk/permissions.ts'
@@ -40,62 +42,43 @@ export interface Place {
   readonly below: string
 }
 
-/** A step for each entry, in their order. */
-export async function planSteps(job: Job, entries: readonly PlannedEntry[]): Promise<Step[]> {
+/** A step for each planned entry, in their order. The entries below a new directory are the inner ones of its step. */
+export async function planSteps(job: Job): Promise<Step[]> {
+  const { entries } = job
   const steps: Step[] = []
-  const indexes = new Map(entries.map(({ entry }, index) => [entry.path, index]))
-  const children = new Map<string, PlannedEntry[]>()
-  for (const planned of entries) {
-    if (planned.entry.path === '') continue
-    const [directory] = splitPath(planned.entry.path)
-    const siblings = children.get(directory)
-    if (siblings === undefined) children.set(directory, [planned])
-    else siblings.push(planned)
-  }
   let looks: Looks | undefined
   /** `real` is the directory's path if the way to it has no link, so that its entries' looks can be used. */
-  const visit = async (siblings: readonly PlannedEntry[], place: (name: string) => Place, isNew: boolean, real?: string): Promise<void> => {
-    const others = siblings.filter((planned) => {
-      const index = indexes.get(planned.entry.path) as number
-      const at = place(splitPath(planned.entry.path)[1])
+  const visit = async (siblings: readonly number[], home: string, real?: string): Promise<void> => {
+    const own: Step[] = []
+    const others: [PlannedEntry, Place][] = []
+    for (const index of siblings.filter((one) => entries.isPlanned(one))) {
+      if (isTurnDue(index)) await new Promise(setImmediate)
+      const planned = entries.at(index)
+      const at = { home, below: index === 0 ? job.name : splitPath(planned.entry.path)[1] }
       const isLookedAt = real !== undefined && looks !== undefined && !job.host.isReserved(real, at.below)
-      const step = isNew ? makeNew(job, planned, at, undefined) : isLookedAt ? planByLook(job, planned, at, looks!.at(index)) : undefined
-      if (step !== undefined) steps[index] = step
-      return step === undefined
-    })
-    await forEachOf(others, LOOKS_AT_A_TIME, async (planned) => {
-      const { path } = planned.entry
-      const at = place(splitPath(path)[1])
+      const step = isLookedAt ? planByLook(job, planned, at, looks!.at(index)) : undefined
+      if (step === undefined) others.push([planned, at])
+      else own.push(step)
+    }
+    await forEachOf(others, LOOKS_AT_A_TIME, async ([planned, at]) => {
       const plan = (directory: Directory): Promise<Step> => planOne(job, planned, directory, at)
-      steps[indexes.get(path) as number] = await about(shownPath(job, path), () => job.directories.in(at.home, plan))
+      own.push(await about(shownPath(job, planned.entry.path), () => job.directories.in(home, plan)))
     })
-    for (const { entry } of siblings) {
-      const inside = children.get(entry.path)
-      if (entry.kind !== 'directory' || inside === undefined) continue
-      const { action, home, below, record } = steps[indexes.get(entry.path) as number] as Step
-      if (action !== 'keep') {
-        await visit(inside, (name) => ({ home, below: `${below}/${name}` }), true)
-        continue
-      }
-      if (entry.path === '' && entries.length >= MIN_BATCH_ENTRIES && job.host.runBatch !== undefined)
-        looks = await lookAtEntries(job, entries)
-      const isPlain = (entry.path === '' || real !== undefined) && record?.kind !== 'entered'
-      const own = pathIn(job, entry.path)
-      await visit(inside, (name) => ({ home: own, below: name }), false, isPlain ? shownPath(job, entry.path) : undefined)
+    for (const step of own.sort((a, b) => a.index - b.index)) {
+      const { entry, index, action, record } = step
+      const inside = entries.endOf(index) - index - 1
+      steps.push(inside > 0 && action !== 'keep' ? { ...step, inner: inside } : step)
+      if (inside === 0 || action !== 'keep') continue
+      if (index === 0 && entries.countPlanned() >= MIN_BATCH_ENTRIES && job.host.runBatch !== undefined)
+        looks = await lookAtEntries(job, (one) => entries.isPlanned(one))
+      const isPlain = (index === 0 || real !== undefined) && record?.kind !== 'entered'
+      await visit(entries.childrenOf(index), pathIn(job, entry.path), isPlain ? shownPath(job, entry.path) : undefined)
     }
   }
-  await visit(
-    entries.filter(({ entry }) => entry.path === ''),
-    () => ({ home: '', below: job.name }),
-    false,
-  )
+  await visit([0], '')
+  looks?.free()
   await checkSpellings(job, steps)
   return steps
-}
-
-function lookAtEntries(job: Job, entries: readonly PlannedEntry[]): Promise<Looks> {
-  const paths = entries.map(({ entry }) => pathIn(job, entry.path))
-  return lookAtAll(batchesOf(job), { ...job.parent.base, shown: shownPath(job, '') }, paths)
 }
 
 /** The step for an entry that is missing, a directory or an untouched file. Undefined for any other, which takes more than a look. */
@@ -117,9 +100,12 @@ function mayStay(job: Job, step: Step): boolean {
 async function checkSpellings(job: Job, steps: readonly Step[]): Promise<void> {
   const known = new Map<string, Place>()
   // Two names that were both delivered before are not taken for one.
-  const hasNewName = steps.some(({ found, entry }) => found !== undefined && job.before?.entries.has(entry.path) !== true)
-  for (const path of hasNewName ? job.unchanged.paths : []) {
-    const [home, below] = splitPath(pathIn(job, path))
+  const newNames = steps.filter(({ found, entry }) => found !== undefined && job.before?.entries.has(entry.path) !== true)
+  const directories = new Set(newNames.map(({ entry }) => splitPath(entry.path)[0]))
+  const { entries } = job
+  for (const index of [...directories].flatMap((path) => entries.childrenOf(entries.find(path)!))) {
+    if (!entries.isUnchanged(index)) continue
+    const [home, below] = splitPath(pathIn(job, entries.pathAt(index)))
     known.set(foldedPath(`${home}/${below}`), { home, below })
   }
   for (const step of steps) {
@@ -176,14 +162,20 @@ function checkMayReplace(job: Job, { entry }: PlannedEntry, path: string, found:
 const NOUNS: Readonly<Record<TreeEntry['kind'], string>> = { file: 'file', directory: 'directory', symlink: 'symbolic link' }
 
 /** A step that creates an entry, in a free place or in place of `found`. */
-export function makeNew(job: Job, { entry, offset }: PlannedEntry, { home, below }: Place, found: Look | undefined): Step {
-  const before = entry.kind === 'symlink' && found?.kind === 'symlink' ? found : undefined
-  const rights = rightsFor(job.rights, entry.kind === 'directory' ? 'directory' : 'file', entry.mode, before)
+export function makeNew(
+  job: Job,
+  { entry, index, offset }: PlannedEntry,
+  { home, below }: Place,
+  found: Look | undefined,
+  rights: Rights = newRights(job, entry, found),
+): Step {
   const record = { kind: entry.kind, mode: entry.mode, target: entry.target }
   // Written out, because spreading objects takes most of the time for thousands of steps.
   return {
     entry,
+    index,
     offset,
+    inner: 0,
     home,
     below,
     action: 'make',
@@ -195,6 +187,12 @@ export function makeNew(job: Job, { entry, offset }: PlannedEntry, { home, below
     isKnown: false,
     mark: undefined,
   }
+}
+
+/** The rights of an entry that is created. Only a link keeps the owner of the one that it replaces. */
+export function newRights(job: Job, { kind, mode }: TreeEntry, found?: Look): Rights {
+  const before = kind === 'symlink' && found?.kind === 'symlink' ? found : undefined
+  return rightsFor(job.rights, kind === 'directory' ? 'directory' : 'file', mode, before)
 }
 
 /** The mark that an interrupted output of the same content recorded for an existing entry. */
@@ -235,14 +233,16 @@ function asFound({ mode, uid, gid }: Look): Rights {
 }
 
 /** The step for a file that is there. It is kept if the record shows that it has the right bytes. */
-function planByRecord(job: Job, { entry, offset }: PlannedEntry, place: Place, found: Look, known: readonly DeliveredEntry[]): Step {
+function planByRecord(job: Job, { entry, index, offset }: PlannedEntry, place: Place, found: Look, known: readonly DeliveredEntry[]): Step {
   const ours = findDelivered(known, found)
   const rangeId = job.source.rangeId(offset, entry.bytes)
   const isUntouched = ours?.stamp !== undefined && isSame(found, ours.stamp, job.before?.at ?? 0)
   const isRight = rangeId !== undefined && ours?.rangeId === rangeId && isUntouched && found.bytes === entry.bytes
   return {
     entry,
+    index,
     offset,
+    inner: 0,
     home: place.home,
     below: place.below,
     action: isRight ? 'keep' : 'make',

@@ -4,6 +4,7 @@ import { appendTo } from '../../core/lib/multimaps.ts'
 import { OutputFailure } from '../failures.ts'
 import { solidBytes } from '../file-bytes.ts'
 import { shownPath, type Job, type Step } from '../job.ts'
+import { sizeOf, withInner } from './inner-steps.ts'
 
 /** ext4 and tmpfs, as statfs(2) names them. Other file systems make inodes as they need them, and only estimate the free ones. */
 const FIXED_INODE_TYPES: ReadonlySet<number> = new Set([0xef53, 0x01021994])
@@ -21,26 +22,26 @@ export async function checkRoom(job: Job, steps: readonly Step[]): Promise<void>
     appendTo(byPoint, point, step)
   }
   for (const made of byPoint.values()) {
-    await checkInodes(job, made)
-    const files = made.filter(({ entry }) => entry.bytes > 0)
-    if (files.length === 0) continue
-    const freeBytes = await source.roomAt(await directories.realPathOf(files[0]!.home))
-    const neededBytes = files.reduce((sum, { entry }) => sum + entry.bytes, 0)
-    if (neededBytes <= freeBytes || (await fitWithHoles(job, files, freeBytes))) continue
+    const { count, bytes: neededBytes } = sizeOf(job, made)
+    const { home } = made[0]!
+    await checkInodes(job, home, count)
+    if (neededBytes === 0) continue
+    const freeBytes = await source.roomAt(await directories.realPathOf(home))
+    if (neededBytes <= freeBytes || (await fitWithHoles(job, withInner(job, made, 'file'), freeBytes))) continue
     throw OutputFailure.refused({ code: 'no-space', params: { path: shownPath(job, ''), neededBytes, freeBytes } })
   }
 }
 
-async function checkInodes(job: Job, made: readonly Step[]): Promise<void> {
-  const { type, files, ffree } = await job.directories.in(made[0]!.home, (home) => fs.promises.statfs(home.at('.')))
+async function checkInodes(job: Job, home: string, count: number): Promise<void> {
+  const { type, files, ffree } = await job.directories.in(home, (directory) => fs.promises.statfs(directory.at('.')))
   // A tmpfs without a limit reports no inodes at all.
-  if (!FIXED_INODE_TYPES.has(type) || files === 0 || made.length <= ffree) return
-  const shortage = `: ${made.length} inodes are needed, and ${ffree} are free`
+  if (!FIXED_INODE_TYPES.has(type) || files === 0 || count <= ffree) return
+  const shortage = `: ${count} inodes are needed, and ${ffree} are free`
   throw OutputFailure.refused({ code: 'no-space', params: { path: shownPath(job, ''), shortage } })
 }
 
 /** Zeros become holes, and only reading finds them. */
-async function fitWithHoles({ source }: Job, files: readonly Step[], freeBytes: number): Promise<boolean> {
+async function fitWithHoles({ source }: Job, files: Iterable<Step>, freeBytes: number): Promise<boolean> {
   let bytes = 0
   for (const { offset, entry } of files)
     for await (const more of solidBytes(source, { offset, bytes: entry.bytes })) if ((bytes += more) > freeBytes) return false

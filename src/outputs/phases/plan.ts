@@ -3,6 +3,7 @@
  * run, the check for room and the commit use the same plan, so they cannot disagree.
  *
  *   entry-steps.ts        a step for each entry of the content
+ *   inner-steps.ts        the steps below a new directory, which are made on demand
  *   whole-directory.ts    the steps for a directory that is replaced in one step
  *   removals.ts           the entries that go
  *   permission-checks.ts  refuses steps that this user may not take
@@ -10,7 +11,7 @@
  */
 import { amountOf } from '../../core/lib/amount.ts'
 import { notWritable, OutputFailure } from '../failures.ts'
-import { shownPath, type Job, type PlannedEntry, type Step } from '../job.ts'
+import { shownPath, type Job, type Step } from '../job.ts'
 import { planSteps } from './entry-steps.ts'
 import { checkPermissions } from './permission-checks.ts'
 import { planRemovals, type Removals } from './removals.ts'
@@ -24,9 +25,9 @@ export interface Plan {
 }
 
 /** Changes nothing. Rejects if the content cannot take the place of something that is there. */
-export async function makePlan(job: Job, entries: readonly PlannedEntry[]): Promise<Plan> {
-  const whole = job.source.treeBytes > 0 && job.placing.replace === true ? await planWhole(job, entries) : undefined
-  const steps = whole ?? (await planSteps(job, entries))
+export async function makePlan(job: Job): Promise<Plan> {
+  const whole = job.source.treeBytes > 0 && job.placing.replace === true ? await planWhole(job) : undefined
+  const steps = whole ?? (await planSteps(job))
   const isWhole = whole !== undefined
   return { steps, removals: await planRemovals(job, steps, isWhole), isWhole }
 }
@@ -37,7 +38,7 @@ export function checkRemovalLimit(job: Job, { steps, removals }: Plan): void {
   if (limit === undefined) return
   const removed = removals.files.count
   const planned = steps.filter(({ entry, found }) => entry.kind !== 'directory' && found !== undefined && found.kind !== 'directory')
-  const files = removed + planned.length + job.unchanged.paths.length
+  const files = removed + planned.length + job.unchanged.files
   if (removed > amountOf(limit, files))
     throw OutputFailure.refused({ code: 'too-many-removals', params: { path: shownPath(job, ''), removed, files, limit } })
 }

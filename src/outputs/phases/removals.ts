@@ -8,7 +8,7 @@ import { namesIn, type Directory } from '../disk/directory.ts'
 import { lookAt, type Look } from '../disk/look.ts'
 import { unlinkingIn, type MayUnlink } from '../disk/permissions.ts'
 import { about, errnoName, goneOrThrow } from '../failures.ts'
-import { namedPaths, pathIn, shownPath, splitPath, type Job, type Step } from '../job.ts'
+import { pathIn, shownPath, splitPath, type Job, type Step } from '../job.ts'
 import { compareWithRecord } from '../local-changes.ts'
 import { PathTally } from '../path-tally.ts'
 import type { PathList } from '../placing.ts'
@@ -67,13 +67,13 @@ class RemovalSearch {
   readonly #found: Gathered
   /** The dropped entries that no search has met yet. A directory comes before its entries. */
   readonly #unmet: Map<string, readonly DeliveredEntry[]>
-  /** The content's paths, keyed by their folded form. */
-  #spellings: Map<string, string> | undefined
+  /** For some directories of the content, the indexes of their entries by their folded names. */
+  readonly #spellings: Map<number, Map<string, number>> = new Map()
 
   constructor(job: Job, steps: readonly Step[]) {
     this.#job = job
     this.#steps = steps
-    const { dropped, excluded } = findUnnamed(job, steps)
+    const { dropped, excluded } = findUnnamed(job)
     this.#unmet = new Map([...dropped].sort(([a], [b]) => (a < b ? -1 : 1)))
     const counts = { displacedCount: 0, resumedCount: 0, keptCount: 0 }
     this.#found = { ...counts, stale: [], others: [], obstacle: undefined, stuck: [], stranded: [], respellings: [], dropped, excluded }
@@ -99,7 +99,6 @@ class RemovalSearch {
   /** Looks through the content's existing directories, except those behind links. */
   async findOthers(): Promise<void> {
     const job = this.#job
-    const named = new Set(namedPaths(job, this.#steps))
     const onStuck = (path: string): void => void (this.#found.obstacle ??= path)
     for (const { entry, action, record } of this.#steps) {
       if (entry.kind !== 'directory' || action !== 'keep' || record?.kind === 'entered') continue
@@ -107,7 +106,7 @@ class RemovalSearch {
       const search = async (directory: Directory): Promise<void> => {
         for (const name of await namesIn(directory.at('.'))) {
           const path = entry.path === '' ? name : `${entry.path}/${name}`
-          const found = named.has(path) ? undefined : await lookAt(directory.at(name))
+          const found = job.entries.find(path) !== undefined ? undefined : await lookAt(directory.at(name))
           if (found === undefined || (await this.#isRespelled(path))) continue
           const mayGo = mayGoWith(job, path, join(directory.real, name))
           if (!(await mayGo(join(directory.real, name), found))) continue
@@ -182,20 +181,29 @@ class RemovalSearch {
 
   /** Whether `path` is an entry of the content under another spelling. If so, its renaming is planned. */
   async #isRespelled(path: string): Promise<boolean> {
-    this.#spellings ??= new Map(namedPaths(this.#job, this.#steps).map((named) => [foldedPath(named), named]))
-    const named = this.#spellings.get(foldedPath(path))
+    const named = this.#spellingOf(path)
     if (named === undefined || !(await isRespelled(this.#job, { path, named }))) return false
     this.#found.respellings.push({ path, named })
     return true
   }
+
+  /** The path of the content that has the same folded form. */
+  #spellingOf(path: string): string | undefined {
+    const { entries } = this.#job
+    const nameOf = (index: number): string => foldedPath(splitPath(entries.pathAt(index))[1])
+    let index: number | undefined = 0
+    for (const name of foldedPath(path).split('/')) {
+      const names: Map<string, number> = this.#spellings.get(index) ?? new Map(entries.childrenOf(index).map((one) => [nameOf(one), one]))
+      this.#spellings.set(index, names)
+      if ((index = names.get(name)) === undefined) return undefined
+    }
+    return entries.pathAt(index)
+  }
 }
 
 /** The recorded entries that the content does not name. */
-function findUnnamed({ before, unchanged, placing }: Job, steps: readonly Step[]): Pick<Removals, 'dropped' | 'excluded'> {
-  const dropped = new Map(before?.entries)
-  for (const { entry } of steps) dropped.delete(entry.path)
-  // An interrupted output may have left a second entry for a file that is unchanged.
-  for (const path of dropped.size > 0 ? unchanged.paths : []) dropped.delete(path)
+function findUnnamed({ before, entries: named, placing }: Job): Pick<Removals, 'dropped' | 'excluded'> {
+  const dropped = new Map([...(before?.entries ?? [])].filter(([path]) => named.find(path) === undefined))
   const excluded = new Map<string, readonly DeliveredEntry[]>()
   for (const [path, entries] of dropped) {
     if (!entries.some(({ kind }) => isExcluded(placing, path, kind === 'directory' || kind === 'entered'))) continue

@@ -5,32 +5,35 @@
  * So the entries are on the right disk, and inherit the directory's group, default access control list and labels. A name that the file
  * system refuses, or treats as another one, shows up before anything has changed.
  *
- * Files are written from the content's last to its first. The source is told of each, so it can truncate its own copy from the end.
+ * On a tight disk, files are written from the content's last to its first. The source is told of them, so it can truncate its own copy from
+ * the end.
  */
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
-import { crc32 } from 'node:zlib'
 import type { TreeEntry } from '../../core/content/tree.ts'
-import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
+import { lookAtAll, MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { writeNew, writeSynced } from '../file-bytes.ts'
 import { syncDirectory, type Base, type Directory } from '../disk/directory.ts'
 import { DiskSyncs } from '../disk/disk-sync.ts'
 import { about, errnoName, NOT_TO_THEM, notWritable, TAKEN_FOR_ANOTHER } from '../failures.ts'
 import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
-import { lookAt, lookOf, type Stamp } from '../disk/look.ts'
+import { lookAt } from '../disk/look.ts'
+import { Looks } from '../disk/looks.ts'
 import { Mounts } from '../disk/mounts.ts'
 import { isText, nativePath, type NativePath } from '../native-path.ts'
 import { forEachOf } from '../parallel.ts'
 import { remove } from '../removal.ts'
 import { setOwnerOfLink, setRights, setTime, setTimeAt, type Rights } from '../disk/rights.ts'
 import { closing } from '../disk/closing.ts'
-import { gather, GROUP_BYTES, groupsOf, inBatches, tellPlaces } from './step-batches.ts'
+import { sizeOf, withInner } from './inner-steps.ts'
+import { gather, GROUP_BYTES, groupsOf, inBatches, listFiles, type StepPlace } from './step-batches.ts'
 
 const FILES_AT_A_TIME = 16
 const GROUPS_AT_A_TIME = 2
-/** Fewer groups are written by one thread, because starting a second one costs about as much CPU as writing a thousand files. */
-const MIN_SHARED_GROUPS = 8
+/** Fewer files are written by one thread, because starting a second one costs about as much CPU as writing a thousand. */
+const MIN_SHARED_FILES = 8192
+const MIN_SHARED_BYTES = 8 * GROUP_BYTES
 /** A longer file is written by itself, with the care for the page cache that large contents get. */
 const MAX_BATCHED_FILE_BYTES = 1024 * 1024
 
@@ -41,22 +44,25 @@ export class Staging {
   readonly #asides: Map<string, string> = new Map()
   /** All temporary directories, by the path that the host remembers. */
   readonly #opened: Map<string, { home: string; name: string }> = new Map()
-  /** The stamps and checksums of the files that were made, by their steps. */
-  readonly stamps: Map<Step, Stamp> = new Map()
-  readonly checksums: Map<Step, number> = new Map()
+  /** The stamps of the files that were made, by their indexes. */
+  readonly stamps: Looks
+  /** Their checksums; -1 for the other entries. */
+  readonly checksums: Float64Array
   /** Idle buffers for batches. They are shared memory, so another thread gets the bytes without a copy. */
   readonly #buffers: Uint8Array[] = []
-  /** It has disks only if the entries are made in batches. The owner closes it. */
+  /** It has disks only if the entries are made in batches. */
   readonly syncs: DiskSyncs
   #isBatched = false
 
   constructor(job: Job) {
     this.#job = job
+    this.stamps = new Looks(job.entries.count)
+    this.checksums = new Float64Array(job.entries.count).fill(-1)
     this.syncs = new DiskSyncs((fd) => batchesOf(job)('sync', fd))
   }
 
   /** The path of a step's staged entry, relative to its home. */
-  pathOf({ home, below }: Step): string {
+  pathOf({ home, below }: Pick<Step, 'home' | 'below'>): string {
     return `${this.#asides.get(home) ?? '.'}/${below}`
   }
 
@@ -74,16 +80,16 @@ export class Staging {
     }
   }
 
-  /** Stages all entries with the action `make`. */
-  async make(steps: readonly Step[]): Promise<void> {
+  /** Stages all entries with the action `make`. With `isArriving` the source gets its bytes from the first to the last. */
+  async make(steps: readonly Step[], isArriving: boolean = false): Promise<void> {
     const made = steps.filter(({ action }) => action === 'make')
-    const directories = made.filter(({ entry }) => entry.kind === 'directory')
+    const size = sizeOf(this.#job, made)
     const runBatch = batchesOf(this.#job)
-    this.#isBatched = made.length >= MIN_BATCH_ENTRIES
+    this.#isBatched = size.count >= MIN_BATCH_ENTRIES
     for (const home of this.#isBatched ? this.#asides.keys() : [])
       await this.#job.directories.in(home, (directory) => this.syncs.add(home, directory))
     await this.#each(
-      directories,
+      withInner(this.#job, made, 'directory'),
       (base, some) =>
         runBatch(
           'makeDirectories',
@@ -92,10 +98,13 @@ export class Staging {
         ),
       (path) => fs.promises.mkdir(path, 0o700),
     )
-    await this.#makeFiles(steps.filter(({ entry, action }) => entry.kind === 'file' && action !== 'fill'))
-    for (const step of made) if (step.entry.kind === 'symlink') await this.#in(step, (path) => this.#makeLink(path, step))
+    const isShared = size.count >= MIN_SHARED_FILES || size.bytes >= MIN_SHARED_BYTES
+    if (isArriving || (this.#isBatched && !(await this.#isTight())))
+      await forEachOf(groupsOf(withInner(this.#job, made, 'file')), isShared ? GROUPS_AT_A_TIME : 1, (group) => this.#makeGroup(group))
+    else await this.#makeBackwards(steps, made)
+    for (const step of withInner(this.#job, made, 'symlink')) await this.#in(step, (path) => this.#makeLink(path, step))
     await this.#each(
-      directories.toReversed(),
+      withInner(this.#job, made, 'directory', true),
       (base, some) =>
         runBatch(
           'finishDirectories',
@@ -105,16 +114,31 @@ export class Staging {
         ),
       finishDirectory,
     )
-    if (directories.length > 0) await this.syncs.sync()
+    await this.syncs.sync()
+  }
+
+  /** Whether all entries are still there, and nobody has touched the files. The steps have one home, and make all below the destination. */
+  async isIntact([first]: readonly Step[]): Promise<boolean> {
+    const { entries, directories, name } = this.#job
+    const { home } = first!
+    const prefix = this.pathOf({ home, below: home === '' ? `${name}/` : '' })
+    const isStaged = (index: number): boolean => index > 0 && entries.isPlanned(index)
+    const paths = { count: entries.count, pathAt: (index: number) => prefix + entries.pathAt(index) }
+    const looks = await directories.in(home, ({ base }) => lookAtAll(batchesOf(this.#job), base, paths, isStaged))
+    for (let index = 0; index < entries.count; index++) {
+      if (!isStaged(index) || looks.isSame(index, this.stamps, index)) continue
+      if (entries.kindAt(index) === 'file' || (looks.at(index) || undefined)?.kind !== entries.kindAt(index)) return false
+    }
+    return true
   }
 
   /** Carries out steps in their order: in batches if there are many, and else one by one. */
   #each(
-    steps: readonly Step[],
+    steps: Iterable<Step>,
     batch: (base: Base, steps: readonly Step[]) => Promise<number>,
     one: (path: NativePath, step: Step) => Promise<void>,
   ): Promise<void> {
-    const rest = async (some: readonly Step[]): Promise<void> => {
+    const rest = async (some: Iterable<Step>): Promise<void> => {
       for (const step of some) await this.#in(step, (path) => one(path, step))
     }
     return this.#isBatched ? inBatches(this.#job, steps, batch, rest) : rest(steps)
@@ -125,10 +149,10 @@ export class Staging {
     await this.#in(step, (path, home) =>
       closing(fs.promises.open(path, 'wx', 0o600), async (handle) => {
         await writeSynced(handle, this.#job, async (copy) => {
-          this.checksums.set(step, await writeNew(handle, this.#job.source, { offset, bytes: entry.bytes }, copy))
+          this.checksums[step.index] = await writeNew(handle, this.#job.source, { offset, bytes: entry.bytes }, copy)
           setAttributes(this.#job, step, handle.fd, home)
         })
-        this.stamps.set(step, lookOf(await handle.stat({ bigint: true })))
+        this.stamps.set(step.index, await handle.stat({ bigint: true }))
       }),
     )
   }
@@ -182,6 +206,13 @@ export class Staging {
     return left
   }
 
+  /** Ends the staging, after a failure too. */
+  async close(): Promise<void> {
+    await this.syncs.close()
+    await this.clear()
+    this.stamps.free()
+  }
+
   async #open(home: string, directory: Directory, kind: '' | 'old-'): Promise<string> {
     const name = `.polycast-${kind}${randomBytes(4).toString('hex')}`
     const path = join(directory.real, name)
@@ -213,20 +244,16 @@ export class Staging {
     if (this.#job.placing.times === true && entry.modifiedAtUs !== undefined) setTimeAt(path, entry.modifiedAtUs)
   }
 
-  /** Writes the files that are to be made, and tells the source of all. On a tight disk it is told after each group. */
-  async #makeFiles(files: readonly Step[]): Promise<void> {
-    const groups = groupsOf(files)
-    const rounds = this.#isBatched && !(await this.#isTight()) ? [groups] : groups.map((group) => [group])
-    for (const round of rounds) {
-      await forEachOf(round, round.length < MIN_SHARED_GROUPS ? 1 : GROUPS_AT_A_TIME, (group) =>
-        this.#makeGroup(group.filter(({ action }) => action === 'make')),
-      )
+  /** Writes the files from the last to the first, and tells the source after each group. */
+  async #makeBackwards(steps: readonly Step[], made: readonly Step[]): Promise<void> {
+    const { source } = this.#job
+    const placeOf = (step: Step): StepPlace | undefined =>
+      step.action === 'fill' ? undefined : { path: step.action === 'make' ? this.pathOf(step) : step.below }
+    const files = source.liesIn && (await listFiles(this.#job, steps, placeOf, this.stamps))
+    for (const group of groupsOf(withInner(this.#job, made, 'file', true))) {
+      await this.#makeGroup(group)
       await this.syncs.sync()
-      await tellPlaces(
-        this.#job,
-        round.flat().toSorted((a, b) => b.offset - a.offset),
-        (step) => (step.action === 'make' ? [this.pathOf(step), this.stamps.get(step)] : [step.below, step.found]),
-      )
+      if (files !== undefined) await source.liesIn?.(files, group[0]!.offset)
     }
   }
 
@@ -249,11 +276,14 @@ export class Staging {
       replaces: isReplacing(step) ? step.below : undefined,
       modifiedAtUs: placing.times === true ? step.entry.modifiedAtUs : undefined,
     }))
-    const stamps = await batchesOf(this.#job)('write', base, files, buffer, this.syncs.covers(steps[0]!.home))
-    for (const [index, { at, bytes }] of files.entries()) this.checksums.set(steps[index]!, crc32(buffer.subarray(at, at + bytes)))
+    const { checksums, rows } = await batchesOf(this.#job)('write', base, files, buffer, this.syncs.covers(steps[0]!.home))
     this.#buffers.push(buffer)
-    for (const [index, stamp] of stamps.entries()) this.stamps.set(steps[index]!, stamp)
-    return stamps.length
+    const stamps = new Looks(rows)
+    for (const [row, checksum] of checksums.entries()) {
+      this.stamps.copy(steps[row]!.index, stamps, row)
+      this.checksums[steps[row]!.index] = checksum
+    }
+    return checksums.length
   }
 
   /** Whether the destination's disk is so full that the source may have to truncate its own copy to make room. */

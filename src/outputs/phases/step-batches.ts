@@ -1,9 +1,13 @@
 /** Handles the steps of an output many at a time. */
 import { join } from 'node:path'
 import type { Base } from '../disk/directory.ts'
+import { FileList } from '../disk/file-list.ts'
 import type { ByteReader } from '../file-bytes.ts'
-import type { Job, Step } from '../job.ts'
+import { shownPath, type Job, type Step } from '../job.ts'
 import type { Stamp } from '../disk/look.ts'
+import { fileStampOf, type Looks } from '../disk/looks.ts'
+import { isTurnDue } from '../parallel.ts'
+import { pathBelow } from './inner-steps.ts'
 
 /** Files are written in groups of up to this size. */
 export const GROUP_BYTES: number = 4 * 1024 * 1024
@@ -15,33 +19,38 @@ const MAX_BATCH_STEPS = 1024
  */
 export async function inBatches(
   job: Job,
-  steps: readonly Step[],
+  steps: Iterable<Step>,
   batch: (base: Base, steps: readonly Step[]) => Promise<number>,
   rest: (steps: readonly Step[]) => Promise<void>,
 ): Promise<void> {
-  for (let first = 0, end = 0; first < steps.length; first = end) {
-    const { home } = steps[first]!
-    while (end < first + MAX_BATCH_STEPS && steps[end]?.home === home) end++
-    const some = steps.slice(first, end)
-    const done = await job.directories.in(home, (directory) => batch(directory.base, some))
+  let some: Step[] = []
+  const flush = async (): Promise<void> => {
+    const done = await job.directories.in(some[0]!.home, (directory) => batch(directory.base, some))
     if (done < some.length) await rest(some.slice(done))
+    some = []
   }
+  for (const step of steps) {
+    if (some.length === MAX_BATCH_STEPS || (some.length > 0 && some[0]!.home !== step.home)) await flush()
+    some.push(step)
+  }
+  if (some.length > 0) await flush()
 }
 
-/** Cuts files into groups that are written together, the last group first. Each group is in the content's order. */
-export function groupsOf(files: readonly Step[]): Step[][] {
-  const groups: Step[][] = []
-  let [bytes, count] = [Infinity, 0]
-  for (const step of files.toReversed()) {
-    const isMade = step.action === 'make'
-    if (groups.length === 0 || (isMade && (bytes + step.entry.bytes > GROUP_BYTES || count >= MAX_BATCH_STEPS))) {
-      groups.push([])
-      bytes = count = 0
+/** Cuts files, which come in the content's order or backwards, into groups that are written together. Each is in the content's order. */
+export function* groupsOf(files: Iterable<Step>): Generator<Step[], void> {
+  let group: Step[] = []
+  let bytes = 0
+  const inOrder = (): Step[] => (group[0]!.index > group.at(-1)!.index ? group.reverse() : group)
+  for (const step of files) {
+    if (group.length === MAX_BATCH_STEPS || (group.length > 0 && bytes + step.entry.bytes > GROUP_BYTES)) {
+      yield inOrder()
+      group = []
+      bytes = 0
     }
-    if (isMade) [bytes, count] = [bytes + step.entry.bytes, count + 1]
-    groups.at(-1)!.push(step)
+    group.push(step)
+    bytes += step.entry.bytes
   }
-  return groups.map((group) => group.reverse())
+  if (group.length > 0) yield inOrder()
 }
 
 /** Reads the bytes of files into a buffer, and returns the place of each. Neighbours are read from the source at once. */
@@ -60,12 +69,42 @@ export async function gather(source: ByteReader, steps: readonly Step[], buffer:
   return places
 }
 
-/** Tells the source where the bytes of files lie. `placeOf` gives a file's path below its home, and its stamp if that is known. */
-export async function tellPlaces(job: Job, files: readonly Step[], placeOf: (step: Step) => [string, Stamp | undefined]): Promise<void> {
-  let known = { home: '\0', prefix: '' }
-  for (const step of files) {
-    if (step.home !== known.home) known = { home: step.home, prefix: join(await job.directories.realPathOf(step.home), '/') }
-    const [path, stamp] = placeOf(step)
-    await job.source.liesAt(known.prefix + path, step.offset, step.entry.bytes, stamp)
+/** Where the entry of a step is. The path is below its home. */
+export interface StepPlace {
+  readonly path: string
+  readonly stamp?: Stamp | undefined
+}
+
+/**
+ * Lists the files that hold the content's bytes: the unchanged ones, and those of the steps. `placeOf` gives undefined for a step that is
+ * to be left out. `stamps` has those of the inner steps.
+ */
+export async function listFiles(
+  job: Job,
+  steps: readonly Step[],
+  placeOf: (step: Step) => Promise<StepPlace | undefined> | StepPlace | undefined,
+  stamps: Looks,
+): Promise<FileList> {
+  const { entries, unchanged } = job
+  const files = new FileList(entries.count)
+  const add = (path: string, index: number): number => files.add(path, entries.offsetAt(index), entries.bytesAt(index))
+  const dest = shownPath(job, '')
+  let home = { path: '\0', prefix: '' }
+  let [next, stepPath] = [0, '']
+  for (let index = 0; index < entries.count; index++) {
+    if (isTurnDue(index)) await new Promise(setImmediate)
+    const step = steps[next]?.index === index ? steps[next++]! : undefined
+    if (step !== undefined) {
+      const place = step.inner > 0 || step.entry.bytes > 0 ? await placeOf(step) : undefined
+      if (place === undefined) continue
+      if (step.home !== home.path) home = { path: step.home, prefix: join(await job.directories.realPathOf(step.home), '/') }
+      stepPath = home.prefix + place.path
+      if (step.inner > 0) continue
+      const added = add(stepPath, index)
+      if (place.stamp !== undefined) files.looks.setFile(added, fileStampOf(place.stamp))
+    } else if (entries.bytesAt(index) === 0 || entries.isSpared(index)) continue
+    else if (entries.isUnchanged(index)) files.looks.copy(add(`${dest}/${entries.pathAt(index)}`, index), unchanged.looks, index)
+    else files.looks.copy(add(stepPath + pathBelow(steps[next - 1]!, entries.pathAt(index)), index), stamps, index)
   }
+  return files
 }

@@ -17,12 +17,19 @@ const NAMES = ['a', 'd/b', 'd/c', 'd/e/f']
 /** A destination. Only a host with `runBatch` sets files aside. */
 function makeSite(context: TestContext, runBatch?: RunBatch) {
   const root = temporaryDirectory(context)
-  const site = { path: join(root, 'site'), stayed: undefined as FileList | undefined, deliver }
+  const site = { path: join(root, 'site'), placed: undefined as FileList | undefined, deliver, recorded }
   const host = Object.assign(new SampleHost(join(root, 'records')), runBatch && { runBatch })
   async function deliver(files: Files, placing: Placing = {}, recent?: FileList) {
-    const extras = { staysIn: (stayed: FileList) => void (site.stayed = stayed), takeRecentLooks: () => recent }
+    const extras = {
+      liesIn: async (placed: FileList) => void (site.placed = placed),
+      takeRecentLooks: () => recent && { paths: recent, looks: recent.looks },
+    }
     const source = Object.assign(treeOf({ ...FILLER, ...files }), extras)
     return (await writeOutput(source, site.path, { overwrite: true, roots: [root], placing }, host)).files
+  }
+  async function recorded(): Promise<string[]> {
+    const { entries } = (await host.records.read(site.path))!
+    return [...entries].flatMap(([path, all]) => all.map((one) => [path, one.kind, one.mode, one.givenMode, one.ownMode].join())).sort()
   }
   return site
 }
@@ -36,18 +43,18 @@ function listing(directory: string): string[] {
 
 const EDITS: Record<string, (path: string) => void> = {
   none: () => undefined,
-  append: (path) => fs.appendFileSync(path, '!'),
-  chmod: (path) => fs.chmodSync(path, 0o600),
-  remove: (path) => fs.rmSync(path),
+  append: (path) => fs.statSync(path).isFile() && fs.appendFileSync(path, '!'),
+  chmod: (path) => fs.chmodSync(path, fs.statSync(path).isFile() ? 0o600 : 0o700),
+  remove: (path) => fs.rmSync(path, { recursive: true }),
   neighbour: (path) => fs.writeFileSync(`${path}.local`, 'mine'),
 }
 
-test(sampled('any sequence of versions and local edits gives the same files and counts'), async (context) => {
+test(sampled('any sequence of versions and local edits gives the same files, counts and record'), async (context) => {
   const file = fc.record({ mode: fc.constantFrom(0o644, 0o644, 0o755), text: fc.constantFrom('one', 'one', 'two', '') })
   const version = fc.record({
     files: fc.dictionary(fc.constantFrom(...NAMES), file, { minKeys: 2 }),
     placing: fc.constantFrom<Placing>({}, {}, { delete: true }, { mode: '0640' }, { spare: ['c'], delete: true }, { maxDelete: '1%' }),
-    edit: fc.tuple(fc.constantFrom(...Object.keys(EDITS)), fc.constantFrom(...NAMES, 'filler/7')),
+    edit: fc.tuple(fc.constantFrom(...Object.keys(EDITS)), fc.constantFrom(...NAMES, 'filler/7', 'd/e')),
   })
   const property = fc.asyncProperty(fc.array(version, { minLength: 4, maxLength: 6 }), async (versions) => {
     const sites = [makeSite(context, runBatchHere), makeSite(context)]
@@ -55,12 +62,12 @@ test(sampled('any sequence of versions and local edits gives the same files and 
       const results = []
       for (const site of sites) {
         const outcome = await site.deliver(files, placing).catch((error: Error) => error.message.replace(site.path, ''))
-        results.push([outcome, listing(site.path)])
+        const placed = site.placed!.nonEmpty().map((index) => site.placed!.pathAt(index).slice(site.path.length))
+        results.push([outcome, listing(site.path), placed, await site.recorded()])
         if (fs.existsSync(join(site.path, edit[1]))) EDITS[edit[0]]!(join(site.path, edit[1]))
       }
       assert.deepEqual(results[0], results[1])
     }
-    assert.equal(sites[1]!.stayed?.count, 0)
   })
   await fc.assert(property, { seed: 7, numRuns: casesOf(25) })
 })
@@ -73,7 +80,7 @@ test('files that the source has just looked at are not looked at again, unless t
   })
   await site.deliver({ a: 'one' })
   await site.deliver({ a: 'one' })
-  const recent = site.stayed!
+  const recent = site.placed!
   assert.equal(recent.count, MIN_BATCH_ENTRIES + 1)
   looked.length = 0
   assert.deepEqual(await site.deliver({ a: 'two' }, {}, recent), { written: 1, unchanged: MIN_BATCH_ENTRIES, removed: 0, changedHere: 0 })

@@ -1,113 +1,115 @@
 /**
- * Finds the files of a large directory that an output has nothing to do with: the last delivery wrote the same bytes and rights, and
+ * Finds the entries of a large directory that an output has nothing to do with: the last delivery wrote the same bytes and rights, and
  * nobody has touched them since. They get no step, and their lines pass from the old record to the new one as they are.
- * So the other phases of an output do work only for the entries that have changed.
+ * So the other phases of an output do work only for the entries that have changed, and for the directories above those.
  */
-import { needsChange } from './adjusting.ts'
-import { parseLine, type RecordLines } from '../delivered.ts'
+import { isTime, needsChange } from './adjusting.ts'
+import type { Delivered, OpenRecord, RecordLine } from '../delivered.ts'
 import { lookAtAll, MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
-import { FileList } from '../disk/file-list.ts'
-import { pathIn, shownPath, splitPath, type Job, type PlannedEntry, type Unchanged } from '../job.ts'
+import { batchesOf, pathIn, shownPath, splitPath, type Job, type Unchanged } from '../job.ts'
 import { isReliable, type Look } from '../disk/look.ts'
 import { fileStampOf, Looks } from '../disk/looks.ts'
-import { PathIndexes } from '../disk/path-indexes.ts'
 import { rightsFor } from '../disk/rights.ts'
+import { isTurnDue } from '../parallel.ts'
 
-export const NONE_UNCHANGED: Unchanged = { paths: [], lines: [], files: new FileList() }
+const NONE_UNCHANGED: Unchanged = { files: 0, looks: new Looks(), lines: () => [] }
 
-/** The unchanged files, and the other entries and lines of the record. */
-export interface Divided {
-  readonly unchanged: Unchanged
-  readonly entries: readonly PlannedEntry[]
-  readonly record: RecordLines | undefined
-}
+type Place = Pick<Job, 'source' | 'host' | 'placing' | 'rights' | 'spared' | 'parent' | 'name' | 'entries'>
 
-type Place = Pick<Job, 'source' | 'host' | 'placing' | 'rights' | 'spared' | 'parent' | 'name'>
-
-const LINES_PER_TURN = 8192
-
-export async function divideByChange(job: Place, entries: readonly PlannedEntry[], record: RecordLines | undefined): Promise<Divided> {
-  const isSettled = record?.isBegun === false && job.placing.replace !== true && job.spared.length === 0
-  if (!isSettled || entries.length < MIN_BATCH_ENTRIES || job.host.runBatch === undefined)
-    return { unchanged: NONE_UNCHANGED, entries, record }
-  const paths = entries.map(({ entry }) => entry.path)
-  const { lineOf, stamps } = await matchRecord(job, entries, new PathIndexes(paths), record)
-  const looks = await lookAtMatches(job, entries, new PathIndexes(paths), lineOf)
-  const prefix = `${shownPath(job, '')}/`
-  const unchanged = { paths: [] as string[], lines: [] as string[], files: new FileList(entries.length) }
-  const others: PlannedEntry[] = []
-  const isTaken = new Uint8Array(record.lines.length)
-  // A look that the source took may have followed a link, so a file counts only if its parent is a directory here.
-  const directories = new Set<string>()
-  for (const [index, planned] of entries.entries()) {
-    const { entry, offset } = planned
-    const line = lineOf[index]!
-    if (entry.kind === 'directory' && (looks.at(index) || undefined)?.kind === 'directory') directories.add(entry.path)
-    if (
-      line < 0 ||
-      !looks.isSame(index, stamps, index) ||
-      !directories.has(splitPath(entry.path)[0]) ||
-      isToAdjust(job, planned, looks, index)
-    ) {
-      others.push(planned)
+/** Sets the unchanged entries aside. `before` is the rest of the record. */
+export async function divideByChange(
+  job: Place,
+  record: OpenRecord | undefined,
+): Promise<{ unchanged: Unchanged; before: Delivered | undefined }> {
+  const { entries, placing } = job
+  const isSettled = record?.head.isBegun === false && placing.replace !== true && job.spared.length === 0
+  if (!isSettled || entries.count < MIN_BATCH_ENTRIES || job.host.runBatch === undefined)
+    return { unchanged: NONE_UNCHANGED, before: await record?.parse() }
+  const looks = await lookWithSource(job)
+  const isSame = new Uint8Array(entries.count)
+  const recorded = new Looks(1)
+  const rest: RecordLine[] = []
+  const directories = new Map<number, RecordLine>()
+  /** The paths that the content lacks. */
+  const stale: string[] = []
+  let files = 0
+  const isTrusted = await record.forEach((line) => {
+    const index = entries.find(line.path)
+    if (index === undefined) stale.push(line.path)
+    const isAlike = index !== undefined && isSame[index] === 0 && line.kind === entries.kindAt(index) && line.mode === entries.modeAt(index)
+    if (isAlike && line.kind === 'file' && isFileSame(job, index, line, record.head.at, looks, recorded)) files++
+    else if (isAlike && line.kind === 'directory' && isDirectorySame(job, index, line, looks)) directories.set(index, line)
+    else return void rest.push(line)
+    isSame[index] = 1
+  })
+  if (!isTrusted) return { unchanged: NONE_UNCHANGED, before: undefined }
+  for (const path of stale) isSame[directoryAbove(job, path)] = 0
+  for (let index = entries.count - 1, changed = entries.count; index >= 0; index--) {
+    if (isSame[index] === 1 && entries.endOf(index) <= changed) {
+      entries.setUnchanged(index)
       continue
     }
-    isTaken[line] = 1
-    unchanged.paths.push(entry.path)
-    unchanged.lines.push(record.lines[line]!)
-    unchanged.files.looks.copy(unchanged.files.add(prefix + entry.path, offset, entry.bytes), looks, index)
+    changed = index
+    if (directories.has(index)) rest.push(directories.get(index)!)
   }
-  return { unchanged, entries: others, record: { ...record, lines: record.lines.filter((_, line) => isTaken[line] === 0) } }
+  rest.sort((a, b) => a.start - b.start)
+  return { unchanged: { files, looks, lines: () => record.without(rest) }, before: record.only(rest) }
 }
 
-/** For each file that the record has with the same bytes and mode: the number of its line, and its recorded stamp. Others have -1. */
-async function matchRecord(
-  { source }: Place,
-  entries: readonly PlannedEntry[],
-  indexes: PathIndexes,
-  { lines, at }: RecordLines,
-): Promise<{ lineOf: Int32Array; stamps: Looks }> {
-  const lineOf = new Int32Array(entries.length).fill(-1)
-  const stamps = new Looks(entries.length)
-  for (let line = 0; line < lines.length; line++) {
-    if (line % LINES_PER_TURN === LINES_PER_TURN - 1) await new Promise(setImmediate)
-    const row = parseLine(lines[line]!)
-    const index = row === undefined ? undefined : indexes.find(row.path)
-    if (row?.stamp === undefined || index === undefined) continue
-    const { entry, offset } = entries[index]!
-    if (entry.kind !== 'file' || entry.mode !== row.mode || entry.bytes !== row.stamp.bytes || !isReliable(row.stamp, at)) continue
-    if (row.rangeId === undefined || row.rangeId !== source.rangeId(offset, entry.bytes)) continue
-    lineOf[index] = line
-    stamps.setFile(index, fileStampOf(row.stamp))
-  }
-  return { lineOf, stamps }
+/** Looks at the entries that are wanted, by their indexes. See `FileBatches.look`. */
+export function lookAtEntries(job: Place, isWanted: (index: number) => boolean, looks?: Looks): Promise<Looks> {
+  const { entries } = job
+  const paths = { count: entries.count, pathAt: (index: number) => pathIn(job, entries.pathAt(index)) }
+  return lookAtAll(batchesOf(job), { ...job.parent.base, shown: shownPath(job, '') }, paths, isWanted, looks)
 }
 
-/** Looks at the matched files and at all directories. Files that the source has looked at just now are not looked at again. */
-async function lookAtMatches(job: Place, entries: readonly PlannedEntry[], indexes: PathIndexes, lineOf: Int32Array): Promise<Looks> {
-  const looks = new Looks(entries.length)
-  const isSeen = new Uint8Array(entries.length)
+/** Looks at all files and directories. Files that the source has looked at just now are not looked at again. */
+async function lookWithSource(job: Place): Promise<Looks> {
+  const { entries } = job
+  const looks = new Looks(entries.count)
   const prefix = `${shownPath(job, '')}/`
   const recent = job.source.takeRecentLooks?.()
-  for (const [row, path] of recent?.paths.entries() ?? []) {
-    const index = path.startsWith(prefix) ? indexes.find(path.slice(prefix.length)) : undefined
-    if (index === undefined || lineOf[index]! < 0) continue
-    looks.copy(index, recent!.looks, row)
-    isSeen[index] = 1
+  for (let row = 0; recent !== undefined && row < recent.paths.count; row++) {
+    if (isTurnDue(row)) await new Promise(setImmediate)
+    const path = recent.paths.pathAt(row)
+    const index = path.startsWith(prefix) ? entries.find(path.slice(prefix.length)) : undefined
+    if (index !== undefined && entries.kindAt(index) === 'file') looks.copy(index, recent.looks, row)
   }
-  const wanted = [...entries.keys()].filter(
-    (index) => entries[index]!.entry.kind === 'directory' || (lineOf[index]! >= 0 && isSeen[index] === 0),
-  )
-  const paths = wanted.map((index) => pathIn(job, entries[index]!.entry.path))
-  const found = await lookAtAll(job.host.runBatch!, { ...job.parent.base, shown: shownPath(job, '') }, paths)
-  for (const [row, index] of wanted.entries()) looks.copy(index, found, row)
+  recent?.looks.free()
+  await lookAtEntries(job, (index) => !looks.isFile(index) && entries.kindAt(index) !== 'symlink', looks)
+  // A look that the source took may have followed a link, so nothing counts below a name that is no directory here.
+  for (let index = 0; index < entries.count; index++) {
+    if (entries.kindAt(index) !== 'directory' || looks.isDirectory(index)) continue
+    for (const end = entries.endOf(index); index + 1 < end;) looks.set(++index, false)
+  }
   return looks
 }
 
-/** Whether the order asks for a mode, an owner or a time that an otherwise unchanged file lacks. */
-function isToAdjust(job: Place, { entry }: PlannedEntry, looks: Looks, index: number): boolean {
-  const { mode, uid, gid } = job.rights
-  if (mode === undefined && uid === undefined && gid === undefined && job.placing.times !== true) return false
-  const found = looks.at(index) as Look
-  return needsChange(job, { action: 'keep', entry, found, rights: rightsFor(job.rights, 'file', entry.mode, found, entry) })
+/** `at` is the time of the record, and `recorded` has room for one stamp. */
+function isFileSame(job: Place, index: number, { stamp, rangeId }: RecordLine, at: number, looks: Looks, recorded: Looks): boolean {
+  const { entries, source, rights } = job
+  if (stamp?.bytes !== entries.bytesAt(index) || !isReliable(stamp, at)) return false
+  if (rangeId === undefined || rangeId !== source.rangeId(entries.offsetAt(index), stamp.bytes)) return false
+  recorded.setFile(0, fileStampOf(stamp))
+  if (!looks.isSame(index, recorded, 0)) return false
+  // The order may ask for a mode, an owner or a time that the file lacks.
+  if (rights.mode === undefined && rights.uid === undefined && rights.gid === undefined && job.placing.times !== true) return true
+  const [{ entry }, found] = [entries.at(index), looks.at(index) as Look]
+  return !needsChange(job, { action: 'keep', entry, found, rights: rightsFor(rights, 'file', entry.mode, found, entry) })
+}
+
+/** It says nothing about the entries inside. With `delete` each directory is searched, and so needs its step. */
+function isDirectorySame(job: Place, index: number, line: RecordLine, looks: Looks): boolean {
+  if (index === 0 || job.placing.delete === true || !looks.isDirectory(index)) return false
+  const [{ entry }, found] = [job.entries.at(index), looks.at(index) as Look]
+  if (job.placing.times === true && entry.modifiedAtUs !== undefined && !isTime(found, entry.modifiedAtUs)) return false
+  const rights = rightsFor(job.rights, 'directory', entry.mode, found, line)
+  return line.givenMode === rights.mode && line.ownMode === rights.ownMode && !needsChange(job, { action: 'keep', entry, found, rights })
+}
+
+/** The index of the content's innermost directory above a path. */
+function directoryAbove(job: Place, path: string): number {
+  const [directory] = splitPath(path)
+  const index = job.entries.find(directory)
+  return index !== undefined && job.entries.kindAt(index) === 'directory' ? index : directoryAbove(job, directory)
 }

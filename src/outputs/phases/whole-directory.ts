@@ -5,15 +5,16 @@ import { findDelivered } from '../delivered.ts'
 import type { Directory } from '../disk/directory.ts'
 import { checkUnmounted } from '../early-checks.ts'
 import { notWritable } from '../failures.ts'
-import { splitPath, type Job, type Step, type PlannedEntry } from '../job.ts'
+import { splitPath, type Job, type Step } from '../job.ts'
 import { lookAt, type Look } from '../disk/look.ts'
 import { makeNew, mayGoWith, rightsOver } from './entry-steps.ts'
+import type { PlannedEntry } from './planned-entries.ts'
 import { findStaying } from '../removal.ts'
 import { closing } from '../disk/closing.ts'
 
 /** Undefined where there is no directory to replace. */
-export async function planWhole(job: Job, entries: readonly PlannedEntry[]): Promise<Step[] | undefined> {
-  const { parent, name } = job
+export async function planWhole(job: Job): Promise<Step[] | undefined> {
+  const { parent, name, entries } = job
   const path = join(parent.real, name)
   const found = await lookAt(parent.at(name))
   if (!job.mayReplace || found?.kind !== 'directory') return undefined
@@ -24,7 +25,9 @@ export async function planWhole(job: Job, entries: readonly PlannedEntry[]): Pro
     const steps: Step[] = []
     // Files behind a link are not in the old directory, so only its real directories are looked into.
     const directories = new Set<string>()
-    for (const planned of entries) {
+    for (let index = 0; index < entries.count; index++) {
+      if (!entries.isPlanned(index)) continue
+      const planned = entries.at(index)
       const { entry } = planned
       const look = entry.path === '' ? found : directories.has(splitPath(entry.path)[0]) ? await lookBelow(old, entry) : undefined
       if (look?.kind === 'directory') directories.add(entry.path)

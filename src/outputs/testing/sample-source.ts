@@ -9,6 +9,7 @@ import type { TestContext } from 'node:test'
 import { encodeTree, sortTree, type TreeEntry } from '../../core/content/tree.ts'
 import { concatBytes } from '../../core/lib/bytes.ts'
 import { DeliveredRecords } from '../delivered.ts'
+import type { FileList } from '../disk/file-list.ts'
 import { decodeFingerprints, encodeFingerprints } from '../dry-run/fingerprints.ts'
 import { previewOutput, type PreviewRequest } from '../dry-run/preview.ts'
 import type { OutputEvent, OutputHost } from '../job.ts'
@@ -25,9 +26,9 @@ export class SampleSource implements OutputSource {
   readonly treeBytes: number
   /** Bytes read after the tree. */
   readBytesCount: number = 0
-  /** The calls of `liesAt`, in order. */
-  readonly places: { path: string; offset: number; bytes: number }[] = []
-  /** Called on each `liesAt`. */
+  /** The files of each call of `liesIn` that no earlier call has named. */
+  readonly places: string[][] = []
+  /** Called for each of those files. */
   onPlace: (path: string) => void = () => undefined
   readonly #bytes: Uint8Array
 
@@ -57,9 +58,11 @@ export class SampleSource implements OutputSource {
     return Promise.resolve(false)
   }
 
-  liesAt(path: string, offset: number, bytes: number): Promise<void> {
-    this.places.push({ path, offset, bytes })
-    this.onPlace(path)
+  liesIn(files: FileList, start: number): Promise<void> {
+    const known = new Set(this.places.flat())
+    const paths = files.where((index) => files.offsetAt(index) >= start).map((index) => files.pathAt(index))
+    this.places.push(paths.filter((path) => !known.has(path)))
+    for (const path of this.places.at(-1)!) this.onPlace(path)
     return Promise.resolve()
   }
 }

@@ -203,6 +203,10 @@ const offerParams: z.ZodType<OfferParams> = z.object({
   signed: z.exactOptional(orderSignature),
 })
 
+/** `delivery.notice`: a directory is being listed, and will be offered. It orders nothing, and earlier versions do not know the call. */
+export type NoticeParams = Pick<OfferParams, 'id' | 'name' | 'dest'>
+const noticeParams: z.ZodType<NoticeParams> = z.object({ id: deliveryId, name: z.string().max(4096), dest: path })
+
 /** A receiver's state in a delivery: the result of `delivery.offer` and `delivery.ask`. */
 export type StandingResult = { state: 'running'; tookOver?: string } | { state: 'unknown' } | { state: 'ended'; receipt: Receipt }
 const standingResult: z.ZodType<StandingResult> = z.discriminatedUnion('state', [
@@ -286,6 +290,7 @@ const timeParams: z.ZodType<TimeParams> = z.object({ time: z.exactOptional(time)
 // The calls.
 export const ORDERS_TIME: NodeCall<TimeParams, TimeParams> = nodeCall('orders.time', timeParams, timeParams)
 export const RELEASE_IN_USE: NodeCall<{ dest: string }, ReleaseInUse> = nodeCall('release.in-use', z.object({ dest: path }), releaseInUse)
+export const DELIVERY_NOTICE: NodeCall<NoticeParams, unknown> = nodeCall('delivery.notice', noticeParams, nothing)
 export const DELIVERY_OFFER: NodeCall<OfferParams, StandingResult> = nodeCall('delivery.offer', offerParams, standingResult)
 export const DELIVERY_PLACE: NodeCall<OfferParams, StandingResult> = nodeCall('delivery.place', offerParams, standingResult)
 export const DELIVERY_ROLL: NodeCall<OfferParams, StandingResult> = nodeCall('delivery.roll', offerParams, standingResult)

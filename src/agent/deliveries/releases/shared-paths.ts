@@ -44,13 +44,15 @@ export function barePath(path: string): string {
 }
 
 /** For a dry run: refuses the shared paths that `linkShared` would refuse. Errors: shared-path-missing. */
-export async function checkShared(dest: string, paths: readonly string[], entries: readonly TreeEntry[]): Promise<void> {
+export async function checkShared(dest: string, paths: readonly string[], entries: Iterable<TreeEntry>): Promise<void> {
+  const named = new Map<string, TreeEntry | undefined>(paths.map((given) => [barePath(given), undefined]))
+  for (const entry of named.size === 0 ? [] : entries) if (named.has(entry.path)) named.set(entry.path, entry)
   const running = await existingPath(join(dest, CURRENT))
   for (const given of paths) {
     const path = barePath(given)
     if (await isProvided(dest, path)) continue
     if (running !== undefined && (await hasOwn(dest, running, path))) continue
-    const entry = entries.find((one) => one.path === path)
+    const entry = named.get(path)
     if (entry === undefined && given === path) throw missing(dest, path, NOT_IN_RELEASE)
     if (entry?.target === undefined) continue
     // The new release is not there, so only a link that leads out of it can be followed.

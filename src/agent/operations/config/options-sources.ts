@@ -95,11 +95,11 @@ export const SOURCE_OPTIONS = {
   maxDirectoryFiles: {
     key: 'max-directory-files',
     kind: 'integer',
-    default: 250_000,
+    default: 5_000_000,
     min: 1,
     max: 8_000_000,
     summary: 'maximum number of files in a directory that is sent from this machine',
-    doc: 'The maximum number of files and links in a directory that is sent from this machine, and of its subdirectories. Excluded ones do not count. The limit stops a send of the wrong directory before it fills the memory of every member. Raise it where the sender and all receivers have 4 KB of memory to spare for each file.',
+    doc: 'The maximum number of files and links in a directory that is sent from this machine, and of its subdirectories. Excluded ones do not count. The limit stops a send of the wrong directory before it fills the memory of every member: the sender and each receiver need about 500 bytes for each file. Lower it where machines have little memory.',
   },
   sourceConnections: {
     key: 'source-connections',

@@ -93,7 +93,20 @@ export async function startDataPlane(options: StartOptions): Promise<AgentDataPl
 }
 
 /** The operations on contents that always need the thread, and that the client only forwards. */
-const FORWARDED = ['checkRoom', 'output', 'pieceEnds', 'track', 'pin', 'unpin', 'setImageBase', 'remove', 'gc', 'verify'] as const
+const FORWARDED = [
+  'checkRoom',
+  'lookAhead',
+  'stageEarly',
+  'output',
+  'pieceEnds',
+  'track',
+  'pin',
+  'unpin',
+  'setImageBase',
+  'remove',
+  'gc',
+  'verify',
+] as const
 type Forwarded = Pick<ContentOperations, (typeof FORWARDED)[number]>
 
 class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {

@@ -130,6 +130,8 @@ export interface FetchOptions {
   readonly isForImages?: boolean
   /** The real path that the content will be written to. The files that are there may hold most of it. */
   readonly dest?: string | undefined
+  /** The order that wants it, for `lookAhead`. */
+  readonly orderId?: string
 }
 
 /** All bytes of a short content, which have the digest that was announced. */
@@ -259,6 +261,13 @@ export interface CallOptions {
 export interface ContentOperations {
   /** Rejects with `no-space` where a content will not fit on the disk of a destination that is not the store's. */
   checkRoom(ticket: Ticket, dest: string): Promise<void>
+  /** Looks at the delivered files at a real path, so that the fetch of an order that is about to come need not. */
+  lookAhead(dest: string, orderId: string): Promise<void>
+  /**
+   * Stages the files of a directory that is being fetched, for an `output` with the same arguments. That pays only at a new destination
+   * with room to spare, and nothing is done elsewhere. Resolves once an output has taken the files, or the signal has had them removed.
+   */
+  stageEarly(swarmId: string, dest: string, request: OutputRequest, signal: AbortSignal): Promise<void>
   /** Writes a complete content to a path outside of the store: aside, then renamed. */
   output(contentId: string, dest: string, request: OutputRequest): Promise<OutputResult>
   /**

@@ -117,6 +117,16 @@ export class StoreOperations implements ContentOperations {
     if (totalBytes !== undefined) await requireRoom(dest, this.#store.directory, Math.min(totalBytes, diskBytes))
   }
 
+  async lookAhead(dest: string, orderId: string): Promise<void> {
+    await this.#store.lookAhead(dest, orderId)
+  }
+
+  async stageEarly(swarmId: string, dest: string, request: OutputRequest, signal: AbortSignal): Promise<void> {
+    // The fetch reports its own failure.
+    await unlessAborted(Promise.resolve(this.#host.fetching.joining(swarmId)), signal).catch(() => undefined)
+    if (!signal.aborted) await this.#store.find(swarmId)?.stageEarly(dest, request, signal)
+  }
+
   async output(contentId: string, dest: string, request: OutputRequest): Promise<OutputResult> {
     const stored = this.#store.find(contentId)
     if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })

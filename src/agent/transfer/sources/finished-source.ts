@@ -8,6 +8,7 @@
 import { statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { FileList } from '../../../outputs/disk/file-list.ts'
+import { PathIndexes } from '../../../outputs/disk/path-indexes.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
 import { fromErrno } from '../../base/errno.ts'
 import { fail, type PolycastError } from '../../base/errors.ts'
@@ -37,24 +38,25 @@ export interface FinishedOptions {
 /** Errors: path-changed, with `isFinal` if waiting does not help; path-not-readable, cancelled. */
 export async function requireFinished(source: ListedSource, { orderedAt, watched, signal }: FinishedOptions): Promise<void> {
   const { files, directories, emptyAt } = source
-  const changed = files.select([...files.paths.keys()].filter((index) => !isSettled(files.looks.ctimeNsAt(index), orderedAt)))
+  const changed = files.where((index) => !isSettled(files.looks.ctimeNsAt(index), orderedAt))
   const [rearranged] = [...directories].find(([, ctimeNs]) => !isSettled(ctimeNs, orderedAt)) ?? []
-  if (changed.count === 0 && rearranged === undefined) {
+  if (changed.length === 0 && rearranged === undefined) {
     // The mount point of a disk that is gone has old times.
     if (emptyAt === undefined) return
     throw fail('path-changed', { path: emptyAt, cause: ', and it has no files now', isFinal: 1 })
   }
   await sleep(STEADY_MS, undefined, { signal }).catch(() => throwIfCancelled(signal))
   // A writer may write and close between these checks, so the stamps come last.
-  const states = writersOfChanged(changed.paths, watched)
-  const open = changed.paths[states.indexOf('open')]
+  const paths = changed.map((index) => files.pathAt(index))
+  const states = writersOfChanged(paths, watched)
+  const open = paths[states.indexOf('open')]
   if (open !== undefined) throw unfinished(open, 'a program still has it open for writing')
   const moving = firstMoving(source, watched)
   if (moving !== undefined) throw unfinished(moving, 'it keeps changing')
-  const unknown = changed.paths[states.indexOf('unknown')]
+  const unknown = paths[states.indexOf('unknown')]
   if (unknown !== undefined)
     throw fail('path-changed', { path: unknown, cause: ', and the agent cannot see whether a program still writes to it', isFinal: 1 })
-  requireAllFiles(source, changed.paths[changed.lengths.indexOf(0)], rearranged)
+  requireAllFiles(source, paths[changed.findIndex((index) => files.bytesAt(index) === 0)], rearranged)
 }
 
 function writersOfChanged(paths: readonly string[], watched: Watched): ReturnType<typeof writersOf> {
@@ -75,9 +77,9 @@ function firstMoving({ files, directories }: ListedSource, watched: Watched): st
       return true // The next listing reports a lasting error.
     }
   }
-  return (
-    files.paths.find((path, index) => isMoving(path, files.looks.ctimeNsAt(index))) ?? [...directories].find((one) => isMoving(...one))?.[0]
-  )
+  for (let index = 0; index < files.count; index++)
+    if (isMoving(files.pathAt(index), files.looks.ctimeNsAt(index))) return files.pathAt(index)
+  return [...directories].find((one) => isMoving(...one))?.[0]
 }
 
 /** A build may remove or empty files long before it writes the new ones. */
@@ -86,9 +88,13 @@ function requireAllFiles({ files, lastFiles }: ListedSource, empty: string | und
   if (suspect === undefined) return
   const last = lastFiles?.()
   if (last === undefined) throw unfinished(suspect, empty === undefined ? 'files may be missing from it now' : 'it is empty now')
-  const lengths = new Map(files.paths.map((path, index) => [path, files.lengths[index]!]))
-  const lost = last.paths.find((path, index) => !lengths.has(path) || (lengths.get(path) === 0 && last.lengths[index]! > 0))
-  if (lost !== undefined) throw unfinished(lost, lengths.has(lost) ? 'it is empty now' : 'it is missing now')
+  const indexes = new PathIndexes(files)
+  for (let before = 0; before < last.count; before++) {
+    const path = last.pathAt(before)
+    const index = indexes.find(path)
+    if (index === undefined) throw unfinished(path, 'it is missing now')
+    if (files.bytesAt(index) === 0 && last.bytesAt(before) > 0) throw unfinished(path, 'it is empty now')
+  }
 }
 
 function unfinished(path: string, cause: string): PolycastError {

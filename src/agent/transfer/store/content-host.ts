@@ -1,7 +1,9 @@
 /** The interface by which a content calls its store. store.ts implements it. */
 import type { RunBatch } from '../../../outputs/disk/file-batches.ts'
+import type { ArrivingSource, EarlyStage } from '../../../outputs/early-stage.ts'
 import type { OpenFiles } from './disk/data-file.ts'
 import type { Handover } from './placed/handover.ts'
+import type { LooksAhead } from './placed/looks-ahead.ts'
 import type { ManifestChecks } from './disk/manifest-file.ts'
 import type { OutputOptions, Written } from './store-output.ts'
 import type { StoreEvent } from './contract.ts'
@@ -11,6 +13,7 @@ export interface ContentHost<Content> {
   readonly checks: ManifestChecks
   readonly files: OpenFiles
   readonly runBatch: RunBatch
+  readonly looksAhead: LooksAhead
   now(): number
   /** Throws when the store is closed or was taken over. */
   checkUsable(): void
@@ -50,5 +53,7 @@ export interface ContentHost<Content> {
   liesAt(content: Content, path: string): void
   /** The content is about to replace the files at a path. Takes the turn of the content that lies there. */
   saveNeeded(successor: Content, path: string): Promise<void>
-  output(content: Content, dest: string, options: OutputOptions, handover: Handover): Promise<Written>
+  output(content: Content, dest: string, options: OutputOptions, handover: Handover, early: EarlyStage | undefined): Promise<Written>
+  /** Begins an early stage, and calls `onBegun` with it at once. Resolves when it has ended. */
+  stageEarly(source: ArrivingSource, dest: string, options: OutputOptions, onBegun: (stage: EarlyStage) => void): Promise<void>
 }

@@ -147,7 +147,7 @@ test('the chunks that a failed output has truncated from the data file are missi
   context.mock.method(fs.promises, 'statfs', async () => full)
   const handover = new Handover(content)
   fs.writeFileSync(dest, sample.bytes.subarray(MIB))
-  await handover.liesAt(dest, MIB, 4 * MIB)
+  await handover.liesIn(FileList.of([{ path: dest, offset: MIB, bytes: 4 * MIB, stamp: fs.statSync(dest, { bigint: true }) }]), MIB)
   assert.equal(fs.statSync(content.path).size, MIB)
   fs.rmSync(dest)
   const givenUp = handover.giveUp()

@@ -9,13 +9,14 @@ import { join } from 'node:path'
 import type { Manifest } from '../../../core/content/manifest.ts'
 import type { FileList } from '../../../outputs/disk/file-list.ts'
 import type { RunBatch } from '../../../outputs/disk/file-batches.ts'
-import type { Range } from '../../../outputs/output-source.ts'
+import type { Range, RecentLooks } from '../../../outputs/output-source.ts'
 import { fromErrno, rethrow } from '../../base/errno.ts'
 import type { ContentPages } from './content-pages.ts'
 import { hasOtherNames } from './disk/files.ts'
 import { isDiskTight } from './space/free-space.ts'
 import { Handover } from './placed/handover.ts'
-import { findChanged, placedBytes, realPathIn, type Placement } from './placed/placement.ts'
+import type { LooksAhead } from './placed/looks-ahead.ts'
+import { findChanged, makePathsReal, placedBytes, type Placement } from './placed/placement.ts'
 import { savePlacements } from './placed/places-file.ts'
 import { checkChunks, chunksOf, readVerified, runsOf, type ByteSource } from './verification.ts'
 import type { ContentState } from './content-state.ts'
@@ -27,6 +28,7 @@ type LocatedContent = ContentState & { readonly pages: ContentPages }
 
 interface Host {
   readonly runBatch: RunBatch
+  readonly looksAhead: LooksAhead
   /** Makes room in the store for the content's own copy. */
   reserve(): Promise<void>
 }
@@ -38,7 +40,7 @@ export class ContentLocation {
   /** Files that the store's copy was read from. */
   #origin: { readonly path: string; readonly files: FileList } | undefined
   /** The last looks at files that this content may be written over. */
-  #recent: (Pick<FileList, 'paths' | 'looks'> & { readonly timer: NodeJS.Timeout }) | undefined
+  #recent: (RecentLooks & { readonly timer: NodeJS.Timeout }) | undefined
   #reclaiming: Promise<void> | undefined
   #lastTurn: Promise<unknown> = Promise.resolve()
 
@@ -88,12 +90,11 @@ export class ContentLocation {
     const origin = this.#origin
     this.#origin = undefined
     if (origin === undefined || content.isRemoved || content.stamp === undefined || content.isHeld || content.isPinned) return
-    if ((await findChanged(origin.files, this.#host.runBatch)).changed.length > 0) return
+    const files = origin.files.withoutEmpty()
+    if ((await findChanged(files, this.#host.runBatch)).changed.length > 0) return
+    await makePathsReal(files)
     const handover = new Handover(content)
-    const directories = new Map<string, Promise<string>>()
-    for (const [index, path] of origin.files.paths.entries()) origin.files.paths[index] = await realPathIn(directories, path)
-    handover.staysIn(origin.files)
-    await this.inTurn(async () => (content.isHeld || content.isPinned || content.isRemoved ? undefined : handover.end(origin.path)))
+    await this.inTurn(async () => (content.isHeld || content.isPinned || content.isRemoved ? undefined : handover.end(origin.path, files)))
   }
 
   save(): Promise<void> {
@@ -146,8 +147,8 @@ export class ContentLocation {
   async unchangedBytes(): Promise<number> {
     const files = this.#content.load().placements[0]?.files
     if (files === undefined) return 0
-    const changed = new Set((await findChanged(files, this.#host.runBatch)).changed)
-    return files.nonEmpty().reduce((sum, index) => sum + (changed.has(index) ? 0 : files.lengths[index]!), 0)
+    const { changed } = await findChanged(files, this.#host.runBatch)
+    return changed.reduce((sum, index) => sum - files.bytesAt(index), files.endOf(files.count - 1) - files.offsetAt(0))
   }
 
   /**
@@ -158,7 +159,7 @@ export class ContentLocation {
     const { files } = placement
     const { looks, changed } = await this.#lookAt(files)
     if (changed.length === 0) return 0
-    const { bad } = await this.#content.verify(changed.map((index) => chunksOf(manifest, files.offsets[index]!, files.lengths[index]!)))
+    const { bad } = await this.#content.verify(changed.map((index) => chunksOf(manifest, files.offsetAt(index), files.bytesAt(index))))
     if (bad.length > 0) return bad.length
     for (const index of changed) if (typeof looks.at(index) === 'object') files.looks.copy(index, looks, index)
     await this.save()
@@ -198,14 +199,14 @@ export class ContentLocation {
     const chunks = new Set<number>()
     if (files === undefined) return chunks
     for (const index of (await this.#lookAt(files)).changed) {
-      const [first, count] = chunksOf(manifest, files.offsets[index]!, files.lengths[index]!)
+      const [first, count] = chunksOf(manifest, files.offsetAt(index), files.bytesAt(index))
       for (let chunk = first; chunk < first + count; chunk++) chunks.add(chunk)
     }
     return chunks
   }
 
   /** See `OutputSource.takeRecentLooks`. */
-  takeRecentLooks(): Pick<FileList, 'paths' | 'looks'> | undefined {
+  takeRecentLooks(): RecentLooks | undefined {
     const recent = this.#recent
     clearTimeout(recent?.timer)
     this.#recent = undefined
@@ -214,11 +215,10 @@ export class ContentLocation {
 
   /** `findChanged`, whose looks an output may use for a moment. So a delivery that brings little looks at each file once. */
   async #lookAt(files: FileList): ReturnType<typeof findChanged> {
-    const begunAt = performance.now()
-    const found = await findChanged(files, this.#host.runBatch)
+    const found = await this.#host.looksAhead.findChanged(files)
     this.takeRecentLooks()
-    const timer = setTimeout(() => this.takeRecentLooks(), Math.max(RECENT_MS, 2 * (performance.now() - begunAt))).unref()
-    this.#recent = { paths: files.paths, looks: found.looks, timer }
+    const timer = setTimeout(() => this.takeRecentLooks(), Math.max(RECENT_MS, 2 * found.tookMs)).unref()
+    this.#recent = { paths: files, looks: found.looks, timer }
     return found
   }
 

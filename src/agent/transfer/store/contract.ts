@@ -7,6 +7,7 @@ import type { RunBatch } from '../../../outputs/disk/file-batches.ts'
 import type { OutputEvent } from '../../../outputs/job.ts'
 import type { OutputOptions, Written } from './store-output.ts'
 import type { ByteLocation, SharedWriting } from './disk/file-ranges.ts'
+import type { LooksAhead } from './placed/looks-ahead.ts'
 import type { PlacedSource } from './placed/placed-source.ts'
 import type { PresentChunks } from './placed/present-chunks.ts'
 import type { ContentLocation } from './content-location.ts'
@@ -82,6 +83,9 @@ export interface Store {
    * content that was last written there, or too little is left of that one for the rest to fit on the disk.
    */
   hasUnknownFiles(path: string, wantedBytes: number): Promise<boolean>
+  /** Looks at the files of the directory that was last written to a path, for an order that is about to come. See `LooksAhead`. */
+  lookAhead(path: string, orderId: string): Promise<void>
+  readonly looksAhead: Pick<LooksAhead, 'claim'>
   /**
    * Keeps the content of a swarm id or content id until the returned function is called, also one that is not here yet. It is not
    * evicted, collected, replaced or merged with a twin meanwhile. `remove` still takes it, since an operator asks for that.
@@ -180,6 +184,8 @@ export interface StoredContent {
   reuse(fromChunk: number): Promise<{ chunks: number; bytes: number }>
   /** Makes a complete content durable; until then a restart finds it partial. */
   finish(): Promise<void>
+  /** See `ContentOperations.stageEarly`. */
+  stageEarly(dest: string, options: OutputOptions, signal: AbortSignal): Promise<void>
   /** Writes a complete content to a path outside of the store: aside, then renamed. */
   output(dest: string, options?: OutputOptions): Promise<Written>
   /**

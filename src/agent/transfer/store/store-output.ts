@@ -5,6 +5,7 @@
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { namesIn } from '../../../outputs/disk/directory.ts'
+import { EarlyStage, type ArrivingSource } from '../../../outputs/early-stage.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
 import type { OutputHost } from '../../../outputs/job.ts'
 import { writeOutput as write, type OutputOptions, type Written } from '../../../outputs/output.ts'
@@ -18,12 +19,22 @@ export type { OutputSource } from '../../../outputs/output-source.ts'
 export type { OutputOptions, Written } from '../../../outputs/output.ts'
 
 /** Writes `source` to `dest`, an absolute path or one relative to the working directory. Rejects with a PolycastError. */
-export async function writeOutput(source: OutputSource, dest: string, options: OutputOptions, host: OutputHost): Promise<Written> {
+export async function writeOutput(
+  source: OutputSource,
+  dest: string,
+  options: OutputOptions,
+  host: OutputHost,
+  early?: EarlyStage,
+): Promise<Written> {
   try {
-    return await write(source, dest, options, { ...host, followCopy })
+    return await write(source, dest, options, { ...host, followCopy }, early)
   } catch (error) {
     throw wordedFailure(error, dest)
   }
+}
+
+export function beginEarlyStage(source: ArrivingSource, dest: string, options: OutputOptions, host: OutputHost): EarlyStage {
+  return new EarlyStage(source, dest, options, { ...host, followCopy, records: undefined })
 }
 
 /**

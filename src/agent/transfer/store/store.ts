@@ -28,6 +28,8 @@ import * as fs from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Manifest } from '../../../core/content/manifest.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
+import type { ArrivingSource, EarlyStage } from '../../../outputs/early-stage.ts'
+import type { OutputHost } from '../../../outputs/job.ts'
 import type { OutputSource } from '../../../outputs/output-source.ts'
 import type { ContentInfo } from './content-info.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
@@ -44,6 +46,7 @@ import { EvictionOrder } from './space/eviction-order.ts'
 import { diskSpace, isDiskTight } from './space/free-space.ts'
 import { collectOrphans, removeUnfinished } from './space/garbage.ts'
 import type { Handover } from './placed/handover.ts'
+import { LooksAhead } from './placed/looks-ahead.ts'
 import { ImageRoom } from './space/image-room.ts'
 import {
   openJournal,
@@ -58,9 +61,9 @@ import { LastVersions } from './space/last-versions.ts'
 import { lockDirectory, type DirectoryLock } from './lock.ts'
 import type { ManifestChecks } from './disk/manifest-file.ts'
 import { DeliveredRecords } from '../../../outputs/delivered.ts'
-import { runBatchHere, type RunBatch } from '../../../outputs/disk/file-batches.ts'
+import { MIN_BATCH_ENTRIES, runBatchHere, type RunBatch } from '../../../outputs/disk/file-batches.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
-import { writeOutput, type OutputOptions, type Written } from './store-output.ts'
+import { beginEarlyStage, writeOutput, type OutputOptions, type Written } from './store-output.ts'
 import { rangeIdsOf } from './range-id.ts'
 import { Room } from './space/room.ts'
 import type { ContentHost } from './content-host.ts'
@@ -101,6 +104,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   readonly files: OpenFiles = new OpenFiles()
   readonly now: () => number
   readonly runBatch: RunBatch
+  readonly looksAhead: LooksAhead
   readonly report: (event: StoreEvent) => void
   readonly #contentsDirectory: string
   readonly #lock: DirectoryLock | undefined
@@ -136,6 +140,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     this.checks = { hash: options.hash, verify: options.verify }
     this.now = options.now ?? Date.now
     this.runBatch = options.runBatch ?? runBatchHere
+    this.looksAhead = new LooksAhead(this.runBatch)
     this.#contentsDirectory = contentsDirectoryOf(directory)
     this.report = options.onEvent ?? ((): void => undefined)
     this.#lock = lock
@@ -236,6 +241,12 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       if (lackingBytes <= 0 || lackingBytes <= ((await this.#readable(last)?.location.unchangedBytes()) ?? 0)) return false
     }
     return (await fs.promises.lstat(nativePath(path)).catch(() => undefined)) !== undefined
+  }
+
+  async lookAhead(path: string, orderId: string): Promise<void> {
+    const last = this.#lastAt(path).find(({ placedAt }) => placedAt === path)
+    const files = last && this.#readable(last)?.load().placements[0]?.files
+    if (files !== undefined && files.count >= MIN_BATCH_ENTRIES) await this.looksAhead.begin(orderId, files)
   }
 
   need(id: string): () => void {
@@ -472,7 +483,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
   }
 
-  output(content: Content, dest: string, options: OutputOptions, handover: Handover): Promise<Written> {
+  output(content: Content, dest: string, options: OutputOptions, handover: Handover, early: EarlyStage | undefined): Promise<Written> {
     const source: OutputSource = {
       id: content.contentId ?? content.id,
       totalBytes: content.totalBytes ?? 0,
@@ -481,14 +492,25 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       rangeId: rangeIdsOf(content.manifest, this.checks.hash),
       cloneTo: handover.cloneTo.bind(handover),
       giveTo: handover.giveTo.bind(handover),
-      liesAt: handover.liesAt.bind(handover),
-      staysIn: handover.staysIn.bind(handover),
+      liesIn: handover.liesIn.bind(handover),
       takeRecentLooks: () => content.location.takeRecentLooks(),
       detach: (ranges, isRequired) => content.location.copyLoans(ranges, isRequired),
       roomAt: handover.roomAt.bind(handover),
     }
+    return this.#asOutputHost((host) => writeOutput(source, dest, options, host, early))
+  }
+
+  stageEarly(source: ArrivingSource, dest: string, options: OutputOptions, onBegun: (stage: EarlyStage) => void): Promise<void> {
+    return this.#asOutputHost((host) => {
+      const stage = beginEarlyStage(source, dest, options, host)
+      onBegun(stage)
+      return stage.ended
+    })
+  }
+
+  #asOutputHost<T>(work: (host: OutputHost) => Promise<T>): Promise<T> {
     return this.#asides.during((log) =>
-      writeOutput(source, dest, options, {
+      work({
         ...log,
         records: this.#delivered,
         runBatch: this.runBatch,

@@ -14,10 +14,12 @@ import { assert } from '../../../core/lib/assert.ts'
 import type { Bitfield } from '../../../core/lib/bitfield.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import { syncDirectory } from '../../../outputs/disk/directory.ts'
+import type { EarlyStage } from '../../../outputs/early-stage.ts'
 import { remember } from '../../base/remember.ts'
 import type { ContentInfo } from './content-info.ts'
 import { fail, type PolycastError, isPolycastError } from '../../base/errors.ts'
 import { fromErrno, rethrow, unlessNoSpace } from '../../base/errno.ts'
+import { onAbort } from '../../base/waiting.ts'
 import { ContentFiles } from './content-files.ts'
 import type { ContentHost } from './content-host.ts'
 import { ContentPages } from './content-pages.ts'
@@ -28,6 +30,7 @@ import { closeFile, hasOtherNames, openFile, shortenFile } from './disk/files.ts
 import { BLOCK_BYTES, blocksOf, diskBytes, removeUnfinished } from './space/garbage.ts'
 import type { ImageUse } from './space/eviction-order.ts'
 import type { ContentRecord, FileStamp } from './journal.ts'
+import { ArrivingContent } from './placed/arriving-content.ts'
 import { Handover } from './placed/handover.ts'
 import { Loans, type Lender } from './placed/loans.ts'
 import { withoutZeros, type Stretch } from '../../../outputs/disk/holes.ts'
@@ -46,6 +49,8 @@ const MANIFEST_BYTES = 512
 const CHUNK_RECORD_BYTES = 36
 /** How many recent reads are cached: those of one chunk, and those across its ends. */
 const MAX_NEAR = 4
+/** A shorter directory has arrived before an early stage could begin. */
+const MIN_EARLY_BYTES = 1024 * 1024
 
 /** A content in the store's table. */
 export class Content implements StoredContent, ContentState {
@@ -94,6 +99,7 @@ export class Content implements StoredContent, ContentState {
   /** Placements that it has left. Their open files may still be read until the last holder is gone. */
   readonly #left: Placement[] = []
   #isHandingOver = false
+  #early: { readonly source: ArrivingContent; readonly stage: EarlyStage } | undefined
   /** Whether unwritten ranges of the data file are sure to be holes. True if this process made the file and found no bad chunk in it. */
   #hasHoles = false
   #finishing: Promise<void> | undefined
@@ -114,7 +120,7 @@ export class Content implements StoredContent, ContentState {
     this.createdAt = label.createdAt
     this.usedAt = label.createdAt
     this.#host = host
-    this.location = new ContentLocation(this, { runBatch: host.runBatch, reserve: () => host.reserve(this) })
+    this.location = new ContentLocation(this, { runBatch: host.runBatch, looksAhead: host.looksAhead, reserve: () => host.reserve(this) })
     this.#writes = new WriteQueue(
       (buffers, position) => this.data.write(buffers, position),
       (buffers, position) => this.data.writeNow(buffers, position),
@@ -362,12 +368,14 @@ export class Content implements StoredContent, ContentState {
     this.pages.wrote(files.manifest.chunkOffset(firstChunk), bytes)
     files.add(firstChunk, count)
     files.haveFile.note(firstChunk, count, bytes)
+    this.#early?.source.arrived()
   }
 
   /** Records verified consecutive chunks that stay in the delivered files of other contents. */
   borrow(firstChunk: number, places: readonly Place<Lender>[]): void {
     for (const [i, place] of places.entries()) this.loans.add(firstChunk + i, place)
     this.load().add(firstChunk, places.length)
+    this.#early?.source.arrived()
   }
 
   async refer(firstChunk: number, count: number, part: Uint8Array): Promise<void> {
@@ -471,6 +479,19 @@ export class Content implements StoredContent, ContentState {
     return this.#finishing
   }
 
+  async stageEarly(dest: string, options: OutputOptions, signal: AbortSignal): Promise<void> {
+    if (this.isRemoved || this.#early !== undefined || this.placedAt !== undefined || this.isComplete) return
+    const { treeBytes, expectedBytes = 0 } = this.manifest
+    if (treeBytes === 0 || expectedBytes < MIN_EARLY_BYTES) return
+    const source = new ArrivingContent(this)
+    const ended = this.#host.stageEarly(source, dest, options, (stage) => (this.#early = { source, stage }))
+    const unlisten = onAbort(signal, () => this.#early?.stage.stop())
+    await ended.finally(() => {
+      unlisten()
+      this.#early = undefined
+    })
+  }
+
   async output(dest: string, options: OutputOptions = {}): Promise<Written> {
     const release = this.hold('an output')
     try {
@@ -539,6 +560,8 @@ export class Content implements StoredContent, ContentState {
     }
     this.#isShared = hasOtherNames(this.path)
     this.#hasHoles = false
+    // The bad bytes may have been staged.
+    this.#early?.stage.stop()
     // Other threads would go on taking the bad bytes for holes.
     void this.data.recall()
     // The journal comes first. After a crash in between, the content is partial, so all its claims are verified.
@@ -585,6 +608,7 @@ export class Content implements StoredContent, ContentState {
   /** Ends all work on its files: nothing below its directory is touched afterwards. */
   async detach(): Promise<void> {
     this.isRemoved = true
+    this.#early?.stage.stop()
     await this.#writes.idle()
     await this.pages.stop()
     await this.#files?.haveFile.shut()
@@ -603,10 +627,12 @@ export class Content implements StoredContent, ContentState {
     await this.#writesEnded()
     if (options.followsFetch !== true) this.location.takeRecentLooks()
     await this.#checkStamp()
+    // The output waits for its stage, which must not wait for any chunk now.
+    this.#early?.source.arrived()
     const handover = new Handover(this)
     this.#isHandingOver = true
     try {
-      const written = await this.#host.output(this, dest, options, handover)
+      const written = await this.#host.output(this, dest, options, handover, this.#early?.stage)
       // The destination is complete, even if a full disk keeps the store from noting where the bytes lie.
       await handover.end(resolve(dest)).catch((error: unknown) => {
         unlessNoSpace(error)
@@ -739,7 +765,7 @@ export class Content implements StoredContent, ContentState {
       return this.#read()
     }
     // A crash may have come after the bytes left the store, and before the journal recorded that.
-    this.placedAt ??= files.placements[0]?.files.paths[0]
+    this.placedAt ??= files.placements[0]?.files.pathAt(0)
     if (!wasComplete) {
       this.#takeFields(files.manifest)
     } else if (files.manifest.isComplete) {

@@ -68,7 +68,7 @@ export class InboundRun {
     this.#abort.abort()
     // The machine has no use for the result of a step that it has stopped.
     await this.#step.catch(() => undefined)
-    this.#content.release()
+    await this.#content.release()
   }
 
   async #take(step: Step): Promise<StepResult<Receipt>> {

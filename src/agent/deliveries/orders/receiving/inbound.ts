@@ -10,6 +10,7 @@ import { fromErrno } from '../../../base/errno.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import { MachineDriver } from '../../../base/time/machine-driver.ts'
+import { unlessAborted } from '../../../base/waiting.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Caller } from '../../../transfer/data-plane/data-plane.ts'
 import type { Releases } from '../../releases/releases.ts'
@@ -19,6 +20,7 @@ import {
   DELIVERY_CANCEL,
   DELIVERY_CONFIRM,
   DELIVERY_GUARD,
+  DELIVERY_NOTICE,
   DELIVERY_OFFER,
   DELIVERY_PLACE,
   DELIVERY_READY,
@@ -28,7 +30,15 @@ import {
   MAX_WAIT_LENGTH,
   RELEASE_IN_USE,
 } from '../delivery-messages.ts'
-import type { CancelParams, CancelResult, OfferParams, ReleaseInUse, StandingResult, WaitResult } from '../delivery-messages.ts'
+import type {
+  CancelParams,
+  CancelResult,
+  NoticeParams,
+  OfferParams,
+  ReleaseInUse,
+  StandingResult,
+  WaitResult,
+} from '../delivery-messages.ts'
 import type { InboundTerms } from '../ledger/ledger-records.ts'
 import { wordsOf } from '../order-words.ts'
 import type { Ranks } from '../ranks.ts'
@@ -82,6 +92,7 @@ export class Inbounds {
     this.#driver = new MachineDriver(receiver, time, (output) => this.#carryOut(output), { timers: clock })
     for (const call of [DELIVERY_OFFER, DELIVERY_PLACE, DELIVERY_ROLL, DELIVERY_GUARD])
       calls.handle(call, (params, from) => this.offer(params, from))
+    calls.handle(DELIVERY_NOTICE, async (params) => this.#track(this.#lookAhead(params)))
     calls.handle(DELIVERY_ASK, (params, from) => this.#request((request) => ({ type: 'ask', request, from, ...params })))
     calls.handle(DELIVERY_WAIT, ({ id }, from) => this.#waitOf(id, from))
     calls.handle(DELIVERY_CANCEL, (params, from) => this.cancel(params, from))
@@ -148,6 +159,16 @@ export class Inbounds {
     this.#driver.handle({ type: 'close' })
     this.#closing.abort()
     while (this.#working.size > 0) await Promise.all(this.#working)
+  }
+
+  async #lookAhead({ id, ...wanted }: NoticeParams): Promise<void> {
+    const { destRoots, dataPlane } = this.#parts
+    try {
+      const { path } = await resolveWithin(destRoots, { ...wanted, createDirectories: false }, undefined)
+      await unlessAborted(dataPlane.lookAhead(path, id), this.#closing.signal)
+    } catch {
+      // The offer meets the same error, and is refused with it.
+    }
   }
 
   async #waitOf(id: string, from: Caller): Promise<WaitResult> {

@@ -2,12 +2,13 @@
 import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
+import { within } from '../../../base/waiting.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
 import { isLimited } from '../../../security/access/token-limits.ts'
 import { orCancelled } from '../../../transfer/contents/acquisitions.ts'
 import type { TransferHold, TransferResult } from '../../../transfer/contents/transfers.ts'
 import type { FetchOptions, TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
-import type { PlacedFiles } from '../../../transfer/data-plane/output-request.ts'
+import type { OutputRequest, PlacedFiles } from '../../../transfer/data-plane/output-request.ts'
 import type { ReleasePlace } from '../../releases/releases.ts'
 import type { InboundRecord } from '../ledger/ledger-records.ts'
 import { wordsOf } from '../order-words.ts'
@@ -19,6 +20,8 @@ import { DELIVERY_PROGRESS } from '../delivery-messages.ts'
 type ByteCounts = Pick<TransferProgress, 'receivedBytes' | 'multicastBytes' | 'reusedBytes'>
 
 const NO_BYTES: ByteCounts = { receivedBytes: 0, multicastBytes: 0, reusedBytes: 0 }
+/** How long the end of an order waits for its early stage to be removed. */
+const UNSTAGING_MS = 2000
 
 export class OrderContent {
   readonly parts: ReceivingParts
@@ -34,6 +37,7 @@ export class OrderContent {
   #earlier: ByteCounts | undefined
   /** The number of writes of all orders when the present fetch began. */
   #writesBeforeFetch = 0
+  #staging: Promise<void> | undefined
 
   constructor(parts: ReceivingParts, record: InboundRecord, signal: AbortSignal) {
     this.parts = parts
@@ -60,10 +64,10 @@ export class OrderContent {
   }
 
   /** Returns the destination, if the content will fit there. */
-  async checkRoom(): Promise<string> {
-    const { path } = await this.resolve()
-    await this.parts.dataPlane.checkRoom(this.record.ticket, path)
-    return path
+  async checkRoom(): Promise<ReleasePlace> {
+    const place = await this.resolve()
+    await this.parts.dataPlane.checkRoom(this.record.ticket, place.path)
+    return place
   }
 
   /**
@@ -88,7 +92,7 @@ export class OrderContent {
       this.progress = { ...this.progress, ...NO_BYTES }
     }
     this.#writesBeforeFetch = this.parts.writes.count
-    this.#hold = this.parts.transfers.join(this.record.ticket, (progress) => this.report(progress), options)
+    this.#hold = this.parts.transfers.join(this.record.ticket, (progress) => this.report(progress), { ...options, orderId: this.record.id })
     this.isFetching = true
     const done = this.#hold.done.catch((error: unknown) => {
       // The source's reader has cancelled its reading, and nobody has cancelled this order. Another ticket may help.
@@ -100,6 +104,16 @@ export class OrderContent {
     const { totalBytes, receivedBytes, multicastBytes, reusedBytes } = result
     this.progress = { ...this.progress, totalBytes, receivedBytes, multicastBytes, reusedBytes }
     return result
+  }
+
+  /** Has a directory's files staged while its fetch, which has just begun, is running. `write` takes them. */
+  stageEarly({ path, roots }: ReleasePlace): void {
+    const { dataPlane, log } = this.parts
+    const { id, ticket, isRepair } = this.record
+    if (isRepair === true) return
+    this.#staging ??= dataPlane.stageEarly(ticket.swarmId, path, this.#requestFor(roots, false), this.signal).catch((error: unknown) => {
+      log.debug({ delivery: id, reason: asPolycastError(error).message }, 'the files were not staged while they arrived')
+    })
   }
 
   /** Notes the progress, and tells the coordinator of it if the order asks for that. */
@@ -115,27 +129,36 @@ export class OrderContent {
     given: readonly string[],
     keepsOthers: boolean = false,
   ): Promise<PlacedFiles | undefined> {
-    const { attributes, steps, isRepair = false } = this.record
+    const { isRepair = false } = this.record
     // Nobody has asked for the repair of a standing order, so it must not undo what has happened on this machine since.
     const changed = isRepair ? ((await differencesOf(this.parts, path, true))?.changed ?? []) : []
     const spared = [...given, ...changed.filter((one) => one !== '')]
-    const ordered = keepsOthers || isRepair ? { ...this.record.placing, delete: false, replace: false } : this.record.placing
-    const placing = isLimited(identityIn(this.record.signed) ?? {}) ? { ...ordered, isUnprivileged: true as const } : ordered
     const { files } = await this.parts.dataPlane.output(contentId, path, {
-      overwrite: true,
+      ...this.#requestFor(roots, keepsOthers || isRepair),
       followsFetch: this.parts.writes.count === this.#writesBeforeFetch,
-      isRelease: steps?.isRelease === true,
-      roots,
       ...(spared.length === 0 ? {} : { spared }),
-      ...(attributes === undefined ? {} : { attributes }),
-      ...(placing === undefined ? {} : { placing }),
     })
     return files
   }
 
-  release(): void {
+  /** The signal must have aborted. */
+  async release(): Promise<void> {
     this.#hold?.release()
     this.#throttle.close()
+    if (this.#staging !== undefined) await within(this.parts.clock, UNSTAGING_MS, this.#staging)
+  }
+
+  #requestFor(roots: readonly string[], keepsOthers: boolean): OutputRequest {
+    const { attributes, steps, signed } = this.record
+    const ordered = keepsOthers ? { ...this.record.placing, delete: false, replace: false } : this.record.placing
+    const placing = isLimited(identityIn(signed) ?? {}) ? { ...ordered, isUnprivileged: true as const } : ordered
+    return {
+      overwrite: true,
+      isRelease: steps?.isRelease === true,
+      roots,
+      ...(attributes === undefined ? {} : { attributes }),
+      ...(placing === undefined ? {} : { placing }),
+    }
   }
 
   #tellProgress(): void {

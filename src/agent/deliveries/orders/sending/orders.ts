@@ -40,6 +40,7 @@ import type { ChoiceWishes } from './order-choice.ts'
 import { expectedName } from './order-opening.ts'
 import { NO_SUPPLY, type Supply } from './supply.ts'
 import type { Outbounds } from './outbounds.ts'
+import { giveNotice } from './receiver-calls.ts'
 import type { Delivery } from './outbounds.ts'
 import { NO_TICKET } from '../delivery-messages.ts'
 import { absentOf } from './absent-members.ts'
@@ -308,6 +309,7 @@ export class Orders {
     Object.assign(record, sparing(record))
     const given = { source, isKept, since: time.now() - ageMs, checkedAt: order.checkedAt, signer }
     const opening = orCancelled(this.#outbounds.openSource(record, abort.signal, given), abort.signal)
+    giveNotice(this.#parts, record, abort.signal)
     const supply = await within(clock, Math.min(OPENING_MS[source.kind], timeoutMs || Infinity), opening)
     if (supply !== undefined) {
       Object.assign(record, supply.terms, { ticket: supply.ticket, isTracker: supply.isTracker, warnings: supply.warnings ?? [] })

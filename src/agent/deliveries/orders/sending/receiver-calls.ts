@@ -11,6 +11,7 @@ import {
   DELIVERY_ASK,
   DELIVERY_CANCEL,
   DELIVERY_GUARD,
+  DELIVERY_NOTICE,
   DELIVERY_OFFER,
   DELIVERY_PLACE,
   DELIVERY_ROLL,
@@ -47,6 +48,20 @@ interface CallingDelivery {
 const MULTICAST_WAIT_MS = 300
 /** How often receivers tell their progress where no tracker here does. */
 const RECEIVER_PROGRESS_MS = 1_000
+/** More receivers get no notice, because so many calls would delay the listing and the offers. */
+const MAX_NOTICES = 256
+const NOTICE_TIMEOUT_MS = 2_000
+
+/** Tells the receivers of a directory that it is being listed, so that they look at their own files meanwhile. */
+export function giveNotice({ calls, guard }: Pick<ReceiverCallParts, 'calls' | 'guard'>, order: OrderRecord, signal: AbortSignal): void {
+  const { id, name, dest, source, isTree, steps, placing } = order
+  const members = Object.keys(order.members)
+  const isUpdate = steps?.isRelease !== true && placing?.replace !== true && placing?.dryRun !== true
+  if (source.kind !== 'path' || isTree !== true || !isUpdate || members.length > MAX_NOTICES) return
+  const options = { timeoutMs: NOTICE_TIMEOUT_MS, signal, ...(guard && { allowedTags: selectedTagsOf(order) }) }
+  // A member that misses the notice looks when the content has come.
+  for (const member of members) calls.call({ name: member }, DELIVERY_NOTICE, { id, name, dest }, options).catch(() => undefined)
+}
 
 /** Never rejects. */
 export async function callReceiver(parts: ReceiverCallParts, delivery: CallingDelivery, call: Call): Promise<CallResult> {

@@ -227,6 +227,14 @@ export class FakeNode implements DataPlane {
     return Promise.resolve()
   }
 
+  lookAhead(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  stageEarly(): Promise<void> {
+    return Promise.resolve()
+  }
+
   async output(contentId: string, dest: string, options: OutputRequest): Promise<OutputResult> {
     const content = this.find(contentId)
     if (content === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })

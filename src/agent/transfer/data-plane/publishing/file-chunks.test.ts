@@ -50,7 +50,7 @@ test('after any additions, removals and changes the chunks are those of the whol
     const offsetOf = (index: number): number => before.slice(0, index).reduce((sum, one) => sum + one.bytes.length, oldHead.length)
     const earlier = {
       ...plainChunks(Buffer.concat([oldHead, ...before.map((one) => one.bytes)])),
-      offsets: after.map((one) => (one.fate === 'kept' ? offsetOf(before.indexOf(one)) : undefined)),
+      offsets: after.map((one) => (one.fate === 'kept' ? offsetOf(before.indexOf(one)) : -1)),
     }
     const parts = after.map((one) => one.bytes)
     const content = { head, files: written(directory, parts, head.length), averageBytes: AVERAGE_BYTES }
@@ -64,7 +64,7 @@ test('only a changed file and its neighbours are opened, and a file that differs
   const old = plainChunks(Buffer.concat(parts))
   parts[20] = sample(2, 5000)
   const files = written(fastDirectory(t), parts, 0)
-  const earlier: EarlierChunks = { ...old, offsets: files.offsets.map((offset, index) => (index === 20 ? undefined : offset)) }
+  const earlier: EarlierChunks = { ...old, offsets: parts.map((_, index) => (index === 20 ? -1 : files.offsetAt(index))) }
   const opened = new Set<string>()
   const system = new QuickFiles((path, work) => opened.add(path) && work())
   const cut = (): Promise<ChunkList> =>
@@ -72,8 +72,8 @@ test('only a changed file and its neighbours are opened, and a file that differs
   assert.deepEqual(await cut(), plainChunks(Buffer.concat(parts)))
   assert.deepEqual(
     [...opened],
-    [0, 19, 20, 21].map((index) => files.paths[index]),
+    [0, 19, 20, 21].map((index) => files.pathAt(index)),
   )
-  writeFileSync(files.paths[20]!, sample(3, 5001))
+  writeFileSync(files.pathAt(20), sample(3, 5001))
   await assert.rejects(cut(), { code: 'path-changed' })
 })

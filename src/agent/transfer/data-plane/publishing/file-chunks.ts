@@ -30,8 +30,8 @@ export interface FileContent {
 
 /** An earlier version with the same average length of chunks. */
 export interface EarlierChunks extends ChunkList {
-  /** For each file of the new content: its offset in the earlier one if it is unchanged. */
-  readonly offsets: readonly (number | undefined)[]
+  /** For each file of the new content: its offset in the earlier one if it is unchanged, and else -1. */
+  readonly offsets: ArrayLike<number>
 }
 
 /** Consecutive bytes that the earlier version had too, `shift` bytes later. */
@@ -105,10 +105,10 @@ class KnownChunks {
       offset += length
     }
     for (let index = 0; index < files.count; index++) {
-      const before = earlier?.offsets[index]
-      if (before === undefined) continue
-      const start = files.offsets[index]!
-      const bytes = files.lengths[index]!
+      const before = earlier?.offsets[index] ?? -1
+      if (before < 0) continue
+      const start = files.offsetAt(index)
+      const bytes = files.bytesAt(index)
       const last = this.#stretches.at(-1)
       if (last?.end === start && last.shift === before - start) last.end += bytes
       else this.#stretches.push({ start, end: start + bytes, shift: before - start })

@@ -43,6 +43,8 @@ export class StreamIngest {
   #lengths: number[] = []
   #chunks = 0
   #writingBytes = 0
+  /** The bytes that were read since the last wait for the peers. */
+  #unpacedBytes = 0
   #wake: (() => void) | undefined
   #error: unknown
 
@@ -64,6 +66,7 @@ export class StreamIngest {
         this.#rest.push(part)
         this.#takeDue()
         while (this.#writingBytes > MAX_WRITING_BYTES) await this.#written()
+        if (this.#isPlaced && (this.#unpacedBytes += part.length) >= BATCH_BYTES) await this.#awaitPeers()
         if (this.#error !== undefined) throw this.#error
         this.#session.ended.throwIfAborted()
       }
@@ -76,6 +79,18 @@ export class StreamIngest {
       clearTimeout(this.#timer)
       this.#rest.clear()
     }
+  }
+
+  /** Whether the bytes stay in their files, from which a run that is sent late has to be read again. */
+  get #isPlaced(): boolean {
+    return this.#session.stored.placedAt !== undefined
+  }
+
+  async #awaitPeers(): Promise<void> {
+    const begunAt = performance.now()
+    this.#unpacedBytes = 0
+    await this.#session.readAhead.turn(BATCH_BYTES)
+    this.#stream.meter.spent('heldMs', performance.now() - begunAt)
   }
 
   #written(): Promise<void> {
@@ -141,6 +156,7 @@ export class StreamIngest {
   #hand(chunk: number, chunks: number, payload: Payload): void {
     const { length } = payload.bytes
     this.#writingBytes += length
+    if (this.#isPlaced) this.#session.readAhead.keep(chunk, chunks, payload.retain())
     void this.#session
       .ingested(chunk, chunks, payload)
       .catch((error: unknown) => this.#failed(error))

@@ -9,6 +9,7 @@ import { until } from '../../../base/testing/test-time.ts'
 import { useBundledThreads } from '../../../base/threads/testing/bundled-threads.ts'
 import { isSettled } from '../../sources/source-file.ts'
 import { fastDirectory } from '../../store/testing/store-fixture.ts'
+import { heldFiles } from '../../store/placed/held-files.ts'
 import type { Ticket } from '../data-plane.ts'
 import type { WorkerOptions } from '../data-plane-protocol.ts'
 import { LifeSigns } from '../../../base/threads/life-signs.ts'
@@ -40,7 +41,8 @@ async function openBed(t: TestContext, settings: Partial<WorkerOptions> = {}) {
     const end = await sender.node.publishing.publish({ path: site, isFresh }, {}, (begun) => (ticket = begun.ticket))
     return { ticket, contentId: end!.contentId }
   }
-  const fetch = (ticket: Ticket) => receiver.node.fetching.fetch(ticket, { dest }, () => undefined, new AbortController().signal)
+  const fetch = (ticket: Ticket, orderId = 'order') =>
+    receiver.node.fetching.fetch(ticket, { dest, orderId }, () => undefined, new AbortController().signal)
   const output = async (contentId: string, followsFetch = false) => {
     const { files } = await receiver.node.contents.output(contentId, dest, { overwrite: true, followsFetch })
     execFileSync('diff', ['-r', site, dest])
@@ -74,6 +76,52 @@ test("each first delivery of a process ends with the bytes in the destination's 
     const { contentId } = await bed.deliver()
     const { path } = (await bed.receiver.node.contents.content(contentId))!
     assert.ok(fs.statSync(path).size < FEW_BYTES)
+  }
+})
+
+test('the sender keeps no copy of more files than it can hold open, unless one of them is being edited', async (t) => {
+  for (const isEdited of [false, true]) {
+    const bed = await openBed(t)
+    t.mock.method(heldFiles, 'hasRoomFor', (count: number) => count < FILES)
+    if (isEdited) fs.utimesSync(join(bed.site, '1/1'), 0, Date.now() / 1000 + 10)
+    const { ticket, contentId } = await bed.publish()
+    const { path } = (await bed.sender.node.contents.content(contentId))!
+    assert.equal(path === bed.site, !isEdited)
+    await bed.fetch(ticket)
+    assertHas(await bed.output(contentId), { written: FILES })
+  }
+})
+
+test('files are staged while they are fetched, and go if the order ends first', async (t) => {
+  const bed = await openBed(t)
+  const { ticket, contentId } = await bed.publish()
+  const beside = (): string[] => fs.readdirSync(dirname(bed.dest)).filter((name) => name !== 'site')
+  for (const isCancelled of [true, false]) {
+    const [fetched, abort] = [bed.fetch(ticket), new AbortController()]
+    const staging = bed.receiver.node.contents.stageEarly(ticket.swarmId, bed.dest, { overwrite: true }, abort.signal)
+    await fetched
+    await until(() => beside().some((name) => fs.existsSync(join(dirname(bed.dest), name, 'got/6/993'))))
+    const inode = fs.statSync(join(dirname(bed.dest), beside()[0]!, 'got/6/993')).ino
+    if (isCancelled) abort.abort()
+    else assertHas(await bed.output(contentId), { written: FILES })
+    await staging
+    assert.deepEqual(beside(), isCancelled ? [] : ['got'])
+    if (isCancelled) await bed.receiver.node.contents.remove(contentId, { force: true })
+    else assert.equal(fs.statSync(join(bed.dest, '6/993')).ino, inode)
+  }
+})
+
+test('a look ahead serves its own order, and no other', async (t) => {
+  const bed = await openBed(t)
+  await bed.deliver()
+  for (const orderId of ['another', 'order']) {
+    bed.write(2)
+    const { ticket, contentId } = await bed.publish()
+    await bed.receiver.node.contents.lookAhead(bed.dest, orderId)
+    fs.appendFileSync(join(bed.dest, '1/701'), 'edited')
+    await bed.fetch(ticket)
+    const { files } = await bed.receiver.node.contents.output(contentId, bed.dest, { overwrite: true, followsFetch: true })
+    assert.equal(files?.changedHere, orderId === 'order' ? 0 : 1)
   }
 })
 

@@ -24,7 +24,8 @@ export interface TreeRequest extends Pick<ListOptions, 'hasTimes' | 'choice' | '
   readonly orderedAt: number | undefined
 }
 
-export interface ListedTree extends Omit<TreeStream, 'chunks' | 'files' | 'source'> {
+export interface ListedTree extends Omit<TreeStream, 'fileBytes' | 'files' | 'source'> {
+  /** Without the empty ones. The indexes of `marks` and `changedFiles` are those of this list. */
   readonly files: FileColumns
   /** Set if most files are unchanged. The content's chunks are then known, and it is not read with `next`. */
   readonly cut?: ChunkList & { readonly changedFiles: readonly number[] }
@@ -49,18 +50,22 @@ export class TreeReader {
 
   /** Lists a directory, tells `onListed`, and knows it by `id` until the signal aborts. Errors: those of `openTree`. */
   async open(id: number, request: TreeRequest, onListed: (tree: ListedTree) => void, signal: AbortSignal): Promise<void> {
-    const index = new SentIndex(request.indexes, request.path)
+    const index = new SentIndex(request.indexes, request.path, this.#system.watched)
     const options = { ...request, system: this.#system, signal }
     const changed = request.isFresh || !index.exists ? undefined : await this.#readChanges(request.path, index, options)
     const stream = changed?.stream ?? (await openTree(request.path, options))
-    const { chunks, files, marks, source, ...listed } = stream
+    const { fileBytes, source } = stream
     const { orderedAt } = request
     if (orderedAt !== undefined)
       await requireFinished({ ...source, lastFiles: () => index.files() }, { orderedAt, watched: this.#system.watched, signal })
-    this.#trees.set(id, { index, stream, parts: chunks[Symbol.asyncIterator]() })
-    onListed({ ...listed, files: files.toColumns(), ...(changed === undefined ? { marks } : { marks: [], cut: changed.cut }) })
+    const parts = fileBytes[Symbol.asyncIterator]()
+    this.#trees.set(id, { index, stream, parts })
+    onListed(listedOf(stream, changed?.cut))
     await whenAborted(signal)
     this.#trees.delete(id)
+    // A part may still be read.
+    await parts.return?.()
+    source.files.free()
   }
 
   /** `requireFinished` for a source that is one file. */
@@ -68,7 +73,7 @@ export class TreeReader {
     return requireFinished({ files: new FileList(file), directories: new Map() }, { orderedAt, watched: this.#system.watched, signal })
   }
 
-  /** The content's next bytes; undefined at its end. */
+  /** The next bytes of the files; undefined at its end. */
   async next(id: number): Promise<Uint8Array | undefined> {
     const next = await this.#trees.get(id)?.parts.next()
     return next === undefined || next.done === true ? undefined : handOver(next.value, [next.value.buffer])
@@ -107,8 +112,8 @@ export class TreeReader {
     const averageBytes = averageChunkBytes(totalBytes)
     const earlier = files.count === 0 ? undefined : index.earlier(files, averageBytes)
     if (earlier === undefined) return undefined
-    const changedFiles = files.nonEmpty().filter((at) => earlier.offsets[at] === undefined)
-    if (changedFiles.reduce((sum, at) => sum + files.lengths[at]!, 0) > MAX_CHANGED_SHARE * (totalBytes - head.length)) return undefined
+    const changedFiles = files.where((at) => earlier.offsets[at]! < 0 && files.bytesAt(at) > 0)
+    if (changedFiles.reduce((sum, at) => sum + files.bytesAt(at), 0) > MAX_CHANGED_SHARE * (totalBytes - head.length)) return undefined
     const chunks = await unlessFaulty(chunksOfFiles({ head, files, averageBytes }, earlier, this.#system, options.signal), options.signal)
     if (chunks !== undefined) return { stream, cut: { ...chunks, changedFiles } }
     // A log may have grown, and the next listing takes it as it is. That listing would also take a file that is being written anew.
@@ -124,6 +129,19 @@ export class TreeReader {
       return false // The next listing leaves it out, or reports the error.
     }
   }
+}
+
+/** The data plane's part of a stream, marked to be handed over. The stream's tree is empty afterwards. */
+function listedOf({ fileBytes: _fileBytes, source: _source, files: all, ...stream }: TreeStream, cut: ListedTree['cut']): ListedTree {
+  const sent = all.withoutEmpty()
+  const indexOf = (listed: number): number => sent.indexAt(all.offsetAt(listed))
+  const marks: (number | undefined)[] = []
+  if (cut === undefined)
+    stream.marks.forEach((mark, listed) => listed < all.count && all.bytesAt(listed) > 0 && (marks[indexOf(listed)] = mark))
+  const files = sent.toColumns()
+  const listed = { ...stream, files, marks, ...(cut && { cut: { ...cut, changedFiles: cut.changedFiles.map(indexOf) } }) }
+  if (sent !== all) sent.free()
+  return handOver(listed, [stream.tree.buffer, files.offsets.buffer, files.lengths.buffer, files.looks.buffer])
 }
 
 /** Gives undefined for a file that has changed or cannot be read. The caller goes on without this short cut. */

@@ -2,6 +2,7 @@
  * The files of a directory, from their listing to their reading. A tree states the length of every file before the first file's bytes.
  * Reading thousands of files takes minutes, and one that is deleted or replaced meanwhile would spoil the whole content. So small files are
  * read while they are listed, and others are held open, as far as memory and descriptors allow. The rest are opened when their turn comes.
+ * Those that look like logs are first opened for their marks, so that they may grow meanwhile.
  *
  * A file that nobody touches is handled by a few synchronous calls. Any other is left to steady-file.ts.
  */
@@ -13,17 +14,21 @@ import { fail } from '../../../base/errors.ts'
 import { errnoOf, fromErrno } from '../../../base/errno.ts'
 import { openFilesLimit } from '../../../base/process-limits.ts'
 import type { QuickFiles } from '../../sources/quick-files.ts'
+import { COARSE_TICK_MS } from '../../sources/source-file.ts'
 import { isUntouched, marksOfOpen, marksOfWhole, readSteadily, readWhole, type WholeFile } from '../../sources/steady-file.ts'
 
 /** Files up to this length are read as they are listed. */
 const SMALL_BYTES = 64 * 1024
 /** Bytes of small files that are held until they are read. */
 const MAX_HELD_BYTES = 32 * 1024 * 1024
+/** Holding a file takes this much memory besides its bytes. */
+const HOLDING_BYTES = 256
 /** The longest file that is read although its file system does not report its length. */
 const MAX_UNTOLD_BYTES = 16 * 1024 * 1024
 /** All trees of this process together hold at most this many files open, and at most this share of the process's limit. */
 const MAX_OPEN_FILES = 65_536
 const OPEN_SHARE = 1 / 4
+const IN_USE_MS = 60_000
 /** Each part of a stream takes two messages between threads. */
 const PART_BYTES = 1024 * 1024
 
@@ -34,16 +39,19 @@ let mostOpenFiles: number | undefined
 
 /** The files of one tree, numbered in the order of their listing. */
 export class ListedFiles {
-  /** Their lengths are the bytes that are delivered. Their offsets mean nothing. */
-  readonly list: FileList = new FileList()
-  /** See `marksOf` in steady-file.ts. */
-  readonly marks: (number | undefined)[] = []
+  /** Their lengths are the bytes that are delivered. */
+  list: FileList = new FileList()
+  /** See `marksOf` in steady-file.ts. The array has holes for the files that were not opened. */
+  marks: (number | undefined)[] = []
   /** False if a file's length is not the one that its file system reports. Its bytes cannot be read from it again then. */
   areAllThere = true
+  /** A file was changed in place a short while ago, so that may well happen again. */
+  isInUse = false
   readonly #system: QuickFiles
   readonly #openFiles: Int32Array
-  /** For each file its bytes, its descriptor, or nothing. */
-  readonly #held: (Uint8Array | number | undefined)[] = []
+  readonly #usedAfterMs: number = Date.now() - IN_USE_MS
+  /** The bytes or the descriptors of some files. */
+  #held: Map<number, Uint8Array | number> = new Map()
   #heldBytesLeft = MAX_HELD_BYTES
   /** Small files are read into this, one after the other. */
   #room: Uint8Array = new Uint8Array(0)
@@ -63,11 +71,13 @@ export class ListedFiles {
   addIfQuiet(path: string, seen: BigIntStats): number | undefined {
     const bytes = Number(seen.size)
     if (bytes === 0) return undefined
+    const isSmall = bytes <= Math.min(SMALL_BYTES, this.#heldBytesLeft)
+    if (!isSmall && !this.#mayHoldOpen() && !mayGrow(seen)) return this.addUnopened(path, seen)
     return this.#system.watched(path, () => {
       const fd = openSync(nativePath(path), OPEN_FLAGS)
       let index: number | undefined
       try {
-        if (bytes > Math.min(SMALL_BYTES, this.#heldBytesLeft)) {
+        if (!isSmall) {
           const stats = fstatSync(fd, { bigint: true })
           return (index = isUntouched(seen, stats) ? this.#addOpen(path, fd, stats) : undefined)
         }
@@ -80,7 +90,7 @@ export class ListedFiles {
         this.#room = this.#room.subarray(bytes)
         return this.#addWhole(path, { bytes: whole, stats })
       } finally {
-        if (index === undefined || this.#held[index] !== fd) closeSync(fd)
+        if (index === undefined || this.#held.get(index) !== fd) closeSync(fd)
       }
     })
   }
@@ -104,12 +114,21 @@ export class ListedFiles {
       if (untold !== undefined) return this.#addWhole(path, untold)
       throw fail('path-not-readable', { path, reason: 'it is large, and its file system does not report its size' })
     } finally {
-      if (index === undefined || this.#held[index] !== fd) await handle.close()
+      if (index === undefined || this.#held.get(index) !== fd) await handle.close()
     }
   }
 
-  /** `head`, then the bytes of the files in this order. Each part has a buffer of its own. Errors: path-changed, path-not-readable. */
-  async *read(head: Uint8Array, order: Iterable<number>): AsyncGenerator<Uint8Array, void> {
+  /** Numbers the files anew. `order` has their present numbers. */
+  reorder(order: readonly number[]): void {
+    const [marks, held] = [this.marks, this.#held]
+    this.list = this.list.select(order)
+    this.marks = []
+    this.#held = new Map()
+    for (const [index, former] of order.entries()) this.#note(index, marks[former], held.get(former))
+  }
+
+  /** The bytes of the files. Each part has a buffer of its own. Errors: path-changed, path-not-readable. */
+  async *read(): AsyncGenerator<Uint8Array, void> {
     let part: Uint8Array = Buffer.allocUnsafeSlow(PART_BYTES)
     let filled = 0
     function* append(bytes: Uint8Array): Generator<Uint8Array> {
@@ -126,9 +145,8 @@ export class ListedFiles {
       filled = 0
       return full
     }
-    yield* append(head)
-    for (const index of order) {
-      const bytes = this.list.lengths[index]!
+    for (let index = 0; index < this.list.count; index++) {
+      const bytes = this.list.bytesAt(index)
       if (bytes <= SMALL_BYTES && filled + bytes > PART_BYTES) yield take()
       if (filled + bytes <= PART_BYTES && this.#readIfQuiet(index, part, filled)) filled += bytes
       else for await (const piece of this.#readSteadily(index)) yield* append(piece)
@@ -145,29 +163,37 @@ export class ListedFiles {
   #add(path: string, bytes: number, stats: BigIntStats, marks: number | undefined, held: Uint8Array | number | undefined): number {
     const index = this.list.add(path, 0, bytes)
     this.list.looks.set(index, stats)
-    this.marks.push(marks)
-    this.#held.push(held)
+    this.isInUse ||= stats.mtimeMs > this.#usedAfterMs && wasEdited(stats)
+    this.#note(index, marks, held)
     return index
+  }
+
+  #note(index: number, marks: number | undefined, held: Uint8Array | number | undefined): void {
+    if (marks !== undefined) this.marks[index] = marks
+    if (held !== undefined) this.#held.set(index, held)
+  }
+
+  #mayHoldOpen(): boolean {
+    return Atomics.load(this.#openFiles, 0) < (mostOpenFiles ??= Math.min(MAX_OPEN_FILES, Math.floor(openFilesLimit() * OPEN_SHARE)))
   }
 
   #addWhole(path: string, { bytes, stats }: WholeFile): number | undefined {
     if (!stats.isFile()) return undefined
-    this.#heldBytesLeft -= bytes.length
+    this.#heldBytesLeft -= bytes.length + HOLDING_BYTES
     this.areAllThere &&= Number(stats.size) === bytes.length
     return this.#add(path, bytes.length, stats, marksOfWhole(bytes), bytes)
   }
 
   #addOpen(path: string, fd: number, stats: BigIntStats): number {
     const marks = marksOfOpen(fd, stats)
-    const isHeld =
-      Atomics.load(this.#openFiles, 0) < (mostOpenFiles ??= Math.min(MAX_OPEN_FILES, Math.floor(openFilesLimit() * OPEN_SHARE)))
+    const isHeld = this.#mayHoldOpen()
     if (isHeld) Atomics.add(this.#openFiles, 0, 1)
     return this.#add(path, Number(stats.size), stats, marks, isHeld ? fd : undefined)
   }
 
   /** False if the file has been touched since its listing, or cannot be read. */
   #readIfQuiet(index: number, into: Uint8Array, at: number): boolean {
-    const held = this.#held[index]
+    const held = this.#held.get(index)
     if (typeof held === 'object') {
       into.set(held, at)
       return true
@@ -189,7 +215,7 @@ export class ListedFiles {
 
   /** A file's bytes, in arrays that are valid until the next one is asked for. */
   async *#readSteadily(index: number): AsyncGenerator<Uint8Array, void> {
-    const held = this.#held[index]
+    const held = this.#held.get(index)
     if (typeof held === 'object') return yield held
     const source = { ...this.list.at(index), marks: this.marks[index] }
     const { path } = source
@@ -208,12 +234,21 @@ export class ListedFiles {
   }
 
   #release(index: number): void {
-    const held = this.#held[index]
-    this.#held[index] = undefined
+    const held = this.#held.get(index)
+    this.#held.delete(index)
     if (typeof held !== 'number') return
     Atomics.sub(this.#openFiles, 0, 1)
-    this.#system.watched(this.list.paths[index]!, () => closeSync(held))
+    this.#system.watched(this.list.pathAt(index), () => closeSync(held))
   }
+}
+
+function mayGrow(stats: BigIntStats): boolean {
+  return Date.now() - Number(stats.mtimeMs) < COARSE_TICK_MS || wasEdited(stats)
+}
+
+/** Whether a file was written to a while after it was made. That holds for all files where the file system knows no times of birth. */
+function wasEdited({ mtimeMs, birthtimeMs }: BigIntStats): boolean {
+  return mtimeMs - birthtimeMs > COARSE_TICK_MS
 }
 
 /** Whether an error means that the file is gone. This includes errors of file servers, and of /proc for a process that has ended. */

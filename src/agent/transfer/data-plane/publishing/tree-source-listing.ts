@@ -5,7 +5,7 @@
 import type { BigIntStats } from 'node:fs'
 import { readlink, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import type { TreeEntry } from '../../../../core/content/index.ts'
+import { TreeWriter, type TreeEntry } from '../../../../core/content/tree.ts'
 import { pathFromBytes } from '../../../../core/lib/path-bytes.ts'
 import { fail } from '../../../base/errors.ts'
 import { errnoOf, fromErrno } from '../../../base/errno.ts'
@@ -17,12 +17,6 @@ import { throwIfCancelled } from '../../sources/cancel.ts'
 import { QuickFiles } from '../../sources/quick-files.ts'
 import { isGone, ListedFiles } from './tree-source-files.ts'
 import { leadsOutside, targetOf } from './tree-source-links.ts'
-
-/** An entry of the directory. */
-export interface ListedEntry extends TreeEntry {
-  /** For a regular file: its number in `Listing.files`. */
-  readonly file: number | undefined
-}
 
 export interface ListOptions {
   /** Entries tell when they were last changed. */
@@ -55,7 +49,7 @@ export class Listing {
   readonly #root: string
   readonly #prefix: string
   readonly #options: ListOptions
-  readonly #entries: ListedEntry[] = []
+  readonly #tree: TreeWriter = new TreeWriter()
   readonly #system: QuickFiles
   readonly #gone: string[] = []
   readonly #warnings: string[] = []
@@ -67,6 +61,7 @@ export class Listing {
   #directories = 0
   #leftOut = 0
   #hasExcluded = false
+  #hasFiles = false
 
   constructor(root: string, options: ListOptions) {
     const { system = new QuickFiles(), openFiles = new Int32Array(1) } = options
@@ -79,10 +74,10 @@ export class Listing {
   }
 
   /**
-   * The entries, as a rule in the order of a tree. The caller closes `files` in any case.
+   * See `TreeWriter.finish`. The caller closes `files` in any case.
    * Errors: path-…, link-not-copied, source-empty, too-many-files, cancelled.
    */
-  async run(): Promise<ListedEntry[]> {
+  async run(): Promise<{ tree: Uint8Array; fileOrder?: number[] }> {
     let names: string[]
     try {
       this.directories.set(this.#root, this.#system.lookAt(`${this.#prefix}.`).ctimeNs)
@@ -94,10 +89,11 @@ export class Listing {
     // Some programs delete a file and write it anew: it is away for a moment only.
     for (const path of this.#gone.splice(0)) await this.#add(path)
     for (const path of this.#gone) this.#leaveOut(path, 'it was deleted while the directory was read')
-    const hasNoFiles = this.#entries.every(({ kind, path }) => kind === 'directory' || path === IGNORE_FILE)
-    this.isSuspectEmpty = hasNoFiles && this.#options.choice?.allowsEmpty !== true
+    this.isSuspectEmpty = !this.#hasFiles && this.#options.choice?.allowsEmpty !== true
     if (this.isSuspectEmpty && this.#hasExcluded) throw fail('source-empty', { path: this.#root })
-    return this.#entries.splice(0)
+    const encoded = this.#tree.finish()
+    if (typeof encoded === 'string') throw this.#notATree(encoded)
+    return encoded
   }
 
   /** One sentence for each entry that was left out, with the reason, and one each about the links that lead outside and a lack of files. */
@@ -114,8 +110,9 @@ export class Listing {
       const path = below === '' ? name : `${below}/${name}`
       if (!this.#addIfPlain(path)) await this.#add(path)
       const { maxFiles = Infinity } = this.#options
-      if (Math.max(this.#directories, this.#entries.length - this.#directories) > maxFiles)
+      if (Math.max(this.#directories, this.#tree.count - this.#directories) > maxFiles)
         throw fail('too-many-files', { path: this.#root, limit: maxFiles })
+      if (this.#tree.problem !== undefined) throw this.#notATree(this.#tree.problem)
     }
   }
 
@@ -126,7 +123,7 @@ export class Listing {
       const stats = this.#system.lookAt(full)
       if (!stats.isFile() || stats.size === 0n || this.#selection.excludes(path, false)) return false
       const file = this.#options.isByStamps === true ? this.files.addUnopened(full, stats) : this.files.addIfQuiet(full, stats)
-      if (file !== undefined) this.#entries.push(this.#entryOf('file', path, stats, file))
+      if (file !== undefined) this.#addEntry('file', path, stats, this.files.list.bytesAt(file))
       return file !== undefined
     } catch {
       return false // `#add` meets the error again, and knows what it means
@@ -181,26 +178,31 @@ export class Listing {
       if (file === undefined) return undefined
       // The file may have changed since `stats`.
       const { mode, mtimeNs } = this.files.list.looks.at(file) as Look
-      this.#entries.push(this.#entryOf('file', path, { mode: BigInt(mode), mtimeNs: BigInt(mtimeNs) }, file))
+      this.#addEntry('file', path, { mode: BigInt(mode), mtimeNs: BigInt(mtimeNs) }, this.files.list.bytesAt(file))
     } else if (stats.isDirectory()) {
       const names = this.#system.namesIn(full)
-      this.#entries.push(this.#entryOf('directory', path, stats, undefined))
+      this.#addEntry('directory', path, stats, 0)
       this.#directories++
       this.directories.set(full, stats.ctimeNs)
       return names
     } else if (stats.isSymbolicLink()) {
       const target = pathFromBytes(await readlink(nativePath(full), { encoding: 'buffer' }))
-      this.#entries.push({ ...this.#entryOf('symlink', path, stats, undefined), mode: 0o777, target })
+      this.#addEntry('symlink', path, { mode: 0o777n, mtimeNs: stats.mtimeNs }, 0, target)
       if (leadsOutside(path, target)) this.#outward.push(path)
     } else this.#leaveOut(path, `it is a ${stats.isSocket() ? 'socket' : stats.isFIFO() ? 'pipe' : 'device'}`)
     return []
   }
 
-  #entryOf(kind: TreeEntry['kind'], path: string, stats: Pick<BigIntStats, 'mode' | 'mtimeNs'>, file: number | undefined): ListedEntry {
-    const bytes = file === undefined ? 0 : this.files.list.lengths[file]!
-    const entry: ListedEntry = { kind, path, mode: Number(stats.mode) & 0o777, bytes, file }
+  #addEntry(kind: TreeEntry['kind'], path: string, stats: Pick<BigIntStats, 'mode' | 'mtimeNs'>, bytes: number, target?: string): void {
+    const entry: TreeEntry = { kind, path, mode: Number(stats.mode) & 0o777, bytes }
+    if (target !== undefined) entry.target = target
     if (this.#options.hasTimes) entry.modifiedAtUs = Math.max(0, Number(stats.mtimeNs / 1000n))
-    return entry
+    this.#tree.add(entry)
+    this.#hasFiles ||= kind !== 'directory' && path !== IGNORE_FILE
+  }
+
+  #notATree(reason: string): Error {
+    return fail('path-not-readable', { path: this.#root, reason })
   }
 
   #leaveOut(path: string, reason: string): void {

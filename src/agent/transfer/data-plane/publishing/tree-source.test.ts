@@ -38,8 +38,8 @@ function opened(folder: string, hasTimes: boolean = false): Promise<TreeStream> 
 }
 
 async function bytesOf(stream: TreeStream): Promise<Buffer> {
-  const parts: Uint8Array[] = []
-  for await (const part of stream.chunks) parts.push(Uint8Array.from(part))
+  const parts = [stream.tree]
+  for await (const part of stream.fileBytes) parts.push(Uint8Array.from(part))
   return Buffer.concat(parts)
 }
 
@@ -177,7 +177,7 @@ test('the place and the stamp of each file are known before its bytes are read',
   await writeFile(join(folder, 'a-b'), '')
   await writeFile(join(folder, 'c'), Buffer.alloc(100_000))
   const stream = await opened(folder)
-  const files = stream.files.paths.map((_, index) => stream.files.at(index))
+  const files = Array.from({ length: stream.files.count }, (_, index) => stream.files.at(index))
   const places = files.map(({ path, offset, bytes }) => [path, offset - stream.treeBytes, bytes])
   assert.deepEqual(places, [
     [join(folder, 'a/b'), 0, 5],
@@ -260,7 +260,7 @@ test('entries other than files, directories and links are skipped and named', as
     `${join(folder, 'pipe')} was left out: it is a pipe.`,
     `${join(folder, 'socket')} was left out: it is a socket.`,
   ])
-  assert.deepEqual(stream.files.paths, [join(folder, 'a')])
+  assert.deepEqual([stream.files.count, stream.files.pathAt(0)], [1, join(folder, 'a')])
   await bytesOf(stream)
 })
 
@@ -283,7 +283,7 @@ test('files whose system does not tell their length are read to their end', { sk
   assert.ok(!isWireError(tree))
   assert.equal(tree.find(({ path }) => path === 'boot_id')?.bytes, 37)
   assert.ok(bytes.includes(await readFile('/proc/sys/kernel/random/boot_id')))
-  assert.deepEqual(stream.files.paths, [], 'a delivery cannot rely on finding the bytes there again')
+  assert.equal(stream.files.count, 0, 'a delivery cannot rely on finding the bytes there again')
 })
 
 test('a directory that is not there is an error, and an aborted signal lets go of all files', async (t) => {
@@ -295,12 +295,12 @@ test('a directory that is not there is an error, and an aborted signal lets go o
     return links.filter((link) => link.startsWith(folder)).length
   }
   const abort = new AbortController()
-  const { chunks } = await openTree(folder, { hasTimes: false, signal: abort.signal })
+  const { fileBytes } = await openTree(folder, { hasTimes: false, signal: abort.signal })
   assert.equal(await openFiles(), 1)
   abort.abort()
   while ((await openFiles()) > 0) await new Promise(setImmediate)
   await assert.rejects(async () => {
-    for await (const _ of chunks);
+    for await (const _ of fileBytes);
   }, failsWith('cancelled'))
 })
 

@@ -1,22 +1,20 @@
 /**
- * A directory as a source: its encoded tree, then the bytes of its files in the tree's order, as one stream.
+ * A directory as a source: its encoded tree, then the bytes of its files in the tree's order.
  *
  * Others may be changing the directory: tree-source-listing.ts and tree-source-files.ts handle that.
  */
 import { createHash } from 'node:crypto'
 import { basename, resolve } from 'node:path'
-import { encodeSorted, sortTree, treeFileBytes } from '../../../../core/content/tree.ts'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
-import { fail } from '../../../base/errors.ts'
 import { untilCancelled } from '../../sources/cancel.ts'
 import type { ListedSource } from '../../sources/finished-source.ts'
 import { isSettled } from '../../sources/source-file.ts'
-import { Listing, type ListedEntry, type ListOptions } from './tree-source-listing.ts'
+import { Listing, type ListOptions } from './tree-source-listing.ts'
 
 export interface TreeStream {
   readonly totalBytes: number
   readonly treeBytes: number
-  /** The encoded tree, with which `chunks` begins. */
+  /** The encoded tree, with which the content begins. */
   readonly tree: Uint8Array
   readonly name: string
   /** When the listing began, ms since 1970. */
@@ -25,14 +23,19 @@ export interface TreeStream {
   readonly files: FileList
   /** All files and directories, for `requireFinished`. */
   readonly source: ListedSource
-  /** For each of `files`, see `marksOf` in steady-file.ts. */
+  /** For some of `files`, by their indexes: see `marksOf` in steady-file.ts. */
   readonly marks: readonly (number | undefined)[]
   /** One sentence for each entry that was left out, with the reason, and one about the links that lead outside. */
   readonly warnings: readonly string[]
   /** The same as long as nothing in the directory changes; undefined where that cannot be told, or there is a warning. */
   readonly version: string | undefined
-  /** Each part has a buffer of its own. The caller must read this or abort the signal, because files are held open until then. */
-  readonly chunks: AsyncIterable<Uint8Array>
+  /** See `ListedFiles`. */
+  readonly isInUse: boolean
+  /**
+   * The bytes after the tree. Each part has a buffer of its own. The caller must read this or abort the signal, because files are held open
+   * until then.
+   */
+  readonly fileBytes: AsyncIterable<Uint8Array>
 }
 
 /** Lists a directory and makes the stream. Errors: those of `Listing.run`; while the stream is read, path-changed. */
@@ -42,39 +45,29 @@ export async function openTree(path: string, options: ListOptions): Promise<Tree
   const listing = new Listing(root, options)
   const listed = listing.files
   try {
-    const { tree, fileBytes, order } = encode(root, await listing.run())
-    const isInOrder = order.every((file, index) => file === index)
-    const files = !listed.areAllThere ? new FileList() : isInOrder ? listed.list : listed.list.select(order)
-    for (let index = 0; index < files.count; index++) files.offsets[index] = index === 0 ? tree.length : files.endOf(index - 1)
+    const { tree, fileOrder } = await listing.run()
+    if (fileOrder !== undefined) listed.reorder(fileOrder)
+    const totalBytes = listed.list.lineUp(tree.length)
+    const files = listed.areAllThere ? listed.list : new FileList()
     const { warnings } = listing
     return {
-      totalBytes: tree.length + fileBytes,
+      totalBytes,
       treeBytes: tree.length,
       tree,
       name: basename(root),
       listedAt,
       files,
       source: { files: listed.list, directories: listing.directories, emptyAt: listing.isSuspectEmpty ? root : undefined },
-      marks: order.map((file) => listed.marks[file]),
+      marks: listed.marks,
       warnings,
       version: warnings.length > 0 || !listed.areAllThere ? undefined : versionOf(tree, files, listedAt),
-      chunks: untilCancelled(listed.read(tree, order), options.signal, async () => listed.close()),
+      isInUse: listed.isInUse,
+      fileBytes: untilCancelled(listed.read(), options.signal, async () => listed.close()),
     }
   } catch (error) {
     listed.close()
     throw error
   }
-}
-
-/** `order` has the numbers of the files in the tree's order. */
-function encode(root: string, listed: readonly ListedEntry[]): { tree: Uint8Array; fileBytes: number; order: number[] } {
-  let entries = listed
-  let tree = encodeSorted(entries)
-  if (typeof tree === 'string') tree = encodeSorted((entries = sortTree(entries)))
-  if (typeof tree === 'string') throw fail('path-not-readable', { path: root, reason: tree })
-  const order: number[] = []
-  for (const { file } of entries) if (file !== undefined) order.push(file)
-  return { tree, fileBytes: treeFileBytes(entries), order }
 }
 
 /**
@@ -83,5 +76,5 @@ function encode(root: string, listed: readonly ListedEntry[]): { tree: Uint8Arra
  */
 function versionOf(tree: Uint8Array, { count, looks }: FileList, listedAt: number): string | undefined {
   for (let index = 0; index < count; index++) if (!isSettled(looks.ctimeNsAt(index), listedAt)) return undefined
-  return createHash('sha256').update(tree).update(looks.rows(count)).digest('hex')
+  return createHash('sha256').update(tree).update(looks.rows(0, count)).digest('hex')
 }

@@ -52,6 +52,7 @@ export class Fetching {
   /** Resolves once the content is whole and synced. See `DataPlane.fetch`. */
   async fetch(ticket: Ticket, options: FetchOptions, onProgress: ProgressListener, signal: AbortSignal): Promise<CompletedTransfer> {
     const release = this.#host.store().need(ticket.swarmId)
+    if (options.orderId !== undefined) this.#host.store().looksAhead.claim(options.orderId)
     try {
       for (;;) {
         const completed = await this.#fetchInSession(ticket, options, onProgress, signal)

@@ -48,6 +48,20 @@ const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
     )
   },
 
+  async 'work ahead of an output changes nothing by itself'(pair) {
+    const { bytes, ticket, contentId } = await published(pair, 'ahead')
+    const [dest, abort] = [join(pair.directory, 'ahead-out'), new AbortController()]
+    await pair.b.lookAhead(dest, 'order')
+    const { done } = pair.b.fetch(ticket, { dest, orderId: 'order' })
+    const staging = pair.b.stageEarly(ticket.swarmId, dest, {}, abort.signal)
+    await done
+    abort.abort()
+    await staging
+    await assert.rejects(readFile(dest), { code: 'ENOENT' })
+    await pair.b.output(contentId, dest, {})
+    assert.deepEqual(await readFile(dest), bytes)
+  },
+
   async 'an output replaces a file only when it is told to, and never a directory'(pair) {
     const { bytes, contentId } = await published(pair, 'new')
     const dest = join(pair.directory, 'taken')

@@ -4,8 +4,8 @@
  */
 import { statSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
-import { averageChunkBytes, buildSealed, decodeTree, type Manifest, type TreeEntry } from '../../../../core/content/index.ts'
-import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
+import { averageChunkBytes, buildSealed, type Manifest } from '../../../../core/content/index.ts'
+import { Tree, TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import { equalBytes } from '../../../../core/lib/bytes.ts'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
@@ -70,9 +70,11 @@ export class UploadSource {
 
   /** The number that the option max-directory-files limits: of files and links, or of directories if those are more. */
   countFiles(): number {
-    const entries = this.isTree ? (decodeTree(this.#listed.tree) as TreeEntry[]) : []
-    const directories = entries.filter(({ kind }) => kind === 'directory').length
-    return Math.max(directories, entries.length - directories)
+    if (!this.isTree) return 0
+    const tree = Tree.read(this.#listed.tree) as Tree
+    let directories = 0
+    for (let index = 0; index < tree.count; index++) if (tree.kindAt(index) === 'directory') directories++
+    return Math.max(directories, tree.count - directories)
   }
 
   /** Reads and cuts the source at the first call. Errors: path-changed, path-not-readable, cancelled. */
@@ -125,7 +127,14 @@ export class UploadSource {
 }
 
 async function streamOf(path: string, isTree: boolean, options: SourceOptions): Promise<Stream> {
-  if (isTree) return { ...(await openTree(path, options)), mediaType: TREE_MEDIA_TYPE }
+  if (isTree) {
+    const { fileBytes, ...listed } = await openTree(path, options)
+    const chunks = async function* (): AsyncGenerator<Uint8Array, void> {
+      yield listed.tree
+      yield* fileBytes
+    }
+    return { ...listed, chunks: chunks(), mediaType: TREE_MEDIA_TYPE }
+  }
   const { totalBytes, files, ...file } = await openFileSource(path, options.signal)
   if (totalBytes === undefined)
     throw fail('path-not-readable', { path, reason: 'it is large, and its file system does not report its size' })

@@ -4,7 +4,7 @@
  *
  * Git cannot hold a path that leads out of its directory. So a listing with one is refused whole, unlike one of S3.
  */
-import { encodeSorted, sortTree, type TreeEntry } from '../../../../core/content/tree.ts'
+import { sortTree, tryEncodeTree, type TreeEntry } from '../../../../core/content/tree.ts'
 import { fail } from '../../../base/errors.ts'
 import { MAX_RULES_CHARACTERS } from '../../../base/source-choice.ts'
 import { ruleFor } from '../s3/archived.ts'
@@ -45,7 +45,7 @@ export async function listHub(api: HubApi, source: HubSource): Promise<HubListin
       (object) => ({ kind: 'file', path: object.key.slice(prefix.length), mode: FILE_MODE, bytes: object.bytes, object }) as const,
     ),
   ])
-  const tree = encodeSorted(sorted)
+  const tree = tryEncodeTree(sorted)
   if (typeof tree === 'string') throw api.failed(`its listing cannot be a directory: ${quoted(tree)}`)
   const taken = new Set(chosen)
   const others = below.flatMap((entry) => (taken.has(entry) ? [] : entry.path.slice(prefix.length)))

@@ -52,20 +52,28 @@ async function writeTree(
   files: Readonly<Record<string, Uint8Array>> = FILES,
 ): Promise<void> {
   const handover = new Handover(content)
+  const staged = listOf(sample, out, files, '.new')
   let end = sample.bytes.length
   for (const [name, bytes] of Object.entries(files).toReversed()) {
     end -= bytes.length
     fs.mkdirSync(join(out, 'c'), { recursive: true })
     fs.writeFileSync(join(out, `${name}.new`), await content.readBytes(end, bytes.length))
-    await handover.liesAt(join(out, `${name}.new`), end, bytes.length)
+    await handover.liesIn(staged, end)
   }
-  let at = sample.manifest.treeBytes
-  for (const [name, bytes] of Object.entries(files)) {
-    fs.renameSync(join(out, `${name}.new`), join(out, name))
-    await handover.liesAt(join(out, name), at, bytes.length)
-    at += bytes.length
-  }
+  for (const name of Object.keys(files)) fs.renameSync(join(out, `${name}.new`), join(out, name))
+  await handover.liesIn(listOf(sample, out, files), 0)
   await handover.end(out)
+}
+
+/** The files of a sample below `out`, with the stamps of those that exist. */
+function listOf(sample: Sample, out: string, files: Readonly<Record<string, Uint8Array>>, suffix: string = ''): FileList {
+  const list = new FileList()
+  for (const [name, { length }] of Object.entries(files)) {
+    const path = join(out, name + suffix)
+    if (length > 0) list.looks.set(list.add(path, 0, length), fs.statSync(path, { bigint: true, throwIfNoEntry: false }))
+  }
+  list.lineUp(sample.manifest.treeBytes)
+  return list
 }
 
 async function isReadable(store: Store, { manifest, bytes }: Sample): Promise<boolean> {
@@ -240,18 +248,17 @@ test('a directory is written where the disk has hardly more room than its own si
   const { store } = await openSample(context, join(disk, 'data'))
   const content = (await put(store, sample)) as Content
   const handover = new Handover(content)
+  const staged = listOf(sample, disk, files, '.new')
   let end = sample.bytes.length
   for (const name of names.toReversed()) {
     end -= 4 * 1024 * 1024
     fs.writeFileSync(join(disk, `${name}.new`), await content.readBytes(end, 4 * 1024 * 1024))
-    await handover.liesAt(join(disk, `${name}.new`), end, 4 * 1024 * 1024)
+    await handover.liesIn(staged, end)
     assert.ok(await isReadable(store, sample), 'others can go on fetching it')
   }
-  for (const [index, name] of names.entries()) {
-    fs.renameSync(join(disk, `${name}.new`), join(disk, name))
-    await handover.liesAt(join(disk, name), end + index * 4 * 1024 * 1024, 4 * 1024 * 1024)
-    assert.ok(await isReadable(store, sample), 'also after a rename')
-  }
+  for (const name of names) fs.renameSync(join(disk, `${name}.new`), join(disk, name))
+  await handover.liesIn(listOf(sample, disk, files), 0)
+  assert.ok(await isReadable(store, sample), 'also after the renames')
   await handover.end(disk)
   for (const name of names) assert.ok(fs.readFileSync(join(disk, name)).equals(files[name] as Uint8Array))
   assert.ok(await isReadable(store, sample))

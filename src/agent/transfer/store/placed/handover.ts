@@ -12,15 +12,13 @@ import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { errorCode } from '../../../../core/lib/unknown-values.ts'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
-import type { Stamp } from '../../../../outputs/disk/look.ts'
-import { fileStampOf } from '../../../../outputs/disk/looks.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { syncDirectory } from '../../../../outputs/disk/directory.ts'
 import { cloneFile, closeFile, hasOtherNames, openFile, replaceFile, shortenFile, syncFile } from '../disk/files.ts'
 import { freeBytes, freeingLater, isSameDisk, writableBytes } from '../space/free-space.ts'
 import type { ContentState } from '../content-state.ts'
 import type { OutputSource } from '../store-output.ts'
-import { isWhole, lookAtFile, Placement, realPathIn } from './placement.ts'
+import { isWhole, Placement, realPathIn } from './placement.ts'
 import { savePlacements } from './places-file.ts'
 
 /** On a tight disk, the store's copy is truncated in steps of at least this size. */
@@ -29,26 +27,21 @@ const CUT_BYTES = 4 * 1024 * 1024
 const MAX_PLACEMENTS = 4
 
 /** Hands the store's copy of one content over to one output. */
-export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'liesAt' | 'staysIn' | 'roomAt'> {
+export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'liesIn' | 'roomAt'> {
   readonly #content: ContentState
   readonly #places: string
-  /** The written files, in the order in which they were told. */
+  /** The files that were told last. */
   #files: FileList = new FileList()
-  /** The first files have stayed from an earlier delivery, and are in the content's order. This many of them lie before `#start`. */
-  #staying = 0
-  /** The index of each of the others, by the offset of its end. */
-  readonly #endingAt: Map<number, number> = new Map()
-  readonly #directories: Map<string, Promise<string>> = new Map()
-  /** The written files hold all bytes from this offset on. */
-  #start: number
+  /** From this index on, they are written and follow each other to the content's end. */
+  #first = 0
+  /** The length that the store's copy was truncated to. */
+  #cutAt: number | undefined
   #isTight: boolean | undefined
-  #isCut = false
   #isSettled = false
 
   constructor(content: ContentState) {
     this.#content = content
     this.#places = join(content.directory, 'places')
-    this.#start = content.totalBytes ?? 0
   }
 
   async cloneTo(path: string): Promise<boolean> {
@@ -63,7 +56,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     const bytes = content.totalBytes ?? 0
     if (content.placedAt !== undefined || !content.loans.isEmpty || content.isPinned || bytes === 0) return false
     if (!(await isSameDisk(content.path, dirname(path)))) return false
-    const real = await this.#real(path)
+    const real = await realPathIn(new Map(), path)
     const fd = await openFile(content.path, 'r+')
     let placement: Placement
     try {
@@ -93,23 +86,19 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     return true
   }
 
-  async liesAt(path: string, offset: number, bytes: number, stamp?: Stamp): Promise<void> {
-    if (bytes === 0 || this.#isSettled || this.#content.isPinned) return
-    const real = stamp === undefined ? await this.#real(path) : path
-    const look = stamp === undefined ? await lookAtFile(real) : fileStampOf(stamp)
-    if (look === undefined) return // the file belongs to the machine, and somebody has removed it already
-    const index = this.#endingAt.get(offset + bytes) ?? this.#files.add(real, offset, bytes)
-    this.#files.paths[index] = real
-    this.#files.looks.setFile(index, look)
-    this.#endingAt.set(offset + bytes, index)
-    if (this.#isCut) this.#content.load().placements[0]?.renamed(offset, real)
-    if (this.#isTight !== false) await this.#cut()
-  }
-
-  staysIn(files: FileList): void {
-    if (this.#isSettled || this.#content.isPinned) return
-    this.#files = files.select(files.nonEmpty())
-    this.#staying = this.#files.count
+  async liesIn(files: FileList, start: number): Promise<void> {
+    const content = this.#content
+    if (this.#isSettled || content.isPinned) return
+    if (files !== this.#files) [this.#files, this.#first] = [files, files.count]
+    const totalBytes = content.totalBytes ?? 0
+    let from = this.#first < files.count ? files.offsetAt(this.#first) : totalBytes
+    while (this.#first > 0 && files.endOf(this.#first - 1) === from && files.offsetAt(this.#first - 1) >= start)
+      from = files.offsetAt(--this.#first)
+    const mayCut = (content.placedAt === undefined || this.#cutAt !== undefined) && (this.#cutAt ?? totalBytes) - from >= CUT_BYTES
+    const isCutting = mayCut && (this.#isTight ??= await this.#isDiskTight())
+    if (isCutting) this.#cutAt = from
+    if (this.#cutAt !== undefined) content.load().placements = [new Placement(files, new Map(), this.#cutAt)]
+    if (isCutting) await fs.promises.truncate(content.path, from)
   }
 
   async roomAt(path: string): Promise<number> {
@@ -119,12 +108,11 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
   }
 
   /** Ends a successful output: drops the store's copy if the files hold all of it. `at` is the destination. */
-  async end(at: string): Promise<void> {
+  async end(at: string, files: FileList = this.#files): Promise<void> {
     const content = this.#content
-    const files = this.#filesFrom(0)
     const { placements, manifest } = content.load()
-    if (this.#isSettled || files.offsets[0] !== manifest.treeBytes || !isWhole(files, content.totalBytes ?? 0)) return
-    const others = this.#isCut ? [] : placements.filter((placement) => placement.files.paths[0] !== files.paths[0])
+    if (this.#isSettled || !isWhole(files, content.totalBytes ?? 0) || files.offsetAt(0) !== manifest.treeBytes) return
+    const others = this.#cutAt === undefined ? placements.filter((placement) => placement.files.pathAt(0) !== files.pathAt(0)) : []
     const all = [new Placement(files), ...others].slice(0, MAX_PLACEMENTS)
     await savePlacements(this.#places, all)
     // A directory's tree would have to be copied, and a tight disk may have no room for that.
@@ -135,10 +123,10 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
 
   /** Ends an output whose placements are not saved. The chunks that were truncated from the store's copy count as missing. */
   async giveUp(): Promise<void> {
-    if (!this.#isCut) return
+    if (this.#cutAt === undefined) return
     const content = this.#content
     const files = content.load()
-    const first = files.manifest.chunkAt(files.placements[0]?.start ?? 0)
+    const first = files.manifest.chunkAt(this.#cutAt)
     const cut = Array.from({ length: files.manifest.knownChunks - first }, (_, index) => first + index)
     // They must be gone before the placements are, or a reader would get zeros for them.
     const dropping = content.drop(cut.filter((chunk) => files.have.has(chunk) && !content.loans.has(chunk, 1)))
@@ -146,40 +134,10 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     await Promise.all([dropping, fs.promises.truncate(content.path, content.totalBytes ?? 0)])
   }
 
-  /** If the disk cannot hold both, truncates the store's copy by the part that the files hold. */
-  async #cut(): Promise<void> {
-    const content = this.#content
-    const files = content.load()
-    for (;;) {
-      const isStaying = this.#staying > 0 && this.#files.endOf(this.#staying - 1) === this.#start
-      const next = isStaying ? --this.#staying : this.#endingAt.get(this.#start)
-      if (next === undefined) break
-      this.#start = this.#files.offsets[next]!
-    }
-    const from = this.#isCut ? (files.placements[0]?.start ?? 0) : (content.totalBytes ?? 0)
-    if ((content.placedAt !== undefined && !this.#isCut) || from - this.#start < CUT_BYTES) return
-    this.#isTight ??= await this.#isDiskTight()
-    if (!this.#isTight) return
-    this.#isCut = true
-    files.placements = [new Placement(this.#filesFrom(this.#start))]
-    await fs.promises.truncate(content.path, this.#start)
-  }
-
-  /** The files from an offset on, in the content's order. */
-  #filesFrom(start: number): FileList {
-    const { offsets } = this.#files
-    return this.#files.select([...offsets.keys()].filter((index) => offsets[index]! >= start).sort((a, b) => offsets[a]! - offsets[b]!))
-  }
-
   async #isDiskTight(): Promise<boolean> {
-    const [first] = this.#files.paths
-    if (first === undefined || hasOtherNames(this.#content.path) || !(await isSameDisk(this.#content.path, first))) return false
+    const written = this.#files.pathAt(this.#first)
+    if (hasOtherNames(this.#content.path) || !(await isSameDisk(this.#content.path, written))) return false
     return (await freeBytes(this.#content.path)) < (this.#content.totalBytes ?? 0)
-  }
-
-  /** The real path, with any alias of an open directory resolved. */
-  #real(path: string): Promise<string> {
-    return realPathIn(this.#directories, path)
   }
 }
 

@@ -19,9 +19,13 @@ export class HeldFiles {
     this.#maxCount = maxCount
   }
 
+  hasRoomFor(count: number): boolean {
+    return this.#count + count <= this.#maxCount
+  }
+
   /** Counts `count` more files. Returns false, and counts nothing, if they exceed the limit. */
   take(count: number): boolean {
-    if (this.#count + count > this.#maxCount) return false
+    if (!this.hasRoomFor(count)) return false
     this.#count += count
     return true
   }

@@ -20,45 +20,52 @@ const MAX_ALWAYS_HELD_FILES = 1024
  * meanwhile. Undefined if one is gone or they are too many: then the store needs a copy.
  */
 export function openSource(path: string, files: FileList): Promise<PlacedSource | undefined> {
-  const indexes = files.nonEmpty()
-  return hold(path, files, indexes, indexes)
+  if (!heldFiles.hasRoomFor(files.count)) return Promise.resolve(undefined)
+  // The caller's list keeps the stamps of the listing.
+  const sent = files.select(files.nonEmpty())
+  return hold(path, sent, sent.nonEmpty(), (index, stats) => {
+    sent.looks.set(index, stats)
+    return true
+  })
 }
 
 /**
- * As `openSource`, for a directory whose files were not opened when it was listed. Of many files only some are held: those at the indexes
- * `changed`, because they are the likeliest to change again.
+ * As `openSource`, for a directory. Of many files only those at the indexes `changed` are held, because they are the likeliest to change
+ * again. Undefined also if one of those was replaced since its listing. None of the files is empty.
  */
 export async function placeSource(path: string, files: FileList, changed: readonly number[]): Promise<PlacedSource | undefined> {
   if (files.count <= MAX_ALWAYS_HELD_FILES) return openSource(path, files)
   const real = await realPath(path).catch(() => undefined)
   if (real === undefined) return undefined
   const [given, prefix] = [join(resolve(path), '/'), join(real, '/')]
-  for (const [index, name] of given === prefix ? [] : files.paths.entries())
-    if (name.startsWith(given)) files.paths[index] = prefix + name.slice(given.length)
-  return hold(path, files, files.nonEmpty(), changed)
+  if (given !== prefix) files.renameAll((name) => (name.startsWith(given) ? prefix + name.slice(given.length) : name))
+  return hold(path, files, changed, (index, { ino }) => ino === files.looks.stampAt(index).ino)
 }
 
-/** Places the files at the indexes `sent`. Those of them that are `held` are opened, and get their real paths and their present looks. */
-async function hold(path: string, all: FileList, sent: readonly number[], held: readonly number[]): Promise<PlacedSource | undefined> {
-  if (sent.length === 0 || !heldFiles.take(held.length)) return undefined
-  const files = all.select(sent)
+/** Places the files. Those at the indexes `held` are opened, and get their real paths. `accept` is asked for each. */
+async function hold(
+  path: string,
+  files: FileList,
+  held: readonly number[],
+  accept: (index: number, stats: fs.BigIntStats) => boolean,
+): Promise<PlacedSource | undefined> {
+  if (files.count === 0 || !heldFiles.take(held.length)) return undefined
   const directories = new Map<string, Promise<string>>()
   const fds = new Map<number, number>()
   const placement = new Placement(files, fds)
-  const isHeld = new Set(held)
-  for (const [index, listed] of sent.entries()) {
-    if (!isHeld.has(listed)) continue
-    const name = files.paths[index]!
+  const renamed = new Map<number, string>()
+  for (const index of held) {
+    const name = files.pathAt(index)
     const real = await (files.count === 1 ? realPath(name) : realPathIn(directories, name)).catch(() => undefined)
     const fd = real === undefined ? undefined : await openPlaced(real)
-    if (real === undefined || fd === undefined) {
+    if (fd !== undefined) fds.set(index, fd)
+    if (real === undefined || fd === undefined || !accept(index, fs.fstatSync(fd, { bigint: true }))) {
       heldFiles.giveBack(held.length - fds.size)
       placement.letGo()
       return undefined
     }
-    fds.set(index, fd)
-    files.paths[index] = real
-    files.looks.set(index, fs.fstatSync(fd, { bigint: true }))
+    if (real !== name) renamed.set(index, real)
   }
+  if (renamed.size > 0) files.renameAll((name, index) => renamed.get(index) ?? name)
   return { path, placement }
 }

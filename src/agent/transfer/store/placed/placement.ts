@@ -13,7 +13,7 @@ import { lookAtAll, MIN_BATCH_ENTRIES, type RunBatch } from '../../../../outputs
 import type { FileList } from '../../../../outputs/disk/file-list.ts'
 import { Looks } from '../../../../outputs/disk/looks.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
-import { lastAtMost } from '../../../../core/lib/bisect.ts'
+import { isTurnDue } from '../../../../outputs/parallel.ts'
 import { closeFile, openFile, readFully } from '../disk/files.ts'
 import { READ_FLAGS, type FileRange } from '../disk/file-ranges.ts'
 import { heldFiles } from './held-files.ts'
@@ -26,30 +26,22 @@ const MIN_BATCHED_READS = 4
 export class Placement {
   /** Their looks are as they were when the files last had the right bytes. */
   readonly files: FileList
+  /** The offset of a file's first byte. Earlier bytes are in the store. */
+  readonly start: number
   readonly #fds: Map<number, number>
 
   /**
-   * `files` in the content's order, without a gap and without empty ones; at least one.
+   * `files` in the content's order, without empty ones, and from `start` on without a gap; at least one.
    * `fds` has the descriptors that a sender holds open, by the files' indexes.
    */
-  constructor(files: FileList, fds: Map<number, number> = new Map()) {
+  constructor(files: FileList, fds: Map<number, number> = new Map(), start: number = files.offsetAt(0)) {
     this.files = files
+    this.start = start
     this.#fds = fds
-  }
-
-  /** The offset of the first file's bytes. Earlier bytes are in the store. */
-  get start(): number {
-    return this.files.offsets[0] ?? 0
   }
 
   fdOf(index: number): number | undefined {
     return this.#fds.get(index)
-  }
-
-  /** Notes the new path of the file that begins at an offset, if it is one of these. */
-  renamed(offset: number, path: string): void {
-    const index = lastAtMost(this.files.offsets, offset)
-    if (this.files.offsets[index] === offset) this.files.paths[index] = path
   }
 
   /** Closes the files that were held open. */
@@ -89,13 +81,10 @@ export class Placement {
   rangesOf(offset: number, length: number): FileRange[] {
     const { files } = this
     const ranges: FileRange[] = []
-    for (
-      let index = lastAtMost(this.files.offsets, offset), at = Math.max(offset, this.start);
-      at < offset + length && index < files.count;
-      index++
-    ) {
+    let at = Math.max(offset, this.start)
+    for (let index = files.indexAt(at); at < offset + length && index < files.count; index++) {
       const bytes = Math.min(offset + length, files.endOf(index)) - at
-      ranges.push({ path: files.paths[index]!, fd: this.#fds.get(index), position: at - files.offsets[index]!, bytes })
+      ranges.push({ path: files.pathAt(index), fd: this.#fds.get(index), position: at - files.offsetAt(index), bytes })
       at += bytes
     }
     return ranges
@@ -137,13 +126,24 @@ export async function realPathIn(directories: Map<string, Promise<string>>, path
   return join(await real, basename(path))
 }
 
+/** Gives files that are no links their real paths. */
+export async function makePathsReal(files: FileList): Promise<void> {
+  const real = new Map<string, string>()
+  for (let index = 0; index < files.count; index++) {
+    if (isTurnDue(index)) await new Promise(setImmediate)
+    const directory = dirname(files.pathAt(index))
+    if (!real.has(directory)) real.set(directory, await realPath(directory))
+  }
+  if ([...real].some(([given, found]) => given !== found)) files.renameAll((path) => join(real.get(dirname(path))!, basename(path)))
+}
+
 /** Looks at files. `changed` has the indexes of those that were written to, replaced or removed since their own looks were taken. */
-export async function findChanged(files: FileList, runBatch: RunBatch): Promise<{ looks: Looks; changed: number[] }> {
-  const { paths } = files
-  const isFew = paths.length < MIN_BATCH_ENTRIES
-  const looks = isFew ? new Looks(paths.length) : await lookAtAll(runBatch, { prefix: '', shown: dirname(paths[0]!) }, paths)
-  if (isFew) await Promise.all(paths.map(async (path, index) => looks.set(index, await lookAtFile(path))))
-  return { looks, changed: [...paths.keys()].filter((index) => !looks.isUntouched(index, files.looks, index)) }
+export async function findChanged(files: FileList, runBatch: RunBatch): Promise<{ looks: Looks; changed: number[]; tookMs: number }> {
+  const begunAt = performance.now()
+  const isFew = files.count < MIN_BATCH_ENTRIES
+  const looks = isFew ? new Looks(files.count) : await lookAtAll(runBatch, { prefix: '', shown: dirname(files.pathAt(0)) }, files)
+  if (isFew) await Promise.all(files.where(() => true).map(async (index) => looks.set(index, await lookAtFile(files.pathAt(index)))))
+  return { looks, changed: files.where((index) => !looks.isUntouched(index, files.looks, index)), tookMs: performance.now() - begunAt }
 }
 
 /** The status of a regular file. Undefined for any other entry, and when stat fails. */
@@ -154,7 +154,7 @@ export async function lookAtFile(path: string): Promise<fs.BigIntStats | undefin
 
 /** Whether the files follow each other to the end of the content. */
 export function isWhole(files: FileList, totalBytes: number): boolean {
-  for (let index = 1; index < files.count; index++) if (files.offsets[index] !== files.endOf(index - 1)) return false
+  for (let index = 1; index < files.count; index++) if (files.offsetAt(index) !== files.endOf(index - 1)) return false
   return files.count > 0 && files.endOf(files.count - 1) === totalBytes
 }
 

@@ -32,7 +32,7 @@ export async function fetchAndPreview(content: OrderContent): Promise<Fetched> {
 async function previewFor(parts: ReceivingParts, record: InboundRecord, content: Sealed): Promise<Outcome> {
   const prints = await readFingerprints(parts, content)
   const { path, dest, request } = await chooseDestination(parts, record, prints.treeBytes > 0)
-  await checkShared(path, record.steps?.shared ?? [], prints.entries)
+  await checkShared(path, record.steps?.shared ?? [], prints.tree ?? [])
   const { attributes } = record
   const host = { ...(await previewHostOf(parts.dataPlane, parts.dataDirectory)), records: deliveredRecords(parts) }
   try {

@@ -1,16 +1,19 @@
 /** A plain delivery: it writes the content to its destination, and then runs its hook if it has one. */
 import { fail, serialiseError } from '../../../../base/errors.ts'
+import type { ReleasePlace } from '../../../releases/releases.ts'
 import type { OrderContent } from '../order-content.ts'
 import type { OrderKind, Outcome } from '../order-kind.ts'
 
 export function plainKind(content: OrderContent): OrderKind {
   const { dataPlane, writes } = content.parts
-  let dest: string | undefined
+  let dest: ReleasePlace | undefined
   return {
-    prepare: async () => (dest = await content.checkRoom()),
+    prepare: async () => (dest = await content.checkRoom()).path,
     async fetch() {
       // A directory that is replaced whole is written anew, so no file at the destination stays.
-      const { contentId } = await content.fetch({ dest: content.record.placing?.replace === true ? undefined : dest })
+      const fetching = content.fetch({ dest: content.record.placing?.replace === true ? undefined : dest?.path })
+      if (dest !== undefined) content.stageEarly(dest)
+      const { contentId } = await fetching
       const writesAtFetch = writes.count
       const place = await content.resolve()
       return {

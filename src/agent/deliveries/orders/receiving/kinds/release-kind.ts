@@ -1,5 +1,5 @@
 /** A release: it is staged in a folder of its own before its turn, so that the final step is only the switch. docs/specs/18-releases.md. */
-import { decodeTree, TREE_MEDIA_TYPE } from '../../../../../core/content/tree.ts'
+import { Tree, TREE_MEDIA_TYPE } from '../../../../../core/content/tree.ts'
 import { isWireError } from '../../../../../core/wire/wire-error.ts'
 import { findTreeBytes } from '../../../../../outputs/tree-bytes.ts'
 import { fail, serialiseError } from '../../../../base/errors.ts'
@@ -12,7 +12,7 @@ import type { Fetched, FinalStep, OrderKind, Outcome } from '../order-kind.ts'
 const READ_BYTES = 4 * 1024 * 1024
 
 export function releaseKind(content: OrderContent): OrderKind {
-  return { prepare: () => content.checkRoom(), fetch: () => fetchAndStage(content), abandon: () => abandon(content) }
+  return { prepare: async () => (await content.checkRoom()).path, fetch: () => fetchAndStage(content), abandon: () => abandon(content) }
 }
 
 export async function fetchAndStage(content: OrderContent): Promise<Fetched> {
@@ -71,12 +71,11 @@ function samplesOf({ parts }: OrderContent, { contentId, isTree }: ReleaseOrder,
   }
   return async function* (path) {
     if (!isTree) return
-    let offset = await findTreeBytes({ readBytes }, totalBytes)
-    const tree = decodeTree(await readBytes(0, offset))
+    const tree = Tree.read(await readBytes(0, await findTreeBytes({ readBytes }, totalBytes)))
     if (isWireError(tree)) throw fail('content-damaged', { id: contentId, reason: tree.message })
-    for (const entry of tree) {
-      if (entry.path === path || entry.path.startsWith(`${path}/`)) yield { ...entry, pieces: piecesOf(offset, offset + entry.bytes) }
-      offset += entry.bytes
-    }
+    const first = tree.indexOf(path)
+    if (first === undefined) return
+    for (let index = first; index < tree.endOf(first); index++)
+      yield { ...tree.at(index), pieces: piecesOf(tree.offsetAt(index), tree.offsetAt(index + 1)) }
   }
 }

@@ -1,0 +1,127 @@
+/** An output takes the files that were staged while they arrived, and has the same result without them. */
+import assert from 'node:assert/strict'
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { MIN_BATCH_ENTRIES } from './disk/file-batches.ts'
+import { EarlyStage } from './early-stage.ts'
+import { writeOutput, type OutputOptions } from './output.ts'
+import { mount, SampleHost, temporaryDirectory, treeOf, type Files } from './testing/sample-source.ts'
+
+const TEXTS = Object.fromEntries(Array.from({ length: 2 * MIN_BATCH_ENTRIES }, (_, index) => [`d${index % 3}/${index}`, `text ${index}`]))
+const FILES: Files = { ...TEXTS, link: { target: 'd0' }, top: 'top', z: 'z'.repeat(5_000_000) }
+const COUNT = Object.keys(FILES).length
+
+function makeBed(context: TestContext) {
+  const root = temporaryDirectory(context)
+  const [site, host] = [join(root, 'site'), new SampleHost(temporaryDirectory(context))]
+  /** The last file's bytes arrive with `finish`. */
+  function begin(options: OutputOptions = {}, freeBytes: number = Infinity) {
+    const whole = treeOf(FILES)
+    const { id, totalBytes, treeBytes } = whole
+    let [finish, stop, onWaiting] = [(): void => undefined, (): void => undefined, (): void => undefined]
+    const rest = new Promise<void>((resolve, reject) => ([finish, stop] = [resolve, () => reject(new Error('stopped'))]))
+    rest.catch(() => undefined) // No read may be waiting.
+    const waiting = new Promise<void>((resolve) => (onWaiting = resolve))
+    const readBytes = async (offset: number, length: number): Promise<Uint8Array> => {
+      if (offset + length === totalBytes) {
+        onWaiting()
+        await rest
+      }
+      return whole.readBytes(offset, length)
+    }
+    const no = async (): Promise<boolean> => false
+    const source = { id, totalBytes, treeBytes, readBytes, stop, rangeId: () => undefined, cloneTo: no, giveTo: no }
+    const stage = new EarlyStage({ ...source, roomAt: async () => freeBytes }, site, { overwrite: true, ...options }, host)
+    return { stage, waiting, finish }
+  }
+  /** Returns whether the output has read any bytes itself. */
+  async function output(stage: EarlyStage, options: OutputOptions = {}): Promise<boolean> {
+    const source = treeOf(FILES)
+    const { files } = await writeOutput(source, site, { overwrite: true, ...options }, host, stage)
+    assert.equal(files.written, COUNT)
+    for (const [path, text] of Object.entries(FILES))
+      if (typeof text === 'string') assert.ok(fs.readFileSync(join(site, path), 'utf8') === text, path)
+    assert.deepEqual([...host.asides], [])
+    return source.readBytesCount > 0
+  }
+  const staged = (path: string): string => join([...host.asides][0]!, path)
+  return { root, site, host, begin, output, staged }
+}
+
+test('files are written out of sight before the last ones have come, at a missing or an empty destination', async (context) => {
+  for (const exists of [false, true]) {
+    const bed = makeBed(context)
+    if (exists) fs.mkdirSync(bed.site)
+    const { stage, waiting, finish } = bed.begin()
+    await waiting
+    assert.equal(fs.readFileSync(bed.staged(exists ? 'd1/1' : 'site/d1/1'), 'utf8'), 'text 1')
+    assert.match(fs.readdirSync(exists ? bed.site : bed.root).join(), /^\.polycast-[0-9a-f]{8}$/)
+    finish()
+    assert.equal(await bed.output(stage), false)
+    const again = treeOf(FILES)
+    assert.deepEqual(
+      [(await writeOutput(again, bed.site, { overwrite: true }, bed.host)).files.unchanged, again.readBytesCount],
+      [COUNT, 0],
+    )
+  }
+})
+
+test('a stage that is stopped leaves nothing', async (context) => {
+  const bed = makeBed(context)
+  const { stage, waiting } = bed.begin()
+  await waiting
+  stage.stop()
+  await stage.ended
+  assert.deepEqual([fs.readdirSync(bed.root), [...bed.host.asides]], [[], []])
+  assert.equal(await bed.output(stage), true)
+})
+
+test('nothing is staged on a tight disk, or at a destination with files', async (context) => {
+  const bed = makeBed(context)
+  await bed.begin({}, 9_000_000).stage.ended
+  fs.mkdirSync(bed.site)
+  fs.writeFileSync(join(bed.site, 'mine'), '')
+  await bed.begin().stage.ended
+})
+
+test('an output writes anew if the order, the destination or the staged files have changed', async (context) => {
+  const changes: Record<string, (bed: ReturnType<typeof makeBed>) => OutputOptions | void> = {
+    order: () => ({ placing: { mode: '0600' } }),
+    destination: ({ site }) => void fs.mkdirSync(join(site, 'd0'), { recursive: true }),
+    removed: ({ staged }) => fs.rmSync(staged('site/d1/1')),
+    edited: ({ staged }) => fs.appendFileSync(staged('site/top'), '!'),
+    link: ({ staged }) => fs.rmSync(staged('site/link')),
+    nothing: () => undefined,
+  }
+  for (const [name, change] of Object.entries(changes)) {
+    const bed = makeBed(context)
+    const { stage, finish } = bed.begin()
+    finish()
+    await stage.tree()
+    const now = context.mock.method(performance, 'now', () => Infinity)
+    assert.equal(await bed.output(stage, change(bed) ?? {}), name !== 'nothing', name)
+    now.mock.restore()
+  }
+})
+
+test('an output to the directory above does not take the stage for files of the machine', async (context) => {
+  const bed = makeBed(context)
+  const { stage, waiting } = bed.begin()
+  await waiting
+  const placing = { delete: true, maxDelete: '0' }
+  assert.equal((await writeOutput(treeOf({ other: 'x' }), bed.root, { overwrite: true, placing }, bed.host)).files.removed, 0)
+  assert.equal(await bed.output(stage), true)
+})
+
+test('a disk that fills up ends the stage, and the output says so', async (context) => {
+  const bed = makeBed(context)
+  fs.mkdirSync(bed.site)
+  if (!mount(context, bed.site, '-t', 'tmpfs', '-o', 'size=2m', 'tmpfs')) return
+  const { stage, finish } = bed.begin()
+  finish()
+  await assert.rejects(stage.ended, /ENOSPC/)
+  assert.deepEqual(fs.readdirSync(bed.site), [])
+  await assert.rejects(bed.output(stage), /ENOSPC/)
+  assert.deepEqual(fs.readdirSync(bed.site), [])
+})

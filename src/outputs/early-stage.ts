@@ -1,0 +1,151 @@
+/**
+ * Stages a directory while its content still arrives, if the destination is missing or empty. Nothing at such a destination depends on the
+ * content's bytes, so the plan is known as soon as the tree is.
+ *
+ * The output makes its own plan later, and takes the staged entries only if that is the same. So an early stage decides nothing: whenever
+ * it fails or is dropped, the output does all the work itself, and reports the errors.
+ */
+import { resolve } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import type { Tree } from '../core/content/tree.ts'
+import { isWithin, namesIn } from './disk/directory.ts'
+import { lookAt } from './disk/look.ts'
+import { shownPath, type Job, type OutputHost, type Step } from './job.ts'
+import { atDestination, readTree, withJob, type Destination, type OutputOptions } from './open-job.ts'
+import type { OutputSource } from './output-source.ts'
+import { checkRoom } from './phases/needed-room.ts'
+import { checkFeasible, makePlan } from './phases/plan.ts'
+import { Staging } from './phases/staging.ts'
+import { outputTurns } from './place-turns.ts'
+
+/** A content whose `readBytes` waits for the bytes. */
+export interface ArrivingSource extends OutputSource {
+  roomAt(path: string): Promise<number>
+  /** Makes all reads reject, also those that wait. */
+  stop(): void
+}
+
+interface Staged {
+  readonly job: Job
+  readonly tree: Tree | undefined
+  readonly steps: readonly Step[]
+  readonly staging: Staging
+}
+
+/** An entry may take this much room besides its bytes. */
+const BLOCK_BYTES = 4096
+/** Files that have been staged for longer are looked at again before they are taken. A cleaner may have removed some. */
+const MAX_UNCHECKED_MS = 10_000
+
+export class EarlyStage {
+  /** The stages that have had their turn, with the real paths of their destinations. */
+  static readonly #begun: Map<EarlyStage, string> = new Map()
+  /** Resolves once nothing of it is left beside the destination. Rejects with its error, unless it was stopped. */
+  readonly ended: Promise<void>
+  readonly #source: ArrivingSource
+  readonly #staged: Promise<Staged | undefined>
+  readonly #begunAt: number = performance.now()
+  #isStopped = false
+  #isTaken = false
+  #letGo: () => void = () => undefined
+
+  constructor(source: ArrivingSource, dest: string, options: OutputOptions, host: OutputHost) {
+    let onStaged: (staged: Staged | undefined) => void
+    this.#source = source
+    this.#staged = new Promise((settle) => (onStaged = settle))
+    const keep = async (staged: Staged): Promise<void> => {
+      onStaged(staged)
+      if (!this.#isStopped) await new Promise<void>((letGo) => (this.#letGo = letGo))
+    }
+    this.ended = this.#run(resolve(dest), options, host, keep)
+      .catch((error: unknown) => {
+        if (!this.#isStopped) throw error
+      })
+      .finally(() => {
+        onStaged(undefined)
+        EarlyStage.#begun.delete(this)
+      })
+  }
+
+  /**
+   * For an output that has its turn at a path. Drops the stages that it could take for files of the machine, and returns its `own` stage
+   * if that is for this path.
+   */
+  static async clearWay(path: string, own: EarlyStage | undefined): Promise<EarlyStage | undefined> {
+    const isUsable = own !== undefined && EarlyStage.#begun.get(own) === path
+    // The output may truncate the source's copy, which its stage would still read.
+    if (!isUsable) own?.stop()
+    for (const [stage, at] of EarlyStage.#begun) if (stage === own ? !isUsable : isWithin(path, at)) await stage.drop()
+    return isUsable ? own : undefined
+  }
+
+  /** Waits until all is staged, and gives the content's tree. Undefined if the stage has failed. */
+  async tree(): Promise<Tree | undefined> {
+    return (await this.#staged)?.tree
+  }
+
+  /** The staged entries, if they are exactly those that an output's steps make. */
+  async take(job: Job, steps: readonly Step[]): Promise<Staging | undefined> {
+    const staged = await this.#staged
+    if (staged === undefined || this.#isStopped) return undefined
+    const { staging } = staged
+    const termsOf = ({ rights, placing, spared }: Job): unknown => [rights, placing.times, spared]
+    const [made, wanted] = [staged.steps, steps].map((all) => all.filter(({ action }) => action === 'make')) as [Step[], Step[]]
+    if (made.length === 0 || !isDeepStrictEqual([termsOf(staged.job), made], [termsOf(job), wanted])) return undefined
+    // Another directory may have taken the place of the one that holds them.
+    const first = await job.directories.in(made[0]!.home, (home) => lookAt(home.at(staging.pathOf(made[0]!))))
+    const isRecent = performance.now() - this.#begunAt <= MAX_UNCHECKED_MS
+    if (first === undefined || !(isRecent || (await staging.isIntact(made))) || this.#isStopped) return undefined
+    this.#isTaken = true
+    return staging
+  }
+
+  /** Ends the stage soon. An output that has taken it goes on, and drops it afterwards. */
+  stop(): void {
+    if (this.#isTaken) return
+    this.#isStopped = true
+    this.#source.stop()
+    this.#letGo()
+  }
+
+  /** For an output: ends the stage, and removes what is left of it. */
+  drop(): Promise<void> {
+    this.#isTaken = false
+    this.stop()
+    return this.ended.catch(() => undefined) // The output meets the error again.
+  }
+
+  async #run(dest: string, options: OutputOptions, host: OutputHost, keep: (staged: Staged) => Promise<void>): Promise<void> {
+    const tree = await readTree(this.#source)
+    await atDestination(dest, options, async (place) => {
+      const path = shownPath(place, '')
+      await outputTurns.at(path, async () => void EarlyStage.#begun.set(this, path))
+      if (this.#isStopped || !(await isVacant(place, options))) return
+      await withJob(place, this.#source, tree, options, host, async (job) => {
+        const plan = await makePlan(job)
+        const { steps } = plan
+        // The store needs room for its copy too. On a tight disk the output frees that while it writes.
+        const freeBytes = await this.#source.roomAt(steps[0]!.action === 'make' ? place.parent.real : path)
+        if (freeBytes < 2 * (job.source.totalBytes + BLOCK_BYTES * job.entries.count)) return
+        await checkFeasible(job, plan)
+        await checkRoom(job, steps)
+        const staging = new Staging(job)
+        try {
+          await staging.prepare(steps)
+          await staging.make(steps, true)
+          await keep({ job, tree, steps, staging })
+        } finally {
+          await staging.close()
+        }
+      })
+    })
+  }
+}
+
+/** An order that removes the machine's files would take the staging directory in an empty destination for one of those. */
+async function isVacant({ parent, name }: Destination, { placing = {} }: OutputOptions): Promise<boolean> {
+  const found = await lookAt(parent.at(name))
+  if (found === undefined) return true
+  const isOpen = found.kind === 'directory' && (found.mode & 0o200) !== 0 && placing.delete !== true && placing.replace !== true
+  return isOpen && (await namesIn(parent.at(name))).length === 0
+}

@@ -1,0 +1,99 @@
+/** Opens a destination, and gathers the facts that a plan is made from. */
+import { basename, dirname } from 'node:path'
+import { Tree } from '../core/content/tree.ts'
+import { isWireError } from '../core/wire/wire-error.ts'
+import { Directories, Directory, Roots } from './disk/directory.ts'
+import { Mounts } from './disk/mounts.ts'
+import { orderedRights } from './disk/rights.ts'
+import { notWritable, OutputFailure } from './failures.ts'
+import { shownPath, type Job, type OutputHost } from './job.ts'
+import type { OutputSource } from './output-source.ts'
+import { followLinks } from './phases/entry-steps.ts'
+import { Entries } from './phases/planned-entries.ts'
+import { divideByChange } from './phases/unchanged.ts'
+import type { OutputRequest } from './placing.ts'
+import { ReadOnly } from './read-only.ts'
+import { deliveredButSpared, spareEntries } from './spared.ts'
+
+/** How a content is to be written out. */
+export interface OutputOptions extends OutputRequest {
+  /** Permission bits that new files don't get, as umask(2). */
+  umask?: number
+}
+
+export type Destination = Pick<Job, 'parent' | 'name' | 'directories' | 'roots' | 'isRelease'>
+
+/** Runs `work` with the job of writing a content. A single file has no tree. */
+export async function withJob<T>(
+  place: Destination,
+  source: OutputSource,
+  tree: Tree | undefined,
+  options: OutputOptions,
+  host: OutputHost,
+  work: (job: Job) => Promise<T>,
+): Promise<T> {
+  const { placing: ordered = {}, spared = [], attributes } = options
+  const path = shownPath(place, '')
+  // Replacing the directory whole would lose the spared paths, so it is updated in place with `delete` instead.
+  const placing = ordered.replace === true && spared.length > 0 ? { ...ordered, replace: false, delete: true } : ordered
+  const rights = await orderedRights(placing, options.umask ?? 0, path)
+  const entries = new Entries(source.totalBytes, tree, attributes)
+  spareEntries(entries, spared)
+  const known = { ...place, source, host, placing, attributes, spared, rights, entries }
+  const record = await host.records?.open(path)
+  try {
+    const { unchanged, before: all } = await divideByChange(known, record)
+    const before = deliveredButSpared(all, spared)
+    const readOnly = new ReadOnly(place.name, before, entries)
+    const job = { ...known, mayReplace: options.overwrite === true, mounts: await Mounts.read(), before, unchanged, readOnly }
+    return await work(job).finally(() => unchanged.looks.free())
+  } finally {
+    await record?.close()
+  }
+}
+
+/** Runs `work` while the destination's parent and the directories below it are open. */
+export async function atDestination<T>(path: string, request: OutputRequest, work: (place: Destination) => Promise<T>): Promise<T> {
+  const given = request.roots && (await Roots.find(request.roots))
+  const isRelease = request.isRelease === true
+  const { parent, name } = await findDestination(path, given, isRelease)
+  const roots = given ?? Roots.only(parent.real)
+  const directories = new Directories(parent, roots)
+  try {
+    return await work({ parent, name, directories, roots, isRelease })
+  } finally {
+    await directories.close()
+    await parent.close()
+  }
+}
+
+/** Opens the destination's parent and returns it with the destination's name. With roots a link is followed, except for a release. */
+export async function findDestination(
+  path: string,
+  roots: Roots | undefined,
+  isRelease: boolean,
+): Promise<{ parent: Directory; name: string }> {
+  const parent = await Directory.open(dirname(path))
+  try {
+    roots?.check(parent.real, path)
+    if (isRelease && parent.real !== dirname(path)) throw notWritable(path, 'a link has taken the place of a directory on the way')
+    if (roots === undefined || isRelease) return { parent, name: basename(path) }
+    const end = await followLinks(parent, basename(path), roots)
+    await parent.close()
+    return { parent: end.directory, name: end.name }
+  } catch (error) {
+    await parent.close()
+    throw error
+  }
+}
+
+/** Undefined for a single file. */
+export async function readTree(source: OutputSource): Promise<Tree | undefined> {
+  const { id, totalBytes, treeBytes } = source
+  if (treeBytes === 0) return undefined
+  const tree = Tree.read(await source.readBytes(0, treeBytes))
+  const damaged = (reason: string): OutputFailure => OutputFailure.refused({ code: 'content-damaged', params: { id, reason } })
+  if (isWireError(tree)) throw damaged(`its author made a directory that cannot be written: ${tree.message}`)
+  if (tree.totalBytes !== totalBytes) throw damaged('its author listed files of another length than there are bytes')
+  return tree
+}

@@ -1,0 +1,49 @@
+/**
+ * The steps of the entries below a new directory. Nothing is in their way, so each follows from its entry alone. They are made whenever a
+ * phase needs them, and a first delivery of millions of files keeps one step in memory.
+ */
+import type { TreeEntry } from '../../core/content/tree.ts'
+import type { Rights } from '../disk/rights.ts'
+import type { Job, Step } from '../job.ts'
+import { makeNew, newRights } from './entry-steps.ts'
+
+/** The steps with their inner ones, in the content's order or backwards. With `kind`, only those of that kind. */
+export function* withInner(job: Job, steps: readonly Step[], kind?: TreeEntry['kind'], isBackwards = false): Generator<Step, void> {
+  const { entries } = job
+  // Steps that share their rights are sent to another thread much faster.
+  const rightsByMode = new Map<number, Rights>()
+  for (const step of isBackwards ? steps.toReversed() : steps) {
+    for (let count = 0; count <= step.inner; count++) {
+      const index = step.index + (isBackwards ? step.inner - count : count)
+      if (!entries.isPlanned(index) || (kind !== undefined && entries.kindAt(index) !== kind)) continue
+      if (index === step.index) {
+        yield step
+        continue
+      }
+      const planned = entries.at(index)
+      const { entry } = planned
+      const key = 2 * entry.mode + Number(entry.kind === 'directory')
+      if (!rightsByMode.has(key)) rightsByMode.set(key, newRights(job, entry))
+      yield makeNew(job, planned, { home: step.home, below: step.below + pathBelow(step, entry.path) }, undefined, rightsByMode.get(key))
+    }
+  }
+}
+
+/** The number of the steps with their inner ones, and the bytes of their files. */
+export function sizeOf({ entries }: Job, steps: readonly Step[]): { count: number; directories: number; bytes: number } {
+  const size = { count: 0, directories: 0, bytes: 0 }
+  for (const step of steps) {
+    for (let index = step.index; index <= step.index + step.inner; index++) {
+      if (!entries.isPlanned(index)) continue
+      size.count++
+      size.bytes += entries.bytesAt(index)
+      if (entries.kindAt(index) === 'directory') size.directories++
+    }
+  }
+  return size
+}
+
+/** The end of an inner entry's path, from the slash after the step's own. */
+export function pathBelow({ entry }: Step, path: string): string {
+  return entry.path === '' ? `/${path}` : path.slice(entry.path.length)
+}
