@@ -2,7 +2,8 @@
  * Sets V8's flags for an agent. They also apply to its threads.
  *
  * They are set only after the start, and lifted while a thread starts. With any flag changed, V8 refuses the compiled code that Node brings
- * for its own modules, and each of them is parsed anew. That would add a third to the CPU of the agent's start, and double that of a thread's.
+ * for its own modules, and each of them is parsed anew. That would add a third to the CPU of the agent's start, and double
+ * that of a thread's.
  */
 import { cachedDataVersionTag, setFlagsFromString } from 'node:v8'
 

@@ -1,4 +1,4 @@
-/** Bundled with an agent (`programWith`), it makes every link count as quick, and the machine as idle. So a large content gets lanes on a busy machine too. */
+/** Bundled with an agent (`programWith`), it makes links count as quick and cores as free. So a busy machine gets lanes too. */
 import { isMainThread } from 'node:worker_threads'
 
 if (!isMainThread) void hideBusyTimes()

@@ -42,7 +42,7 @@ class Bed {
   onFirstRuns: ((receiver: Session) => void) | undefined
   readonly #nodes: TestNode[] = []
 
-  /** Every link counts as quick and waits for its bundle, and every node has cores to spare, so the speed of the machine decides nothing. */
+  /** Every link is quick and waits for its bundle, and cores are to spare. So the speed of the machine decides nothing. */
   constructor(t: TestContext) {
     useBundledThreads(t)
     this.t = t

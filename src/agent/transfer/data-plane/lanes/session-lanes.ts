@@ -1,7 +1,7 @@
 /**
  * Decides when a session's runs travel in lanes instead of its links, and keeps the bundles. A link gets a bundle once it has carried a
- * part of a large content at a quick rate, if both nodes have cores to spare. Until the bundle is open, and if it cannot be opened, the link
- * carries the runs itself.
+ * part of a large content at a quick rate, if both nodes have cores to spare. Until the bundle is open, and if it cannot be opened, the
+ * link carries the runs itself.
  */
 import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'

@@ -64,7 +64,7 @@ export function ingestDownload(reading: Reading, download: Download, author: Man
 
 type CommonInput = Omit<LaneInput, 'isDownload' | 'rangesOf' | 'copy'>
 
-/** Holds the store's file and the lanes, as far as they are needed, while `work` runs. Its signal aborts with the reading or the session. */
+/** Holds the store's file and the lanes, if needed, while `work` runs. Its signal aborts with the reading or the session. */
 async function holding(
   { name, totalBytes, digest, meter, signal }: Reading,
   session: Session,
