@@ -236,6 +236,11 @@ test('a tree knows the bytes, the end and the index of each entry, in whatever o
   assert.ok(typeof written !== 'string')
   assert.deepEqual(written.fileOrder, [1, 2, 0])
   const tree = valid(Tree.read(written.tree))
+  for (const [index, { path }] of [...tree].entries())
+    assert.deepEqual(
+      [path, `${path}x`, path.slice(0, -1)].map((one) => tree.hasPath(index, one)),
+      [true, false, false],
+    )
   const facts = [...tree].map(({ path }, index) => [
     path,
     tree.indexOf(path),

@@ -110,6 +110,16 @@ export class Tree {
     return pathFromBytes(pathOf(this.bytes, this.#columns.starts[index]!))
   }
 
+  /** Compares an entry's path without decoding it, as long as that is ASCII. */
+  hasPath(index: number, path: string): boolean {
+    const bytes = pathOf(this.bytes, this.#columns.starts[index]!)
+    for (let at = 0; at < bytes.length; at++) {
+      if (bytes[at]! >= 0x80) return pathFromBytes(bytes) === path
+      if (bytes[at] !== path.charCodeAt(at)) return false
+    }
+    return bytes.length === path.length
+  }
+
   modeAt(index: number): number {
     return this.#columns.modes[index]!
   }

@@ -19,7 +19,7 @@ const { O_RDONLY, O_WRONLY, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK
 
 /** Fewer entries than this are not worth the start of a thread. */
 export const MIN_BATCH_ENTRIES = 64
-const MAX_LOOKED_PATHS = 8192
+const MAX_LOOKED_PATHS = 2048
 
 export interface NewFile {
   readonly path: string

@@ -16,7 +16,8 @@ export interface FileColumns {
   readonly looks: Int32Array
 }
 
-const FILES_PER_PART = 32 * PATHS_PER_PAGE
+/** The copies and the texts that are made of a part stay below 128 KiB, so they are freed soon and their memory is used again. */
+const FILES_PER_PART = 4 * PATHS_PER_PAGE
 
 export class FileList implements Paths {
   /** Each file as it was when it was last looked at. */
@@ -134,7 +135,7 @@ export class FileList implements Paths {
     return this.#copy(0, this.count)
   }
 
-  /** Copies of some thousand files at a time. */
+  /** Copies of about a thousand files at a time. */
   *parts(): Generator<FileColumns, void> {
     for (let first = 0; first < this.count; first += FILES_PER_PART) yield this.#copy(first, Math.min(this.count, first + FILES_PER_PART))
   }

@@ -30,7 +30,7 @@ import { Sweep } from './sweep.ts'
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 /** Errors of a rename onto a name that another process has taken in the meantime. */
 const TAKEN: readonly (string | undefined)[] = ['EEXIST', 'ENOTEMPTY', 'ENOTDIR', 'EISDIR']
-const LINES_AT_A_TIME = 1024
+const LINES_AT_A_TIME = 512
 
 /** One plan being carried out. */
 export class Commit {

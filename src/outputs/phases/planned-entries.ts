@@ -75,7 +75,7 @@ export class Entries implements Paths {
 
   /** The index of a path that is not spared. It is quickest for paths that are asked for in order. */
   find(path: string): number | undefined {
-    const isNext = this.#next < this.count && this.pathAt(this.#next) === path
+    const isNext = this.#next > 0 && this.#next < this.count && this.#tree!.hasPath(this.#next - 1, path)
     const inTree = isNext ? this.#next - 1 : path === '' ? -1 : this.#tree?.indexOf(path)
     if (inTree === undefined) return undefined
     this.#next = inTree + 2

@@ -10,6 +10,7 @@ import { manifestOf } from './content-heads.ts'
 import type { LanePool } from './lanes/lane-pool.ts'
 import type { OutputRequest, OutputResult } from './output-request.ts'
 import { pieceEnds, readPiece, type PieceRequest } from './piece-reading.ts'
+import { collectLists } from './publishing/list-garbage.ts'
 import type { SwarmSessions } from './sessions/swarm-sessions.ts'
 import type { TransferWaits } from './meters/transfer-waits.ts'
 import type { TransferFacts } from './meters/transfer-facts.ts'
@@ -118,7 +119,7 @@ export class StoreOperations implements ContentOperations {
   }
 
   async lookAhead(dest: string, orderId: string): Promise<void> {
-    await this.#store.lookAhead(dest, orderId)
+    await collectLists(await this.#store.lookAhead(dest, orderId))
   }
 
   async stageEarly(swarmId: string, dest: string, request: OutputRequest, signal: AbortSignal): Promise<void> {

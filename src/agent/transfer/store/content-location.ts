@@ -7,7 +7,7 @@
 import { truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Manifest } from '../../../core/content/manifest.ts'
-import type { FileList } from '../../../outputs/disk/file-list.ts'
+import { FileList } from '../../../outputs/disk/file-list.ts'
 import type { RunBatch } from '../../../outputs/disk/file-batches.ts'
 import type { Range, RecentLooks } from '../../../outputs/output-source.ts'
 import { fromErrno, rethrow } from '../../base/errno.ts'
@@ -17,7 +17,7 @@ import { isDiskTight } from './space/free-space.ts'
 import { Handover } from './placed/handover.ts'
 import type { LooksAhead } from './placed/looks-ahead.ts'
 import { findChanged, makePathsReal, placedBytes, type Placement } from './placed/placement.ts'
-import { savePlacements } from './placed/places-file.ts'
+import { readPlacements, savePlacements } from './placed/places-file.ts'
 import { checkChunks, chunksOf, readVerified, runsOf, type ByteSource } from './verification.ts'
 import type { ContentState } from './content-state.ts'
 
@@ -95,6 +95,17 @@ export class ContentLocation {
     await makePathsReal(files)
     const handover = new Handover(content)
     await this.inTurn(async () => (content.isHeld || content.isPinned || content.isRemoved ? undefined : handover.end(origin.path, files)))
+  }
+
+  /**
+   * Frees the lists of files of a version that another has replaced. Its session keeps it loaded for a while, and hardly reads it. Without
+   * its side file, the chunks count as missing.
+   */
+  unloadLists(): void {
+    const content = this.#content
+    if (content.stamp === undefined) return
+    for (const [index, placement] of content.load().placements.entries())
+      placement.unload(() => readPlacements(this.#sideFile, content.totalBytes ?? 0)[index]?.files ?? new FileList())
   }
 
   save(): Promise<void> {

@@ -83,8 +83,8 @@ export interface Store {
    * content that was last written there, or too little is left of that one for the rest to fit on the disk.
    */
   hasUnknownFiles(path: string, wantedBytes: number): Promise<boolean>
-  /** Looks at the files of the directory that was last written to a path, for an order that is about to come. See `LooksAhead`. */
-  lookAhead(path: string, orderId: string): Promise<void>
+  /** Looks at the files that were last written to a path, for an order that is about to come. Resolves with their number. */
+  lookAhead(path: string, orderId: string): Promise<number>
   readonly looksAhead: Pick<LooksAhead, 'claim'>
   /**
    * Keeps the content of a swarm id or content id until the returned function is called, also one that is not here yet. It is not
@@ -143,6 +143,8 @@ export interface StoredContent {
   readonly path: string
   /** The path of the machine where the bytes lie; undefined while the store has them. */
   readonly placedAt: string | undefined
+  /** Whether its bytes lie in many small files of the machine. */
+  readonly isInSmallFiles: boolean
   /** See `NewContent`. */
   readonly present: PresentChunks | undefined
   info(): ContentInfo

@@ -243,10 +243,11 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     return (await fs.promises.lstat(nativePath(path)).catch(() => undefined)) !== undefined
   }
 
-  async lookAhead(path: string, orderId: string): Promise<void> {
+  async lookAhead(path: string, orderId: string): Promise<number> {
     const last = this.#lastAt(path).find(({ placedAt }) => placedAt === path)
     const files = last && this.#readable(last)?.load().placements[0]?.files
     if (files !== undefined && files.count >= MIN_BATCH_ENTRIES) await this.looksAhead.begin(orderId, files)
+    return files?.count ?? 0
   }
 
   need(id: string): () => void {
@@ -550,6 +551,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     for (const other of changed) {
       if (this.#isReplaced(other)) this.#inBackground(`forget ${other.id}`, this.#remove(other))
       else this.#order.put(other)
+      if (other.contentId !== contentId && other.isHeld) other.location.unloadLists()
     }
     this.#inBackground('record a version', this.#journal.append({ t: 'versions', path, contents: this.#versions.at(path) }, false))
   }

@@ -183,6 +183,10 @@ export class Content implements StoredContent, ContentState {
     this.#host.changed(this)
   }
 
+  get isInSmallFiles(): boolean {
+    return this.load().placements[0]?.hasSmallFiles === true
+  }
+
   /** Set while the content is complete and durable. */
   get stamp(): FileStamp | undefined {
     return this.#stamp

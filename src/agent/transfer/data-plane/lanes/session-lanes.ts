@@ -76,6 +76,8 @@ export class SessionLanes {
 
   /** Whether further threads would make the transfer quicker. */
   get wouldPay(): boolean {
+    // A lane would open each file again, although its bytes have just been read.
+    if (this.#owner.stored.isInSmallFiles) return false
     const first = this.#firstTimes ?? { runMs: 0, queuedMs: 0 }
     if (this.content.totalBytes >= ALWAYS_LANES_BYTES || this.content.running.length > 0) return true
     const { runMs, queuedMs } = ownTimes()

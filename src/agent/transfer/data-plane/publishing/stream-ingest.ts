@@ -59,6 +59,7 @@ export class StreamIngest {
   /** Resolves when all chunks are in the manifest and written, and the digest is right. */
   async run(): Promise<void> {
     try {
+      if (this.#isPlaced) await this.#awaitPeers()
       for await (const part of this.#stream.meter.measure(this.#stream.chunks)) {
         this.#digest?.update(part)
         this.#lengths.push(...this.#chunker.push(part))

@@ -92,6 +92,14 @@ test('the sender keeps no copy of more files than it can hold open, unless one o
   }
 })
 
+test('a version can still be fetched when the next one has been published', async (t) => {
+  const bed = await openBed(t)
+  const { ticket, contentId } = await bed.publish()
+  bed.write(FILES)
+  await bed.publish()
+  assertHas(await bed.fetch(ticket), { contentId })
+})
+
 test('files are staged while they are fetched, and go if the order ends first', async (t) => {
   const bed = await openBed(t)
   const { ticket, contentId } = await bed.publish()

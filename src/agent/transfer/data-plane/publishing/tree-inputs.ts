@@ -21,6 +21,7 @@ import { laneFailure } from '../lanes/lane-pool.ts'
 import { isWhole } from '../sessions/swarm-sessions.ts'
 import type { IngestStream } from './ingest-stream.ts'
 import { WHOLE_BYTES } from './ingest.ts'
+import { collectLists } from './list-garbage.ts'
 import type { OpenedInput } from './opened-input.ts'
 import type { ListedTree, TreeReader, TreeRequest } from './tree-reader.ts'
 
@@ -46,6 +47,8 @@ export class TreeInputs {
   readonly #host: TreeInputsHost
   /** Counts the files that all threads hold open. */
   #openFiles: Int32Array = newCounter()
+  /** The number of files in the directory that was listed last. */
+  #lastCount = 0
 
   constructor(host: TreeInputsHost) {
     this.#host = host
@@ -73,7 +76,8 @@ export class TreeInputs {
       openFiles: this.#openFiles,
       isFresh: isFresh || isKept,
     }
-    let tree = await this.#list(request, signal)
+    let [tree] = await Promise.all([this.#list(request, signal), collectLists(this.#lastCount)])
+    this.#lastCount = tree.files.count
     if (held !== undefined && tree.listed.version === held) return undefined
     const known = await this.#place(path, tree)
     if (known === undefined && tree.listed.cut !== undefined) tree = await this.#list({ ...request, isFresh: true }, signal)

@@ -9,6 +9,7 @@ import type { Watched } from '../../sources/watched-call.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import { handOver } from '../../../base/threads/thread-port.ts'
 import { chunksOfFiles, type ChunkList } from './file-chunks.ts'
+import { collectLists } from './list-garbage.ts'
 import { listPresentFiles } from './present-files.ts'
 import { SentIndex } from './sent-index.ts'
 import { openTree, type TreeStream } from './tree-source.ts'
@@ -60,12 +61,15 @@ export class TreeReader {
       await requireFinished({ ...source, lastFiles: () => index.files() }, { orderedAt, watched: this.#system.watched, signal })
     const parts = fileBytes[Symbol.asyncIterator]()
     this.#trees.set(id, { index, stream, parts })
+    const { count } = source.files
+    await collectLists(count)
     onListed(listedOf(stream, changed?.cut))
     await whenAborted(signal)
     this.#trees.delete(id)
     // A part may still be read.
     await parts.return?.()
     source.files.free()
+    await collectLists(count)
   }
 
   /** `requireFinished` for a source that is one file. */

@@ -46,6 +46,8 @@ export async function openTree(path: string, options: ListOptions): Promise<Tree
   const listed = listing.files
   try {
     const { tree, fileOrder } = await listing.run()
+    // With millions of files, the encoding and the rest each take seconds.
+    await new Promise(setImmediate)
     if (fileOrder !== undefined) listed.reorder(fileOrder)
     const totalBytes = listed.list.lineUp(tree.length)
     const files = listed.areAllThere ? listed.list : new FileList()

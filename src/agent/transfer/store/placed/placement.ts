@@ -21,23 +21,45 @@ import type { ByteSource } from '../verification.ts'
 
 /** A read of fewer files costs less in the thread pool than as a batch. */
 const MIN_BATCHED_READS = 4
+/** Each batch that runs takes a thread, and so about 12 MB. */
+const MAX_RUNNING_BATCHES = 2
+const MIN_UNLOADED_FILES = 1024
+const MAX_SMALL_FILE_BYTES = 64 * 1024
 
 /** The files that together hold a content from `start` to its end. */
 export class Placement {
-  /** Their looks are as they were when the files last had the right bytes. */
-  readonly files: FileList
   /** The offset of a file's first byte. Earlier bytes are in the store. */
   readonly start: number
+  /** The list, or a way to read it again. */
+  #files: FileList | (() => FileList)
   readonly #fds: Map<number, number>
+  /** The ends of the latest batches of reads. */
+  readonly #batches: Promise<unknown>[] = []
 
   /**
    * `files` in the content's order, without empty ones, and from `start` on without a gap; at least one.
    * `fds` has the descriptors that a sender holds open, by the files' indexes.
    */
   constructor(files: FileList, fds: Map<number, number> = new Map(), start: number = files.offsetAt(0)) {
-    this.files = files
+    this.#files = files
     this.start = start
     this.#fds = fds
+  }
+
+  /** Their looks are as they were when the files last had the right bytes. */
+  get files(): FileList {
+    return typeof this.#files === 'function' ? (this.#files = this.#files()) : this.#files
+  }
+
+  /** Frees a long list until it is needed again. */
+  unload(read: () => FileList): void {
+    if (typeof this.#files !== 'function' && this.#files.count >= MIN_UNLOADED_FILES) this.#files = read
+  }
+
+  /** Whether its files are so many and so small on average that opening them costs more than their bytes. */
+  get hasSmallFiles(): boolean {
+    const { files, start } = this
+    return files.count >= MIN_BATCH_ENTRIES && files.endOf(files.count - 1) - start < files.count * MAX_SMALL_FILE_BYTES
   }
 
   fdOf(index: number): number | undefined {
@@ -55,7 +77,15 @@ export class Placement {
     const ranges = this.rangesOf(position, buffer.length)
     const isMany = this.files.count >= MIN_BATCH_ENTRIES && ranges.length >= MIN_BATCHED_READS
     if (runBatch !== undefined && isMany && ranges.every(({ fd }) => fd === undefined)) {
-      const bytes = await runBatch('read', { prefix: '', shown: ranges[0]!.path }, ranges)
+      const turn = Promise.resolve(this.#batches.length < MAX_RUNNING_BATCHES ? undefined : this.#batches.shift())
+      const reading = turn.then(() => runBatch('read', { prefix: '', shown: ranges[0]!.path }, ranges))
+      this.#batches.push(
+        reading.then(
+          () => undefined,
+          () => undefined,
+        ),
+      )
+      const bytes = await reading
       buffer.set(bytes)
       return bytes.length
     }
