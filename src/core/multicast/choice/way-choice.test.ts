@@ -137,13 +137,6 @@ test("a shared medium shows in the origin's rate, which falls when the relays be
   assert.ok(times[0]! <= 2000, `after ${times[0]} ms`)
 })
 
-test('a shared medium gets an early trial if the origin has shown only a part of its rate', () => {
-  const network = (ms: number): Network => ({ origin: ms < 500 ? 2.2 : 0.4, receiver: () => 0.4, session: 5.8 })
-  const { choices, times } = deliver(network, { megabytes: 24 })
-  assert.deepEqual(choices, ['multicast long-transfer', 'multicast compared'])
-  assert.ok(times[0]! <= 3000, `after ${times[0]} ms`)
-})
-
 test('a long transfer is worth a trial without any sign', () => {
   assert.deepEqual(deliver({ origin: 0.4, receiver: () => 0.4, session: 5.8 }).choices, ['multicast long-transfer', 'multicast compared'])
 })

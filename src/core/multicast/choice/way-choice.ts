@@ -177,9 +177,7 @@ export class WayChoice {
       if (isBehind(quick, origin) && savedMs(left, quick.receiver, Math.min(origin, ceiling)) >= MIN_SAVED_MS)
         return begin('swarm-behind', quick.receiver)
     }
-    // If the origin is far below its best rate too, the downlinks are full or the medium is shared. A longer look would not tell which.
-    const isHeldBack = quick !== undefined && !isBusy && BEHIND_FACTOR * Math.max(quick.quickReceiver, quick.origin) <= provenBytesPerSec
-    const slow = isHeldBack ? quick : ratesOver(SLOW_WINDOW_MS)
+    const slow = ratesOver(SLOW_WINDOW_MS)
     if (slow === undefined) return
     const saves = (rate: number, ms: number): boolean => TRIAL_GAIN * slow.receiver <= rate && savedMs(left, slow.receiver, rate) >= ms
     // A session that lost although the origin can send much more may have met a passing fault.
