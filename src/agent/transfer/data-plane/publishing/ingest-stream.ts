@@ -41,8 +41,6 @@ export interface Origin {
   readonly marks: readonly (number | undefined)[]
   /** The encoded tree of a directory. */
   readonly tree?: Uint8Array
-  /** Places a directory whose files cannot all be held open. Undefined if the store has to keep a copy while it is sent. */
-  readonly placeMany?: () => Promise<PlacedSource | undefined>
   /** The store keeps a copy. Otherwise the bytes may stay in the files. */
   readonly isKept: boolean
 }

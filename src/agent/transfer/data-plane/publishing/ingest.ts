@@ -104,13 +104,13 @@ async function ingestGrowing(stream: Reading, store: Store, begin: Begin): Promi
   const author = newAuthor({ averageBytes: averageChunkBytes(totalBytes), mediaType, treeBytes, expectedBytes: totalBytes })
   const isInBlocks = origin !== undefined && suitsBlocks(totalBytes, origin)
   const opened = origin !== undefined && (isInBlocks || !origin.isKept) ? await openSource(origin.path, origin.files) : undefined
-  const source = origin?.isKept === true ? undefined : (opened ?? (await origin?.placeMany?.()))
+  const source = origin?.isKept === true ? undefined : opened
   // The store closes the files that a content is placed in.
   const close = (): void => (source === undefined ? opened?.placement.letGo() : undefined)
   const stored = await store
     .create(author.manifest, { name: stream.name, source, isForImages: stream.isForImages })
     .catch((error: unknown) => {
-      ;(source ?? opened)?.placement.letGo()
+      opened?.placement.letGo()
       throw error
     })
   const session = begin(stored, stored.id)

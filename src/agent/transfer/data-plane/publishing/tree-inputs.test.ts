@@ -79,17 +79,15 @@ test("each first delivery of a process ends with the bytes in the destination's 
   }
 })
 
-test('the sender keeps no copy of more files than it can hold open, unless one of them is being edited', async (t) => {
-  for (const isEdited of [false, true]) {
-    const bed = await openBed(t)
-    t.mock.method(heldFiles, 'hasRoomFor', (count: number) => count < FILES)
-    if (isEdited) fs.utimesSync(join(bed.site, '1/1'), 0, Date.now() / 1000 + 10)
-    const { ticket, contentId } = await bed.publish()
-    const { path } = (await bed.sender.node.contents.content(contentId))!
-    assert.equal(path === bed.site, !isEdited)
-    await bed.fetch(ticket)
-    assertHas(await bed.output(contentId), { written: FILES })
-  }
+test('a directory of more files than the sender can hold open may be replaced and removed during its delivery', async (t) => {
+  const bed = await openBed(t)
+  t.mock.method(heldFiles, 'hasRoomFor', (count: number) => count < FILES)
+  const { ticket, contentId } = await bed.publish()
+  fs.cpSync(bed.site, `${bed.site}.copy`, { recursive: true })
+  fs.rmSync(bed.site, { recursive: true })
+  await bed.fetch(ticket)
+  fs.renameSync(`${bed.site}.copy`, bed.site)
+  assertHas(await bed.output(contentId), { written: FILES })
 })
 
 test('a version can still be fetched when the next one has been published', async (t) => {

@@ -2,14 +2,13 @@
 import { join } from 'node:path'
 import { averageChunkBytes, buildSealed, toHex, type Manifest } from '../../../../core/content/index.ts'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
-import { firstAfter } from '../../../../core/lib/bisect.ts'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import type { LogFunction } from '../../../base/coded-log.ts'
 import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import type { Store } from '../../store/contract.ts'
-import { placeSource, type PlacedSource } from '../../store/placed/placed-source.ts'
+import { placeSource } from '../../store/placed/placed-source.ts'
 import { PresentChunks } from '../../store/placed/present-chunks.ts'
 import type { Remote } from '../../../base/threads/thread-port.ts'
 import { blake3 } from '../blake3.ts'
@@ -39,8 +38,6 @@ interface OpenTree {
   readonly files: FileList
 }
 
-/** Of a directory with too many files, this many are held open. */
-const HELD_NEWEST_FILES = 64
 const TREE_PART_BYTES = 1024 * 1024
 
 export class TreeInputs {
@@ -82,10 +79,7 @@ export class TreeInputs {
     const known = await this.#place(path, tree)
     if (known === undefined && tree.listed.cut !== undefined) tree = await this.#list({ ...request, isFresh: true }, signal)
     const { totalBytes, treeBytes, name, warnings, marks, version } = tree.listed
-    const { files } = tree
-    const placeMany = async (): Promise<PlacedSource | undefined> =>
-      tree.listed.isInUse ? undefined : placeSource(path, files, newestOf(files))
-    const origin = { path, isKept, files, marks, tree: tree.listed.tree, placeMany }
+    const origin = { path, isKept, files: tree.files, marks, tree: tree.listed.tree }
     return {
       stream: { totalBytes, treeBytes, name, warnings, mediaType: TREE_MEDIA_TYPE, origin, known, chunks: partsOf(tree, signal) },
       location: path,
@@ -148,24 +142,6 @@ export class TreeInputs {
       this.#host.log('debug', 'the next version of a directory will be read whole', { error: asPolycastError(error).message })
     }
   }
-}
-
-/** The indexes of the files that were changed last. They are the likeliest to be replaced or removed. */
-function newestOf({ count, looks }: FileList): number[] {
-  const newest: number[] = []
-  let oldestNs = 0n
-  // A directory is mostly written in the order of its names, so few files displace another on the way back.
-  for (let index = count - 1; index >= 0; index--) {
-    const ctimeNs = looks.ctimeNsAt(index)
-    if (ctimeNs <= oldestNs) continue
-    newest.splice(
-      firstAfter(newest.length, (at) => looks.ctimeNsAt(newest[at]!) >= ctimeNs),
-      0,
-      index,
-    )
-    if (newest.length > HELD_NEWEST_FILES) oldestNs = looks.ctimeNsAt(newest.pop()!)
-  }
-  return newest
 }
 
 function newCounter(): Int32Array {

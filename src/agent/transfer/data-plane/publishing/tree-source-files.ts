@@ -28,7 +28,6 @@ const MAX_UNTOLD_BYTES = 16 * 1024 * 1024
 /** All trees of this process together hold at most this many files open, and at most this share of the process's limit. */
 const MAX_OPEN_FILES = 65_536
 const OPEN_SHARE = 1 / 4
-const IN_USE_MS = 60_000
 /** Each part of a stream takes two messages between threads. */
 const PART_BYTES = 1024 * 1024
 
@@ -45,11 +44,8 @@ export class ListedFiles {
   marks: (number | undefined)[] = []
   /** False if a file's length is not the one that its file system reports. Its bytes cannot be read from it again then. */
   areAllThere = true
-  /** A file was changed in place a short while ago, so that may well happen again. */
-  isInUse = false
   readonly #system: QuickFiles
   readonly #openFiles: Int32Array
-  readonly #usedAfterMs: number = Date.now() - IN_USE_MS
   /** The bytes or the descriptors of some files. */
   #held: Map<number, Uint8Array | number> = new Map()
   #heldBytesLeft = MAX_HELD_BYTES
@@ -163,7 +159,6 @@ export class ListedFiles {
   #add(path: string, bytes: number, stats: BigIntStats, marks: number | undefined, held: Uint8Array | number | undefined): number {
     const index = this.list.add(path, 0, bytes)
     this.list.looks.set(index, stats)
-    this.isInUse ||= stats.mtimeMs > this.#usedAfterMs && wasEdited(stats)
     this.#note(index, marks, held)
     return index
   }

@@ -29,8 +29,6 @@ export interface TreeStream {
   readonly warnings: readonly string[]
   /** The same as long as nothing in the directory changes; undefined where that cannot be told, or there is a warning. */
   readonly version: string | undefined
-  /** See `ListedFiles`. */
-  readonly isInUse: boolean
   /**
    * The bytes after the tree. Each part has a buffer of its own. The caller must read this or abort the signal, because files are held open
    * until then.
@@ -63,7 +61,6 @@ export async function openTree(path: string, options: ListOptions): Promise<Tree
       marks: listed.marks,
       warnings,
       version: warnings.length > 0 || !listed.areAllThere ? undefined : versionOf(tree, files, listedAt),
-      isInUse: listed.isInUse,
       fileBytes: untilCancelled(listed.read(), options.signal, async () => listed.close()),
     }
   } catch (error) {
