@@ -32,7 +32,7 @@ function makeBed(context: TestContext) {
     }
     const no = async (): Promise<boolean> => false
     const source = { id, totalBytes, treeBytes, readBytes, stop, rangeId: () => undefined, cloneTo: no, giveTo: no }
-    const stage = new EarlyStage({ ...source, roomAt: async () => freeBytes }, site, { overwrite: true, ...options }, host)
+    const stage = new EarlyStage(source, site, { overwrite: true, ...options }, host, { admit: async (_, __, bytes) => bytes <= freeBytes })
     return { stage, waiting, finish }
   }
   /** Returns whether the output has read any bytes itself. */
@@ -79,7 +79,7 @@ test('a stage that is stopped leaves nothing', async (context) => {
 
 test('nothing is staged on a tight disk, or at a destination with files', async (context) => {
   const bed = makeBed(context)
-  await bed.begin({}, 9_000_000).stage.ended
+  await bed.begin({}, 5_100_000).stage.ended
   fs.mkdirSync(bed.site)
   fs.writeFileSync(join(bed.site, 'mine'), '')
   await bed.begin().stage.ended

@@ -20,9 +20,13 @@ import { outputTurns } from './place-turns.ts'
 
 /** A content whose `readBytes` waits for the bytes. */
 export interface ArrivingSource extends OutputSource {
-  roomAt(path: string): Promise<number>
   /** Makes all reads reject, also those that wait. */
   stop(): void
+}
+
+export interface RoomForStages {
+  /** Whether the disk of a path can spare `bytes` for a stage. The stage may be told to `giveWay` later. */
+  admit(stage: EarlyStage, path: string, bytes: number): Promise<boolean>
 }
 
 interface Staged {
@@ -43,15 +47,17 @@ export class EarlyStage {
   /** Resolves once nothing of it is left beside the destination. Rejects with its error, unless it was stopped. */
   readonly ended: Promise<void>
   readonly #source: ArrivingSource
+  readonly #room: RoomForStages
   readonly #staged: Promise<Staged | undefined>
   readonly #begunAt: number = performance.now()
   #isStopped = false
   #isTaken = false
   #letGo: () => void = () => undefined
 
-  constructor(source: ArrivingSource, dest: string, options: OutputOptions, host: OutputHost) {
+  constructor(source: ArrivingSource, dest: string, options: OutputOptions, host: OutputHost, room: RoomForStages) {
     let onStaged: (staged: Staged | undefined) => void
     this.#source = source
+    this.#room = room
     this.#staged = new Promise((settle) => (onStaged = settle))
     const keep = async (staged: Staged): Promise<void> => {
       onStaged(staged)
@@ -108,6 +114,11 @@ export class EarlyStage {
     this.#letGo()
   }
 
+  /** Ends the stage and frees its room, unless an output has taken it. */
+  async giveWay(): Promise<void> {
+    if (!this.#isTaken) await this.drop()
+  }
+
   /** For an output: ends the stage, and removes what is left of it. */
   drop(): Promise<void> {
     this.#isTaken = false
@@ -124,9 +135,8 @@ export class EarlyStage {
       await withJob(place, this.#source, tree, options, host, async (job) => {
         const plan = await makePlan(job)
         const { steps } = plan
-        // The store needs room for its copy too. On a tight disk the output frees that while it writes.
-        const freeBytes = await this.#source.roomAt(steps[0]!.action === 'make' ? place.parent.real : path)
-        if (freeBytes < 2 * (job.source.totalBytes + BLOCK_BYTES * job.entries.count)) return
+        const bytes = job.source.totalBytes + BLOCK_BYTES * job.entries.count
+        if (!(await this.#room.admit(this, steps[0]!.action === 'make' ? place.parent.real : path, bytes))) return
         await checkFeasible(job, plan)
         await checkRoom(job, steps)
         const staging = new Staging(job)

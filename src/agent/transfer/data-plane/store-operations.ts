@@ -115,7 +115,10 @@ export class StoreOperations implements ContentOperations {
   async checkRoom({ swarmId, header, diskBytes = Infinity }: Ticket, dest: string): Promise<void> {
     const manifest = header === undefined ? undefined : manifestOf(Buffer.from(header, 'base64'), Buffer.from(swarmId, 'hex'))
     const totalBytes = manifest?.expectedBytes
-    if (totalBytes !== undefined) await requireRoom(dest, this.#store.directory, Math.min(totalBytes, diskBytes))
+    if (totalBytes === undefined) return
+    const neededBytes = Math.min(totalBytes, diskBytes)
+    await this.#store.stageRoom.giveWay(neededBytes)
+    await requireRoom(dest, this.#store.directory, neededBytes)
   }
 
   async lookAhead(dest: string, orderId: string): Promise<void> {

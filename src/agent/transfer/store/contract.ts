@@ -8,6 +8,7 @@ import type { OutputEvent } from '../../../outputs/job.ts'
 import type { OutputOptions, Written } from './store-output.ts'
 import type { ByteLocation, SharedWriting } from './disk/file-ranges.ts'
 import type { LooksAhead } from './placed/looks-ahead.ts'
+import type { StageRoom } from './space/stage-room.ts'
 import type { PlacedSource } from './placed/placed-source.ts'
 import type { PresentChunks } from './placed/present-chunks.ts'
 import type { ContentLocation } from './content-location.ts'
@@ -86,6 +87,7 @@ export interface Store {
   /** Looks at the files that were last written to a path, for an order that is about to come. Resolves with their number. */
   lookAhead(path: string, orderId: string): Promise<number>
   readonly looksAhead: Pick<LooksAhead, 'claim'>
+  readonly stageRoom: Pick<StageRoom, 'giveWay'>
   /**
    * Keeps the content of a swarm id or content id until the returned function is called, also one that is not here yet. It is not
    * evicted, collected, replaced or merged with a twin meanwhile. `remove` still takes it, since an operator asks for that.

@@ -5,7 +5,7 @@
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { namesIn } from '../../../outputs/disk/directory.ts'
-import { EarlyStage, type ArrivingSource } from '../../../outputs/early-stage.ts'
+import { EarlyStage, type ArrivingSource, type RoomForStages } from '../../../outputs/early-stage.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
 import type { OutputHost } from '../../../outputs/job.ts'
 import { writeOutput as write, type OutputOptions, type Written } from '../../../outputs/output.ts'
@@ -33,8 +33,8 @@ export async function writeOutput(
   }
 }
 
-export function beginEarlyStage(source: ArrivingSource, dest: string, options: OutputOptions, host: OutputHost): EarlyStage {
-  return new EarlyStage(source, dest, options, { ...host, followCopy, records: undefined })
+export function beginEarlyStage(source: ArrivingSource, dest: string, options: OutputOptions, host: OutputHost, room: RoomForStages): EarlyStage {
+  return new EarlyStage(source, dest, options, { ...host, followCopy, records: undefined }, room)
 }
 
 /**

@@ -47,7 +47,7 @@ import { diskSpace, isDiskTight } from './space/free-space.ts'
 import { collectOrphans, removeUnfinished } from './space/garbage.ts'
 import type { Handover } from './placed/handover.ts'
 import { LooksAhead } from './placed/looks-ahead.ts'
-import { ImageRoom } from './space/image-room.ts'
+import { FREE_SHARE, ImageRoom } from './space/image-room.ts'
 import {
   openJournal,
   readJournal,
@@ -66,6 +66,7 @@ import { nativePath } from '../../../outputs/native-path.ts'
 import { beginEarlyStage, writeOutput, type OutputOptions, type Written } from './store-output.ts'
 import { rangeIdsOf } from './range-id.ts'
 import { Room } from './space/room.ts'
+import { StageRoom } from './space/stage-room.ts'
 import type { ContentHost } from './content-host.ts'
 import { contentsDirectoryOf, isOfStore } from './store-claim.ts'
 import { Content } from './stored-content.ts'
@@ -105,6 +106,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   readonly now: () => number
   readonly runBatch: RunBatch
   readonly looksAhead: LooksAhead
+  readonly stageRoom: StageRoom = new StageRoom(() => this.#room.promisedBytes)
   readonly report: (event: StoreEvent) => void
   readonly #contentsDirectory: string
   readonly #lock: DirectoryLock | undefined
@@ -157,6 +159,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       limits: { quota: 0, keepFree: 0, ...options.limits },
       otherBytes: options.otherBytes ?? 0,
       partial: () => this.#table.partial(),
+      dropStagesFor: (bytes) => this.stageRoom.giveWay(bytes),
       earlierVersions: ({ name, dest }) =>
         [...this.#table.values()]
           .filter((other) => other.name === name)
@@ -167,7 +170,10 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       {
         ...eviction,
         contents: () => this.#table.values(),
-        disk: () => diskSpace(this.#contentsDirectory),
+        disk: async () => {
+          await this.stageRoom.giveWay(FREE_SHARE * (await diskSpace(this.#contentsDirectory)).sizeBytes)
+          return diskSpace(this.#contentsDirectory)
+        },
         failed: (error) => this.report({ type: 'failed', doing: 'make room among contents of images', error }),
       },
       options.limits?.images ?? 0,
@@ -484,7 +490,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
   }
 
-  output(content: Content, dest: string, options: OutputOptions, handover: Handover, early: EarlyStage | undefined): Promise<Written> {
+  async output(content: Content, dest: string, options: OutputOptions, handover: Handover, early: EarlyStage | undefined): Promise<Written> {
     const source: OutputSource = {
       id: content.contentId ?? content.id,
       totalBytes: content.totalBytes ?? 0,
@@ -498,12 +504,13 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       detach: (ranges, isRequired) => content.location.copyLoans(ranges, isRequired),
       roomAt: handover.roomAt.bind(handover),
     }
+    await this.stageRoom.giveWay(2 * source.totalBytes, early)
     return this.#asOutputHost((host) => writeOutput(source, dest, options, host, early))
   }
 
   stageEarly(source: ArrivingSource, dest: string, options: OutputOptions, onBegun: (stage: EarlyStage) => void): Promise<void> {
     return this.#asOutputHost((host) => {
-      const stage = beginEarlyStage(source, dest, options, host)
+      const stage = beginEarlyStage(source, dest, options, host, this.stageRoom)
       onBegun(stage)
       return stage.ended
     })

@@ -117,6 +117,32 @@ test('files are staged while they are fetched, and go if the order ends first', 
   }
 })
 
+test('a stage needs ample room, also on a disk that compresses, and gives way to another content', async (t) => {
+  const bed = await openBed(t)
+  const { contents } = bed.receiver.node
+  const { ticket, contentId } = await bed.publish()
+  const beside = (): string[] => fs.readdirSync(dirname(bed.dest)).filter((name) => name !== 'site')
+  const btrfs = { ...fs.statfsSync(bed.site), type: 0x9123683e, bsize: 1, frsize: 1, blocks: 100 * FILES * FILE_BYTES }
+  let freeBytes = 3 * FILES * FILE_BYTES
+  t.mock.method(fs.promises, 'statfs', async () => ({ ...btrfs, bfree: freeBytes, bavail: freeBytes }))
+  const stage = () =>
+    Promise.all([bed.fetch(ticket), contents.stageEarly(ticket.swarmId, bed.dest, { overwrite: true }, new AbortController().signal)])
+  await stage()
+  assert.deepEqual(beside(), [])
+
+  await contents.remove(contentId, { force: true })
+  freeBytes = 40 * FILES * FILE_BYTES
+  const staging = stage()
+  await until(() => beside().some((name) => fs.existsSync(join(dirname(bed.dest), name, 'got/6/993'))))
+  const other = join(bed.receiver.directory, 'other')
+  fs.writeFileSync(other, '')
+  fs.truncateSync(other, freeBytes / 2)
+  await bed.receiver.node.publishing.publish({ path: other, isKept: true }, {}, () => undefined)
+  assert.deepEqual(beside(), [])
+  await staging
+  assertHas(await bed.output(contentId), { written: FILES })
+})
+
 test('a look ahead serves its own order, and no other', async (t) => {
   const bed = await openBed(t)
   await bed.deliver()

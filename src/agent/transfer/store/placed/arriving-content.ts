@@ -2,7 +2,7 @@
 import type { ArrivingSource } from '../../../../outputs/early-stage.ts'
 import { fail } from '../../../base/errors.ts'
 import type { StoredContent } from '../contract.ts'
-import { writableBytes } from '../space/free-space.ts'
+import { freeBytes } from '../space/free-space.ts'
 import { chunksOf } from '../verification.ts'
 
 export class ArrivingContent implements ArrivingSource {
@@ -43,7 +43,7 @@ export class ArrivingContent implements ArrivingSource {
   }
 
   roomAt(path: string): Promise<number> {
-    return writableBytes(path)
+    return freeBytes(path)
   }
 
   rangeId(): undefined {

@@ -10,7 +10,7 @@ import type { Evictable, EvictionOrder } from './eviction-order.ts'
 import type { DiskSpace } from './free-space.ts'
 
 /** This share of the disk stays free, counted as kubelet counts it. */
-const FREE_SHARE = 0.2
+export const FREE_SHARE = 0.2
 /** How often the disk is checked while there are contents of images. Unpacking a large image fills some GB in this time. */
 export const LOOK_MS = 10_000
 

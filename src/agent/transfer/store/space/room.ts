@@ -27,6 +27,8 @@ export interface RoomOptions {
   earlierVersions(content: Content): Iterable<Content>
   /** Partial contents that were last used before this time go first. */
   expiredBefore(): number
+  /** See `StageRoom.giveWay`. */
+  dropStagesFor(bytes: number): Promise<void>
   /** Removes a content; it leaves the order at once. */
   evict(content: Content): Promise<void>
 }
@@ -68,6 +70,13 @@ export class Room {
   /** The quota in bytes, even if it was given as a share. Infinity for none. */
   get quotaBytes(): number {
     return bytesOf(this.#limits.quota, this.#disk) ?? Infinity
+  }
+
+  /** Bytes of disk that the contents being fetched still need. */
+  get promisedBytes(): number {
+    let bytes = 0
+    for (const content of this.#options.partial()) if (content.isHeld) bytes += unwrittenBytes(content)
+    return bytes
   }
 
   /** Counts a found content with its size as known now. Call it again when more is known. Nothing is evicted. */
@@ -115,6 +124,7 @@ export class Room {
    * older version or with the files at its destination need no room. Their amount is not known yet, so `checkRest` follows.
    */
   async checkDisk(content: Content): Promise<void> {
+    await this.#dropStagesFor(content)
     const { freeBytes } = await this.look()
     const promised = this.#promisedBytes(content)
     const victims = this.#options.order.choose(this.#need(promised - freeBytes, content))
@@ -128,6 +138,7 @@ export class Room {
    */
   async checkRest(content: Content, searchedBytes: number): Promise<void> {
     if (content.dataBytes <= this.#disk.freeBytes) return
+    await this.#dropStagesFor(content)
     const { directory, order } = this.#options
     const freeBytes = await writableBytes(directory).catch(rethrow('data-dir', directory))
     // Blocks may be allocated ahead of the writes.
@@ -175,6 +186,7 @@ export class Room {
 
   /** Makes room for a content that has grown. One of unknown size must not fill the disk, which other programs need too. */
   async #mayGrow(content: Content): Promise<boolean> {
+    await this.#dropStagesFor(content)
     const { freeBytes } = await this.look()
     const lackingBytes = await this.#keepFree(content, [])
     return content.totalBytes !== undefined || lackingBytes <= 0 || content.reservedBytes <= freeBytes
@@ -193,9 +205,7 @@ export class Room {
    * Returns the bytes of free space that are still lacking.
    */
   async #keepFree(content: Content, victims: readonly Content[]): Promise<number> {
-    const { keepFree } = this.#limits
-    const wantedFree = Math.min(bytesOf(keepFree, this.#disk) ?? -Infinity, keepFree > 1 ? Infinity : MAX_KEPT_FREE)
-    const lackingBytes = this.#promisedBytes(content) + wantedFree - this.#disk.freeBytes - sumOf(victims)
+    const lackingBytes = this.#promisedBytes(content) + this.#wantedFreeBytes - this.#disk.freeBytes - sumOf(victims)
     const evicted = this.#evict(victims)
     const tooMuch = Math.max(this.#usedBytes - this.quotaBytes, lackingBytes)
     const { order } = this.#options
@@ -205,12 +215,22 @@ export class Room {
     return lackingBytes - freedBytes
   }
 
-  /** Bytes of disk that the contents being fetched still need. */
+  /** `keepFree` in bytes; -Infinity for none. */
+  get #wantedFreeBytes(): number {
+    const { keepFree } = this.#limits
+    return Math.min(bytesOf(keepFree, this.#disk) ?? -Infinity, keepFree > 1 ? Infinity : MAX_KEPT_FREE)
+  }
+
+  /** No content is refused or evicted because of an early stage. A content's output may need its room a second time. */
+  #dropStagesFor(content: Content): Promise<void> {
+    return this.#options.dropStagesFor((content.isHeld ? 0 : 2 * unwrittenBytes(content)) + Math.max(0, this.#wantedFreeBytes))
+  }
+
+  /** `promisedBytes` with a content that may not be held yet. */
   #promisedBytes(content: Content): number {
-    let bytes = 0
-    for (const other of this.#options.partial())
-      if (other.isHeld && other !== content) bytes += Math.max(0, Math.min(other.reservedBytes, other.diskBytes) - other.haveBytes)
-    return bytes + Math.max(0, Math.min(content.reservedBytes, content.diskBytes) - content.haveBytes)
+    let bytes = unwrittenBytes(content)
+    for (const other of this.#options.partial()) if (other.isHeld && other !== content) bytes += unwrittenBytes(other)
+    return bytes
   }
 
   /** The most bytes that a content may find in files of the machine. */
@@ -227,6 +247,10 @@ export class Room {
   async #evict(victims: readonly Content[]): Promise<void> {
     await Promise.all(victims.map((victim) => this.#options.evict(victim)))
   }
+}
+
+function unwrittenBytes({ reservedBytes, diskBytes: mostBytes, haveBytes }: Content): number {
+  return Math.max(0, Math.min(reservedBytes, mostBytes) - haveBytes)
 }
 
 function sumOf(contents: readonly Content[]): number {
