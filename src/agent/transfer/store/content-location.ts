@@ -15,14 +15,11 @@ import type { ContentPages } from './content-pages.ts'
 import { hasOtherNames } from './disk/files.ts'
 import { isDiskTight } from './space/free-space.ts'
 import { Handover } from './placed/handover.ts'
-import type { LooksAhead } from './placed/looks-ahead.ts'
+import type { LooksAhead, TimedLooks } from './placed/looks-ahead.ts'
 import { findChanged, makePathsReal, placedBytes, type Placement } from './placed/placement.ts'
 import { readPlacements, savePlacements } from './placed/places-file.ts'
 import { checkChunks, chunksOf, readVerified, runsOf, type ByteSource } from './verification.ts'
 import type { ContentState } from './content-state.ts'
-
-/** An output may use looks that are this old, or as old as twice the time that they took. */
-const RECENT_MS = 1000
 
 type LocatedContent = ContentState & { readonly pages: ContentPages }
 
@@ -40,7 +37,7 @@ export class ContentLocation {
   /** Files that the store's copy was read from. */
   #origin: { readonly path: string; readonly files: FileList } | undefined
   /** The last looks at files that this content may be written over. */
-  #recent: (RecentLooks & { readonly timer: NodeJS.Timeout }) | undefined
+  #recent: (RecentLooks & { readonly validUntil: number; readonly timer: NodeJS.Timeout }) | undefined
   #reclaiming: Promise<void> | undefined
   #lastTurn: Promise<unknown> = Promise.resolve()
 
@@ -168,7 +165,7 @@ export class ContentLocation {
    */
   async check(manifest: Manifest, placement: Placement): Promise<number> {
     const { files } = placement
-    const { looks, changed } = await this.#lookAt(files)
+    const { looks, changed } = this.#keep(files, await this.#host.looksAhead.lookNow(files))
     if (changed.length === 0) return 0
     const { bad } = await this.#content.verify(changed.map((index) => chunksOf(manifest, files.offsetAt(index), files.bytesAt(index))))
     if (bad.length > 0) return bad.length
@@ -209,7 +206,7 @@ export class ContentLocation {
     const files = placements[0]?.files
     const chunks = new Set<number>()
     if (files === undefined) return chunks
-    for (const index of (await this.#lookAt(files)).changed) {
+    for (const index of this.#keep(files, await this.#host.looksAhead.lookForFetch(files)).changed) {
       const [first, count] = chunksOf(manifest, files.offsetAt(index), files.bytesAt(index))
       for (let chunk = first; chunk < first + count; chunk++) chunks.add(chunk)
     }
@@ -221,15 +218,15 @@ export class ContentLocation {
     const recent = this.#recent
     clearTimeout(recent?.timer)
     this.#recent = undefined
-    return recent
+    return recent !== undefined && performance.now() < recent.validUntil ? recent : undefined
   }
 
-  /** `findChanged`, whose looks an output may use for a moment. So a delivery that brings little looks at each file once. */
-  async #lookAt(files: FileList): ReturnType<typeof findChanged> {
-    const found = await this.#host.looksAhead.findChanged(files)
+  /** Keeps looks for an output while they are valid. So a delivery that brings little looks at each file once. */
+  #keep(files: FileList, found: TimedLooks): TimedLooks {
+    const { looks, validUntil } = found
     this.takeRecentLooks()
-    const timer = setTimeout(() => this.takeRecentLooks(), Math.max(RECENT_MS, 2 * found.tookMs)).unref()
-    this.#recent = { paths: files, looks: found.looks, timer }
+    const timer = setTimeout(() => this.takeRecentLooks(), Math.max(0, validUntil - performance.now())).unref()
+    this.#recent = { paths: files, looks, validUntil, timer }
     return found
   }
 

@@ -505,7 +505,8 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       roomAt: handover.roomAt.bind(handover),
     }
     await this.stageRoom.giveWay(2 * source.totalBytes, early)
-    return this.#asOutputHost((host) => writeOutput(source, dest, options, host, early))
+    this.looksAhead.forgetAll()
+    return this.#asOutputHost((host) => writeOutput(source, dest, options, host, early)).finally(() => this.looksAhead.forgetAll())
   }
 
   stageEarly(source: ArrivingSource, dest: string, options: OutputOptions, onBegun: (stage: EarlyStage) => void): Promise<void> {

@@ -10,6 +10,7 @@ import { useBundledThreads } from '../../../base/threads/testing/bundled-threads
 import { isSettled } from '../../sources/source-file.ts'
 import { fastDirectory } from '../../store/testing/store-fixture.ts'
 import { heldFiles } from '../../store/placed/held-files.ts'
+import { LooksAhead } from '../../store/placed/looks-ahead.ts'
 import type { Ticket } from '../data-plane.ts'
 import type { WorkerOptions } from '../data-plane-protocol.ts'
 import { LifeSigns } from '../../../base/threads/life-signs.ts'
@@ -143,17 +144,26 @@ test('a stage needs ample room, also on a disk that compresses, and gives way to
   assertHas(await bed.output(contentId), { written: FILES })
 })
 
-test('a look ahead serves its own order, and no other', async (t) => {
+test('a look ahead serves its own order while it is recent, and not after another output or order', async (t) => {
   const bed = await openBed(t)
+  const { contents } = bed.receiver.node
   await bed.deliver()
-  for (const orderId of ['another', 'order']) {
+  const small = join(bed.receiver.directory, 'small')
+  fs.writeFileSync(small, 'small')
+  const other = await bed.receiver.node.publishing.publish({ path: small }, {}, () => undefined)
+  let validMs = 0
+  t.mock.method(LooksAhead, 'validMs', () => validMs)
+  for (const what of ['another order', 'old', 'output', 'used']) {
     bed.write(2)
     const { ticket, contentId } = await bed.publish()
-    await bed.receiver.node.contents.lookAhead(bed.dest, orderId)
-    fs.appendFileSync(join(bed.dest, '1/701'), 'edited')
+    validMs = what === 'old' ? 0 : 600_000
+    await contents.lookAhead(bed.dest, what === 'another order' ? 'another' : 'order')
+    validMs = 600_000
+    if (what === 'output') await contents.output(other!.contentId, join(bed.dest, '1/701'), { overwrite: true })
+    else fs.appendFileSync(join(bed.dest, '1/701'), 'edited')
     await bed.fetch(ticket)
-    const { files } = await bed.receiver.node.contents.output(contentId, bed.dest, { overwrite: true, followsFetch: true })
-    assert.equal(files?.changedHere, orderId === 'order' ? 0 : 1)
+    const { files } = await contents.output(contentId, bed.dest, { overwrite: true, followsFetch: true })
+    assert.equal(files?.changedHere, what === 'used' ? 0 : 1, what)
   }
 })
 

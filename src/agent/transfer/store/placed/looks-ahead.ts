@@ -1,24 +1,24 @@
 /**
  * Looks at the delivered files of a destination while the sender of an order still lists its own. A look serves only the order that it was
- * begun for. So it shows every change that was made before that order was given.
+ * begun for, so it shows every change that was made before that order was given. It is valid no longer than any other look, and not across
+ * an output.
  */
 import type { RunBatch } from '../../../../outputs/disk/file-batches.ts'
 import type { FileList } from '../../../../outputs/disk/file-list.ts'
 import { findChanged } from './placement.ts'
 
-type Found = Awaited<ReturnType<typeof findChanged>>
+/** `validUntil` is a time of `performance.now`. */
+export type TimedLooks = Awaited<ReturnType<typeof findChanged>> & { readonly validUntil: number }
 
 interface LookAhead {
   readonly orderId: string
-  readonly found: Promise<Found | undefined>
+  readonly found: Promise<TimedLooks | undefined>
   isClaimed: boolean
 }
 
 /** Further orders look when their contents have come. */
 const MAX_RUNNING = 2
-/** A finished look waits for its order this long, or this many times as long as it took. */
-const KEPT_MS = 2000
-const KEPT_TIMES = 3
+const MIN_VALID_MS = 1000
 
 export class LooksAhead {
   readonly #runBatch: RunBatch
@@ -29,32 +29,49 @@ export class LooksAhead {
     this.#runBatch = runBatch
   }
 
+  /** How long after its end a look may stand for the present state of the files. */
+  static validMs(tookMs: number): number {
+    return Math.max(MIN_VALID_MS, 2 * tookMs)
+  }
+
   /** Resolves when the look has ended. Never rejects. */
   async begin(orderId: string, files: FileList): Promise<void> {
     if (this.#running === MAX_RUNNING) return
     this.#running++
     // The order looks again, and reports the error.
-    const found = findChanged(files, this.#runBatch).catch(() => undefined)
+    const found = this.lookNow(files).catch(() => undefined)
     this.#looks.set(files, { orderId, found, isClaimed: false })
     const tookMs = (await found)?.tookMs ?? 0
     this.#running--
-    setTimeout(() => this.#forget(orderId), Math.max(KEPT_MS, KEPT_TIMES * tookMs)).unref()
+    setTimeout(() => this.#forget((look) => look.orderId === orderId), LooksAhead.validMs(tookMs)).unref()
   }
 
-  /** The order has come, and begins to fetch its content. */
+  /** The order has come, and begins to fetch its content. The looks of other orders may be older than this one, so it must not get them. */
   claim(orderId: string): void {
-    for (const look of this.#looks.values()) if (look.orderId === orderId) look.isClaimed = true
+    this.#forget((look) => look.orderId !== orderId)
+    for (const look of this.#looks.values()) look.isClaimed = true
   }
 
-  /** `findChanged`, by the look of an order that has come if there is one. Each look is used once. */
-  async findChanged(files: FileList): Promise<Found> {
+  /** An output begins or ends. Links and mounts may lead it to any file. */
+  forgetAll(): void {
+    this.#looks.clear()
+  }
+
+  async lookNow(files: FileList): Promise<TimedLooks> {
+    const found = await findChanged(files, this.#runBatch)
+    return { ...found, validUntil: performance.now() + LooksAhead.validMs(found.tookMs) }
+  }
+
+  /** For a fetch to the place of these files: the look of its order if that is still valid, or else a new one. Each look is used once. */
+  async lookForFetch(files: FileList): Promise<TimedLooks> {
     const look = this.#looks.get(files)
-    if (look?.isClaimed !== true) return findChanged(files, this.#runBatch)
+    if (look?.isClaimed !== true) return this.lookNow(files)
     this.#looks.delete(files)
-    return (await look.found) ?? findChanged(files, this.#runBatch)
+    const found = await look.found
+    return found !== undefined && performance.now() < found.validUntil ? found : this.lookNow(files)
   }
 
-  #forget(orderId: string): void {
-    for (const [files, look] of this.#looks) if (look.orderId === orderId) this.#looks.delete(files)
+  #forget(isGone: (look: LookAhead) => boolean): void {
+    for (const [files, look] of this.#looks) if (isGone(look)) this.#looks.delete(files)
   }
 }
