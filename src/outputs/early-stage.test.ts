@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test'
 import { MIN_BATCH_ENTRIES } from './disk/file-batches.ts'
 import { EarlyStage } from './early-stage.ts'
 import { writeOutput, type OutputOptions } from './output.ts'
-import { mount, SampleHost, temporaryDirectory, treeOf, type Files } from './testing/sample-source.ts'
+import { mount, previewOf, SampleHost, temporaryDirectory, treeOf, type Files } from './testing/sample-source.ts'
 
 const TEXTS = Object.fromEntries(Array.from({ length: 2 * MIN_BATCH_ENTRIES }, (_, index) => [`d${index % 3}/${index}`, `text ${index}`]))
 const FILES: Files = { ...TEXTS, link: { target: 'd0' }, top: 'top', z: 'z'.repeat(5_000_000) }
@@ -112,6 +112,25 @@ test('an output to the directory above does not take the stage for files of the 
   const placing = { delete: true, maxDelete: '0' }
   assert.equal((await writeOutput(treeOf({ other: 'x' }), bed.root, { overwrite: true, placing }, bed.host)).files.removed, 0)
   assert.equal(await bed.output(stage), true)
+})
+
+test('a dry run does not list staged files as removals', async (context) => {
+  const bed = makeBed(context)
+  const { stage, waiting } = bed.begin()
+  await waiting
+  fs.writeFileSync(join(bed.root, 'mine'), '')
+  const { preview } = await previewOf(treeOf({ other: 'x' }), bed.root, { placing: { delete: true } }, bed.host)
+  assert.equal(preview.removed.count, 1)
+  await stage.drop()
+})
+
+test('an output that removes the files of the machine does not take a stage in its destination', async (context) => {
+  const bed = makeBed(context)
+  fs.mkdirSync(bed.site)
+  const { stage, finish } = bed.begin()
+  finish()
+  await stage.tree()
+  assert.equal(await bed.output(stage, { placing: { delete: true } }), true)
 })
 
 test('a disk that fills up ends the stage, and the output says so', async (context) => {

@@ -95,7 +95,7 @@ export class EarlyStage {
     const staged = await this.#staged
     if (staged === undefined || this.#isStopped) return undefined
     const { staging } = staged
-    const termsOf = ({ rights, placing, spared }: Job): unknown => [rights, placing.times, spared]
+    const termsOf = ({ rights, placing, spared }: Job): unknown => [rights, placing.times, placing.delete === true, spared]
     const [made, wanted] = [staged.steps, steps].map((all) => all.filter(({ action }) => action === 'make')) as [Step[], Step[]]
     if (made.length === 0 || !isDeepStrictEqual([termsOf(staged.job), made], [termsOf(job), wanted])) return undefined
     // Another directory may have taken the place of the one that holds them.

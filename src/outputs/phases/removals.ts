@@ -16,6 +16,7 @@ import { isInRelease } from '../release-links.ts'
 import { ALL_MAY_GO, foreseeRemoval, type MayGo } from '../removal.ts'
 import { isExcluded } from '../spared.ts'
 import { foldedPath, isRespelled, type Respelling } from '../spelling.ts'
+import { isInStage } from '../stage-name.ts'
 import { mayGoWith } from './entry-steps.ts'
 
 /** All paths are below the destination. */
@@ -149,7 +150,7 @@ class RemovalSearch {
     return 'planned'
   }
 
-  /** Counts the files that would go with a name. */
+  /** Counts the files that would go with a name. Staged ones do not count: a dry run may meet those of a delivery that is arriving. */
   #foresee(
     directory: Directory,
     name: string,
@@ -163,7 +164,7 @@ class RemovalSearch {
       // The delivered files behind a link are found by way of its entry.
       if (this.#unmet.get(below)?.some(({ kind }) => kind === 'entered') !== true) this.#unmet.delete(below)
       if (isStuck) how.onStuck(below)
-      if (look.kind !== 'directory' && how.returning?.has(below) !== true) this.#files.add(below || name)
+      if (look.kind !== 'directory' && how.returning?.has(below) !== true && !isInStage(below)) this.#files.add(below || name)
     }
     return about(real, () => foreseeRemoval(directory, name, found, how.mayGo, how.mayUnlink, meet))
   }

@@ -13,6 +13,7 @@ import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
 import { errnoName } from '../../../outputs/failures.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
 import { Selection } from '../../../outputs/selection.ts'
+import { isInStage } from '../../../outputs/stage-name.ts'
 import { printable } from '../../terminal/formatting.ts'
 import { entryOf, isSameStamp } from './watch-entry.ts'
 import type { Entry } from './watch-entry.ts'
@@ -145,7 +146,7 @@ export class WatchedTree {
 
   /** The kind of a name that has gone is not known. */
   #mayBeExcluded(path: string): boolean {
-    return this.#selection.excludes(path, false) || this.#selection.excludes(path, true)
+    return isInStage(path) || this.#selection.excludes(path, false) || this.#selection.excludes(path, true)
   }
 
   async #visit(path: string, look: Look): Promise<void> {
@@ -179,7 +180,7 @@ export class WatchedTree {
 
   /** Undefined where there is nothing that a delivery would take. */
   #entryAt(path: string): Entry | undefined {
-    if (this.#selection.excludes(path, false) && this.#selection.excludes(path, true)) return undefined
+    if (isInStage(path) || (this.#selection.excludes(path, false) && this.#selection.excludes(path, true))) return undefined
     const entry = this.#attempt(path, (native) => {
       const own = fs.lstatSync(native)
       if (!own.isSymbolicLink()) return entryOf(own, path === '' ? basename(this.#root) : undefined)

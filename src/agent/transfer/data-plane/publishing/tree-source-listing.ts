@@ -1,6 +1,7 @@
 /**
  * Lists a directory that other programs may be changing. Entries that disappear before they are read, and kinds that a tree cannot hold,
  * are left out with a warning. An entry that may not be read is an error. Excluded entries are neither opened nor entered.
+ * Nor are the staging directories of deliveries to this machine.
  */
 import type { BigIntStats } from 'node:fs'
 import { readlink, stat } from 'node:fs/promises'
@@ -13,6 +14,7 @@ import { IGNORE_FILE, type SourceChoice } from '../../../base/source-choice.ts'
 import type { Look } from '../../../../outputs/disk/look.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
 import { Selection } from '../../../../outputs/selection.ts'
+import { isInStage } from '../../../../outputs/stage-name.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import { QuickFiles } from '../../sources/quick-files.ts'
 import { isGone, ListedFiles } from './tree-source-files.ts'
@@ -107,6 +109,7 @@ export class Listing {
     for (const name of names) {
       if (this.#system.isTurnDue()) await new Promise(setImmediate)
       throwIfCancelled(this.#options.signal)
+      if (isInStage(name)) continue
       const path = below === '' ? name : `${below}/${name}`
       if (!this.#addIfPlain(path)) await this.#add(path)
       const { maxFiles = Infinity } = this.#options

@@ -315,3 +315,11 @@ test('a directory with more files than the limit is refused before the rest is l
   assert.ok(!seen.has(join(folder, 'd/4.log')))
   assert.equal((await openTree(folder, { ...options, maxFiles: 4, choice: { rules: ['*.log'] } })).files.count, 4)
 })
+
+test('the files that a delivery is staging in a directory are not sent with it', async (t) => {
+  const folder = await folderFor(t)
+  await mkdir(join(folder, 'd/.polycast-0123abcd'), { recursive: true })
+  for (const name of ['d/.polycast-0123abcd/half', 'd/.polycast-notes']) await writeFile(join(folder, name), name)
+  const { tree, warnings } = await opened(folder)
+  assert.deepEqual([(decodeTree(tree) as TreeEntry[]).map(({ path }) => path), warnings], [['d', 'd/.polycast-notes'], []])
+})
