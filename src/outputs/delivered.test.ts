@@ -41,3 +41,25 @@ test('a long record passes its lines on, and one that is cut off is not trusted'
   fs.truncateSync(file, fs.readFileSync(file).lastIndexOf('['))
   assert.equal(await records.read('/dest'), undefined)
 })
+
+test('a long record is given in parts that keep the lines of a path together, and is not kept in memory', async (t) => {
+  const directory = fs.mkdtempSync(join(tmpdir(), 'polycast-records-'))
+  t.after(() => fs.rmSync(directory, { recursive: true }))
+  const records = new DeliveredRecords(directory)
+  const lineOf = (index: number): string => `${formatLine(String(index).padStart(300, 'x'), { kind: 'directory', mode: 0o755 })}\n`
+  const piece = Buffer.from(Array.from({ length: 1000 }, (_, index) => lineOf(index).repeat(3)).join(''))
+  await records.write('/dest', { content: 'first', isBegun: false, at: 0 }, () => [piece], false)
+  const [record, parts] = [(await records.open('/dest'))!, [] as number[][]]
+  assert.ok(await record.inParts(async ({ entries }) => void parts.push([...entries.values()].map(({ length }) => length))))
+  await record.close()
+  assert.ok(parts.every(({ length }) => length < 500))
+  assert.deepEqual(
+    parts.flat(),
+    Array.from({ length: 1000 }, () => 3),
+  )
+
+  t.mock.method(fs.promises, 'mkdir', () => Promise.reject(new Error('the disk is full')))
+  const lines = (): Buffer[] => Array.from({ length: 20 }, () => piece)
+  await assert.rejects(records.write('/dest', { content: 'second', isBegun: false, at: 0 }, lines, false), /the disk is full/)
+  assert.equal((await records.read('/dest'))?.content, 'first')
+})

@@ -79,6 +79,8 @@ const MAX_DESTINATIONS = 16_384
 const MAX_BYTES = 4 * 1024 * 1024 * 1024
 /** Records that are kept in memory while the disk refuses them. */
 const MAX_UNWRITTEN = 16
+/** Their bytes together. Beyond either limit, the outdated record on the disk stays in force. */
+const MAX_UNWRITTEN_BYTES = 16 * 1024 * 1024
 /** Much more than the longest line. */
 const PIECE_BYTES = 256 * 1024
 const NEWLINE = 0x0a
@@ -136,7 +138,7 @@ export class DeliveredRecords {
 
   /**
    * Replaces the record of a destination. With `isDurable` it also survives a power loss. Rejects with errno errors; the record is then
-   * kept in memory.
+   * kept in memory if there is room.
    */
   async write(dest: string, head: RecordHead, lines: Lines, isDurable: boolean): Promise<void> {
     this.#unwritten.delete(dest)
@@ -145,7 +147,11 @@ export class DeliveredRecords {
     } catch (error) {
       if (this.#unwritten.size >= MAX_UNWRITTEN) throw error
       const pieces: Buffer[] = []
-      const count = await copyLines(lines, async (piece) => void pieces.push(Buffer.from(piece)))
+      let bytes = [...this.#unwritten.values()].reduce((sum, { length }) => sum + length, 0)
+      const count = await copyLines(lines, async (piece) => {
+        if ((bytes += piece.length) > MAX_UNWRITTEN_BYTES) throw error
+        pieces.push(Buffer.from(piece))
+      })
       this.#unwritten.set(dest, Buffer.concat([headLine(dest, head, count), ...pieces]))
       throw error
     }
@@ -225,8 +231,11 @@ export class OpenRecord {
     this.#start = start
   }
 
-  /** Calls `visit` for each line. Returns false if the record cannot be trusted: it is unreadable or cut off, or a line is damaged. */
-  async forEach(visit: (line: RecordLine) => void): Promise<boolean> {
+  /**
+   * Calls `visit` for each line, and `afterPiece` after some thousands. Returns false if the record cannot be trusted: it is unreadable or
+   * cut off, or a line is damaged.
+   */
+  async forEach(visit: (line: RecordLine) => void, afterPiece?: () => Promise<void>): Promise<boolean> {
     let count = 0
     for (let position = this.#start; ;) {
       const piece = await this.#bytes.read(position).catch(() => undefined)
@@ -239,7 +248,22 @@ export class OpenRecord {
       }
       if (at === 0) return false
       position += at
+      await afterPiece?.()
     }
+  }
+
+  /**
+   * Calls `work` for one part of the record after the other. A part has all entries of its paths. Those of an interrupted output lie far
+   * apart, so its record is one part. Returns as `forEach` does.
+   */
+  async inParts(work: (part: Delivered) => Promise<void>): Promise<boolean> {
+    const lines: RecordLine[] = []
+    // The last path may have more lines in the next piece.
+    const afterPiece = (): Promise<void> =>
+      work(this.only(lines.splice(0, lines.findLastIndex(({ path }) => path !== lines.at(-1)!.path) + 1)))
+    if (!(await this.forEach((line) => lines.push(line), this.head.isBegun ? undefined : afterPiece))) return false
+    await work(this.only(lines))
+    return true
   }
 
   /** Undefined if the record cannot be trusted. */

@@ -36,6 +36,11 @@ export const ERRORS = {
     advice: 'Leave some out with --exclude, send it in parts or as an archive, or raise the option max-directory-files of this agent.',
     status: 413,
   },
+  'too-little-memory': {
+    message: '{path} has {count} files and directories, and the memory limit of {memory} allows {limit}.',
+    advice: 'Give that machine or its control group about 500 bytes more for each further file, or send the directory in parts.',
+    status: 413,
+  },
   'rules-unusable': {
     message: 'The rules of {where} cannot be used: {reason}.',
     advice: 'Write them as in a .gitignore: one pattern on each line, with ! before an exception.',

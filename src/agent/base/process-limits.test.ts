@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { affordable, cpuGroupFolders, usableCores } from './process-limits.ts'
+import { affordable, cpuGroupFolders, spareMemoryBytes, usableCores } from './process-limits.ts'
 
 function coresWith(files: Record<string, string>): number {
   return usableCores((file) => files[file] ?? '', 64)
@@ -10,6 +10,13 @@ test('buffers shrink with the memory limit, down to an eighth', () => {
   assert.deepEqual(
     [64, 192, 256, 512, 65_536].map((limitMib) => affordable(48, limitMib * 2 ** 20)),
     [6, 8, 16, 48, 48],
+  )
+})
+
+test('some memory is spare under any limit', () => {
+  assert.deepEqual(
+    [64, 192, 1024].map((limitMib) => spareMemoryBytes(limitMib * 2 ** 20) / 2 ** 20),
+    [8, 64, 896],
   )
 })
 

@@ -19,6 +19,11 @@ export function memoryBytes(): number {
   return memory.bytes
 }
 
+/** The part of that memory which is left for lists and buffers. */
+export function spareMemoryBytes(limitBytes: number = memoryBytes()): number {
+  return Math.max(limitBytes - FIXED_BYTES, MIN_BUFFER_SHARE * limitBytes)
+}
+
 /** The limit of a buffer, a cache or a pool: `bytes` if there is ample memory, and a sixth of that under a limit of 192 MiB. */
 export function affordable(bytes: number, limitBytes: number = memoryBytes()): number {
   return Math.ceil(bytes * Math.min(1, Math.max(MIN_BUFFER_SHARE, (limitBytes - FIXED_BYTES) / (AMPLE_BYTES - FIXED_BYTES))))

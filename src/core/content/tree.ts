@@ -43,6 +43,10 @@ export interface TreeEntry {
 
 /** Entries of one tree. */
 export const MAX_TREE_ENTRIES: number = 16 * 1024 * 1024
+/** Bytes of the shortest encoded entry. */
+export const MIN_ENTRY_BYTES = 5
+/** `treeEntryCount` needs no more of a tree than this. */
+export const TREE_HEAD_BYTES = 16
 /** Bytes of a path, and of a link's target. */
 export const MAX_PATH_BYTES = 4096
 /** Bytes of one name in a path. */
@@ -51,7 +55,6 @@ export const MAX_NAME_BYTES = 255
 const KINDS: readonly TreeEntry['kind'][] = ['file', 'directory', 'symlink']
 /** Added to the kind of an entry that has a time. */
 const HAS_TIME = 4
-const MIN_ENTRY_BYTES = 5
 const MAX_ENTRY_BYTES = 2 * MAX_PATH_BYTES + 32
 const PART_BYTES = 1024 * 1024
 /** The prefix and the count. */

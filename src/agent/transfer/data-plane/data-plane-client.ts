@@ -95,6 +95,7 @@ export async function startDataPlane(options: StartOptions): Promise<AgentDataPl
 /** The operations on contents that always need the thread, and that the client only forwards. */
 const FORWARDED = [
   'checkRoom',
+  'checkMemory',
   'lookAhead',
   'stageEarly',
   'output',

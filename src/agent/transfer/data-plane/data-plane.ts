@@ -261,6 +261,11 @@ export interface CallOptions {
 export interface ContentOperations {
   /** Rejects with `no-space` where a content will not fit on the disk of a destination that is not the store's. */
   checkRoom(ticket: Ticket, dest: string): Promise<void>
+  /**
+   * Rejects with `too-little-memory` if a content is a directory with too many files for this node. For one that is being fetched, it may
+   * wait for the first chunk, and then also rejects if the fetch fails.
+   */
+  checkMemory(swarmId: string, signal: AbortSignal): Promise<void>
   /** Looks at the delivered files at a real path, so that the fetch of an order that is about to come need not. */
   lookAhead(dest: string, orderId: string): Promise<void>
   /**

@@ -1,4 +1,6 @@
 /** The real `ContentOperations`, which documents each method. */
+import { MIN_ENTRY_BYTES, TREE_HEAD_BYTES, treeEntryCount } from '../../../core/content/tree.ts'
+import { maxEntriesInMemory, requireMemoryFor } from '../../base/directory-memory.ts'
 import { unlessAborted } from '../../base/waiting.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
@@ -121,19 +123,26 @@ export class StoreOperations implements ContentOperations {
     await requireRoom(dest, this.#store.directory, neededBytes)
   }
 
+  async checkMemory(swarmId: string, signal: AbortSignal): Promise<void> {
+    const stored = await this.#joined(swarmId, signal)
+    if (stored !== undefined) await this.#requireMemory(stored, signal)
+  }
+
   async lookAhead(dest: string, orderId: string): Promise<void> {
     await collectLists(await this.#store.lookAhead(dest, orderId))
   }
 
   async stageEarly(swarmId: string, dest: string, request: OutputRequest, signal: AbortSignal): Promise<void> {
-    // The fetch reports its own failure.
-    await unlessAborted(Promise.resolve(this.#host.fetching.joining(swarmId)), signal).catch(() => undefined)
-    if (!signal.aborted) await this.#store.find(swarmId)?.stageEarly(dest, request, signal)
+    const stored = await this.#joined(swarmId, signal)
+    if (stored === undefined) return
+    await this.#requireMemory(stored, signal)
+    if (!signal.aborted) await stored.stageEarly(dest, request, signal)
   }
 
   async output(contentId: string, dest: string, request: OutputRequest): Promise<OutputResult> {
     const stored = this.#store.find(contentId)
     if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
+    await this.#requireMemory(stored)
     const begunAt = performance.now()
     const result = await stored.output(dest, request).catch((error: unknown) => {
       // The machine's files that held the content may have changed, and the store may have a second copy.
@@ -159,6 +168,20 @@ export class StoreOperations implements ContentOperations {
 
   get #store(): Store {
     return this.#host.store()
+  }
+
+  /** The content of a fetch that may just have been ordered. Undefined after an abort, and if the fetch could not begin. */
+  async #joined(swarmId: string, signal: AbortSignal): Promise<StoredContent | undefined> {
+    // The fetch reports its own failure.
+    await unlessAborted(Promise.resolve(this.#host.fetching.joining(swarmId)), signal).catch(() => undefined)
+    return signal.aborted ? undefined : this.#store.find(swarmId)
+  }
+
+  /** A directory announces the number of its entries in its first bytes. With `arriving` it waits for those. */
+  async #requireMemory(stored: StoredContent, arriving?: AbortSignal): Promise<void> {
+    if (stored.manifest.treeBytes <= MIN_ENTRY_BYTES * maxEntriesInMemory()) return
+    if (arriving !== undefined) await this.#host.sessions.bringing(stored)?.arrivals.wait(0, TREE_HEAD_BYTES, arriving)
+    requireMemoryFor(stored.info().name, treeEntryCount(await stored.readBytes(0, TREE_HEAD_BYTES)))
   }
 
   /** As `#find`, for one of many long reads. Those verify their chunks anyway, and a check looks at every file of a directory. */

@@ -9,6 +9,7 @@ import type { ReadableFile } from './steady-file.ts'
 import { unwatched, type Watched } from './watched-call.ts'
 
 const LOOKS_PER_TURN = 512
+const NAMES_PER_CALL = 1024
 
 /** All calls fail with errno errors. */
 export class QuickFiles {
@@ -34,6 +35,17 @@ export class QuickFiles {
     // Node puts U+FFFD in place of bytes that are not UTF-8.
     if (!names.some((name) => name.includes('\ufffd'))) return names
     return this.watched(directory, () => fs.readdirSync(nativePath(directory), { encoding: 'buffer' })).map(pathFromBytes)
+  }
+
+  /** Whether a directory has more than `count` names. They are not held in memory together. */
+  hasMoreNames(directory: string, count: number): boolean {
+    const listing = this.watched(directory, () => fs.opendirSync(nativePath(directory), { bufferSize: NAMES_PER_CALL }))
+    try {
+      for (let found = 0; this.watched(directory, () => listing.readSync()) !== null;) if (++found > count) return true
+      return false
+    } finally {
+      listing.closeSync()
+    }
   }
 
   async open(path: string, flags: number): Promise<ReadableFile> {

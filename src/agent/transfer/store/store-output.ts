@@ -33,7 +33,13 @@ export async function writeOutput(
   }
 }
 
-export function beginEarlyStage(source: ArrivingSource, dest: string, options: OutputOptions, host: OutputHost, room: RoomForStages): EarlyStage {
+export function beginEarlyStage(
+  source: ArrivingSource,
+  dest: string,
+  options: OutputOptions,
+  host: OutputHost,
+  room: RoomForStages,
+): EarlyStage {
   return new EarlyStage(source, dest, options, { ...host, followCopy, records: undefined }, room)
 }
 

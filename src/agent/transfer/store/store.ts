@@ -490,7 +490,13 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
   }
 
-  async output(content: Content, dest: string, options: OutputOptions, handover: Handover, early: EarlyStage | undefined): Promise<Written> {
+  async output(
+    content: Content,
+    dest: string,
+    options: OutputOptions,
+    handover: Handover,
+    early: EarlyStage | undefined,
+  ): Promise<Written> {
     const source: OutputSource = {
       id: content.contentId ?? content.id,
       totalBytes: content.totalBytes ?? 0,

@@ -100,7 +100,11 @@ export class OrderContent {
         ? fail('content-not-found', { id: this.record.ticket.swarmId, where: 'at its reader any more' })
         : error
     })
-    const result = await orCancelled(done, this.signal).finally(() => (this.isFetching = false))
+    const checked = this.parts.dataPlane.checkMemory(this.record.ticket.swarmId, this.signal).catch((error: unknown) => {
+      // The fetch reports any other failure.
+      if (isPolycastError(error, 'too-little-memory')) throw error
+    })
+    const [result] = await orCancelled(Promise.all([done, checked]), this.signal).finally(() => (this.isFetching = false))
     const { totalBytes, receivedBytes, multicastBytes, reusedBytes } = result
     this.progress = { ...this.progress, totalBytes, receivedBytes, multicastBytes, reusedBytes }
     return result

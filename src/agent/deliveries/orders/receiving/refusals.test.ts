@@ -4,6 +4,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
+import { tooLittleMemory } from '../../../base/directory-memory.ts'
 import { makeTreeSample } from '../../../transfer/store/testing/store-fixture.ts'
 import type { SendOrder } from '../sending/orders.ts'
 import { Bed, receiptOf } from '../testing/test-bed.ts'
@@ -55,4 +56,13 @@ test('a dry run refuses a shared file that neither the release nor the member ha
   await mkdir(shared, { recursive: true })
   await writeFile(join(shared, '.env'), '')
   assert.equal(await outcomeAt('n2', order), 'done')
+})
+
+test('a member without the memory for a directory refuses it before the fetch has ended', async (t) => {
+  const { bed, outcomeAt } = await withDirectory(t)
+  const node = bed.node('n2')
+  node.cluster.pieceGate = () => new Promise(() => undefined)
+  node.checkMemory = () => Promise.reject(tooLittleMemory('build', 9_000_000))
+  assert.match(await outcomeAt('n2', { dest: 'build' }), /^too-little-memory: build has 9000000 files/)
+  assert.equal(node.outputs, 0)
 })

@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { maxEntriesInMemory } from '../../../base/directory-memory.ts'
 import { until } from '../../../base/testing/test-time.ts'
 import { useBundledThreads } from '../../../base/threads/testing/bundled-threads.ts'
 import { isSettled } from '../../sources/source-file.ts'
@@ -16,6 +17,7 @@ import type { WorkerOptions } from '../data-plane-protocol.ts'
 import { LifeSigns } from '../../../base/threads/life-signs.ts'
 import { FileThreads } from '../lanes/file-threads.ts'
 import { openNode } from '../testing/thread-node.ts'
+import { openTree } from './tree-source.ts'
 
 const FILES = 1100
 const FILE_BYTES = 4000
@@ -260,5 +262,30 @@ test('a batch that hangs in a call of the disk fails its output, and the next ou
   await assert.rejects(bed.output(contentId), { code: 'disk-stalled' })
   t.mock.restoreAll()
   assert.deepEqual(fs.readdirSync(dirname(bed.dest)), ['site'])
+  assertHas(await bed.output(contentId), { written: FILES })
+})
+
+test('each end refuses a directory that its memory cannot hold, and takes one that just fits', async (t) => {
+  const bed = await openBed(t)
+  const { contents } = bed.receiver.node
+  const { ticket, contentId } = await bed.publish()
+  const { signal } = new AbortController()
+  const memory = t.mock.method(process, 'constrainedMemory')
+  const allow = (entries: number) => {
+    memory.mock.mockImplementation(() => 4000 * entries)
+    return until(() => maxEntriesInMemory() === entries)
+  }
+  const list = () => openTree(bed.site, { hasTimes: false, isByStamps: true, signal })
+  const entries = FILES + 7
+
+  await allow(entries - 1)
+  await assert.rejects(list(), { code: 'too-little-memory', message: /more than 1106 files/ })
+  const refusal = { code: 'too-little-memory', message: /has 1107 files .* limit of 4\.2 MiB allows 1106/ }
+  await Promise.all([bed.fetch(ticket), assert.rejects(contents.checkMemory(ticket.swarmId, signal), refusal)])
+  await assert.rejects(bed.output(contentId), refusal)
+  await allow(30)
+  await assert.rejects(list(), { code: 'too-little-memory', message: /more than 120 files/ })
+  await allow(entries)
+  assert.equal((await list()).files.count, FILES)
   assertHas(await bed.output(contentId), { written: FILES })
 })

@@ -53,7 +53,7 @@ export class TreeInputs {
 
   /**
    * Undefined where the directory is as it was when it had the version that is held. The thread is held until the signal aborts.
-   * Errors: path-…, link-not-copied, source-empty, too-many-files, disk-stalled, cancelled.
+   * Errors: path-…, link-not-copied, source-empty, too-many-files, too-little-memory, disk-stalled, cancelled.
    */
   async open(
     input: Extract<PublishInput, { path: string }>,

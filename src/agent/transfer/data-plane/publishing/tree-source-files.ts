@@ -12,7 +12,7 @@ import type { FileStamp } from '../../../../outputs/disk/looks.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { fail } from '../../../base/errors.ts'
 import { errnoOf, fromErrno } from '../../../base/errno.ts'
-import { openFilesLimit } from '../../../base/process-limits.ts'
+import { affordable, openFilesLimit } from '../../../base/process-limits.ts'
 import type { QuickFiles } from '../../sources/quick-files.ts'
 import { COARSE_TICK_MS } from '../../sources/source-file.ts'
 import { isUntouched, marksOfOpen, marksOfWhole, readSteadily, readWhole, type WholeFile } from '../../sources/steady-file.ts'
@@ -20,11 +20,11 @@ import { isUntouched, marksOfOpen, marksOfWhole, readSteadily, readWhole, type W
 /** Files up to this length are read as they are listed. */
 const SMALL_BYTES = 64 * 1024
 /** Bytes of small files that are held until they are read. */
-const MAX_HELD_BYTES = 32 * 1024 * 1024
+const MAX_HELD_BYTES = affordable(32 * 1024 * 1024)
 /** Holding a file takes this much memory besides its bytes. */
 const HOLDING_BYTES = 256
 /** The longest file that is read although its file system does not report its length. */
-const MAX_UNTOLD_BYTES = 16 * 1024 * 1024
+const MAX_UNTOLD_BYTES = affordable(16 * 1024 * 1024)
 /** All trees of this process together hold at most this many files open, and at most this share of the process's limit. */
 const MAX_OPEN_FILES = 65_536
 const OPEN_SHARE = 1 / 4

@@ -8,6 +8,7 @@ import { readlink, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { TreeWriter, type TreeEntry } from '../../../../core/content/tree.ts'
 import { pathFromBytes } from '../../../../core/lib/path-bytes.ts'
+import { maxEntriesInMemory, tooLittleMemory } from '../../../base/directory-memory.ts'
 import { fail } from '../../../base/errors.ts'
 import { errnoOf, fromErrno } from '../../../base/errno.ts'
 import { IGNORE_FILE, type SourceChoice } from '../../../base/source-choice.ts'
@@ -40,6 +41,8 @@ const MAX_LOOKS = 5
 const MAX_WARNINGS = 100
 /** The most links that the warning about links names. */
 const MAX_NAMED_LINKS = 10
+/** So many bare names take the memory of one listed entry. */
+const NAMES_PER_ENTRY = 4
 
 /** A directory while it is listed. */
 export class Listing {
@@ -53,6 +56,7 @@ export class Listing {
   readonly #options: ListOptions
   readonly #tree: TreeWriter = new TreeWriter()
   readonly #system: QuickFiles
+  readonly #maxEntries: number = maxEntriesInMemory()
   readonly #gone: string[] = []
   readonly #warnings: string[] = []
   readonly #selection: Selection
@@ -77,13 +81,14 @@ export class Listing {
 
   /**
    * See `TreeWriter.finish`. The caller closes `files` in any case.
-   * Errors: path-…, link-not-copied, source-empty, too-many-files, cancelled.
+   * Errors: path-…, link-not-copied, source-empty, too-many-files, too-little-memory, cancelled.
    */
   async run(): Promise<{ tree: Uint8Array; fileOrder?: number[] }> {
     let names: string[]
     try {
-      this.directories.set(this.#root, this.#system.lookAt(`${this.#prefix}.`).ctimeNs)
-      names = this.#system.namesIn(this.#root)
+      const stats = this.#system.lookAt(`${this.#prefix}.`)
+      this.directories.set(this.#root, stats.ctimeNs)
+      names = this.#namesIn(this.#root, stats)
     } catch (error) {
       throw fromErrno(error, { doing: 'read-path', path: this.#root })
     }
@@ -115,8 +120,16 @@ export class Listing {
       const { maxFiles = Infinity } = this.#options
       if (Math.max(this.#directories, this.#tree.count - this.#directories) > maxFiles)
         throw fail('too-many-files', { path: this.#root, limit: maxFiles })
+      if (this.#tree.count > this.#maxEntries) throw tooLittleMemory(this.#root, `more than ${this.#maxEntries}`)
       if (this.#tree.problem !== undefined) throw this.#notATree(this.#tree.problem)
     }
+  }
+
+  /** The names of one directory alone may be too many for the memory. Its size is at least their number, so few need counting. */
+  #namesIn(directory: string, { size }: BigIntStats): string[] {
+    const maxNames = NAMES_PER_ENTRY * this.#maxEntries
+    if (size > maxNames && this.#system.hasMoreNames(directory, maxNames)) throw tooLittleMemory(this.#root, `more than ${maxNames}`)
+    return this.#system.namesIn(directory)
   }
 
   /** Adds the usual entry without waiting: a file with bytes that nobody is changing. */
@@ -183,7 +196,7 @@ export class Listing {
       const { mode, mtimeNs } = this.files.list.looks.at(file) as Look
       this.#addEntry('file', path, { mode: BigInt(mode), mtimeNs: BigInt(mtimeNs) }, this.files.list.bytesAt(file))
     } else if (stats.isDirectory()) {
-      const names = this.#system.namesIn(full)
+      const names = this.#namesIn(full, stats)
       this.#addEntry('directory', path, stats, 0)
       this.#directories++
       this.directories.set(full, stats.ctimeNs)

@@ -54,6 +54,7 @@ const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
     await pair.b.lookAhead(dest, 'order')
     const { done } = pair.b.fetch(ticket, { dest, orderId: 'order' })
     const staging = pair.b.stageEarly(ticket.swarmId, dest, {}, abort.signal)
+    await pair.b.checkMemory(ticket.swarmId, abort.signal)
     await done
     abort.abort()
     await staging

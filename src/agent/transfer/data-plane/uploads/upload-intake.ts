@@ -6,7 +6,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { HASH_BYTES, isWireError, toHex } from '../../../../core/content/index.ts'
-import { treeEntryCount } from '../../../../core/content/tree.ts'
+import { TREE_HEAD_BYTES, treeEntryCount } from '../../../../core/content/tree.ts'
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { equalBytes } from '../../../../core/lib/bytes.ts'
 import { fail } from '../../../base/errors.ts'
@@ -36,9 +36,6 @@ interface OpenUpload {
   readonly release: () => void
   account?: Account
 }
-
-/** The number of a tree's entries lies within this many of its first bytes. */
-const TREE_HEAD_BYTES = 16
 
 export class UploadIntake {
   readonly #host: UploadIntakeHost

@@ -6,6 +6,7 @@ import { nativePath, realPath } from '../../../../../outputs/native-path.ts'
 import { plainName } from '../../../../../outputs/plain-name.ts'
 import { previewOutput, type PreviewRequest } from '../../../../../outputs/dry-run/preview.ts'
 import { CURRENT, RELEASES } from '../../../../../outputs/release-links.ts'
+import { requireMemoryFor } from '../../../../base/directory-memory.ts'
 import { fail, isPolycastError, serialiseError } from '../../../../base/errors.ts'
 import { wordedFailure } from '../../../../base/output-failure.ts'
 import { orCancelled } from '../../../../transfer/contents/acquisitions.ts'
@@ -31,6 +32,7 @@ export async function fetchAndPreview(content: OrderContent): Promise<Fetched> {
 
 async function previewFor(parts: ReceivingParts, record: InboundRecord, content: Sealed): Promise<Outcome> {
   const prints = await readFingerprints(parts, content)
+  requireMemoryFor(record.name, prints.tree?.count ?? 0)
   const { path, dest, request } = await chooseDestination(parts, record, prints.treeBytes > 0)
   await checkShared(path, record.steps?.shared ?? [], prints.tree ?? [])
   const { attributes } = record
