@@ -47,8 +47,8 @@ export function acceptInto(accepted: Socket, intake: Intake): Socket {
 
 /**
  * Makes an encrypted connection read into its link. Data comes in records of at most 16 KiB, so the work per record is kept small: the link
- * takes the bytes only once a frame may be whole. `onTurn` is called once per turn of the event loop, with the bytes that have come and the
- * part of them that the link has not taken yet.
+ * takes the bytes only once a frame may be whole. `onTurn` is called once per turn of the event loop, or more often under a download limit.
+ * It gets the bytes that have come, and the part of them that the link has not taken yet.
  */
 export function sealedInto(socket: TLSSocket, link: Link, onTurn: (link: Link, count: number, untakenBytes: number) => void): void {
   let space: Uint8Array = unwanted
@@ -57,7 +57,7 @@ export function sealedInto(socket: TLSSocket, link: Link, onTurn: (link: Link, c
   const endTurn = (): void => {
     const come = count
     count = 0
-    onTurn(link, come, untakenBytes)
+    if (come > 0) onTurn(link, come, untakenBytes)
   }
   const come = (bytes: number): void => {
     if (count === 0) setImmediate(endTurn)
@@ -78,10 +78,12 @@ export function sealedInto(socket: TLSSocket, link: Link, onTurn: (link: Link, c
     callback: (bytes) => {
       come(bytes)
       untakenBytes += bytes
-      if (untakenBytes < link.missingBytes && untakenBytes < space.length) return true
-      link.take(untakenBytes)
-      untakenBytes = 0
-      space = link.isClosed ? unwanted : link.space()
+      if (untakenBytes >= link.missingBytes || untakenBytes >= space.length) {
+        link.take(untakenBytes)
+        untakenBytes = 0
+        space = link.isClosed ? unwanted : link.space()
+      }
+      if (count >= link.mostReadBytes) endTurn()
       return true
     },
   })

@@ -48,6 +48,11 @@ const MAX_UNREAD_PONG_BYTES = 256 * 1024
 const MAX_HELD_BYTES = affordable(MAX_QUEUED_BYTES)
 /** The length of the longest TLS record. */
 const SEALED_RECORD_BYTES = 16 * 1024 + 22
+/** Under a download limit, a read takes the bytes of this time, or the minimum. More would be followed by a pause that looks like death. */
+const LIMITED_READ_MS = 250
+const MIN_LIMITED_READ_BYTES = 16 * 1024
+/** A link that the limit holds back gives a sign of life this often, because the other side's pings wait behind its data. */
+const LIMITED_PING_MS = 2000
 /** The time allowed for sending the last frames. */
 const LAST_WORDS_MS = 1000
 
@@ -88,6 +93,8 @@ export interface LinkOptions extends LinkIdentity {
   readonly onLane?: ((link: Link) => void) | undefined
   /** Counts received bytes against the download rate, and returns how long to wait before more are read, ms. */
   readonly onTaken: (link: Link, count: number) => number
+  /** The download limit; Infinity for none. */
+  readonly downloadBytesPerSec: () => number
   /** The machine that all links of this node share. */
   readonly links: LinksMachine
   readonly rates: LinkRates
@@ -124,6 +131,8 @@ export class Link implements LinkOutlet {
   /** Bytes of chunks that were handed over, to the socket or to lanes. */
   #handedBytes = 0
   #isDetached = false
+  /** When a pause for the download limit was last told by a ping, or first began. */
+  #limitedAt: number | undefined
   #endPendingClose: (() => void) | undefined
   /** The number of holds that pause reading. */
   #holds = 0
@@ -217,7 +226,13 @@ export class Link implements LinkOutlet {
 
   /** Where the socket's next bytes go. */
   space(): Buffer {
-    return this.#reader.space()
+    const space = this.#reader.space()
+    return space.length > this.mostReadBytes ? space.subarray(0, this.mostReadBytes) : space
+  }
+
+  /** The most bytes to read before the download limit is asked; Infinity without one. */
+  get mostReadBytes(): number {
+    return Math.max(MIN_LIMITED_READ_BYTES, Math.floor((this.#options.downloadBytesPerSec() * LIMITED_READ_MS) / 1000))
   }
 
   /** The bytes that the current frame still lacks; 0 if no frame has begun. */
@@ -229,7 +244,7 @@ export class Link implements LinkOutlet {
   read(count: number): void {
     const { spaceBytes } = this.#reader
     this.take(count)
-    this.awaitMore(count, spaceBytes)
+    this.awaitMore(count, Math.min(spaceBytes, this.mostReadBytes))
   }
 
   /** The first half of `read`, for when it is not known yet whether more has come. `awaitMore` follows. */
@@ -269,6 +284,14 @@ export class Link implements LinkOutlet {
   /** Reads nothing for so long, ms. */
   rest(waitMs: number): void {
     if (waitMs > 0 && !this.isClosed) setTimeout(this.hold(), waitMs).unref()
+  }
+
+  /** Reads nothing for so long, to keep the download limit. */
+  restForLimit(waitMs: number): void {
+    this.rest(waitMs)
+    if (waitMs === 0 || this.heardAt - (this.#limitedAt ??= this.heardAt) < LIMITED_PING_MS) return
+    this.#limitedAt = this.heardAt
+    this.#machine.ping(this.heardAt)
   }
 
   /** Handles a frame, with the time at which it was read. Frames about contents are tested first, because they are the hot path. */

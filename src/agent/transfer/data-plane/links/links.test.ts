@@ -4,9 +4,11 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import test from 'node:test'
 import { encodeFrame, FRAME_TYPES } from '../../../../core/swarm/frames.ts'
+import { LinkMachine } from '../../../../core/swarm/links/link-machine.ts'
 import { LinkWindow, MAX_QUEUED_BYTES } from '../../../../core/swarm/links/link-window.ts'
 import { isPolycastError, type PolycastError } from '../../../base/errors.ts'
 import { Payload, Slab, SLAB_BYTES } from '../buffers/slabs.ts'
+import { ClusterTrust } from '../testing/cluster-trust.ts'
 import { frame, hello, LinksNode, speakTo, until, WINDOW_BYTES } from '../testing/links-node.ts'
 import type { Link } from './link.ts'
 
@@ -210,6 +212,25 @@ test('however large the window, a socket holds a limited queue in memory, and ro
   await until('room is told', () => a.room > 0)
   assert.ok(link.hasRoom())
 })
+
+for (const kind of ['plain', 'encrypted']) {
+  test(`under a low download limit, the ${kind} link reads little at a time and gives signs of life`, async (t) => {
+    const trust = kind === 'plain' ? undefined : new ClusterTrust()
+    let time = 1000
+    const open = (name: string): Promise<LinksNode> => LinksNode.open(t, name, () => time, 60_000, name, trust?.material(name))
+    const [a, b] = [await open('a'), await open('b')]
+    const link = await a.links.dial(b.address, 'b')
+    await until('both ends are greeted', () => b.last !== undefined)
+    const pings = t.mock.method(LinkMachine.prototype, 'ping')
+    b.downloadLimit.set(32_768)
+    link.sendData(SWARM, 0, 1, new Payload(Buffer.alloc(2_000_000)))
+    await until('it has read', () => b.last!.receivedBytes > 10_000)
+    assert.ok(b.last!.receivedBytes < 150_000, `${b.last!.receivedBytes} bytes at once`)
+    time += 2000
+    await until('it has read again', () => b.last!.heardAt === time)
+    assert.ok(pings.mock.calls.some((call) => (call.this as LinkMachine).heardAt === time))
+  })
+}
 
 test('a connection without a complete hello is closed, even if it keeps sending parts of one', async (t) => {
   let time = 1000

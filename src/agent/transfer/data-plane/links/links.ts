@@ -356,7 +356,7 @@ export class Links {
     const { downloadLimit } = this.#options
     downloadLimit.take(count)
     const waitMs = downloadLimit.waitMs()
-    link.rest(waitMs)
+    link.restForLimit(waitMs)
     this.#timer.arm(this.#machine.nextDeadline())
     return waitMs
   }
@@ -366,11 +366,12 @@ export class Links {
   }
 
   #link(socket: Socket, other: Pick<LinkOptions, 'meant' | 'peer' | 'lane'>, ends: LinkEnds): Link {
-    const { self, owner, now } = this.#options
+    const { self, owner, now, downloadLimit } = this.#options
     let isRight = false
     const link = new Link(socket, {
       ...other,
       ...{ self: self(), owner, links: this.#machine, rates: this.rates, now, onTaken: this.#taken, onLane: ends.onLane },
+      downloadBytesPerSec: () => downloadLimit.bytesPerSec,
       onHello: (which) => {
         const remote = which.remote!
         const certified = which.peer?.identity.name ?? remote.name

@@ -17,6 +17,7 @@ export const WINDOW_BYTES: number = 256 * 1024
 /** A node's connections, and the messages that came over them. */
 export class LinksNode {
   readonly links: Links
+  readonly downloadLimit: RateLimit = new RateLimit(0, () => 0)
   readonly messages: SwarmMessage[] = []
   readonly closed: string[] = []
   room = 0
@@ -34,7 +35,7 @@ export class LinksNode {
       minWindowBytes: 64 * 1024,
       maxWindowBytes: WINDOW_BYTES,
       dialTimeoutMs,
-      downloadLimit: new RateLimit(0, () => 0),
+      downloadLimit: this.downloadLimit,
       now,
       trust,
       onJoin: (socket) => this.joiners.push(socket),
