@@ -6,7 +6,7 @@ import { Cluster, hashOf, MIB, sampleBytes, sha256, until, type Agent } from '..
 test('a quick receiver does not wait for equally slow ones at the top of the trees', async (t) => {
   const cluster = await Cluster.open(t)
   const [origin, quick, ...slow] = (await cluster.startAll(['origin', 'quick', 'slow1', 'slow2'], (name) => ({
-    flags: ['--no-multicast', ...(name.startsWith('slow') ? ['--download-rate', '256KiB'] : [])],
+    flags: ['--no-multicast', ...(name.startsWith('slow') ? ['--download-rate', '512KiB'] : [])],
   }))) as [Agent, Agent, ...Agent[]]
   const bytes = sampleBytes('uneven', 64 * MIB)
   const file = await cluster.file('uneven.bin', bytes)

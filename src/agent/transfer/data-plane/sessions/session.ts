@@ -328,7 +328,7 @@ export class Session implements SessionState {
   /** Sends the next range on a link with room, or in its lanes. Returns its length in bytes, or 0 if there is none. */
   sendNext(link: Link, now: number): number {
     if (this.io.isBusy(link) || this.lanes.isAwaited(link)) return 0
-    const partBytes = Math.max(MIN_PART_BYTES, Math.min(2 * link.windowBytes, this.uploadBytesPerSec))
+    const partBytes = Math.max(MIN_PART_BYTES, Math.min(link.windowBytes, this.uploadBytesPerSec))
     const mostChunks = Math.ceil(partBytes / this.view.manifest.averageBytes)
     const range = this.peer.nextUpload(link.name, now, this.peer.isMesh ? link.meshLoad(now) : undefined, mostChunks)
     if (range === undefined) return 0
