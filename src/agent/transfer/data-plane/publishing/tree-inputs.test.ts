@@ -127,7 +127,7 @@ test('a stage needs ample room, also on a disk that compresses, and gives way to
   const beside = (): string[] => fs.readdirSync(dirname(bed.dest)).filter((name) => name !== 'site')
   const btrfs = Object.assign(fs.statfsSync(bed.site), { type: 0x9123683e, bsize: 1, frsize: 1, blocks: 100 * FILES * FILE_BYTES })
   let freeBytes = 3 * FILES * FILE_BYTES
-  t.mock.method(fs.promises, 'statfs', async () => ({ ...btrfs, bfree: freeBytes, bavail: freeBytes }))
+  t.mock.method(fs.promises, 'statfs', async () => Object.assign(btrfs, { bfree: freeBytes, bavail: freeBytes }))
   const stage = () =>
     Promise.all([bed.fetch(ticket), contents.stageEarly(ticket.swarmId, bed.dest, { overwrite: true }, new AbortController().signal)])
   await stage()
