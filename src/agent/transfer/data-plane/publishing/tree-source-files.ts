@@ -24,7 +24,7 @@ const MAX_HELD_BYTES = affordable(32 * 1024 * 1024)
 /** Holding a file takes this much memory besides its bytes. */
 const HOLDING_BYTES = 256
 /** The longest file that is read although its file system does not report its length. */
-const MAX_UNTOLD_BYTES = affordable(16 * 1024 * 1024)
+const MAX_UNTOLD_BYTES = 16 * 1024 * 1024
 /** All trees of this process together hold at most this many files open, and at most this share of the process's limit. */
 const MAX_OPEN_FILES = 65_536
 const OPEN_SHARE = 1 / 4
