@@ -9,7 +9,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { addressesOfHosts, cli, makeFile, median, onBed, parseBytes, readyOrder, spread, startAgents, stop } from '../bed.mjs'
+import { addressesOfHosts, cli, makeFile, median, onBed, parseBytes, readyOrder, spread, startAgents, stop, wrongCopies } from '../bed.mjs'
 import { touchMemory } from '../touched-memory.mjs'
 
 const LAST_RELEASE = '80253fad'
@@ -70,6 +70,9 @@ async function deliver({ source, size, ...cluster }) {
   const times = receipts.filter(({ status }) => status === 'done').map(({ seconds }) => seconds)
   if (times.length < n) throw new Error(`a delivery by ${program} has failed: ${JSON.stringify(receipts)} ${rest}`)
   await Promise.all(agents.splice(0).map((agent) => stop(agent)))
+  const copies = receipts.map(({ member }) => join(directory, member, 'files/payload.bin'))
+  const wrong = await wrongCopies(source, copies)
+  if (wrong.length > 0) throw new Error(`a delivery by ${program} has left wrong copies: ${wrong.join(', ')}`)
   rmSync(directory, { recursive: true })
   return Math.max(...times)
 }
