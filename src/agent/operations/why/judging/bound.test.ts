@@ -89,6 +89,30 @@ for (const [name, [shape, expected, sentence]] of Object.entries(SHAPES)) {
   })
 }
 
+const SEEMING_SITES: Record<string, MeshShape> = {
+  'the queues within the groups are long too': {
+    ...RACKS,
+    queueMs: () => 52,
+    betweenMs: (from, to) => (rackOf(from) === rackOf(to) ? 0 : 300),
+  },
+  "the members at the origin's site are just as slow": {
+    ms: () => 16_000,
+    weight: (from, to) => (from <= 4 === to <= 4 ? 1 : to <= 4 ? 0 : 1),
+    busyMs: (from, to) => (from <= 4 === to <= 4 ? 5600 : 15_360),
+    queueMs: () => 6,
+    betweenMs: (from, to) => (from <= 4 === to <= 4 ? 0 : 135),
+  },
+}
+
+for (const [name, shape] of Object.entries(SEEMING_SITES)) {
+  test(`no shared link is blamed if ${name}`, () => assert.notEqual(judge(sampleMesh(shape)).cause, 'shared-link'))
+}
+
+test("a shared link is blamed if the members at the origin's site are done sooner", () => {
+  const shape = SEEMING_SITES["the members at the origin's site are just as slow"]!
+  assert.equal(judge(sampleMesh({ ...shape, ms: (host) => (host <= 4 ? 13_000 : 16_000) })).cause, 'shared-link')
+})
+
 test('a bound has its numbers as fields', () => {
   const { sentence: _, ...figures } = judge(sampleMesh(STRAGGLER)).bound!
   const limits = [{ kind: 'downlink', member: 'h3', bytesPerSec: 250_000 }]

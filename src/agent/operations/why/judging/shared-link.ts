@@ -14,6 +14,12 @@ import { perSecond, timeShare } from './shares.ts'
 
 /** A shorter queue is no sign of a full link on a busy machine, ms. */
 export const MIN_SHARED_QUEUE_MS = 20
+/** A connection with a longer queue passes a full link itself, however long the queues of the others are, ms. */
+const MAX_CLEAR_QUEUE_MS = 50
+/** A member that got this share of its bytes at its own site did not depend on a link between sites. */
+const MIN_LOCAL_SHARE = 3 / 4
+/** A member that received for this share of the time was as slow as the judged one. */
+const MIN_AS_SLOW_SHARE = 0.9
 /** A connection that is busy for more of the time is not called unhindered, however short its queue. A mesh keeps all in use. */
 const MAX_CLEAR_SHARE = 1 / 2
 
@@ -72,7 +78,7 @@ export function crossingOf(scene: Scene): Crossing | undefined {
   const isUnqueued = (link: MeasuredLink): boolean =>
     queueMs >= MIN_SHARED_QUEUE_MS &&
     link.tcp !== undefined &&
-    SLOW_FACTOR * packetsOf([link]).queueMs <= queueMs &&
+    packetsOf([link]).queueMs <= Math.min(queueMs / SLOW_FACTOR, MAX_CLEAR_QUEUE_MS) &&
     link.busyMs < MAX_CLEAR_SHARE * ms &&
     isSimultaneous(link.to, scene)
   const held = links.filter((link) => isHeld(link, ms) && !isUnqueued(link))
@@ -89,6 +95,8 @@ export function crossingOf(scene: Scene): Crossing | undefined {
   const sites = [...new Set(held.filter(isBetweenSites).map(({ to }) => siteOf(to)))]
   const [far] = sites.toSorted((a, b) => together(into(b)).busyMs - together(into(a)).busyMs)
   if (far === undefined || together(into(far)).busyMs < ms / 2) return undefined
+  const home = siteOf(origin.name)
+  if (witnesses.some((one) => home.includes(one.name) && isSlowAtHome(one, home, links, ms))) return undefined
   // A short connection shows the hindrance too if its packets stood in the same queue.
   const hindered = into(far).filter(
     (link) => held.includes(link) || 2 * packetsOf([link]).queueMs >= Math.max(queueMs, MIN_SHARED_QUEUE_MS),
@@ -101,6 +109,18 @@ export function crossingOf(scene: Scene): Crossing | undefined {
   }
   const near = [...new Set(hindered.flatMap(({ from }) => siteOf(from)))].toSorted()
   return { far: far.toSorted(), near, links: into(far), clear, suspect: suspectAt('to') ?? suspectAt('from') }
+}
+
+/** Whether a member at the origin's site was as slow as the judged one, with links that were busy within that site. */
+function isSlowAtHome(
+  { name, receivedBytes, receivingMs }: Witness,
+  home: readonly string[],
+  links: readonly MeasuredLink[],
+  ms: number,
+): boolean {
+  const local = links.filter(({ from, to }) => to === name && home.includes(from))
+  const busyMs = local.reduce((sum, link) => sum + link.busyMs, 0)
+  return together(local).bytes > MIN_LOCAL_SHARE * receivedBytes && busyMs >= ms / 2 && receivingMs >= MIN_AS_SLOW_SHARE * ms
 }
 
 /** On a busy machine multicast is slower than its links. A member that had everything early is then still on the origin's side. */
