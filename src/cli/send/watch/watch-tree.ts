@@ -13,7 +13,7 @@ import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
 import { errnoName } from '../../../outputs/failures.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
 import { Selection } from '../../../outputs/selection.ts'
-import { isInStage } from '../../../outputs/stage-name.ts'
+import { isInStage, isStage } from '../../../outputs/stage-name.ts'
 import { printable } from '../../terminal/formatting.ts'
 import { entryOf, isSameStamp } from './watch-entry.ts'
 import type { Entry } from './watch-entry.ts'
@@ -180,9 +180,10 @@ export class WatchedTree {
 
   /** Undefined where there is nothing that a delivery would take. */
   #entryAt(path: string): Entry | undefined {
-    if (isInStage(path) || (this.#selection.excludes(path, false) && this.#selection.excludes(path, true))) return undefined
+    if (this.#selection.excludes(path, false) && this.#selection.excludes(path, true)) return undefined
     const entry = this.#attempt(path, (native) => {
       const own = fs.lstatSync(native)
+      if (isStage(path, own)) return undefined
       if (!own.isSymbolicLink()) return entryOf(own, path === '' ? basename(this.#root) : undefined)
       const target = path === '' || this.#options.copyLinks === true ? statusAt(join(this.#root, path)) : undefined
       const followed = target && entryOf(target, basename(pathFromBytes(fs.realpathSync.native(native, 'buffer'))))

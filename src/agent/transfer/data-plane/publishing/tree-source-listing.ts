@@ -1,7 +1,7 @@
 /**
  * Lists a directory that other programs may be changing. Entries that disappear before they are read, and kinds that a tree cannot hold,
- * are left out with a warning. An entry that may not be read is an error. Excluded entries are neither opened nor entered.
- * Nor are the staging directories of deliveries to this machine.
+ * are left out with a warning. So are the staging directories of deliveries to this machine. An entry that may not be read is an error.
+ * Excluded entries are neither opened nor entered.
  */
 import type { BigIntStats } from 'node:fs'
 import { readlink, stat } from 'node:fs/promises'
@@ -15,7 +15,7 @@ import { IGNORE_FILE, type SourceChoice } from '../../../base/source-choice.ts'
 import type { Look } from '../../../../outputs/disk/look.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
 import { Selection } from '../../../../outputs/selection.ts'
-import { isInStage } from '../../../../outputs/stage-name.ts'
+import { isStage } from '../../../../outputs/stage-name.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import { QuickFiles } from '../../sources/quick-files.ts'
 import { isGone, ListedFiles } from './tree-source-files.ts'
@@ -114,7 +114,6 @@ export class Listing {
     for (const name of names) {
       if (this.#system.isTurnDue()) await new Promise(setImmediate)
       throwIfCancelled(this.#options.signal)
-      if (isInStage(name)) continue
       const path = below === '' ? name : `${below}/${name}`
       if (!this.#addIfPlain(path)) await this.#add(path)
       const { maxFiles = Infinity } = this.#options
@@ -195,7 +194,8 @@ export class Listing {
       // The file may have changed since `stats`.
       const { mode, mtimeNs } = this.files.list.looks.at(file) as Look
       this.#addEntry('file', path, { mode: BigInt(mode), mtimeNs: BigInt(mtimeNs) }, this.files.list.bytesAt(file))
-    } else if (stats.isDirectory()) {
+    } else if (isStage(path, stats)) this.#leaveOut(path, 'a delivery to this machine stages its files in it')
+    else if (stats.isDirectory()) {
       const names = this.#namesIn(full, stats)
       this.#addEntry('directory', path, stats, 0)
       this.#directories++

@@ -318,8 +318,15 @@ test('a directory with more files than the limit is refused before the rest is l
 
 test('the files that a delivery is staging in a directory are not sent with it', async (t) => {
   const folder = await folderFor(t)
-  await mkdir(join(folder, 'd/.polycast-0123abcd'), { recursive: true })
-  for (const name of ['d/.polycast-0123abcd/half', 'd/.polycast-notes']) await writeFile(join(folder, name), name)
+  const [stage, usersFolder, usersFile] = ['d/.polycast-0123abcd', 'd/.polycast-20240101', 'd/.polycast-20240102']
+  for (const name of [stage, usersFolder]) await mkdir(join(folder, name), { recursive: true })
+  await chmod(join(folder, stage), 0o700)
+  await chmod(join(folder, usersFolder), 0o755)
+  for (const name of [`${stage}/half`, usersFile]) await writeFile(join(folder, name), name)
   const { tree, warnings } = await opened(folder)
-  assert.deepEqual([(decodeTree(tree) as TreeEntry[]).map(({ path }) => path), warnings], [['d', 'd/.polycast-notes'], []])
+  assert.deepEqual(
+    (decodeTree(tree) as TreeEntry[]).map(({ path }) => path),
+    ['d', usersFolder, usersFile],
+  )
+  assert.deepEqual(warnings, [`${join(folder, stage)} was left out: a delivery to this machine stages its files in it.`])
 })
