@@ -267,6 +267,7 @@ export const SCENARIOS: readonly Scenario[] = [
   failing('silent', 'every tenth peer takes and never sends', {
     options: { behaviour: (peer) => (isBad(peer) ? 'silent' : 'honest') },
     within: 4,
+    originAtMost: 1.35,
     counted: (peer) => !isBad(peer),
   }),
   failing('wrong-bytes', 'every tenth peer sends one wrong run in eight', {

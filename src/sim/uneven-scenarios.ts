@@ -89,6 +89,19 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
     within: 1.35,
     befall: (world) => world.network.at(4000, () => [2, 5, 7].forEach((host) => world.setUplink(host, bytesPerSec(2)))),
   }),
+  uneven('busy-root', 'the uplink of a child of the origin falls to a tenth after 4 s, so that all peers slow down alike', {
+    ...{ megabytes: 32, bound: 20, origin: link(20), peer: () => link(20), within: 1.35 },
+    befall: (world) =>
+      world.network.at(4000, () => {
+        const root = world.hosts.findIndex(({ peer }) => peer.parents[0] === world.hosts[0]!.id)
+        world.setUplink(root, bytesPerSec(2))
+      }),
+  }),
+  uneven('slow-site-40', 'a site of 40 behind half of the rate, with thin uplinks at every second peer', {
+    ...{ megabytes: 16, receivers: 48, bound: 10, origin: link(40), within: 1.5 },
+    peer: (peer) => ({ ...link(20, isOdd(peer) ? 4 : 20), site: peer < 8 ? 'origin' : 's0' }),
+    options: { sites: sitesOf(1, bytesPerSec(10)) },
+  }),
   uneven('two-generations-24', 'half of 24 peers have a quarter of the rate; the others count', {
     ...{ ...twoGenerations, receivers: 24, bound: 40, within: 1.35 },
     counted: (peer) => !isOdd(peer),
@@ -100,6 +113,10 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
   uneven('strong-origin-16', 'the origin alone can fill the downlinks of 16 peers with thin uplinks', {
     ...{ megabytes: 24, receivers: 16, bound: 20, origin: link(400), peer: () => link(20, 2) },
     ...{ within: 1.45, originAtMost: 16.1 },
+  }),
+  uneven('strong-origin-40', 'the same for 40 peers, of which most are no gateways', {
+    ...{ megabytes: 24, receivers: 40, bound: 20, origin: link(1000), peer: () => link(20, 2) },
+    ...{ within: 1.5, originAtMost: 40.1 },
   }),
   uneven('sites-without-tags-24', 'two sites of twelve, each behind a quarter of the rate', {
     ...{ ...twoSites, receivers: 24, within: 1.1 },

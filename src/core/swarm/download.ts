@@ -2,7 +2,7 @@
  * Decides which runs a peer requests from its neighbours: those that no subscription brings, and those that one brings too late.
  *
  * A run is covered while the parent of its stripe is connected and has not withheld it. In a mesh no run is covered. Uncovered runs are
- * requested at once. `suppliers.ts` says which neighbours may be asked, and `run-choice.ts` chooses a run for each.
+ * requested at once. `suppliers.ts` and `site-link.ts` say which neighbours may be asked, and `run-choice.ts` chooses a run for each.
  *
  * Covered runs are left to the parent unless they are late (`lateness.ts`). While the stream flows, only a few late runs are requested at a
  * time, because requested runs compete with pushed ones. Near the end nothing flows any more, so every late run is requested from any
@@ -15,8 +15,9 @@ import { Lateness } from './lateness.ts'
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 import { Requests, type RequestsHost } from './requests.ts'
-import { RunChoice } from './mesh/run-choice.ts'
-import { MIN_STUCK_MS, Suppliers } from './mesh/suppliers.ts'
+import { chooseRun } from './mesh/run-choice.ts'
+import { SiteLink } from './mesh/site-link.ts'
+import { isMuchSlower, MIN_STUCK_MS, Suppliers } from './mesh/suppliers.ts'
 import { WithheldRuns } from './withheld-runs.ts'
 
 /** The services that downloads need from the peer machine. */
@@ -48,7 +49,7 @@ export class Downloads {
   readonly #lateness: Lateness
   readonly #withheld: WithheldRuns
   readonly #suppliers: Suppliers
-  readonly #choice: RunChoice
+  readonly #siteLink: SiteLink
   /** Chunks that a reader on this node needs next. */
   #wanted: Ranges = []
   /** For each neighbour, the requested runs that were cancelled because a hold began. */
@@ -62,7 +63,7 @@ export class Downloads {
     this.#withheld = new WithheldRuns(state)
     this.#requests = new Requests(state, host, this.#withheld)
     this.#lateness = new Lateness(state, now)
-    this.#choice = new RunChoice(state)
+    this.#siteLink = new SiteLink(state)
     this.#suppliers = new Suppliers(state)
     this.#arrivedAt = now
   }
@@ -78,6 +79,7 @@ export class Downloads {
   reset(): void {
     this.#requests.reset()
     this.#lateness.reset()
+    this.#siteLink.forgetClaims()
     this.#takenBack.clear()
   }
 
@@ -89,14 +91,15 @@ export class Downloads {
 
   /** A new plan has arrived. `last` are the parents of the previous one. */
   planned(plan: PlanMessage, last: readonly (string | undefined)[], now: number): void {
-    this.#choice.planned(plan)
+    this.#siteLink.planned(plan, now)
     const changed = this.#state.parents.map((parent, stripe) => parent !== last[stripe])
     this.#lateness.planned(changed, now)
     this.#withheld.renew(now)
   }
 
   withheld(from: Neighbour, ranges: Ranges, now: number): void {
-    if (!this.#state.isMesh) this.#withheld.add(from, ranges, now)
+    if (this.#state.isMesh) this.#siteLink.claimed(from, ranges, now)
+    else this.#withheld.add(from, ranges, now)
   }
 
   /** A neighbour said that it lacks a run that was requested from it. */
@@ -118,20 +121,19 @@ export class Downloads {
     neighbour.received(now)
     if (!state.hasRun(run)) return
     if (this.#withheld.size > 0) this.#withheld.delete(run)
+    this.#siteLink.arrived(run)
     state.pace.arrived(now)
     const askedAt = neighbour.outstanding.get(run)
     if (askedAt === undefined) this.#lateness.cameByPlan(run, now)
     else {
-      this.#suppliers.answered(neighbour, now - askedAt, state.runBytes(run), now)
-      this.#choice.answered(neighbour, now - askedAt)
+      const waitMs = this.#suppliers.answered(neighbour, now - askedAt, state.runBytes(run), now)
+      this.#siteLink.answered(neighbour, now - askedAt, waitMs, now)
       this.pulledRuns++
     }
     // Another neighbour that was asked for the run would have taken longer still.
     for (const other of askedAt === undefined ? [] : state.neighbours.values()) {
       const waitedMs = now - (other.outstanding.get(run) ?? now)
-      if (other === neighbour || waitedMs <= other.latencyMs) continue
-      other.latencyMs = waitedMs
-      this.#choice.answered(other, waitedMs)
+      if (other !== neighbour && waitedMs > other.latencyMs) other.latencyMs = waitedMs
     }
     if (this.#requests.arrived(neighbour, run, now) && !state.isDone) this.#goOn(now)
   }
@@ -189,7 +191,7 @@ export class Downloads {
 
   /** Picks soon, after a change that may concern any neighbour. */
   pickSoon(now: number): void {
-    for (const neighbour of this.#state.neighbours.values()) neighbour.isDry = false
+    for (const neighbour of this.#state.neighbours.values()) neighbour.drySearches = 0
     this.#goOn(now)
   }
 
@@ -210,9 +212,10 @@ export class Downloads {
     if (this.#needsOrigin(now)) this.#host.reachOrigin(now)
   }
 
-  /** Stripes without a parent, or with one that has let several runs come late. */
+  /** Stripes without a parent, or with one that has let several runs come late. A mesh's stripe is late if the site's link is full. */
   lateStripes(): number[] {
-    return this.#state.heldFrom < Infinity || this.#state.isMesh ? [] : this.#lateness.lateStripes()
+    if (this.#state.isMesh) return this.#siteLink.isFull() ? [0] : []
+    return this.#state.heldFrom < Infinity ? [] : this.#lateness.lateStripes()
   }
 
   // ---- picking ----
@@ -223,31 +226,57 @@ export class Downloads {
     this.#pickedAt = now
     if (state.isDone || state.heldFrom === 0 || state.options.isOrigin || state.neighbours.size === 0) return
     const orders: Map<Neighbour, number[]> = new Map()
-    const ask = (run: number, neighbour: Neighbour | undefined): void => {
-      // A run that is requested again has its place in the window already.
-      if (neighbour === undefined || (!this.#requests.has(run) && !this.#suppliers.hasRoom(now))) return
+    const order = (run: number, neighbour: Neighbour): void => {
       this.#requests.add(neighbour, run, now)
       appendTo(orders, neighbour, run)
     }
+    const ask = (run: number, neighbour: Neighbour | undefined): void => {
+      // A run that is requested again has its place in the window already.
+      if (neighbour !== undefined && (this.#requests.has(run) || this.#suppliers.hasRoom(now))) order(run, neighbour)
+    }
     for (const run of this.#wantedRuns()) ask(run, this.#bestHolder(run, now))
     if (state.isMesh && isTick) for (const run of this.#requests.slow(MIN_STUCK_MS, now)) ask(run, this.#secondHolder(run, false, now))
-    while (this.#hasUncovered() && state.clearedTo > 0 && this.#suppliers.hasRoom(now)) {
-      const neighbour = this.#suppliers.best(({ isDry }) => !isDry, now)
-      if (neighbour === undefined) break
+    if (this.#hasUncovered() && state.clearedTo > 0) this.#fillWindow(order, now)
+    const late = this.#lateness.runs.filter((run) => !this.#requests.has(run) && !state.hasRun(run))
+    const lateRuns = this.#lateness.isTail() ? Infinity : Math.max(0, MAX_LATE_RUNS - this.#requests.size)
+    for (const run of late.slice(0, lateRuns)) ask(run, this.#bestHolder(run, now))
+    if (orders.size === 0) for (const run of this.#awaitedRuns(now)) ask(run, this.#secondHolder(run, true, now))
+    for (const [neighbour, runs] of orders) this.#send(neighbour, runs, now)
+  }
+
+  /** Asks for uncovered runs while the window has room. */
+  #fillWindow(order: (run: number, neighbour: Neighbour) => void, now: number): void {
+    const link = this.#siteLink
+    for (let next = this.#nextSupplier(now); next !== undefined; next = this.#nextSupplier(now)) {
+      const neighbour = next
       const isOpen = (run: number): boolean =>
         !this.#requests.has(run) &&
         !neighbour.outstanding.has(run) &&
         !this.#isCovered(run, now) &&
         (!neighbour.isOrigin || this.#mayAskOrigin(run, now))
-      const run = this.#choice.choose(neighbour, isOpen, now)
-      if (run === undefined) neighbour.isDry = true
-      else ask(run, neighbour)
+      const costOf = (run: number): number =>
+        !neighbour.isRemote ? 0 : neighbour.drySearches === 0 ? link.firstCopyCost(run, now) : link.furtherCopyCost(run, now)
+      const run = chooseRun(this.#state, neighbour, isOpen, costOf)
+      if (run === undefined) neighbour.drySearches++
+      else order(run, neighbour)
     }
-    const late = this.#lateness.runs.filter((run) => !this.#requests.has(run) && !state.hasRun(run))
-    const lateRuns = this.#lateness.isTail() ? Infinity : Math.max(0, MAX_LATE_RUNS - this.#requests.size)
-    for (const run of late.slice(0, lateRuns)) ask(run, this.#bestHolder(run, now))
-    if (orders.size === 0) for (const run of this.#awaitedRuns(now)) ask(run, this.#secondHolder(run, true, now))
-    for (const [neighbour, runs] of orders) this.#send(neighbour, runs)
+  }
+
+  /** The origin of a mesh is asked only if no other neighbour would bring a run about as soon. So is another site for a further copy. */
+  #nextSupplier(now: number): Neighbour | undefined {
+    const { isMesh } = this.#state
+    const hasRoom = this.#suppliers.hasRoom(now)
+    // The origin gets one place beside clogged windows.
+    const isClogged = this.#suppliers.isClogged()
+    if (!hasRoom && !isClogged) return undefined
+    const mayCross = isMesh && this.#siteLink.hasRoom(now)
+    const isFit = ({ drySearches, isOrigin, isRemote, outstanding, pausedUntil }: Neighbour): boolean =>
+      (isRemote ? drySearches < 2 && pausedUntil <= now : drySearches === 0) &&
+      ((hasRoom && (mayCross || !isRemote)) || (isClogged && isOrigin && outstanding.size === 0))
+    const isSpare = ({ drySearches, isOrigin }: Neighbour): boolean => isMesh && (isOrigin || drySearches > 0)
+    const best = this.#suppliers.best((one) => !isSpare(one) && isFit(one), now)
+    const spare = this.#suppliers.best((one) => isSpare(one) && isFit(one), now)
+    return spare !== undefined && (best === undefined || isMuchSlower(best.answerMs(now), spare.answerMs(now))) ? spare : best
   }
 
   /** Runs that a reader needs next, unless the trees are about to bring them. */
@@ -334,7 +363,9 @@ export class Downloads {
     const isStarved = isAwaited && this.#suppliers.rate.at(now) < STARVED_SHARE * this.#suppliers.rate.peak
     const expectedMs = (one: Neighbour): number =>
       isStarved && one.outstanding.size === 0 ? one.delayMs + IDLE_ANSWER_MS : Math.max(one.latencyMs, one.answerMs(now))
-    const isQuick = (one: Neighbour): boolean => expectedMs(one) < mostMs && (this.#state.isMesh || !one.isOrigin)
+    const mayCross = isAwaited || this.#siteLink.hasRoomToSpare(now)
+    const isQuick = (one: Neighbour): boolean =>
+      expectedMs(one) < mostMs && (this.#state.isMesh || !one.isOrigin) && (mayCross || !one.isRemote)
     return this.#suppliers.best((one) => isQuick(one) && !one.outstanding.has(run) && this.#state.hasAnnounced(one, run), now)
   }
 
@@ -348,7 +379,7 @@ export class Downloads {
   }
 
   /** Requests runs from a neighbour, and cancels them at the parents that would push them. */
-  #send(neighbour: Neighbour, runs: number[]): void {
+  #send(neighbour: Neighbour, runs: number[], now: number): void {
     const state = this.#state
     const ranges: number[] = []
     const covered: Map<Neighbour, number[]> = new Map()
@@ -366,6 +397,7 @@ export class Downloads {
       appendTo(covered, parent, run)
     }
     if (ranges.length > 0) state.send(neighbour.id, { type: 'request', ranges })
+    if (neighbour.isRemote) this.#siteLink.claim(runs, now)
     for (const [parent, list] of covered) this.#withheld.cancel(parent, list)
   }
 }

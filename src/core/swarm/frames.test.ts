@@ -58,7 +58,7 @@ const plan: fc.Arbitrary<Control> = fc
     runChunks,
     fc.array(fc.integer({ min: -1, max: 5 }), { minLength: 1, maxLength: MAX_STRIPES }),
     fc.array(record({ id, address: id, isOrigin: fc.boolean() }), { minLength: 6, maxLength: 10 }),
-    fc.option(record({ remote: fc.array(fc.nat(9)), gateways: fc.array(fc.nat(9)), isGateway: fc.boolean(), isZoned: fc.boolean() })),
+    fc.option(record({ remote: fc.array(fc.nat(9)), gateways: fc.array(fc.nat(9)), isGateway: fc.boolean(), isSparing: fc.boolean() })),
   )
   .map(([run, parents, peers, mesh]) => ({ type: 'plan', runChunks: run, stripes: parents.length, parents, peers, ...(mesh && { mesh }) }))
 

@@ -105,8 +105,8 @@ export interface MeshTerms {
   readonly gateways: readonly number[]
   /** The peer fetches runs from other sites, and shares that work with those gateways. */
   readonly isGateway: boolean
-  /** The sites are tagged zones, between which traffic costs money. */
-  readonly isZoned: boolean
+  /** The peer spares the links between sites: they are full, or lead to tagged zones, where traffic costs money. */
+  readonly isSparing: boolean
 }
 
 export interface AnnounceMessage {
@@ -283,7 +283,7 @@ function encodeBody(message: Exclude<SwarmMessage, { type: 'data' }>): Uint8Arra
       writeList(out, message.mesh.remote, (index) => out.u8(index))
       writeList(out, message.mesh.gateways, (index) => out.u8(index))
       out.u8(message.mesh.isGateway ? 1 : 0)
-      out.u8(message.mesh.isZoned ? 1 : 0)
+      out.u8(message.mesh.isSparing ? 1 : 0)
       break
     case 'peers':
       writeList(out, message.peers, (peer) => {
@@ -400,7 +400,7 @@ function readPlan(input: Reader): PlanMessage | WireError {
   const plan = { type: 'plan', runChunks, stripes, parents, peers } as const
   if (input.remaining === 0) return plan
   const indices = (): number[] => readList(input, MAX_PEERS, () => input.u8())
-  return { ...plan, mesh: { remote: indices(), gateways: indices(), isGateway: readFlag(input), isZoned: readFlag(input) } }
+  return { ...plan, mesh: { remote: indices(), gateways: indices(), isGateway: readFlag(input), isSparing: readFlag(input) } }
 }
 
 function isGeometry(runChunks: number, stripes: number): boolean {

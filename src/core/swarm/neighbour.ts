@@ -33,8 +33,10 @@ export class Neighbour {
   isRemote = false
   /** It does not know meshes. */
   isOlder = false
-  /** It had no run to request at the last search, and has announced nothing since. */
-  isDry = false
+  /** The searches that found no run to request from it, since it last announced one. At another site the second is for further copies. */
+  drySearches = 0
+  /** At another site: until when it is asked only for runs that something waits for, ms. */
+  pausedUntil = 0
   /** Chunks it has announced. */
   readonly announced: Bitfield
   /** Chunks not to send to it: it announced them, was sent them or gets them from others, and has not requested them since. */
@@ -71,7 +73,7 @@ export class Neighbour {
 
   /** The mask that we last subscribed with. */
   mask = 0
-  /** Chunks that it does not push to us: it has withheld them, or we have cancelled them there. */
+  /** Chunks that it does not push to us: it has withheld or claimed them, or we have cancelled them there. */
   readonly leftOut: Bitfield = new Bitfield(0)
   /** When it was first seen to have a run that it should and may push, ms. */
   owesSince: number = Infinity

@@ -8,6 +8,7 @@ import { Contacts } from './contacts.ts'
 import { MAX_NAMED_PEERS, type NamedPeer, type PlanMessage } from './frames.ts'
 import { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
+import { siteOf } from './planning/mesh-plan.ts'
 
 export class Neighbourhood {
   readonly #state: PeerState
@@ -50,7 +51,7 @@ export class Neighbourhood {
     }
     const neighbour = new Neighbour(id, address ?? this.#contacts.addressOf(id), content.knownChunks)
     neighbour.isOrigin = this.#contacts.isOrigin(id)
-    neighbour.isRemote = this.#local?.has(id) === false
+    neighbour.isRemote = this.#isRemote(neighbour)
     neighbour.tripMs = tripMs
     if (this.#state.isMesh) neighbour.beginMesh()
     neighbour.activeAt = now
@@ -102,7 +103,7 @@ export class Neighbourhood {
     const isFirstMesh = mesh !== undefined && this.#local === undefined
     this.#local = mesh && new Set(plan.peers.filter((_, index) => !mesh.remote.includes(index)).map(({ id }) => id))
     for (const neighbour of state.neighbours.values()) {
-      neighbour.isRemote = this.#local?.has(neighbour.id) === false
+      neighbour.isRemote = this.#isRemote(neighbour)
       if (isFirstMesh) neighbour.beginMesh()
     }
     if (isFirstMesh) for (const neighbour of before) if (!this.#contacts.isPlanned(neighbour.id)) this.#dismiss(neighbour, now)
@@ -118,6 +119,13 @@ export class Neighbourhood {
         neighbour.isOrigin = true
       }
     }
+  }
+
+  /** A neighbour that the plan does not name is judged by its subnet, unless this peer has a zone. */
+  #isRemote({ id, address = '' }: Neighbour): boolean {
+    const { options } = this.#state
+    if (this.#local === undefined || this.#local.has(id)) return false
+    return this.#contacts.isPlanned(id) || siteOf(address, '') !== siteOf(options.address, options.zone)
   }
 
   /** Connects to the origin for a run that no neighbour has. Attempts are rate-limited. */

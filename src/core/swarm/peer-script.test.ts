@@ -224,10 +224,10 @@ class Player {
 
   /**
    * `p - q run 2 also r o*`: stripe 0 from p, nobody for stripe 1, stripe 2 from q; the origin has a star. A leading
-   * `mesh` or `gateway` makes it the plan of a mesh, in which peers at other sites have a tilde.
+   * `mesh`, `sparing` or `gateway` makes it the plan of a mesh, in which peers at other sites have a tilde.
    */
   #plan(words: string[]): PlanMessage {
-    const kind = ['mesh', 'gateway'].includes(words[0]!) ? words.shift() : undefined
+    const kind = ['mesh', 'sparing', 'gateway'].includes(words[0]!) ? words.shift() : undefined
     const also = words.includes('also') ? words.splice(words.indexOf('also')).slice(1) : []
     const runChunks = words.includes('run') ? Number(words.splice(words.indexOf('run'))[1]) : this.#peer.runChunks
     const names = [...new Set([...words, ...also])].filter((name) => name !== '-')
@@ -235,7 +235,7 @@ class Player {
     const peers = ids.map((id, index) => ({ id, address: `${id}:1`, isOrigin: names[index]!.includes('*') }))
     const remote = [...names.keys()].filter((index) => names[index]!.includes('~'))
     const gateways = [...names.keys()].filter((index) => !/[*~]/.test(names[index]!))
-    const mesh = { remote, gateways, isGateway: kind === 'gateway', isZoned: false }
+    const mesh = { remote, gateways, isGateway: kind === 'gateway', isSparing: kind === 'sparing' }
     return {
       type: 'plan',
       runChunks,

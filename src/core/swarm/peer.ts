@@ -426,7 +426,9 @@ export class SwarmPeer {
       if (neighbour.isOrigin && this.isMesh)
         for (let at = first; at < first + count; at += this.runChunks) availability.markSeen(Math.floor(at / this.runChunks), now)
     }
-    neighbour.isDry = false
+    neighbour.drySearches = 0
+    // The origin announces runs when it has room for them.
+    if (neighbour.isOrigin) neighbour.pausedUntil = 0
     this.#seeding?.announced(neighbour, ranges, now)
     if (ranges.length > 0) pace.begun(now)
     if (!isFirst) pace.announced(availability.seenRuns - seenRuns, now)

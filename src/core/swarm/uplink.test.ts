@@ -196,3 +196,11 @@ test('two links on long paths have only their own windows, and an ended link fre
   world.uplink.forget(first!, world.now)
   assert.deepEqual([first!.underWayBytes, third!.underWayBytes], [0, 128 * 1024])
 })
+
+test('frames from the time of a far higher limit do not raise it again while the queue is full', () => {
+  const uplink = new Uplink<UplinkUser>(() => undefined)
+  uplink.receivedAt = 1000
+  const { limitBytes } = uplink.meshLoad(1000)
+  uplink.measured(FRAME_BYTES, 1_000_000, 1500, 1000, 1, 1000)
+  assert.equal(uplink.limitBytes, limitBytes)
+})

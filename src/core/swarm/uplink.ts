@@ -133,10 +133,12 @@ export class Uplink<User extends UplinkUser> {
     const isFree = waitMs < aimMs / 2 && (loadBytes > 3 * bytes || delayMs > aimMs)
     const fitBytes = isFree ? 2 * loadBytes : (loadBytes * (tripMs - waitMs + aimMs)) / tripMs
     this.#treeBytes = aimMs === TREE_WAIT_MS ? Math.min(FREE_BYTES, this.#treeBytes + bytes * TREE_GROWTH) : START_BYTES
-    if (fitBytes < this.limitBytes && waitMs <= aimMs) return
+    const isFull = waitMs > FULL_TIMES * aimMs
+    // Frames that were sent under a far higher limit must not raise it again while the queue is full.
+    if (fitBytes < this.limitBytes ? waitMs <= aimMs : isFull) return
     this.limitBytes = Math.max(
       aimMs === TREE_WAIT_MS ? this.#treeBytes : MIN_BYTES,
-      this.limitBytes + (fitBytes - this.limitBytes) * (waitMs > FULL_TIMES * aimMs ? 1 : Math.min(1, bytes / loadBytes)),
+      this.limitBytes + (fitBytes - this.limitBytes) * (isFull ? 1 : Math.min(1, bytes / loadBytes)),
     )
   }
 

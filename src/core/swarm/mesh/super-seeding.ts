@@ -1,7 +1,7 @@
 /**
  * The origin's part in a mesh. As in BitTorrent's super-seeding, it gives each run to one peer and does not announce it at first.
  *
- * New runs go to the subscribers that the tracker ranks best, because they relay the most. The others get those that are left.
+ * New runs and repeats go to the peers that the tracker ranks best, because they relay the most. The others get the room that is left.
  * The origin announces a run, and so offers to repeat it, only after the peers have had time to spread it. Even then it waits while new
  * runs fill its link, because every peer waits for a run that the origin sends twice. docs/specs/02-swarm.md §5.
  */
@@ -91,7 +91,8 @@ export class SuperSeeding {
       else if (range !== undefined) this.#newInTurn = 0
     }
     if (range === undefined && neighbour.isChild) range = this.#give(neighbour, now, most)
-    if (range === undefined && this.#mayRepeat(now)) range = take(neighbour.asked)
+    const isInTurn = (): boolean => this.#hasSpare(now) || !this.#isOutranked(neighbour, ({ asked }) => asked.length > 0)
+    if (range === undefined && neighbour.asked.length > 0 && this.#mayRepeat(now) && isInTurn()) range = take(neighbour.asked)
     if (range === undefined) return undefined
     neighbour.served.setRange(range.firstChunk, range.count)
     this.#rate.add(range.count, now)
@@ -131,13 +132,18 @@ export class SuperSeeding {
 
   /** Whether a run should go to this subscriber: no better one waits, or none has taken the run although the link has room. */
   #isDue(neighbour: Neighbour, firstChunk: number, now: number): boolean {
-    const rank = this.ranks.get(neighbour.id) ?? 0
     const isProbing = (now - this.#startedAt) % PROBE_MS < RATE_MS
-    if (rank === 0 || ((isProbing || this.#hasSpare(now)) && firstChunk < this.#earlierCount)) return true
-    for (const other of this.#state.neighbours.values()) {
-      if (other.isChild && other.isOffered && (this.ranks.get(other.id) ?? 0) < rank) return false
-    }
-    return true
+    return (
+      ((isProbing || this.#hasSpare(now)) && firstChunk < this.#earlierCount) || !this.#isOutranked(neighbour, ({ isChild }) => isChild)
+    )
+  }
+
+  /** Whether a peer of a better rank, of those that `isWaiting` names, waits for its turn on the link. */
+  #isOutranked(neighbour: Neighbour, isWaiting: (other: Neighbour) => boolean): boolean {
+    const rank = this.ranks.get(neighbour.id) ?? 0
+    for (const other of rank === 0 ? [] : this.#state.neighbours.values())
+      if (other.isOffered && isWaiting(other) && (this.ranks.get(other.id) ?? 0) < rank) return true
+    return false
   }
 
   #hasSpare(now: number): boolean {

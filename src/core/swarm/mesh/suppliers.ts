@@ -28,7 +28,7 @@ const IDLE_SHARE = 0.7
 const EXTRA_RUNS = 16
 const EXTRA_MS = 600
 /** Requests to a neighbour that takes this many times as long as the quickest, and `MIN_STUCK_MS`, take no place in the window. */
-const STUCK_TIMES = 3
+export const STUCK_TIMES = 3
 export const MIN_STUCK_MS = 1000
 /** A neighbour is not asked if it takes twice as long as the quickest, plus `SLOWER_MS`. */
 const SLOWER_MS = 100
@@ -37,6 +37,10 @@ const LONGER_REMOTE_MS = 150
 /** The wait in this node's uplink counts up to `MAX_UPLINK_WAIT_MS`, and only for `UPLOADING_MS` after an upload. */
 const MAX_UPLINK_WAIT_MS = 500
 const UPLOADING_MS = 1000
+
+export function isMuchSlower(ms: number, otherMs: number): boolean {
+  return ms > 2 * otherMs + SLOWER_MS
+}
 
 export class Suppliers {
   /** The smoothed time that neighbours take to answer, ms. */
@@ -56,8 +60,8 @@ export class Suppliers {
     this.#state = state
   }
 
-  /** A requested run is here. */
-  answered(neighbour: Neighbour, latencyMs: number, bytes: number, now: number): void {
+  /** A requested run is here. Returns how long it has waited in queues that are not this node's, ms. */
+  answered(neighbour: Neighbour, latencyMs: number, bytes: number, now: number): number {
     const { uplinkWaitMs, uploadedAt } = this.#state
     neighbour.answered(latencyMs)
     this.answerMs += (latencyMs - this.answerMs) / 8
@@ -71,6 +75,7 @@ export class Suppliers {
     const windowBytes = adapted(Math.max(bytes, neighbour.windowBytes), neighbour.outstandingBytes, pathMs + NEIGHBOUR_WAIT_MS, latencyMs)
     neighbour.windowBytes = Math.max(windowBytes, latencyMs < TWO_RUNS_TIMES * leastMs ? 2 * bytes : bytes)
     this.#windowBytes = adapted(this.#limitBytes(), this.#openBytes(now), pathMs + OWN_WAIT_MS, leastMs)
+    return Math.max(1, latencyMs - pathMs - leastMs)
   }
 
   tick(): void {
@@ -79,7 +84,10 @@ export class Suppliers {
     for (const neighbour of neighbours.values()) {
       this.#delayMs = Math.min(this.#delayMs, neighbour.delayMs)
       if (isMesh) neighbour.maxDelayMs = this.#quickestMs + (neighbour.isRemote ? LONGER_REMOTE_MS : 0)
-      neighbour.isDry = false
+      // The origin puts off repeats while it has new runs, so its last answers say nothing about the next one.
+      if (isMesh && neighbour.isOrigin && neighbour.outstanding.size === 0 && this.#leastMs > 0)
+        neighbour.latencyMs = Math.min(neighbour.latencyMs, this.#leastMs)
+      neighbour.drySearches = 0
     }
   }
 
@@ -88,6 +96,11 @@ export class Suppliers {
     const { peak } = this.rate
     const extraBytes = this.rate.at(now) < IDLE_SHARE * peak ? Math.min(EXTRA_RUNS * this.#state.runBytes(0), EXTRA_MS * peak) : 0
     return this.#openBytes(now) < this.#limitBytes() + extraBytes
+  }
+
+  /** Whether all answers are slow. Thin uplinks may then hold all places, and only a quick answer would show that the downlink is free. */
+  isClogged(): boolean {
+    return this.#state.isMesh && isMuchSlower(this.#leastMs, OWN_WAIT_MS)
   }
 
   /** The neighbour that would bring a run soonest, among those that `isFit` allows; undefined if a quick one is worth waiting for. */
@@ -103,7 +116,7 @@ export class Suppliers {
       best = neighbour
       bestMs = nextMs
     }
-    return best !== undefined && best.answerMs(now) <= 2 * quickestMs + SLOWER_MS ? best : undefined
+    return best !== undefined && !isMuchSlower(best.answerMs(now), quickestMs) ? best : undefined
   }
 
   #limitBytes(): number {

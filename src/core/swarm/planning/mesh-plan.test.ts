@@ -179,3 +179,16 @@ test('complete peers get no new plans when their neighbours leave', () => {
   mesh.remove('p99')
   assert.deepEqual(mesh.takePlans(0), [])
 })
+
+test('while the gateways find the link of their site full, its other peers spare it', () => {
+  const mesh = meshOf(60)
+  const sparing = new Map<string, boolean>()
+  const sparingAfter = (fromMs: number, ms: number, lateStripes: number[]): number => {
+    for (let now = fromMs; now < fromMs + ms; now += STEP_MS) {
+      for (const { id } of nodesOf(mesh, ({ isGateway }) => isGateway)) report(mesh, id, now, { lateStripes })
+      for (const { to, message } of mesh.takePlans(now)) sparing.set(to, message.mesh!.isSparing)
+    }
+    return [...sparing.values()].filter(Boolean).length
+  }
+  assert.deepEqual([sparingAfter(0, 3000, []), sparingAfter(3000, 2000, [0]), sparingAfter(5000, 6000, [])], [0, 60 - 12, 0])
+})

@@ -2,7 +2,7 @@
  * Plans a mesh: the neighbours of each peer, and the peers that the origin feeds. The peers decide the rest by their requests.
  *
  * Peers are grouped into sites: by their zone, or by their subnet if they have none. Some peers of a site are its gateways. They all know
- * each other and some gateways of other sites, so they can agree on who fetches a run from there (`run-choice.ts`). Every peer has some
+ * each other and some gateways of other sites, so they can agree on who fetches a run from there (`site-link.ts`). Every peer has some
  * random neighbours at its own site. The roles go to the peers that send the most, and those get more neighbours (`upload-shares.ts`).
  * docs/specs/02-swarm.md §6.
  */
@@ -28,16 +28,26 @@ export interface MeshNode extends Uploader {
   /** It cannot send nearly as much as the best peers: of all, and of its site. */
   isWeak: boolean
   isWeakAtSite: boolean
+  /** As a gateway it finds the link of its site full. */
+  isWaiting: boolean
+  /** It is no gateway, and has been told to spare that link. */
+  isSparing: boolean
 }
 
 /** The most gateways of a site, and their neighbours at other sites. */
 const GATEWAYS = 12
 const REMOTE_NEIGHBOURS = 4
+/** A site's link is full if this share of its gateways say so. The places of other peers on it then halve; else they double in `PLACES_MS`. */
+const FULL_SHARE = 1 / 3
+const FIRST_PLACES = 12
+const PLACES_MS = 700
 /** The neighbours of a peer that sends as much as the others, and the most that a plan names. */
 const NEIGHBOURS = 12
 const MAX_NEIGHBOURS = 48
 /** The peers that the origin feeds at first. */
 const FIRST_FED = 24
+/** Without zones, the origin's site gets the new runs first if it has this many peers. */
+const LARGE_HOME = 4
 /** A node gets further neighbours once its share of the sending calls for this many times their number. */
 const GROWTH = 1.5
 /** A node that has lost this many neighbours may have a low limit for them. It then gets no more than `MIN_NEIGHBOURS`. */
@@ -57,6 +67,8 @@ export class MeshPlan {
   #all: MeshNode[] = []
   readonly #sites: Map<string, MeshNode[]> = new Map()
   #gateways: MeshNode[] = []
+  /** For each site, how many peers beside the gateways may use its link. */
+  readonly #links: Map<string, { places: number; changedAt: number }> = new Map()
   /** The nodes that may need neighbours, and those whose plans have changed. */
   readonly #lonely: Set<MeshNode> = new Set()
   readonly #changed: Set<MeshNode> = new Set()
@@ -85,6 +97,8 @@ export class MeshPlan {
       neighbours: new Set(),
       lost: new WeakSet(),
       losses: 0,
+      isWaiting: false,
+      isSparing: (this.#sites.get(site)?.length ?? 0) >= GATEWAYS + FIRST_PLACES,
       ...flags,
       ...this.#shares.begin(haveBytes),
     }
@@ -118,7 +132,7 @@ export class MeshPlan {
     this.#all = this.#all.filter((other) => other !== node)
     const members = this.#sites.get(node.site)!.filter((other) => other !== node)
     if (members.length > 0) this.#sites.set(node.site, members)
-    else this.#sites.delete(node.site)
+    else for (const table of [this.#sites, this.#links]) table.delete(node.site)
     this.#appointGateways(members)
     for (const other of this.nodes.values()) {
       if (!other.neighbours.delete(node) || other.isComplete) continue
@@ -132,6 +146,7 @@ export class MeshPlan {
     this.#shares.note(node, message.haveBytes, message.sentBytes, message.slowPeers.includes(id), now)
     this.#isFeedingDue ||= message.isComplete && node.isFed
     node.isComplete ||= message.isComplete
+    node.isWaiting = message.lateStripes.length > 0
     for (const other of node.neighbours) if (!node.lost.has(other) && message.lostPeers.includes(other.id)) this.#part(node, other)
   }
 
@@ -149,8 +164,10 @@ export class MeshPlan {
     if (this.#isFeedingDue) this.#feed()
     const changed = [...this.#changed]
     this.#changed.clear()
-    // A run that is given to another zone has to be fetched back.
-    const rankOf = ({ isWeak, site, zone }: MeshNode): number => (isWeak ? 2 : 0) + (zone !== '' && site !== this.#originSite ? 1 : 0)
+    // A run that is given to another site has to be fetched back. But a run that stays at the origin's may leave it for several sites at once.
+    const isHomeLarge = (this.#sites.get(this.#originSite)?.length ?? 0) >= LARGE_HOME
+    const rankOf = ({ isWeak, site, zone }: MeshNode): number =>
+      (isWeak ? 2 : 0) + ((zone !== '' || isHomeLarge) && site !== this.#originSite ? 1 : 0)
     return changed.map((node) => ({ type: 'plan', to: node.id, message: this.#planOf(node), rank: rankOf(node) }))
   }
 
@@ -160,7 +177,9 @@ export class MeshPlan {
     const peers = all.map(({ id, address }, index) => ({ id, address, isOrigin: index === 0 }))
     const remote = [...all.keys()].filter((index) => all[index]!.site !== node.site)
     const gateways = [...all.keys()].filter((index) => all[index]!.site === node.site && all[index]!.isGateway)
-    const mesh = { remote, gateways, isGateway: node.isGateway, isZoned: [node, ...all].some(({ zone }) => zone !== '') }
+    // The traffic between zones costs money, so their links are always spared.
+    const isSparing = (node.isSparing && !node.isGateway) || [node, ...all].some(({ zone }) => zone !== '')
+    const mesh = { remote, gateways, isGateway: node.isGateway, isSparing }
     return { type: 'plan', runChunks, stripes: 1, parents: [node.isFed ? 0 : -1], peers, mesh }
   }
 
@@ -169,7 +188,8 @@ export class MeshPlan {
   /** Takes the roles from weak nodes, and gives more neighbours to those that send more than their share, the origin too. */
   #review(now: number): void {
     const isWeak = this.#shares.weakAmong(this.#all, now)
-    for (const members of this.#sites.values()) {
+    for (const [site, members] of this.#sites) {
+      this.#reviewLink(site, members, now)
       const isWeakAtSite = this.#shares.weakAmong(members, now)
       for (const node of members) {
         node.isWeakAtSite = isWeakAtSite(node, node.isWeakAtSite)
@@ -186,6 +206,22 @@ export class MeshPlan {
     for (const node of this.#all) {
       const wanted = Math.min(MAX_NEIGHBOURS, NEIGHBOURS * this.#shares.shareOf(node))
       if (wanted > GROWTH * node.neighbours.size) this.#connect(node, node.zone === '' ? this.#all : this.#sites.get(node.site)!, wanted)
+    }
+  }
+
+  /** Lets more or fewer peers beside the gateways use a site's link. */
+  #reviewLink(site: string, members: readonly MeshNode[], now: number): void {
+    const link = this.#links.get(site) ?? { places: FIRST_PLACES, changedAt: now }
+    this.#links.set(site, link)
+    const gateways = members.filter(({ isGateway }) => isGateway)
+    const isFull = gateways.filter(({ isWaiting }) => isWaiting).length > FULL_SHARE * gateways.length
+    if (isFull || now - link.changedAt > PLACES_MS) {
+      link.places = isFull ? Math.floor(link.places / 2) : Math.min(members.length, 2 * link.places + 1)
+      link.changedAt = now
+    }
+    for (const [index, node] of members.filter(({ isGateway, zone }) => !isGateway && zone === '').entries()) {
+      if (node.isSparing !== index >= link.places && !node.isComplete) this.#changed.add(node)
+      node.isSparing = index >= link.places
     }
   }
 

@@ -457,7 +457,7 @@ test('in a small mesh all know each other, and the origin is their only parent',
     const plan = plans.get(id)!
     assert.deepEqual(parentsIn(plan), ['origin'])
     assert.deepEqual(plan.peers.map((peer) => peer.id).sort(), ['origin', ...ids.filter((other) => other !== id)].sort())
-    assert.deepEqual(plan.mesh, { remote: [], gateways: [...plan.peers.keys()].slice(1), isGateway: true, isZoned: false })
+    assert.deepEqual(plan.mesh, { remote: [], gateways: [...plan.peers.keys()].slice(1), isGateway: true, isSparing: false })
   }
 })
 

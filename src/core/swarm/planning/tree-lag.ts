@@ -12,8 +12,10 @@ const PERIODS = 3
 /** Each `HELD_MS` that the trees have lasted adds `PERIODS` more, up to `MAX_TIMES` as many in all. */
 const HELD_MS = 1500
 const MAX_TIMES = 4
-/** A peer whose rate has grown by this factor is still speeding up, and not falling behind. */
+/** A peer whose rate has grown by this factor may still be speeding up. Its period then counts neither for it nor against it. */
 const SPEEDING_UP = 1.25
+/** A peer has slowed down if its last period had less than this share of its average rate. */
+const SLOWED_DOWN = 0.75
 /** A period's weight is multiplied by this if the peer gains less than half, and if a parent has a backlog for it. */
 const BAD_PERIOD = 1.75
 /** A period lasts until the leader has gained this many runs, so that a single run does not decide. */
@@ -79,12 +81,21 @@ export class TreeLag {
       if (now - last.at < this.#periodMs || leaderGain < PERIOD_RUNS * this.#runBytes) return false
       // One run more than before may be chance.
       const isSpeedingUp = gain - this.#runBytes > SPEEDING_UP * last.rate * (now - last.at)
-      if (bytes < leaderBytes && gain < KEEPING_UP * leaderGain && !isSpeedingUp)
-        slowPeriods = last.slowPeriods + (last.hasBacklog ? BAD_PERIOD : 1) * (2 * gain < leaderGain ? BAD_PERIOD : 1)
+      const isBad = 2 * gain < leaderGain
+      const weight = isSpeedingUp && (!isBad || this.isUnsteady(now)) ? 0 : (last.hasBacklog ? BAD_PERIOD : 1) * (isBad ? BAD_PERIOD : 1)
+      if (bytes < leaderBytes && gain < KEEPING_UP * leaderGain) slowPeriods = last.slowPeriods + weight
     }
     this.#peers.set(id, { at: now, bytes, leaderBytes, rate, slowPeriods, hasBacklog: false })
     const times = this.isUnsteady(now) ? MAX_TIMES : 1 + Math.floor((now - this.#firstAt) / (HELD_MS + this.#periodMs))
     return slowPeriods >= PERIODS * Math.min(MAX_TIMES, times)
+  }
+
+  /** Whether a peer gains much less than it used to. That also shows a slow link at the top of a tree, which holds up the leader too. */
+  hasSlowedDown(id: string): boolean {
+    const last = this.#peers.get(id)
+    return (
+      last !== undefined && last.rate > 0 && last.rate * (last.at - this.#firstAt) < SLOWED_DOWN * Math.min(last.bytes, this.#sentBytes)
+    )
   }
 
   /** Notes a peer's bytes, and returns the leader's. */

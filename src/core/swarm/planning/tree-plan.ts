@@ -15,8 +15,9 @@ const MAX_COMPLAINTS = 3
 const COMPLAINT_PAUSES = 4
 /** Limit for the peers that are moved down in one stripe at a time, to make way for a peer that multicast reaches. */
 const MAX_UNCOVERED_MOVES = 8
-/** A child with less than this share of its parent's bytes is far behind. */
-const FAR_BEHIND_SHARE = 0.25
+/** A child is far behind if it has less than this share of its parent's bytes, apart from the runs that a child always lags. */
+const FAR_BEHIND_SHARE = 0.5
+const LAG_RUNS = 9
 /** The most recent children of the origin that are named to a new one. */
 const MAX_ROOTS = 6
 
@@ -108,8 +109,9 @@ export class TreePlan {
 
   /** Whether a peer's overload may be a burst of a strong origin, with which the trees keep up all the same. */
   #isBurst({ parents, children, haveBytes }: ForestNode): boolean {
-    const isFarBehind = (child: ForestNode): boolean => child.haveBytes < FAR_BEHIND_SHARE * haveBytes
-    return parents.includes(this.forest.origin) && !children.some((some) => [...some].some(isFarBehind))
+    const isHeldUp = (child: ForestNode): boolean =>
+      child.haveBytes + LAG_RUNS * this.#options.runBytes < FAR_BEHIND_SHARE * haveBytes || this.lag.hasSlowedDown(child.id)
+    return parents.includes(this.forest.origin) && !children.some((some) => [...some].some(isHeldUp))
   }
 
   /**
