@@ -92,8 +92,8 @@ for (const [name, [shape, expected, sentence]] of Object.entries(SHAPES)) {
 const SEEMING_SITES: Record<string, MeshShape> = {
   'the queues within the groups are long too': {
     ...RACKS,
-    queueMs: () => 52,
-    betweenMs: (from, to) => (rackOf(from) === rackOf(to) ? 0 : 300),
+    queueMs: () => 30,
+    betweenMs: (from, to) => (rackOf(from) === rackOf(to) ? 0 : 600),
   },
   "the members at the origin's site are just as slow": {
     ms: () => 16_000,
