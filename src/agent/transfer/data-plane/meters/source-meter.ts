@@ -43,9 +43,15 @@ export class SourceMeter {
     this.#waitedMs += waitedMs
   }
 
-  /** Counts time in which lanes waited for the peers, or computed the digest. */
-  spent(on: 'heldMs' | 'digestMs', ms: number): void {
-    this.#more[on] = (this.#more[on] ?? 0) + ms
+  /** Counts a wait for the peers, by one of so many threads. */
+  async held(wait: Promise<void>, threads = 1): Promise<void> {
+    const begunAt = performance.now()
+    await wait
+    this.#more.heldMs = (this.#more.heldMs ?? 0) + (performance.now() - begunAt) / threads
+  }
+
+  digested(ms: number): void {
+    this.#more.digestMs = (this.#more.digestMs ?? 0) + ms
   }
 
   /** The server gives no ranges, so one connection carries the bytes. */

@@ -190,7 +190,7 @@ export class LaneIngest {
     this.#dealtBytes = end
     this.#starvedSince = undefined
 
-    if (this.#session.stored.placedAt !== undefined) await this.#awaitPeers()
+    if (this.#session.stored.placedAt !== undefined) await meter.held(this.#session.readAhead.turn(this.#plan.blockBytes), this.#threads)
     if (abort.signal.aborted) return
     const cut = await (this.#held?.lanes[lane]!.remote.call('cut', this.#held.id, block) ?? this.#cutHere(block))
     if (abort.signal.aborted) return
@@ -208,12 +208,6 @@ export class LaneIngest {
     const cut = this.#own.cut(block)
     this.#input.holdUntil(cut)
     return cut
-  }
-
-  async #awaitPeers(): Promise<void> {
-    const begunAt = performance.now()
-    await this.#session.readAhead.turn(this.#plan.blockBytes)
-    this.#input.meter.spent('heldMs', (performance.now() - begunAt) / this.#threads)
   }
 
   /** Gives the author the entries of the blocks that are next in order. */
@@ -254,7 +248,7 @@ export class LaneIngest {
     this.#isDigesting = true
     const { id, lanes } = this.#held!
     const ms = await lanes[0]!.remote.call('digest', id, rangesOf(offset, end - offset), end === totalBytes)
-    meter.spent('digestMs', ms)
+    meter.digested(ms)
     this.#isDigesting = false
     this.#digestedBytes = end
     this.#advance()

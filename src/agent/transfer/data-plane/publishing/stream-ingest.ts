@@ -87,11 +87,9 @@ export class StreamIngest {
     return this.#session.stored.placedAt !== undefined
   }
 
-  async #awaitPeers(): Promise<void> {
-    const begunAt = performance.now()
+  #awaitPeers(): Promise<void> {
     this.#unpacedBytes = 0
-    await this.#session.readAhead.turn(BATCH_BYTES)
-    this.#stream.meter.spent('heldMs', performance.now() - begunAt)
+    return this.#stream.meter.held(this.#session.readAhead.turn(BATCH_BYTES))
   }
 
   #written(): Promise<void> {

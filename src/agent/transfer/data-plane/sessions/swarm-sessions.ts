@@ -3,6 +3,7 @@
  * to them, and keeps the watches and rates that the main thread has set for their contents.
  */
 import type { LogFunction } from '../../../base/coded-log.ts'
+import { lowerMedian } from '../../../../core/multicast/choice/rate-window.ts'
 import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { DEFAULT_PEER_LIMITS } from '../../../../core/swarm/peer-types.ts'
 import { whenAborted } from '../../../base/waiting.ts'
@@ -402,8 +403,8 @@ export async function isWhole(stored: StoredContent): Promise<boolean> {
 
 /** The median rate. Short transfers are left out, because they end before a link has reached its rate. */
 function usualRate(rates: readonly LinkRate[]): number | undefined {
-  const sorted = rates.flatMap(({ bytes, bytesPerSec }) => (bytes < MIN_RATED_BYTES ? [] : [bytesPerSec])).sort((a, b) => a - b)
-  return sorted[(sorted.length - 1) >> 1]
+  const rated = rates.flatMap(({ bytes, bytesPerSec }) => (bytes < MIN_RATED_BYTES ? [] : [bytesPerSec]))
+  return rated.length === 0 ? undefined : lowerMedian(rated)
 }
 
 function sentSince(watch: Watch, session: Session): number {
