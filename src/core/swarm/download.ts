@@ -226,17 +226,15 @@ export class Downloads {
     this.#pickedAt = now
     if (state.isDone || state.heldFrom === 0 || state.options.isOrigin || state.neighbours.size === 0) return
     const orders: Map<Neighbour, number[]> = new Map()
-    const order = (run: number, neighbour: Neighbour): void => {
+    const ask = (run: number, neighbour: Neighbour | undefined): void => {
+      // A run that is requested again has its place in the window already.
+      if (neighbour === undefined || (!this.#requests.has(run) && !this.#suppliers.hasRoom(now))) return
       this.#requests.add(neighbour, run, now)
       appendTo(orders, neighbour, run)
     }
-    const ask = (run: number, neighbour: Neighbour | undefined): void => {
-      // A run that is requested again has its place in the window already.
-      if (neighbour !== undefined && (this.#requests.has(run) || this.#suppliers.hasRoom(now))) order(run, neighbour)
-    }
     for (const run of this.#wantedRuns()) ask(run, this.#bestHolder(run, now))
     if (state.isMesh && isTick) for (const run of this.#requests.slow(MIN_STUCK_MS, now)) ask(run, this.#secondHolder(run, false, now))
-    if (this.#hasUncovered() && state.clearedTo > 0) this.#fillWindow(order, now)
+    if (this.#hasUncovered() && state.clearedTo > 0) this.#fillWindow(ask, now)
     const late = this.#lateness.runs.filter((run) => !this.#requests.has(run) && !state.hasRun(run))
     const lateRuns = this.#lateness.isTail() ? Infinity : Math.max(0, MAX_LATE_RUNS - this.#requests.size)
     for (const run of late.slice(0, lateRuns)) ask(run, this.#bestHolder(run, now))
@@ -245,7 +243,7 @@ export class Downloads {
   }
 
   /** Asks for uncovered runs while the window has room. */
-  #fillWindow(order: (run: number, neighbour: Neighbour) => void, now: number): void {
+  #fillWindow(ask: (run: number, neighbour: Neighbour) => void, now: number): void {
     const link = this.#siteLink
     for (let next = this.#nextSupplier(now); next !== undefined; next = this.#nextSupplier(now)) {
       const neighbour = next
@@ -258,25 +256,27 @@ export class Downloads {
         !neighbour.isRemote ? 0 : neighbour.drySearches === 0 ? link.firstCopyCost(run, now) : link.furtherCopyCost(run, now)
       const run = chooseRun(this.#state, neighbour, isOpen, costOf)
       if (run === undefined) neighbour.drySearches++
-      else order(run, neighbour)
+      else ask(run, neighbour)
     }
   }
 
   /** The origin of a mesh is asked only if no other neighbour would bring a run about as soon. So is another site for a further copy. */
   #nextSupplier(now: number): Neighbour | undefined {
     const { isMesh } = this.#state
-    const hasRoom = this.#suppliers.hasRoom(now)
-    // The origin gets one place beside clogged windows.
-    const isClogged = this.#suppliers.isClogged()
-    if (!hasRoom && !isClogged) return undefined
+    if (!this.#suppliers.hasRoom(now)) return undefined
     const mayCross = isMesh && this.#siteLink.hasRoom(now)
-    const isFit = ({ drySearches, isOrigin, isRemote, outstanding, pausedUntil }: Neighbour): boolean =>
-      (isRemote ? drySearches < 2 && pausedUntil <= now : drySearches === 0) &&
-      ((hasRoom && (mayCross || !isRemote)) || (isClogged && isOrigin && outstanding.size === 0))
+    const isFit = ({ drySearches, isRemote, pausedUntil }: Neighbour): boolean =>
+      isRemote ? mayCross && drySearches < 2 && pausedUntil <= now : drySearches === 0
     const isSpare = ({ drySearches, isOrigin }: Neighbour): boolean => isMesh && (isOrigin || drySearches > 0)
     const best = this.#suppliers.best((one) => !isSpare(one) && isFit(one), now)
     const spare = this.#suppliers.best((one) => isSpare(one) && isFit(one), now)
-    return spare !== undefined && (best === undefined || isMuchSlower(best.answerMs(now), spare.answerMs(now))) ? spare : best
+    if (spare === undefined) return best
+    let otherMs = best?.answerMs(now) ?? Infinity
+    // A complete neighbour is worth waiting for, although its window is full.
+    for (const one of this.#state.neighbours.values())
+      if (!one.isOrigin && !one.isRemote && one.snubbedUntil <= now && this.#state.isFull(one))
+        otherMs = Math.min(otherMs, one.answerMs(now))
+    return isMuchSlower(otherMs, spare.answerMs(now)) ? spare : best
   }
 
   /** Runs that a reader needs next, unless the trees are about to bring them. */

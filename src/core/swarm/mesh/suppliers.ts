@@ -98,11 +98,6 @@ export class Suppliers {
     return this.#openBytes(now) < this.#limitBytes() + extraBytes
   }
 
-  /** Whether all answers are slow. Thin uplinks may then hold all places, and only a quick answer would show that the downlink is free. */
-  isClogged(): boolean {
-    return this.#state.isMesh && isMuchSlower(this.#leastMs, OWN_WAIT_MS)
-  }
-
   /** The neighbour that would bring a run soonest, among those that `isFit` allows; undefined if a quick one is worth waiting for. */
   best(isFit: (neighbour: Neighbour) => boolean, now: number): Neighbour | undefined {
     let best: Neighbour | undefined

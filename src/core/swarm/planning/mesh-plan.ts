@@ -37,7 +37,7 @@ export interface MeshNode extends Uploader {
 /** The most gateways of a site, and their neighbours at other sites. */
 const GATEWAYS = 12
 const REMOTE_NEIGHBOURS = 4
-/** A site's link is full if this share of its gateways say so. The places of other peers on it then halve; else they double in `PLACES_MS`. */
+/** A site's link is full if this share of its gateways say so. The other peers' places on it then halve, and else double in `PLACES_MS`. */
 const FULL_SHARE = 1 / 3
 const FIRST_PLACES = 12
 const PLACES_MS = 700
@@ -164,7 +164,7 @@ export class MeshPlan {
     if (this.#isFeedingDue) this.#feed()
     const changed = [...this.#changed]
     this.#changed.clear()
-    // A run that is given to another site has to be fetched back. But a run that stays at the origin's may leave it for several sites at once.
+    // A run that goes to another site has to be fetched back. But one that stays may cross the origin's site link once for each site.
     const isHomeLarge = (this.#sites.get(this.#originSite)?.length ?? 0) >= LARGE_HOME
     const rankOf = ({ isWeak, site, zone }: MeshNode): number =>
       (isWeak ? 2 : 0) + ((zone !== '' || isHomeLarge) && site !== this.#originSite ? 1 : 0)
