@@ -38,8 +38,6 @@ type Totals = CpuFacts &
 
 export class TransferMeter {
   source: SourceMeter | undefined
-  /** See `TransferFacts`. */
-  placingMs = 0
   readonly #session: Session
   readonly #node: MeteredNode
   readonly #links: LinkMeter = new LinkMeter()
@@ -57,6 +55,7 @@ export class TransferMeter {
   #isPending = true
   #hasMulticast = false
   #origin = ''
+  #placingMs = 0
 
   constructor(session: Session, node: MeteredNode, now: number) {
     this.#session = session
@@ -101,6 +100,13 @@ export class TransferMeter {
     this.#noteSettings()
   }
 
+  /** The content was written to a destination in so many ms. The CPU's times include them, or a quota would look like a slow disk. */
+  placed(ms: number, now: number): void {
+    this.#placingMs = ms
+    this.#isPending = true
+    this.read(now)
+  }
+
   readLink(link: Link): void {
     const { lanes } = this.#session
     this.#links.read(link, lanes.connectionsOf(link))
@@ -130,7 +136,7 @@ export class TransferMeter {
       reusedBytes: grown('reusedBytes'),
       sentBytes: grown('sentBytes'),
       diskMs: grown('diskMs') + this.#lanes.diskMs(grown('laneDiskMs')),
-      placingMs: this.placingMs,
+      placingMs: this.#placingMs,
       cpu: { runMs: grown('runMs'), queuedMs: grown('queuedMs'), throttledMs: grown('throttledMs') },
       lanes: { threads: this.#node.threads, cores: this.#node.cores(), ...this.#lanes.facts() },
       limits: [...this.#rates].map(([kind, bytesPerSec]) => ({ kind, bytesPerSec, ms: grown(kind) })),

@@ -61,7 +61,7 @@ export class TransferMeters {
 
   /** A content was written to a destination in so many ms. */
   placed(contentId: string, ms: number): void {
-    for (const [{ stored }, meter] of this.#running) if (stored.id === contentId) return void (meter.placingMs = ms)
+    for (const [{ stored }, meter] of this.#running) if (stored.id === contentId) return meter.placed(ms, this.#now())
     const at = this.#ended.findLastIndex((facts) => facts.contentId === contentId)
     if (at >= 0 && this.#ended[at]!.placingMs === 0) this.#ended[at] = { ...this.#ended[at]!, placingMs: ms }
   }
