@@ -85,7 +85,8 @@ export function report(delivery: DeliveryInfo): string {
 /** The lanes of the seed, and of each other node. */
 export function lanesLine(ofSeed: number, ofNodes: readonly number[]): string {
   const [least, most] = [Math.min(...ofNodes), Math.max(...ofNodes)]
-  if (ofSeed + most === 0) return 'lanes            none: they are for contents of 128 MiB and more, at 200 Mbit/s and more'
+  if (ofSeed + most === 0)
+    return 'lanes            none: they are for contents of 128 MiB and more, at 200 Mbit/s and more, with cores to spare'
   const each = least === most ? most : `${least} to ${most}`
   return `lanes            ${ofSeed} on the seed, ${each} on each node: threads that carry the bytes side by side`
 }
