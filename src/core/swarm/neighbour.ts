@@ -33,7 +33,7 @@ export class Neighbour {
   isRemote = false
   /** It does not know meshes. */
   isOlder = false
-  /** The searches that found no run to request from it, since it last announced one. At another site the second is for further copies. */
+  /** The searches since its last announcement that found no run to request. A remote neighbour gets a second, for further copies. */
   drySearches = 0
   /** At another site: until when it is asked only for runs that something waits for, ms. */
   pausedUntil = 0

@@ -6,7 +6,7 @@ import type { PeerState } from '../peer-state.ts'
 const SAMPLE_RUNS = 8
 const MAX_LOOKED_RUNS = 256
 
-/** Chooses among the runs that `isOpen` allows; undefined if there is none. A run's `cost` counts like further holders of it. */
+/** Chooses among the runs that `isOpen` allows; undefined if there is none. `costOf` is added to a run's number of holders. */
 export function chooseRun(
   state: PeerState,
   neighbour: Neighbour,

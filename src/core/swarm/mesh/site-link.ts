@@ -22,7 +22,7 @@ const FULL_WAIT_MS = 200
 const USUAL_SLOWNESS = 5
 /** A site's gateways may always have this many requests open together. */
 const SITE_RUNS = 12
-/** A neighbour whose answer has waited too long is left alone for this many times the excess, because many sites may ask its own. */
+/** A neighbour whose answer has waited too long is left alone for this many times the excess. Many sites may share its site's link. */
 const PAUSE_TIMES = 8
 const MAX_PAUSE_MS = 3000
 /** Each gateway leaves a new run to the one before it for `TURN_MS`. Later it still prefers the runs in which its turn is early. */

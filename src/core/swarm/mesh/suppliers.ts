@@ -38,6 +38,7 @@ const LONGER_REMOTE_MS = 150
 const MAX_UPLINK_WAIT_MS = 500
 const UPLOADING_MS = 1000
 
+/** Whether an answer's time is so far above another's that the difference is no chance. */
 export function isMuchSlower(ms: number, otherMs: number): boolean {
   return ms > 2 * otherMs + SLOWER_MS
 }
