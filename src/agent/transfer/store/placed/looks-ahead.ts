@@ -43,7 +43,7 @@ export class LooksAhead {
     this.#looks.set(files, { orderId, found, isClaimed: false })
     const tookMs = (await found)?.tookMs ?? 0
     this.#running--
-    setTimeout(() => this.#forget((look) => look.orderId === orderId), LooksAhead.validMs(tookMs)).unref()
+    setTimeout(() => this.#forget((look) => look.found === found), LooksAhead.validMs(tookMs)).unref()
   }
 
   /** The order has come, and begins to fetch its content. The looks of other orders may be older than this one, so it must not get them. */
