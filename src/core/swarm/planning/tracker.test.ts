@@ -291,6 +291,20 @@ test('the trees end for a slow peer after the first one has finished, but not fo
   assert.deepEqual([isMeshAfter(0.1), isMeshAfter(1)], [true, false])
 })
 
+test('the trees end for a peer far behind while the leader waits, unless the leader waits for the source', () => {
+  const isMeshAfter = (originSteps: number): boolean => {
+    const tracker = trackerWith()
+    join(tracker, 2)
+    const origin = { haveBytes: originSteps * STEP_BYTES }
+    for (let step = 1; step <= 20; step++) {
+      announce(tracker, 'p0', step * STEP_MS, { haveBytes: Math.min(4, step) * STEP_BYTES }, origin)
+      if (step % 5 === 0) announce(tracker, 'p1', step * STEP_MS, { haveBytes: step * RUN_BYTES }, origin)
+    }
+    return tracker.isMesh
+  }
+  assert.deepEqual([isMeshAfter(8), isMeshAfter(4)], [true, false])
+})
+
 test('a peer that has found most of the content on its disk neither hides a slow one nor ends the trees', () => {
   const isMeshAfter = (rate: number): boolean => {
     const tracker = trackerWith()

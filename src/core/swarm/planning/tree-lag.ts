@@ -51,6 +51,9 @@ export class TreeLag {
   /** The most bytes that a peer has, and when the first came. */
   #leaderBytes = 0
   #firstAt = 0
+  /** The leader's best average rate, bytes per ms, and the bytes that the origin has. */
+  #leaderRate = 0
+  #originBytes = 0
   /** The origin's sent bytes. A peer that has more has found them on its own disk, and they do not count for the lead. */
   #sentBytes = Infinity
   /** When the origin was last short of CPU, and when it was last starved of it, ms. */
@@ -78,7 +81,8 @@ export class TreeLag {
     // The first runs of a peer come when the trees above it have filled.
     if (last !== undefined && last.bytes > 0) {
       const leaderGain = leaderBytes - last.leaderBytes
-      if (now - last.at < this.#periodMs || leaderGain < PERIOD_RUNS * this.#runBytes) return false
+      if (now - last.at < this.#periodMs) return false
+      if (leaderGain < PERIOD_RUNS * this.#runBytes) return this.#holdsUpLeader(bytes, gain, now - last.at)
       // One run more than before may be chance.
       const isSpeedingUp = gain - this.#runBytes > SPEEDING_UP * last.rate * (now - last.at)
       const isBad = 2 * gain < leaderGain
@@ -88,6 +92,13 @@ export class TreeLag {
     this.#peers.set(id, { at: now, bytes, leaderBytes, rate, slowPeriods, hasBacklog: false })
     const times = this.isUnsteady(now) ? MAX_TIMES : 1 + Math.floor((now - this.#firstAt) / (HELD_MS + this.#periodMs))
     return slowPeriods >= PERIODS * Math.min(MAX_TIMES, times)
+  }
+
+  /** Whether a peer far behind is slow while the leader waits. At the top of a tree it stops the leader, and then no period ends. */
+  #holdsUpLeader(bytes: number, gain: number, waitedMs: number): boolean {
+    const periodBytes = PERIOD_RUNS * this.#runBytes
+    const isFarBehind = 2 * bytes + periodBytes < this.#leaderBytes && this.#leaderBytes + periodBytes < this.#originBytes
+    return isFarBehind && waitedMs > HELD_MS + this.#periodMs && this.#leaderRate * waitedMs > 2 * Math.max(periodBytes, gain)
   }
 
   /** Whether a peer gains much less than it used to. That also shows a slow link at the top of a tree, which holds up the leader too. */
@@ -105,6 +116,7 @@ export class TreeLag {
     if (this.#leaderBytes === 0 && Math.min(bytes, this.#sentBytes) > 0)
       this.#periodMs = Math.max(this.#periodMs, Math.min(MAX_PERIOD_MS, now - this.#startedAt))
     if (this.#leaderBytes === 0) this.#firstAt = now
+    this.#leaderRate = Math.max(this.#leaderRate, this.#leaderBytes / Math.max(HELD_MS, now - this.#firstAt))
     const end = this.#end
     const goneOnBytes = end === undefined ? 0 : (end.bytes * (now - this.#firstAt)) / Math.max(this.#periodMs, end.at - this.#firstAt)
     return (this.#leaderBytes = Math.max(this.#leaderBytes, Math.min(bytes, this.#sentBytes), goneOnBytes))
@@ -124,7 +136,8 @@ export class TreeLag {
     return now - this.#starvedAt < SHORTAGE_MS
   }
 
-  note({ cpuWaitMs, sentBytes }: OriginLoad, now: number): void {
+  note({ cpuWaitMs, haveBytes, sentBytes }: OriginLoad, now: number): void {
+    this.#originBytes = haveBytes
     this.#sentBytes = sentBytes
     if (cpuWaitMs > SHORT_WAIT_MS) this.#shortAt = now
     if (cpuWaitMs > STARVED_WAIT_MS) this.#starvedAt = now
