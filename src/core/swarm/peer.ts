@@ -251,7 +251,7 @@ export class SwarmPeer {
     const range =
       this.#seeding === undefined
         ? takeNext(neighbour, have, content.knownChunks, runChunks, this.#handOut?.holdFrom(now), mostAsked, mostChunks)
-        : this.#seeding.next(neighbour, now, mostChunks)
+        : this.#seeding.next(neighbour, now, mostChunks, uplink?.waitMs)
     if (range === undefined) neighbour.isOffered = false
     else if (this.#state.isMesh && this.#seeding === undefined) this.#sentInMesh(neighbour, range, uplink?.waitMs ?? 0, now)
     else this.#handOut?.sent(range, now)

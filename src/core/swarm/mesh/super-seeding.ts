@@ -29,6 +29,8 @@ const NEW_PER_REPEAT = 32
 const SPARE_SHARE = 0.7
 const RATE_MS = 400
 const PEAK_MS = 30_000
+/** If all data waits this long, the link is full, and a lower rate means that it has become slower than its peak. */
+const FULL_WAIT_MS = 120
 /** Every `PROBE_MS` the ranks are set aside for `RATE_MS`, to find the peak. */
 const PROBE_MS = 8000
 /** Repeats take nothing from new runs after a pause of `PAUSE_MS`, or of `PAUSE_RUN_MS` times the slowness if that is more. */
@@ -79,8 +81,9 @@ export class SuperSeeding {
   }
 
   /** The next range for a neighbour whose link has room, of `most` chunks at most. */
-  next(neighbour: Neighbour, now: number, most: number = Infinity): ChunkRange | undefined {
+  next(neighbour: Neighbour, now: number, most: number = Infinity, uplinkWaitMs: number = 0): ChunkRange | undefined {
     const { have, runChunks } = this.#state
+    if (uplinkWaitMs > FULL_WAIT_MS) this.#rate.peak = Math.min(this.#rate.peak, this.#rate.at(now) / SPARE_SHARE)
     const take = (ranges: number[]): ChunkRange | undefined => takeAsked(ranges, neighbour.served, have, runChunks, most)
     let range = take(this.#begun.get(neighbour) ?? [])
     // A reader may ask for a run before it is handed out.
