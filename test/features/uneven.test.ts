@@ -1,6 +1,8 @@
 /** Receivers of different speeds. The simulator has the many shapes of networks; this is the part that only real agents show. */
 import assert from 'node:assert/strict'
+import { statSync } from 'node:fs'
 import { test } from 'node:test'
+import { isSettled } from '#src/agent/transfer/sources/source-file.js'
 import { Cluster, hashOf, MIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 test('a quick receiver does not wait for equally slow ones at the top of the trees', async (t) => {
@@ -20,4 +22,22 @@ test('a quick receiver does not wait for equally slow ones at the top of the tre
   for (const agent of slow) await agent.api('PUT', '/v1/rates', { download: '0' })
   await origin.ended(id)
   for (const member of [quick, ...slow]) assert.equal(await hashOf(member.received('uneven.bin')), sha256(bytes), member.name)
+})
+
+test('a member that has the content already relays it when it is sent again', async (t) => {
+  const cluster = await Cluster.open(t)
+  const agents = await cluster.startAll(['origin', 'holder', 'late'], () => ({ flags: ['--no-multicast'] }))
+  const [origin, holder, late] = agents as [Agent, Agent, Agent]
+  const bytes = sampleBytes('again', 8 * MIB)
+  const file = await cluster.file('again.bin', bytes)
+  await until('the file has settled', () => isSettled(statSync(file, { bigint: true }).ctimeNs, Date.now()))
+  await origin.send(file, { selector: 'name=holder', dest: 'again.bin' })
+  // The restart ends the holder's part in the first swarm.
+  await holder.end('SIGTERM')
+  await holder.start()
+  await cluster.joined(...agents)
+  await origin.api('PUT', '/v1/rates', { upload: '256KiB' })
+  const { sentBytes } = await origin.send(file, { selector: 'all', dest: 'again.bin' })
+  assert.ok(sentBytes < bytes.length, `the origin has sent ${sentBytes} bytes`)
+  assert.equal(await hashOf(late.received('again.bin')), sha256(bytes))
 })

@@ -89,6 +89,8 @@ export class Fetching {
       } finally {
         stopUsing(signal.aborted)
       }
+      // A member that had the content already has not met the tracker. It can relay to the others of its order.
+      if (options.orderId !== undefined) void session.peers.contact.connect()
       const progress = session.progress()
       const contentId = session.stored.manifest.contentId()
       const receivedBytes = progress.receivedBytes - before.receivedBytes
