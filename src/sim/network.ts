@@ -230,6 +230,12 @@ export class Network {
     return { up: up.bytes, down: down.bytes }
   }
 
+  /** The round trip between two hosts without queues, ms. */
+  pathMs(from: number, to: number): number {
+    const [here, there] = [this.hosts[from]!.site, this.hosts[to]!.site]
+    return 2 * (this.#options.latencyMs + (here === there ? 0 : (here.options.latencyMs ?? 0) + (there.options.latencyMs ?? 0)))
+  }
+
   // ---- the run ----
 
   /** Runs until nothing is left, the time is over, or `isDone` says so. */

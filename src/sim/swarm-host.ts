@@ -31,6 +31,8 @@ export interface SwarmWorldOptions extends NetworkOptions, ContentOptions {
   readonly peers: readonly HostOptions[]
   /** Each node has its site as the tag `zone`. Otherwise only the addresses differ between sites. */
   readonly hasZones?: boolean
+  /** The hosts of a subnet; 250 unless given. */
+  readonly subnetHosts?: number
   /** When each peer joins, ms; 0 for all unless given. */
   readonly joinAt?: (peer: number) => number
   /** How long a peer searches its disk for new entries, ms; it does not search unless given. It never finds any. */
@@ -117,12 +119,14 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     if (this.isOrigin) this.tracker = this.#newTracker()
   }
 
+  readonly #pathMs = (id: string): number => this.world.network.pathMs(this.index, indexOf(id))
+
   #newPeer(now: number): SwarmPeer {
     const { id, address, zone, content, isOrigin } = this
     const canReuse = this.world.options.searchMs !== undefined && !isOrigin
     const have = new Bitfield(this.content.knownChunks)
     for (const [first, count] of this.disk.ranges()) have.setRange(first, count)
-    return new SwarmPeer({ id, address, zone, content, isOrigin, canReuse, random: this.#random }, have, now)
+    return new SwarmPeer({ id, address, zone, content, isOrigin, canReuse, pathMs: this.#pathMs, random: this.#random }, have, now)
   }
 
   #newTracker(): SwarmTracker {
@@ -133,6 +137,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
       runChunks: this.content.runChunks,
       runBytes: this.content.runChunks * this.world.options.chunkBytes,
       canMesh: true,
+      pathMs: this.#pathMs,
       random: this.#random.fork('tracker'),
     })
   }

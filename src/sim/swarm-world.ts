@@ -41,11 +41,12 @@ export class SwarmWorld implements HostWorld {
     this.network.addHost(options, host)
   }
 
-  /** Each site has a range of addresses, in subnets of 250 hosts. */
+  /** Each site has a range of addresses, in subnets of `subnetHosts` hosts. */
   #nextAddress(site: string): string {
     const hosts = this.#siteHosts.get(site) ?? 0
     this.#siteHosts.set(site, hosts + 1)
-    return `10.${[...this.#siteHosts.keys()].indexOf(site)}.${Math.floor(hosts / 250)}.${1 + (hosts % 250)}:1`
+    const { subnetHosts = 250 } = this.options
+    return `10.${[...this.#siteHosts.keys()].indexOf(site)}.${Math.floor(hosts / subnetHosts)}.${1 + (hosts % subnetHosts)}:1`
   }
 
   #sampleAt(time: number): void {

@@ -37,6 +37,7 @@ function uneven(name: string, what: string, { megabytes, receivers = RECEIVERS, 
 
 const isOdd = (peer: number): boolean => peer % 2 === 1
 const twoGenerations = { megabytes: 48, origin: link(40), peer: (peer: number) => link(isOdd(peer) ? 10 : 40) }
+const FAR_SITE = { bytesPerSec: bytesPerSec(10), latencyMs: 10 }
 const twoSites = { megabytes: 16, bound: 10, origin: link(40), peer: (peer: number) => ({ ...link(40), site: `s${peer % 2}` }) }
 
 export const UNEVEN_SCENARIOS: readonly Scenario[] = [
@@ -121,5 +122,14 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
   uneven('sites-without-tags-24', 'two sites of twelve, each behind a quarter of the rate', {
     ...{ ...twoSites, receivers: 24, within: 1.1 },
     options: { sites: sitesOf(2, bytesPerSec(10)) },
+  }),
+  uneven('subnets-24', 'the same sites are 20 ms away, and each has three subnets', {
+    ...{ ...twoSites, receivers: 24, within: 1.3 },
+    options: { sites: { s0: FAR_SITE, s1: FAR_SITE }, subnetHosts: 4 },
+  }),
+  uneven('busy-origin-24', "the origin's uplink is the limit in a mesh of 24, and falls to half after 4 s", {
+    // It sends 8 of the 24 MB at the first rate.
+    ...{ megabytes: 24, receivers: 24, bound: 9.56, origin: link(16), peer: (peer) => (isOdd(peer) ? link(20, 2) : link(80)) },
+    ...{ within: 1.15, befall: (world) => world.network.at(4000, () => world.setUplink(0, bytesPerSec(8))) },
   }),
 ]

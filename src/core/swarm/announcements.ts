@@ -8,6 +8,7 @@ import { Bitfield } from '../lib/bitfield.ts'
 import { MAX_STRIPES } from './frames.ts'
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
+import { NEAR_MS } from './planning/sites.ts'
 import { mergeRanges, splitRanges, type Ranges } from './ranges.ts'
 
 /** A neighbour counts as asking for this long after its last request, ms. */
@@ -217,9 +218,18 @@ export class Announcements {
         lateStripes: lateStripes.slice(0, MAX_STRIPES),
         slowPeers: slowPeers.slice(0, MAX_REPORTED),
         lostPeers,
-        ...(isMesh && { sentBytes }),
+        ...(isMesh && { sentBytes, ...this.#nearPeer() }),
       },
     })
+  }
+
+  /** One of the neighbours in other subnets that seem to be at this site. */
+  #nearPeer(): { nearPeer: string } | undefined {
+    const { neighbours, options, random } = this.#state
+    const isNear = ({ id, isRemote, isOrigin }: Neighbour): boolean =>
+      isRemote && !isOrigin && (options.pathMs?.(id) ?? Infinity) <= NEAR_MS
+    const near = options.zone === '' ? [...neighbours.values()].filter(isNear) : []
+    return near.length === 0 ? undefined : { nearPeer: random.pick(near).id }
   }
 
   /**

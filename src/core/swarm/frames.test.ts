@@ -83,23 +83,26 @@ const CONTROL: { readonly [Type in Control['type']]: fc.Arbitrary<Control> } = {
     index: big,
     bytes: fc.uint8Array({ maxLength: 300 }),
   }).map((part) => ({ type: 'manifest', part })),
-  announce: fc.record(
-    {
-      type: fc.constant('announce'),
-      sentBytes: big,
-      address: id,
-      zone: id,
-      haveBytes: big,
-      isComplete: fc.boolean(),
-      lateStripes: fc.array(fc.integer({ min: 0, max: 255 }), { maxLength: MAX_STRIPES }),
-      slowPeers: fc.array(id, { maxLength: 5 }),
-      lostPeers: fc.array(id, { maxLength: 5 }),
-    },
-    {
-      requiredKeys: ['type', 'address', 'zone', 'haveBytes', 'isComplete', 'lateStripes', 'slowPeers', 'lostPeers'],
-      noNullPrototype: true,
-    },
-  ),
+  announce: fc
+    .record(
+      {
+        type: fc.constant('announce'),
+        sentBytes: big,
+        nearPeer: id,
+        address: id,
+        zone: id,
+        haveBytes: big,
+        isComplete: fc.boolean(),
+        lateStripes: fc.array(fc.integer({ min: 0, max: 255 }), { maxLength: MAX_STRIPES }),
+        slowPeers: fc.array(id, { maxLength: 5 }),
+        lostPeers: fc.array(id, { maxLength: 5 }),
+      },
+      {
+        requiredKeys: ['type', 'address', 'zone', 'haveBytes', 'isComplete', 'lateStripes', 'slowPeers', 'lostPeers'],
+        noNullPrototype: true,
+      },
+    )
+    .filter((message) => message.nearPeer === undefined || message.sentBytes !== undefined),
   plan,
   invite: fc.uint8Array({ maxLength: MAX_INVITATION_BYTES }).map((invitation) => ({ type: 'invite', invitation })),
   peers: fc.array(record({ id, address: id }), { maxLength: 8 }).map((peers) => ({ type: 'peers', peers })),

@@ -123,6 +123,8 @@ export interface AnnounceMessage {
   readonly lostPeers: readonly string[]
   /** The bytes that the peer has sent in a mesh. Older agents must not be sent it. */
   readonly sentBytes?: number
+  /** A neighbour that the plan places at another site, but that is as near as one at this site. It needs `sentBytes`. */
+  readonly nearPeer?: string
 }
 
 /** A message about one content. */
@@ -168,7 +170,7 @@ const PART_KINDS: readonly ManifestPartKind[] = ['header', 'segment', 'seal', 'r
 
 /** A message as an older agent reads it. It requests the runs that have no parent or are withheld, and so takes part in a mesh too. */
 export function withoutMesh(message: PlanMessage | AnnounceMessage): PlanMessage | AnnounceMessage {
-  const { mesh: _mesh, sentBytes: _sentBytes, ...older } = { mesh: undefined, sentBytes: undefined, ...message }
+  const { mesh: _mesh, sentBytes: _sentBytes, nearPeer: _nearPeer, ...older } = { mesh: 0, sentBytes: 0, nearPeer: '', ...message }
   return older
 }
 
@@ -268,7 +270,9 @@ function encodeBody(message: Exclude<SwarmMessage, { type: 'data' }>): Uint8Arra
       writeList(out, message.lateStripes, (stripe) => out.u8(stripe))
       writeList(out, message.slowPeers, (id) => out.text(id))
       writeList(out, message.lostPeers, (id) => out.text(id))
-      if (message.sentBytes !== undefined) out.varint(message.sentBytes)
+      if (message.sentBytes === undefined) break
+      out.varint(message.sentBytes)
+      if (message.nearPeer !== undefined) out.text(message.nearPeer)
       break
     case 'plan':
       out.varint(message.runChunks)
@@ -360,7 +364,8 @@ function readBody(frameType: number, input: Reader): SwarmMessage | WireError {
       const slowPeers = readList(input, MAX_PEERS, () => input.text(MAX_ID_BYTES))
       const lostPeers = readList(input, MAX_PEERS, () => input.text(MAX_ID_BYTES))
       const sent = input.remaining === 0 ? {} : { sentBytes: input.varint() }
-      return { type: 'announce', address, zone, haveBytes, isComplete, lateStripes, slowPeers, lostPeers, ...sent }
+      const near = input.remaining === 0 ? {} : { nearPeer: input.text(MAX_ID_BYTES) }
+      return { type: 'announce', address, zone, haveBytes, isComplete, lateStripes, slowPeers, lostPeers, ...sent, ...near }
     }
     case FRAME_TYPES.plan:
       return readPlan(input)

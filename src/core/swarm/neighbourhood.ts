@@ -8,7 +8,7 @@ import { Contacts } from './contacts.ts'
 import { MAX_NAMED_PEERS, type NamedPeer, type PlanMessage } from './frames.ts'
 import { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
-import { siteOf } from './planning/mesh-plan.ts'
+import { siteOf } from './planning/sites.ts'
 
 export class Neighbourhood {
   readonly #state: PeerState

@@ -83,6 +83,8 @@ export interface PeerOptions {
   readonly canReuse: boolean
   /** The content is consumed while it is made. Its source sets the pace, and a late run is soon useless (docs/specs/16-chains.md §4). */
   readonly isLive?: boolean
+  /** The shortest round trip to a neighbour that the connection has had, ms. It is asked only in a mesh of several sites. */
+  readonly pathMs?: (id: string) => number | undefined
   readonly random: Random
   readonly limits?: Partial<PeerLimits>
 }

@@ -3,7 +3,8 @@ import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { Random } from '../../lib/random.ts'
 import type { AnnounceMessage } from '../frames.ts'
-import { MeshPlan, siteOf, type MeshNode } from './mesh-plan.ts'
+import { MeshPlan, type MeshNode } from './mesh-plan.ts'
+import { siteOf } from './sites.ts'
 import { DEFAULT_TRACKER_LIMITS } from './tracker-types.ts'
 import type { TrackedPeer } from './tracker-types.ts'
 
@@ -16,8 +17,8 @@ function peerOf(peer: number, sites: number, zone = ''): TrackedPeer {
   return { id: `p${peer}`, address: `10.0.${peer % sites}.${1 + (peer % 250)}:7`, zone, haveBytes: 0, isComplete: false }
 }
 
-function meshOf(count: number, sites = 1, zone = ''): MeshPlan {
-  const origin = { originId: 'origin', originAddress: '10.9.9.1:7', originZone: '' }
+function meshOf(count: number, sites = 1, zone = '', pathMs: (id: string) => number | undefined = () => undefined): MeshPlan {
+  const origin = { originId: 'origin', originAddress: '10.9.9.1:7', originZone: '', pathMs }
   const mesh = new MeshPlan({ ...origin, runChunks: 1, runBytes: RUN_BYTES, random: new Random('mesh') }, DEFAULT_TRACKER_LIMITS.maxFed)
   for (let peer = 0; peer < count; peer++) mesh.add(peerOf(peer, sites, zone))
   mesh.takePlans(0)
@@ -84,6 +85,31 @@ test('a site is a zone, or else a subnet', () => {
   assert.notEqual(siteOf('[fd00:1:2:3::1]:7', ''), siteOf('[fd00:1:2:4::1]:7', ''))
   assert.equal(siteOf('10.0.1.1:7', 'a'), siteOf('10.0.2.1:7', 'a'))
   assert.notEqual(siteOf('10.0.1.1:7', 'a'), siteOf('10.0.1.2:7', 'b'))
+})
+
+/** The first peers of three subnets report, and the second one is near the first. Returns the number of sites. */
+function sitesAfterReports(mesh: MeshPlan): number {
+  for (const id of ['p0', 'p2', 'p1']) report(mesh, id, 0, id === 'p1' ? { nearPeer: 'p0' } : {})
+  mesh.takePlans(0)
+  return new Set(nodesOf(mesh, () => true).map(({ site }) => site)).size
+}
+
+test('two subnets that are near each other and far from the origin become one site, also for later peers', () => {
+  const mesh = meshOf(60, 3, '', () => 20)
+  assert.equal(sitesAfterReports(mesh), 2)
+  for (const peer of [60, 61]) mesh.add(peerOf(peer, 3))
+  mesh.takePlans(0)
+  const merged = nodesOf(mesh, ({ site }) => site === mesh.nodes.get('p0')!.site)
+  assert.deepEqual([merged.length, merged.filter(({ isGateway }) => isGateway).length], [42, 12])
+  for (const { neighbours, site, isGateway } of merged) assert.ok(isGateway || [...neighbours].every((other) => other.site === site))
+})
+
+test('subnets near the origin stay apart, unless they are small and another one is far', () => {
+  const thirdIsFar = (id: string): number => (id === 'p2' ? 20 : 0.1)
+  assert.equal(sitesAfterReports(meshOf(9, 3, '', thirdIsFar)), 2)
+  assert.equal(sitesAfterReports(meshOf(12, 3, '', thirdIsFar)), 3)
+  assert.equal(sitesAfterReports(meshOf(9, 3, '', () => 0.1)), 3)
+  assert.equal(sitesAfterReports(meshOf(9, 3)), 3, 'the round trips are unknown')
 })
 
 test('the origin feeds another zone only through its gateways', () => {

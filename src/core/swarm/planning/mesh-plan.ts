@@ -1,12 +1,13 @@
 /**
  * Plans a mesh: the neighbours of each peer, and the peers that the origin feeds. The peers decide the rest by their requests.
  *
- * Peers are grouped into sites: by their zone, or by their subnet if they have none. Some peers of a site are its gateways. They all know
+ * Peers are grouped into sites (`sites.ts`). Some peers of a site are its gateways. They all know
  * each other and some gateways of other sites, so they can agree on who fetches a run from there (`site-link.ts`). Every peer has some
  * random neighbours at its own site. The roles go to the peers that send the most, and those get more neighbours (`upload-shares.ts`).
  * docs/specs/02-swarm.md §6.
  */
 import type { AnnounceMessage, PlanMessage } from '../frames.ts'
+import { siteOf, Sites } from './sites.ts'
 import type { TrackedPeer, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 import { UploadShares, type Uploader } from './upload-shares.ts'
 
@@ -14,7 +15,7 @@ export interface MeshNode extends Uploader {
   readonly id: string
   readonly address: string
   readonly zone: string
-  readonly site: string
+  site: string
   readonly neighbours: Set<MeshNode>
   /** The nodes that it has failed to reach. They are not chosen for it again. */
   readonly lost: WeakSet<MeshNode>
@@ -63,6 +64,7 @@ export class MeshPlan {
   readonly #options: TrackerOptions
   readonly #originSite: string
   readonly #shares: UploadShares
+  readonly #grouping: Sites = new Sites()
   /** The nodes that can pass on: all of them, those of each site, and the gateways. */
   #all: MeshNode[] = []
   readonly #sites: Map<string, MeshNode[]> = new Map()
@@ -87,7 +89,7 @@ export class MeshPlan {
   }
 
   add({ id, address, zone, haveBytes, isComplete }: TrackedPeer): void {
-    const site = siteOf(address, zone)
+    const site = this.#grouping.add(address, zone)
     const flags = { isComplete, canPassOn: true, isGateway: false, isFed: false, isWeak: false, isWeakAtSite: false }
     const node: MeshNode = {
       id,
@@ -148,6 +150,8 @@ export class MeshPlan {
     node.isComplete ||= message.isComplete
     node.isWaiting = message.lateStripes.length > 0
     for (const other of node.neighbours) if (!node.lost.has(other) && message.lostPeers.includes(other.id)) this.#part(node, other)
+    if (node.isGateway && this.#sites.size > 1) this.#grouping.measured(node.site, this.#options.pathMs?.(id))
+    if (message.nearPeer !== undefined && node.zone === '') this.#isNear(node, this.nodes.get(message.nearPeer))
   }
 
   /** While multicast reaches some peers, the origin feeds no others. They ask their neighbours. */
@@ -181,6 +185,32 @@ export class MeshPlan {
     const isSparing = (node.isSparing && !node.isGateway) || [node, ...all].some(({ zone }) => zone !== '')
     const mesh = { remote, gateways, isGateway: node.isGateway, isSparing }
     return { type: 'plan', runChunks, stripes: 1, parents: [node.isFed ? 0 : -1], peers, mesh }
+  }
+
+  // ---- sites ----
+
+  /** A node says that a neighbour at another site is near it. */
+  #isNear(node: MeshNode, other: MeshNode | undefined): void {
+    if (other?.zone !== '' || !node.canPassOn || !other.canPassOn) return
+    const sizeOf = (site: string): number => (site === this.#originSite ? Infinity : this.#sites.get(site)!.length)
+    const [small, large] = sizeOf(node.site) < sizeOf(other.site) ? [node.site, other.site] : [other.site, node.site]
+    if (this.#grouping.merge(small, large)) this.#merge(small, large)
+  }
+
+  /** Moves the nodes of one site to another. All keep only as many neighbours at other sites as their roles need. */
+  #merge(site: string, into: string): void {
+    const moved = this.#sites.get(site)!
+    const members = [...this.#sites.get(into)!, ...moved]
+    for (const node of moved) this.#setGateway(node, false)
+    for (const node of this.nodes.values()) if (node.site === site) node.site = into
+    for (const table of [this.#sites, this.#links]) table.delete(site)
+    this.#sites.set(into, members)
+    this.#appointGateways(members)
+    for (const node of members) {
+      const remote = [...node.neighbours].filter((other) => other.site !== into)
+      for (const other of remote.slice(node.isGateway ? REMOTE_NEIGHBOURS : 0)) this.#separate(node, other)
+      this.#changed.add(node)
+    }
   }
 
   // ---- roles ----
@@ -320,11 +350,4 @@ export class MeshPlan {
 
 function hasRoom({ neighbours, losses }: MeshNode): boolean {
   return neighbours.size < (losses < MAX_LOSSES ? MAX_NEIGHBOURS : MIN_NEIGHBOURS)
-}
-
-/** A zone is a site. Without one, peers are at the same site if they share a /24 of IPv4 or a /64 of IPv6. */
-export function siteOf(address: string, zone: string): string {
-  if (zone !== '') return `zone ${zone}`
-  const host = address.slice(0, address.lastIndexOf(':'))
-  return (/^\d+\.\d+\.\d+\./.exec(host) ?? /^\[(?:[\da-f]+:){0,4}/i.exec(host))?.[0] ?? ''
 }

@@ -54,6 +54,8 @@ export interface TrackerOptions {
   readonly isLive?: boolean
   /** The swarm may become a mesh. The driver must then give the origin's peer each plan as `planned`, and older agents `withoutMesh`. */
   readonly canMesh?: boolean
+  /** The shortest round trip to a peer that the connection has had, ms. Without it, each subnet stays a site of its own. */
+  readonly pathMs?: (id: string) => number | undefined
   readonly random: Random
   readonly limits?: Partial<TrackerLimits>
 }

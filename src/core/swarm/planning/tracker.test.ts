@@ -401,6 +401,29 @@ test('the trees enter each subnet once for each stripe, although no zone is set'
   assert.equal(crossing.length, 3 * 2)
 })
 
+test('the trees end if the links hold up the origin and three subnets are far from it', () => {
+  const isMeshWith = (subnets: number, tripMs: number, isHeldUp: boolean): boolean => {
+    const tracker = trackerWith({}, { pathMs: () => tripMs })
+    for (let step = 0; step < 8; step++) {
+      const load = { isHeldUp, uplinkBytes: step * STEP_BYTES }
+      for (let peer = 0; peer < 6; peer++) announce(tracker, `p${peer}`, step * STEP_MS, { address: `10.0.${peer % subnets}.9:1` }, load)
+    }
+    return tracker.isMesh
+  }
+  const outcomes = [isMeshWith(3, 20, true), isMeshWith(2, 20, true), isMeshWith(3, 1, true), isMeshWith(3, 20, false)]
+  assert.deepEqual(outcomes, [true, false, false, false])
+})
+
+test('the trees end when a peer that has everything joins while the origin feeds others', () => {
+  const tracker = trackerWith()
+  announce(tracker, 'early', 0, { isComplete: true })
+  assert.ok(!tracker.isMesh)
+  const busy = trackerWith()
+  join(busy, 2)
+  announce(busy, 'late', 0, { isComplete: true })
+  assert.ok(busy.isMesh)
+})
+
 test('a peer that has everything needs no parent', () => {
   const tracker = trackerWith()
   join(tracker, 10)

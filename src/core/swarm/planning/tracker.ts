@@ -3,14 +3,15 @@
  *
  * A peer joins by announcing itself, and gets a new plan whenever its place changes. There are two kinds of plan. Trees (`tree-plan.ts`)
  * cost the least, but give every peer the same load, so they suit only equal links. A mesh (`mesh-plan.ts`) lets each link carry what it
- * can. A swarm begins with trees, and becomes a mesh for good as soon as one peer cannot carry its load, or has room for more. A live
- * content stays in its trees, which have the least delay, and such a peer becomes a leaf.
+ * can. A swarm begins with trees, and becomes a mesh for good as soon as one peer cannot carry its load, or they leave capacity unused.
+ * A live content stays in its trees, which have the least delay, and an overloaded peer becomes a leaf.
  *
  * The tracker holds nothing that the peers cannot tell it again: a restarted tracker plans from the announcements that come in. Peers go on
  * without it in the meantime. docs/specs/02-swarm.md §6.
  */
 import type { AnnounceMessage } from '../frames.ts'
 import { MeshPlan } from './mesh-plan.ts'
+import { FAR_MS, siteOf } from './sites.ts'
 import type { StripeForest } from './stripe-forest.ts'
 import { DEFAULT_TRACKER_LIMITS } from './tracker-types.ts'
 import type { Probe, TrackedPeer, TrackerInput, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
@@ -19,6 +20,8 @@ import { TreeProbes } from './tree-probes.ts'
 
 /** An accusation cannot be checked, so one peer is believed only this often. */
 const MAX_ACCUSATIONS = 4
+/** With this many far subnets, the trees may enter one site several times, and all its peers are slow alike. Only a mesh finds that out. */
+const MANY_FAR_SUBNETS = 3
 
 export class SwarmTracker {
   readonly #options: TrackerOptions
@@ -32,6 +35,7 @@ export class SwarmTracker {
   readonly #banned: Set<string> = new Set()
   /** Peers that are said to have sent wrong bytes, each with its accuser. A new connection does not clear an entry. */
   readonly #distrusted: Map<string, string> = new Map()
+  readonly #farSubnets: Set<string> = new Set()
   readonly #outputs: TrackerOutput[] = []
   /** The peers that get the content by multicast. */
   #covered: ReadonlySet<string> = new Set()
@@ -107,9 +111,23 @@ export class SwarmTracker {
     this.#peers.set(id, peer)
     if (known === undefined) this.#place(peer)
     if (this.#mesh !== undefined) return this.#mesh.reported(id, message, now)
+    // The trees have no place for a further source once the origin's children are chosen.
+    if (known === undefined && peer.isComplete && this.#canMesh && this.#isOriginFeeding()) return this.#becomeMesh()
+    if (known === undefined && zone === '' && this.#canMesh) this.#noteSubnet(id, siteOf(address, ''))
+    if (this.#farSubnets.size === MANY_FAR_SUBNETS && this.#probes.isHeldUp && this.#mayProbe(now)) return this.#becomeMesh()
     const strained = this.#trees.reported(id, message, now)
     if (!this.#canMesh) for (const node of strained) this.#trees.makeLeaf(node)
     else if (strained.length > 0 && !this.#trees.lag.isStarved(now)) this.#becomeMesh()
+  }
+
+  #isOriginFeeding(): boolean {
+    return this.#covered.size === 0 && this.#trees.forest.origin.children.some(({ size }) => size > 0)
+  }
+
+  #noteSubnet(id: string, subnet: string): void {
+    const { originAddress, pathMs } = this.#options
+    const isNew = this.#farSubnets.size < MANY_FAR_SUBNETS && subnet !== siteOf(originAddress, '')
+    if (isNew && (pathMs?.(id) ?? 0) >= FAR_MS) this.#farSubnets.add(subnet)
   }
 
   #mayProbe(now: number): boolean {

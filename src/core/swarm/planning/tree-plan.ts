@@ -5,7 +5,7 @@
  * docs/specs/02-swarm.md §6.
  */
 import type { AnnounceMessage, PeerAddress, PlanMessage } from '../frames.ts'
-import { siteOf } from './mesh-plan.ts'
+import { siteOf } from './sites.ts'
 import { StripeForest, type ForestNode } from './stripe-forest.ts'
 import type { TrackedPeer, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 import { TreeLag } from './tree-lag.ts'

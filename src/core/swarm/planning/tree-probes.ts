@@ -45,6 +45,11 @@ export class TreeProbes {
     this.#forest = forest
   }
 
+  /** Whether runs have waited for the links for two periods. */
+  get isHeldUp(): boolean {
+    return this.#rate > 0
+  }
+
   note({ isHeldUp, haveBytes, sentBytes, uplinkBytes }: OriginLoad, now: number): void {
     this.#budgetBytes = BUDGET_SHARE * (haveBytes + Math.min(haveBytes, sentBytes) / 2)
     const marks = isHeldUp ? this.#marks : []

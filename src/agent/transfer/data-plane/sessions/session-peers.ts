@@ -51,6 +51,10 @@ export class SessionPeers {
     return this.#links.size === 0 ? undefined : tripMs === Infinity ? 0 : tripMs
   }
 
+  pathMs(neighbour: string): number | undefined {
+    return this.#links.get(neighbour)?.pathMs
+  }
+
   /** Trackers that another order for the same swarm names. */
   addTrackers(addresses: readonly string[]): void {
     if (this.tracker === undefined) this.contact.add(addresses)
@@ -68,6 +72,7 @@ export class SessionPeers {
       runBytes: runChunks * manifest.averageBytes,
       isLive: view.isLive,
       canMesh: true,
+      pathMs: (id) => this.#tracked.get(id)?.pathMs,
       random: new Random(`tracker ${swarmId}`),
       limits: host.trackerLimits,
     })

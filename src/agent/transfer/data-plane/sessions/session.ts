@@ -141,6 +141,7 @@ export class Session implements SessionState {
         isOrigin,
         canReuse: (host.canReuse || stored.present !== undefined) && !isOrigin && !view.isLive,
         isLive: view.isLive,
+        pathMs: (id) => this.peers.pathMs(id),
         random: new Random(`${host.name} ${swarmId}`),
         limits: host.peerLimits,
       },
