@@ -5,7 +5,7 @@
  * The output makes its own plan later, and takes the staged entries only if that is the same. So an early stage decides nothing: whenever
  * it fails or is dropped, the output does all the work itself, and reports the errors.
  */
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Tree } from '../core/content/tree.ts'
 import { isWithin, namesIn } from './disk/directory.ts'
@@ -20,6 +20,8 @@ import { outputTurns } from './place-turns.ts'
 
 /** A content whose `readBytes` waits for the bytes. */
 export interface ArrivingSource extends OutputSource {
+  /** Called before the first file is written, with the real paths of the staged directory and the destination. */
+  stagesAt?(tree: Tree, roots: readonly string[]): Promise<void>
   /** Makes all reads reject, also those that wait. */
   stop(): void
 }
@@ -44,7 +46,7 @@ const MAX_UNCHECKED_MS = 10_000
 export class EarlyStage {
   /** The stages that have had their turn, with the real paths of their destinations. */
   static readonly #begun: Map<EarlyStage, string> = new Map()
-  /** Resolves once nothing of it is left beside the destination. Rejects with its error, unless it was stopped. */
+  /** Resolves once its files are removed, or left to the source. Rejects with its error, unless it was stopped. */
   readonly ended: Promise<void>
   readonly #source: ArrivingSource
   readonly #room: RoomForStages
@@ -142,6 +144,9 @@ export class EarlyStage {
         const staging = new Staging(job)
         try {
           await staging.prepare(steps)
+          const home = steps.find(({ action }) => action === 'make')?.home
+          if (tree !== undefined && home !== undefined)
+            await this.#source.stagesAt?.(tree, [join(await job.directories.realPathOf(home), staging.prefixIn(home)), path])
           await staging.make(steps, true)
           await keep({ job, tree, steps, staging })
         } finally {

@@ -9,7 +9,7 @@ import type { Job, FileCopy } from './job.ts'
 import type { OutputSource, Range } from './output-source.ts'
 
 /** The source of a content's verified bytes. */
-export type ByteReader = Pick<OutputSource, 'readBytes' | 'readPieces'>
+export type ByteReader = Pick<OutputSource, 'readBytes' | 'readPieces' | 'wrote'>
 
 const PIECE_BYTES = 4 * 1024 * 1024
 
@@ -30,13 +30,13 @@ export async function writeSynced(
 
 /** Fills a new, empty file, and returns its checksum. Blocks of zeros become holes. */
 export async function writeNew(handle: FileHandle, source: ByteReader, range: Range, copy?: FileCopy): Promise<number> {
-  let [written, checksum] = [0, 0]
+  let checksum = 0
   for await (const [piece, at] of pieces(source, range)) {
     checksum = crc32(piece, checksum)
-    written = (await writeSparse(handle, piece, at)) ?? written
+    if ((await writeSparse(handle, piece, at)) !== at + piece.length) await handle.truncate(at + piece.length)
+    source.wrote?.(range.offset + at, piece.length)
     await copy?.wrote(at, piece.length)
   }
-  if (written < range.bytes) await handle.truncate(range.bytes)
   return checksum
 }
 

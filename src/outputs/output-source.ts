@@ -24,6 +24,10 @@ export interface OutputSource {
    * has no room for copies may go on reading them there.
    */
   detach?(ranges: readonly Range[], isRequired: boolean): Promise<void>
+  /** Reports that a range can be read from its new file. */
+  wrote?(offset: number, bytes: number): void
+  /** Called before staged files are removed, so that the source can save their bytes. With false they stay. */
+  mayUnstage?(): Promise<boolean>
   /** The most bytes that new files can take on the disk of a directory, including those that the source would free for them. */
   roomAt?(path: string): Promise<number>
   /** Makes the new file `path` with the whole content without copying its bytes; false, and no file, where that is not possible. */

@@ -83,7 +83,7 @@ async function run(job: Job, early?: EarlyStage): Promise<Written> {
   const staging = staged ?? new Staging(job)
   try {
     await staging.prepare(steps)
-    await source.detach?.(rangesOf(job, steps, 'make'), false)
+    if (staged === undefined) await source.detach?.(rangesOf(job, steps, 'make'), false)
     // These are read while the destination changes.
     await source.detach?.(rangesOf(job, steps, 'fill'), true)
     const [first] = steps

@@ -66,6 +66,11 @@ export class Staging {
     return `${this.#asides.get(home) ?? '.'}/${below}`
   }
 
+  /** Where the destination is staged, relative to a home. The steps must have this one home, and make all below the destination. */
+  prefixIn(home: string): string {
+    return this.pathOf({ home, below: home === '' ? `${this.#job.name}/` : '' })
+  }
+
   /** Creates all staging directories, so that an unwritable place is found before the first byte is written. */
   async prepare(steps: readonly Step[]): Promise<void> {
     for (const { home, action, entry } of steps) {
@@ -117,11 +122,11 @@ export class Staging {
     await this.syncs.sync()
   }
 
-  /** Whether all entries are still there, and nobody has touched the files. The steps have one home, and make all below the destination. */
+  /** Whether all entries are still there, and nobody has touched the files. The steps are as for `prefixIn`. */
   async isIntact([first]: readonly Step[]): Promise<boolean> {
-    const { entries, directories, name } = this.#job
+    const { entries, directories } = this.#job
     const { home } = first!
-    const prefix = this.pathOf({ home, below: home === '' ? `${name}/` : '' })
+    const prefix = this.prefixIn(home)
     const isStaged = (index: number): boolean => index > 0 && entries.isPlanned(index)
     const paths = { count: entries.count, pathAt: (index: number) => prefix + entries.pathAt(index) }
     const looks = await directories.in(home, ({ base }) => lookAtAll(batchesOf(this.#job), base, paths, isStaged))
@@ -209,7 +214,7 @@ export class Staging {
   /** Ends the staging, after a failure too. */
   async close(): Promise<void> {
     await this.syncs.close()
-    await this.clear()
+    if (this.#opened.size > 0 && (await this.#job.source.mayUnstage?.()) !== false) await this.clear()
     this.stamps.free()
   }
 
@@ -280,8 +285,10 @@ export class Staging {
     this.#buffers.push(buffer)
     const stamps = new Looks(rows)
     for (const [row, checksum] of checksums.entries()) {
-      this.stamps.copy(steps[row]!.index, stamps, row)
-      this.checksums[steps[row]!.index] = checksum
+      const { index, offset, entry } = steps[row]!
+      this.stamps.copy(index, stamps, row)
+      this.checksums[index] = checksum
+      source.wrote?.(offset, entry.bytes)
     }
     return checksums.length
   }

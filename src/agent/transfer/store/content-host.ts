@@ -17,6 +17,8 @@ export interface ContentHost<Content> {
   now(): number
   /** Throws when the store is closed or was taken over. */
   checkUsable(): void
+  /** Resolves once the stages and other temporary files that an earlier process has left are dealt with. */
+  readonly leftoversCleared: Promise<void>
   /** Whether work in the background has to end. */
   isClosing(): boolean
   /** Reserves room for the whole content. Rejects with `quota-exceeded`. */

@@ -68,7 +68,7 @@ export class ContentLocation {
   sources(): ByteSource[] {
     const { data, loans, pages } = this.#content
     const placed = this.#content.load().placements.map((placement) => placedBytes(data, placement, this.#host.runBatch))
-    return [...placed, data, ...(loans.isEmpty ? [] : [loans])].map((source) => ({
+    return [...placed, ...(loans.isEmpty ? [] : [loans]), data].map((source) => ({
       read(buffer, position) {
         pages.used(position, buffer.length)
         return source.read(buffer, position)

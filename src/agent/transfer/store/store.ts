@@ -66,6 +66,7 @@ import { nativePath } from '../../../outputs/native-path.ts'
 import { beginEarlyStage, writeOutput, type OutputOptions, type Written } from './store-output.ts'
 import { rangeIdsOf } from './range-id.ts'
 import { Room } from './space/room.ts'
+import { forgetStage, hasStage, recoverStage } from './placed/staged-files.ts'
 import { StageRoom } from './space/stage-room.ts'
 import type { ContentHost } from './content-host.ts'
 import { contentsDirectoryOf, isOfStore } from './store-claim.ts'
@@ -108,6 +109,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   readonly looksAhead: LooksAhead
   readonly stageRoom: StageRoom = new StageRoom(() => this.#room.promisedBytes)
   readonly report: (event: StoreEvent) => void
+  leftoversCleared: Promise<void> = Promise.resolve()
   readonly #contentsDirectory: string
   readonly #lock: DirectoryLock | undefined
   /** Set once the contents have been found. */
@@ -199,6 +201,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
     await removeUnfinished(this.directory, ['journal'])
     this.#journal = await openJournal(join(this.directory, 'journal'), validBytes, () => this.#snapshot())
+    this.leftoversCleared = this.#clearLeftovers(found)
     this.#background = this.#settle(found)
     this.#inBackground('check the contents found at the start', this.settled())
   }
@@ -311,6 +314,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
     const isKnown = (id: string): boolean => [this.#table, this.#unreadable, this.#creating, this.#removing].some((known) => known.has(id))
     const orphans = await collectOrphans(this.#contentsDirectory, isKnown).catch(rethrow('data-dir', this.#contentsDirectory))
+    await this.leftoversCleared
     await this.#asides.clear()
     return { removed: removed + orphans.removed, bytes: bytes + orphans.bytes }
   }
@@ -683,12 +687,20 @@ class StoreOnDisk implements Store, ContentHost<Content> {
 
   // In the background.
 
-  /** After the start: removes the leftovers of crashes, and verifies and indexes the contents that were found. */
+  /** After the start: removes the leftovers of crashes. The chunks in early stages are copied into the store first. */
+  async #clearLeftovers({ leftovers, contents }: FoundContents): Promise<void> {
+    for (const path of leftovers) await this.#attempt(`remove ${path}`, () => fs.promises.rm(path, { recursive: true, force: true }))
+    const staged = contents.filter((content) => content.stamp === undefined && hasStage(content) && this.#isReadable(content))
+    for (const content of staged) await this.#attempt(`recover the staged files of ${content.id}`, () => recoverStage(content, this))
+    if (staged.length > 0 && this.#isClosed) return
+    await this.#attempt('remove the temporary files of outputs', () => this.#asides.clear())
+    for (const content of staged) await this.#attempt(`forget the staged files of ${content.id}`, () => forgetStage(content))
+  }
+
+  /** After the start: verifies and indexes the contents that were found. */
   async #settle(found: FoundContents): Promise<void> {
     const work = async (): Promise<void> => {
-      for (const path of found.leftovers)
-        await this.#attempt(`remove ${path}`, () => fs.promises.rm(path, { recursive: true, force: true }))
-      await this.#attempt('remove the temporary files of outputs', () => this.#asides.clear())
+      await this.leftoversCleared
       for (const content of found.contents) {
         if (this.#isClosed) return
         if (content.stamp !== undefined || content.isRemoved || !this.#isReadable(content)) continue

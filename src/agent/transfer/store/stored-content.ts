@@ -33,6 +33,7 @@ import type { ContentRecord, FileStamp } from './journal.ts'
 import { ArrivingContent } from './placed/arriving-content.ts'
 import { Handover } from './placed/handover.ts'
 import { Loans, type Lender } from './placed/loans.ts'
+import { hasStage } from './placed/staged-files.ts'
 import { withoutZeros, type Stretch } from '../../../outputs/disk/holes.ts'
 import type { ContentLabel } from './disk/manifest-file.ts'
 import type { OutputOptions, Written } from './store-output.ts'
@@ -158,7 +159,7 @@ export class Content implements StoredContent, ContentState {
     content.placedAt = record.placedAt
     content.stamp = record.complete
     content.#takenBytes = record.takenBytes
-    content.#cleanStamp = cleanStamp
+    content.#cleanStamp = cleanStamp === undefined || hasStage(content) ? undefined : cleanStamp
     return content
   }
 
@@ -342,6 +343,10 @@ export class Content implements StoredContent, ContentState {
     this.#checkUsable()
     if (this.load().have.hasRange(firstChunk, count)) return true
     if (this.placedAt !== undefined || this.#isShared || this.wantedBytes() > this.reservedBytes) return false
+    if (this.#early?.source.window?.take(firstChunk, count, parts) === true) {
+      this.#add(firstChunk, count)
+      return true
+    }
     const stretches = this.#stretchesOf(firstChunk, count, parts)
     if (stretches.length > 1) return false
     try {
@@ -367,11 +372,14 @@ export class Content implements StoredContent, ContentState {
   }
 
   #wrote(firstChunk: number, count: number): void {
+    this.pages.wrote(this.manifest.chunkOffset(firstChunk), this.manifest.rangeBytes(firstChunk, count))
+    this.#add(firstChunk, count)
+  }
+
+  #add(firstChunk: number, count: number): void {
     const files = this.load()
-    const bytes = files.manifest.rangeBytes(firstChunk, count)
-    this.pages.wrote(files.manifest.chunkOffset(firstChunk), bytes)
     files.add(firstChunk, count)
-    files.haveFile.note(firstChunk, count, bytes)
+    files.haveFile.note(firstChunk, count, files.manifest.rangeBytes(firstChunk, count))
     this.#early?.source.arrived()
   }
 
@@ -414,7 +422,7 @@ export class Content implements StoredContent, ContentState {
   }
 
   locate(offset: number, bytes: number): ByteLocation | undefined {
-    if (!this.loans.isEmpty) return undefined
+    if (!this.loans.isEmpty && this.loans.has(...chunksOf(this.manifest, offset, bytes))) return undefined
     this.pages.used(offset, bytes)
     const [placement] = this.load().placements
     return { ranges: placedRanges(this.path, placement, offset, bytes), mustVerify: placement !== undefined || this.#isShared }
@@ -487,7 +495,9 @@ export class Content implements StoredContent, ContentState {
     if (this.isRemoved || this.#early !== undefined || this.placedAt !== undefined || this.isComplete) return
     const { treeBytes, expectedBytes = 0 } = this.manifest
     if (treeBytes === 0 || expectedBytes < MIN_EARLY_BYTES) return
-    const source = new ArrivingContent(this)
+    // The stage's chunks are claimed without a change of the data file.
+    this.#cleanStamp = undefined
+    const source = new ArrivingContent(this, this.#host)
     const ended = this.#host.stageEarly(source, dest, options, (stage) => (this.#early = { source, stage }))
     const unlisten = onAbort(signal, () => this.#early?.stage.stop())
     await ended.finally(() => {
@@ -597,6 +607,7 @@ export class Content implements StoredContent, ContentState {
 
   /** Writes and syncs the whole state of a partial content. Returns the stamp under which that state can be trusted, if there is one. */
   async settle(): Promise<FileStamp | undefined> {
+    await this.#early?.source.window?.saveRing()
     if (this.#files === undefined || this.stamp !== undefined) return this.#cleanStamp
     const { manifestFile, haveFile, claims } = this.#files
     await this.#writes.idle()
@@ -632,7 +643,8 @@ export class Content implements StoredContent, ContentState {
     if (options.followsFetch !== true) this.location.takeRecentLooks()
     await this.#checkStamp()
     // The output waits for its stage, which must not wait for any chunk now.
-    this.#early?.source.arrived()
+    const arriving = this.#early?.source
+    arriving?.arrived()
     const handover = new Handover(this)
     this.#isHandingOver = true
     try {
@@ -652,6 +664,7 @@ export class Content implements StoredContent, ContentState {
       if (isPolycastError(error, 'content-incomplete')) await this.verify()
       throw error
     } finally {
+      await arriving?.window?.end()
       this.#isHandingOver = false
     }
   }
@@ -701,7 +714,8 @@ export class Content implements StoredContent, ContentState {
 
   async #recover(): Promise<void> {
     const files = this.load()
-    await removeUnfinished(this.directory, ['data', 'manifest', 'have'])
+    if (hasStage(this)) await this.#host.leftoversCleared
+    await removeUnfinished(this.directory, ['data', 'manifest', 'have', 'stage'])
     const { claims } = files
     const isLive = this.mediaType === LIVE_MEDIA_TYPE
     // An agent reads its live contents during its start, which must succeed on a full disk.

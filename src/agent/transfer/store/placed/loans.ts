@@ -9,7 +9,7 @@ import type { Manifest } from '../../../../core/content/manifest.ts'
 import type { Place } from '../chunk-index.ts'
 import type { ByteSource } from '../verification.ts'
 
-/** The holder of borrowed chunks: a content, or the files that another program has put at the destination. */
+/** The holder of borrowed chunks: a content, the files that another program has put at the destination, or an early stage. */
 export interface Lender {
   readonly placedAt: string | undefined
   readonly isRemoved: boolean
@@ -17,7 +17,7 @@ export interface Lender {
   read(firstChunk: number, count: number, into?: Uint8Array): Promise<Uint8Array>
 }
 
-/** The chunks that one content has borrowed. As a `ByteSource` it gives single chunks. */
+/** The chunks that one content has borrowed. As a `ByteSource` it gives whole chunks. */
 export class Loans implements ByteSource {
   readonly #manifest: () => Manifest
   readonly #places: Map<number, Place<Lender>> = new Map()
@@ -61,13 +61,21 @@ export class Loans implements ByteSource {
     this.#places.clear()
   }
 
-  /** Reads exactly one whole chunk. Any other range gives 0 bytes. */
+  /** Reads the whole chunks at the beginning of a range, as far as they lie in a row at one lender. */
   async read(buffer: Uint8Array, position: number): Promise<number> {
     const manifest = this.#manifest()
     const chunk = manifest.chunkAt(position)
     const place = this.#places.get(chunk)
-    if (place === undefined || manifest.chunkOffset(chunk) !== position || manifest.chunkBytes(chunk) !== buffer.length) return 0
-    await place.owner.read(place.chunk, 1, buffer)
-    return buffer.length
+    if (place === undefined || manifest.chunkOffset(chunk) !== position) return 0
+    const isInRow = (index: number): boolean => {
+      const next = this.#places.get(chunk + index)
+      return next?.owner === place.owner && next.chunk === place.chunk + index && manifest.rangeBytes(chunk, index + 1) <= buffer.length
+    }
+    let count = 0
+    while (isInRow(count)) count++
+    if (count === 0) return 0
+    const bytes = manifest.rangeBytes(chunk, count)
+    await place.owner.read(place.chunk, count, buffer.subarray(0, bytes))
+    return bytes
   }
 }
