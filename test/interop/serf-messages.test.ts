@@ -135,7 +135,7 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
     // One of each is not there when the next key comes into use: it has both, and comes back by the old one.
     const third = randomBytes(24).toString('base64')
     const thirdFile = await key('third', third)
-    await s1.output('keys', '-install', third)
+    await keysAt(s1, '-install', third)
     await Promise.all([s3.end('SIGKILL'), p2.agent.end('SIGKILL')])
     // Both kinds report members that do not answer as a failure. The others have made the change.
     const used = await p1.agent.cli('keys', 'use', thirdFile)
@@ -152,11 +152,16 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
     // News of their failure may still be going round when they are back. A member that counts as failed is reported, so the command is
     // repeated.
     await until('all use the third key', async () => (await s1.run('keys', '-use', third)).code === 0)
-    await until('all forget the second key', async () => (await p1.agent.cli('keys', 'remove', freshFile)).code === 0)
-    for (const name of ['p1', 'p2', 's1', 's2', 's3']) {
+    const hasOnlyThird = async (name: string): Promise<boolean> => {
       const kept = await readFile(path.join(mixed.directory, `${name}.keys`), 'utf8')
-      assert.ok(kept.includes(third) && !kept.includes(fresh), `${name} keeps ${kept}`)
+      return kept.includes(third) && !kept.includes(fresh)
     }
+    await until('all forget the second key', async () => {
+      if ((await p1.agent.cli('keys', 'remove', freshFile)).code !== 0) return false
+      for (const name of ['p1', 'p2']) assert.ok(await hasOnlyThird(name), name)
+      // Serf handles queries concurrently and writes its key file without a lock, so a late query can write the removed key back.
+      return (await Promise.all(['s1', 's2', 's3'].map(hasOnlyThird))).every(Boolean)
+    })
   })
 
   test('a node that encrypts refuses one that does not, which is told why', async (t) => {
