@@ -305,12 +305,12 @@ test('the trees end for a peer far behind while the leader waits, unless the lea
   assert.deepEqual([isMeshAfter(8), isMeshAfter(4)], [true, false])
 })
 
-test('a peer that has found most of the content on its disk neither hides a slow one nor ends the trees', () => {
+test('a peer that has found some of the content on its disk neither hides a slow one nor ends the trees', () => {
   const isMeshAfter = (rate: number): boolean => {
     const tracker = trackerWith()
     const ids = join(tracker, 8)
     for (let step = 1; step <= 12; step++) {
-      const steps = (id: string): number => (id === 'p0' ? 1000 : id === 'p7' ? rate * step : step)
+      const steps = (id: string): number => (id === 'p0' ? 2 * step : id === 'p7' ? rate * step : step)
       for (const id of ids) announce(tracker, id, step * STEP_MS, { haveBytes: steps(id) * STEP_BYTES }, { sentBytes: step * STEP_BYTES })
     }
     return tracker.isMesh
@@ -414,14 +414,21 @@ test('the trees end if the links hold up the origin and three subnets are far fr
   assert.deepEqual(outcomes, [true, false, false, false])
 })
 
-test('the trees end when a peer that has everything joins while the origin feeds others', () => {
-  const tracker = trackerWith()
-  announce(tracker, 'early', 0, { isComplete: true })
-  assert.ok(!tracker.isMesh)
-  const busy = trackerWith()
-  join(busy, 2)
-  announce(busy, 'late', 0, { isComplete: true })
-  assert.ok(busy.isMesh)
+test('the trees end when a peer stays far behind one that is complete, or has found most on its own disk', () => {
+  const isMeshWith = (source: Partial<AnnounceMessage>, haveBytes: number, steps: number, sentBytes = 0, gain = 0): boolean => {
+    const tracker = trackerWith()
+    announce(tracker, 'source', 0, { haveBytes: 10 * STEP_BYTES, ...source }, { sentBytes })
+    for (let step = 0; step < steps; step++)
+      announce(tracker, 'other', step * STEP_MS, { haveBytes: haveBytes + step * gain }, { sentBytes })
+    return tracker.isMesh
+  }
+  const complete = { isComplete: true }
+  assert.deepEqual([isMeshWith(complete, 8 * STEP_BYTES, 4), isMeshWith({}, 0, 4)], [true, true])
+  assert.ok(!isMeshWith(complete, 0, 2), 'a short transfer')
+  assert.ok(!isMeshWith(complete, 0, 8, 0, STEP_BYTES), 'it catches up')
+  assert.ok(!isMeshWith(complete, 9.5 * STEP_BYTES, 4), 'the usual lag')
+  assert.ok(!isMeshWith({}, 8 * STEP_BYTES, 4), 'both have found most of it')
+  assert.ok(!isMeshWith({}, 0, 4, 10 * STEP_BYTES), 'it has joined late')
 })
 
 test('a peer that has everything needs no parent', () => {

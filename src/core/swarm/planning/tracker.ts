@@ -10,6 +10,7 @@
  * without it in the meantime. docs/specs/02-swarm.md §6.
  */
 import type { AnnounceMessage } from '../frames.ts'
+import { HeadStarts } from './head-starts.ts'
 import { MeshPlan } from './mesh-plan.ts'
 import { FAR_MS, siteOf } from './sites.ts'
 import type { StripeForest } from './stripe-forest.ts'
@@ -28,6 +29,7 @@ export class SwarmTracker {
   readonly #limits: TrackerLimits
   readonly #trees: TreePlan
   readonly #probes: TreeProbes
+  readonly #headStarts: HeadStarts
   readonly #canMesh: boolean
   /** Once there is a mesh, the trees are no longer kept up. */
   #mesh: MeshPlan | undefined
@@ -46,6 +48,7 @@ export class SwarmTracker {
     this.#canMesh = options.canMesh === true && options.isLive !== true
     this.#trees = new TreePlan(options, this.#limits)
     this.#probes = new TreeProbes(this.#trees.forest)
+    this.#headStarts = new HeadStarts(options.runBytes)
   }
 
   get isMesh(): boolean {
@@ -79,7 +82,7 @@ export class SwarmTracker {
     switch (input.type) {
       case 'announce':
         if (input.origin !== undefined) for (const part of [this.#trees.lag, this.#probes]) part.note(input.origin, now)
-        this.#announce(input.from, input.message, now)
+        this.#announce(input.from, input.message, input.origin?.sentBytes ?? Infinity, now)
         break
       case 'probed':
         if (this.#probes.answered(input.from, input.canTakeMore, now) && this.#mayProbe(now)) this.#becomeMesh()
@@ -103,7 +106,7 @@ export class SwarmTracker {
     for (const output of plan.takePlans(now)) this.#outputs.push(output)
   }
 
-  #announce(id: string, message: AnnounceMessage, now: number): void {
+  #announce(id: string, message: AnnounceMessage, originSentBytes: number, now: number): void {
     const known = this.#peers.get(id)
     if (this.#banned.has(id) || id === this.#options.originId || (known === undefined && this.#peers.size >= this.#limits.maxPeers)) return
     const { address, zone } = known ?? message
@@ -111,17 +114,12 @@ export class SwarmTracker {
     this.#peers.set(id, peer)
     if (known === undefined) this.#place(peer)
     if (this.#mesh !== undefined) return this.#mesh.reported(id, message, now)
-    // The trees have no place for a further source once the origin's children are chosen.
-    if (known === undefined && peer.isComplete && this.#canMesh && this.#isOriginFeeding()) return this.#becomeMesh()
+    if (this.#headStarts.isBehind(peer, originSentBytes, this.#trees.lag.periodMs, now) && this.#mayEndTrees(now)) return this.#becomeMesh()
     if (known === undefined && zone === '' && this.#canMesh) this.#noteSubnet(id, siteOf(address, ''))
     if (this.#farSubnets.size === MANY_FAR_SUBNETS && this.#probes.isHeldUp && this.#mayProbe(now)) return this.#becomeMesh()
     const strained = this.#trees.reported(id, message, now)
     if (!this.#canMesh) for (const node of strained) this.#trees.makeLeaf(node)
     else if (strained.length > 0 && !this.#trees.lag.isStarved(now)) this.#becomeMesh()
-  }
-
-  #isOriginFeeding(): boolean {
-    return this.#covered.size === 0 && this.#trees.forest.origin.children.some(({ size }) => size > 0)
   }
 
   #noteSubnet(id: string, subnet: string): void {
@@ -131,8 +129,11 @@ export class SwarmTracker {
   }
 
   #mayProbe(now: number): boolean {
-    const { lag } = this.#trees
-    return this.#canMesh && !this.isMesh && this.#covered.size === 0 && !lag.isUnsteady(now) && !lag.isStarved(now)
+    return this.#mayEndTrees(now) && !this.#trees.lag.isUnsteady(now)
+  }
+
+  #mayEndTrees(now: number): boolean {
+    return this.#canMesh && !this.isMesh && this.#covered.size === 0 && !this.#trees.lag.isStarved(now)
   }
 
   #becomeMesh(): void {
@@ -147,6 +148,7 @@ export class SwarmTracker {
   }
 
   #remove(id: string): void {
+    this.#headStarts.forget(id)
     if (this.#peers.delete(id)) (this.#mesh ?? this.#trees).remove(id)
   }
 

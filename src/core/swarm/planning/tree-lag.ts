@@ -67,6 +67,10 @@ export class TreeLag {
     this.#periodMs = periodMs
   }
 
+  get periodMs(): number {
+    return this.#periodMs
+  }
+
   /** Notes the progress of a peer, and returns whether it keeps falling behind. */
   isFallingBehind(id: string, bytes: number, isComplete: boolean, now: number): boolean {
     const last = this.#peers.get(id)
