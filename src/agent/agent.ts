@@ -727,12 +727,14 @@ class RunningAgent implements Agent {
 
   async #startCache({ contents }: NodeServices): Promise<CacheService> {
     const { startCache } = await import('./transfer/cache/start-cache.ts')
+    const { freeBytes } = await import('./transfer/store/space/free-space.ts')
     const config = this.#config
     return startCache({
       address: config.cacheBind,
       upstreams: config.cache,
       source: sourceSettings(config),
       supply: contents.blobs,
+      freeBytes: () => freeBytes(config.dataDirectory),
       clock: systemClock,
       log: this.#log('cache'),
       observer: {

@@ -32,6 +32,8 @@ async function cacheEnv(t: TestContext, info: object, environment: NodeJS.Proces
 test('each tool gets the URL of its upstream, and an index with a path is taken as it is', () => {
   assert.deepEqual(toolVariables(LOCAL, { ...UPSTREAMS, pypi: 'https://index.test', npm: 'https://npm.test' }, {}), {
     HF_ENDPOINT: 'http://127.0.0.1:5002/hf',
+    HF_HUB_DISABLE_XET: '1',
+    PIP_TRUSTED_HOST: '127.0.0.1:5002',
     PIP_INDEX_URL: 'http://127.0.0.1:5002/pypi/simple/',
     UV_INDEX_URL: 'http://127.0.0.1:5002/pypi/simple/',
     npm_config_registry: 'http://127.0.0.1:5002/npm/',

@@ -12,7 +12,8 @@ interface Setting {
 }
 
 const TOOLS = new Map<string, (setting: Setting) => Variables>([
-  ['hf', ({ base }) => ({ HF_ENDPOINT: base })],
+  // The client keeps the listings of earlier downloads, whose Xet hashes would lead it past the cache.
+  ['hf', ({ base }) => ({ HF_ENDPOINT: base, HF_HUB_DISABLE_XET: '1' })],
   ['pypi', pythonVariables],
   ['npm', npmVariables],
 ])
@@ -50,8 +51,8 @@ function pythonVariables({ base, upstream, address, environment }: Setting): Var
   const index = upstream.pathname === '/' ? `${base}/simple/` : `${base}/`
   return {
     PIP_INDEX_URL: index,
-    // pip ignores an index with plain http on another machine. uv does not.
-    ...(isLoopbackHost(address.hostname) ? {} : { PIP_TRUSTED_HOST: withItem(environment['PIP_TRUSTED_HOST'], address.host, ' ') }),
+    // Without this, pip keeps nothing from an index with plain http in its own cache, and ignores such an index on another machine.
+    PIP_TRUSTED_HOST: withItem(environment['PIP_TRUSTED_HOST'], address.host, ' '),
     // UV_DEFAULT_INDEX would override the flag --index-url and, for uv sync, a project's index. It is replaced only if it is set.
     UV_INDEX_URL: index,
     ...(environment['UV_DEFAULT_INDEX'] ? { UV_DEFAULT_INDEX: index } : {}),

@@ -10,6 +10,7 @@ import { gate } from '../../base/testing/test-time.ts'
 import type { HttpSourceOptions } from '../sources/http-source.ts'
 import { answer, inTurn, raw, serve, type Handler } from '../sources/testing/unruly-server.ts'
 import { MAX_SMALL_BYTES } from './file-naming.ts'
+import { MAX_NEAR_BYTES } from './large-files.ts'
 import { cacheFor, serverFor, type Got } from './testing/cache-bed.ts'
 
 const LARGE = randomBytes(3 * MAX_SMALL_BYTES)
@@ -67,6 +68,15 @@ test('a file that changes under its name is never served stale, also if it chang
   const got = await racing.get()
   assertGot(got, OTHER)
   assert.deepEqual([got.headers.etag, racing.supply.blobs.size], ['"2"', 0])
+})
+
+test('a file that is replaced by one of the same length and date is told by its first bytes', async (t) => {
+  let bytes = LARGE
+  const bed = await bedOf(t, (...given) => serve({ ...FILE, bytes })(...given))
+  assertGot(await bed.get(), LARGE)
+  bytes = OTHER
+  for (const headers of [{}, { accept: 'application/json' }] as Record<string, string>[]) assertGot(await bed.get(headers), OTHER)
+  assert.equal(bed.given['disk'], OTHER.length)
 })
 
 test('a file that was changed in this very second is read only afterwards, because its ETag may stay the same', async (t) => {
@@ -141,6 +151,38 @@ test('a download resumes from the cluster, but not in another version; a short r
   assert.deepEqual([beyond.status, beyond.headers['content-range']], [416, `bytes */${LARGE.length}`])
   const small = await bedOf(t, serve({ bytes: SMALL }))
   assertGot(await small.get({ range: 'bytes=500-' }), SMALL.subarray(500), 206)
+})
+
+test('a range far into a file starts no reading, and comes from the cluster only if it is there at once', async (t) => {
+  const bed = await bedOf(t, serve(FILE))
+  const start = MAX_NEAR_BYTES + 1
+  const assertRange = async (): Promise<void> => assertGot(await bed.get({ range: `bytes=${start}-` }), LARGE.subarray(start), 206)
+  await assertRange()
+  assert.deepEqual([bed.supply.blobs.size, bed.given, bed.logCodes], [0, { passed: LARGE.length - start }, []])
+  assertGot(await bed.get(), LARGE)
+  await assertRange()
+  assert.equal(bed.given['disk'], LARGE.length - start)
+
+  bed.supply.isWaiting = true
+  const schedule = bed.clock.schedule.bind(bed.clock)
+  t.mock.method(bed.clock, 'schedule', (delayMs: number, callback: () => void) => {
+    if (delayMs === 1000) setImmediate(callback)
+    return schedule(delayMs, () => undefined)
+  })
+  await assertRange()
+  assert.deepEqual([bed.given['passed'], bed.supply.readers], [2 * (LARGE.length - start), 0])
+})
+
+test("a file is passed on if the disk has no room for both the agent's copy and the client's", async (t) => {
+  const bed = await bedOf(t, serve(FILE))
+  bed.disk.freeBytes = 2 * LARGE.length - 1
+  assertGot(await bed.get(), LARGE)
+  assert.deepEqual([bed.supply.orders, bed.logCodes], [[], ['cache-passed-through']])
+  bed.disk.freeBytes++
+  assertGot(await bed.get(), LARGE)
+  bed.disk.freeBytes = 0
+  assertGot(await bed.get(), LARGE)
+  assert.deepEqual(bed.given, { passed: LARGE.length, upstream: LARGE.length, disk: LARGE.length })
 })
 
 test('if the cluster fails, before or in the middle of a body, the rest comes from the upstream', async (t) => {

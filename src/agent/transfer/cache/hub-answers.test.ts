@@ -97,6 +97,20 @@ test("the next page stays at the cache also if the upstream is a mirror that nam
   })
   const { headers } = await bed.ask('/hf/api/models/o/m/tree/main')
   assert.equal(headers['link'], `<${bed.origin}/hf/api/models/o/m/tree/main?cursor=2>; rel="next"`)
+  const repeated = await bed.ask('/hf/api/models/o/m/tree/main?cursor=2')
+  assert.match(String(repeated.headers['link']), /^<https:\/\/hub.invalid\//, 'a mirror that ignores the cursor is left')
+})
+
+test('the login reaches the hub, and a repository that it hides counts as not found', async (t) => {
+  const server = await serverFor(t)
+  for (const route of ['device', 'token']) server.on(`/oauth/${route}`, answer(200))
+  server.on('/api/models/o/m', answer(401))
+  server.on('/api/models/o/n', answer(401, { 'x-error-message': 'Invalid credentials in Authorization header' }))
+  const cache = await cacheFor(t, { hf: server.url('/') })
+  const post = async (path: string): Promise<number> => (await cache.ask(path, { method: 'POST', body: Buffer.from('a=b') })).status
+  assert.deepEqual([await post('/hf/oauth/device'), await post('/hf/oauth/token'), await post('/hf/api/repos/create')], [200, 200, 403])
+  const codeOf = async (name: string): Promise<unknown> => (await cache.ask(`/hf/api/models/o/${name}`)).headers['x-error-code']
+  assert.deepEqual([await codeOf('m'), await codeOf('n')], ['RepoNotFound', undefined])
 })
 
 test('an upstream that redirects to the hub gives the same description of a large file', async (t) => {

@@ -19,6 +19,8 @@ const API = String.raw`/api/(?:models|datasets|spaces|kernels)/(?:[^/]+/){1,2}`
 const LISTING = new RegExp(`${API}(?:tree|paths-info)/`)
 const PATHS_INFO = new RegExp(`${API}paths-info/`)
 const XET_TOKEN = new RegExp(`${API}xet-(?:read|write)-token/`)
+const LOGIN = /\/oauth\/(?:device|token)$/
+const OF_REPOSITORY = /\/api\/(?:models|datasets|spaces|kernels)\/.|.\/resolve\/./
 const COMMIT = /^[0-9a-f]{40}$/
 
 /** The large file that an answer of the hub describes. The answer is usually a redirect to a CDN. */
@@ -53,9 +55,18 @@ export function isHubListing({ pathname }: URL): boolean {
   return LISTING.test(pathname)
 }
 
-/** Whether a URL is the hub's query that is sent by POST. */
+/** Whether a URL takes a POST that uploads nothing: a query, the login, or the renewal of a token. */
 export function isHubQuery({ pathname }: URL): boolean {
-  return PATHS_INFO.test(pathname)
+  return PATHS_INFO.test(pathname) || LOGIN.test(pathname)
+}
+
+/**
+ * Whether an answer says that a repository is missing or private, but has no code for that. The hub's client draws this conclusion itself
+ * only at an `https:` address (utils/_http.py).
+ */
+export function hidesRepository({ pathname }: URL, status: number, headers: IncomingHttpHeaders): boolean {
+  const { 'x-error-code': code, 'x-error-message': message } = headers
+  return status === 401 && code === undefined && message !== 'Invalid credentials in Authorization header' && OF_REPOSITORY.test(pathname)
 }
 
 export function isXetRoute({ pathname }: URL): boolean {

@@ -76,7 +76,10 @@ test('an index is changed also for a client that names no type, but a file that 
   for (const path of ['/a', '/a.json']) server.on(path, text(document, 'application/json', { etag: '"1"' }))
   const cache = await cacheFor(t, { r: server.url('/') })
   assert.equal(String((await cache.ask('/r/a')).body), document.replace(server.url('/').origin, `${cache.origin}/r`))
-  assert.equal(String((await cache.ask('/r/a.json')).body), document)
+  for (const accept of ['*/*', 'application/json'])
+    assert.equal(String((await cache.ask('/r/a.json', { headers: { accept } })).body), document)
+  const ofPackage = await cache.ask('/r/a.json', { headers: { accept: 'application/json', 'user-agent': 'npm/11.0.0 node/v22' } })
+  assert.ok(String(ofPackage.body).includes(cache.origin))
 })
 
 test('an index that is cut or damaged gives an error', async (t) => {

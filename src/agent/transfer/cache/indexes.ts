@@ -21,6 +21,7 @@ import { bodyOf, type UpstreamClient } from './upstream-client.ts'
 /** The largest indexes of npm have about a third of this, unpacked. */
 const MAX_INDEX_BYTES = 128 * 1024 * 1024
 const MAX_LINKS = 50_000
+const PACKAGE_MANAGER = /\b(?:pip|uv|npm|pnpm|yarn|bun|poetry|pdm)\//i
 const ANY_INDEX = 'application/vnd.npm.install-v1+json, application/vnd.pypi.simple.v1+json, application/json;q=0.9, text/html;q=0.8'
 
 /** Whether a request is probably for an index. Package managers name its type, and ask for files with a wildcard. */
@@ -40,8 +41,9 @@ export function isIndex({ target: { url, index, isProxied }, headers }: Exchange
   if (!isText || (answer.status !== 200 && answer.status !== 206) || index !== undefined) return false
   if (isHubListing(url)) return true
   if (isProxied || answer.headers['x-repo-commit'] !== undefined || Number(answer.headers['content-length']) > MAX_INDEX_BYTES) return false
-  // A file that is downloaded by its name stays as it is.
-  return namesIndexType(headers) || !/\.(?:html?|json)$/i.test(url.pathname)
+  // A file that is downloaded by its name stays as it is. But packages and pages of links may have such names too.
+  const isForPackages = /vnd\.(?:npm|pypi)/.test(headers['accept'] ?? '') || PACKAGE_MANAGER.test(headers['user-agent'] ?? '')
+  return (isForPackages && namesIndexType(headers)) || !/\.(?:html?|json)$/i.test(url.pathname)
 }
 
 export class Indexes {

@@ -3,7 +3,7 @@ import { writeBytes } from '../contents/write-bytes.ts'
 import { answeredHeaders, without, type AnswerHeaders } from './cache-headers.ts'
 import { pathFor, type CacheTarget } from './cache-target.ts'
 import type { Exchange } from './exchange.ts'
-import { fileHeaders, isOfXet } from './hub.ts'
+import { fileHeaders, hidesRepository, isOfXet } from './hub.ts'
 import { bodyOf, type UpstreamAnswer } from './upstream-client.ts'
 
 /** The head of an answer to a client. */
@@ -20,6 +20,7 @@ export function headFor(target: CacheTarget, { answer, hubHeaders, next }: Upstr
   const headers = answeredHeaders(without(given, ['location', 'content-location', ...Object.keys(given).filter(isOfXet)]))
   const links = link === undefined ? [] : linksFor(target, String(link), answer.url)
   if (links.length > 0) Object.assign(headers, answeredHeaders({ link: links.join(', ') }))
+  if (hidesRepository(target.url, answer.status, answer.headers)) headers['x-error-code'] = 'RepoNotFound'
   if (next === undefined) return { status: answer.status, headers }
   return { status: answer.status, headers: { ...without(headers, ['content-encoding']), ...redirectTo(target, next) } }
 }
@@ -65,8 +66,8 @@ function linksFor(target: CacheTarget, header: string, base: URL): string[] {
     const relation = /;\s*rel\s*=\s*"?([^";]*)/i.exec(parameters!)?.[1] ?? ''
     const url = URL.parse(reference!, base.href)
     if (url === null || isOfXet(relation)) return []
-    // Mirrors of the hub often leave the hub's own address in the link to the next page.
-    const isNextPage = relation === 'next' && target.index === undefined
+    // Mirrors of the hub often leave the hub's own address in the link to the next page. One that ignores the cursor links to this page.
+    const isNextPage = relation === 'next' && target.index === undefined && url.search !== target.url.search
     const path = pathFor(target, url) ?? (isNextPage ? pathFor(target, new URL(url.search, target.url)) : undefined)
     return [path === undefined ? whole : `<${target.clientOrigin}${path}>${parameters}`]
   })

@@ -26,6 +26,7 @@ export interface CacheBed {
   readonly origin: string
   readonly supply: FakeSupply
   readonly clock: ManualClock
+  readonly disk: { freeBytes: number }
   /** The bytes that clients got, by their origin. */
   readonly given: Record<string, number>
   readonly logCodes: string[]
@@ -42,19 +43,21 @@ export async function serverFor(t: TestContext): Promise<UnrulyServer> {
 export async function cacheFor(t: TestContext, upstreams: Record<string, string | URL>, source: HttpSourceOptions = {}): Promise<CacheBed> {
   const [supply, clock, logCodes] = [new FakeSupply(), new ManualClock(), [] as string[]]
   const given: Record<string, number> = {}
+  const disk = { freeBytes: Infinity }
   const keep = (fields: object): void => void ('logCode' in fields && logCodes.push(String(fields.logCode)))
   const cache = await startCache({
     address: '127.0.0.1:0',
     upstreams: Object.entries(upstreams).map(([name, url]) => `${name}=${String(url)}`),
     source: { retries: 1, retryPauseMs: 1, ...source },
     supply,
+    freeBytes: async () => disk.freeBytes,
     clock,
     log: { debug: keep, info: keep, warn: keep, error: keep },
     observer: { answered: () => undefined, gave: (_upstream, from, bytes) => void (given[from] = (given[from] ?? 0) + bytes) },
   })
   t.after(() => cache.close(0))
   const origin = `http://${cache.address}`
-  return { origin, supply, clock, given, logCodes, ask: (target, asked) => ask(origin, target.replace(origin, ''), asked) }
+  return { origin, supply, clock, disk, given, logCodes, ask: (target, asked) => ask(origin, target.replace(origin, ''), asked) }
 }
 
 function ask(origin: string, path: string, { method = 'GET', headers = {}, body }: Asked = {}): Promise<Got> {
