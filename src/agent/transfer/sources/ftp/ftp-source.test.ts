@@ -174,6 +174,16 @@ test('a file that changes is never spliced', async (t) => {
   }
 })
 
+test('a file that is removed after its whole transfer is good, and one that is removed in the middle is not', async (t) => {
+  const removing = async (fault: Fault): Promise<URL> => {
+    const server = await serverFor(t)
+    server.faults.push({ ...fault, meanwhile: () => void Object.assign(server.replies, { SIZE: '550 Gone', MDTM: '550 Gone' }) })
+    return server.url('a.bin')
+  }
+  await assertGives(await removing({}))
+  await assert.rejects(fetchFrom(await removing(CUT)), { code: 'source-changed' })
+})
+
 test('a second reading is compared with all bytes of the first', async (t) => {
   const server = await serverFor(t, { MDTM: UNKNOWN })
   server.faults.push({ ...CUT, meanwhile: () => server.put('a.bin', Buffer.from(BYTES).fill(0, 0, 10)) })

@@ -105,11 +105,11 @@ class FtpFetch {
         try {
           yield* this.#newBytes(transfer)
           isConfirmed = true
-          return this.#requireSame(await this.#session!.facts())
+          return this.#requireSame(await this.#session!.facts(), isConfirmed)
         } catch (error) {
           await this.#pauseAfter(error)
           transfer = await this.#inNewSession(async (session) => {
-            this.#requireSame(await session.facts())
+            this.#requireSame(await session.facts(), isConfirmed)
             return isConfirmed ? undefined : this.#retrieve(session)
           })
         }
@@ -193,9 +193,13 @@ class FtpFetch {
     await pause(this.#clock, this.#retries.pauseAfter(told, fetch, this.#position), this.#signal)
   }
 
-  /** Compares the facts that were known at the start. A server that stops telling one may have lost the file. */
-  #requireSame(found: FileFacts): void {
+  /**
+   * Compares the facts that were known at the start. A server that stops telling one may have lost the file. That does not matter once it
+   * has confirmed a transfer of the announced length: some servers hand a file out once, and then remove it.
+   */
+  #requireSame(found: FileFacts, isConfirmed: boolean = false): void {
     const { totalBytes, modified } = this.#facts
+    if (isConfirmed && totalBytes !== undefined && found.totalBytes === undefined && found.modified === undefined) return
     if (totalBytes !== undefined && found.totalBytes !== totalBytes)
       throw this.#changed(`it had ${totalBytes} bytes and has ${found.totalBytes ?? 'no known size'} now`)
     if (modified !== undefined && found.modified !== modified)

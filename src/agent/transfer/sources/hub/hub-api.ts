@@ -42,7 +42,7 @@ const MAX_SHOWN_CHARACTERS = 300
 const revisionFields = z.object({ sha: z.string().regex(/^[0-9a-f]{40}$/), gated: z.unknown().optional() })
 const pageFields = z.array(
   z.object({
-    type: z.enum(['file', 'directory']),
+    type: z.string(),
     path: z.string().max(8192),
     oid: z.string().optional(),
     size: z.int().min(0).optional(),
@@ -84,14 +84,23 @@ export class HubApi {
       const reply = await this.#ask(url)
       if (reply.status === 404 && asked.size === 0 && (reply.headers['x-error-code'] ?? 'EntryNotFound') === 'EntryNotFound') return
       asked.add(url)
+      const link = nextLink(reply.headers, url)
+      // A mirror may pass on the links of the hub behind it, so only a link's query counts.
+      const next: string | undefined = link && url.replace(/\?.*/s, '') + link.search
+      // A mirror that ignores the cursor has repeated a page. The rest then comes from the hub, which is asked without the token.
+      if (link !== undefined && next === url && link.origin !== new URL(url).origin) {
+        url = redirected(this.#client, new URL(url), link.href).href
+        continue
+      }
+      url = next
       for (const { type, path, oid = '', size, lfs } of this.#parsed(reply, pageFields)) {
         const isFolder = type === 'directory'
+        if (!isFolder && type !== 'file') continue
         const bytes = isFolder ? 0 : (lfs?.size ?? size)
         if (bytes === undefined) throw this.failed(`its listing has no size for ${quoted(path)}`)
         const digest = lfs ? `sha256:${lfs.oid}` : `git:${oid}`
         yield { path, isFolder, bytes, digest: !isFolder && /^(?:sha256:[0-9a-f]{64}|git:[0-9a-f]{40})$/.test(digest) ? digest : undefined }
       }
-      url = nextPage(reply.headers, first)
     }
   }
 
@@ -120,9 +129,14 @@ export class HubApi {
   async #ask(url: string, request = (client: HttpClient): Promise<HttpAnswer> => get(client, {})): Promise<Reply> {
     const retries = new Retries(withDefaults(this.#http))
     const { signal } = this.#client
+    const target = new URL(url)
     for (;;) {
       try {
-        const answer = await request({ ...this.#client, url: new URL(url) })
+        const answer = await request({
+          ...this.#client,
+          url: target,
+          ...(target.origin !== this.#client.url.origin && { privateHeaders: {} }),
+        })
         const { status, headers } = answer
         const tooLong = (): Error => this.failed('an answer of the hub is too long')
         const body = await readUpTo(answer.body(tooLong), MAX_BODY_BYTES)
@@ -175,7 +189,9 @@ export class HubApi {
       return fail('hub-not-found', {
         url,
         reason,
-        hint: `Check the name; a dataset is hf://datasets/OWNER/NAME. For a private one, ${logIn}.`,
+        hint: /^(?:buckets|kernels)\//.test(repository)
+          ? 'Polycast reads models, datasets and spaces, but no buckets or kernels.'
+          : `Check the name; a dataset is hf://datasets/OWNER/NAME. For a private one, ${logIn}.`,
       })
     }
     const words = message === '' ? '' : `, ${quoted(token === undefined ? message : message.replaceAll(token, '…'))}`
@@ -190,10 +206,9 @@ export function quoted(text: string): string {
   return `"${text.slice(0, MAX_SHOWN_CHARACTERS).replaceAll(/\p{Cc}/gu, '?')}"`
 }
 
-/** A mirror may pass on the links of the hub behind it. So only the query of a link counts, and the endpoint is asked with that. */
-function nextPage({ link = '' }: IncomingHttpHeaders, first: string): string | undefined {
+function nextLink({ link = '' }: IncomingHttpHeaders, base: string): URL | undefined {
   const target = /<([^<>]*)>[^<]*?;\s*rel="?next\b/i.exec(link.toString())?.[1]
-  return target === undefined ? undefined : `${first}${URL.parse(target, first)?.search ?? ''}`
+  return target === undefined ? undefined : (URL.parse(target, base) ?? new URL(base))
 }
 
 /** Follows the redirects of a renamed repository, but none to another origin. */

@@ -6,6 +6,7 @@ import { decodeTree, type TreeEntry } from '../../../../core/content/tree.ts'
 import { Selection } from '../../../../outputs/selection.ts'
 import type { HttpSourceOptions } from '../http-source.ts'
 import { MockHub } from '../testing/mock-hub.ts'
+import { serve, UnrulyServer } from '../testing/unruly-server.ts'
 import type { HubAccess } from './hub-access.ts'
 import { HubApi } from './hub-api.ts'
 import { readHubFile } from './hub-file.ts'
@@ -147,6 +148,23 @@ test('the next page is asked of the endpoint, wherever its link leads', async (t
   hub.fault = ({ route, url }) => (route === 'tree' && !url.includes('cursor') ? { headers: { link } } : undefined)
   assert.deepEqual(pathsOf(await list(hub, 'hf://o/n')), Object.keys(FILES))
   assert.equal(hub.xetCalls, 0)
+})
+
+test('behind a mirror that ignores the cursor, the further pages come from the hub, without the token', async (t) => {
+  const [mirror, hub] = [await hubFor(t), await UnrulyServer.start()]
+  t.after(() => hub.close())
+  const entry = (path: string, type = 'file') => ({ type, path, size: 1, oid: 'a'.repeat(40) })
+  const link = `<${hub.url('/tree?cursor=2').href}>; rel="next"`
+  mirror.commit('o/n', { a: 'a', b: 'b' })
+  mirror.tokens.add('secret')
+  mirror.fault = ({ route }) =>
+    route === 'tree' ? { status: 200, json: [entry('a'), entry('odd', 'unknown')], headers: { link } } : undefined
+  hub.on('/tree?cursor=2', serve({ bytes: Buffer.from(JSON.stringify([entry('b')])) }))
+  assert.deepEqual(pathsOf(await list(mirror, 'hf://o/n', { token: 'secret' })), ['a', 'b'])
+  assert.deepEqual(
+    hub.requests.map(({ headers }) => headers.authorization),
+    [undefined],
+  )
 })
 
 test('a busy hub and a cut page are asked again, and the address filter applies', async (t) => {
