@@ -13,6 +13,9 @@ export const DEFAULT_API = 'http://127.0.0.1:7948'
 /** A proxy's statuses below 500 that are worth another try. Traefik answers 404 while an agent's container is away. */
 const PASSING_STATUSES = new Set([404, 408, 429])
 
+/** A watched request ends if the agent leaves a question for its health unanswered for this long, ms. */
+export const HEALTH_MS = 30_000
+
 /** The body and options of a request. */
 export interface Request {
   readonly body?: unknown
@@ -20,6 +23,8 @@ export interface Request {
   readonly bytes?: Uint8Array | Readable
   /** Many similar requests follow, so the connection is kept alive. */
   readonly isFrequent?: boolean
+  /** The connection counts as lost if the agent is frozen. The kernel keeps such a connection open for ever. */
+  readonly isWatched?: boolean
   readonly headers?: Readonly<Record<string, string>>
   readonly signal?: AbortSignal | undefined
 }
@@ -154,7 +159,7 @@ export class ApiClient {
   async #ask(
     method: string,
     path: string,
-    { body, bytes, isFrequent, headers: further, signal = this.#end }: Request,
+    { body, bytes, isFrequent, isWatched, headers: further, signal = this.#end }: Request,
   ): Promise<IncomingMessage> {
     const text = body === undefined ? undefined : JSON.stringify(body)
     const common = this.#commonHeaders()
@@ -166,6 +171,7 @@ export class ApiClient {
       const options = { method, headers: { ...headers, ...further }, agent: isFrequent === true ? undefined : false, signal }
       const request = begin(`${this.url}${path}`, options, resolve)
       request.on('error', reject)
+      if (isWatched === true) this.#watch(request)
       request.once('socket', (socket) => {
         isConnected = request.reusedSocket
         if (isConnected) return
@@ -185,6 +191,23 @@ export class ApiClient {
       throw (
         (await certificateFailure(this.url, error)) ?? (await failure('api-unreachable', { url: this.url, reason: this.#explain(error) }))
       )
+    })
+  }
+
+  #watch(request: ClientRequest): void {
+    const over = new AbortController()
+    let isAsking = false
+    const timer = setInterval(() => {
+      if (isAsking) return void request.destroy(new Error('it does not answer'))
+      isAsking = true
+      // Any answer or failure will do: the request itself notices an agent that has gone.
+      void this.json('GET', '/healthz', { signal: over.signal })
+        .catch(() => undefined)
+        .then(() => (isAsking = false))
+    }, HEALTH_MS)
+    request.once('close', () => {
+      clearInterval(timer)
+      over.abort()
     })
   }
 

@@ -84,7 +84,7 @@ export class OtherAgents {
   }
 
   async *#eventsAt(api: ApiClient, signal: AbortSignal): AsyncGenerator<DeliveryEvent> {
-    for await (const event of api.lines<DeliveryEvent>('GET', `${this.#path}/events`, { signal })) {
+    for await (const event of api.lines<DeliveryEvent>('GET', `${this.#path}/events`, { signal, isWatched: true })) {
       if (api !== this.#answering && api !== this.#context.api) this.#context.note(`polycast: following the delivery at ${api.url}\n`)
       this.#answering = api
       yield event

@@ -133,7 +133,7 @@ export async function follow(
   const agents = new OtherAgents(context, id, signal)
   const events = eventsToTheEnd<DeliveryEvent>(
     {
-      ...(order === undefined ? {} : { give: () => api.lines('POST', route, { body: order, signal }) }),
+      ...(order === undefined ? {} : { give: () => api.lines('POST', route, { body: order, signal, isWatched: true }) }),
       watch: () => {
         // The login for an image is only in the agent's memory.
         if (order !== undefined && 'login' in order) agents.repeatWhenBack(route, order)
@@ -153,7 +153,7 @@ export async function follow(
     context.note(`polycast: cancelling the delivery ${id}; press Ctrl-C once more to leave it running\n`)
     const advice = `The delivery is not cancelled, and resumes when it is back: polycast deliveries cancel ${id}`
     const cancel = (): Promise<unknown> =>
-      absence.outlast(() => agents.api.json<DeliveryInfo>('DELETE', `${route}/${encodeURIComponent(id)}`), advice)
+      absence.outlast(() => agents.api.json<DeliveryInfo>('DELETE', `${route}/${encodeURIComponent(id)}`, { isWatched: true }), advice)
     await cancel().catch(async (error: unknown) => {
       if (!(error instanceof Failure) || error.body.code !== 'delivery-not-found') throw error
       // An agent of version 0.1 does not know an order that it is still opening.

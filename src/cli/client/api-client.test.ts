@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { test } from 'node:test'
+import { ApiClient, ConnectionLost, HEALTH_MS } from './api-client.ts'
+
+test('a watched stream lasts while the agent answers for its health, and is lost when it is frozen', async (t) => {
+  const server = createServer().listen(0, '127.0.0.1')
+  t.after(() => server.close().closeAllConnections())
+  await once(server, 'listening')
+  const nextResponse = async (): Promise<ServerResponse> => ((await once(server, 'request')) as [IncomingMessage, ServerResponse])[1]
+  t.mock.timers.enable({ apis: ['setInterval'] })
+  const api = await ApiClient.at(`127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const json = t.mock.method(api, 'json')
+  const lines = api.lines<number>('GET', '/events', { isWatched: true })
+  const [first, stream] = [lines.next(), await nextResponse()]
+
+  t.mock.timers.tick(HEALTH_MS)
+  ;(await nextResponse()).end('{}')
+  await json.mock.calls[0]!.result
+  await new Promise(setImmediate)
+  t.mock.timers.tick(HEALTH_MS)
+  await nextResponse()
+  stream.write('1\n')
+  assert.equal((await first).value, 1)
+
+  t.mock.timers.tick(HEALTH_MS)
+  await assert.rejects(lines.next(), ConnectionLost)
+})
