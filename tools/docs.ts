@@ -11,6 +11,7 @@ import type { OptionRow } from '#src/agent/operations/config/option.js'
 import { OPTION_NAMES, optionRow, RESERVED_ENVIRONMENT } from '#src/agent/operations/config/options.js'
 import { ERRORS, type ErrorRow } from '#src/agent/base/error-table.js'
 import { LOG_CODES, type LogCodeRow } from '#src/agent/base/log-code-table.js'
+import { DATA_FILES } from '#src/agent/operations/backup/data-files.js'
 import { openapiReference } from '#src/agent/api/http/openapi.js'
 import { BUCKETS, METRIC_NAMES, metricRow, type MetricName } from '#src/agent/operations/monitoring/metrics.js'
 import { common } from '#src/cli/arguments/shared-flags.js'
@@ -24,6 +25,7 @@ const FOLDER = path.resolve(import.meta.dirname, '../../docs/reference')
 const PAGES: Readonly<Record<string, (former: string | undefined) => string | Promise<string>>> = {
   'cli.md': cliPage,
   'configuration.md': configurationPage,
+  'data-directory.md': dataDirectoryPage,
   'errors.md': errorsPage,
   'log-codes.md': logCodesPage,
   'metrics.md': metricsPage,
@@ -87,6 +89,22 @@ function configurationPage(): string {
 function optionText(row: OptionRow): string {
   const facts = [`flag \`${flagText(row)}\``, ...factsOf(row)]
   return `### ${row.key}\n\n${row.doc}\n\n${facts.join(' · ')}`
+}
+
+function dataDirectoryPage(): string {
+  const rows = DATA_FILES.map(({ paths, holds, isSecret, backup, deletion }) => {
+    const backedUp = backup === 'store' ? 'for the chosen contents' : backup === undefined ? 'no' : 'yes'
+    return `| \`${paths.join('`, `')}\` | ${holds} | ${isSecret ? 'yes' : 'no'} | ${backedUp} | ${deletion} |`
+  })
+  const head = ['| path | holds | secret | backed up | may be deleted while the agent is stopped |', '| --- | --- | --- | --- | --- |']
+  return [
+    '# The data directory',
+    NOTE,
+    'The directory can be on any file system, even one without hard links. A second agent is refused while the first lives, also on a shared disk.',
+    "A secret file holds a key or a token. Only the agent's user can read `trust/`. [Backups](../operating/cluster.md#back-up) hold secrets too.",
+    '`ID`, `DEST` and `CHAIN` stand for hexadecimal names, and `…` for any text. A file is replaced by way of a temporary one, whose name has a further suffix.',
+    [...head, ...rows].join('\n'),
+  ].join('\n\n')
 }
 
 function errorsPage(): string {

@@ -160,7 +160,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     const { contentId } = (JSON.parse(stdout.trim().split('\n').at(-1)!) as { result: { contentId: string } }).result
     const before = sentByOrigin()
     const sessions = origin.logged('a multicast session: receivers were invited').length
-    const outputs = receivers.map((receiver) => path.join(receiver.dataDirectory, 'got.bin'))
+    const outputs = receivers.map((receiver) => path.join(path.dirname(receiver.dataDirectory), `got-${receiver.name}.bin`))
     // The commands start at different times. The origin crawls, so that the first has not finished when the others begin.
     await limitUpload(origin, CRAWL)
     const gets = Promise.all(receivers.map((receiver, i) => receiver.cli('get', contentId, '--output', outputs[i]!, '--json')))

@@ -22,6 +22,7 @@ import type { TestContext } from 'node:test'
 import type { DeliveryEvent, DeliveryInfo, GetInfo, Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { ContentList, MemberList } from '#src/agent/api/http/api.js'
 import type { ErrorBody } from '#src/agent/base/errors.js'
+import { unlistedFiles } from './unlisted-files.ts'
 
 export const KIB = 1024
 export const MIB: number = 1024 * KIB
@@ -152,6 +153,8 @@ export class Cluster {
   readonly agents: Agent[] = []
   readonly #guard: NodeJS.Timeout
   readonly #tooLarge: string[] = []
+  /** The data directories whose files must all be in the table. Earlier versions and programs with test hooks may write others. */
+  readonly #checked = new Set<string>()
   readonly #main: string
 
   private constructor(directory: string, main: string) {
@@ -175,6 +178,7 @@ export class Cluster {
       dataDirectory: options.dataDirectory ?? path.join(this.directory, `data-${name}`),
     })
     this.agents.push(agent)
+    if ((options.main ?? this.#main) === MAIN && agent.dataDirectory.startsWith(this.directory)) this.#checked.add(agent.dataDirectory)
     await agent.start()
     return agent
   }
@@ -224,8 +228,10 @@ export class Cluster {
   async #close(): Promise<void> {
     await Promise.all(this.agents.map((agent) => agent.end('SIGKILL')))
     clearInterval(this.#guard)
+    const unlisted = [...this.#checked].flatMap((directory) => unlistedFiles(directory))
     await rm(this.directory, { recursive: true, force: true })
     assert.deepEqual(this.#tooLarge, [], `agents that grew beyond ${MAX_RSS_BYTES} bytes and were ended`)
+    assert.deepEqual(unlisted, [], 'files of data directories that need a row in data-files.ts')
   }
 }
 

@@ -227,7 +227,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: "The node's restart counter cannot be written. If the clock goes back, others may ignore this node's next state.",
     advice: 'Check that the disk of the data directory has free space and is writable.',
-    page: 'docs/reference/behaviour.md#entries-of-the-data-directory',
+    page: 'docs/reference/data-directory.md',
   },
   'discovery-failed': {
     level: 'warn',
@@ -294,7 +294,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'The store has dropped a content whose files it could not use. The content is fetched again when it is needed.',
     advice: 'Do nothing after a power cut. Otherwise check the disk, and that no other program cleans the data directory.',
-    page: 'docs/reference/behaviour.md#entries-of-the-data-directory',
+    page: 'docs/reference/data-directory.md',
   },
   'store-journal-cut': {
     level: 'warn',
@@ -305,7 +305,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'This agent has lost the lock of its data directory. It stops writing, and exits.',
     advice: 'Give each agent its own data directory, and do not remove it while the agent runs.',
-    page: 'docs/reference/behaviour.md#entries-of-the-data-directory',
+    page: 'docs/reference/data-directory.md',
   },
   'transfers-cannot-start': {
     level: 'warn',
@@ -359,7 +359,7 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: 'The list of delivered files cannot be written. Once the agent has rested or restarted, later deliveries do not remove them.',
     advice: 'Check that the disk of the data directory has free space and is writable. Then send again.',
-    page: 'docs/reference/behaviour.md#entries-of-the-data-directory',
+    page: 'docs/reference/data-directory.md',
   },
 
   // Transfers between nodes.

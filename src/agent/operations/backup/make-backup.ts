@@ -1,7 +1,7 @@
 /** Makes the backup of a data directory. It only reads, and needs no agent: one may run there, hang, or be of an earlier version. */
 import { closeSync, existsSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileOf, packArchive } from '../archives/tar-gzip.ts'
 import type { ArchivedFile } from '../archives/tar-gzip.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
@@ -15,9 +15,10 @@ import { refuseUnfinishedRestore } from '../startup/restore-mark.ts'
 import { CONTENT_NAME } from '../../transfer/store/space/garbage.ts'
 import { encodeJournal, readJournal, STORE_VERSION } from '../../transfer/store/journal.ts'
 import type { ContentRecord, JournalRecord } from '../../transfer/store/journal.ts'
-import { BACKUP_FORMAT, HEAD_FILE, PLACED_NAME, VALUES_NAME } from './backup-layout.ts'
+import { BACKUP_FORMAT, HEAD_FILE } from './backup-layout.ts'
 import type { BackupHead, ContentChoice } from './backup-layout.ts'
 import { copyContent } from './content-copy.ts'
+import { backedUpPaths, dataFileRow } from './data-files.ts'
 import { archivedFile, cutState, holdFile } from './state-cut.ts'
 
 export interface BackupOrder {
@@ -59,8 +60,7 @@ async function* filesOf(order: BackupOrder, onEnd: (summary: BackupSummary) => v
     const head: BackupHead = { format: BACKUP_FORMAT, storeFormat: STORE_VERSION, version, createdAt: Date.now(), ...named }
     yield fileOf(HEAD_FILE, `${JSON.stringify(head)}\n`)
     for (const [name, file] of state) yield archivedFile(directory, name, file)
-    yield* singleFiles(directory, 'placed', PLACED_NAME)
-    yield* singleFiles(directory, 'chains/values', VALUES_NAME)
+    for (const path of backedUpPaths('single')) yield* singleFiles(directory, dirname(path))
     const versions = [...journal.versions].map(([path, contents]): JournalRecord => ({ t: 'versions', path, contents }))
     yield fileOf('journal', encodeJournal([...chosen.map(unverified), ...versions]))
     const summary: BackupSummary = {
@@ -106,13 +106,13 @@ async function namedContents(path: string): Promise<Set<string | undefined>> {
 }
 
 /** Each file of these folders is replaced whole and stands alone, so they need no common instant. */
-async function* singleFiles(directory: string, folder: string, pattern: RegExp): AsyncGenerator<ArchivedFile> {
+async function* singleFiles(directory: string, folder: string): AsyncGenerator<ArchivedFile> {
   const path = join(directory, folder)
   const names = await readdir(path).catch((error: unknown) => {
     if (errnoOf(error) === 'ENOENT') return []
     throw fromErrno(error, { doing: 'data-dir', path })
   })
-  for (const name of names.filter((one) => pattern.test(one))) {
+  for (const name of names.filter((one) => dataFileRow(`${folder}/${one}`)?.backup === 'single')) {
     const file = holdFile(join(path, name))
     if (file === undefined) continue
     try {

@@ -5,8 +5,9 @@ import { explainError } from '../../base/errno.ts'
 import { isRecord } from '../../../core/lib/unknown-values.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import { STORE_VERSION } from '../../transfer/store/journal.ts'
-import { BACKUP_FORMAT, backupHead, HEAD_FILE, isBackedUp } from './backup-layout.ts'
+import { BACKUP_FORMAT, backupHead, HEAD_FILE } from './backup-layout.ts'
 import type { BackupHead } from './backup-layout.ts'
+import { dataFileRow } from './data-files.ts'
 
 /** A backup to be read. */
 export interface BackupSource {
@@ -32,7 +33,7 @@ export async function readBackup({ file, bytes }: BackupSource, take: (file: Arc
         head = await headOf(entry, file)
         continue
       }
-      if (!entry.isFile || !isBackedUp(entry.name))
+      if (!entry.isFile || dataFileRow(entry.name)?.backup === undefined)
         throw invalid(`it has the entry ${JSON.stringify(entry.name.slice(0, 200))}, which no backup has`)
       hasJournal ||= entry.name === 'journal'
       await take(entry)

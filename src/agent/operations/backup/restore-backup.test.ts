@@ -103,6 +103,27 @@ test('the values of keys come back, and other files of their folder do not', asy
   assert.equal(fs.readFileSync(join(target, 'chains/values/0123456789ab'), 'utf8'), 'values')
 })
 
+test("the list of machines that have had the authority's key comes back, and tokens do not", async (t) => {
+  const target = temporaryDirectory(t)
+  await restore(await backupOf(directoryWith(t, { 'trust/key-holders': 's1\ns2\n', 'trust/tokens': 'old', 'api-token': 'old' })), target)
+  assert.deepEqual(entriesOf(target), ['catalog', 'journal', 'reserve', 'trust', 'trust/key-holders'])
+  assert.equal(fs.readFileSync(join(target, 'trust/key-holders'), 'utf8'), 's1\ns2\n')
+})
+
+test('each name that earlier versions have backed up is accepted', async (t) => {
+  const within = (folder: string, names: string): string[] => names.split(' ').map((name) => `${folder}/${name}`)
+  const names = [
+    ...within('trust', 'authorities.pem node.pem node.key gossip-keys revoked changed seeds authority.key names hosts'),
+    ...within('gossip', 'owner tags snapshot generation'),
+    ...within('chains', 'own clears subscriptions closed workers sightings drops values/0123456789ab'),
+    ...within(`contents/${'a'.repeat(64)}`, 'manifest data have'),
+    ...['catalog', 'records', `placed/${'a'.repeat(40)}`],
+  ]
+  const target = temporaryDirectory(t)
+  await restore(await archiveOf(HEAD, ...names.map((name) => ({ name }))), target)
+  for (const name of names) assert.ok(fs.existsSync(join(target, name)), name)
+})
+
 test('a target that is in use or not empty stays as it is; delivered files and lost+found do not count', async (t) => {
   const archive = await backupOf(directoryWith(t, { 'gossip/tags': '{}' }))
   const foreign = directoryWith(t, { 'notes.txt': 'mine', lock: 'mine' })

@@ -20,6 +20,7 @@ import { lockDirectory } from '../../transfer/store/lock.ts'
 import type { BackupHead } from './backup-layout.ts'
 import { catchUp } from './catch-up.ts'
 import type { CaughtUp, Witnesses } from './catch-up.ts'
+import { dataFileRow } from './data-files.ts'
 import { dropOutdated } from './outdated-state.ts'
 import type { Dropped } from './outdated-state.ts'
 import { readBackup } from './read-backup.ts'
@@ -38,8 +39,6 @@ export interface Restored extends BackupHead, Dropped {
 const MOVING = 'moving'
 /** The last name of the folder `restoring`, just before it is removed. */
 const ENDED = 'restoring.ended'
-/** Entries of the target that are no state of a node. They stay as they are. */
-const BYSTANDERS = /^(?:files|lost\+found|reserve|restoring\.ended|lock(?:\..*)?)$/
 const MAX_NAMED_ENTRIES = 5
 
 /**
@@ -97,7 +96,9 @@ async function restoreLocked(order: RestoreOrder): Promise<Restored> {
 }
 
 async function mustBeEmpty(directory: string, remains: readonly string[]): Promise<void> {
-  const found = (await readdir(directory)).filter((name) => !BYSTANDERS.test(name) && !remains.includes(name)).toSorted()
+  const mayStay = (name: string): boolean =>
+    name === 'lost+found' || (dataFileRow(name) ?? dataFileRow(`${name}/`))?.isKeptByRestore === true
+  const found = (await readdir(directory)).filter((name) => !mayStay(name) && !remains.includes(name)).toSorted()
   if (found.length === 0) return
   const entries = `${found.slice(0, MAX_NAMED_ENTRIES).join(', ')}${found.length > MAX_NAMED_ENTRIES ? ' and more' : ''}`
   throw fail('restore-not-empty', { path: directory, entries })

@@ -12,7 +12,7 @@ import type { ArchivedFile } from '../archives/tar-gzip.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
 import { readFully } from '../../transfer/store/disk/files.ts'
-import { STATE_FILES } from './backup-layout.ts'
+import { backedUpPaths } from './data-files.ts'
 
 /** An open file, with the length that counts. */
 export interface HeldFile {
@@ -20,6 +20,7 @@ export interface HeldFile {
   readonly stats: fs.Stats
 }
 
+const STATE_FILES = backedUpPaths('state')
 const MAX_TRIES = 500
 const PAUSE_MS = 20
 const PIECE_BYTES = 1024 * 1024

@@ -1,0 +1,94 @@
+/**
+ * The table of a data directory's files. Backup, restore and docs/reference/data-directory.md are made from it. A test with real agents
+ * fails if one of them leaves a file that has no row.
+ */
+
+export interface DataFileRow {
+  /** Relative paths, which may contain the words of `PLACEHOLDERS`. */
+  readonly paths: readonly string[]
+  readonly holds: string
+  /** It holds a key or a token. */
+  readonly isSecret?: true
+  /**
+   * How a backup takes it. The `state` files must fit together, so they are taken at one instant. Each `single` file stands alone, and
+   * its path is a folder and a placeholder. The `store` files are made anew for the chosen contents.
+   */
+  readonly backup?: 'state' | 'single' | 'store'
+  /** It may be in the target of a restore, and stays there. */
+  readonly isKeptByRestore?: true
+  /** Whether it may be deleted while the agent is stopped, and at what cost. */
+  readonly deletion: string
+}
+
+const PLACEHOLDERS: Readonly<Record<string, string>> = { ID: '[0-9a-f]{64}', DEST: '[0-9a-f]{40}', CHAIN: '[0-9a-f]{12}', '…': '.*' }
+
+const TRUST = { backup: 'state', deletion: 'no: the machine would have to join again' } as const
+const STORE = { deletion: 'yes, with all of `journal`, `contents` and `payloads`: contents are fetched again' }
+const CHAINS = { deletion: 'no: the history of topics and streams would be lost' }
+
+/** A backup has its files in this order. Keep the row of every file that a released version has backed up, or its backups are refused. */
+// prettier-ignore
+export const DATA_FILES: readonly DataFileRow[] = [
+  { ...TRUST, paths: ['trust/authorities.pem', 'trust/node.pem'], holds: "the cluster's authorities, and this machine's certificate" },
+  { ...TRUST, paths: ['trust/node.key', 'trust/gossip-keys'], holds: "this machine's key, and the keys of gossip", isSecret: true },
+  { ...TRUST, paths: ['trust/revoked', 'trust/changed', 'trust/seeds'], holds: 'revocations, the time of the last change, and the seeds' },
+  { ...TRUST, paths: ['trust/authority.key'], holds: "on seeds: the authority's key", isSecret: true },
+  { ...TRUST, paths: ['trust/names', 'trust/hosts'], holds: "on seeds: the names that are taken, and the seed's configured hosts" },
+  { ...TRUST, paths: ['trust/key-holders'], holds: "the machines that have ever had the authority's key" },
+  // These two stay out of backups, because a restore would bring back tokens that were withdrawn since.
+  { paths: ['trust/tokens'], holds: 'the token of `polycast init`, until the agent starts', isSecret: true, deletion: 'no' },
+  { paths: ['api-token'], holds: "the token of this node's API", isSecret: true, deletion: 'no' },
+  { paths: ['trust-until-…/…'], holds: 'former secrets', isSecret: true, deletion: 'yes, unless you want to return to them' },
+  { paths: ['trust-…/…', 'trust/reserve', 'new-identity/…'], holds: 'an unfinished `join` or `init`', isSecret: true,
+    deletion: 'no: join again, which continues with the same key' },
+  { paths: ['gossip/owner', 'gossip/tags', 'gossip/snapshot', 'gossip/generation'], backup: 'state',
+    holds: "the directory's owner, tags set by command, known members, and the number of the last start",
+    deletion: 'yes: the agent then needs `join`, and has only its configured tags' },
+  { paths: ['catalog'], holds: 'orders, receipts, names of contents', backup: 'state', deletion: 'no: running deliveries would be lost' },
+  { paths: ['records'], holds: "this node's replicas of the records, with the hashes of tokens", backup: 'state',
+    deletion: 'only if other replicas have them' },
+  { paths: ['placed/DEST'], holds: 'the files that deliveries have written to a destination', backup: 'single',
+    deletion: "no: those files would count as the machine's own" },
+  { ...CHAINS, paths: ['chains/own', 'chains/clears'], holds: "this node's topics and streams, and pending clears", backup: 'state' },
+  { ...CHAINS, paths: ['chains/subscriptions', 'chains/closed', 'chains/workers', 'chains/sightings', 'chains/drops'], backup: 'state',
+    holds: 'the positions and holders of named subscriptions, and the epochs that this node has seen' },
+  { ...CHAINS, paths: ['chains/values/CHAIN'], holds: "the retained values of this node's topics", backup: 'single' },
+  { ...CHAINS, paths: ['chains/held/CHAIN'], holds: "copies of other nodes' retained values" },
+  { ...CHAINS, paths: ['chains/bookmarks', 'chains/writers'], holds: "subscribers' bookmarks, and the last request of each writer" },
+  { ...CHAINS, paths: ['chains/original'], holds: 'a mark that tells these files from a copy of them' },
+  { ...STORE, paths: ['journal'], holds: "the list of the store's contents", backup: 'store' },
+  { ...STORE, paths: ['contents/ID/manifest', 'contents/ID/data', 'contents/ID/have'], backup: 'store',
+    holds: "a content's manifest, its bytes, and which of its chunks are here" },
+  { ...STORE, paths: ['contents/…'], holds: "the store's other files, such as the places of contents in delivered files" },
+  { ...STORE, paths: ['payloads/…'], holds: 'large payloads of events on their way into the store' },
+  { paths: ['sent/…'], holds: 'the state of directories that were sent', deletion: 'yes: the next `send` of each reads all files' },
+  { paths: ['images/…'], holds: 'manifests, tags and pins of images; temporary files of layers',
+    deletion: 'yes: registries are asked again, and images have to be pinned again' },
+  { paths: ['blobs'], holds: 'which nodes have layers of images', deletion: 'yes: some are read from their registry again' },
+  { paths: ['s3-prefixes/…'], holds: "the positions of an S3 prefix's objects", deletion: 'yes: the next version is read whole' },
+  { paths: ['uploads/…'], holds: 'marks of unfinished uploads', deletion: 'yes: their chunks stay until they are evicted' },
+  { paths: ['brought/…'], holds: 'which contents each limited token has brought',
+    deletion: 'yes: the token has to bring them again to deliver them by id' },
+  { paths: ['files/…'], holds: 'delivered files, unless `dest-roots` names other places', isKeptByRestore: true,
+    deletion: 'they are yours' },
+  { paths: ['restoring/…'], holds: 'an unfinished restore', isSecret: true, deletion: 'no: run the restore again' },
+  { paths: ['restoring.ended/…'], holds: 'the remains of a finished restore', isKeptByRestore: true, deletion: 'yes' },
+  { paths: ['lock', 'lock.…', 'reserve'], holds: 'the lock, and room for a start on a full disk', isKeptByRestore: true, deletion: 'yes' },
+  { paths: ['agent.log'], holds: 'the log of an agent that `up` runs in the background', deletion: 'yes' },
+]
+
+const PATTERNS = DATA_FILES.flatMap((row) => row.paths.map((path) => ({ row, pattern: patternOf(path) })))
+
+/** The first row that lists a relative path. The path of a folder ends in a slash, and has a row only if all its files share one. */
+export function dataFileRow(path: string): DataFileRow | undefined {
+  return PATTERNS.find(({ pattern }) => pattern.test(path))?.row
+}
+
+/** The paths that a backup takes in this way. */
+export function backedUpPaths(way: DataFileRow['backup']): string[] {
+  return DATA_FILES.flatMap(({ paths, backup }) => (backup === way ? paths : []))
+}
+
+function patternOf(path: string): RegExp {
+  return new RegExp(`^${path.replaceAll('.', '\\.').replaceAll(/[A-Z]+|…/g, (word) => PLACEHOLDERS[word]!)}$`)
+}
