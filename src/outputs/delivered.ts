@@ -11,7 +11,7 @@
  * files. So after a crash the next output knows both. The destinations that were written longest ago are forgotten first.
  * Records are read and written in pieces, because one may have millions of lines.
  */
-import { createHash, randomBytes } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { pathToBytes } from '../core/lib/path-bytes.ts'
@@ -19,7 +19,7 @@ import { appendTo } from '../core/lib/multimaps.ts'
 import type { Look, Stamp } from './disk/look.ts'
 import { hasSameBytes } from './disk/look.ts'
 import type { GivenMode } from './disk/rights.ts'
-import { closing } from './disk/closing.ts'
+import { writeAside } from './disk/write-aside.ts'
 
 /** One file, directory or link that a delivery has written. */
 export interface DeliveredEntry extends GivenMode {
@@ -165,24 +165,17 @@ export class DeliveredRecords {
     const sizes = await this.#sizes
     const name = nameOf(dest)
     await fs.promises.mkdir(this.#directory, { recursive: true, mode: 0o700 })
-    const aside = join(this.#directory, `${name}.${randomBytes(4).toString('hex')}`)
     let bytes = 0
-    try {
-      await closing(fs.promises.open(aside, 'wx', 0o600), async (handle) => {
-        const append = (piece: Uint8Array): Promise<void> => {
-          bytes += piece.length
-          return handle.writeFile(piece)
-        }
-        await append(headLine(dest, head, 0))
-        const first = headLine(dest, head, await copyLines(lines, append))
-        await handle.write(first, 0, first.length, 0)
-        if (isDurable) await handle.sync()
-      })
-      await fs.promises.rename(aside, join(this.#directory, name))
-    } catch (error) {
-      await fs.promises.rm(aside, { force: true })
-      throw error
+    const fill = async (handle: fs.promises.FileHandle): Promise<void> => {
+      const append = (piece: Uint8Array): Promise<void> => {
+        bytes += piece.length
+        return handle.writeFile(piece)
+      }
+      await append(headLine(dest, head, 0))
+      const first = headLine(dest, head, await copyLines(lines, append))
+      await handle.write(first, 0, first.length, 0)
     }
+    await writeAside(join(this.#directory, name), fill, { isDurable })
     sizes.delete(name)
     sizes.set(name, bytes)
     await this.#forget(sizes)

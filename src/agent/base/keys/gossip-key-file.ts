@@ -2,9 +2,9 @@
  * The file of gossip keys. The keys are base64 with the primary one first, either as a JSON array (Serf's key ring file) or one per line.
  * Changes made while the cluster runs are written back as JSON, so that a restarted node has the same keys as the others.
  */
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { readFileSync } from 'node:fs'
 import { isKey, MAX_KEYS } from '../../../core/gossip/codec/keyring.ts'
+import { writeAsideSync } from '../../../outputs/disk/write-aside.ts'
 import { fail } from '../errors.ts'
 import { explainError } from '../errno.ts'
 import { textOf } from '../files/text-file.ts'
@@ -30,11 +30,8 @@ export function readKeyFile(path: string): Uint8Array[] {
 
 /** Replaces the file atomically. Only this user can read it. */
 export function writeKeyFile(path: string, keys: readonly Uint8Array[]): void {
-  mkdirSync(dirname(path), { recursive: true })
-  const aside = `${path}.new`
   const list = keys.map((key) => Buffer.from(key).toString('base64'))
-  writeFileSync(aside, `${JSON.stringify(list, undefined, 2)}\n`, { mode: 0o600, flush: true })
-  renameSync(aside, path)
+  writeAsideSync(path, `${JSON.stringify(list, undefined, 2)}\n`, 0o600)
 }
 
 function textsOf(text: string): string[] | undefined {

@@ -5,8 +5,8 @@
  * Lines are appended as things happen. When the file has grown well beyond its content, it is compacted. A line that a crash has cut off is
  * skipped on reading.
  */
-import { closeSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, writeFileSync, writeSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { closeSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs'
+import { writeAsideSync } from '../../../outputs/disk/write-aside.ts'
 
 /** A smaller file is never compacted. */
 const MIN_COMPACT_BYTES = 128 * 1024
@@ -80,7 +80,7 @@ export class SnapshotFile {
     try {
       this.close()
       const text = [`${REMARK}${JSON.stringify(this.#mark)}`, ...lines].map((line) => `${line}\n`).join('')
-      replaceFile(this.#path, text)
+      writeAsideSync(this.#path, text)
       this.#descriptor = openSync(this.#path, 'a')
       this.#bytes = Buffer.byteLength(text)
       this.#compactBytes = Math.max(MIN_COMPACT_BYTES, COMPACT_FACTOR * this.#bytes)
@@ -115,7 +115,7 @@ export function nextGeneration(path: string, wallClockMs: number, onFull: (error
   }
   const generation = Math.max(Number.isSafeInteger(last) && last > 0 ? last + 1 : 0, Math.floor(wallClockMs))
   try {
-    replaceFile(path, String(generation))
+    writeAsideSync(path, String(generation))
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     if (code !== 'ENOSPC' && code !== 'EDQUOT') throw error
@@ -123,10 +123,4 @@ export function nextGeneration(path: string, wallClockMs: number, onFull: (error
     onFull(error as Error)
   }
   return generation
-}
-
-function replaceFile(path: string, text: string): void {
-  mkdirSync(dirname(path), { recursive: true })
-  writeFileSync(`${path}.new`, text, { flush: true })
-  renameSync(`${path}.new`, path)
 }

@@ -5,11 +5,11 @@
  * The mark is a file that holds its own inode number and time of creation, which no copy keeps. Each start writes a new one, so rsync does
  * not pass over it as unchanged. A snapshot of a whole file system keeps both values, and is not noticed.
  */
-import { fstatSync, type BigIntStats } from 'node:fs'
+import type { BigIntStats } from 'node:fs'
 import { mkdir, readFile, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { writeAside } from '../../../outputs/disk/write-aside.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
-import { replaceWith, writeFully } from '../../transfer/store/disk/files.ts'
 
 /** False without a mark, as in the directory of an older version. Errors: data-dir-unusable. */
 export async function isCopied(path: string): Promise<boolean> {
@@ -24,7 +24,7 @@ export async function isCopied(path: string): Promise<boolean> {
 /** Marks the present files as the original. Throws errno errors. */
 export async function markAsOriginal(path: string): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 })
-  await replaceWith(path, (fd) => writeFully(fd, [Buffer.from(identityOf(fstatSync(fd, { bigint: true })))], 0), 0o600)
+  await writeAside(path, async (file) => file.writeFile(identityOf(await file.stat({ bigint: true }))))
   // Without statx, Node gives the time of the last change as that of the creation. Every start would look like one of a copy.
   if (await isCopied(path)) await rm(path)
 }

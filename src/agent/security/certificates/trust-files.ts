@@ -2,10 +2,10 @@
  * The folder `trust/` of a data directory. It holds the secrets of a node in a secured cluster, and its knowledge of the other members.
  * Only the agent's user can read the files. Each is replaced atomically or only appended to, so a crash leaves the old or the new state.
  */
-import { randomBytes } from 'node:crypto'
-import { appendFile, chown, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { appendFile, chown, mkdir, readdir, readFile, rename, rm, stat, type FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
 import { syncDirectory } from '../../../outputs/disk/directory.ts'
+import { writeAside } from '../../../outputs/disk/write-aside.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 
 const OWNER_ALONE = 0o600
@@ -52,12 +52,7 @@ export class TrustFiles {
 
   async write(name: TrustFile, text: string): Promise<void> {
     const path = this.path(name)
-    await this.#change(path, async () => {
-      const draft = `${path}.${randomBytes(4).toString('hex')}`
-      await writeFile(draft, text, { mode: OWNER_ALONE, flush: true })
-      await this.#handOver(draft)
-      await rename(draft, path)
-    })
+    await this.#change(path, () => writeAside(path, (file) => file.writeFile(text).then(() => this.#handOver(file))))
   }
 
   /** Adds lines, each whole or not at all. */
@@ -115,9 +110,9 @@ export class TrustFiles {
   }
 
   /** When running as root, gives the file to the owner of the data directory, which is the agent's user. */
-  async #handOver(path: string): Promise<void> {
+  async #handOver(file: string | FileHandle): Promise<void> {
     if (process.getuid?.() !== 0) return
     const { uid, gid } = await stat(this.dataDirectory)
-    await chown(path, uid, gid)
+    await (typeof file === 'string' ? chown(file, uid, gid) : file.chown(uid, gid))
   }
 }

@@ -11,6 +11,7 @@ import { randomBytes } from 'node:crypto'
 import { promisify } from 'node:util'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { syncDirectory } from '../../../../outputs/disk/directory.ts'
+import { writeAside } from '../../../../outputs/disk/write-aside.ts'
 import { errorCode } from '../../../../core/lib/unknown-values.ts'
 import type { ReadableFile } from '../../sources/steady-file.ts'
 import { Pace } from './disk-pace.ts'
@@ -103,7 +104,7 @@ export async function writeFully(fd: number, buffers: readonly Uint8Array[], pos
  * one. A kill may leave a temporary file beside it.
  */
 export async function replaceFile(path: string, bytes: Uint8Array | Iterable<Uint8Array>, mode?: number): Promise<void> {
-  const fill = async (fd: number): Promise<void> => {
+  const fill = async ({ fd }: fs.promises.FileHandle): Promise<void> => {
     let position = 0
     for (const piece of bytes instanceof Uint8Array ? [bytes] : bytes) {
       // A quick disk is written synchronously, so other work needs a turn between the pieces.
@@ -112,20 +113,8 @@ export async function replaceFile(path: string, bytes: Uint8Array | Iterable<Uin
       position += piece.length
     }
   }
-  await replaceWith(path, fill, mode)
+  await writeAside(path, fill, { mode })
   await syncDirectory(nativePath(dirname(path)))
-}
-
-/** Has `fill` write a temporary file, which is then synced and renamed to `path`. */
-export async function replaceWith(path: string, fill: (fd: number) => Promise<void>, mode?: number): Promise<void> {
-  const aside = `${path}.new-${randomName()}`
-  try {
-    await withFile(aside, 'wx', (fd) => fill(fd).then(() => syncFile(fd)), mode)
-    await fs.promises.rename(aside, path)
-  } catch (error) {
-    await fs.promises.rm(aside, { force: true })
-    throw error
-  }
 }
 
 /** Whether a file has other hard links. Those belong to the machine: versions up to 0.1 delivered files as links to the store's. */
@@ -145,7 +134,7 @@ export async function shortenFile(path: string, bytes: number): Promise<void> {
       at += count
     }
   }
-  await withFile(path, 'r', (from) => replaceWith(path, (to) => copy(from, to)))
+  await withFile(path, 'r', (from) => writeAside(path, (to) => copy(from, to.fd)))
 }
 
 /** Creates `to` as a reflink of `from`. Returns false, and leaves no file, if that is not possible. */

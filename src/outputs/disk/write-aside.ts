@@ -1,0 +1,29 @@
+/** Replaces a file atomically: the new one is written under a temporary name, and renamed. */
+import { randomBytes } from 'node:crypto'
+import { mkdirSync, promises, renameSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { nativePath } from '../native-path.ts'
+import { closing } from './closing.ts'
+
+/** Has `fill` write `PATH.new-` and eight hex digits. Only a kill leaves that file, and recovery knows its name. Throws errno errors. */
+export async function writeAside(
+  path: string,
+  fill: (file: promises.FileHandle) => Promise<void>,
+  { mode = 0o600, isDurable = true }: { mode?: number | undefined; isDurable?: boolean } = {},
+): Promise<void> {
+  const aside = nativePath(`${path}.new-${randomBytes(4).toString('hex')}`)
+  try {
+    await closing(promises.open(aside, 'wx', mode), (file) => fill(file).then(() => (isDurable ? file.sync() : undefined)))
+    await promises.rename(aside, nativePath(path))
+  } catch (error) {
+    await promises.rm(aside, { force: true })
+    throw error
+  }
+}
+
+/** Writes and syncs `PATH.new`, and makes its folder first. A failure may leave that file for the next call. Throws errno errors. */
+export function writeAsideSync(path: string, text: string, mode: number = 0o666): void {
+  mkdirSync(dirname(path), { recursive: true })
+  writeFileSync(`${path}.new`, text, { mode, flush: true })
+  renameSync(`${path}.new`, path)
+}
