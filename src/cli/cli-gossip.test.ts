@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import type { EventSent } from '../agent/api/http/gossip-api.ts'
+import type { EventSent } from '../agent/api/http/schemas/schemas-gossip.ts'
 
 const { TestApi } = await import('../agent/api/http/testing/test-api.ts')
 const { until } = await import('../agent/base/testing/test-time.ts')

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
-import type { EventSent } from '#src/agent/api/http/gossip-api.js'
+import type { EventSent } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import { Cluster, until } from '../testing/cluster.ts'
 
 const HANDLERS: Readonly<Record<string, string>> = {

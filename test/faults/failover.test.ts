@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
-import type { DeliveryList } from '#src/agent/api/http/api.js'
+import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
 import { Cluster, eventsOf, hashOf, KIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 const SEEDS = ['s1', 's2', 's3']

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import type { DeliveryList } from '#src/agent/api/http/api.js'
+import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 
 async function transfers(agent: Agent): Promise<DeliveryList['transfers']> {

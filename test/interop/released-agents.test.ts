@@ -13,7 +13,7 @@ import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js
 import type { SendOrder } from '#src/agent/deliveries/orders/sending/orders.js'
 import { PROTOCOL } from '#src/agent/cluster/membership/protocol.js'
 import type { ErrorBody } from '#src/agent/base/errors.js'
-import type { DeliveryList } from '#src/agent/api/http/api.js'
+import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
 import { MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
 import { MIN_LANE_CONTENT_BYTES } from '#src/agent/transfer/data-plane/lanes/content-lanes.js'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gate } from '#src/agent/base/testing/test-time.js'
-import type { ImageList } from '#src/agent/images/distribution/image-info.js'
+import type { ImageList } from '#src/agent/images/distribution/image-schemas.js'
 import { basic, digestOf, MockRegistry, refuse, sendBytes, type Fault } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { eventsOf, MIB, sampleBytes, until } from '../testing/cluster.ts'
 import { textsBelow } from '../testing/file-texts.ts'

@@ -14,7 +14,7 @@ import { createInterface } from 'node:readline'
 import { Readable } from 'node:stream'
 import type { ReadableStream } from 'node:stream/web'
 import type { TestContext } from 'node:test'
-import type { ClusterEvent } from '#src/agent/api/http/gossip-api.js'
+import type { ClusterEvent } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import { RpcClient, type Value } from '#src/agent/cluster/serf-rpc/testing/rpc-client.js'
 import { Cluster, nextAddress, until, type Agent, type AgentStart } from './cluster.ts'
 

@@ -3,7 +3,7 @@ import { request as httpRequest } from 'node:http'
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Readable } from 'node:stream'
 import { text as readText } from 'node:stream/consumers'
-import type { ErrorReply } from '../../agent/api/http/api.ts'
+import type { ErrorReply } from '../../agent/api/http/schemas/schemas.ts'
 import { Failure, failure } from './failure.ts'
 import { isOwnHost, tokenNearby } from './token.ts'
 

@@ -1,7 +1,7 @@
 /** Finds orders and contents by their names, when no id is given. */
 import type { ContentInfo } from '../../agent/transfer/store/content-info.ts'
 import type { DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
-import type { ContentList, DeliveryList } from '../../agent/api/http/api.ts'
+import type { ContentList, DeliveryList } from '../../agent/api/http/schemas/schemas.ts'
 import type { Context } from './context.ts'
 import { Failure, failure } from './failure.ts'
 import { shortId } from '../terminal/formatting.ts'
@@ -73,7 +73,7 @@ async function contentsNamed(api: Context['api'], given: string): Promise<Conten
   return contents.filter(({ name }) => name === given).toSorted((a, b) => b.usedAt - a.usedAt)
 }
 
-async function named(context: Context, name: string | undefined, scope: 'node' | 'cluster'): Promise<DeliveryInfo[]> {
+async function named(context: Context, name: string | undefined, scope: 'node' | 'cluster'): Promise<readonly DeliveryInfo[]> {
   const { deliveries } = await listOf(context, scope)
   return name === undefined ? deliveries : deliveries.filter((delivery) => delivery.name === name)
 }

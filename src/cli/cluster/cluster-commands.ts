@@ -1,6 +1,6 @@
 /** `polycast join`, `leave`, `forget`, `tags`, `rtt`: this node in its cluster. */
-import type { Done } from '../../agent/api/http/api.ts'
-import type { ForgetOrder, JoinOrder, JoinResult, RttEstimate, TagSet } from '../../agent/api/http/gossip-api.ts'
+import type { Done } from '../../agent/api/http/schemas/schemas.ts'
+import type { ForgetOrder, JoinOrder, JoinResult, RttEstimate, TagSet } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { TagsChange } from '../../agent/cluster/membership/member.ts'
 import { tagsOf } from '../arguments/tag-pairs.ts'
 import type { Context } from '../client/context.ts'

@@ -1,7 +1,7 @@
 /** `polycast members`: the members as one node sees them, and the evidence against those that are not well. */
-import type { MemberList } from '../../agent/api/http/api.ts'
-import type { ListedMember, MemberVerdict } from '../../agent/api/http/gossip-api.ts'
-import type { RevokedList } from '../../agent/api/http/trust-api.ts'
+import type { MemberList } from '../../agent/api/http/schemas/schemas-gossip.ts'
+import type { ListedMember, MemberVerdict } from '../../agent/api/http/schemas/schemas-gossip.ts'
+import type { RevokedList } from '../../agent/api/http/schemas/schemas-trust.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { formatRtt, formatTable, formatTime } from '../terminal/formatting.ts'

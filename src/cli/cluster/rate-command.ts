@@ -1,5 +1,5 @@
 /** `polycast rate`: how much a node may send and take. */
-import type { Rates, RatesChange } from '../../agent/api/http/api.ts'
+import type { Rates, RatesChange } from '../../agent/api/http/schemas/schemas.ts'
 import type { Context } from '../client/context.ts'
 import { bytesPerSecond } from '../arguments/duration.ts'
 import { formatBytes, formatLinkRate } from '../terminal/formatting.ts'

@@ -1,5 +1,5 @@
 /** Explains why a member is not well, for a reader in the middle of an incident: its state, its accusers, and the evidence. */
-import type { MemberVerdict } from '../../agent/api/http/gossip-api.ts'
+import type { MemberVerdict } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import { formatDuration, formatRtt, formatTime, printable } from '../terminal/formatting.ts'
 
 type Verdict = NonNullable<MemberVerdict['verdict']>

@@ -1,6 +1,6 @@
 /** `polycast content`: the contents that a node holds. */
 import type { ContentInfo } from '../../agent/transfer/store/content-info.ts'
-import type { ContentList, GcResult, VerifyResult } from '../../agent/api/http/api.ts'
+import type { ContentList, GcResult, VerifyResult } from '../../agent/api/http/schemas/schemas.ts'
 import type { Context } from '../client/context.ts'
 import { contentPath, findContent, findOnlyContent } from '../client/find-by-name.ts'
 import { count, formatBytes, formatTable, formatTime, shortId, formatFacts } from '../terminal/formatting.ts'

@@ -1,5 +1,5 @@
 /** `polycast releases`: the history of a destination, and the release that each member runs. */
-import type { DestinationList } from '../../agent/api/http/api.ts'
+import type { DestinationList } from '../../agent/deliveries/orders/destinations/destination-info.ts'
 import type { DestinationInfo, MemberRelease, ReleaseInfo } from '../../agent/deliveries/orders/destinations/destination-info.ts'
 import type { Context } from '../client/context.ts'
 import { count, formatTable, formatTime, printable, shortId } from '../terminal/formatting.ts'

@@ -1,6 +1,6 @@
 /** `polycast doctor`: prints the faults of a member or the way to it, with evidence and advice. */
 import type { FullExamination, FullReport } from '../../agent/operations/doctor/report.ts'
-import type { DoctorOrder } from '../../agent/api/http/gossip-api.ts'
+import type { DoctorOrder } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Context } from '../client/context.ts'
 import { count, formatBytes, formatDuration, formatLinkRate, printable } from '../terminal/formatting.ts'
 import { multicastLines } from './multicast-view.ts'

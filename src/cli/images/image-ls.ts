@@ -1,5 +1,5 @@
 /** `polycast image ls`, `show` and `why`: the images that were pulled through a node. */
-import type { ImageBlob, ImageDetail, ImageInfo, ImageList, ImageOrigins } from '../../agent/images/distribution/image-info.ts'
+import type { ImageBlob, ImageDetail, ImageInfo, ImageList, ImageOrigins } from '../../agent/images/distribution/image-schemas.ts'
 import type { Context } from '../client/context.ts'
 import { formatBytes, formatDuration, formatRate, formatTable, formatTime, printable, formatFacts } from '../terminal/formatting.ts'
 

@@ -1,5 +1,6 @@
 /** `polycast event`, `query`, `monitor`: the messages between members. */
-import type { ClusterEvent, EventOrder, EventSent, QueryEvent, QueryOrder, ShownBytes } from '../../agent/api/http/gossip-api.ts'
+import type { ShownBytes } from '../../agent/api/http/gossip-api.ts'
+import type { ClusterEvent, EventOrder, EventSent, QueryEvent, QueryOrder } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { Failure, failure, INTERRUPTED } from '../client/failure.ts'

@@ -1,6 +1,7 @@
 /** `polycast state`: the keys that each node keeps for all to see. */
-import type { AgentInfo, Done } from '../../agent/api/http/api.ts'
-import type { NodeState, StateEvent, StateOrder } from '../../agent/api/http/gossip-api.ts'
+import type { AgentInfo } from '../../agent/api/http/api.ts'
+import type { Done } from '../../agent/api/http/schemas/schemas.ts'
+import type { NodeState, StateEvent, StateOrder } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { failure } from '../client/failure.ts'

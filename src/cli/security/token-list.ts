@@ -1,5 +1,5 @@
 /** `polycast token ls`. */
-import type { TokenList } from '../../agent/api/http/trust-api.ts'
+import type { TokenList } from '../../agent/api/http/schemas/schemas-trust.ts'
 import type { TokenLimits } from '../../agent/security/certificates/material.ts'
 import type { ListedToken } from '../../agent/security/certificates/token-log.ts'
 import type { Context } from '../client/context.ts'

@@ -1,5 +1,6 @@
 /** `polycast token`, `revoke` and `ca`: admit machines to a secured cluster, shut them out, and replace the authority. */
-import type { Lapses, RevokeOrder, RotateOrder } from '../../agent/api/http/trust-api.ts'
+import type { Lapses } from '../../agent/api/http/trust-api.ts'
+import type { RevokeOrder, RotateOrder } from '../../agent/api/http/schemas/schemas-trust.ts'
 import type { NewToken, Revoked, Rotated, TokenOrder } from '../../agent/security/trust/trust-office.ts'
 import type { ListedToken } from '../../agent/security/certificates/token-log.ts'
 import type { Context } from '../client/context.ts'

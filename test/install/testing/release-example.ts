@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
-import type { MemberList } from '#src/agent/api/http/api.js'
+import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import { putFile } from '../../../tools/packaging/file-tree.ts'
 import { until, type Agent, type CliResult } from '../../testing/cluster.ts'
 import { askDistantApi } from '../../testing/distant-api.ts'

@@ -1,6 +1,6 @@
 /** An agent of this build that delivers to the installation under test, and can hold a transfer back while that one is upgraded. */
 import assert from 'node:assert/strict'
-import type { MemberList } from '#src/agent/api/http/api.js'
+import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import { hashOf, MIB, sampleBytes, sha256, until, type Agent, type CliResult, type Cluster } from '../../testing/cluster.ts'
 import { askDistantApi } from '../../testing/distant-api.ts'

@@ -1,7 +1,7 @@
 /** Layers of every kind through two real agents. This is a part of mirror-engines.test.ts, which has the engines running already. */
 import assert from 'node:assert/strict'
 import { readFile, writeFile } from 'node:fs/promises'
-import type { ContentList } from '#src/agent/api/http/api.js'
+import type { ContentList } from '#src/agent/api/http/schemas/schemas.js'
 import { tarOf } from '#src/core/layers/testing/tar-fixture.js'
 import { appFiles } from '../../testing/app-builds.ts'
 import { MAIN, until } from '../../testing/cluster.ts'

@@ -1,6 +1,6 @@
 /** The storm itself: users play scenes, faults strike, owners meddle with delivered files, and garbage is collected, all at once. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { GcResult } from '#src/agent/api/http/api.js'
+import type { GcResult } from '#src/agent/api/http/schemas/schemas.js'
 import type { Random } from '#src/core/lib/random.js'
 import { EVERYBODY } from '../history.ts'
 import { DOUBLE_SCENES, SCENES, SINGLE_SCENES } from '../scenes/all-scenes.ts'

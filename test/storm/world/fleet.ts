@@ -1,7 +1,7 @@
 /** The secured cluster of a storm: three seeds, two plain members, and a sixth that may join later. */
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
-import type { MemberList } from '#src/agent/api/http/api.js'
+import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import type { LOG_CODES } from '#src/agent/base/log-code-table.js'
 import { Agent, MIB, nextAddress } from '../../testing/cluster.ts'
 import { SecuredCluster } from '../../testing/secured-directory.ts'

@@ -1,7 +1,7 @@
 /** Finds out what an agent holds: contents, temporary files, descriptors and threads. */
 import fs from 'node:fs'
 import path from 'node:path'
-import type { ContentList, DeliveryList } from '#src/agent/api/http/api.js'
+import type { ContentList, DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
 import type { Inventory, Usage } from '../history.ts'
 import type { Member } from './member.ts'
 import { unlessGone } from './place.ts'

@@ -1,5 +1,6 @@
 /** Questions to the API of an agent on a host of a LAN. */
-import type { ContentList, MemberList } from '#src/agent/api/http/api.js'
+import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
+import type { ContentList } from '#src/agent/api/http/schemas/schemas.js'
 import { until, type Agent } from '../../testing/cluster.ts'
 import { askDistantApi, distantText } from '../../testing/distant-api.ts'
 

@@ -11,7 +11,7 @@ import { AgentAccess } from '../../security/access/agent-access.ts'
 import { BroughtContents } from '../../security/access/brought-contents.ts'
 import { TrustFixture } from '../../security/access/testing/trust-fixture.ts'
 import type { Identity } from '../../security/certificates/material.ts'
-import type { ContentList, ErrorReply } from './api.ts'
+import type { ContentList, ErrorReply } from './schemas/schemas.ts'
 import { TestApi, type Answer } from './testing/test-api.ts'
 
 type Owner = Omit<Identity, 'serial'>

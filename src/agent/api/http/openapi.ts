@@ -4,7 +4,8 @@ import { ERRORS } from '../../base/error-table.ts'
 import type { ErrorCode } from '../../base/error-table.ts'
 import type { Route, RouteResponse } from './route.ts'
 import { ROUTES } from './routes/routes.ts'
-import { API_SCHEMAS, errorReply } from './schemas/schemas.ts'
+import { API_SCHEMAS } from '../../base/named-objects.ts'
+import { errorReply } from './schemas/schemas.ts'
 
 type Json = { [key: string]: unknown }
 

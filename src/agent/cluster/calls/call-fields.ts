@@ -5,14 +5,14 @@ import { fail } from '../../base/errors.ts'
 import type { ErrorBody } from '../../base/errors.ts'
 import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
 
-export const bytes: z.ZodType<number> = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER)
-export const time: z.ZodType<number> = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
+export const bytes = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER)
+export const time = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
 /** Lines of a `.gitignore`. */
 export const rules: z.ZodType<readonly string[]> = z.array(z.string().max(MAX_RULES_CHARACTERS)).max(MAX_RULES_CHARACTERS)
 /** The id of a content, or a growing id. */
-export const hex: z.ZodType<string> = z.string().regex(/^[0-9a-f]{64}$/)
-export const nodeName: z.ZodType<string> = z.string().min(1).max(255)
-export const nodeAddress: z.ZodType<string> = z.string().min(1).max(300)
+export const hex = z.string().regex(/^[0-9a-f]{64}$/)
+export const nodeName = z.string().min(1).max(255)
+export const nodeAddress = z.string().min(1).max(300)
 
 export const errorBody: z.ZodType<ErrorBody> = z.object({
   code: z.string().max(64),

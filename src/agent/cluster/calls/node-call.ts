@@ -3,6 +3,7 @@
  * Each subject lists its calls in one table, at the end of its file of messages.
  */
 import type { z } from 'zod'
+import type { Inferred } from '../../base/inferred.ts'
 
 export interface NodeCall<Params, Result> {
   /** The name on the wire. */
@@ -13,6 +14,6 @@ export interface NodeCall<Params, Result> {
   readonly result: z.ZodType<Result>
 }
 
-export function nodeCall<Params, Result>(name: string, params: z.ZodType<Params>, result: z.ZodType<Result>): NodeCall<Params, Result> {
-  return { name, params, result }
+export function nodeCall<Params extends z.ZodType, Result extends z.ZodType>(name: string, params: Params, result: Result) {
+  return { name, params, result } as NodeCall<Inferred<Params>, Inferred<Result>>
 }

@@ -3,8 +3,8 @@ import { z } from 'zod'
 import type { Ballot } from '../../../core/lib/ballot.ts'
 import { bytes, nodeName, time } from '../calls/call-fields.ts'
 import { BUCKETS } from './record-store.ts'
-import type { VersionedRecord } from './record.ts'
-import { nodeCall, type NodeCall } from '../calls/node-call.ts'
+import { nodeCall } from '../calls/node-call.ts'
+import type { Inferred } from '../../base/inferred.ts'
 
 /** A call has room for 1 MiB. A page ends after this much, so the longest record still fits behind it. */
 export const PAGE_BYTES: number = 256 * 1024
@@ -18,10 +18,8 @@ const key = z.string().max(MAX_NAME_CHARACTERS)
 const ballot: z.ZodType<Ballot> = z.object({ term: bytes, by: z.string().max(255) })
 
 /** A record on its way. No time of day goes with it, only how long ago it was written. */
-export interface SentRecord extends VersionedRecord {
-  readonly ageMs: number
-}
-const sentRecord: z.ZodType<SentRecord> = z.object({
+export type SentRecord = Inferred<typeof sentRecord>
+const sentRecord = z.object({
   key,
   value: z.string().max(MAX_RECORD_BYTES),
   by: nodeName,
@@ -31,77 +29,57 @@ const sentRecord: z.ZodType<SentRecord> = z.object({
   ageMs: time,
 })
 
-export interface SentSubject {
-  readonly subject: string
-  readonly records: readonly SentRecord[]
-}
-const sentSubject: z.ZodType<SentSubject> = z.object({ subject, records: z.array(sentRecord) })
+export type SentSubject = Inferred<typeof sentSubject>
+const sentSubject = z.object({ subject, records: z.array(sentRecord) })
 
 /**
  * `records.write` takes a writer's own records, and answers when they are on the disk.
  * `sum` is that of the subject there. With `overruledBy` or `floor` nothing was taken: the term, or the stamps, are too low.
  */
-export type WriteResult = { readonly sum: number } | { readonly overruledBy: Ballot } | { readonly floor: number }
-const writeResult: z.ZodType<WriteResult> = z.union([
-  z.object({ sum: bytes }),
-  z.object({ overruledBy: ballot }),
-  z.object({ floor: bytes }),
-])
+export type WriteResult = Inferred<typeof writeResult>
+const writeResult = z.union([z.object({ sum: bytes }), z.object({ overruledBy: ballot }), z.object({ floor: bytes })])
 
 /** `records.copy`: records of any writer that the called replica may lack. */
-export interface CopyParams {
-  readonly subjects: readonly SentSubject[]
-}
-const copyParams: z.ZodType<CopyParams> = z.object({ subjects: z.array(sentSubject) })
+export type CopyParams = Inferred<typeof copyParams>
+const copyParams = z.object({ subjects: z.array(sentSubject) })
+
 /** The subjects that the replica has no room for, or that the caller may not write. It has taken the others. */
-export interface CopyResult {
-  readonly refused?: readonly string[]
-}
-const copyResult: z.ZodType<CopyResult> = z.object({ refused: z.exactOptional(z.array(subject)) })
+export type CopyResult = Inferred<typeof copyResult>
+const copyResult = z.object({ refused: z.exactOptional(z.array(subject)) })
+
+const after = z.exactOptional(z.tuple([subject, key]))
 
 /** `records.read`: one subject, or all of a kind. `after` is the subject and key at which the page before has ended. */
-export type ReadParams = ({ readonly subject: string } | { readonly kind: string }) & { readonly after?: readonly [string, string] }
-const after = z.exactOptional(z.tuple([subject, key]))
-const readParams: z.ZodType<ReadParams> = z.union([z.object({ subject, after }), z.object({ kind: z.string().max(64), after })])
-export interface ReadResult {
-  readonly subjects: readonly SentSubject[]
-  readonly hasMore: boolean
-  /** The floor of its kind, where one subject was asked for and is not there. */
-  readonly floor?: number
-}
-const readResult: z.ZodType<ReadResult> = z.object({
+export type ReadParams = Inferred<typeof readParams>
+const readParams = z.union([z.object({ subject, after }), z.object({ kind: z.string().max(64), after })])
+
+export type ReadResult = Inferred<typeof readResult>
+const readResult = z.object({
   subjects: z.array(sentSubject),
   hasMore: z.boolean(),
+  /** The floor of its kind, where one subject was asked for and is not there. */
   floor: z.exactOptional(bytes),
 })
 
 /** `records.compare`: the sum of the buckets that both keep. With `isAsking` the called replica also sends its own extra records. */
-export interface CompareParams {
-  readonly sum: number
-  readonly floors: Readonly<Record<string, number>>
-  readonly isAsking: boolean
-}
-const compareParams: z.ZodType<CompareParams> = z.object({
+export type CompareParams = Inferred<typeof compareParams>
+const compareParams = z.object({
   sum: bytes,
   floors: z.record(z.string().max(64), bytes),
   isAsking: z.boolean(),
 })
+
 /** The sum of each bucket there; left out where the two agree. */
-export interface CompareResult {
-  readonly sums?: readonly number[]
-}
-const compareResult: z.ZodType<CompareResult> = z.object({ sums: z.exactOptional(z.array(bytes).length(BUCKETS)) })
+export type CompareResult = Inferred<typeof compareResult>
+const compareResult = z.object({ sums: z.exactOptional(z.array(bytes).length(BUCKETS)) })
 
 /** `records.sums`: the sums of these subjects there, in the same order. */
-export interface SumsParams {
-  readonly subjects: readonly string[]
-}
-const sumsParams: z.ZodType<SumsParams> = z.object({ subjects: z.array(subject) })
+const sumsParams = z.object({ subjects: z.array(subject) })
 const sumsResult: z.ZodType<readonly number[]> = z.array(bytes)
 
 // The calls.
-export const RECORDS_WRITE: NodeCall<SentSubject, WriteResult> = nodeCall('records.write', sentSubject, writeResult)
-export const RECORDS_COPY: NodeCall<CopyParams, CopyResult> = nodeCall('records.copy', copyParams, copyResult)
-export const RECORDS_READ: NodeCall<ReadParams, ReadResult> = nodeCall('records.read', readParams, readResult)
-export const RECORDS_COMPARE: NodeCall<CompareParams, CompareResult> = nodeCall('records.compare', compareParams, compareResult)
-export const RECORDS_SUMS: NodeCall<SumsParams, readonly number[]> = nodeCall('records.sums', sumsParams, sumsResult)
+export const RECORDS_WRITE = nodeCall('records.write', sentSubject, writeResult)
+export const RECORDS_COPY = nodeCall('records.copy', copyParams, copyResult)
+export const RECORDS_READ = nodeCall('records.read', readParams, readResult)
+export const RECORDS_COMPARE = nodeCall('records.compare', compareParams, compareResult)
+export const RECORDS_SUMS = nodeCall('records.sums', sumsParams, sumsResult)

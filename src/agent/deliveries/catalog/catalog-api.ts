@@ -1,46 +1,62 @@
-/** Types of the HTTP API for names, pinned copies, export and import. Plain data. */
+/** The shapes of the HTTP API for names, pinned copies, export and import. Clients import only the types. */
+import { z } from 'zod'
+import { answer, request } from '../../base/named-objects.ts'
+import type { Copies } from '../../transfer/contents/holdings.ts'
+import type { Inferred } from '../../base/inferred.ts'
+
+const text = z.string()
+const optional = z.exactOptional
+const MAX_COPIES = 100
+
+export const nameCondition = text
+  .max(100)
+  .describe('only if the name stands for this content now; none: only if it does not exist. Exact only with etcd')
 
 /** A name and the content that it stands for. */
-export interface NameInfo {
-  name: string
-  contentId: string
-  /** Milliseconds since 1970. */
-  setAt: number
-  /** The node at which it was set. */
-  setBy: string
-}
+export type NameInfo = Inferred<typeof nameInfo>
+export const nameInfo = answer('Name', 'A name and the content that it stands for.', {
+  name: text,
+  contentId: text,
+  setAt: z.number().describe('milliseconds since 1970'),
+  setBy: text.describe('the node at which it was set'),
+})
 
-export interface NameList {
-  names: NameInfo[]
-}
+export type NameList = Inferred<typeof nameList>
+export const nameList = answer('NameList', 'All names, in order.', { names: z.array(nameInfo) })
 
-export interface NameOrder {
-  /** A content id, at least 8 digits of one, or `name:NAME`. */
-  content: string
+export type NameOrder = Inferred<typeof nameOrder>
+export const nameOrder = request('NameOrder', 'The content that a name is to stand for.', {
+  content: text.max(300).describe('a content id, at least 8 digits of one, or name:NAME'),
   /** The name moves only if it stands for this content now; `none`: only if it does not exist. */
-  if?: string
-}
+  if: optional(nameCondition),
+})
 
-export interface NameChange {
-  name: string
-  /** Absent after a removal. */
-  contentId?: string
-  /** The content that it stood for. */
-  before?: string
-  /** The nodes that have the change on their disks; absent with etcd. */
-  keptBy?: string[]
-}
+export type NameChange = Inferred<typeof nameChange>
+export const nameChange = answer('NameChange', 'A name that was set or removed.', {
+  name: text,
+  contentId: optional(text.describe('absent after a removal')),
+  before: optional(text.describe('the content that it stood for')),
+  keptBy: optional(z.array(text).describe('the nodes that have the change on their disks; absent with etcd')),
+})
 
-export interface CopiesOrder {
-  copies: number
-}
+export const copiesOrder = request('CopiesOrder', 'How many replicas should pin a content.', {
+  copies: z.int().min(1).max(MAX_COPIES),
+})
+
+export const copies: z.ZodType<Copies> = answer('Copies', 'The replicas that have pinned or unpinned a content.', {
+  contentId: text,
+  members: z.array(text),
+})
 
 /** Numbers of subjects, by kind. */
-export interface KindCounts {
-  name: number
-  source: number
-  delivery: number
-}
+export type KindCounts = z.output<typeof kindCounts>
+const kindCounts = z.object({ name: z.int(), source: z.int(), delivery: z.int() })
+
+export type ImportResult = Inferred<typeof importResult>
+export const importResult = answer('ImportResult', 'The subjects that an import has taken, and those that it has not.', {
+  imported: kindCounts,
+  unchanged: z.int().describe('the cluster has them as they are in the file, or newer'),
+})
 
 /** The last line of an export. */
 export interface ExportEnd {
@@ -49,10 +65,4 @@ export interface ExportEnd {
   exported: KindCounts
   /** Deliveries that were left out because they still run. */
   running: number
-}
-
-export interface ImportResult {
-  imported: KindCounts
-  /** Subjects that the cluster has as they are in the file, or newer. */
-  unchanged: number
 }

@@ -25,7 +25,7 @@ type Change = readonly [subject: string, records: readonly FileRecord[]]
 export async function importCatalog(parts: CatalogParts, file: AsyncIterable<Uint8Array>): Promise<ImportResult> {
   mustBeSeed(parts, 'import a catalog')
   const subjects = await readExport(file)
-  const result: ImportResult = { imported: { name: 0, source: 0, delivery: 0 }, unchanged: 0 }
+  const result = { imported: { name: 0, source: 0, delivery: 0 }, unchanged: 0 }
   const changes = new Map<ExportedKind, Change[]>()
   for (const kind of EXPORTED_KINDS) {
     const live = await listKind(parts, kind)

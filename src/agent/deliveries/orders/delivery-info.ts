@@ -118,7 +118,7 @@ export interface DeliveryInfo {
   leftOut?: string
   /** Why it isn't done, where that is so. */
   error?: ErrorBody
-  members: DeliveryMember[]
+  members: readonly DeliveryMember[]
 }
 
 /** A standing order that later members refuse, because its signer no longer counts. */

@@ -7,16 +7,16 @@ import { isAmount } from '../../../core/lib/amount.ts'
 import type { OrderSignature } from '../../security/access/signed-order.ts'
 import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
 import type { FileAttributes, PlacedFiles, Placing, Preview } from '../../transfer/data-plane/output-request.ts'
-import type { ErrorBody } from '../../base/errors.ts'
 import { bytes, errorBody, hex, nodeName, nothing, rules, ticket, time } from '../../cluster/calls/call-fields.ts'
 import type { HookResult } from '../releases/hooks.ts'
 import type { Receipt } from './delivery-info.ts'
 import type { ToldLead } from '../../../core/delivery/lead.ts'
 import { isSharedPath, MAX_SHARED } from './rolling/steps.ts'
 import type { Steps } from './rolling/steps.ts'
-import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../cluster/calls/node-call.ts'
+import type { Inferred } from '../../base/inferred.ts'
 
-export const deliveryId: z.ZodType<string> = z.string().min(1).max(128)
+export const deliveryId = z.string().min(1).max(128)
 const path = z.string().max(4096)
 
 /** Every offer has a ticket. An undo and an image pull have this one, which nobody uses. */
@@ -120,14 +120,9 @@ export const receipt: z.ZodType<Receipt> = z.object({
  * `content.limit`: limits the rate at which the called node sends a content, for `forMs`. A rate of 0 is no limit. Earlier versions do not
  * know the call.
  */
-export interface LimitParams {
+export type LimitParams = Inferred<typeof limitParams>
+const limitParams = z.object({
   /** Chosen by the caller. A call with the same id replaces the earlier limit. */
-  id: string
-  swarmId: string
-  bytesPerSec: number
-  forMs: number
-}
-const limitParams: z.ZodType<LimitParams> = z.object({
   id: z.string().min(1).max(64),
   swarmId: hex,
   bytesPerSec: bytes,
@@ -140,166 +135,123 @@ const limitParams: z.ZodType<LimitParams> = z.object({
  * `delivery.roll` is the same for an order with `steps`.
  * `delivery.guard` is the same for an order that `isGuarded`, with or without `steps`.
  */
-export interface OfferParams {
-  id: string
-  lead?: ToldLead
-  steps?: Steps
-  ticket: Ticket
-  /** A higher attempt than before replaces the ticket and restarts a failed receiver. */
-  attempt: number
-  /** Attempts below this one may have had another content. A receiver that has written such a content starts again. */
-  anewFrom?: number
-  name: string
-  dest: string
-  createDirectories: boolean
-  /** Whether the content is a directory tree, if the origin knows. Only a tree may take the place of a directory. */
-  isTree?: boolean
-  /** The attributes of a single file, if the origin knows its source. */
-  attributes?: FileAttributes
-  placing?: Placing
-  /** For the comparison with orders of older agents, and at them: by series and number within one sender, and otherwise by age. */
-  order?: { series: string; number: number; ageMs: number }
-  /** For an undo: the content to return to. Version 0.2 ignores it, and goes back by its own history. */
-  target?: { contentId: string; isTree: boolean }
-  /** Its position among all orders. Older agents rank only releases, and by their wall clocks. */
-  rank?: number
-  /** The time of the coordinator's `OrderClock`. It is there only if the rank is from such a clock. */
-  orderTime?: number
-  /** The order stays in force. */
-  isStanding?: true
-  /** The time of the member's failed receipt, if the order tries it again. */
-  retryOf?: number
-  /** The time left for the delivery; absent for no limit. */
-  remainingMs?: number
-  /** The limit on the rate at which the called node relays the content; absent for no limit. Version 0.1 ignores it. */
-  rateBytesPerSec?: number
-  /** How often to report progress to the origin. 0 means never, because the tracker sees the progress. */
-  progressMs: number
-  /** In a secured cluster. */
-  signed?: OrderSignature
-}
-const offerParams: z.ZodType<OfferParams> = z.object({
+export type OfferParams = Inferred<typeof offerParams>
+const offerParams = z.object({
   id: deliveryId,
   lead: z.exactOptional(toldLead),
   steps: z.exactOptional(steps),
   ticket,
+  /** A higher attempt than before replaces the ticket and restarts a failed receiver. */
   attempt: z.number().int().min(0).max(1_000_000),
+  /** Attempts below this one may have had another content. A receiver that has written such a content starts again. */
   anewFrom: z.exactOptional(z.number().int().min(0).max(1_000_000)),
   name: z.string().max(4096),
   dest: path,
   createDirectories: z.boolean(),
+  /** Whether the content is a directory tree, if the origin knows. Only a tree may take the place of a directory. */
   isTree: z.exactOptional(z.boolean()),
+  /** The attributes of a single file, if the origin knows its source. */
   attributes: z.exactOptional(fileAttributes),
   placing: z.exactOptional(placing),
+  /** For the comparison with orders of older agents, and at them: by series and number within one sender, and otherwise by age. */
   order: z.exactOptional(z.object({ series: z.string().min(1).max(64), number: bytes, ageMs: time })),
+  /** For an undo: the content to return to. Version 0.2 ignores it, and goes back by its own history. */
   target: z.exactOptional(z.object({ contentId: hex, isTree: z.boolean() })),
+  /** Its position among all orders. Older agents rank only releases, and by their wall clocks. */
   rank: z.exactOptional(time),
+  /** The time of the coordinator's `OrderClock`. It is there only if the rank is from such a clock. */
   orderTime: z.exactOptional(time),
+  /** The order stays in force. */
   isStanding: z.exactOptional(z.literal(true)),
+  /** The time of the member's failed receipt, if the order tries it again. */
   retryOf: z.exactOptional(time),
+  /** The time left for the delivery; absent for no limit. */
   remainingMs: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
+  /** The limit on the rate at which the called node relays the content; absent for no limit. Version 0.1 ignores it. */
   rateBytesPerSec: z.exactOptional(z.number().positive().max(Number.MAX_SAFE_INTEGER)),
+  /** How often to report progress to the origin. 0 means never, because the tracker sees the progress. */
   progressMs: z.number().min(0).max(3_600_000),
+  /** In a secured cluster. */
   signed: z.exactOptional(orderSignature),
 })
 
 /** `delivery.notice`: a directory is being listed, and will be offered. It orders nothing, and earlier versions do not know the call. */
-export type NoticeParams = Pick<OfferParams, 'id' | 'name' | 'dest'>
-const noticeParams: z.ZodType<NoticeParams> = z.object({ id: deliveryId, name: z.string().max(4096), dest: path })
+export type NoticeParams = Inferred<typeof noticeParams>
+const noticeParams = z.object({ id: deliveryId, name: z.string().max(4096), dest: path })
 
 /** A receiver's state in a delivery: the result of `delivery.offer` and `delivery.ask`. */
-export type StandingResult = { state: 'running'; tookOver?: string } | { state: 'unknown' } | { state: 'ended'; receipt: Receipt }
-const standingResult: z.ZodType<StandingResult> = z.discriminatedUnion('state', [
+export type StandingResult = Inferred<typeof standingResult>
+const standingResult = z.discriminatedUnion('state', [
   z.object({ state: z.literal('running'), tookOver: z.exactOptional(deliveryId) }),
   z.object({ state: z.literal('unknown') }),
   z.object({ state: z.literal('ended'), receipt }),
 ])
 
 /** `delivery.ask`: asks for the called node's state in a delivery. `delivery.confirm` takes the same params. */
-export interface AskParams {
-  id: string
-  lead?: ToldLead
-}
-const askParams: z.ZodType<AskParams> = z.object({ id: deliveryId, lead: z.exactOptional(toldLead) })
+const askParams = z.object({ id: deliveryId, lead: z.exactOptional(toldLead) })
 
 /** `delivery.confirm`: a receiver asks the origin whether an order still stands; earlier versions do not know the call. */
-export type ConfirmResult = { state: 'standing'; ageMs: number } | { state: 'over'; error: ErrorBody }
-const confirmResult: z.ZodType<ConfirmResult> = z.discriminatedUnion('state', [
+export type ConfirmResult = Inferred<typeof confirmResult>
+const confirmResult = z.discriminatedUnion('state', [
   z.object({ state: z.literal('standing'), ageMs: time }),
   z.object({ state: z.literal('over'), error: errorBody }),
 ])
 
 /** `delivery.ready`: a receiver has the content of a rolling delivery, and asks whether it is its turn. `standing` says that it is. */
-export interface ReadyParams {
-  id: string
-  attempt: number
-}
-const readyParams: z.ZodType<ReadyParams> = z.object({ id: deliveryId, attempt: bytes })
-export type ReadyResult = ConfirmResult | { state: 'waiting' }
-const readyResult: z.ZodType<ReadyResult> = z.union([confirmResult, z.object({ state: z.literal('waiting') })])
+const readyParams = z.object({ id: deliveryId, attempt: bytes })
+
+export type ReadyResult = Inferred<typeof readyResult>
+const readyResult = z.union([confirmResult, z.object({ state: z.literal('waiting') })])
 
 /** `delivery.receipt`: tells the origin how it ended; the answer acknowledges it. */
-export interface ReceiptParams {
-  id: string
+export type ReceiptParams = Inferred<typeof receiptParams>
+const receiptParams = z.object({
+  id: deliveryId,
   /** The attempt that it belongs to. */
-  attempt: number
-  receipt: Receipt
-}
-const receiptParams: z.ZodType<ReceiptParams> = z.object({ id: deliveryId, attempt: z.number().int().min(0), receipt })
+  attempt: z.number().int().min(0),
+  receipt,
+})
 
 /** `delivery.progress`: tells the origin how far a receiver is. */
-export interface ProgressParams {
-  id: string
-  haveBytes: number
-}
-const progressParams: z.ZodType<ProgressParams> = z.object({ id: deliveryId, haveBytes: bytes })
+const progressParams = z.object({ id: deliveryId, haveBytes: bytes })
+
+export const MAX_WAIT_LENGTH = 1000
 
 /** The result of `delivery.wait`. `waitsFor` completes the sentence "It waits for …", and is absent if the receiver makes progress. */
-export interface WaitResult {
-  waitsFor?: string
-}
-export const MAX_WAIT_LENGTH = 1000
-const waitResult: z.ZodType<WaitResult> = z.object({ waitsFor: z.exactOptional(z.string().min(1).max(MAX_WAIT_LENGTH)) })
+export type WaitResult = Inferred<typeof waitResult>
+const waitResult = z.object({ waitsFor: z.exactOptional(z.string().min(1).max(MAX_WAIT_LENGTH)) })
 
 /** `delivery.cancel`: the called node is to give a delivery up. */
-export interface CancelParams {
-  id: string
-  error: ErrorBody
-  lead?: ToldLead
-}
-const cancelParams: z.ZodType<CancelParams> = z.object({ id: deliveryId, error: errorBody, lead: z.exactOptional(toldLead) })
-export interface CancelResult {
+export type CancelParams = Inferred<typeof cancelParams>
+const cancelParams = z.object({ id: deliveryId, error: errorBody, lead: z.exactOptional(toldLead) })
+
+export type CancelResult = Inferred<typeof cancelResult>
+export const cancelResult = z.object({
   /** The receiver's outcome, since the cancel may have come too late. Earlier versions leave it out. */
-  receipt?: Receipt
-}
-export const cancelResult: z.ZodType<CancelResult> = z.object({ receipt: z.exactOptional(receipt) })
+  receipt: z.exactOptional(receipt),
+})
 
 /** `release.in-use`: the folder that `current` leads to at a destination, and its content if the agent made it. */
-export interface ReleaseInUse {
-  path?: string
-  contentId?: string
-}
-const releaseInUse: z.ZodType<ReleaseInUse> = z.object({ path: z.exactOptional(path), contentId: z.exactOptional(hex) })
+export type ReleaseInUse = Inferred<typeof releaseInUse>
+const releaseInUse = z.object({ path: z.exactOptional(path), contentId: z.exactOptional(hex) })
 
 /** `orders.time`: both nodes tell the time of their `OrderClock`, if that runs. */
-export interface TimeParams {
-  time?: number
-}
-const timeParams: z.ZodType<TimeParams> = z.object({ time: z.exactOptional(time) })
+export type TimeParams = Inferred<typeof timeParams>
+const timeParams = z.object({ time: z.exactOptional(time) })
 
 // The calls.
-export const ORDERS_TIME: NodeCall<TimeParams, TimeParams> = nodeCall('orders.time', timeParams, timeParams)
-export const RELEASE_IN_USE: NodeCall<{ dest: string }, ReleaseInUse> = nodeCall('release.in-use', z.object({ dest: path }), releaseInUse)
-export const DELIVERY_NOTICE: NodeCall<NoticeParams, unknown> = nodeCall('delivery.notice', noticeParams, nothing)
-export const DELIVERY_OFFER: NodeCall<OfferParams, StandingResult> = nodeCall('delivery.offer', offerParams, standingResult)
-export const DELIVERY_PLACE: NodeCall<OfferParams, StandingResult> = nodeCall('delivery.place', offerParams, standingResult)
-export const DELIVERY_ROLL: NodeCall<OfferParams, StandingResult> = nodeCall('delivery.roll', offerParams, standingResult)
-export const DELIVERY_GUARD: NodeCall<OfferParams, StandingResult> = nodeCall('delivery.guard', offerParams, standingResult)
-export const DELIVERY_ASK: NodeCall<AskParams, StandingResult> = nodeCall('delivery.ask', askParams, standingResult)
-export const DELIVERY_CONFIRM: NodeCall<AskParams, ConfirmResult> = nodeCall('delivery.confirm', askParams, confirmResult)
-export const DELIVERY_READY: NodeCall<ReadyParams, ReadyResult> = nodeCall('delivery.ready', readyParams, readyResult)
-export const DELIVERY_RECEIPT: NodeCall<ReceiptParams, unknown> = nodeCall('delivery.receipt', receiptParams, nothing)
-export const DELIVERY_PROGRESS: NodeCall<ProgressParams, unknown> = nodeCall('delivery.progress', progressParams, nothing)
-export const DELIVERY_WAIT: NodeCall<AskParams, WaitResult> = nodeCall('delivery.wait', askParams, waitResult)
-export const DELIVERY_CANCEL: NodeCall<CancelParams, CancelResult> = nodeCall('delivery.cancel', cancelParams, cancelResult)
-export const CONTENT_LIMIT: NodeCall<LimitParams, unknown> = nodeCall('content.limit', limitParams, nothing)
+export const ORDERS_TIME = nodeCall('orders.time', timeParams, timeParams)
+export const RELEASE_IN_USE = nodeCall('release.in-use', z.object({ dest: path }), releaseInUse)
+export const DELIVERY_NOTICE = nodeCall('delivery.notice', noticeParams, nothing)
+export const DELIVERY_OFFER = nodeCall('delivery.offer', offerParams, standingResult)
+export const DELIVERY_PLACE = nodeCall('delivery.place', offerParams, standingResult)
+export const DELIVERY_ROLL = nodeCall('delivery.roll', offerParams, standingResult)
+export const DELIVERY_GUARD = nodeCall('delivery.guard', offerParams, standingResult)
+export const DELIVERY_ASK = nodeCall('delivery.ask', askParams, standingResult)
+export const DELIVERY_CONFIRM = nodeCall('delivery.confirm', askParams, confirmResult)
+export const DELIVERY_READY = nodeCall('delivery.ready', readyParams, readyResult)
+export const DELIVERY_RECEIPT = nodeCall('delivery.receipt', receiptParams, nothing)
+export const DELIVERY_PROGRESS = nodeCall('delivery.progress', progressParams, nothing)
+export const DELIVERY_WAIT = nodeCall('delivery.wait', askParams, waitResult)
+export const DELIVERY_CANCEL = nodeCall('delivery.cancel', cancelParams, cancelResult)
+export const CONTENT_LIMIT = nodeCall('content.limit', limitParams, nothing)

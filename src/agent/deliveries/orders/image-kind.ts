@@ -8,32 +8,24 @@ import type { Receipt } from './delivery-info.ts'
 import type { Callee } from '../../cluster/calls/member-calls.ts'
 import type { CallOptions, TransferProgress } from '../../transfer/data-plane/data-plane.ts'
 import type { CancelParams, CancelResult, OfferParams, ReceiptParams, StandingResult } from './delivery-messages.ts'
-
-/** An image as its registry resolved it at the time of the order. */
-export interface OrderedImage {
-  readonly repository: { readonly host: string; readonly name: string }
-  readonly tag?: string
-  /** The digest of the image's manifest, or of its index of several platforms. */
-  readonly digest: string
-  readonly mediaType: string
-  readonly size: number
-  /** The image is public at its registry. Otherwise the node with the login supplies the parts that the receivers lack. */
-  readonly isPublic: boolean
-  /** The age of the registry's answer about the tag, ms. */
-  readonly ageMs: number
-  /** Such as `linux/arm64`. An empty list means each receiver's own platform, `all` means every one. */
-  readonly platforms: readonly string[]
-}
+import type { Inferred } from '../../base/inferred.ts'
 
 const text = z.string().max(4096)
-export const orderedImage: z.ZodType<OrderedImage> = z.object({
+
+/** An image as its registry resolved it at the time of the order. */
+export type OrderedImage = Inferred<typeof orderedImage>
+export const orderedImage = z.object({
   repository: z.object({ host: text, name: text }),
   tag: z.exactOptional(text),
+  /** The digest of the image's manifest, or of its index of several platforms. */
   digest: text,
   mediaType: text,
   size: bytes,
+  /** The image is public at its registry. Otherwise the node with the login supplies the parts that the receivers lack. */
   isPublic: z.boolean(),
+  /** The age of the registry's answer about the tag, ms. */
   ageMs: time,
+  /** Such as `linux/arm64`. An empty list means each receiver's own platform, `all` means every one. */
   platforms: z.array(text).max(64),
 })
 

@@ -5,13 +5,13 @@
 import { z } from 'zod'
 import { decodeBatch, encodeBatch, type Batch, type Tip } from '../../../core/live/batch.ts'
 import type { Clear } from '../../../core/live/clears.ts'
-import type { PageStart, ValuesState } from '../../../core/live/last-values.ts'
-import type { Handover, Numbering } from '../../../core/live/segmenter.ts'
+import type { Numbering } from '../../../core/live/segmenter.ts'
 import { streamProblem, topicProblem } from '../../../core/live/topic-names.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
 import { bytes as whole, nothing, ticket } from '../../cluster/calls/call-fields.ts'
 import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
 import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
+import type { Inferred } from '../../base/inferred.ts'
 
 export type ChainKind = 'topic' | 'stream'
 
@@ -19,32 +19,6 @@ export type ChainKind = 'topic' | 'stream'
 export interface SharedPart {
   readonly ticket: Ticket
   readonly firstBatch?: number
-}
-
-/** All that a publisher says about one of its chains. */
-export interface Head {
-  readonly kind: ChainKind
-  readonly name: string
-  readonly epoch: string
-  /** The previous epoch. This one shares its messages below `seq`. */
-  readonly before?: { readonly epoch: string; readonly seq: number }
-  /** When the chain began, by the publisher's steady time. */
-  readonly bornAt: number
-  readonly keepMs: number
-  /** The chain has reached at least this tip. */
-  readonly tip: Tip
-  /** Empty while the chain is quiet. */
-  readonly parts: readonly SharedPart[]
-  /** How far the segments of a stream are numbered. */
-  readonly segments?: Handover | undefined
-  /** Whether a source feeds the stream. */
-  readonly isLive: boolean
-  /** A source is connected and is not live: it sends nothing, or waits for the name. */
-  readonly waiting?: 'silent' | 'standby' | undefined
-  /** The stream's source has stopped without ending it, and viewers wait for the next one. */
-  readonly isAwaited?: true | undefined
-  /** Readers that ask for the last messages get none below this sequence number. */
-  readonly clearedBelow?: number
 }
 
 /** Where a reader begins: at a message, at the newest start, or with the `last` messages and all that are younger than `ageMs`. */
@@ -56,12 +30,6 @@ export interface Place {
   readonly seq: number
 }
 
-/** `chain.read`: finds a place, or gives up to `count` batches from a number on. */
-export interface ReadParams {
-  readonly epoch: string
-  readonly where: Where | { readonly number: number; readonly count: number }
-}
-
 /** How far a chain is, the publisher's time as the sender knows it, and batches in base64. */
 export interface Progress {
   readonly tip: Tip
@@ -69,87 +37,38 @@ export interface Progress {
   readonly batches: readonly string[]
 }
 
-export interface ReadResult extends Progress {
-  readonly place?: Place
-  /** With a place from the publisher: the parts of its head, which gossip may bring only later. */
-  readonly open?: readonly SharedPart[]
-  /** The part that the batches are from, if enough of it is left that its swarm is worth joining. */
-  readonly part?: Required<SharedPart>
-}
-
-/** `chain.push`: the publisher tells of new batches. With `confirm` the answer waits until the batches from that number on are there. */
-export interface PushParams extends Progress {
-  readonly head: Head
-  readonly confirm?: number
-}
-
-/** `chain.keep`: offers a holder the last batch of a topic. The holder fetches the values of the keys itself, if it lacks any. */
-export interface KeepParams extends Progress {
-  readonly publisher: string
-  readonly head: Head
-  readonly values: ValuesState
-  /** The disk that the values take, so that a holder without room need not fetch them. */
-  readonly valueBytes: number
-}
-
-/** `chain.values`: gives a page of the values of a topic's keys, from `start` on and below the sequence number `end`. */
-export interface ValuesParams {
-  readonly epoch: string
-  readonly start: PageStart
-  readonly end?: number
-}
-
-export interface ValuesResult extends Progress {
-  readonly state: ValuesState
-  /** The clears that the publisher may not have applied yet. */
-  readonly clears: readonly Clear[]
-  readonly next?: PageStart
-}
-
-/** `chain.clear`: the publisher clears `key`, or all values, as of now. With `clears` it applies those; any other node carries them. */
-export interface ClearParams {
-  readonly publisher: string
-  readonly name: string
-  readonly epoch: string
-  readonly key?: string
-  readonly clears?: readonly Clear[]
-}
-
-/** `chain.figures` gives one of these for each chain that a node publishes or reads. */
-export interface ChainFigures {
-  readonly epoch: string
-  readonly lastSeq: number
-  readonly readers: number
-  /** The age of the last batch when it arrived. */
-  readonly delayMs: number
-  /** Messages that readers have missed, or times that players have skipped. */
-  readonly skipped: number
-  readonly bytesPerSec: number
-  /** Why the node cannot ask the publisher. */
-  readonly trouble?: string
-}
-
 const optional = z.exactOptional
-export const epoch: z.ZodString = z.string().regex(/^[0-9a-f]{20}$/)
+export const epoch = z.string().regex(/^[0-9a-f]{20}$/)
 const tip = z.object({ number: whole, seq: whole, start: whole, time: whole })
 const numbering = z.object({ number: whole, breaks: whole, targetSeconds: whole })
 const parts = z.array(z.object({ ticket, firstBatch: optional(whole) })).max(4)
 const progress = { tip, now: z.number(), batches: z.array(z.string()) }
 
-export const head: z.ZodType<Head> = z
+/** All that a publisher says about one of its chains. */
+export type Head = Inferred<typeof head>
+export const head = z
   .object({
     kind: z.enum(['topic', 'stream']),
     name: z.string(),
     epoch,
+    /** The previous epoch. This one shares its messages below `seq`. */
     before: optional(z.object({ epoch, seq: whole })),
+    /** How far the segments of a stream are numbered. */
     segments: numbering.extend({ batch: whole }).optional(),
+    /** When the chain began, by the publisher's steady time. */
     bornAt: whole,
     keepMs: whole,
+    /** The chain has reached at least this tip. */
     tip,
+    /** Empty while the chain is quiet. */
     parts,
+    /** Whether a source feeds the stream. */
     isLive: z.boolean(),
+    /** A source is connected and is not live: it sends nothing, or waits for the name. */
     waiting: z.enum(['silent', 'standby']).optional(),
+    /** The stream's source has stopped without ending it, and viewers wait for the next one. */
     isAwaited: z.literal(true).optional(),
+    /** Readers that ask for the last messages get none below this sequence number. */
     clearedBelow: optional(whole),
   })
   .refine(({ kind, name }) => (kind === 'topic' ? topicProblem : streamProblem)(name) === undefined)
@@ -157,7 +76,9 @@ export const head: z.ZodType<Head> = z
 /** The patterns that a node listens to. */
 export const patterns: z.ZodType<string[]> = z.array(z.string().max(200))
 
-const readParams: z.ZodType<ReadParams> = z.object({
+/** `chain.read`: finds a place, or gives up to `count` batches from a number on. */
+export type ReadParams = Inferred<typeof readParams>
+const readParams = z.object({
   epoch,
   where: z.union([
     z.object({ number: whole, count: whole }),
@@ -167,16 +88,21 @@ const readParams: z.ZodType<ReadParams> = z.object({
   ]),
 })
 
-const readResult: z.ZodType<ReadResult | null> = z.nullable(
+export type ReadResult = NonNullable<Inferred<typeof readResult>>
+const readResult = z.nullable(
   z.object({
     ...progress,
     place: optional(z.object({ number: whole, seq: whole })),
+    /** With a place from the publisher: the parts of its head, which gossip may bring only later. */
     open: optional(parts),
+    /** The part that the batches are from, if enough of it is left that its swarm is worth joining. */
     part: optional(z.object({ ticket, firstBatch: whole })),
   }),
 )
 
-const pushParams: z.ZodType<PushParams> = z.object({ ...progress, head, confirm: optional(whole) })
+/** `chain.push`: the publisher tells of new batches. With `confirm` the answer waits until the batches from that number on are there. */
+export type PushParams = Inferred<typeof pushParams>
+const pushParams = z.object({ ...progress, head, confirm: optional(whole) })
 
 const key = z.string().min(1).max(255)
 const pageStart = z.object({ seq: whole, skip: whole })
@@ -188,12 +114,35 @@ export const clears: z.ZodType<Clear[]> = z.array(z.object({ key: optional(key),
 /** A chain that a holder lists for its publisher. */
 export const vouched: z.ZodType<{ publisher: string; head: Head }> = z.object({ publisher: z.string(), head })
 
-const keepParams: z.ZodType<KeepParams> = z.object({ ...progress, publisher: z.string(), head, values: valuesState, valueBytes: whole })
-const valuesParams: z.ZodType<ValuesParams> = z.object({ epoch, start: pageStart, end: optional(whole) })
-const valuesResult: z.ZodType<ValuesResult | null> = z.nullable(
-  z.object({ ...progress, state: valuesState, clears, next: optional(pageStart) }),
+/** `chain.keep`: offers a holder the last batch of a topic. The holder fetches the values of the keys itself, if it lacks any. */
+export type KeepParams = Inferred<typeof keepParams>
+const keepParams = z.object({
+  ...progress,
+  publisher: z.string(),
+  head,
+  values: valuesState,
+  /** The disk that the values take, so that a holder without room need not fetch them. */
+  valueBytes: whole,
+})
+
+/** `chain.values`: gives a page of the values of a topic's keys, from `start` on and below the sequence number `end`. */
+export type ValuesParams = Inferred<typeof valuesParams>
+const valuesParams = z.object({ epoch, start: pageStart, end: optional(whole) })
+
+export type ValuesResult = NonNullable<Inferred<typeof valuesResult>>
+const valuesResult = z.nullable(
+  z.object({
+    ...progress,
+    state: valuesState,
+    /** The clears that the publisher may not have applied yet. */
+    clears,
+    next: optional(pageStart),
+  }),
 )
-const clearParams: z.ZodType<ClearParams> = z.object({
+
+/** `chain.clear`: the publisher clears `key`, or all values, as of now. With `clears` it applies those; any other node carries them. */
+export type ClearParams = Inferred<typeof clearParams>
+const clearParams = z.object({
   publisher: z.string(),
   name: z.string().max(200),
   epoch,
@@ -201,8 +150,21 @@ const clearParams: z.ZodType<ClearParams> = z.object({
   clears: optional(clears),
 })
 
-const figuresResult: z.ZodType<ChainFigures[]> = z.array(
-  z.object({ epoch, lastSeq: whole, readers: whole, delayMs: whole, skipped: whole, bytesPerSec: whole, trouble: optional(z.string()) }),
+/** `chain.figures` gives one of these for each chain that a node publishes or reads. */
+export type ChainFigures = Inferred<typeof figuresResult>[number]
+const figuresResult = z.array(
+  z.object({
+    epoch,
+    lastSeq: whole,
+    readers: whole,
+    /** The age of the last batch when it arrived. */
+    delayMs: whole,
+    /** Messages that readers have missed, or times that players have skipped. */
+    skipped: whole,
+    bytesPerSec: whole,
+    /** Why the node cannot ask the publisher. */
+    trouble: optional(z.string()),
+  }),
 )
 
 export function batchText(batch: Batch): string {
@@ -220,14 +182,14 @@ export function batchesOfTexts(texts: readonly string[]): Batch[] {
 }
 
 // The calls.
-export const CHAIN_KEEP: NodeCall<KeepParams, { isKept: boolean }> = nodeCall('chain.keep', keepParams, z.object({ isKept: z.boolean() }))
-export const CHAIN_VALUES: NodeCall<ValuesParams, ValuesResult | null> = nodeCall('chain.values', valuesParams, valuesResult)
-export const CHAIN_CLEAR: NodeCall<ClearParams, unknown> = nodeCall('chain.clear', clearParams, nothing)
-export const CHAIN_READ: NodeCall<ReadParams, ReadResult | null> = nodeCall('chain.read', readParams, readResult)
-export const CHAIN_PUSH: NodeCall<PushParams, unknown> = nodeCall('chain.push', pushParams, nothing)
+export const CHAIN_KEEP = nodeCall('chain.keep', keepParams, z.object({ isKept: z.boolean() }))
+export const CHAIN_VALUES = nodeCall('chain.values', valuesParams, valuesResult)
+export const CHAIN_CLEAR = nodeCall('chain.clear', clearParams, nothing)
+export const CHAIN_READ = nodeCall('chain.read', readParams, readResult)
+export const CHAIN_PUSH = nodeCall('chain.push', pushParams, nothing)
 export const CHAIN_SEGMENTS: NodeCall<{ epoch: string }, Numbering | null> = nodeCall(
   'chain.segments',
   z.object({ epoch }),
   numbering.nullable(),
 )
-export const CHAIN_FIGURES: NodeCall<unknown, ChainFigures[]> = nodeCall('chain.figures', nothing, figuresResult)
+export const CHAIN_FIGURES = nodeCall('chain.figures', nothing, figuresResult)

@@ -48,7 +48,7 @@ export const TOPIC_FATE: NodeCall<{ epoch: string }, { fate: Fate }> = nodeCall(
   z.object({ fate: z.union([z.enum(['kept', 'unknown']), removal]) }),
 )
 
-export const TOPIC_BOOKMARK: NodeCall<{ bookmark: string }, { text: string; isExact: boolean }> = nodeCall(
+export const TOPIC_BOOKMARK = nodeCall(
   'topic.bookmark',
   z.object({ bookmark: z.string().max(64) }),
   z.object({ text: z.string(), isExact: z.boolean() }),

@@ -4,7 +4,7 @@ import { bytes, nodeName, nothing } from '../../cluster/calls/call-fields.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
 import { deliveryId } from '../../deliveries/orders/delivery-messages.ts'
 import type { RegistryBytes } from './board-data.ts'
-import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../cluster/calls/node-call.ts'
 
 /** `board.swarm`: the called node's part in the swarm of a delivery, if it knows of one. */
 const swarmParams: z.ZodType<{ delivery: string }> = z.object({ delivery: deliveryId })
@@ -31,5 +31,5 @@ const registryResult: z.ZodType<RegistryBytes> = z.object({
 })
 
 // The calls.
-export const BOARD_SWARM: NodeCall<{ delivery: string }, { swarm?: SwarmDetail }> = nodeCall('board.swarm', swarmParams, swarmResult)
-export const BOARD_REGISTRY: NodeCall<unknown, RegistryBytes> = nodeCall('board.registry', nothing, registryResult)
+export const BOARD_SWARM = nodeCall('board.swarm', swarmParams, swarmResult)
+export const BOARD_REGISTRY = nodeCall('board.registry', nothing, registryResult)

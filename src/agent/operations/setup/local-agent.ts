@@ -16,7 +16,9 @@ import type { Member } from '../../cluster/membership/member.ts'
 import type { FullExamination, FullReport } from '../doctor/report.ts'
 import { apiOf } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
-import type { AgentInfo, ErrorReply, MemberList } from '../../api/http/api.ts'
+import type { AgentInfo } from '../../api/http/api.ts'
+import type { MemberList } from '../../api/http/schemas/schemas-gossip.ts'
+import type { ErrorReply } from '../../api/http/schemas/schemas.ts'
 import { lockDirectory } from '../../transfer/store/lock.ts'
 
 /** A program that holds the port and says nothing for so long is no working agent. */

@@ -4,26 +4,15 @@ import { hex, nodeName } from '../../cluster/calls/call-fields.ts'
 import { CHOICE_REASONS } from '../../../core/multicast/choice/way-choice.ts'
 import { LANE_OBSTACLES, MAX_OUTPACED, RATE_LIMIT_KINDS, type TransferFacts } from '../../transfer/data-plane/meters/transfer-facts.ts'
 import { deliveryId } from '../../deliveries/orders/delivery-messages.ts'
-import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../cluster/calls/node-call.ts'
+import type { Inferred } from '../../base/inferred.ts'
 
 /** Transfers in one answer, and swarms in one question. */
 export const MAX_TOLD_TRANSFERS = 16
 
 /** Selects the transfers of a delivery, of an image's blobs, and of these swarms. */
-export interface FactsQuestion {
-  readonly delivery?: string
-  readonly image?: string
-  readonly swarms?: readonly string[]
-}
-
-export interface FactsAnswer {
-  readonly transfers: readonly TransferFacts[]
-  /** See `Witness`. */
-  readonly prefixBits?: number
-  readonly interfaceBytesPerSec?: number
-}
-
-const factsQuestion: z.ZodType<FactsQuestion> = z.object({
+export type FactsQuestion = Inferred<typeof factsQuestion>
+const factsQuestion = z.object({
   delivery: z.exactOptional(deliveryId),
   image: z.exactOptional(z.string().min(1).max(1024)),
   swarms: z.exactOptional(z.array(hex).max(MAX_TOLD_TRANSFERS)),
@@ -107,11 +96,13 @@ const transfer: z.ZodType<TransferFacts> = z.object({
     .max(256),
 })
 
-export const factsAnswer: z.ZodType<FactsAnswer> = z.object({
+export type FactsAnswer = Inferred<typeof factsAnswer>
+export const factsAnswer = z.object({
   transfers: z.array(transfer).max(MAX_TOLD_TRANSFERS),
+  /** See `Witness`. */
   prefixBits: z.exactOptional(z.int().min(0).max(128)),
   interfaceBytesPerSec: z.exactOptional(amount),
 })
 
 // The calls.
-export const WHY_FACTS: NodeCall<FactsQuestion, FactsAnswer> = nodeCall('why.facts', factsQuestion, factsAnswer)
+export const WHY_FACTS = nodeCall('why.facts', factsQuestion, factsAnswer)

@@ -11,28 +11,21 @@ import { fail } from '../../base/errors.ts'
 import { valueOf } from '../../cluster/records/record.ts'
 import type { Subject } from '../../cluster/records/record.ts'
 import type { Change, Reach, Records } from '../../cluster/records/records.ts'
+import type { Inferred } from '../../base/inferred.ts'
 
 /** A machine's hold on a name, or on one use of a token. */
-export interface Claim {
-  readonly name: string
-  /** Identifies the machine. It stays the same if the machine asks again with the same key, for example at another seed. */
-  readonly who: string
-  /** Ms since 1970. */
-  readonly at: number
-  /** The id of its token; empty for a name that was not given out through these records. */
-  readonly token: string
-  /** The group of its token. */
-  readonly group?: string | undefined
-  /** The machine took the name from another one, whose certificates end at the time of this claim. */
-  readonly isReplacing?: boolean | undefined
-}
-
-const claim: z.ZodType<Claim> = z.object({
+export type Claim = Inferred<typeof claim>
+const claim = z.object({
   name: z.string(),
+  /** Identifies the machine. It stays the same if the machine asks again with the same key, for example at another seed. */
   who: z.string(),
+  /** Ms since 1970. */
   at: z.number(),
+  /** The id of its token; empty for a name that was not given out through these records. */
   token: z.string(),
+  /** The group of its token. */
   group: z.string().optional(),
+  /** The machine took the name from another one, whose certificates end at the time of this claim. */
   isReplacing: z.boolean().optional(),
 })
 

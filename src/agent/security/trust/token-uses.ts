@@ -9,24 +9,18 @@ import type { Clock } from '../../base/time/clock.ts'
 import { remember } from '../../base/remember.ts'
 import { rendezvousOrder } from '../../base/rendezvous.ts'
 import { asPolycastError } from '../../base/errors.ts'
-import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Calls, ServiceLog } from '../../cluster/calls/member-calls.ts'
 import { valueOf } from '../../cluster/records/record.ts'
 import type { Records } from '../../cluster/records/records.ts'
 import type { MadeToken } from '../certificates/token-log.ts'
+import type { Inferred } from '../../base/inferred.ts'
+
+const TOKEN_USED = nodeCall('trust.used', z.object({ serial: z.string().regex(/^[0-9a-f]{1,40}$/) }), z.object({}))
 
 /** The time of a use in ms since 1970, and the node that was asked. */
-export interface TokenUse {
-  readonly lastUsedAt: number
-  readonly lastUsedOn: string
-}
-
-const TOKEN_USED: NodeCall<{ serial: string }, object> = nodeCall(
-  'trust.used',
-  z.object({ serial: z.string().regex(/^[0-9a-f]{1,40}$/) }),
-  z.object({}),
-)
-const tokenUse: z.ZodType<TokenUse> = z.object({ lastUsedAt: z.number(), lastUsedOn: z.string() })
+export type TokenUse = Inferred<typeof tokenUse>
+const tokenUse = z.object({ lastUsedAt: z.number(), lastUsedOn: z.string() })
 
 const SUBJECTS = 'use/'
 const LAST = 'last'

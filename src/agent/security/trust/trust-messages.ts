@@ -46,4 +46,4 @@ export const TRUST_TRY_REACH: NodeCall<ReachQuestion, ReachTrial> = nodeCall(
 )
 
 /** Asks a seed whether it knows the tokens of groups. A seed of an earlier version does not know the call. */
-export const TRUST_GROUPS: NodeCall<object, boolean> = nodeCall('trust.groups', z.object({}), z.boolean())
+export const TRUST_GROUPS = nodeCall('trust.groups', z.object({}), z.boolean())

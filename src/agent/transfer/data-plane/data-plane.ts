@@ -16,7 +16,7 @@ export interface Ticket {
   /** Hex. The growing id while the content was being published when the ticket was made, else the content id. */
   swarmId: string
   /** Swarm addresses (`host:port`) of the trackers, in the order in which they are tried. */
-  trackers: string[]
+  trackers: readonly string[]
   /** The content's name for people: the base name of a file or directory. */
   name: string
   /** Base64 of the growing header, or of the root, so that a receiver can start at once. */

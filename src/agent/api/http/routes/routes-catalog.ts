@@ -12,7 +12,16 @@ import { contentTypeOf, bodyPieces } from '../../serving/request-body.ts'
 import { hasName, mustHaveName } from '../content-rights.ts'
 import { json, routesOf, ok } from '../route.ts'
 import type { Route, RouteReply, RouteRequest } from '../route.ts'
-import { copies, copiesOrder, importResult, nameChange, nameCondition, nameInfo, nameList, nameOrder } from '../schemas/schemas-catalog.ts'
+import {
+  copies,
+  copiesOrder,
+  importResult,
+  nameChange,
+  nameCondition,
+  nameInfo,
+  nameList,
+  nameOrder,
+} from '../../../deliveries/catalog/catalog-api.ts'
 
 const FILE_TYPE = 'application/x-ndjson'
 const UNREACHABLE: readonly ErrorCode[] = ['keepers-unreachable', 'catalog-unreachable', 'catalog-refused', 'config-invalid']

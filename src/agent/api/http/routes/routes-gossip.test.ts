@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { until } from '../../../base/testing/test-time.ts'
-import type { MemberList } from '../api.ts'
+import type { MemberList } from '../schemas/schemas-gossip.ts'
 import { TestApi } from '../testing/test-api.ts'
 
 test('members show what gossip knows of them', async (t) => {

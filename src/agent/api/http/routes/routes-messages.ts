@@ -10,7 +10,16 @@ import { queryFilters } from '../../../cluster/gossip/events/query-filter.ts'
 import { RollCall, type QueryReply } from '../../../cluster/gossip/events/roll-call.ts'
 import type { MemberOutcome } from '../../../cluster/gossip/events/roll-call.ts'
 import { EventStream } from '../event-stream.ts'
-import type { ClusterEvent, EventSent, NodeState, QueryEvent, QueryOrder, QueryResult, StateEvent } from '../gossip-api.ts'
+import type {
+  ClusterEvent,
+  EventSent,
+  NodeState,
+  QueryAnswer,
+  QueryEvent,
+  QueryOrder,
+  QueryResult,
+  StateEvent,
+} from '../schemas/schemas-gossip.ts'
 import { MAX_EVENT_BODY_BYTES } from '../../serving/request-body.ts'
 import { bytesOf, shownBytes } from '../payload.ts'
 import { json, lines, routesOf, DONE, ok } from '../route.ts'
@@ -279,7 +288,7 @@ async function gather(
   of: number,
 ): Promise<QueryResult> {
   const acknowledgedBy: string[] = []
-  const answers: QueryResult['answers'] = []
+  const answers: QueryAnswer[] = []
   const { acks, responses } = await run((reply) => {
     if (reply.type === 'ack') acknowledgedBy.push(reply.from)
     else if (reply.type === 'response') answers.push({ from: reply.from, ...shownBytes(reply.payload) })

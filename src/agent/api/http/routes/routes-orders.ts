@@ -29,7 +29,7 @@ import {
   sendOrder,
   undoOrder,
 } from '../schemas/schemas.ts'
-import { destinationList } from '../schemas/schemas-releases.ts'
+import { destinationList } from '../../../deliveries/orders/destinations/destination-info.ts'
 
 const CANCELLED_HERE = 'it was cancelled through the API'
 const DELIVERY_ID = { id: 'the id of a delivery, wherever it was ordered' }

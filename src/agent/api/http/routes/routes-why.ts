@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { CAUSES, NETWORK_LIMIT_KINDS, SUBJECT_KINDS, type WhyReport } from '../../../operations/why/why-report.ts'
 import { json, route, type Route, ok } from '../route.ts'
-import { answer } from '../schemas/named-objects.ts'
+import { answer } from '../../../base/named-objects.ts'
 
 const networkLimit = z.object({
   kind: z.enum(NETWORK_LIMIT_KINDS),

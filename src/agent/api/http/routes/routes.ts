@@ -1,7 +1,8 @@
 /** The one table of the HTTP API: every route that the agent answers, and nothing else. */
 import type { Route } from '../route.ts'
-import { CATALOG_ROUTES } from './routes-catalog.ts'
+// The OpenAPI document lists the schemas in the order in which they are loaded.
 import { CONTENT_ROUTES } from './routes-contents.ts'
+import { CATALOG_ROUTES } from './routes-catalog.ts'
 import { DASHBOARD_ROUTES } from './routes-dashboard.ts'
 import { GOSSIP_ROUTES } from './routes-gossip.ts'
 import { IMAGE_ROUTES } from './routes-images.ts'

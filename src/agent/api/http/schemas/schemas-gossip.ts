@@ -6,34 +6,12 @@ import type { FullExamination, FullReport, PortTrial } from '../../../operations
 import type { MatrixEntry } from '../../../../core/multicast/reach/reach-types.ts'
 import type { MulticastReport } from '../../../cluster/gossip/examination/doctor-report.ts'
 import type { Accusation, ProbeEvidence, ProbePath, Verdict } from '../../../../core/gossip/swim/verdict.ts'
-import type { MemberList } from '../api.ts'
-import type {
-  ClusterEvent,
-  DoctorOrder,
-  EventOrder,
-  EventSent,
-  ForgetOrder,
-  JoinOrder,
-  JoinResult,
-  KeyOrder,
-  ListedMember,
-  MemberVerdict,
-  NodeState,
-  QueryAnswer,
-  QueryEvent,
-  QueryOrder,
-  QueryResult,
-  RttEstimate,
-  StateEntry,
-  StateEvent,
-  StateOrder,
-  TagSet,
-} from '../gossip-api.ts'
 import type { MemberOutcome } from '../../../cluster/gossip/events/roll-call.ts'
 import type { TagsChange } from '../../../cluster/membership/member.ts'
 import { MAX_EVENT_BODY_BYTES } from '../../serving/request-body.ts'
-import { errorBody, named } from './schemas.ts'
-import { answer, request } from './named-objects.ts'
+import { errorBody } from './schemas.ts'
+import { answer, register, request } from '../../../base/named-objects.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 const text = z.string()
 const time = z.number().describe('milliseconds since 1970')
@@ -47,7 +25,9 @@ const tagMap = z.record(text.max(256), text.max(1024))
 const name = text.min(1).max(256)
 const protocol = z.int().describe("Polycast's protocol number; 0 for an agent of Serf, and for agents before 0.3.0")
 
-const listedMember: z.ZodType<ListedMember> = answer('Member', 'A node as this node sees it.', {
+/** A member in the list: its membership record, plus details from gossip. */
+export type ListedMember = Inferred<typeof listedMember>
+const listedMember = answer('Member', 'A node as this node sees it.', {
   name: text,
   address: text,
   gossipPort: z.int(),
@@ -59,13 +39,16 @@ const listedMember: z.ZodType<ListedMember> = answer('Member', 'A node as this n
   protocol,
   isSuspect: optional(z.boolean().describe('it does not answer, and has some time left to show that it lives')),
   isPolycast: optional(z.boolean().describe('another Polycast node, not just an agent of Serf')),
+  /** When it changed last, ms since 1970. */
   changedAt: optional(time),
   lastRttMs: optional(milliseconds.describe('the last round trip to it that was measured here')),
   version: optional(text.describe('its version of Polycast; absent if the member does not tell it')),
+  /** In a secured cluster: the end of its certificate, ms since 1970. An agent of an earlier version does not tell it. */
   certificateExpiresAt: optional(time.describe('the end of its certificate, ms since 1970; absent if the member does not tell it')),
 })
 
-export const memberList: z.ZodType<MemberList> = answer('MemberList', 'All members, this node included.', {
+export type MemberList = Inferred<typeof memberList>
+export const memberList = answer('MemberList', 'All members, this node included.', {
   members: z.array(listedMember),
 })
 
@@ -123,7 +106,8 @@ const verdict: z.ZodType<Verdict> = answer('Verdict', 'Why a member is not alive
   probe: maybe(probeEvidence),
 })
 
-export const memberVerdict: z.ZodType<MemberVerdict> = answer('MemberVerdict', "A member's status, and the evidence if it is not well.", {
+export type MemberVerdict = Inferred<typeof memberVerdict>
+export const memberVerdict = answer('MemberVerdict', "A member's status, and the evidence if it is not well.", {
   name: text,
   status: z.enum(['alive', 'leaving', 'left', 'failed']),
   isSuspect: z.boolean(),
@@ -131,13 +115,16 @@ export const memberVerdict: z.ZodType<MemberVerdict> = answer('MemberVerdict', "
   verdict: optional(verdict),
 })
 
-export const joinOrder: z.ZodType<JoinOrder> = request('JoinOrder', 'Agents to join.', {
+export type JoinOrder = Inferred<typeof joinOrder>
+export const joinOrder = request('JoinOrder', 'Agents to join.', {
   addresses: z.array(text.min(1).max(512)).min(1).max(1000).describe('HOST or HOST:PORT, at their gossip port'),
 })
 
-export const joinResult: z.ZodType<JoinResult> = answer('JoinResult', 'How many agents answered.', { joined: z.int() })
+export type JoinResult = Inferred<typeof joinResult>
+export const joinResult = answer('JoinResult', 'How many agents answered.', { joined: z.int() })
 
-export const forgetOrder: z.ZodType<ForgetOrder> = request('ForgetOrder', 'How a dead member is given up.', {
+export type ForgetOrder = Inferred<typeof forgetOrder>
+export const forgetOrder = request('ForgetOrder', 'How a dead member is given up.', {
   prune: optional(z.boolean().describe('forget it at once, instead of keeping it as one that left')),
 })
 
@@ -146,7 +133,8 @@ export const tagsChange: z.ZodType<TagsChange> = request('TagsChange', 'Tags of 
   remove: optional(z.array(text.max(256)).max(256)),
 })
 
-export const tagSet: z.ZodType<TagSet> = answer('TagSet', 'The tags of this node.', { tags: z.record(text, text) })
+export type TagSet = Inferred<typeof tagSet>
+export const tagSet = answer('TagSet', 'The tags of this node.', { tags: z.record(text, text) })
 
 const givenUpTo = (most: number) => ({
   payload: optional(z.base64().max(most).describe('bytes, in base64')),
@@ -170,7 +158,8 @@ const memberOutcome: z.ZodType<MemberOutcome> = answer('MemberOutcome', 'The out
   complaint: optional(text.describe('the first line that it wrote to its standard error')),
 })
 
-export const eventOrder: z.ZodType<EventOrder> = request('EventOrder', 'An event to send to all members, or to some.', {
+export type EventOrder = Inferred<typeof eventOrder>
+export const eventOrder = request('EventOrder', 'An event to send to all members, or to some.', {
   name,
   ...givenUpTo(MAX_EVENT_BODY_BYTES),
   coalesce: optional(z.boolean().describe('of several events with this name in quick succession, handlers need only the last')),
@@ -181,29 +170,37 @@ export const eventOrder: z.ZodType<EventOrder> = request('EventOrder', 'An event
   timeoutMs: optional(z.int().min(1).max(86_400_000).describe('how long a report waits for handlers; 5 s by default')),
 })
 
-export const eventSent: z.ZodType<EventSent> = answer(
-  'EventSent',
-  'The event is on its way; a report lists the members that have got it.',
-  {
-    isSent: z.literal(true),
-    report: optional(
-      z.object({
-        reached: z.int(),
-        of: z.int(),
-        missing: z.array(text),
-        members: optional(z.array(memberOutcome).describe('all members that it was for, including this node and those that are down')),
-      }),
-    ),
-  },
-)
+export type EventSent = Inferred<typeof eventSent>
+export const eventSent = answer('EventSent', 'The event is on its way; a report lists the members that have got it.', {
+  isSent: z.literal(true),
+  /** With `report` or `to`: which members got the event, and its outcome at each member that it was for. */
+  report: optional(
+    z.object({
+      reached: z.int(),
+      of: z.int(),
+      missing: z.array(text),
+      members: optional(z.array(memberOutcome).describe('all members that it was for, including this node and those that are down')),
+    }),
+  ),
+})
 
-export const clusterEvent: z.ZodType<ClusterEvent> = named<ClusterEvent>()(
+/** One line of the stream of cluster events. */
+export type ClusterEvent = Inferred<typeof clusterEvent>
+export const clusterEvent = register(
   'ClusterEvent',
   'An event of the cluster: one line of the stream. `started` is the first: nothing after it is missed.',
   z.discriminatedUnion('event', [
     z.object({ event: z.literal('started'), at: time }),
-    z.object({ event: z.literal('member'), at: time, kind: text, member: gossipMember, verdict: optional(verdict) }),
+    z.object({
+      event: z.literal('member'),
+      at: time,
+      /** In the terms of Serf's handlers: `member-join`. */
+      kind: text,
+      member: gossipMember,
+      verdict: optional(verdict),
+    }),
     z.object({ event: z.literal('user'), at: time, name: text, time: z.number(), canCoalesce: z.boolean(), ...shown }),
+    /** A user event whose payload was announced by its sender and could not be fetched. */
     z.object({
       event: z.literal('user-lost').describe('a user event whose payload could not be fetched'),
       at: time,
@@ -217,31 +214,38 @@ export const clusterEvent: z.ZodType<ClusterEvent> = named<ClusterEvent>()(
   ]),
 )
 
-export const queryOrder: z.ZodType<QueryOrder> = request('QueryOrder', 'A question to the members of a selector.', {
+export type QueryOrder = Inferred<typeof queryOrder>
+export const queryOrder = request('QueryOrder', 'A question to the members of a selector.', {
   name,
   ...given,
+  /** A selector; `all` by default. */
   to: optional(text.min(1).max(65_536).describe('all, or tags and names: role=web,zone=eu')),
   ack: optional(z.boolean().describe('every member that it is for acknowledges it; true by default')),
   relayFactor: optional(z.int().min(0).max(255).describe('answers come by way of this many other members as well')),
   timeoutMs: optional(z.int().min(1).max(86_400_000).describe('the default depends on the size of the cluster')),
 })
 
-const queryAnswer: z.ZodType<QueryAnswer> = answer('QueryAnswer', 'The answer of one member.', { from: text, ...shown })
+export type QueryAnswer = Inferred<typeof queryAnswer>
+const queryAnswer = answer('QueryAnswer', 'The answer of one member.', { from: text, ...shown })
 
 const queryCounts = {
   acks: z.int(),
   responses: z.int(),
+  /** As this node saw them when the query began. */
   of: z.int().describe('live members that it was for'),
   members: optional(z.array(memberOutcome).describe('with acknowledgements: all members that it was for, including those that are down')),
 }
 
-export const queryResult: z.ZodType<QueryResult> = answer('QueryResult', 'A query that has ended.', {
+export type QueryResult = Inferred<typeof queryResult>
+export const queryResult = answer('QueryResult', 'A query that has ended.', {
   ...queryCounts,
   acknowledgedBy: z.array(text),
   answers: z.array(queryAnswer),
 })
 
-export const queryEvent: z.ZodType<QueryEvent> = named<QueryEvent>()(
+/** One line of the stream of a query. */
+export type QueryEvent = Inferred<typeof queryEvent>
+export const queryEvent = register(
   'QueryEvent',
   'A reply to a query: one line of the stream. `done` or `error` is the last.',
   z.discriminatedUnion('event', [
@@ -252,21 +256,26 @@ export const queryEvent: z.ZodType<QueryEvent> = named<QueryEvent>()(
   ]),
 )
 
-const stateEntry: z.ZodType<StateEntry> = answer('StateEntry', 'A key of the state of a node.', { key: text, ...shown })
+const stateEntry = answer('StateEntry', 'A key of the state of a node.', { key: text, ...shown })
 
-export const nodeState: z.ZodType<NodeState> = answer('NodeState', 'The state that a node keeps for all to see.', {
+export type NodeState = Inferred<typeof nodeState>
+export const nodeState = answer('NodeState', 'The state that a node keeps for all to see.', {
   node: text,
+  /** By key. */
   entries: z.array(stateEntry),
 })
 
-export const stateOrder: z.ZodType<StateOrder> = request('StateOrder', "A value for a key of this node's state.", {
+export type StateOrder = Inferred<typeof stateOrder>
+export const stateOrder = request('StateOrder', "A value for a key of this node's state.", {
   ...given,
   ttlMs: optional(z.int().min(1).describe('milliseconds after which the key expires')),
 })
 
 const change = { node: text, key: text, generation: z.number(), version: z.number() }
 
-export const stateEvent: z.ZodType<StateEvent> = named<StateEvent>()(
+/** One line of the stream of changes of state. */
+export type StateEvent = Inferred<typeof stateEvent>
+export const stateEvent = register(
   'StateEvent',
   "A change of a node's state: one line of the stream. `started` is the first: nothing after it is missed.",
   z.discriminatedUnion('event', [
@@ -276,7 +285,8 @@ export const stateEvent: z.ZodType<StateEvent> = named<StateEvent>()(
   ]),
 )
 
-export const keyOrder: z.ZodType<KeyOrder> = request('KeyOrder', 'A change of the keys of gossip, on all members.', {
+export type KeyOrder = Inferred<typeof keyOrder>
+export const keyOrder = request('KeyOrder', 'A change of the keys of gossip, on all members.', {
   operation: z.enum(['install', 'use', 'remove']),
   key: z.base64().max(64).describe('16, 24 or 32 bytes, in base64'),
 })
@@ -291,17 +301,17 @@ export const keyReport: z.ZodType<KeyReport> = answer('KeyReport', 'The answers 
   primaryKeys: z.record(text, z.int()).describe('by key, in base64: on how many members it is the one that is sent with'),
 })
 
-export const rttEstimate: z.ZodType<RttEstimate> = answer(
-  'RttEstimate',
-  'The round-trip time between two members, estimated from where they are among all.',
-  { from: text, to: text, rttMs: milliseconds },
-)
+export type RttEstimate = Inferred<typeof rttEstimate>
+export const rttEstimate = answer('RttEstimate', 'The round-trip time between two members, estimated from where they are among all.', {
+  from: text,
+  to: text,
+  rttMs: milliseconds,
+})
 
-export const doctorOrder: z.ZodType<DoctorOrder> = request(
-  'DoctorOrder',
-  'The target of an examination. Without one, this node and all members are examined.',
-  { target: optional(text.min(1).max(512).describe('the name of a member, or HOST:PORT')) },
-)
+export type DoctorOrder = Inferred<typeof doctorOrder>
+export const doctorOrder = request('DoctorOrder', 'The target of an examination. Without one, this node and all members are examined.', {
+  target: optional(text.min(1).max(512).describe('the name of a member, or HOST:PORT')),
+})
 
 const FINDING_CODES: readonly [FindingCode, ...FindingCode[]] = [
   'another-node',

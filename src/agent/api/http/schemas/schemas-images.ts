@@ -1,77 +1,16 @@
 /** The shapes of images, as zod schemas; see schemas.ts for how they are held to their types. */
 import { z } from 'zod'
 import { IMAGE_ACTIONS } from '../../../images/distribution/image-info.ts'
-import type {
-  BlobGiven,
-  ImageBlob,
-  ImageChange,
-  ImageChangeOrder,
-  ImageReceipt,
-  ImageDetail,
-  ImageInfo,
-  ImageList,
-  ImageOrigins,
-} from '../../../images/distribution/image-info.ts'
+import type { ImageChange, ImageChangeOrder, ImageReceipt } from '../../../images/distribution/image-info.ts'
 import type { DeliveryInfo } from '../../../deliveries/orders/delivery-info.ts'
 import type { PullOrder } from '../../../images/distribution/preheat/preheat-info.ts'
 import type { NotedRequest, NotedRequests } from '../../../../core/lib/mirror-requests.ts'
 import { deliveryInfo, errorBody, orderId } from './schemas.ts'
-import { answer, request } from './named-objects.ts'
+import { answer, request } from '../../../base/named-objects.ts'
 
 const text = z.string()
 const bytes = z.int().min(0)
-const time = z.number().describe('milliseconds since 1970')
-const milliseconds = z.number().min(0).describe('milliseconds')
 const optional = z.exactOptional
-
-const origins: z.ZodType<ImageOrigins> = answer(
-  'ImageOrigins',
-  'Bytes that container engines of this machine were given, or that an order has brought here, by where they came from. Each byte counts once.',
-  {
-    registry: bytes,
-    peers: bytes.describe('from other nodes'),
-    difference: bytes.describe('made of an older layer and a difference'),
-    disk: bytes.describe('the store of this node had them'),
-  },
-)
-
-const shape = {
-  name: text.describe('as it is pulled, with its digest where it was pulled without a tag'),
-  registry: text,
-  repository: text,
-  tag: optional(text),
-  digest: text.describe('of the manifest, or of the index of several platforms'),
-  mediaType: text,
-  platforms: z.array(text).describe('those that were pulled here'),
-  totalBytes: bytes.describe('config and layers of the pulled platforms'),
-  haveBytes: bytes.describe("the part of these that is in this node's store"),
-  pulledAt: time,
-  isPinned: z.boolean().describe('it is not evicted, and is served through an outage of any length'),
-  from: origins,
-}
-
-const imageInfo: z.ZodType<ImageInfo> = answer('Image', 'An image that was pulled through this node.', shape)
-
-export const imageList: z.ZodType<ImageList> = answer('ImageList', 'The images that were pulled through this node, the last one first.', {
-  images: z.array(imageInfo),
-})
-
-const given: z.ZodType<BlobGiven> = answer('BlobGiven', 'How a blob went to the container engine.', {
-  from: origins,
-  firstMs: milliseconds.describe('milliseconds until the first byte was there, when the blob came'),
-  totalMs: milliseconds.describe('milliseconds until the last byte had gone, when the blob came'),
-  at: time,
-})
-
-const blob: z.ZodType<ImageBlob> = answer('ImageBlob', 'A config, a layer, or another blob that a manifest lists.', {
-  digest: text,
-  mediaType: text,
-  totalBytes: bytes,
-  isHere: z.boolean(),
-  given: optional(given),
-})
-
-export const imageDetail: z.ZodType<ImageDetail> = answer('ImageDetail', 'An image with its blobs.', { ...shape, blobs: z.array(blob) })
 
 export const pullOrder: z.ZodType<PullOrder> = request('PullOrder', 'An order to bring an image to the stores of members.', {
   image: text.min(1).max(1024).describe('as docker takes it: nginx:1.27, ghcr.io/team/app@sha256:…'),

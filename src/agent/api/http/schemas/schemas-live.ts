@@ -5,8 +5,8 @@ import { parseDuration } from '../../../operations/config/units.ts'
 import { fail } from '../../../base/errors.ts'
 import type { SentStream, StreamList } from '../../../live/streams/streams.ts'
 import type { Cleared, MessageLine, Notice, Published, TopicList } from '../../../live/topics/topic-api.ts'
-import { errorBody, named } from './schemas.ts'
-import { answer, request } from './named-objects.ts'
+import { errorBody } from './schemas.ts'
+import { answer, named, request } from '../../../base/named-objects.ts'
 
 const text = z.string()
 const whole = z.int().min(0)
@@ -92,7 +92,7 @@ export const cleared: z.ZodType<Cleared> = answer('Cleared', 'The publishers who
   ),
 })
 
-export const topicLine: z.ZodType<MessageLine | Notice> = named<MessageLine | Notice>()(
+export const topicLine = named<MessageLine | Notice>()(
   'TopicLine',
   'One line of a subscription. The first is `ready`; an `error` is the last.',
   z.discriminatedUnion('type', [

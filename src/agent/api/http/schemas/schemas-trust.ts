@@ -5,8 +5,9 @@ import { ROLES } from '../../../security/certificates/material.ts'
 import type { ListedToken } from '../../../security/certificates/token-log.ts'
 import type { SeedChange } from '../../../security/trust/seed-messages.ts'
 import type { NewToken, Revoked, Rotated, TokenOrder } from '../../../security/trust/trust-office.ts'
-import type { Lapses, RevokedList, RevokeOrder, RotateOrder, TokenList } from '../trust-api.ts'
-import { answer, request } from './named-objects.ts'
+import type { Lapses } from '../trust-api.ts'
+import { answer, request } from '../../../base/named-objects.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 const text = z.string()
 const name = text.regex(/^[A-Za-z0-9._-]{1,128}$/)
@@ -59,9 +60,11 @@ const listedToken: z.ZodType<ListedToken> = answer('Token', 'A token that a seed
   lastUsedOn: optional(text.describe('the node that got that request')),
 })
 
-export const tokenList: z.ZodType<TokenList> = answer('TokenList', 'Tokens.', { tokens: z.array(listedToken) })
+export type TokenList = Inferred<typeof tokenList>
+export const tokenList = answer('TokenList', 'Tokens.', { tokens: z.array(listedToken) })
 
-export const revokeOrder: z.ZodType<RevokeOrder> = request('RevokeOrder', 'The machine or user to shut out.', {
+export type RevokeOrder = Inferred<typeof revokeOrder>
+export const revokeOrder = request('RevokeOrder', 'The machine or user to shut out.', {
   name,
   force: optional(z.boolean().describe('accepts a name that no machine and no token has had')),
 })
@@ -82,7 +85,8 @@ export const revoked: z.ZodType<Revoked & Lapses> = answer('Revoked', 'The resul
   wasSeed: z.boolean().describe('it has had the key of an authority, which is to be replaced'),
 })
 
-export const rotateOrder: z.ZodType<RotateOrder> = request('RotateOrder', 'A change of the authority.', {
+export type RotateOrder = Inferred<typeof rotateOrder>
+export const rotateOrder = request('RotateOrder', 'A change of the authority.', {
   forget: optional(z.boolean().describe('makes no new one, but ends the trust in all but the newest')),
 })
 
@@ -92,10 +96,12 @@ export const rotated: z.ZodType<Rotated & Lapses> = answer('Rotated', 'The membe
   missing: names.describe('members that have not been told; they learn it from a seed when they are back'),
 })
 
-export const revokedList: z.ZodType<RevokedList> = answer('RevokedList', 'The names that were revoked.', {
+export type RevokedList = Inferred<typeof revokedList>
+export const revokedList = answer('RevokedList', 'The names that were revoked.', {
   revoked: z.array(
     z.object({
       name: text,
+      /** Its last revocation. */
       revokedAt: time,
       isMemberAgain: z.boolean().describe('a machine has joined under that name since, and is alive'),
     }),

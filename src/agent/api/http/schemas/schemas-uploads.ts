@@ -1,7 +1,7 @@
 /** The shapes of the routes about uploads. */
 import { z } from 'zod'
 import type { PathFacts, PathQuestion, UploadInfo, UploadRequest } from '../../../deliveries/orders/uploading/upload-info.ts'
-import { answer, request } from './named-objects.ts'
+import { answer, request } from '../../../base/named-objects.ts'
 import { choiceFields, sendOrder } from './schemas.ts'
 
 const optional = z.exactOptional

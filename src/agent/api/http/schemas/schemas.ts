@@ -1,7 +1,7 @@
 /**
  * The shapes of the HTTP API as zod schemas. Requests are checked with them, and the OpenAPI document is made from them.
  *
- * The types are declared where they belong. The compiler holds each schema to its type, both ways, so neither can change alone.
+ * The API's own types are inferred from the schemas. A type of another room is written there, and the compiler holds the schema to it.
  * Requests have strict schemas, so a misspelt key is an error. Answers may gain keys.
  */
 import { z } from 'zod'
@@ -27,39 +27,9 @@ import type { GetOrder } from '../../../deliveries/orders/getting/gets.ts'
 import type { ErrorBody } from '../../../base/errors.ts'
 import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { S3Access, S3Credentials } from '../../../transfer/sources/s3/access.ts'
-import type {
-  AgentInfo,
-  ContentList,
-  DeliveryList,
-  Done,
-  ErrorReply,
-  GcResult,
-  GetList,
-  Health,
-  Rates,
-  RatesChange,
-  Readiness,
-  SupportData,
-  VerifyResult,
-} from '../api.ts'
-
-/** The named schemas: each is `#/components/schemas/ID` in the document. */
-export const API_SCHEMAS: z.core.$ZodRegistry<{ id: string; description: string }> = z.registry()
-
-type KeysOf<T> = T extends unknown ? keyof T : never
-type SameKeys<T, S> = [KeysOf<T>] extends [KeysOf<S>] ? unknown : { missing: Exclude<KeysOf<T>, KeysOf<S>> }
-
-/** Names a schema and holds it to a type: the schema gives nothing else, and has every key. */
-export function named<T>(): <S extends z.ZodType<T>>(
-  id: string,
-  description: string,
-  schema: S & SameKeys<T, z.output<S>>,
-) => z.ZodType<T> {
-  return (id, description, schema) => {
-    API_SCHEMAS.add(schema, { id, description })
-    return schema
-  }
-}
+import type { AgentInfo } from '../api.ts'
+import { answer, named, request } from '../../../base/named-objects.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 const text = z.string()
 const bytes = z.int().min(0).describe('bytes')
@@ -69,7 +39,7 @@ const optional = z.exactOptional
 /** A key that the type always has, but that JSON omits when it is undefined. */
 const maybeUndefined = optional(bytes) as unknown as z.ZodType<number | undefined>
 
-export const errorBody: z.ZodType<ErrorBody> = named<ErrorBody>()(
+export const errorBody = named<ErrorBody>()(
   'Error',
   'An operation that failed. The codes are in docs/reference/errors.md.',
   z.object({
@@ -82,7 +52,7 @@ export const errorBody: z.ZodType<ErrorBody> = named<ErrorBody>()(
   }),
 )
 
-export const agentInfo: z.ZodType<AgentInfo> = named<AgentInfo>()(
+export const agentInfo = named<AgentInfo>()(
   'Agent',
   'The node that answers.',
   z.object({
@@ -107,7 +77,7 @@ export const agentInfo: z.ZodType<AgentInfo> = named<AgentInfo>()(
   }),
 )
 
-export const contentInfo: z.ZodType<ContentInfo> = named<ContentInfo>()(
+export const contentInfo = named<ContentInfo>()(
   'Content',
   'One content, as far as this node holds it.',
   z.object({
@@ -132,13 +102,10 @@ export const contentInfo: z.ZodType<ContentInfo> = named<ContentInfo>()(
   }),
 )
 
-export const contentList: z.ZodType<ContentList> = named<ContentList>()(
-  'ContentList',
-  'The contents that this node holds.',
-  z.object({ contents: z.array(contentInfo) }),
-)
+export type ContentList = Inferred<typeof contentList>
+export const contentList = answer('ContentList', 'The contents that this node holds.', { contents: z.array(contentInfo) })
 
-const placing: z.ZodType<OrderedPlacing> = named<OrderedPlacing>()(
+const placing = named<OrderedPlacing>()(
   'Placing',
   'How a content is put onto the machines.',
   z.strictObject({
@@ -161,7 +128,7 @@ const placing: z.ZodType<OrderedPlacing> = named<OrderedPlacing>()(
 
 const pathList = z.object({ count: z.int(), paths: z.array(text).readonly().describe('only the first ones of a long list') })
 
-const placedFiles: z.ZodType<PlacedFiles> = named<PlacedFiles>()(
+const placedFiles = named<PlacedFiles>()(
   'PlacedFiles',
   'The changes to the files of a destination.',
   z.object({
@@ -173,7 +140,7 @@ const placedFiles: z.ZodType<PlacedFiles> = named<PlacedFiles>()(
   }),
 )
 
-const preview: z.ZodType<Preview> = named<Preview>()(
+const preview = named<Preview>()(
   'Preview',
   'The changes that a delivery would make to the files and links of a destination.',
   z.object({
@@ -187,7 +154,7 @@ const preview: z.ZodType<Preview> = named<Preview>()(
   }),
 )
 
-const hookResult: z.ZodType<HookResult> = named<HookResult>()(
+const hookResult = named<HookResult>()(
   'HookResult',
   'How a command ended that ran on a member. `rollbackHook` is its second run, after it had failed and the member had switched back.',
   z.object({
@@ -200,7 +167,7 @@ const hookResult: z.ZodType<HookResult> = named<HookResult>()(
   }),
 )
 
-const rolloutInfo: z.ZodType<RolloutInfo> = named<RolloutInfo>()(
+const rolloutInfo = named<RolloutInfo>()(
   'Rollout',
   'How far a rolling delivery has come.',
   z.object({
@@ -213,7 +180,7 @@ const rolloutInfo: z.ZodType<RolloutInfo> = named<RolloutInfo>()(
 
 const notice = text.describe('a sentence for a person: why it is waiting, or that it has no copy')
 
-export const receipt: z.ZodType<Receipt> = named<Receipt>()(
+export const receipt = named<Receipt>()(
   'Receipt',
   'How a delivery ended for one member.',
   z.object({
@@ -243,13 +210,13 @@ const memberState = z
   .enum(MEMBER_STATES)
   .describe('`ready` and `switching` only in a rolling delivery: it waits for its turn; it is its turn')
 
-const deliveryMember: z.ZodType<DeliveryMember> = named<DeliveryMember>()(
+const deliveryMember = named<DeliveryMember>()(
   'DeliveryMember',
   'The state of one member of a delivery.',
   z.object({ name: text, state: memberState, haveBytes: bytes, receipt: optional(receipt) }),
 )
 
-export const deliveryInfo: z.ZodType<DeliveryInfo> = named<DeliveryInfo>()(
+export const deliveryInfo = named<DeliveryInfo>()(
   'Delivery',
   'One order to bring a content to the members of a selector.',
   z.object({
@@ -296,7 +263,7 @@ export const deliveryInfo: z.ZodType<DeliveryInfo> = named<DeliveryInfo>()(
   }),
 )
 
-const transferInfo: z.ZodType<TransferInfo> = named<TransferInfo>()(
+const transferInfo = named<TransferInfo>()(
   'Transfer',
   'A content that goes to or from other nodes at the moment.',
   z.object({
@@ -317,19 +284,19 @@ const transferInfo: z.ZodType<TransferInfo> = named<TransferInfo>()(
   }),
 )
 
-export const deliveryList: z.ZodType<DeliveryList> = named<DeliveryList>()(
-  'DeliveryList',
-  'Deliveries, oldest first, and the current transfers on this node.',
-  z.object({ deliveries: z.array(deliveryInfo), transfers: z.array(transferInfo) }),
-)
+export type DeliveryList = Inferred<typeof deliveryList>
+export const deliveryList = answer('DeliveryList', 'Deliveries, oldest first, and the current transfers on this node.', {
+  deliveries: z.array(deliveryInfo),
+  transfers: z.array(transferInfo),
+})
 
-export const deliveryApis: z.ZodType<{ apis: string[] }> = named<{ apis: string[] }>()(
+export const deliveryApis = named<{ apis: string[] }>()(
   'DeliveryApis',
   'Other agents that know a delivery.',
   z.object({ apis: z.array(text.describe('such as http://127.0.0.2:7948')) }),
 )
 
-export const deliveryEvent: z.ZodType<DeliveryEvent> = named<DeliveryEvent>()(
+export const deliveryEvent = named<DeliveryEvent>()(
   'DeliveryEvent',
   'An event of a delivery: one line of the stream. `done` or `error` is the last.',
   z.discriminatedUnion('event', [
@@ -362,7 +329,7 @@ const sourceKey = text
   .describe("the identity of a URL's source: all URLs with the same key are one source; by default the URL without its signature")
 const region = text.regex(/^[\w-]{1,64}$/)
 const s3Key = text.regex(/^[\x21-\x7e]+$/)
-export const s3Credentials: z.ZodType<S3Credentials> = named<S3Credentials>()(
+export const s3Credentials = named<S3Credentials>()(
   'S3Credentials',
   'Keys for S3. They stay in the memory of this agent; other nodes get signatures that expire.',
   z.strictObject({
@@ -388,7 +355,7 @@ export const s3Credentials: z.ZodType<S3Credentials> = named<S3Credentials>()(
     origin: optional(text.max(4096).describe('where they were found, for error messages')),
   }),
 )
-const s3: z.ZodType<S3Access> = named<S3Access>()(
+const s3 = named<S3Access>()(
   'S3Access',
   'The store of an s3:// source. The agent fills in missing fields from its own options, environment and files.',
   z.strictObject({
@@ -406,7 +373,7 @@ const patterns = z
   .array(text.regex(/^[^\r\n]{1,1024}$/))
   .max(1024)
   .readonly()
-const hub: z.ZodType<HubAccess> = named<HubAccess>()(
+const hub = named<HubAccess>()(
   'HubAccess',
   'The hub of an hf:// source, and the files to take.',
   z.strictObject({
@@ -423,7 +390,7 @@ const rateBytesPerSec = z
   .max(Number.MAX_SAFE_INTEGER)
   .refine((rate) => rate === 0 || rate >= MIN_RATE_BYTES_PER_SEC, `${MIN_RATE_BYTES_PER_SEC} is the least, or 0 for no limit`)
   .describe('the most that any machine sends for it, bytes per second; 0 is no limit')
-export const orderId: z.ZodType<string> = z
+export const orderId = z
   .string()
   .regex(/^[A-Za-z0-9._-]{1,128}$/)
   .describe('an id of your own: the same id again gives the same order')
@@ -432,7 +399,7 @@ const batch = text.max(1024).describe('sizes of the batches in which members swi
 const maxFailed = text.max(16).describe('with more failed members than this number or share, no further batch begins; 0 by default')
 const timeoutMs = z.int().min(0).max(Number.MAX_SAFE_INTEGER).describe('0 is no limit; by default the option delivery-timeout')
 
-export const undoOrder: z.ZodType<UndoOrder> = named<UndoOrder>()(
+export const undoOrder = named<UndoOrder>()(
   'UndoOrder',
   'An order to take a release back; by default in the batches of that release.',
   z.strictObject({
@@ -460,7 +427,7 @@ export const choiceFields: { [Key in keyof ChoiceWishes]-?: z.ZodExactOptional<z
   allowEmpty: optional(z.boolean().describe('deliver a source without files, or one that is all excluded, with no refusal or warning')),
 }
 
-export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(
+export const sendOrder = named<SendOrder>()(
   'SendOrder',
   'An order to deliver.',
   z.strictObject({
@@ -516,7 +483,7 @@ export const sendOrder: z.ZodType<SendOrder> = named<SendOrder>()(
   }),
 )
 
-export const getOrder: z.ZodType<GetOrder> = named<GetOrder>()(
+export const getOrder = named<GetOrder>()(
   'GetOrder',
   'An order to bring a content to this node.',
   z.strictObject({
@@ -534,7 +501,7 @@ export const getOrder: z.ZodType<GetOrder> = named<GetOrder>()(
   }),
 )
 
-const getResult: z.ZodType<GetResult> = named<GetResult>()(
+const getResult = named<GetResult>()(
   'GetResult',
   'The result of a get.',
   z.object({
@@ -559,7 +526,7 @@ const getResult: z.ZodType<GetResult> = named<GetResult>()(
 
 const getNotice = text.describe('a sentence for a person: what it waits for, while it makes no progress')
 
-export const getInfo: z.ZodType<GetInfo> = named<GetInfo>()(
+export const getInfo = named<GetInfo>()(
   'Get',
   'One order to bring a content to this node.',
   z.object({
@@ -578,13 +545,9 @@ export const getInfo: z.ZodType<GetInfo> = named<GetInfo>()(
   }),
 )
 
-export const getList: z.ZodType<GetList> = named<GetList>()(
-  'GetList',
-  'The gets of this node, oldest first.',
-  z.object({ gets: z.array(getInfo) }),
-)
+export const getList = answer('GetList', 'The gets of this node, oldest first.', { gets: z.array(getInfo) })
 
-export const getEvent: z.ZodType<GetEvent> = named<GetEvent>()(
+export const getEvent = named<GetEvent>()(
   'GetEvent',
   'An event of a get: one line of the stream. `done` or `error` is the last.',
   z.discriminatedUnion('event', [
@@ -609,52 +572,61 @@ export const getEvent: z.ZodType<GetEvent> = named<GetEvent>()(
   ]),
 )
 
-export const errorReply: z.ZodType<ErrorReply> = named<ErrorReply>()(
-  'ErrorReply',
-  'The body of every answer that is an error.',
-  z.object({
-    error: errorBody,
-    delivery: optional(deliveryInfo.describe('with reply=end: the delivery that ended so')),
-    get: optional(getInfo.describe('with reply=end: the get that ended so')),
-  }),
-)
+/** The body of every answer that is an error. */
+export type ErrorReply = Inferred<typeof errorReply>
+export const errorReply = answer('ErrorReply', 'The body of every answer that is an error.', {
+  error: errorBody,
+  delivery: optional(deliveryInfo.describe('with reply=end: the delivery that ended so')),
+  get: optional(getInfo.describe('with reply=end: the get that ended so')),
+})
 
-export const gcResult: z.ZodType<GcResult> = named<GcResult>()(
-  'GcResult',
-  'The number and size of the removed contents.',
-  z.object({ removed: z.int(), bytes }),
-)
+/** The result of a garbage collection. */
+export type GcResult = Inferred<typeof gcResult>
+export const gcResult = answer('GcResult', 'The number and size of the removed contents.', {
+  /** Contents removed. */
+  removed: z.int(),
+  bytes,
+})
 
-export const verifyResult: z.ZodType<VerifyResult> = named<VerifyResult>()(
-  'VerifyResult',
-  'The result of a verification.',
-  z.object({ chunks: z.int(), bad: z.array(z.int()).describe('chunks that were dropped; a get fetches them again') }),
-)
+/** The result of a verification. */
+export type VerifyResult = Inferred<typeof verifyResult>
+export const verifyResult = answer('VerifyResult', 'The result of a verification.', {
+  chunks: z.int(),
+  /** Indexes of chunks whose bytes don't have their hash; they were dropped, and a get fetches them again. */
+  bad: z.array(z.int()).describe('chunks that were dropped; a get fetches them again'),
+})
 
-export const done: z.ZodType<Done> = named<Done>()('Done', 'It is done.', z.object({ isDone: z.literal(true) }))
+/** The answer of a route that changes something and has no result. */
+export type Done = Inferred<typeof done>
+export const done = answer('Done', 'It is done.', { isDone: z.literal(true) })
 
-export const health: z.ZodType<Health> = named<Health>()('Health', 'The process answers.', z.object({ status: z.literal('ok') }))
+export const health = answer('Health', 'The process answers.', { status: z.literal('ok') })
 
-export const rates: z.ZodType<Rates> = named<Rates>()(
-  'Rates',
-  'How much the node may send and take, bytes per second; 0 is no limit.',
-  z.object({ upload: z.number(), download: z.number() }),
-)
+/** How much the node may send to and take from peers and sources, bytes per second; 0 is no limit. */
+export type Rates = Inferred<typeof rates>
+export const rates = answer('Rates', 'How much the node may send and take, bytes per second; 0 is no limit.', {
+  upload: z.number(),
+  download: z.number(),
+})
 
-export const ratesChange: z.ZodType<RatesChange> = named<RatesChange>()(
+/** New rates, each written as for its option: `20mbit`, `10MB`, `0`. */
+export type RatesChange = Inferred<typeof ratesChange>
+export const ratesChange = request(
   'RatesChange',
   'Rates as their options take them, such as 20mbit, 10MB or 0; an absent one stays unchanged.',
-  z.strictObject({ upload: optional(text), download: optional(text) }),
+  { upload: optional(text), download: optional(text) },
 )
 
-export const supportData: z.ZodType<SupportData> = named<SupportData>()(
-  'SupportData',
-  'The configuration and the log of a node, without secrets.',
-  z.object({ config: text.describe('YAML'), log: z.array(text).describe('the last lines, oldest first') }),
-)
+/** The parts of `polycast support` that only the running agent has. Both are free of secrets. */
+export type SupportData = Inferred<typeof supportData>
+export const supportData = answer('SupportData', 'The configuration and the log of a node, without secrets.', {
+  config: text.describe('YAML'),
+  log: z.array(text).describe('the last lines, oldest first'),
+})
 
-export const readiness: z.ZodType<Readiness> = named<Readiness>()(
-  'Readiness',
-  'Whether the node takes orders.',
-  z.object({ status: z.enum(['ready', 'not-ready']), reason: optional(text) }),
-)
+export type Readiness = Inferred<typeof readiness>
+export const readiness = answer('Readiness', 'Whether the node takes orders.', {
+  status: z.enum(['ready', 'not-ready']),
+  /** Why the node is not ready. */
+  reason: optional(text),
+})

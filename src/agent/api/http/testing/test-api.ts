@@ -17,7 +17,7 @@ import { MockRegistry } from '../../../images/distribution/testing/mock-registry
 import { testOffice } from '../../../security/trust/testing/test-office.ts'
 import type { TrustOffice } from '../../../security/trust/trust-office.ts'
 import { openapiReference } from '../openapi.ts'
-import type { Rates } from '../api.ts'
+import type { Rates } from '../schemas/schemas.ts'
 import { testLive } from '../../../live/chains/testing/test-live.ts'
 import { startHttpServer } from '../api-server.ts'
 import type { HttpServer } from '../api-server.ts'

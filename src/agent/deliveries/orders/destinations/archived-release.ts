@@ -2,26 +2,14 @@
 import { posix } from 'node:path'
 import { z } from 'zod'
 import { entryOf } from '../../../../core/delivery/destination/release-entry.ts'
-import type { ReleaseEntry } from '../../../../core/delivery/destination/release-entry.ts'
 import { bytes, hex, nodeName, time } from '../../../cluster/calls/call-fields.ts'
 import { deliveryId, fileAttributes, placing, steps } from '../delivery-messages.ts'
 import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
 import { wantedPath } from '../receiving/destination.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 /** The fields of an order that an undo repeats. */
 type Settings = Pick<OrderRecord, 'name' | 'createDirectories' | 'isTree' | 'attributes' | 'placing' | 'steps' | 'totalBytes' | 'leftOut'>
-
-export interface ArchivedRelease extends ReleaseEntry {
-  /** The destination, with the content's name appended where the order left that out. */
-  readonly dest: string
-  readonly createdAt: number
-  readonly origin?: string | undefined
-  readonly orderedBy?: string
-  readonly hasEnded: boolean
-  readonly doneCount: number
-  readonly batches?: { readonly batch: string; readonly maxFailed: string } | undefined
-  readonly settings: Settings
-}
 
 /** The entries of one destination, oldest first. */
 export type History = readonly ArchivedRelease[]
@@ -29,10 +17,18 @@ export type History = readonly ArchivedRelease[]
 const optional = z.exactOptional
 const text = z.string().max(64 * 1024)
 
-export const archivedRelease: z.ZodType<ArchivedRelease> = z.object({
+export type ArchivedRelease = Inferred<typeof archivedRelease>
+export const archivedRelease = z.object({
   ...{ id: deliveryId, rank: time, selector: text, contentId: hex.optional(), undoes: deliveryId.optional() },
   ...{ verdict: z.enum(['running', 'good', 'failed', 'halted']), isComplete: z.boolean(), isStanding: z.boolean() },
-  ...{ dest: text, createdAt: time, origin: nodeName.optional(), hasEnded: z.boolean(), doneCount: bytes },
+  ...{
+    /** The destination, with the content's name appended where the order left that out. */
+    dest: text,
+    createdAt: time,
+    origin: nodeName.optional(),
+    hasEnded: z.boolean(),
+    doneCount: bytes,
+  },
   orderedBy: optional(text),
   batches: z.object({ batch: text, maxFailed: text }).optional(),
   settings: z.object({

@@ -1,41 +1,56 @@
-/** The releases of a destination as the HTTP API and the CLI describe them. */
-import type { Verdict } from '../../../../core/delivery/destination/release-entry.ts'
+/** The releases of a destination as the HTTP API and the CLI describe them. Clients import only the types. */
+import { z } from 'zod'
+import { answer } from '../../../base/named-objects.ts'
+import type { Inferred } from '../../../base/inferred.ts'
+
+const optional = z.exactOptional
+const text = z.string()
 
 /** One step of the history. Deliveries of the content that was already on top belong to the same step. */
-export interface ReleaseInfo {
-  /** The first delivery of the step. */
-  id: string
-  /** The later deliveries of the same content. */
-  repeats: string[]
-  contentId?: string
-  name: string
-  selector: string
-  createdAt: number
-  origin?: string
-  /** `undone`: it was good, and an undo has taken it back. */
-  state: Verdict | 'undone'
-  /** Some members are to run it. */
-  isDesired: boolean
-  /** Members that come later get it. */
-  isStanding: boolean
-}
+export type ReleaseInfo = Inferred<typeof releaseInfo>
+const releaseInfo = answer(
+  'Release',
+  'One step in the history of a destination. Sending the content that is already on top adds no step.',
+  {
+    id: text.describe('the first delivery of the step'),
+    repeats: z.array(text).describe('the later deliveries of the same content'),
+    contentId: optional(text),
+    name: text,
+    selector: text,
+    createdAt: z.number().describe('milliseconds since 1970'),
+    origin: optional(text),
+    /** `undone`: it was good, and an undo has taken it back. */
+    state: z
+      .enum(['running', 'good', 'failed', 'halted', 'undone'])
+      .describe('an undo returns only to a good one, unless it names another'),
+    isDesired: z.boolean().describe('some members are to run it'),
+    isStanding: z.boolean().describe('members that come later get it'),
+  },
+)
 
 /** The release that one member runs. */
-export interface MemberRelease {
-  name: string
+export type MemberRelease = Inferred<typeof memberRelease>
+const memberRelease = answer('MemberRelease', 'The release that one member runs, by its own answer.', {
+  name: text,
   /** `desired`: it runs the release that it should. `other`: another one. `none`: it has no release. `unknown`: it did not say. */
-  state: 'desired' | 'other' | 'none' | 'unknown'
-  contentId?: string
-  desiredContentId?: string
-  path?: string
+  state: z.enum(['desired', 'other', 'none', 'unknown']),
+  contentId: optional(text),
+  desiredContentId: optional(text),
+  path: optional(text.describe('the folder that `current` leads to')),
   /** Why it did not say. */
-  reason?: string
-}
+  reason: optional(text.describe('why the state is unknown')),
+})
 
-export interface DestinationInfo {
-  dest: string
-  /** Oldest first. */
-  releases: ReleaseInfo[]
+export type DestinationInfo = Inferred<typeof destinationInfo>
+const destinationInfo = answer('Destination', 'A destination of releases.', {
+  dest: text,
+  releases: z.array(releaseInfo).describe('oldest first'),
   /** Left out of a list of all destinations. */
-  members?: MemberRelease[]
-}
+  members: optional(z.array(memberRelease).describe('only if `dest` was asked for')),
+})
+
+/** `GET /v1/releases`. */
+export type DestinationList = Inferred<typeof destinationList>
+export const destinationList = answer('DestinationList', 'Destinations of releases.', {
+  destinations: z.array(destinationInfo),
+})

@@ -30,7 +30,7 @@ export function releasesOf(history: History, wanted: ReadonlySet<string | undefi
   return infos
 }
 
-function infoOf(line: History, group: History): ReleaseInfo {
+function infoOf(line: History, group: History): { -readonly [Key in keyof ReleaseInfo]: ReleaseInfo[Key] } {
   const { id, contentId, createdAt, origin, settings } = line[0]!
   const last = line.at(-1)!
   const step = stepsOf(group).find((one) => one.includes(last))

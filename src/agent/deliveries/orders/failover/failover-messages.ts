@@ -1,52 +1,41 @@
 /** The calls by which any node shows and steers a delivery that another one drives (docs/specs/17-records.md §8). */
 import { z } from 'zod'
-import type { Command } from '../../../../core/delivery/leadership/leadership-types.ts'
 import type { OrderValidity } from '../../../security/access/order-guard.ts'
-import type { OrderSignature } from '../../../security/access/signed-order.ts'
 import { bytes, nodeName, nothing, time } from '../../../cluster/calls/call-fields.ts'
 import type { DeliveryMember } from '../delivery-info.ts'
 import { MEMBER_STATES } from '../delivery-info.ts'
 import { deliveryId, orderSignature, receipt } from '../delivery-messages.ts'
 import type { ShownOrder } from '../ledger/ledger-records.ts'
 import { shownOrder } from './order-records.ts'
-import { nodeCall, type NodeCall } from '../../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../../cluster/calls/node-call.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 /** How new one node's copy of a delivery is. */
-export interface Listed {
-  readonly id: string
-  readonly term: number
+export type Listed = Inferred<typeof listed>
+const listed = z.object({
+  id: deliveryId,
+  term: bytes,
   /** The node that drives it. */
-  readonly by: string
+  by: z.string().max(255),
   /** `orderStamp` is the stamp of the order's own record. `stamp` is the highest among all records of the subject. */
-  readonly orderStamp: number
-  readonly stamp: number
-  readonly isRunning: boolean
-}
-
-const listed = z.object({ id: deliveryId, term: bytes, by: z.string().max(255), orderStamp: bytes, stamp: bytes, isRunning: z.boolean() })
+  orderStamp: bytes,
+  stamp: bytes,
+  isRunning: z.boolean(),
+})
 
 /** `deliveries.show`: returns as many of these deliveries as fit into an answer. The first one's members up to `after` are left out. */
-export interface ShowParams {
-  readonly ids: readonly string[]
-  readonly after?: string
-}
-const showParams: z.ZodType<ShowParams> = z.object({ ids: z.array(deliveryId).max(1000), after: z.exactOptional(nodeName) })
+export type ShowParams = Inferred<typeof showParams>
+const showParams = z.object({ ids: z.array(deliveryId).max(1000), after: z.exactOptional(nodeName) })
 
 /** A delivery as one node knows it. */
 export interface Shown {
   readonly order: Omit<ShownOrder, 'members'>
   /** Sorted by name. */
-  readonly members: DeliveryMember[]
+  readonly members: readonly DeliveryMember[]
   readonly sentBytes: number
   readonly notice?: string
   /** Earlier versions leave it out. */
   readonly validity?: OrderValidity
-}
-export interface ShowResult {
-  /** One for each id that was looked at; null for an unknown one. */
-  readonly shown: (Shown | null)[]
-  /** The last one has more members. */
-  readonly isCut: boolean
 }
 const member: z.ZodType<DeliveryMember> = z.object({
   name: nodeName,
@@ -56,6 +45,13 @@ const member: z.ZodType<DeliveryMember> = z.object({
 })
 const sentence = z.string().max(8192)
 const validity = z.object({ validUntil: z.exactOptional(time), lapse: z.exactOptional(sentence) })
+
+export interface ShowResult {
+  /** One for each id that was looked at; null for an unknown one. */
+  readonly shown: readonly (Shown | null)[]
+  /** The last one has more members. */
+  readonly isCut: boolean
+}
 const showResult: z.ZodType<ShowResult> = z.object({
   shown: z.array(
     z
@@ -72,50 +68,37 @@ const showResult: z.ZodType<ShowResult> = z.object({
 })
 
 /** `delivery.command`: an operator's command to the coordinator. With `mayTakeOver` a replica first makes itself the coordinator. */
-export interface CommandParams {
-  readonly id: string
-  readonly command: Command
-  readonly mayTakeOver: boolean
-  /** In a secured cluster. */
-  readonly signed?: OrderSignature
-}
-const commandParams: z.ZodType<CommandParams> = z.object({
+export type CommandParams = Inferred<typeof commandParams>
+const commandParams = z.object({
   id: deliveryId,
   command: z.enum(['cancel', 'pause', 'resume', 'force']),
   mayTakeOver: z.boolean(),
+  /** In a secured cluster. */
   signed: z.exactOptional(orderSignature),
 })
 
 /** `node.api`: where the called node's HTTP API listens. The host is that of the member, so that no node can name another machine. */
-export interface ApiPlace {
-  readonly port: number
-  readonly isTls: boolean
+export type ApiPlace = Inferred<typeof apiResult>
+const apiResult = z.object({
+  port: z.int().min(1).max(65_535),
+  isTls: z.boolean(),
   /** `member` for the member's own address, or a loopback address that only its machine can reach. */
-  readonly host: string
-}
-const apiResult: z.ZodType<ApiPlace> = z.object({ port: z.int().min(1).max(65_535), isTls: z.boolean(), host: z.string().max(64) })
+  host: z.string().max(64),
+})
 
 const idParams = z.object({ id: deliveryId })
 
 /** Whether the called node coordinates a delivery, or has done so to its end. */
-export const DELIVERY_DRIVES: NodeCall<{ id: string; isBelowFloor?: boolean }, { drives: boolean }> = nodeCall(
+export const DELIVERY_DRIVES = nodeCall(
   'delivery.drives',
   z.object({ id: deliveryId, isBelowFloor: z.exactOptional(z.boolean()) }),
   z.object({ drives: z.boolean() }),
 )
 /** The running and the last deliveries of which the called node has a copy; with `id` that one alone. */
-export const DELIVERIES_INDEX: NodeCall<{ id?: string }, readonly Listed[]> = nodeCall(
-  'deliveries.index',
-  z.object({ id: z.exactOptional(deliveryId) }),
-  z.array(listed),
-)
-export const DELIVERIES_SHOW: NodeCall<ShowParams, ShowResult> = nodeCall('deliveries.show', showParams, showResult)
-export const DELIVERY_COMMAND: NodeCall<CommandParams, unknown> = nodeCall('delivery.command', commandParams, nothing)
-export const NODE_API: NodeCall<unknown, ApiPlace> = nodeCall('node.api', nothing, apiResult)
+export const DELIVERIES_INDEX = nodeCall('deliveries.index', z.object({ id: z.exactOptional(deliveryId) }), z.array(listed))
+export const DELIVERIES_SHOW = nodeCall('deliveries.show', showParams, showResult)
+export const DELIVERY_COMMAND = nodeCall('delivery.command', commandParams, nothing)
+export const NODE_API = nodeCall('node.api', nothing, apiResult)
 /** Locks an id at a replica, unless another node has the lock. */
-export const DELIVERY_LOCK: NodeCall<{ id: string }, { isGranted: boolean }> = nodeCall(
-  'delivery.lock',
-  idParams,
-  z.object({ isGranted: z.boolean() }),
-)
-export const DELIVERY_UNLOCK: NodeCall<{ id: string }, unknown> = nodeCall('delivery.unlock', idParams, nothing)
+export const DELIVERY_LOCK = nodeCall('delivery.lock', idParams, z.object({ isGranted: z.boolean() }))
+export const DELIVERY_UNLOCK = nodeCall('delivery.unlock', idParams, nothing)

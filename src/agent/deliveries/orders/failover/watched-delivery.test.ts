@@ -7,7 +7,7 @@ import { WatchedDelivery } from './watched-delivery.ts'
 
 test('a receipt is told once, although a new coordinator lacks it for a moment', async () => {
   const shown = (state: string, receipt?: Partial<Receipt>): DeliveryInfo =>
-    ({ id: 'd', state, members: [{ name: 'a', state: 'receiving', haveBytes: 0, receipt }] }) as DeliveryInfo
+    ({ id: 'd', state, members: [{ name: 'a', state: 'receiving', haveBytes: 0, receipt }] }) as unknown as DeliveryInfo
   const polls = [shown('running', { status: 'done', at: 1 }), shown('running'), shown('done', { status: 'done', at: 2 })]
   const clock = new ManualClock()
   const parts = { clock, closing: new AbortController().signal, here: () => undefined, show: () => Promise.resolve(polls.shift()) }

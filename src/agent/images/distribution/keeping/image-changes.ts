@@ -7,16 +7,17 @@ import { z } from 'zod'
 import { asPolycastError, fail, serialiseError } from '../../../base/errors.ts'
 import { bytes } from '../../../cluster/calls/call-fields.ts'
 import { isUnknownCall } from '../../../cluster/calls/member-calls.ts'
-import { nodeCall, type NodeCall } from '../../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { orderSignature } from '../../../deliveries/orders/delivery-messages.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
-import type { OrderSignature, OrderWords } from '../../../security/access/signed-order.ts'
-import { IMAGE_ACTIONS, type ImageAction, type ImageChange, type ImageChangeOrder, type ImageReceipt } from '../image-info.ts'
+import type { OrderWords } from '../../../security/access/signed-order.ts'
+import { IMAGE_ACTIONS, type ImageChange, type ImageChangeOrder, type ImageReceipt } from '../image-info.ts'
 import { membersOf } from '../preheat/image-pulls.ts'
 import { formatImage, parseImage, type ImageName } from '../reference.ts'
 import { StoredImages, type Changed, type StoredImagesParts } from './stored-images.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 interface Parts extends StoredImagesParts, Pick<Node, 'calls'> {
   readonly guard?: OrderGuard | undefined
@@ -24,24 +25,21 @@ interface Parts extends StoredImagesParts, Pick<Node, 'calls'> {
   readonly defaultHost: string
 }
 
-interface ChangeParams {
-  readonly action: ImageAction
-  /** The full name. */
-  readonly image: string
-  readonly force: boolean
-  readonly signed?: OrderSignature
-}
-
 /** Members that are asked at the same time. */
 const MAX_AT_ONCE = 64
 const CALL_OPTIONS = { timeoutMs: 60_000 }
 
 const text = z.string().max(1024)
-export const IMAGES_CHANGE: NodeCall<ChangeParams, Changed> = nodeCall(
-  'images.change',
-  z.object({ action: z.enum(IMAGE_ACTIONS), image: text, force: z.boolean(), signed: z.exactOptional(orderSignature) }),
-  z.object({ digests: z.array(text), bytes }),
-)
+
+type ChangeParams = Inferred<typeof changeParams>
+const changeParams = z.object({
+  action: z.enum(IMAGE_ACTIONS),
+  /** The full name. */
+  image: text,
+  force: z.boolean(),
+  signed: z.exactOptional(orderSignature),
+})
+export const IMAGES_CHANGE = nodeCall('images.change', changeParams, z.object({ digests: z.array(text), bytes }))
 
 export class ImageChanges {
   readonly #parts: Parts

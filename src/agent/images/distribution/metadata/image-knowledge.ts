@@ -7,7 +7,7 @@
 import { remember } from '../../../base/remember.ts'
 import { readManifest, type Descriptor, type OciManifest } from '../oci-manifest.ts'
 import { AccessKnowledge, type AccessRecord } from './access-knowledge.ts'
-import type { ImageOrigins } from '../image-info.ts'
+import type { ImageOrigins } from '../image-schemas.ts'
 
 /** The origin of the bytes that a client gets. */
 export type BlobOrigin = keyof ImageOrigins

@@ -2,14 +2,12 @@
 import { z } from 'zod'
 import { errorBody, hex, nothing } from '../../../cluster/calls/call-fields.ts'
 import { cancelResult, orderSignature, receipt, toldLead } from '../../../deliveries/orders/delivery-messages.ts'
-import type { Receipt } from '../../../deliveries/orders/delivery-info.ts'
 import { MAX_SHARED_CHARACTERS } from '../registry/registry-response.ts'
 import { isDigest, isRepositoryName, isTag, registryHost } from '../reference.ts'
-import type { CancelParams, CancelResult, OfferParams } from '../../../deliveries/orders/delivery-messages.ts'
-import type { OrderedImage } from '../../../deliveries/orders/image-kind.ts'
-import { nodeCall, type NodeCall } from '../../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { ToldLogin } from '../resolving/known-logins.ts'
 import type { EncodedManifest } from '../metadata/image-knowledge.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 /** The parts of an image that a coordinator gives to its receivers. */
 export interface Gifts {
@@ -27,31 +25,6 @@ export interface Gifts {
   readonly login?: ToldLogin
 }
 
-/** `images.bring`: the offer of a pull. A repeat asks for the progress. Version 0.2 omits `lead`, `attempt` and `remainingMs`. */
-export type BringParams = OrderedImage &
-  Gifts &
-  Pick<OfferParams, 'id' | 'progressMs' | 'lead' | 'remainingMs' | 'signed'> & { readonly attempt?: number }
-
-/** `images.standing`: a receiver's progress, or its receipt for an attempt. */
-export interface StandingParams {
-  readonly id: string
-  readonly attempt?: number
-  readonly standing: Standing
-}
-
-/** `images.leave`: the cancel of a pull. Version 0.2 sends only the id. */
-export type LeaveParams = Pick<CancelParams, 'id'> & Partial<CancelParams>
-
-/** A node's progress with such an order: the answer to `images.bring`, and the content of `images.standing`. */
-export interface Standing {
-  readonly haveBytes: number
-  readonly totalBytes: number
-  /** The digests of private manifests and blobs that the node could not get from any member. */
-  readonly lacks: readonly string[]
-  /** Set once the node's part has ended. */
-  readonly receipt?: Receipt
-}
-
 /** The most missing digests in one message. A node asks for only a few at once. */
 export const MAX_LACKS = 64
 
@@ -61,7 +34,9 @@ const text = z.string().max(4096)
 const bytes = z.int().min(0)
 const milliseconds = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
 
-const bringParams: z.ZodType<BringParams> = z.object({
+/** `images.bring`: the offer of a pull. A repeat asks for the progress. Version 0.2 omits `lead`, `attempt` and `remainingMs`. */
+export type BringParams = Inferred<typeof bringParams>
+const bringParams = z.object({
   id,
   repository: z.object({ host: z.string().refine((host) => registryHost(host) === host), name: z.string().refine(isRepositoryName) }),
   tag: z.exactOptional(z.string().refine(isTag)),
@@ -84,17 +59,26 @@ const bringParams: z.ZodType<BringParams> = z.object({
   signed: z.exactOptional(orderSignature),
 })
 
-const standing: z.ZodType<Standing> = z.object({
+/** A node's progress with such an order: the answer to `images.bring`, and the content of `images.standing`. */
+export type Standing = Inferred<typeof standing>
+const standing = z.object({
   haveBytes: bytes,
   totalBytes: bytes,
+  /** The digests of private manifests and blobs that the node could not get from any member. */
   lacks: z.array(digest).max(MAX_LACKS),
+  /** Set once the node's part has ended. */
   receipt: z.exactOptional(receipt),
 })
 
-const standingParams: z.ZodType<StandingParams> = z.object({ id, attempt: z.exactOptional(bytes), standing })
-const leaveParams: z.ZodType<LeaveParams> = z.object({ id, error: z.exactOptional(errorBody), lead: z.exactOptional(toldLead) })
+/** `images.standing`: a receiver's progress, or its receipt for an attempt. */
+export type StandingParams = Inferred<typeof standingParams>
+const standingParams = z.object({ id, attempt: z.exactOptional(bytes), standing })
+
+/** `images.leave`: the cancel of a pull. Version 0.2 sends only the id. */
+export type LeaveParams = Inferred<typeof leaveParams>
+const leaveParams = z.object({ id, error: z.exactOptional(errorBody), lead: z.exactOptional(toldLead) })
 
 // The calls.
-export const IMAGES_BRING: NodeCall<BringParams, Standing> = nodeCall('images.bring', bringParams, standing)
-export const IMAGES_STANDING: NodeCall<StandingParams, unknown> = nodeCall('images.standing', standingParams, nothing)
-export const IMAGES_LEAVE: NodeCall<LeaveParams, CancelResult> = nodeCall('images.leave', leaveParams, cancelResult)
+export const IMAGES_BRING = nodeCall('images.bring', bringParams, standing)
+export const IMAGES_STANDING = nodeCall('images.standing', standingParams, nothing)
+export const IMAGES_LEAVE = nodeCall('images.leave', leaveParams, cancelResult)

@@ -11,9 +11,10 @@ import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { Coordinators } from '../../../transfer/contents/read-once/coordinators.ts'
 import { registryResponse, type RegistryResponse } from '../registry/registry-response.ts'
 import { QueryCoordinator, type Turn } from './query-coordinator.ts'
-import { nodeCall, type NodeCall } from '../../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import type { Node } from '../../../cluster/node/node.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 /** The cache of a read coordinator, which contributes to the answers. */
 export interface QueryCache {
@@ -35,18 +36,14 @@ const LEASE_EXPIRED = 'it has not answered another node for 10 s'
 
 const askParams = z.object({ key: z.string().min(1).max(1024) })
 const askResult: z.ZodType<Turn<RegistryResponse>> = z.union([z.object({ answer: registryResponse }), z.object({ errand: z.int() })])
+
+type TellParams = Inferred<typeof tellParams>
 const tellParams = askParams.extend({ errand: z.int(), answer: z.exactOptional(registryResponse) })
 
-interface TellParams {
-  readonly key: string
-  readonly errand: number
-  readonly answer?: RegistryResponse
-}
-
 /** Asks the coordinator of a question. */
-export const IMAGES_ASK: NodeCall<{ key: string }, Turn<RegistryResponse>> = nodeCall('images.ask', askParams, askResult)
+export const IMAGES_ASK = nodeCall('images.ask', askParams, askResult)
 /** Reports a registry's answer to the coordinator. */
-export const IMAGES_TELL: NodeCall<TellParams, RegistryResponse | null> = nodeCall('images.tell', tellParams, registryResponse.nullable())
+export const IMAGES_TELL = nodeCall('images.tell', tellParams, registryResponse.nullable())
 
 export class SharedQueries {
   readonly #calls: Calls

@@ -3,10 +3,9 @@
  * like all calls (content-messages.ts). None carries a credential: a node reads a registry with the credential of its own client.
  */
 import { z } from 'zod'
-import type { Ticket } from '../../data-plane/data-plane.ts'
-import type { ErrorBody } from '../../../base/errors.ts'
 import { bytes, errorBody, hex, nodeName, ticket } from '../../../cluster/calls/call-fields.ts'
-import { nodeCall, type NodeCall } from '../../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../../cluster/calls/node-call.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 const digest = z.string().regex(/^(?:(?:sha256|blake3):[0-9a-f]{64}|sha512:[0-9a-f]{128})$/)
 
@@ -21,37 +20,27 @@ export const ASK_WAIT_MS = 5_000
 export const STATUS_WAIT_MS = 30_000
 
 /** The ticket of a blob. That of a private one has a `lock` in place of its pass and header (locked-ticket.ts). */
-export interface BlobTicket extends Ticket {
-  readonly lock?: string
-}
-const blobTicket: z.ZodType<BlobTicket> = z.intersection(ticket, z.object({ lock: z.exactOptional(z.base64().max(1024 * 1024)) }))
+export type BlobTicket = Inferred<typeof blobTicket>
+const blobTicket = z.intersection(ticket, z.object({ lock: z.exactOptional(z.base64().max(1024 * 1024)) }))
 
 /** The place of a blob: the node that has it whole, or the node that reads it from its registry. */
-export type BlobLocation =
-  | { readonly at: 'whole'; readonly contentId: string; readonly totalBytes: number; readonly holder: string }
-  | { readonly at: 'reader'; readonly reader: string }
-const location: z.ZodType<BlobLocation> = z.discriminatedUnion('at', [
+export type BlobLocation = Inferred<typeof location>
+const location = z.discriminatedUnion('at', [
   z.object({ at: z.literal('whole'), contentId: hex, totalBytes: bytes, holder: nodeName }),
   z.object({ at: z.literal('reader'), reader: nodeName }),
 ])
 
 /** `blob.ask`: asks a coordinator where to get a blob. The coordinator makes one of the callers the reader. */
-export interface AskParams {
-  readonly digest: string
-  /** The caller has a registry to read it from. */
-  readonly mayRead: boolean
-  /** The swarm and provider of the last answer, from which the caller can no longer get the blob. */
-  readonly lost?: { readonly swarmId: string; readonly giver: string }
-  /** The caller was the reader, and failed. */
-  readonly failed?: ErrorBody
-  /** The caller was chosen as the reader, but learned that the blob is at this place. */
-  readonly instead?: BlobLocation
-}
-export const askParams: z.ZodType<AskParams> = z.object({
+export type AskParams = Inferred<typeof askParams>
+export const askParams = z.object({
   digest,
+  /** The caller has a registry to read it from. */
   mayRead: z.boolean(),
+  /** The swarm and provider of the last answer, from which the caller can no longer get the blob. */
   lost: z.exactOptional(z.object({ swarmId: hex, giver: nodeName })),
+  /** The caller was the reader, and failed. */
   failed: z.exactOptional(errorBody),
+  /** The caller was chosen as the reader, but learned that the blob is at this place. */
   instead: z.exactOptional(location),
 })
 
@@ -65,12 +54,8 @@ export interface BlobOffer {
 }
 
 /** `read`: the caller is the reader. `wait`: ask again. `none`: nobody has the blob. */
-export type AskResult =
-  | BlobOffer
-  | { readonly state: 'read'; readonly gone?: string | undefined }
-  | { readonly state: 'wait' }
-  | { readonly state: 'none'; readonly error?: ErrorBody | undefined }
-export const askResult: z.ZodType<AskResult> = z.discriminatedUnion('state', [
+export type AskResult = Inferred<typeof askResult>
+export const askResult = z.discriminatedUnion('state', [
   z.object({
     state: z.literal('come'),
     ticket: blobTicket,
@@ -84,27 +69,22 @@ export const askResult: z.ZodType<AskResult> = z.discriminatedUnion('state', [
 ])
 
 /** `blob.begin`: tells the other coordinators that the caller is about to read a blob from its registry. They may know a better place. */
-export interface BeginParams {
-  readonly digest: string
+export type BeginParams = Inferred<typeof beginParams>
+export const beginParams = z.object({
+  digest,
   /** A content that had these bytes, and that nobody has any more. */
-  readonly gone?: string | undefined
-}
-export const beginParams: z.ZodType<BeginParams> = z.object({ digest, gone: hex.optional() })
-export interface BeginResult {
-  readonly instead?: BlobLocation
-}
-export const beginResult: z.ZodType<BeginResult> = z.object({ instead: z.exactOptional(location) })
+  gone: hex.optional(),
+})
+
+export type BeginResult = Inferred<typeof beginResult>
+export const beginResult = z.object({ instead: z.exactOptional(location) })
 
 /**
  * `blob.standing`: asks a node for its state of a blob. It answers when the state differs from `known`, or after `waitMs`. Steps
  * from `wanted` on to `chosen` and `opening` do not count.
  */
-export interface StatusParams {
-  readonly digest: string
-  readonly known: BlobStatus['state']
-  readonly waitMs: number
-}
-export const statusParams: z.ZodType<StatusParams> = z.object({
+export type StatusParams = Inferred<typeof statusParams>
+export const statusParams = z.object({
   digest,
   known: z.enum(['none', 'wanted', 'chosen', 'opening', 'reading', 'whole', 'failed']),
   waitMs: z.number().min(0).max(60_000),
@@ -119,12 +99,8 @@ export const statusParams: z.ZodType<StatusParams> = z.object({
  *  - `whole`: the node has it. In a secured cluster the answer has a ticket, because no blob is given by its content id there.
  *  - `failed`: the reading failed a short while ago.
  */
-export type BlobStatus =
-  | { readonly state: 'none' | 'wanted' | 'chosen' | 'opening' }
-  | { readonly state: 'reading'; readonly ticket: BlobTicket; readonly totalBytes?: number | undefined }
-  | { readonly state: 'whole'; readonly contentId: string; readonly totalBytes: number; readonly ticket?: BlobTicket | undefined }
-  | { readonly state: 'failed'; readonly error: ErrorBody }
-export const statusResult: z.ZodType<BlobStatus> = z.discriminatedUnion('state', [
+export type BlobStatus = Inferred<typeof statusResult>
+export const statusResult = z.discriminatedUnion('state', [
   z.object({ state: z.enum(['none', 'wanted', 'chosen', 'opening']) }),
   z.object({ state: z.literal('reading'), ticket: blobTicket, totalBytes: bytes.optional() }),
   z.object({ state: z.literal('whole'), contentId: hex, totalBytes: bytes, ticket: blobTicket.optional() }),
@@ -132,22 +108,16 @@ export const statusResult: z.ZodType<BlobStatus> = z.discriminatedUnion('state',
 ])
 
 /** `blob.difference`: asks a node for the difference between a blob and one of the caller's older builds. */
-export interface DifferenceParams {
-  readonly digest: string
-  /** Digests of older builds, the likeliest first. */
-  readonly older: readonly string[]
-  /** On the wire: the rest of `older`. */
-  readonly more?: readonly string[]
-  /** Hold the answer until the difference has begun, or turns out to be impossible. */
-  readonly mayWait?: boolean
-  /** In a secured cluster: proofs that the caller has the keys of these blobs, by digest. */
-  readonly proofs?: Readonly<Record<string, string>>
-}
-export const differenceParams: z.ZodType<DifferenceParams> = z.object({
+export type DifferenceParams = Inferred<typeof differenceParams>
+export const differenceParams = z.object({
   digest,
+  /** Digests of older builds, the likeliest first. */
   older: z.array(digest).max(MAX_FIRST_OLDER),
+  /** On the wire: the rest of `older`. */
   more: z.exactOptional(z.array(digest).max(MAX_OLDER - MAX_FIRST_OLDER)),
+  /** Hold the answer until the difference has begun, or turns out to be impossible. */
   mayWait: z.exactOptional(z.boolean()),
+  /** In a secured cluster: proofs that the caller has the keys of these blobs, by digest. */
   proofs: z.exactOptional(z.record(digest, z.string().max(64))),
 })
 
@@ -163,16 +133,14 @@ export function joinOlder({ older, more = [], ...params }: DifferenceParams): Di
 }
 
 /** `making`: the difference has no bytes yet. */
-export type DifferenceResult =
-  | { readonly state: 'come'; readonly older: string; readonly ticket: Ticket }
-  | { readonly state: 'making' | 'none' }
-export const differenceResult: z.ZodType<DifferenceResult> = z.discriminatedUnion('state', [
+export type DifferenceResult = Inferred<typeof differenceResult>
+export const differenceResult = z.discriminatedUnion('state', [
   z.object({ state: z.literal('come'), older: digest, ticket }),
   z.object({ state: z.enum(['making', 'none']) }),
 ])
 
 // The calls.
-export const BLOB_ASK: NodeCall<AskParams, AskResult> = nodeCall('blob.ask', askParams, askResult)
-export const BLOB_BEGIN: NodeCall<BeginParams, BeginResult> = nodeCall('blob.begin', beginParams, beginResult)
-export const BLOB_STANDING: NodeCall<StatusParams, BlobStatus> = nodeCall('blob.standing', statusParams, statusResult)
-export const BLOB_DIFFERENCE: NodeCall<DifferenceParams, DifferenceResult> = nodeCall('blob.difference', differenceParams, differenceResult)
+export const BLOB_ASK = nodeCall('blob.ask', askParams, askResult)
+export const BLOB_BEGIN = nodeCall('blob.begin', beginParams, beginResult)
+export const BLOB_STANDING = nodeCall('blob.standing', statusParams, statusResult)
+export const BLOB_DIFFERENCE = nodeCall('blob.difference', differenceParams, differenceResult)

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { hex } from '../../../cluster/calls/call-fields.ts'
 import { MAX_SIGNED_KEYS, type Signatures } from '../../sources/s3/signature.ts'
 import type { SignParams } from './s3-settings.ts'
-import { nodeCall, type NodeCall } from '../../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../../cluster/calls/node-call.ts'
 
 const text = z.string().max(8192)
 const signParams: z.ZodType<SignParams> = z.object({
@@ -27,4 +27,4 @@ const signResult: z.ZodType<Signatures> = z.object({
 })
 
 // The calls.
-export const S3_SIGN: NodeCall<SignParams, Signatures> = nodeCall('s3.sign', signParams, signResult)
+export const S3_SIGN = nodeCall('s3.sign', signParams, signResult)

@@ -23,7 +23,7 @@ export interface S3Parts extends Pick<Node, 'calls' | 'isSecured' | 'closing'> {
 /** `s3.sign`: signatures for objects below the prefix of a grant or, without `keys`, for one page of its listing. */
 export interface SignParams {
   grant: string
-  keys?: string[]
+  keys?: readonly string[]
   token?: string
   /** The store has refused the first signatures. The signer may have other keys by now. */
   isRenewal?: boolean

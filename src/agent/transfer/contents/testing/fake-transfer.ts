@@ -120,7 +120,7 @@ export class FakeTransfer implements Transfer {
     )
   }
 
-  #report(content: Content, receivedBytes: number, reusedBytes: number, trackers: string[]): void {
+  #report(content: Content, receivedBytes: number, reusedBytes: number, trackers: readonly string[]): void {
     const haveBytes = Math.min(content.have.size * PIECE_BYTES, content.bytes.length)
     const isSyncing = content.isSealed && this.#node.cluster.synced !== undefined
     for (const listener of this.#listeners)

@@ -12,36 +12,30 @@ import { slowHash } from '../../../base/keys/slow-hash.ts'
 import { remember } from '../../../base/remember.ts'
 import { bytes, hex, rules } from '../../../cluster/calls/call-fields.ts'
 import type { Node } from '../../../cluster/node/node.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 /** The content that a source gave when it was last read. */
-export interface SourceRecord {
-  readonly contentId: string
-  readonly totalBytes: number
-  readonly name: string
-  /** The source's own version, if it names one. */
-  readonly version?: string
-  /** The source gave it without headers or a signature, and without rules. */
-  readonly isOpen: boolean
-  /** The rules with which a prefix gave it without a signature. `isOpen` is false then, because version 0.2 would drop them. */
-  readonly openWith?: readonly string[]
-}
-const sourceRecord: z.ZodType<SourceRecord> = z.object({
+export type SourceRecord = Inferred<typeof sourceRecord>
+const sourceRecord = z.object({
   contentId: hex,
   totalBytes: bytes,
   name: z.string().max(4096),
+  /** The source's own version, if it names one. */
   version: z.exactOptional(z.string().max(4096)),
+  /** The source gave it without headers or a signature, and without rules. */
   isOpen: z.boolean(),
+  /** The rules with which a prefix gave it without a signature. `isOpen` is false then, because version 0.2 would drop them. */
   openWith: z.exactOptional(rules),
 })
 
 /** The readings of a source that have not come to their end. */
-export interface Unfinished {
+export type Unfinished = Inferred<typeof unfinishedRecord>
+const unfinishedRecord = z.object({
   /** The source's version, of which all their bytes are. */
-  readonly version: string
+  version: z.string().max(4096),
   /** The growing ids of their contents, the latest first. */
-  readonly parts: readonly string[]
-}
-const unfinishedRecord: z.ZodType<Unfinished> = z.object({ version: z.string().max(4096), parts: z.array(hex).max(16) })
+  parts: z.array(hex).max(16),
+})
 
 /** The records of one source. */
 export interface RecordedSource {
