@@ -647,7 +647,7 @@ class RunningAgent implements Agent {
         deliveries,
         s3: contents.s3,
         catalog: {
-          node: { ...node, holdings: contents.holdings },
+          node: { ...node, pins: contents.pins },
           clock: systemClock,
           decisions: this.#decisions,
           lacksSeedRole: () => this.#access !== undefined && !gossip.self.isSeed,

@@ -9,7 +9,7 @@ import type { Node } from '../../cluster/node/node.ts'
 import type { Contents } from '../../transfer/contents/contents.ts'
 
 export interface CatalogParts {
-  readonly node: Pick<Node, 'records' | 'calls' | 'time'> & Pick<Contents, 'holdings'>
+  readonly node: Pick<Node, 'records' | 'calls' | 'time'> & Pick<Contents, 'pins'>
   readonly clock: Clock
   /** Where the names are in etcd. */
   readonly decisions: Decisions | undefined

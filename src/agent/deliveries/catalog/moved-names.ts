@@ -51,7 +51,7 @@ export class Names {
     const expected = checkedCondition(order.if)
     const id = await this.resolve(order.content)
     if (!isContentId(id)) throw fail('usage', { reason: `"${id.slice(0, 100)}" is neither a content id nor name:NAME.` })
-    const { known } = await this.#parts.node.holdings.findWhole(id.toLowerCase(), signal)
+    const { known } = await this.#parts.node.pins.findWhole(id.toLowerCase(), signal)
     return this.#change(name, known.contentId, expected)
   }
 

@@ -26,7 +26,7 @@ import { Inbounds } from './receiving/inbound.ts'
 import { Payloads } from './payloads.ts'
 import { Ranks } from './ranks.ts'
 import type { DeliveryObserver, MulticastReach } from './sending/outbound.ts'
-import { Supplies } from './sending/supply.ts'
+import { TicketSupplier } from './sending/ticket-supplier.ts'
 import { SupplyRates } from './sending/supply-rates.ts'
 import type { Transfers } from '../../transfer/contents/transfers.ts'
 import { Orders } from './sending/orders.ts'
@@ -101,15 +101,15 @@ export class Deliveries {
 
   private constructor(node: Node, contents: Contents, ledger: Ledger, options: DeliveriesOptions) {
     const { dataDirectory, dataPlane, calls, records, clock, time, log, closing } = node
-    const { transfers, s3, publications, openings, acquisitions } = contents
+    const { transfers, s3, publisher, locator, fetcher } = contents
     const callTimeoutMs = options.callTimeoutMs ?? DEFAULT_CALL_TIMEOUT_MS
     const destRoots = options.destRoots ?? [join(dataDirectory, 'files')]
     this.#ledger = ledger
     this.#node = node
     this.#transfers = transfers
-    this.payloads = new Payloads({ ...node, publications, acquisitions, callTimeoutMs }, join(dataDirectory, 'payloads'))
-    const supplies = new Supplies({ calls, time, publications, openings, s3 })
-    this.#gets = new Gets({ dataPlane, ledger, clock, time, log, publications, acquisitions })
+    this.payloads = new Payloads({ ...node, publisher, fetcher, callTimeoutMs }, join(dataDirectory, 'payloads'))
+    const ticketSupplier = new TicketSupplier({ calls, time, publisher, locator, s3 })
+    this.#gets = new Gets({ dataPlane, ledger, clock, time, log, publisher, fetcher })
     const ranks = new Ranks({ ...node, ledger })
     this.inbounds = new Inbounds({
       ranks,
@@ -130,9 +130,9 @@ export class Deliveries {
     })
     this.#rates = new SupplyRates({ dataPlane, calls, clock, log, callTimeoutMs })
     const { guard, decisions, apiPlace, graceMs = DEFAULT_GRACE_MS, timeoutMs = 0 } = options
-    const common = { dataPlane, ledger, calls, clock, time, log, guard, supplies, ranks, closing }
+    const common = { dataPlane, ledger, calls, clock, time, log, guard, ticketSupplier, ranks, closing }
     const outbounds = new Outbounds({
-      ...{ ...common, publications, transfers, records, decisions, apiPlace, graceMs, callTimeoutMs },
+      ...{ ...common, publisher, transfers, records, decisions, apiPlace, graceMs, callTimeoutMs },
       rates: this.#rates,
       joined: node.joined,
       images: options.images,
@@ -148,7 +148,7 @@ export class Deliveries {
       orders: () => this.cluster.orders(),
       inUseHere: (params) => this.inbounds.releaseInUse(params),
     })
-    this.orders = new Orders({ ...common, publications, outbounds, destinations: this.destinations, dataDirectory, timeoutMs })
+    this.orders = new Orders({ ...common, publisher, outbounds, destinations: this.destinations, dataDirectory, timeoutMs })
   }
 
   /** Registers the calls of deliveries. The node answers them only after `resume`. */

@@ -180,8 +180,8 @@ export type NoticeParams = Inferred<typeof noticeParams>
 const noticeParams = z.object({ id: deliveryId, name: z.string().max(4096), dest: path })
 
 /** A receiver's state in a delivery: the result of `delivery.offer` and `delivery.ask`. */
-export type StandingResult = Inferred<typeof standingResult>
-const standingResult = z.discriminatedUnion('state', [
+export type ReceiverStateResult = Inferred<typeof receiverStateResult>
+const receiverStateResult = z.discriminatedUnion('state', [
   z.object({ state: z.literal('running'), tookOver: z.exactOptional(deliveryId) }),
   z.object({ state: z.literal('unknown') }),
   z.object({ state: z.literal('ended'), receipt }),
@@ -243,11 +243,11 @@ const timeParams = z.object({ time: z.exactOptional(time) })
 export const ORDERS_TIME = nodeCall('orders.time', timeParams, timeParams)
 export const RELEASE_IN_USE = nodeCall('release.in-use', z.object({ dest: path }), releaseInUse)
 export const DELIVERY_NOTICE = nodeCall('delivery.notice', noticeParams, nothing)
-export const DELIVERY_OFFER = nodeCall('delivery.offer', offerParams, standingResult)
-export const DELIVERY_PLACE = nodeCall('delivery.place', offerParams, standingResult)
-export const DELIVERY_ROLL = nodeCall('delivery.roll', offerParams, standingResult)
-export const DELIVERY_GUARD = nodeCall('delivery.guard', offerParams, standingResult)
-export const DELIVERY_ASK = nodeCall('delivery.ask', askParams, standingResult)
+export const DELIVERY_OFFER = nodeCall('delivery.offer', offerParams, receiverStateResult)
+export const DELIVERY_PLACE = nodeCall('delivery.place', offerParams, receiverStateResult)
+export const DELIVERY_ROLL = nodeCall('delivery.roll', offerParams, receiverStateResult)
+export const DELIVERY_GUARD = nodeCall('delivery.guard', offerParams, receiverStateResult)
+export const DELIVERY_ASK = nodeCall('delivery.ask', askParams, receiverStateResult)
 export const DELIVERY_CONFIRM = nodeCall('delivery.confirm', askParams, confirmResult)
 export const DELIVERY_READY = nodeCall('delivery.ready', readyParams, readyResult)
 export const DELIVERY_RECEIPT = nodeCall('delivery.receipt', receiptParams, nothing)

@@ -7,7 +7,7 @@ import { bytes, time } from '../../cluster/calls/call-fields.ts'
 import type { Receipt } from './delivery-info.ts'
 import type { Callee } from '../../cluster/calls/member-calls.ts'
 import type { CallOptions, TransferProgress } from '../../transfer/data-plane/data-plane.ts'
-import type { CancelParams, CancelResult, OfferParams, ReceiptParams, StandingResult } from './delivery-messages.ts'
+import type { CancelParams, CancelResult, OfferParams, ReceiptParams, ReceiverStateResult } from './delivery-messages.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
 const text = z.string().max(4096)
@@ -49,7 +49,7 @@ export interface ReceivedPull {
 
 /** A pull has calls of its own in place of `delivery.offer`, `delivery.cancel` and `delivery.receipt`, because version 0.2 knows those. */
 export interface ImageKind {
-  offer(to: Callee, params: OfferParams & { image: OrderedImage }, options: CallOptions): Promise<StandingResult>
+  offer(to: Callee, params: OfferParams & { image: OrderedImage }, options: CallOptions): Promise<ReceiverStateResult>
   cancel(to: Callee, params: CancelParams, options: CallOptions): Promise<CancelResult>
   receipt(to: Callee, params: ReceiptParams, options: CallOptions): Promise<unknown>
   /** Fetches the image into this node's store. */

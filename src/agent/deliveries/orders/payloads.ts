@@ -11,11 +11,11 @@ import { z } from 'zod'
 import type { DataPlane } from '../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, fail } from '../../base/errors.ts'
 import { fromErrno } from '../../base/errno.ts'
-import type { Acquired, Acquisitions } from '../../transfer/contents/acquisitions.ts'
+import type { Acquired, ContentFetcher } from '../../transfer/contents/content-fetcher.ts'
 import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { nothing } from '../../cluster/calls/call-fields.ts'
-import type { Publications } from '../../transfer/contents/publications.ts'
+import type { ContentPublisher } from '../../transfer/contents/content-publisher.ts'
 import type { Backoff } from '../../../core/lib/backoff.ts'
 import { AGAIN, retry } from '../../base/retry.ts'
 import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
@@ -49,8 +49,8 @@ const NAME = 'event payload'
 
 interface Parts extends Pick<Node, 'calls' | 'clock' | 'log' | 'closing'> {
   readonly dataPlane: Pick<DataPlane, 'read'>
-  readonly publications: Publications
-  readonly acquisitions: Acquisitions
+  readonly publisher: ContentPublisher
+  readonly fetcher: ContentFetcher
   readonly callTimeoutMs: number
 }
 
@@ -77,16 +77,16 @@ export class Payloads {
 
   /** Makes a payload a content that others can fetch. Errors: data-dir-unusable, no-space, quota-exceeded. */
   async share(payload: Uint8Array): Promise<Reference> {
-    const { calls, publications } = this.#parts
+    const { calls, publisher } = this.#parts
     const path = join(this.#directory, randomBytes(8).toString('hex'))
     try {
       await this.#write(async (directory) => {
         await mkdir(directory, { recursive: true, mode: 0o700 })
         await writeFile(path, payload, { mode: 0o600, flag: 'wx' })
       })
-      const publication = await publications.passing(path, NAME)
+      const publication = await publisher.passing(path, NAME)
       const { contentId, totalBytes } = await publication.sealed
-      const { trackers, pass } = publications.ticket({ swarmId: contentId, name: NAME })
+      const { trackers, pass } = publisher.ticket({ swarmId: contentId, name: NAME })
       return { contentId, bytes: totalBytes, node: calls.selfName, trackers, ...(pass === undefined ? {} : { pass }) }
     } finally {
       await rm(path, { force: true })
@@ -134,9 +134,12 @@ export class Payloads {
   }
 
   /** Fetches from the sharing node while it lives, and otherwise by the content's id. */
-  async #acquire({ contentId, bytes, node, trackers, pass }: Reference, options: Parameters<Acquisitions['opened']>[1]): Promise<Acquired> {
-    const { acquisitions, calls } = this.#parts
-    const byId = (): Promise<Acquired> => acquisitions.acquire({ kind: 'id', id: contentId }, options)
+  async #acquire(
+    { contentId, bytes, node, trackers, pass }: Reference,
+    options: Parameters<ContentFetcher['opened']>[1],
+  ): Promise<Acquired> {
+    const { fetcher, calls } = this.#parts
+    const byId = (): Promise<Acquired> => fetcher.acquire({ kind: 'id', id: contentId }, options)
     const member = calls.member(node)
     if (node === calls.selfName || (member !== undefined && !isLive(member))) return byId()
     const gone = new AbortController()
@@ -150,7 +153,7 @@ export class Payloads {
       publication: undefined,
     }
     try {
-      return await acquisitions.opened(opened, { ...options, signal: AbortSignal.any([options.signal, gone.signal]) })
+      return await fetcher.opened(opened, { ...options, signal: AbortSignal.any([options.signal, gone.signal]) })
     } catch (error) {
       if (!gone.signal.aborted || options.signal.aborted) throw error
       return await byId()

@@ -83,9 +83,9 @@ export class LargeFiles {
     if (!download.mayStore)
       this.#passes(exchange, { code: 'no-space', message: "the disk has no room for both the agent's copy and the client's" })
     let isPassed = false
-    const reopen = async (isPast: boolean): Promise<ReadableBlob & Pick<ArrivingBlob, 'isVerified'>> => {
+    const reopen = async (shouldBypassStore: boolean): Promise<ReadableBlob & Pick<ArrivingBlob, 'isVerified'>> => {
       const open = start > MAX_NEAR_BYTES ? () => this.#openIfArrived(exchange, file, start) : () => this.#openInCluster(exchange, file)
-      const blob = isPast || !download.mayStore ? undefined : await open()
+      const blob = shouldBypassStore || !download.mayStore ? undefined : await open()
       isPassed = blob === undefined
       return blob ?? readDirectly(this.#sourceOf(exchange), file)
     }

@@ -1,20 +1,20 @@
 /** Connects the parts that bring contents to this node and give them to others. */
 import { join } from 'node:path'
 import type { Node } from '../../cluster/node/node.ts'
-import { Acquisitions } from './acquisitions.ts'
+import { ContentFetcher } from './content-fetcher.ts'
 import { BlobRegister } from './blobs/blob-register.ts'
 import { BlobService } from './blobs/blob-service.ts'
-import { Holdings } from './holdings.ts'
+import { ContentPins } from './content-pins.ts'
 import type { HubRepositories } from './hub/hub-repositories.ts'
 import type { KnownContents } from './known-contents.ts'
-import { Openings, type MayHave } from './openings.ts'
-import { Publications } from './publications.ts'
+import { ContentLocator, type MayHave } from './content-locator.ts'
+import { ContentPublisher } from './content-publisher.ts'
 import type { S3Settings } from './s3/s3-settings.ts'
 import { S3Sources } from './s3/s3-sources.ts'
 import { SourceRecords } from './urls/source-records.ts'
 import { Transfers } from './transfers.ts'
 import { UrlParts } from './urls/url-parts.ts'
-import { UrlReadings } from './urls/url-readings.ts'
+import { UrlResolver } from './urls/url-resolver.ts'
 
 export interface ContentsOptions {
   readonly known: KnownContents
@@ -27,13 +27,13 @@ export interface ContentsOptions {
 export class Contents {
   readonly transfers: Transfers
   readonly s3: S3Sources
-  readonly publications: Publications
-  readonly readings: UrlReadings
-  readonly openings: Openings
-  readonly acquisitions: Acquisitions
+  readonly publisher: ContentPublisher
+  readonly urlResolver: UrlResolver
+  readonly locator: ContentLocator
+  readonly fetcher: ContentFetcher
   /** Blobs by digest, as container registries name them. */
   readonly blobs: BlobService
-  readonly holdings: Holdings
+  readonly pins: ContentPins
 
   private constructor(node: Node, { known, mayHave, s3: settings }: ContentsOptions, register: BlobRegister) {
     const transfers = (this.transfers = new Transfers(node.dataPlane))
@@ -41,15 +41,15 @@ export class Contents {
     let loaded: Promise<HubRepositories> | undefined
     const hubs = (): Promise<HubRepositories> =>
       (loaded ??= import('./hub/hub-repositories.ts').then(({ HubRepositories }) => new HubRepositories({ ...node, http: settings?.http })))
-    const publications = (this.publications = new Publications({ ...node, known, hubs, prefixes: () => s3.prefixes() }))
+    const publisher = (this.publisher = new ContentPublisher({ ...node, known, hubs, prefixes: () => s3.prefixes() }))
     const sources = new SourceRecords(node)
-    const urlParts = new UrlParts({ ...node, publications, records: sources })
-    const readings = new UrlReadings({ ...node, publications, known, records: sources, urlParts, mustProve: node.isSecured })
-    this.readings = readings
-    const openings = (this.openings = new Openings({ ...node, publications, readings, transfers, mayHave }))
-    const acquisitions = (this.acquisitions = new Acquisitions({ ...node, publications, readings, openings, s3, transfers }))
-    this.blobs = new BlobService({ ...node, known, register, publications, openings, transfers })
-    this.holdings = new Holdings({ ...node, publications, openings, acquisitions, mayHave })
+    const urlParts = new UrlParts({ ...node, publisher, records: sources })
+    const urlResolver = new UrlResolver({ ...node, publisher, known, records: sources, urlParts, mustProve: node.isSecured })
+    this.urlResolver = urlResolver
+    const locator = (this.locator = new ContentLocator({ ...node, publisher, urlResolver, transfers, mayHave }))
+    const fetcher = (this.fetcher = new ContentFetcher({ ...node, publisher, urlResolver, locator, s3, transfers }))
+    this.blobs = new BlobService({ ...node, known, register, publisher, locator, transfers })
+    this.pins = new ContentPins({ ...node, publisher, locator, fetcher, mayHave })
   }
 
   /** Errors: data-dir-unusable, no-space. */

@@ -1,15 +1,15 @@
 /** Finds the provider of a source's content, for gets and deliveries alike. To get the next one, a caller names those that have failed. */
 import { fail } from '../../base/errors.ts'
 import type { Node } from '../../cluster/node/node.ts'
-import { openedHere, type Opened, type Openings } from './openings.ts'
-import type { PathOptions, Publications } from './publications.ts'
+import { openedHere, type Opened, type ContentLocator } from './content-locator.ts'
+import type { PathOptions, ContentPublisher } from './content-publisher.ts'
 import type { S3Sources } from './s3/s3-sources.ts'
 import { isHub, type SourceName, type UrlSource } from './source-name.ts'
-import type { Freshness } from './urls/url-readings.ts'
+import type { Freshness } from './urls/url-resolver.ts'
 
 export interface ProviderParts extends Pick<Node, 'time'> {
-  readonly publications: Publications
-  readonly openings: Openings
+  readonly publisher: ContentPublisher
+  readonly locator: ContentLocator
   readonly s3: S3Sources
 }
 
@@ -27,18 +27,18 @@ export interface ProviderOptions extends Omit<PathOptions, 'isFresh'> {
 
 /** `source` of the result is a URL as its reader knows it. Errors: path-…, source-…, object-…, hub-…, content-not-found, cancelled. */
 export async function findProvider(
-  { time, publications, openings, s3 }: ProviderParts,
+  { time, publisher, locator, s3 }: ProviderParts,
   source: SourceName,
   options: ProviderOptions,
 ): Promise<Opened & { readonly source?: UrlSource }> {
   const { avoid = new Set<string>(), signal, choice, placing } = options
   const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
-  if (source.kind === 'path') return openedHere(await publications.path(source.path, { ...options, isFresh: freshness.isFresh }))
+  if (source.kind === 'path') return openedHere(await publisher.path(source.path, { ...options, isFresh: freshness.isFresh }))
   if (source.kind === 'url' && isHub(source.url))
-    return (await import('./hub/hub-opening.ts')).openHub(source, openings, { ...freshness, avoid, signal, choice })
-  if (source.kind === 'url') return s3.open(source, openings, { ...freshness, avoid, signal, choice, hasTimes: placing?.times === true })
-  const here = await publications.held(source.id)
-  const opened = here === undefined ? await openings.id(source.id, { ...options, avoid }) : openedHere(here)
+    return (await import('./hub/hub-opening.ts')).openHub(source, locator, { ...freshness, avoid, signal, choice })
+  if (source.kind === 'url') return s3.open(source, locator, { ...freshness, avoid, signal, choice, hasTimes: placing?.times === true })
+  const here = await publisher.held(source.id)
+  const opened = here === undefined ? await locator.id(source.id, { ...options, avoid }) : openedHere(here)
   if (opened === undefined) throw fail('content-not-found', { id: source.id, where: 'on any live member' })
   return opened
 }

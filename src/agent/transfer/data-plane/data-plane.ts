@@ -318,7 +318,7 @@ export interface DataPlane extends ContentOperations {
   readonly swarmPort: number
   /**
    * Reads a path or URL into the store while others may fetch it. Every call reads its source. Orders for one URL share a reading
-   * one level up, in `UrlReadings`, which knows how fresh each order needs the content to be.
+   * one level up, in `UrlResolver`, which knows how fresh each order needs the content to be.
    */
   publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent>
   /** Like `publish` for a URL or a directory, but returns undefined if that still has the version `held`. The source is asked only once. */

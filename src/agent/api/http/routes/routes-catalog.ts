@@ -99,7 +99,7 @@ export const CATALOG_ROUTES: readonly Route[] = [
     body: copiesOrder,
     responses: { 200: json('The requested number of replicas have pinned it.', copies) },
     errors: ['content-not-found', 'content-ambiguous', 'too-few-copies', 'seed-needed'],
-    handle: async (request) => ok(await request.parts.catalog.node.holdings.pin(pinnedId(request), request.body.copies, request.closed)),
+    handle: async (request) => ok(await request.parts.catalog.node.pins.pin(pinnedId(request), request.body.copies, request.closed)),
   }),
   route({
     ...COPIES,
@@ -109,7 +109,7 @@ export const CATALOG_ROUTES: readonly Route[] = [
     summary: 'Let all live replicas evict a content again',
     responses: { 200: json('None of them has it pinned.', copies) },
     errors: ['content-not-found', 'content-ambiguous', 'keepers-unreachable', 'seed-needed'],
-    handle: async (request) => ok(await request.parts.catalog.node.holdings.unpin(pinnedId(request), request.closed)),
+    handle: async (request) => ok(await request.parts.catalog.node.pins.unpin(pinnedId(request), request.closed)),
   }),
   route({
     ...SHARED,

@@ -17,8 +17,8 @@ import type { ClusterDeliveries } from '../failover/cluster-deliveries.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import { stepsOf } from '../rolling/steps.ts'
 import type { StepWishes } from '../rolling/steps.ts'
-import { NO_SUPPLY } from '../sending/supply.ts'
-import type { Supplies, Supply } from '../sending/supply.ts'
+import { NO_SUPPLY } from '../sending/ticket-supplier.ts'
+import type { TicketSupplier, Supply } from '../sending/ticket-supplier.ts'
 import type { ArchivedRelease } from './archived-release.ts'
 import type { Destinations } from './destinations.ts'
 
@@ -37,7 +37,7 @@ export interface UndoParts {
   readonly clock: Clock
   readonly cluster: ClusterDeliveries
   readonly destinations: Destinations
-  readonly supplies: Supplies
+  readonly ticketSupplier: TicketSupplier
   readonly guard?: OrderGuard | undefined
 }
 
@@ -153,8 +153,8 @@ function courseOf({ undone, target }: Planned, order: UndoOrder): ReturnType<typ
 }
 
 /** Without a provider the undo still works for the members that have the folder. */
-async function providerOf({ calls, supplies }: UndoParts, id: string, signal: AbortSignal): Promise<Supply> {
-  return supplies.open({ kind: 'id', id }, { isWhole: true, isForSource: calls.self.isSeed, signal }).catch((error: unknown) => {
+async function providerOf({ calls, ticketSupplier }: UndoParts, id: string, signal: AbortSignal): Promise<Supply> {
+  return ticketSupplier.open({ kind: 'id', id }, { isWhole: true, isForSource: calls.self.isSeed, signal }).catch((error: unknown) => {
     if (isPolycastError(error, 'content-not-found') || isPolycastError(error, 'content-incomplete')) return NO_SUPPLY
     throw error
   })

@@ -8,14 +8,14 @@ import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastEr
 import { errnoOf, fromErrno } from '../../../base/errno.ts'
 import { Standstill } from '../../../base/time/standstill.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
-import type { Acquired, Acquisitions } from '../../../transfer/contents/acquisitions.ts'
+import type { Acquired, ContentFetcher } from '../../../transfer/contents/content-fetcher.ts'
 import type { ServiceLog } from '../../../cluster/calls/member-calls.ts'
 import type { GetRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { GetEvent, GetInfo, GetResult } from '../delivery-info.ts'
 import { digestOfBytes } from '../../../transfer/contents/digest.ts'
 import type { Digest } from '../../../transfer/contents/digest.ts'
-import type { Publications } from '../../../transfer/contents/publications.ts'
+import type { ContentPublisher } from '../../../transfer/contents/content-publisher.ts'
 import { loggable } from '../../../transfer/contents/source-name.ts'
 import type { SourceName } from '../../../transfer/contents/source-name.ts'
 import type { SteadyTime } from '../../../base/time/steady-time.ts'
@@ -30,8 +30,8 @@ export interface GetParts {
   readonly clock: Clock
   readonly time: SteadyTime
   readonly log: ServiceLog
-  readonly publications: Publications
-  readonly acquisitions: Acquisitions
+  readonly publisher: ContentPublisher
+  readonly fetcher: ContentFetcher
 }
 
 /** A get under way. */
@@ -50,7 +50,7 @@ export class RunningGet implements Get {
   /** When it was ordered, by the steady time. */
   readonly #since: number
   #progress: TransferProgress = { haveBytes: 0, totalBytes: undefined, receivedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 0 }
-  /** Aborts when the content of the last acquisition is no longer needed. */
+  /** Aborts when the content of the last fetch is no longer needed. */
   #keeping = new AbortController()
   #arrivingId: string | undefined
   #isInterrupted = false
@@ -221,9 +221,9 @@ export class RunningGet implements Get {
   async #acquireChecked(): Promise<Acquired> {
     const digest = this.#digest
     if (digest === undefined) return this.#acquire(this.#record.isFresh)
-    const { ledger, publications } = this.#parts
+    const { ledger, publisher } = this.#parts
     const knownId = this.#source.kind === 'url' && !this.#record.isFresh ? ledger.contentOfDigest(digest.text) : undefined
-    const known = knownId === undefined ? undefined : await publications.complete(knownId)
+    const known = knownId === undefined ? undefined : await publisher.complete(knownId)
     if (known !== undefined) return { info: known, receivedBytes: 0, reusedBytes: 0, from: 'store' }
     const acquired = await this.#acquire(this.#record.isFresh)
     const actual = await this.#digestOf(acquired, digest)
@@ -249,7 +249,7 @@ export class RunningGet implements Get {
     this.#keeping.abort()
     this.#keeping = new AbortController()
     this.#lastWork = this.#arrivingId = undefined
-    return this.#parts.acquisitions.acquire(this.#source, {
+    return this.#parts.fetcher.acquire(this.#source, {
       isFresh,
       mayBeStale: this.#record.mayBeStale === true,
       since: this.#since,

@@ -36,7 +36,7 @@ import type {
   NoticeParams,
   OfferParams,
   ReleaseInUse,
-  StandingResult,
+  ReceiverStateResult,
   WaitResult,
 } from '../delivery-messages.ts'
 import type { InboundTerms } from '../ledger/ledger-records.ts'
@@ -126,7 +126,7 @@ export class Inbounds {
   async offer(
     { id, lead, attempt, anewFrom, order, remainingMs, retryOf, ...terms }: OfferParams & Pick<InboundTerms, 'image'>,
     from: Caller,
-  ): Promise<StandingResult> {
+  ): Promise<ReceiverStateResult> {
     try {
       const offer = { id, from, lead, attempt, anewFrom, order, remainingMs, retryOf, terms }
       return await this.#request((request) => ({ type: 'offer', request, ...offer }))

@@ -5,23 +5,23 @@
 import { Readable } from 'node:stream'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import { encodeFingerprints } from '../../../../outputs/dry-run/fingerprints.ts'
-import { orCancelled } from '../../../transfer/contents/acquisitions.ts'
-import type { Publications, Sealed } from '../../../transfer/contents/publications.ts'
+import { orCancelled } from '../../../transfer/contents/content-fetcher.ts'
+import type { ContentPublisher, Sealed } from '../../../transfer/contents/content-publisher.ts'
 import type { Transfers } from '../../../transfer/contents/transfers.ts'
 import type { DataPlane } from '../../../transfer/data-plane/data-plane.ts'
 import { throwIfCancelled } from '../../../transfer/sources/cancel.ts'
-import type { Supply } from './supply.ts'
+import type { Supply } from './ticket-supplier.ts'
 
 export interface DryRunParts {
   readonly dataPlane: DataPlane
-  readonly publications: Publications
+  readonly publisher: ContentPublisher
   readonly transfers: Transfers
 }
 
 /** The supply of the fingerprints of a supply's content. Errors: those of the source and of a transfer, cancelled. */
 export async function fingerprintSupply(parts: DryRunParts, supply: Supply, signal: AbortSignal): Promise<Supply> {
-  const { dataPlane, publications } = parts
-  const ends = [dataPlane.beginDelivery(supply.ticket.swarmId, 0), publications.want(supply.ticket.swarmId)]
+  const { dataPlane, publisher } = parts
+  const ends = [dataPlane.beginDelivery(supply.ticket.swarmId, 0), publisher.want(supply.ticket.swarmId)]
   try {
     const { contentId, totalBytes } = await orCancelled(bringHere(parts, supply, ends), signal)
     const isTree = (await dataPlane.content(contentId))?.mediaType === TREE_MEDIA_TYPE
@@ -32,9 +32,9 @@ export async function fingerprintSupply(parts: DryRunParts, supply: Supply, sign
     const pieces: Uint8Array[] = []
     for await (const piece of encodeFingerprints({ totalBytes, isTree, read })) pieces.push(piece)
     const name = `dry run of ${supply.ticket.name}`.slice(0, 200)
-    const made = await publications.made(Readable.from([Buffer.concat(pieces)]), { name })
+    const made = await publisher.made(Readable.from([Buffer.concat(pieces)]), { name })
     const sealed = await made.sealed
-    const ticket = publications.ticket({ swarmId: sealed.contentId, name })
+    const ticket = publisher.ticket({ swarmId: sealed.contentId, name })
     return { ticket, isTracker: true, warnings: supply.warnings, sealed: Promise.resolve(sealed) }
   } finally {
     for (const end of ends) end()

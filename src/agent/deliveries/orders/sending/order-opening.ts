@@ -17,12 +17,12 @@ import { termsOf, wordsOf } from '../order-words.ts'
 import { wantedPath } from '../receiving/destination.ts'
 import type { DryRunParts } from './dry-run.ts'
 import { sparing } from './order-choice.ts'
-import { readingAgain, sourceOf } from './supply.ts'
-import type { Supplies, Supply } from './supply.ts'
+import { readingAgain, sourceOf } from './ticket-supplier.ts'
+import type { TicketSupplier, Supply } from './ticket-supplier.ts'
 
 export interface OpeningParts extends DryRunParts {
   readonly calls: Calls
-  readonly supplies: Supplies
+  readonly ticketSupplier: TicketSupplier
   readonly guard?: OrderGuard | undefined
   readonly standingLike: (order: OrderRecord) => Promise<string[]>
 }
@@ -41,9 +41,9 @@ interface Unrecorded {
 
 export type OpenSource = (order: OrderRecord, signal: AbortSignal, given?: Unrecorded) => Promise<Supply>
 
-/** Errors: those of `Supplies.open`; cancelled if the order needs headers or a signature that this process does not have. */
+/** Errors: those of `TicketSupplier.open`; cancelled if the order needs headers or a signature that this process does not have. */
 export async function openSource(parts: OpeningParts, order: OrderRecord, signal: AbortSignal, given?: Unrecorded): Promise<Supply> {
-  const { calls, supplies, guard } = parts
+  const { calls, ticketSupplier, guard } = parts
   const { isNamed, ...freshness } = order.opening!
   const source = given?.source ?? sourceOf(order)
   // The same path on a standby's machine is another file.
@@ -52,7 +52,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   const isDryRun = order.placing?.dryRun === true
   // A caller that watches the path gives the next order itself, so this one does not wait for a writer.
   const checked = given?.checkedAt === undefined ? undefined : { orderedAt: given.checkedAt, deadline: -Infinity }
-  const opened = await supplies.open(source, {
+  const opened = await ticketSupplier.open(source, {
     name: isNamed ? order.name : undefined,
     placing: order.placing,
     choice: order.choice,

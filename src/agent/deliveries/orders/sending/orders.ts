@@ -14,8 +14,8 @@ import { onAbort, within } from '../../../base/waiting.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
 import type { FileAttributes, Placing } from '../../../transfer/data-plane/output-request.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
-import { orCancelled } from '../../../transfer/contents/acquisitions.ts'
-import type { Publications } from '../../../transfer/contents/publications.ts'
+import { orCancelled } from '../../../transfer/contents/content-fetcher.ts'
+import type { ContentPublisher } from '../../../transfer/contents/content-publisher.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
 import { sourceText } from '../getting/get-run.ts'
@@ -38,7 +38,7 @@ import type { SourceName } from '../../../transfer/contents/source-name.ts'
 import { choiceOf, isSameChoice, isSameHubChoice, sparing } from './order-choice.ts'
 import type { ChoiceWishes } from './order-choice.ts'
 import { expectedName } from './order-opening.ts'
-import { NO_SUPPLY, type Supply } from './supply.ts'
+import { NO_SUPPLY, type Supply } from './ticket-supplier.ts'
 import type { Outbounds } from './outbounds.ts'
 import { giveNotice } from './receiver-calls.ts'
 import type { Delivery } from './outbounds.ts'
@@ -92,8 +92,8 @@ export interface SendOrder extends StepWishes, ChoiceWishes {
 /** The part of a placing that a client chooses. The rest follows from other fields of its order. */
 export type OrderedPlacing = Omit<Placing, 'spare' | 'dryRun' | 'isUnprivileged'>
 
-interface Parts extends Pick<OutboundParts, 'ledger' | 'calls' | 'clock' | 'time' | 'guard' | 'dataPlane' | 'supplies' | 'closing'> {
-  readonly publications: Pick<Publications, 'ordered'>
+interface Parts extends Pick<OutboundParts, 'ledger' | 'calls' | 'clock' | 'time' | 'guard' | 'dataPlane' | 'ticketSupplier' | 'closing'> {
+  readonly publisher: Pick<ContentPublisher, 'ordered'>
   readonly ranks: Ranks
   readonly outbounds: Outbounds
   readonly destinations: Destinations
@@ -154,7 +154,7 @@ export class Orders {
     const delivery = this.#send({ ...order, id }, { abort, isKept, ageMs, signer }).finally(() => {
       unlisten()
       this.#opening.delete(id)
-      this.#parts.publications.ordered(order.source)
+      this.#parts.publisher.ordered(order.source)
     })
     // An order that was refused leaves its source alone.
     delivery.catch(() => abort.abort())

@@ -23,7 +23,7 @@ import { explainDelivery } from './delivery-waits.ts'
 import { Followers } from './followers.ts'
 import { callReceiver } from './receiver-calls.ts'
 import type { ReceiverCallParts } from './receiver-calls.ts'
-import type { Supply } from './supply.ts'
+import type { Supply } from './ticket-supplier.ts'
 import { SupplyLine } from './supply-line.ts'
 import type { SupplyLineParts } from './supply-line.ts'
 

@@ -20,7 +20,7 @@ import { Outbound } from './outbound.ts'
 import type { OutboundParts } from './outbound.ts'
 import { infoOf } from '../receivers.ts'
 import type { SourceName } from '../../../transfer/contents/source-name.ts'
-import type { Supply } from './supply.ts'
+import type { Supply } from './ticket-supplier.ts'
 import type { ConfirmResult, ReadyResult, ReceiptParams } from '../delivery-messages.ts'
 
 /** A delivery under way or ended. */

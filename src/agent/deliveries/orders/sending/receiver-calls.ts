@@ -22,7 +22,7 @@ import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { termsOf, wordsOf } from '../order-words.ts'
 import type { Ranks } from '../ranks.ts'
-import type { Supply } from './supply.ts'
+import type { Supply } from './ticket-supplier.ts'
 import type { SupplyLine } from './supply-line.ts'
 import type { ImageKind } from '../image-kind.ts'
 

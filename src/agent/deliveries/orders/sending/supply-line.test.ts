@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SupplyLine } from './supply-line.ts'
-import type { Supply } from './supply.ts'
+import type { Supply } from './ticket-supplier.ts'
 
 type Listener = (progress: { sentBytes: number; peers: [] }) => void
 
@@ -62,7 +62,7 @@ test('a new ticket and its attempt change together, and are offered once they ar
   const parts = {
     rates: { begin: () => () => undefined },
     clock: { now: () => 0, schedule: (_ms: number, wake: () => void) => (queueMicrotask(wake), () => undefined) },
-    supplies: { renew: () => Promise.resolve(supplyOf('bb')) },
+    ticketSupplier: { renew: () => Promise.resolve(supplyOf('bb')) },
     ledger: {
       record: ({ attempt }: { attempt: number }) => {
         order.attempt = attempt

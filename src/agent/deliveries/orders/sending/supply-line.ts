@@ -9,16 +9,16 @@ import type { Node } from '../../../cluster/node/node.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
-import type { Sealed } from '../../../transfer/contents/publications.ts'
+import type { Sealed } from '../../../transfer/contents/content-publisher.ts'
 import type { SourceName } from '../../../transfer/contents/source-name.ts'
 import type { OpenSource } from './order-opening.ts'
-import type { Supplies, Supply } from './supply.ts'
+import type { TicketSupplier, Supply } from './ticket-supplier.ts'
 import type { SupplyRates } from './supply-rates.ts'
-import { isRefusal } from '../../../transfer/contents/urls/url-readings.ts'
+import { isRefusal } from '../../../transfer/contents/urls/url-resolver.ts'
 
 export interface SupplyLineParts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log'> {
   readonly ledger: Ledger
-  readonly supplies: Supplies
+  readonly ticketSupplier: TicketSupplier
   readonly rates: SupplyRates
   /** Opens the source of an order that was recorded before that answered. */
   readonly openSource: OpenSource
@@ -184,7 +184,7 @@ export class SupplyLine {
     const { order, signal } = this.#delivery
     try {
       const supply = await (order.opening === undefined
-        ? this.#parts.supplies.reopen(order, signal)
+        ? this.#parts.ticketSupplier.reopen(order, signal)
         : this.#parts.openSource(order, signal))
       if (signal.aborted) return
       const isSame = supply.ticket.swarmId === order.ticket.swarmId && supply.ticket.trackers.join() === order.ticket.trackers.join()
@@ -289,7 +289,7 @@ export class SupplyLine {
     // The supply is still being opened, and will then be offered to all.
     if (before === undefined) return
     if (delayMs > 0) await pause(this.#parts.clock, delayMs, signal)
-    const supply = await this.#parts.supplies.renew(order, before, source, signal)
+    const supply = await this.#parts.ticketSupplier.renew(order, before, source, signal)
     if (signal.aborted) return
     await this.#replace(supply, order.attempt + 1)
   }

@@ -12,7 +12,7 @@ import type { Node } from '../../../cluster/node/node.ts'
 import { CONTENT_LIMIT } from '../delivery-messages.ts'
 import type { LimitParams } from '../delivery-messages.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
-import type { Supply } from './supply.ts'
+import type { Supply } from './ticket-supplier.ts'
 
 interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log'> {
   readonly callTimeoutMs: number

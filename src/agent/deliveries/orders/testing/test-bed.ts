@@ -25,7 +25,7 @@ export const KIB = 1024
 export const URL_A = 'http://127.0.0.1:9/files/a.bin'
 
 /** The deliveries of a node, with the other parts that tests use. */
-export type TestNode = Deliveries & Node & Omit<NodeServices, 'deliveries'> & Pick<Contents, 'holdings'>
+export type TestNode = Deliveries & Node & Omit<NodeServices, 'deliveries'> & Pick<Contents, 'pins'>
 
 const noImages = (): Promise<never> => Promise.reject(new Error('this node has no images'))
 
@@ -37,7 +37,7 @@ export async function openTestNode(
 ): Promise<TestNode> {
   const place = { dataDirectory: fake.disk.directory, dataPlane: fake, membership: fake.membership, joined: Promise.resolve() }
   const { deliveries, ...services } = await openServices({ ...place, ...given }, { images: noImages, ...options })
-  return Object.assign(deliveries, services.node, { ...services, holdings: services.contents.holdings })
+  return Object.assign(deliveries, services.node, { ...services, pins: services.contents.pins })
 }
 
 /** A cluster with a delivery service on each node, cleaned up at the end of the test. */

@@ -12,7 +12,7 @@ import type { ClusterDeliveries } from '../failover/cluster-deliveries.ts'
 import type { ShownOrder } from '../ledger/ledger-records.ts'
 
 export interface GatheringParts extends Pick<Node, 'calls' | 'log'> {
-  readonly contents: Pick<Contents, 'publications' | 'openings' | 'acquisitions'>
+  readonly contents: Pick<Contents, 'publisher' | 'locator' | 'fetcher'>
   readonly cluster: Pick<ClusterDeliveries, 'orders'>
 }
 
@@ -39,7 +39,7 @@ export async function gather(parts: GatheringParts, upload: Gathered, signal: Ab
   const bring = (id: string): Promise<boolean | undefined> => fetchFromMembers(parts, id, orders, upload, signal).catch(skip)
   if ((await bring(upload.contentId)) === true) return
   const previous = orders.find((order) => isEarlierVersion(parts, order, upload))?.contentId
-  if (previous !== undefined && (await parts.contents.publications.complete(previous)) === undefined && (await bring(previous)) === true)
+  if (previous !== undefined && (await parts.contents.publisher.complete(previous)) === undefined && (await bring(previous)) === true)
     await upload.reuse()
 }
 
@@ -69,9 +69,9 @@ async function fetchFromMembers(
     .map((member) => ({ member, rank: holders.has(member.name) ? 0 : member.isSeed ? 1 : isReceiver(selector, member, '') ? 2 : 3 }))
     .toSorted((a, b) => a.rank - b.rank)
   const among = ranked.slice(0, MAX_ASKED).map(({ member }) => member)
-  const opened = await contents.openings.id(id, { among, avoid: new Set(), isWhole: true, isForSource: true, signal })
+  const opened = await contents.locator.id(id, { among, avoid: new Set(), isWhole: true, isForSource: true, signal })
   if (opened?.known === undefined) return false
-  await contents.acquisitions.opened({ ...opened, known: opened.known }, { isFresh: false, signal, onProgress: () => undefined })
+  await contents.fetcher.opened({ ...opened, known: opened.known }, { isFresh: false, signal, onProgress: () => undefined })
   return true
 }
 

@@ -128,7 +128,7 @@ export class Uploads {
     return this.#serve(id, signer, async ({ contentId }) => {
       if (contentId === undefined) throw fail('bad-request', { reason: 'the upload has no manifest yet' })
       await this.#parts.intake.call('finish', id)
-      this.#parts.contents.publications.keepForOrder(contentId, IDLE_MS)
+      this.#parts.contents.publisher.keepForOrder(contentId, IDLE_MS)
       await this.#unfinished.drop(contentId)
       return contentId
     })
@@ -145,9 +145,9 @@ export class Uploads {
     const { path } = question
     if (isSecured) await refuseSecrets(dataDirectory, path)
     const choice = await choiceOf(question, { kind: 'path', path }, isTree, isSecured ? dataDirectory : undefined)
-    const { ticket, known, sealed } = await contents.publications.path(path, { choice })
-    const { contentId } = await sealed.finally(contents.publications.want(ticket.swarmId))
-    if (known === undefined && isSecured) await contents.readings.keepPrivate(contentId)
+    const { ticket, known, sealed } = await contents.publisher.path(path, { choice })
+    const { contentId } = await sealed.finally(contents.publisher.want(ticket.swarmId))
+    if (known === undefined && isSecured) await contents.urlResolver.keepPrivate(contentId)
     return contentId
   }
 
@@ -160,7 +160,7 @@ export class Uploads {
     upload.contentId = contentId
     if (!isComplete) await this.#unfinished.note(contentId)
     // Its chunks may come from private contents, so no member may fetch it before a delivery names that member.
-    if (!isComplete && isSecured) await contents.readings.keepPrivate(contentId)
+    if (!isComplete && isSecured) await contents.urlResolver.keepPrivate(contentId)
     const gathered = { ...place, contentId, totalBytes, reuse: () => intake.call('reuse', id) }
     upload.planning = gather({ ...this.#parts, cluster: deliveries.cluster }, gathered, ended.signal).then(() => intake.call('plan', id))
     upload.planning.catch(() => undefined) // The client's next request gets the error.

@@ -36,8 +36,8 @@ export async function openBlobStream(options: BlobStreamOptions, signal: AbortSi
   const first = await openPatiently(options, signal)
   if ('refusal' in first) return first
   const name = formatImage({ ...options.request.repository, digest: options.request.digest })
-  const reopen = async (isPast: boolean): Promise<ReadableBlob> => {
-    const blob = await openBlob(options, signal, isPast)
+  const reopen = async (shouldBypassStore: boolean): Promise<ReadableBlob> => {
+    const blob = await openBlob(options, signal, shouldBypassStore)
     if ('refusal' in blob) throw fail('source-forbidden', { url: name, status: blob.refusal.status })
     return blob
   }
@@ -73,10 +73,10 @@ async function openPatiently(options: BlobStreamOptions, signal: AbortSignal): P
   }
 }
 
-async function openBlob(options: BlobStreamOptions, signal: AbortSignal, isPast: boolean): Promise<ReadableBlob | Refusal> {
+async function openBlob(options: BlobStreamOptions, signal: AbortSignal, shouldBypassStore: boolean): Promise<ReadableBlob | Refusal> {
   const { orders, request, source, log } = options
   try {
-    if (!isPast) return await orders.open(request, signal)
+    if (!shouldBypassStore) return await orders.open(request, signal)
   } catch (raw) {
     const error = asPolycastError(raw)
     if (signal.aborted || OF_THE_SOURCE.has(error.code) || error.code === 'registry-failed') throw error

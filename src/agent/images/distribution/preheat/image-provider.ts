@@ -12,7 +12,7 @@ import type { Credential } from '../registry/credential.ts'
 import { MAX_SHARED_CHARACTERS } from '../registry/registry-response.ts'
 import { isOnlyInline, openListed, type ListedBlob, type ListedBlobParts } from './listed-blob.ts'
 import { unlessMissing } from './missing-parts.ts'
-import { MAX_LACKS, type Gifts } from './preheat-messages.ts'
+import { MAX_LACKS, type OfferedMetadata } from './preheat-messages.ts'
 import { wholeBlob } from './whole-blob.ts'
 
 /** An ordered image, as its origin has it. */
@@ -56,8 +56,8 @@ export class ImageProvider {
     this.failed = new Promise((resolve) => (this.#fail = resolve))
   }
 
-  /** The gifts for a member. If not all manifests fit into an offer, those that it lacks come first. */
-  told(lacks: readonly string[]): Gifts {
+  /** The metadata to offer to a member. If not all manifests fit into an offer, those that it lacks come first. */
+  told(lacks: readonly string[]): OfferedMetadata {
     let bytes = 0
     const manifests = this.#known
       .toSorted((a, b) => Number(lacks.includes(b.digest)) - Number(lacks.includes(a.digest)))
@@ -74,7 +74,7 @@ export class ImageProvider {
     }
   }
 
-  /** Whether there is a gift for a lack: a manifest, a key, or the news that a blob is inline. */
+  /** Whether there is metadata for a missing part: a manifest, a key, or the news that a blob is inline. */
   canTell(digest: string): boolean {
     return this.#keys.has(digest) || this.#inline.includes(digest) || this.#known.some((one) => one.digest === digest)
   }

@@ -10,7 +10,7 @@ import type { EncodedManifest } from '../metadata/image-knowledge.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 
 /** The parts of an image that a coordinator gives to its receivers. */
-export interface Gifts {
+export interface OfferedMetadata {
   /** The id of the route by which the origin has resolved the image. A coordinator that sends it reads the parts that members lack. */
   readonly route?: string
   /** The manifests that the coordinator has read, for nodes that lack them. */

@@ -6,7 +6,7 @@ import { fail } from '../../../base/errors.ts'
 import { isUnknownCall, type Callee } from '../../../cluster/calls/member-calls.ts'
 import type { CallOptions } from '../../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../../deliveries/orders/deliveries.ts'
-import type { OfferParams, StandingResult } from '../../../deliveries/orders/delivery-messages.ts'
+import type { OfferParams, ReceiverStateResult } from '../../../deliveries/orders/delivery-messages.ts'
 import type { OrderedImage } from '../../../deliveries/orders/image-kind.ts'
 import type { Outbound } from '../../../deliveries/orders/sending/outbound.ts'
 import type { Node } from '../../../cluster/node/node.ts'
@@ -20,7 +20,7 @@ export interface PullCoordinationParts extends ListedBlobParts, Pick<Node, 'call
 
 /** The last offer that a receiver got. */
 interface Offered {
-  /** The digests for which that offer had a gift. */
+  /** The digests for which that offer had metadata. */
   readonly told: ReadonlySet<string>
   /** The digests that the receiver has lacked last. */
   lacks: readonly string[]
@@ -67,7 +67,7 @@ export class PullCoordination {
     return this.#providers.has(id)
   }
 
-  async offer(to: Callee, offer: OfferParams & { image: OrderedImage }, options: CallOptions): Promise<StandingResult> {
+  async offer(to: Callee, offer: OfferParams & { image: OrderedImage }, options: CallOptions): Promise<ReceiverStateResult> {
     const { calls, clock, deliveries } = this.#parts
     const { id, image, lead, attempt, remainingMs, signed } = offer
     const pull = deliveries.outbounds.find(id)
@@ -78,13 +78,17 @@ export class PullCoordination {
     const repeat = (): void => pull.handle({ type: 'offer-again', member: to.name })
     const cancelRepeat = clock.schedule(Math.max(REPEAT_MS, offered.size * REPEAT_MS_PER_MEMBER), repeat)
     const lacks = offered.get(to.name)?.lacks ?? []
-    const gifts = provider?.told(lacks) ?? { manifests: [] }
-    const told = new Set([...gifts.manifests.map(({ digest }) => digest), ...Object.keys(gifts.keys ?? {}), ...(gifts.inline ?? [])])
+    const metadata = provider?.told(lacks) ?? { manifests: [] }
+    const told = new Set([
+      ...metadata.manifests.map(({ digest }) => digest),
+      ...Object.keys(metadata.keys ?? {}),
+      ...(metadata.inline ?? []),
+    ])
     this.#offered.set(pull, offered.set(to.name, { told, lacks, cancelRepeat }))
     const params = {
       ...{ id, ...image, attempt, ...(lead && { lead }), ...(signed && { signed }) },
       ...(remainingMs === undefined ? {} : { remainingMs }),
-      ...gifts,
+      ...metadata,
       ageMs: image.ageMs + (offer.order?.ageMs ?? 0),
       progressMs: Math.max(offer.progressMs, offered.size * PROGRESS_MS_PER_MEMBER),
     }

@@ -8,10 +8,10 @@ import { NO_TICKET, type CancelResult } from '../../../deliveries/orders/deliver
 import type { Receipt } from '../../../deliveries/orders/delivery-info.ts'
 import { pinnedName, type ReceivedPull } from '../../../deliveries/orders/image-kind.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import { Bringing, type BringingParts } from './bringing.ts'
-import { IMAGES_STANDING, type BringParams, type Gifts, type LeaveParams, type Standing } from './preheat-messages.ts'
+import { ImageDownload, type ImageDownloadParts } from './image-download.ts'
+import { IMAGES_STANDING, type BringParams, type OfferedMetadata, type LeaveParams, type Standing } from './preheat-messages.ts'
 
-interface Parts extends BringingParts, Pick<Node, 'calls'> {
+interface Parts extends ImageDownloadParts, Pick<Node, 'calls'> {
   readonly deliveries: Deliveries
 }
 
@@ -21,9 +21,9 @@ const TELL_TIMEOUT_MS = 20_000
 
 export class PullReception {
   readonly #parts: Parts
-  readonly #running: Map<string, Bringing> = new Map()
+  readonly #running: Map<string, ImageDownload> = new Map()
   /** By the caller's name and the pull's id. Manifests and keys are never written to the ledger. */
-  readonly #waiting: Map<string, Gifts> = new Map()
+  readonly #waiting: Map<string, OfferedMetadata> = new Map()
   #isClosed = false
 
   constructor(parts: Parts) {
@@ -44,13 +44,13 @@ export class PullReception {
         this.#waiting.delete(key)
         throw error
       })
-    const bringing = this.#running.get(id)
-    if (answer.state === 'running' && bringing === undefined) return { haveBytes: 0, totalBytes: 0, lacks: [] }
+    const download = this.#running.get(id)
+    if (answer.state === 'running' && download === undefined) return { haveBytes: 0, totalBytes: 0, lacks: [] }
     this.#waiting.delete(key)
     if (answer.state === 'ended') return endedWith(answer.receipt)
-    if (answer.state === 'unknown' || bringing === undefined) throw fail('delivery-not-found', { id })
-    bringing.give(params)
-    return bringing.standing()
+    if (answer.state === 'unknown' || download === undefined) throw fail('delivery-not-found', { id })
+    download.give(params)
+    return download.standing()
   }
 
   /** Answers `images.leave`. */
@@ -65,9 +65,9 @@ export class PullReception {
     const { id, signal } = pull
     let told = ''
     const tell = async (): Promise<void> => {
-      const standing = await bringing.standing()
+      const standing = await download.standing()
       // An offer may come from a new coordinator, which has heard nothing yet.
-      const news = JSON.stringify([bringing.offers, standing])
+      const news = JSON.stringify([download.offers, standing])
       if (news === told) return
       await calls.call(pull.coordinator(), IMAGES_STANDING, { id, standing }, { timeoutMs: TELL_TIMEOUT_MS, signal })
       told = news
@@ -79,20 +79,20 @@ export class PullReception {
       cancelTimer = clock.schedule(pull.progressMs, tellAgain)
     }
     let cancelTimer = clock.schedule(pull.progressMs, tellAgain)
-    const bringing = new Bringing(this.#parts, pull, tellNow)
+    const download = new ImageDownload(this.#parts, pull, tellNow)
     const key = `${pull.coordinator().name} ${id}`
-    bringing.give(this.#waiting.get(key) ?? { manifests: [] })
+    download.give(this.#waiting.get(key) ?? { manifests: [] })
     this.#waiting.delete(key)
-    this.#running.set(id, bringing)
+    this.#running.set(id, download)
     try {
       // Images close before deliveries do. A failure after that must not become a receipt, because the next process resumes the pull.
-      const brought = bringing.run().catch((error: unknown) => (this.#isClosed ? new Promise(() => undefined) : Promise.reject(error)))
+      const brought = download.run().catch((error: unknown) => (this.#isClosed ? new Promise(() => undefined) : Promise.reject(error)))
       await unlessAborted(brought, signal)
-      const { otherPlatform } = bringing
+      const { otherPlatform } = download
       return otherPlatform === undefined ? {} : { otherPlatform }
     } finally {
       cancelTimer()
-      if (this.#running.get(id) === bringing) this.#running.delete(id)
+      if (this.#running.get(id) === download) this.#running.delete(id)
     }
   }
 

@@ -1,5 +1,5 @@
 /** Brings a whole blob into the store, and opens it again if its transfer breaks off. */
-import { orCancelled } from '../../../transfer/contents/acquisitions.ts'
+import { orCancelled } from '../../../transfer/contents/content-fetcher.ts'
 import type { ArrivingBlob } from '../../../transfer/contents/blobs/blob-supply.ts'
 import { isOfTheSource } from '../../../transfer/contents/blobs/resuming-blob.ts'
 

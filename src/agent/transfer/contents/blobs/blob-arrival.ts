@@ -11,7 +11,7 @@ import type { TransferProgress } from '../../data-plane/data-plane.ts'
 import { asPolycastError, deserialiseError, fail, isPolycastError, serialiseError } from '../../../base/errors.ts'
 import type { ErrorBody, PolycastError } from '../../../base/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import { orCancelled } from '../acquisitions.ts'
+import { orCancelled } from '../content-fetcher.ts'
 import type { ChangeWaiters } from './change-waiters.ts'
 import { discard, keepAsBase, keepWhole, removeParts } from './blob-cleanup.ts'
 import type { BlobCalls } from './blob-calls.ts'
@@ -25,7 +25,7 @@ import type { BlobRegister } from './blob-register.ts'
 import type { ArrivingBlob, BlobOrder } from './blob-supply.ts'
 import type { KnownContents } from '../known-contents.ts'
 import type { BlobBytes, BlobHold } from './opened-blob.ts'
-import type { Publications, Sealed } from '../publications.ts'
+import type { ContentPublisher, Sealed } from '../content-publisher.ts'
 import { Rebuilding, type RebuildingParts, type WantedBlob } from './rebuilding.ts'
 import type { TransferResult, Transfers } from '../transfers.ts'
 
@@ -36,7 +36,7 @@ export interface ArrivalParts extends Pick<Node, 'dataPlane' | 'clock' | 'log' |
   /** Undefined outside of secured clusters. */
   readonly locks: BlobLocks | undefined
   readonly known: KnownContents
-  readonly publications: Publications
+  readonly publisher: ContentPublisher
   readonly readings: BlobReadings
   readonly transfers: Transfers
   readonly rebuilding: RebuildingParts
@@ -329,7 +329,7 @@ export class BlobArrival implements BlobBytes {
 
   /** Follows this node's reading of the registry, which serves the whole cluster. */
   async #follow(reading: BlobReading): Promise<Sealed> {
-    const { publications } = this.#parts
+    const { publisher } = this.#parts
     const { signal } = this.#ended
     this.isVerified = false
     void reading.verified.then(({ contentId, bytes }) => {
@@ -338,7 +338,7 @@ export class BlobArrival implements BlobBytes {
     const { ticket } = await orCancelled(reading.begun, signal)
     if (reading.isStoring) return this.#sealed(await orCancelled(reading.sealed, signal))
     // The earlier holds stay until the blob is whole, because other nodes may still give parts of the previous content.
-    this.#holds.push(publications.want(ticket.swarmId))
+    this.#holds.push(publisher.want(ticket.swarmId))
     this.totalBytes ??= reading.totalBytes
     this.#comeBy(ticket.swarmId, 'registry')
     if (this.#older.size > 0) this.#parts.reads(this.digest, [...this.#older])

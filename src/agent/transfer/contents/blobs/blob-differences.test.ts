@@ -29,7 +29,7 @@ test('a difference that finds no room leaves its thread to others, and is made w
         }
       },
     },
-    publications: {
+    publisher: {
       complete: () => Promise.resolve(undefined),
       made: async (pieces: AsyncIterable<Uint8Array>) => {
         if (!isRefusedAtOnce) for await (const _piece of pieces) if (!hasRoom) break
@@ -76,7 +76,7 @@ function provider(): { older: (names: string[], mayWait?: boolean) => Promise<st
         throw fail('difference-impossible', { reason: 'it is too long' })
       },
     },
-    publications: {
+    publisher: {
       made: (pieces: AsyncIterable<Uint8Array>) => {
         const sealed = nextTurn().then(async () => ({ contentId: (await buffer(pieces)).toString('hex') }))
         ends.push(sealed)

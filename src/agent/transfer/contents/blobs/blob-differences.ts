@@ -13,7 +13,7 @@ import { MAX_OLDER, type DifferenceParams, type DifferenceResult } from './blob-
 import { borrowedPieces, eagerPieces } from '../pieces.ts'
 import { remember } from '../../../base/remember.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import type { Publications } from '../publications.ts'
+import type { ContentPublisher } from '../content-publisher.ts'
 
 /** A blob of this node, whole or on its way. */
 export interface BlobHere {
@@ -22,7 +22,7 @@ export interface BlobHere {
 }
 
 export interface DifferencesParts extends Pick<Node, 'dataPlane' | 'log' | 'closing'> {
-  readonly publications: Publications
+  readonly publisher: ContentPublisher
   readonly layers: LayerDifferences
   /** Finds a blob that is whole here. */
   readonly held: (digest: string) => Promise<BlobHere | undefined>
@@ -122,12 +122,12 @@ export class BlobDifferences {
   }
 
   async #between(key: string, newer: string, blobs: Pair, mayWait: boolean): Promise<Ticket | 'making' | undefined> {
-    const { publications } = this.#parts
+    const { publisher } = this.#parts
     let made = this.#made.get(key)
     if (made?.isUseless === true) return undefined
     if (made?.contentId !== undefined) {
-      const info = await publications.complete(made.contentId)
-      if (info !== undefined) return publications.ofContent(info).ticket
+      const info = await publisher.complete(made.contentId)
+      if (info !== undefined) return publisher.ofContent(info).ticket
       made = undefined
     }
     made ??= this.#make(key, `difference to ${newer}`, blobs)
@@ -150,7 +150,7 @@ export class BlobDifferences {
   }
 
   async #publish(name: string, { older, newer }: Pair, onUseless: () => void): Promise<PublishedContent | undefined> {
-    const { dataPlane, publications, layers, log, closing } = this.#parts
+    const { dataPlane, publisher, layers, log, closing } = this.#parts
     const ended = new AbortController()
     const signal = AbortSignal.any([closing, ended.signal])
     // Keep both blobs in the store until the difference is made.
@@ -175,7 +175,7 @@ export class BlobDifferences {
         end()
         return undefined
       }
-      const published = await publications.made(following([first.value as Uint8Array, second.value], pieces), { name, isForImages: true })
+      const published = await publisher.made(following([first.value as Uint8Array, second.value], pieces), { name, isForImages: true })
       published.sealed.then(end, end)
       return published
     } catch (error) {

@@ -1,8 +1,8 @@
 /** Finds a member that has a whole blob: first among the recorded holders, then among all members. Concurrent callers share one search. */
 import type { Member } from '../../../cluster/membership/member.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import type { Openings } from '../openings.ts'
-import type { Publications, Sealed } from '../publications.ts'
+import type { ContentLocator } from '../content-locator.ts'
+import type { ContentPublisher, Sealed } from '../content-publisher.ts'
 import { firstAnswer, SharedSearches } from '../read-once/member-search.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import type { BlobLocation, BlobOffer } from './blob-messages.ts'
@@ -11,8 +11,8 @@ import type { BlobRegister, WholeBlob } from './blob-register.ts'
 interface Parts extends Pick<Node, 'calls' | 'clock' | 'isSecured' | 'closing'> {
   readonly blobCalls: BlobCalls
   readonly register: BlobRegister
-  readonly publications: Publications
-  readonly openings: Openings
+  readonly publisher: ContentPublisher
+  readonly locator: ContentLocator
 }
 
 type WholeOffer = BlobOffer & Sealed
@@ -77,10 +77,10 @@ export class BlobHolders {
   }
 
   async #findById({ contentId, totalBytes }: WholeBlob, likely: readonly Member[]): Promise<WholeOffer | undefined> {
-    const { calls, publications, openings } = this.#parts
-    const own = await publications.complete(contentId)
+    const { calls, publisher, locator } = this.#parts
+    const own = await publisher.complete(contentId)
     const holder =
-      own === undefined ? await openings.holderOf(contentId, likely) : { name: calls.selfName, ticket: publications.ofContent(own).ticket }
+      own === undefined ? await locator.holderOf(contentId, likely) : { name: calls.selfName, ticket: publisher.ofContent(own).ticket }
     return holder && { state: 'come', ticket: holder.ticket, giver: holder.name, contentId, totalBytes }
   }
 }

@@ -18,7 +18,7 @@ import type { BlobRegister } from './blob-register.ts'
 import type { BlobOrder } from './blob-supply.ts'
 import { digestOfBytes, parseDigest } from '../digest.ts'
 import { lockTicket, unlockTicket } from './locked-ticket.ts'
-import type { Sealed } from '../publications.ts'
+import type { Sealed } from '../content-publisher.ts'
 import type { Transfers } from '../transfers.ts'
 
 interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'closing'> {

@@ -17,7 +17,7 @@ import type { BlobLocation } from './blob-messages.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { BlobOrder } from './blob-supply.ts'
 import type { KnownContents } from '../known-contents.ts'
-import type { Publication, Publications, Sealed } from '../publications.ts'
+import type { Publication, ContentPublisher, Sealed } from '../content-publisher.ts'
 import { remember } from '../../../base/remember.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { loggable } from '../source-name.ts'
@@ -57,7 +57,7 @@ interface Progress {
 }
 
 interface Parts extends Pick<Node, 'dataPlane' | 'log' | 'closing'> {
-  readonly publications: Publications
+  readonly publisher: ContentPublisher
   readonly known: KnownContents
   readonly register: BlobRegister
   readonly blobCalls: BlobCalls
@@ -142,7 +142,7 @@ export class BlobReadings {
 
   async #begin({ by, size, gone, isAlone }: ReadOrder, progress: Progress, give: (content: VerifiedContent) => void): Promise<Publication> {
     const { digest, version, source, isForCache = false } = by
-    const { blobCalls, publications, register, locks, waiters, log, dataPlane, closing } = this.#parts
+    const { blobCalls, publisher, register, locks, waiters, log, dataPlane, closing } = this.#parts
     const elsewhere = isAlone ? undefined : await blobCalls.begin({ digest, gone }, closing)
     if (elsewhere !== undefined && !(elsewhere.at === 'whole' && elsewhere.contentId === gone)) throw new KnownElsewhere(elsewhere)
     progress.isOpening = true
@@ -167,7 +167,7 @@ export class BlobReadings {
       parts,
       ...(isForCache && { isForCache }),
     }
-    const publication = await publications.blob({ ...input, onVerified }).catch((error: unknown) => {
+    const publication = await publisher.blob({ ...input, onVerified }).catch((error: unknown) => {
       const { code, message: reason } = asPolycastError(error)
       if (progress.isStoring)
         log.warn(

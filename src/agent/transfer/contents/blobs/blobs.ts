@@ -26,8 +26,8 @@ import { pause, within } from '../../../base/waiting.ts'
 import type { KnownContents } from '../known-contents.ts'
 import { OpenedBlob } from './opened-blob.ts'
 import type { BlobBytes, BlobHold } from './opened-blob.ts'
-import type { Openings } from '../openings.ts'
-import type { Publications, Sealed } from '../publications.ts'
+import type { ContentLocator } from '../content-locator.ts'
+import type { ContentPublisher, Sealed } from '../content-publisher.ts'
 import type { Transfers } from '../transfers.ts'
 import { BlobHolders } from './blob-holders.ts'
 import { removeParts } from './blob-cleanup.ts'
@@ -37,8 +37,8 @@ export interface BlobsParts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' |
   readonly startedAt: number
   readonly known: KnownContents
   readonly register: BlobRegister
-  readonly publications: Publications
-  readonly openings: Openings
+  readonly publisher: ContentPublisher
+  readonly locator: ContentLocator
   readonly transfers: Transfers
   /** Makes and applies differences between layers. */
   readonly layers: LayerDifferences
@@ -124,7 +124,7 @@ export class Blobs implements BlobSupply {
 
   async #held(digest: string): Promise<(Sealed & { readonly name: string }) | undefined> {
     const id = this.#parts.known.contentOfDigest(digest)
-    const info = id === undefined ? undefined : await this.#parts.publications.complete(id)
+    const info = id === undefined ? undefined : await this.#parts.publisher.complete(id)
     return info && { contentId: info.id, totalBytes: info.totalBytes ?? info.haveBytes, name: info.name }
   }
 
@@ -191,7 +191,7 @@ export class Blobs implements BlobSupply {
   }
 
   async #statusOf(digest: string): Promise<BlobStatus> {
-    const { readings, locks, publications } = this.#parts
+    const { readings, locks, publisher } = this.#parts
     const reading = readings.find(digest)
     if (reading !== undefined) {
       // The next state is `whole`, as soon as a ticket would be of use.
@@ -203,7 +203,7 @@ export class Blobs implements BlobSupply {
     const held = await this.#held(digest)
     if (held !== undefined) {
       const { contentId, totalBytes, name } = held
-      return { state: 'whole', contentId, totalBytes, ticket: await locks?.lock(digest, publications.ticket({ swarmId: contentId, name })) }
+      return { state: 'whole', contentId, totalBytes, ticket: await locks?.lock(digest, publisher.ticket({ swarmId: contentId, name })) }
     }
     const failure = readings.failureOf(digest)
     if (failure !== undefined) return { state: 'failed', error: serialiseError(failure) }

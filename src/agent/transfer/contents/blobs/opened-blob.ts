@@ -8,7 +8,7 @@
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import type { ArrivingBlob } from './blob-supply.ts'
 import { piecesOf } from '../pieces.ts'
-import type { Sealed } from '../publications.ts'
+import type { Sealed } from '../content-publisher.ts'
 
 /** A place that gives the bytes of a blob: this disk, or an arrival. */
 export interface BlobBytes extends Omit<ArrivingBlob, 'read' | 'release'> {

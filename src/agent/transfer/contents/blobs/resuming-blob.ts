@@ -11,8 +11,8 @@ export type ReadableBlob = Pick<ArrivingBlob, 'totalBytes' | 'from' | 'read' | '
 export interface ResumingOptions extends Pick<Node, 'log'> {
   /** The blob's name, for errors. */
   readonly name: string
-  /** Opens the blob again. With `isPast` this is the last try, which reads the source without the store. */
-  readonly reopen: (isPast: boolean) => Promise<ReadableBlob>
+  /** Opens the blob again. With `shouldBypassStore` this is the last try, which reads the source without the store. */
+  readonly reopen: (shouldBypassStore: boolean) => Promise<ReadableBlob>
   /** Called for the bytes that are handed to the client. */
   readonly onBytes: (from: ArrivingBlob['from'], bytes: number) => void
 }

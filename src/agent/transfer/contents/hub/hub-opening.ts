@@ -1,8 +1,8 @@
 /** The side of an `hf://` order that was asked: it names the source to its owner, who lists and reads it (hub-repositories.ts). */
 import { fail } from '../../../base/errors.ts'
 import { formatHubUrl, hubNameOf, parseHubLocation } from '../../sources/hub/hub-url.ts'
-import { renamed, type Opened, type Openings } from '../openings.ts'
-import type { S3OpenOptions } from '../s3/s3-openings.ts'
+import { renamed, type Opened, type ContentLocator } from '../content-locator.ts'
+import type { S3OpenOptions } from '../s3/s3-locator.ts'
 import type { UrlSource } from '../source-name.ts'
 
 /**
@@ -11,7 +11,7 @@ import type { UrlSource } from '../source-name.ts'
  */
 export async function openHub(
   given: UrlSource,
-  openings: Openings,
+  locator: ContentLocator,
   options: S3OpenOptions,
 ): Promise<Opened & { readonly source: UrlSource }> {
   const { rules, allowsEmpty = false } = options.choice ?? {}
@@ -21,5 +21,5 @@ export async function openHub(
   const url = formatHubUrl(location, { ...(endpoint === '' ? {} : { endpoint }), ...given.hub }, allowsEmpty)
   // The order's own key is dropped: the URL has no signature, and other patterns must not share its content.
   const source: UrlSource = { kind: 'url', url, headers: given.headers }
-  return { ...renamed(await openings.url(source, options), hubNameOf(location)), source }
+  return { ...renamed(await locator.url(source, options), hubNameOf(location)), source }
 }

@@ -7,7 +7,7 @@
  *
  * | source  | reader                                    | an answer serves a caller            | policy               |
  * | ------- | ----------------------------------------- | ------------------------------------ | -------------------- |
- * | URL, S3 | the coordinator, a seed                   | if the read began after the order    | url-readings.ts      |
+ * | URL, S3 | the coordinator, a seed                   | if the read began after the order    | url-resolver.ts      |
  * | blob    | the caller, so its login stays with it    | always: a digest never changes       | blob-coordinator.ts  |
  * | tag     | the caller, which asks without any login  | if the read began after the question | query-coordinator.ts |
  */

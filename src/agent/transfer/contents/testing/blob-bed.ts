@@ -17,13 +17,13 @@ import { FakeCluster } from './fake-cluster.ts'
 import { idOf, type FakeSource } from './fake-content.ts'
 import type { FakeNode } from './fake-node.ts'
 import type { KnownContents, KnownRecord } from '../known-contents.ts'
-import { Openings } from '../openings.ts'
-import { Publications } from '../publications.ts'
+import { ContentLocator } from '../content-locator.ts'
+import { ContentPublisher } from '../content-publisher.ts'
 import { rendezvousOrder } from '../../../base/rendezvous.ts'
 import { SteadyTime } from '../../../base/time/steady-time.ts'
 import { LayerDifferences } from '../../../images/layers/layer-differences.ts'
 import { Transfers } from '../transfers.ts'
-import { UrlReadings } from '../urls/url-readings.ts'
+import { UrlResolver } from '../urls/url-resolver.ts'
 
 type BedOptions = Pick<BlobsParts, 'isSecured'> & Partial<Pick<BlobsParts, 'layers'>>
 
@@ -92,11 +92,11 @@ export class BlobBed {
     const known = this.#knownOf(name)
     const transfers = new Transfers(node)
     const unused = (): never => assert.fail('these tests have no S3 and no hub')
-    const publications = new Publications({ dataPlane: node, calls, known, clock, time, log, prefixes: unused, hubs: unused })
-    const readings = new UrlReadings({ publications, known, clock, time, log, mustProve: false })
+    const publisher = new ContentPublisher({ dataPlane: node, calls, known, clock, time, log, prefixes: unused, hubs: unused })
+    const urlResolver = new UrlResolver({ publisher, known, clock, time, log, mustProve: false })
     // These tests have no deliveries, so no content is restricted to a selector.
     const mayHave = this.#options.isSecured ? (): 'open' => 'open' : undefined
-    const openings = new Openings({ calls, clock, time, log, publications, readings, transfers, closing: closing.signal, mayHave })
+    const locator = new ContentLocator({ calls, clock, time, log, publisher, urlResolver, transfers, closing: closing.signal, mayHave })
     const register = await BlobRegister.open(join(node.disk.directory, 'blobs'), log)
     const joined = this.joined
     const parts = {
@@ -106,8 +106,8 @@ export class BlobBed {
       log,
       known,
       register,
-      publications,
-      openings,
+      publisher,
+      locator,
       transfers,
       joined,
       startedAt: clock.now(),

@@ -12,13 +12,13 @@ import { pause } from '../../../base/waiting.ts'
 import { bytes, hex, ticket } from '../../../cluster/calls/call-fields.ts'
 import type { Caller, Ticket } from '../../data-plane/data-plane.ts'
 import { MIN_RANGED_BYTES } from '../../sources/ranges/download-plan.ts'
-import type { Publication, Publications } from '../publications.ts'
+import type { Publication, ContentPublisher } from '../content-publisher.ts'
 import type { SourceIdentity, SourceRecords, Unfinished } from './source-records.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 
 interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log' | 'isSecured' | 'closing'> {
-  readonly publications: Publications
+  readonly publisher: ContentPublisher
   readonly records: SourceRecords
 }
 
@@ -154,14 +154,14 @@ export class UrlParts {
   }
 
   async #serve({ ids, lend }: PartParams, { hasSeedRole }: Caller): Promise<PartResult | null> {
-    const { dataPlane, publications, isSecured } = this.#parts
+    const { dataPlane, publisher, isSecured } = this.#parts
     // The content may be private, and seeds alone read sources for others.
     const part = isSecured && hasSeedRole !== true ? undefined : await this.#fullestHere(ids)
     if (part === undefined) return null
     const { id, haveBytes, name } = part
     if (lend !== true) return { id, haveBytes }
     await dataPlane.track(id)
-    return { id, haveBytes, ticket: publications.ticket({ swarmId: id, name }) }
+    return { id, haveBytes, ticket: publisher.ticket({ swarmId: id, name }) }
   }
 
   async #fullestHere(ids: readonly string[]): Promise<{ id: string; haveBytes: number; name: string } | undefined> {

@@ -16,7 +16,7 @@ import type { KnownManifest } from '../metadata/image-knowledge.ts'
 import { inlineBytes, isSchema1, MAX_CONFIG_BYTES, platformText, SCHEMA_1, type Descriptor } from '../oci-manifest.ts'
 import type { PullNotes } from '../metadata/pull-notes.ts'
 import { formatImage } from '../reference.ts'
-import { MAX_LACKS, type Gifts, type Standing } from './preheat-messages.ts'
+import { MAX_LACKS, type OfferedMetadata, type Standing } from './preheat-messages.ts'
 import { blobsOfImage } from './image-parts.ts'
 import { isOnlyInline, openListed } from './listed-blob.ts'
 import { unlessMissing } from './missing-parts.ts'
@@ -25,7 +25,7 @@ import { wholeBlob } from './whole-blob.ts'
 import type { ReceivedPull } from '../../../deliveries/orders/image-kind.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 
-export interface BringingParts extends Pick<Node, 'dataPlane' | 'clock' | 'log'> {
+export interface ImageDownloadParts extends Pick<Node, 'dataPlane' | 'clock' | 'log'> {
   readonly access: ImageAccess
   readonly pulls: PullNotes
   readonly orders: BlobOrders
@@ -43,12 +43,12 @@ const UNREACHABLE = ['registry-failed', 'source-failed']
 const FORBIDDEN = ['image-forbidden', 'source-forbidden']
 const MISSING = ['image-not-found', 'source-not-found']
 
-export class Bringing {
+export class ImageDownload {
   /** The number of offers that it has taken. */
   offers: number = 0
   /** The only platform of an image without an index, if it is not this machine's and the order names none. */
   otherPlatform: string | undefined
-  readonly #parts: BringingParts
+  readonly #parts: ImageDownloadParts
   readonly #pull: ReceivedPull
   readonly #onLack: () => void
   readonly #abort = new AbortController()
@@ -61,7 +61,7 @@ export class Bringing {
   /** The blobs that the coordinator has found only within their manifests. */
   #onlyInline: readonly string[] = []
   #hasLogin = false
-  #login: Gifts['login']
+  #login: OfferedMetadata['login']
   /** The id of the origin's route, while the origin is there to help. */
   #originRoute: string | undefined
   #offeredAt = 0
@@ -69,14 +69,14 @@ export class Bringing {
   #given = new AbortController()
 
   /** `onLack` is called when it starts to lack something. */
-  constructor(parts: BringingParts, pull: ReceivedPull, onLack: () => void) {
+  constructor(parts: ImageDownloadParts, pull: ReceivedPull, onLack: () => void) {
     this.#parts = parts
     this.#pull = pull
     this.#onLack = onLack
   }
 
   /** Accepts the manifests and keys of an offer. */
-  give({ manifests, keys = {}, inline = [], hasLogin = false, route, login }: Gifts): void {
+  give({ manifests, keys = {}, inline = [], hasLogin = false, route, login }: OfferedMetadata): void {
     this.#login = login ?? this.#login
     this.#onlyInline = inline
     this.#hasLogin = hasLogin

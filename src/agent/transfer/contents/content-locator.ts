@@ -18,15 +18,15 @@ import type { Node } from '../../cluster/node/node.ts'
 import { isFtp } from '../sources/location.ts'
 import { CONTENT_OPEN, CONTENT_SEALED, MAX_AVOIDED } from './content-messages.ts'
 import type { OpenParams, OpenResult, SealedResult } from './content-messages.ts'
-import type { Publication, Publications, Sealed } from './publications.ts'
+import type { Publication, ContentPublisher, Sealed } from './content-publisher.ts'
 import { Coordinators, isNodeFault } from './read-once/coordinators.ts'
 import { firstAnswer, SharedSearches } from './read-once/member-search.ts'
 import { callReader, untilDead } from './read-once/reader-watch.ts'
 import { isHub, isS3, loggable, ownerKeyOf } from './source-name.ts'
 import type { UrlSource } from './source-name.ts'
 import type { Transfers } from './transfers.ts'
-import { staleWarning } from './urls/url-readings.ts'
-import type { FindHolder, Freshness, Holder, UrlContent, UrlReadings } from './urls/url-readings.ts'
+import { staleWarning } from './urls/url-resolver.ts'
+import type { FindHolder, Freshness, Holder, UrlContent, UrlResolver } from './urls/url-resolver.ts'
 import type { LeftOut } from './known-contents.ts'
 
 /** A content that can be fetched, and the member that provides it. */
@@ -71,16 +71,16 @@ const SEALED_TIMEOUT_MS = 40_000
 export type MayHave = (found: OpenResult, asked: string, member: string, fixedTags?: Caller['fixedTags']) => 'no' | 'private' | 'open'
 
 interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'closing'> {
-  readonly publications: Publications
-  readonly readings: UrlReadings
+  readonly publisher: ContentPublisher
+  readonly urlResolver: UrlResolver
   readonly transfers: Transfers
   readonly mayHave?: MayHave | undefined
 }
 
 type UrlOptions = Freshness & { readonly avoid: Set<string>; readonly signal: AbortSignal }
 
-/** Both sides of opening. */
-export class Openings {
+/** Finds the provider of a content, and answers the members that look for one. */
+export class ContentLocator {
   readonly #parts: Parts
   readonly #owners: Coordinators
   readonly #searches: SharedSearches<Holder>
@@ -99,7 +99,7 @@ export class Openings {
    * Errors: the owner's source-…, cancelled.
    */
   async url(source: UrlSource, options: UrlOptions): Promise<Opened> {
-    const { calls, readings, log } = this.#parts
+    const { calls, urlResolver, log } = this.#parts
     const { avoid } = options
     const ask = async (owner: Member): Promise<Opened | 'here' | undefined> => {
       if (avoid.has(owner.name)) return undefined
@@ -122,10 +122,10 @@ export class Openings {
         )
       })
       if (opened !== undefined && opened !== 'here') return opened
-      const content = await readings.publish(source, options, this.#holderBeside(avoid))
+      const content = await urlResolver.publish(source, options, this.#holderBeside(avoid))
       if (content.holder === undefined) return openedHere(content)
       const { holder, warnings, rules } = content
-      return { ...openedAt({ name: holder }, answerOf(content)), isPrivate: readings.isPrivate(source), warnings, rules }
+      return { ...openedAt({ name: holder }, answerOf(content)), isPrivate: urlResolver.isPrivate(source), warnings, rules }
     } catch (error) {
       return this.#lastOf(source, options, error)
     }
@@ -209,17 +209,17 @@ export class Openings {
 
   /** Opens a URL at another node. Undefined if that owner is too old for it. */
   async #openAt(owner: Member, source: UrlSource, options: UrlOptions): Promise<Opened | undefined> {
-    const { calls, publications } = this.#parts
+    const { calls, publisher } = this.#parts
     const answer = await this.#askOwner(owner, source, options)
     if (answer === null) return undefined
     const { holder = owner.name, contentId = '', ticket, rules } = answer
     // An owner of version 0.2 applies no ignore file, and delivers an emptied prefix. Its answer is dropped where that matters.
-    const needsRules = rules === undefined && (await publications.needsRules(source.url))
+    const needsRules = rules === undefined && (await publisher.needsRules(source.url))
     if (needsRules === true) return undefined
     const warning = `The seed ${owner.name} is of an older version, which applies no ${IGNORE_FILE}.`
     const warnings = needsRules === undefined ? [...(answer.warnings ?? []), warning] : answer.warnings
-    const info = holder === calls.selfName ? await publications.complete(contentId) : undefined
-    if (info !== undefined) return openedHere({ ...publications.ofContent({ ...info, name: ticket.name }), warnings, rules })
+    const info = holder === calls.selfName ? await publisher.complete(contentId) : undefined
+    if (info !== undefined) return openedHere({ ...publisher.ofContent({ ...info, name: ticket.name }), warnings, rules })
     return { ...openedAt({ name: holder }, answer), warnings, rules }
   }
 
@@ -240,7 +240,7 @@ export class Openings {
     const { url, headers, key } = source
     this.#parts.calls.expect([owner.name])
     // The order's age has to include the start of the thread, or the owner would ask the source once more.
-    await this.#parts.publications.awake()
+    await this.#parts.publisher.awake()
     const params: OpenParams = {
       url,
       ...(Object.keys(headers).length > 0 ? { headers } : {}),
@@ -262,12 +262,12 @@ export class Openings {
   /** The last known content of a source that the owner cannot reach, if the order accepts it and some node still has it. */
   async #lastOf(source: UrlSource, options: Freshness & { signal: AbortSignal }, error: unknown): Promise<Opened> {
     if (!options.mayBeStale || !isPolycastError(error, 'source-failed')) throw error
-    const last = this.#parts.readings.lastKnown(source)
+    const last = this.#parts.urlResolver.lastKnown(source)
     if (last === undefined) throw error
     const { contentId: id, rules } = last
     const warnings = [staleWarning(error)]
-    const info = await this.#parts.publications.complete(id)
-    if (info !== undefined) return openedHere({ ...this.#parts.publications.ofContent(info), warnings, rules })
+    const info = await this.#parts.publisher.complete(id)
+    if (info !== undefined) return openedHere({ ...this.#parts.publisher.ofContent(info), warnings, rules })
     const opened = await this.id(id, { avoid: new Set(), signal: options.signal })
     if (opened === undefined) throw error
     return { ...opened, warnings, rules }
@@ -287,20 +287,24 @@ export class Openings {
   }
 
   async #serveUrl(url: string, params: OpenParams, caller: string): Promise<OpenResult> {
-    const { readings, time } = this.#parts
+    const { urlResolver, time } = this.#parts
     const unsupported = (reason: string): Error => fail('source-unsupported', { url: loggable(url), reason })
     // Other nodes must not read this machine's files.
     if (!/^(?:https?|ftps?|hf|s3):\/\//i.test(url)) throw unsupported(`${SEED_FETCHES} http:, https:, ftp:, ftps:, hf: and s3: for others`)
     const { headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0, avoid, takesRules = false } = params
     const source: UrlSource = { kind: 'url', url, headers, key: isHub(url) ? undefined : key }
-    const content = await readings.publish(source, { isFresh, mayBeStale, since: time.now() - ageMs }, this.#holderBeside(new Set(avoid)))
+    const content = await urlResolver.publish(
+      source,
+      { isFresh, mayBeStale, since: time.now() - ageMs },
+      this.#holderBeside(new Set(avoid)),
+    )
     const { holder, warnings = [], rules = [] } = content
     // Its receivers would remove their files of the paths that are left out. After this refusal the caller reads the prefix itself.
     if (rules.length > 0 && !takesRules) throw unsupported(`it has rules, and ${caller} is of an older version`)
     return {
       ...answerOf(content),
       isCurrent: true,
-      ...(readings.proved(source, content, caller) && { isPrivate: true }),
+      ...(urlResolver.proved(source, content, caller) && { isPrivate: true }),
       ...(holder !== undefined && { holder }),
       ...(warnings.length > 0 && { warnings }),
       ...(takesRules && { rules }),
@@ -309,23 +313,23 @@ export class Openings {
 
   /** Blobs and their differences are given only by the calls about blobs, which know which of them are private. */
   async #isForImages(swarmId: string): Promise<boolean> {
-    return this.#parts.transfers.isForImages(swarmId) || this.#parts.publications.isForImages(swarmId)
+    return this.#parts.transfers.isForImages(swarmId) || this.#parts.publisher.isForImages(swarmId)
   }
 
   async #held(id: string): Promise<OpenResult | null> {
-    const publication = await this.#parts.publications.held(id)
+    const publication = await this.#parts.publisher.held(id)
     if (publication !== undefined) return answerOf(publication)
     const ticket = this.#parts.transfers.ticketOf(id)
     return ticket === undefined ? null : { ticket }
   }
 
   async #serveSealed(swarmId: string): Promise<SealedResult> {
-    const { publications, clock, closing } = this.#parts
-    const running = publications.running(swarmId)
+    const { publisher, clock, closing } = this.#parts
+    const running = publisher.running(swarmId)
     const end =
       running === undefined
-        ? publications.endOf(swarmId)
-        : await within(clock, SEALED_WAIT_MS, running.sealed, closing).finally(publications.want(swarmId))
+        ? publisher.endOf(swarmId)
+        : await within(clock, SEALED_WAIT_MS, running.sealed, closing).finally(publisher.want(swarmId))
     if (end instanceof Error) throw end
     if (end !== undefined) return { state: 'sealed', contentId: end.contentId, totalBytes: end.totalBytes }
     if (running !== undefined && closing.aborted) throw fail('shutting-down', {})

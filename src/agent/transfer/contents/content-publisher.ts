@@ -1,5 +1,5 @@
 /**
- * This node's publications: contents that it reads from a source while other nodes already fetch them. url-readings.ts decides when a URL
+ * This node's publications: contents that it reads from a source while other nodes already fetch them. url-resolver.ts decides when a URL
  * is read.
  */
 import { basename } from 'node:path'
@@ -76,8 +76,8 @@ const MAX_READINGS = PATIENCE_MS / STEADY_MS
 /** Results of publications that are remembered for nodes that ask a little later. */
 const MAX_ENDS = 1024
 
-/** The publications of a node. */
-export class Publications {
+/** Starts and tracks the publications of a node. */
+export class ContentPublisher {
   readonly #parts: Parts
   /** Lets go of an uploaded content that waits for its order, by its id. */
   readonly #awaiting = new Map<string, () => void>()

@@ -22,7 +22,7 @@ import type { PolycastError } from '../../../base/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { Ticket } from '../../data-plane/data-plane.ts'
 import type { KnownContents, KnownName } from '../known-contents.ts'
-import type { Publication, Publications, Sealed } from '../publications.ts'
+import type { Publication, ContentPublisher, Sealed } from '../content-publisher.ts'
 import { Reads } from '../read-once/read-once.ts'
 import { unsignedUrl } from '../source-key.ts'
 import { isHub, keyOf, loggable } from '../source-name.ts'
@@ -78,7 +78,7 @@ const MAX_PRIVATE_NAMES = 4096
 const KEEP_MS = 60_000
 
 interface Parts extends Pick<Node, 'clock' | 'time' | 'log'> {
-  readonly publications: Publications
+  readonly publisher: ContentPublisher
   readonly known: KnownContents
   readonly records?: SourceRecords
   readonly urlParts?: UrlParts
@@ -87,7 +87,7 @@ interface Parts extends Pick<Node, 'clock' | 'time' | 'log'> {
 }
 
 /** The sources that this node reads. */
-export class UrlReadings {
+export class UrlResolver {
   readonly #parts: Parts
   readonly #reads = new Reads<Reading>()
   readonly #privateNames = new Map<string, KnownName>()
@@ -100,7 +100,7 @@ export class UrlReadings {
   /** The content that a URL stands for, from here or from a member that holds it. Errors: source-…. */
   async publish(source: UrlSource, freshness: Freshness, findHolder: FindHolder): Promise<UrlContent> {
     // Orders that come while the thread starts are served by the request that follows.
-    await this.#parts.publications.awake()
+    await this.#parts.publisher.awake()
     const question = { source, key: this.#key(source), isFresh: freshness.isFresh, findHolder }
     try {
       return await this.#current(question, freshness.since)
@@ -189,12 +189,12 @@ export class UrlReadings {
 
   /** Proves another URL of the same object at the source. The request is small if the source names versions; otherwise it is read again. */
   async #proven({ url, headers }: UrlSource, key: string, shared: UrlContent): Promise<UrlContent> {
-    const changed = await this.#parts.publications.url(url, headers, shared.version ?? this.#nameOf(key)?.version)
+    const changed = await this.#parts.publisher.url(url, headers, shared.version ?? this.#nameOf(key)?.version)
     return this.#withLeftOut(changed ?? shared, url)
   }
 
   async #withLeftOut(content: UrlContent, url: string): Promise<UrlContent> {
-    return { ...content, ...(await this.#parts.publications.leftOutOf(url)) }
+    return { ...content, ...(await this.#parts.publisher.leftOutOf(url)) }
   }
 
   /** The content of a finished reading; undefined if no member has it any more. */
@@ -303,13 +303,13 @@ export class UrlReadings {
     const isOutOfRoom = (error: unknown): boolean =>
       unfinished !== undefined && (isPolycastError(error, 'no-space') || isPolycastError(error, 'quota-exceeded'))
     try {
-      const publication = await this.#parts.publications.url(url, headers, held, unfinished, isFresh)
+      const publication = await this.#parts.publisher.url(url, headers, held, unfinished, isFresh)
       void publication?.sealed.catch((error: unknown) => (isOutOfRoom(error) ? this.#parts.urlParts?.discard(unfinished) : undefined))
       return publication
     } catch (error) {
       if (!isOutOfRoom(error)) throw error
       await this.#parts.urlParts?.discard(unfinished)
-      return this.#parts.publications.url(url, headers, held)
+      return this.#parts.publisher.url(url, headers, held)
     }
   }
 
@@ -321,8 +321,8 @@ export class UrlReadings {
   }
 
   async #here(contentId: string): Promise<Publication | undefined> {
-    const info = await this.#parts.publications.complete(contentId)
-    return info && this.#parts.publications.ofContent(info)
+    const info = await this.#parts.publisher.complete(contentId)
+    return info && this.#parts.publisher.ofContent(info)
   }
 
   /** Finds a content here, or else at a member. It keeps the source's name, because the holder may know it by another one. */

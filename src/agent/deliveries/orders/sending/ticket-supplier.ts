@@ -9,7 +9,7 @@ import { isLive } from '../../../cluster/calls/member-calls.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
 import { findProvider, type ProviderOptions, type ProviderParts } from '../../../transfer/contents/providers.ts'
-import type { ReadingAgain, Sealed } from '../../../transfer/contents/publications.ts'
+import type { ReadingAgain, Sealed } from '../../../transfer/contents/content-publisher.ts'
 import { loggable } from '../../../transfer/contents/source-name.ts'
 import type { SourceName } from '../../../transfer/contents/source-name.ts'
 import { NO_TICKET } from '../delivery-messages.ts'
@@ -44,7 +44,7 @@ interface Parts extends ProviderParts {
 }
 
 /** Opens and renews the supplies of deliveries. */
-export class Supplies {
+export class TicketSupplier {
   readonly #parts: Parts
 
   constructor(parts: Parts) {
@@ -53,14 +53,14 @@ export class Supplies {
 
   /** Errors: path-…, source-…, content-not-found, content-incomplete, cancelled. */
   async open(source: SourceName, options: ProviderOptions): Promise<Supply> {
-    const { openings } = this.#parts
+    const { locator } = this.#parts
     const { signal } = options
     const opened = await findProvider(this.#parts, source, options)
     const { ticket, warnings, rules, publication } = opened
-    const sealed = publication?.sealed ?? openings.sealed(opened, signal)
+    const sealed = publication?.sealed ?? locator.sealed(opened, signal)
     const supply = { ticket, warnings, rules, isTracker: publication !== undefined, sealed }
     if (supply.isTracker || source.kind !== 'url') return supply
-    return { ...supply, lost: openings.lost(opened, sealed, signal), isRefusing: () => openings.isRefusing(opened, signal) }
+    return { ...supply, lost: locator.lost(opened, sealed, signal), isRefusing: () => locator.isRefusing(opened, signal) }
   }
 
   /**
@@ -69,13 +69,13 @@ export class Supplies {
   async reopen(order: OrderRecord, signal: AbortSignal, source?: SourceName): Promise<Supply> {
     const sealed = order.contentId === undefined ? undefined : { contentId: order.contentId, totalBytes: order.totalBytes ?? 0 }
     if (!order.isTracker) return { ticket: order.ticket, isTracker: false, sealed: Promise.resolve(sealed) }
-    const { publications } = this.#parts
-    const here = await publications.complete(order.contentId ?? order.ticket.swarmId)
+    const { publisher } = this.#parts
+    const here = await publisher.complete(order.contentId ?? order.ticket.swarmId)
     if (here === undefined) return this.#openElsewhere(order, signal, source)
-    const own = publications.ofContent({ ...here, name: order.ticket.name })
+    const own = publisher.ofContent({ ...here, name: order.ticket.name })
     // The receivers know the swarm by the id that they were given. That id is gone if only a twin has the content now.
-    const isKnown = (await publications.complete(order.ticket.swarmId)) !== undefined
-    return { ticket: isKnown ? publications.ticket(order.ticket) : own.ticket, isTracker: true, sealed: own.sealed }
+    const isKnown = (await publisher.complete(order.ticket.swarmId)) !== undefined
+    return { ticket: isKnown ? publisher.ticket(order.ticket) : own.ticket, isTracker: true, sealed: own.sealed }
   }
 
   /** Opens the source again. If that is gone, it uses a receiver that has the content. */
@@ -84,7 +84,7 @@ export class Supplies {
       return await this.#openAgain(order, source ?? sourceOf(order), { signal })
     } catch (error) {
       if (order.contentId !== undefined) throw error
-      const opened = await this.#parts.openings.id(order.ticket.swarmId, { avoid: new Set(), signal, isWhole: true })
+      const opened = await this.#parts.locator.id(order.ticket.swarmId, { avoid: new Set(), signal, isWhole: true })
       if (opened?.known === undefined) throw error
       return { ticket: opened.ticket, isTracker: false, sealed: Promise.resolve(opened.known) }
     }
@@ -95,9 +95,9 @@ export class Supplies {
    * if its headers are still known. Errors: as `open`.
    */
   async renew(order: OrderRecord, current: Supply, source: SourceName | undefined, signal: AbortSignal): Promise<Supply> {
-    const { calls, publications } = this.#parts
+    const { calls, publisher } = this.#parts
     if (current.isTracker) {
-      if (publications.running(current.ticket.swarmId) !== undefined) return current
+      if (publisher.running(current.ticket.swarmId) !== undefined) return current
       return this.reopen(order, signal, source)
     }
     const tracker = current.ticket.trackers[0]

@@ -16,12 +16,12 @@ import { findAccess } from '../../sources/s3/find-access.ts'
 import { isArchived, reasonOf } from '../../sources/s3/refusal.ts'
 import { rightRegion } from '../../sources/s3/region.ts'
 import { Signer, type Signatures } from '../../sources/s3/signature.ts'
-import { renamed, type Opened, type Openings } from '../openings.ts'
+import { renamed, type Opened, type ContentLocator } from '../content-locator.ts'
 import { formatPrefixUrl, holderOf } from './prefix-url.ts'
 import type { S3Parts, SignParams } from './s3-settings.ts'
 import { isS3Prefix, type UrlSource } from '../source-name.ts'
 
-export type S3OpenOptions = Parameters<Openings['url']>[1] & {
+export type S3OpenOptions = Parameters<ContentLocator['url']>[1] & {
   /** Give the files of a prefix the modification times of their objects. */
   readonly hasTimes?: boolean
   readonly choice?: SourceChoice | undefined
@@ -37,7 +37,7 @@ interface Attempt {
   readonly source: UrlSource
   readonly location: S3Location
   readonly access: S3Access
-  readonly openings: Openings
+  readonly locator: ContentLocator
   readonly options: S3OpenOptions
 }
 
@@ -60,7 +60,7 @@ const MAX_REGIONS = 1024
 /** Orders whose renewed keys are remembered. */
 const MAX_RENEWED = 1024
 
-export class S3Openings {
+export class S3Locator {
   readonly #parts: S3Parts
   readonly #grants = new Map<string, Grant>()
   /** The regions that stores have named, by endpoint and bucket. */
@@ -73,14 +73,14 @@ export class S3Openings {
   }
 
   /** Errors: object-…, aws-settings-unusable, source-…, usage, cancelled. */
-  async open(source: UrlSource, openings: Openings, options: S3OpenOptions): Promise<OpenedS3> {
+  async open(source: UrlSource, locator: ContentLocator, options: S3OpenOptions): Promise<OpenedS3> {
     const location = parseS3Url(source.url)
     const given = await this.#completed(source.s3 ?? {})
     const place = `${given.endpoint} ${location.bucket}`
     for (let isFirst = true; ; isFirst = false) {
       const access = { ...given, region: given.region ?? this.#regions.get(place) ?? given.defaultRegion ?? DEFAULT_REGION }
       const at = bucketUrl(location.bucket, access)
-      const attempt = { source, location, access, openings, options }
+      const attempt = { source, location, access, locator, options }
       try {
         const opened = await (isS3Prefix(source.url) ? this.#openPrefix(attempt) : this.#openObject(attempt))
         // Use the name from the order, not that from a header of the object or of another object with the same bytes.
@@ -136,16 +136,16 @@ export class S3Openings {
     return (await findAccess(chosen, environment, { mayAskInstanceMetadata, http, timeoutMs: KEYS_TIMEOUT_MS })).credentials
   }
 
-  async #openObject({ source: { key }, location, access, openings, options }: Attempt): Promise<OpenedS3> {
+  async #openObject({ source: { key }, location, access, locator, options }: Attempt): Promise<OpenedS3> {
     const bucket = new Bucket(bucketUrl(location.bucket, access))
     const signer = this.#signerOf(access)
     const signed = signer === undefined ? {} : signedBy(signer.query, bucket.signObject(signer, location.key))
     const headers = signer !== undefined && this.#hasOldSeed() ? { 'x-polycast-private': '1' } : {}
     const source: UrlSource = { kind: 'url', url: bucket.objectUrl(location.key, signed) + AS_STORED, headers, key }
-    return { ...(await openings.url(source, options)), source }
+    return { ...(await locator.url(source, options)), source }
   }
 
-  async #openPrefix({ source: { key, s3 }, location, access, openings, options }: Attempt): Promise<OpenedS3> {
+  async #openPrefix({ source: { key, s3 }, location, access, locator, options }: Attempt): Promise<OpenedS3> {
     const { calls, isSecured } = this.#parts
     const at = bucketUrl(location.bucket, access)
     const isSigned = access.credentials !== undefined
@@ -165,8 +165,8 @@ export class S3Openings {
     if (isSigned) this.#grants.set(id, { bucket: new Bucket(at), prefix: location.key, access, given: s3?.credentials, signal })
     const end = (): boolean => this.#grants.delete(id)
     try {
-      const opened = await openings.url(source, options)
-      if (isSigned) openings.sealed(opened, signal).then(end, end)
+      const opened = await locator.url(source, options)
+      if (isSigned) locator.sealed(opened, signal).then(end, end)
       return { ...opened, source }
     } catch (error) {
       end()

@@ -1,9 +1,9 @@
 /** Finds a member that holds a whole content, and has replicas fetch and pin it: `content.pin` and `content.unpin`, both sides. */
 import { z } from 'zod'
-import type { Acquisitions } from './acquisitions.ts'
+import type { ContentFetcher } from './content-fetcher.ts'
 import { bytes, hex, nodeName, nothing, ticket } from '../../cluster/calls/call-fields.ts'
-import type { MayHave, Opened, Openings } from './openings.ts'
-import type { Publications, Sealed } from './publications.ts'
+import type { MayHave, Opened, ContentLocator } from './content-locator.ts'
+import type { ContentPublisher, Sealed } from './content-publisher.ts'
 import { rendezvousOrder } from '../../base/rendezvous.ts'
 import type { Caller } from '../data-plane/data-plane.ts'
 import { asPolycastError, fail } from '../../base/errors.ts'
@@ -17,9 +17,9 @@ export interface Copies {
 }
 
 interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'records' | 'closing'> {
-  readonly publications: Publications
-  readonly openings: Openings
-  readonly acquisitions: Acquisitions
+  readonly publisher: ContentPublisher
+  readonly locator: ContentLocator
+  readonly fetcher: ContentFetcher
   /** Of a node in a secured cluster. */
   readonly mayHave: MayHave | undefined
 }
@@ -34,7 +34,7 @@ const pinParams = z.object({ ticket, contentId: hex, totalBytes: bytes, giver: n
 const CONTENT_PIN = nodeCall('content.pin', pinParams, nothing)
 const CONTENT_UNPIN = nodeCall('content.unpin', z.object({ contentId: hex }), nothing)
 
-export class Holdings {
+export class ContentPins {
   readonly #parts: Parts
   #pinning = 0
 
@@ -46,15 +46,15 @@ export class Holdings {
 
   /** A content by its id or the beginning of that, here or on a member. Errors: content-not-found, content-ambiguous, cancelled. */
   async findWhole(id: string, signal: AbortSignal): Promise<Opened & { readonly known: Sealed }> {
-    const { calls, publications, openings, mayHave } = this.#parts
-    const here = await publications.complete(id)
+    const { calls, publisher, locator, mayHave } = this.#parts
+    const here = await publisher.complete(id)
     if (here !== undefined) {
-      const { ticket, sealed } = publications.ofContent(here)
+      const { ticket, sealed } = publisher.ofContent(here)
       const isOpen =
         mayHave === undefined || (here.isForImages !== true && mayHave({ ticket, contentId: here.id }, id, calls.selfName) === 'open')
       return { ticket, known: await sealed, provider: undefined, publication: undefined, isPrivate: !isOpen }
     }
-    const opened = await openings.id(id, { avoid: new Set(), isWhole: true, signal })
+    const opened = await locator.id(id, { avoid: new Set(), isWhole: true, signal })
     if (opened?.known === undefined) throw fail('content-not-found', { id, where: 'on any live member' })
     return { ...opened, known: opened.known }
   }
@@ -109,12 +109,12 @@ export class Holdings {
   }
 
   async #pinHere({ ticket, giver, isPrivate, ...known }: z.infer<typeof pinParams>): Promise<void> {
-    const { dataPlane, acquisitions, closing: signal } = this.#parts
+    const { dataPlane, fetcher, closing: signal } = this.#parts
     if (this.#pinning >= MAX_PINNING) throw fail('overloaded', { reason: `it fetches ${MAX_PINNING} contents for pins already` })
     this.#pinning++
     try {
       const opened = { ticket, known, provider: { name: giver }, publication: undefined, isPrivate }
-      await acquisitions.opened(opened, { isFresh: false, signal, onProgress: () => undefined })
+      await fetcher.opened(opened, { isFresh: false, signal, onProgress: () => undefined })
       await dataPlane.pin(known.contentId)
     } finally {
       this.#pinning--

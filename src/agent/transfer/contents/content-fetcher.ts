@@ -7,14 +7,14 @@ import type { Ticket, TransferProgress } from '../data-plane/data-plane.ts'
 import type { ContentInfo } from '../store/content-info.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import type { Node } from '../../cluster/node/node.ts'
-import type { Opened } from './openings.ts'
+import type { Opened } from './content-locator.ts'
 import { findProvider, type ProviderParts } from './providers.ts'
-import type { Publication, Sealed } from './publications.ts'
+import type { Publication, Sealed } from './content-publisher.ts'
 import type { SourceName } from './source-name.ts'
 import { isHub, isS3, loggable } from './source-name.ts'
 import type { Transfers } from './transfers.ts'
-import { isRefusal } from './urls/url-readings.ts'
-import type { UrlReadings } from './urls/url-readings.ts'
+import { isRefusal } from './urls/url-resolver.ts'
+import type { UrlResolver } from './urls/url-resolver.ts'
 
 /** A content that is complete here now. */
 export interface Acquired {
@@ -26,7 +26,7 @@ export interface Acquired {
   readonly warnings?: readonly string[]
 }
 
-/** The options of one acquisition. */
+/** The options of one fetch. */
 export interface AcquireOptions {
   /** Read the whole source of a URL, even if it says that nothing has changed. */
   readonly isFresh: boolean
@@ -41,9 +41,9 @@ export interface AcquireOptions {
   readonly onProgress: (progress: TransferProgress, swarmId: string) => void
 }
 
-/** Providers that may fail before the acquisition does. */
+/** Providers that may fail before the fetch does. */
 const MAX_ATTEMPTS = 8
-/** Readings of a URL that may end with a refusal or a cancel before the acquisition fails. */
+/** Readings of a URL that may end with a refusal or a cancel before the fetch fails. */
 const MAX_BROKEN = 3
 /** A publication of this node reports no progress, so the store is polled at this interval. */
 const OWN_PROGRESS_MS = 250
@@ -51,12 +51,12 @@ const OWN_PROGRESS_MS = 250
 const FIRST_PROGRESS_MS = 25
 
 interface Parts extends ProviderParts, Pick<Node, 'dataPlane' | 'clock' | 'log'> {
-  readonly readings: UrlReadings
+  readonly urlResolver: UrlResolver
   readonly transfers: Transfers
 }
 
-/** The acquisitions of a node. */
-export class Acquisitions {
+/** Fetches contents into this node's store. */
+export class ContentFetcher {
   readonly #parts: Parts
 
   constructor(parts: Parts) {
@@ -108,7 +108,7 @@ export class Acquisitions {
           ? this.#fetch(opened, options, url !== undefined)
           : this.#ownPublication(publication, options))
         if (source.kind !== 'url') return acquired
-        await this.#parts.readings.name(url!, acquired.info.id, opened.rules)
+        await this.#parts.urlResolver.name(url!, acquired.info.id, opened.rules)
         // The store may know the same bytes by the name of another object.
         const info = isS3(source.url) || isHub(source.url) ? { ...acquired.info, name: opened.ticket.name } : acquired.info
         return { ...acquired, info, ...(warnings.length === 0 ? {} : { warnings }) }
@@ -135,16 +135,16 @@ export class Acquisitions {
 
   /** Fetches through the swarm. Ends early if the provider reports that the source failed, and with `isWatched` also if it is lost. */
   async #fetch(opened: Opened, options: AcquireOptions, isWatched = false): Promise<Acquired> {
-    const { publications, readings, transfers, openings } = this.#parts
-    const here = opened.known && (await publications.complete(opened.known.contentId))
+    const { publisher, urlResolver, transfers, locator } = this.#parts
+    const here = opened.known && (await publisher.complete(opened.known.contentId))
     if (here !== undefined) return fromStore(here)
-    if (opened.isPrivate === true) await readings.keepPrivate(opened.ticket.swarmId)
+    if (opened.isPrivate === true) await urlResolver.keepPrivate(opened.ticket.swarmId)
     const ended = new AbortController()
     const signal = AbortSignal.any([ended.signal, options.signal])
     const hold = transfers.join(opened.ticket, (progress) => options.onProgress(progress, opened.ticket.swarmId))
-    const sealed = openings.sealed(opened, signal)
+    const sealed = locator.sealed(opened, signal)
     const lost = async (): Promise<never> => {
-      await openings.lost(opened, sealed, signal)
+      await locator.lost(opened, sealed, signal)
       throw fail('member-unreachable', { address: opened.provider?.name ?? '', reason: 'it was lost while it gave the content' })
     }
     try {
@@ -153,7 +153,7 @@ export class Acquisitions {
       if (opened.known !== undefined && result.contentId !== opened.known.contentId) {
         throw fail('content-damaged', { id: opened.known.contentId, reason: `the member that has it gave ${result.contentId} instead` })
       }
-      if (opened.isPrivate === true) await readings.keepPrivate(result.contentId)
+      if (opened.isPrivate === true) await urlResolver.keepPrivate(result.contentId)
       const info = await this.#mustHave(result.contentId)
       return { info, receivedBytes: result.receivedBytes, reusedBytes: result.reusedBytes, from: 'cluster' }
     } catch (error) {
@@ -174,7 +174,7 @@ export class Acquisitions {
     this.#reportOwn(publication.ticket, options, ended.signal).catch((error: unknown) => {
       this.#parts.log.debug({ reason: asPolycastError(error).message }, 'the progress of a publication is not known')
     })
-    const release = this.#parts.publications.want(publication.ticket.swarmId)
+    const release = this.#parts.publisher.want(publication.ticket.swarmId)
     try {
       const sealed = await orCancelled(publication.sealed, options.signal)
       return { info: await this.#mustHave(sealed.contentId), receivedBytes: sealed.totalBytes, reusedBytes: 0, from: 'source' }
@@ -197,7 +197,7 @@ export class Acquisitions {
   /** The returned function lets the content go early. */
   #keep(id: string, { keptUntil }: AcquireOptions): () => void {
     if (keptUntil === undefined) return () => undefined
-    const letGo = this.#parts.publications.want(id)
+    const letGo = this.#parts.publisher.want(id)
     onAbort(keptUntil, letGo)
     return letGo
   }
