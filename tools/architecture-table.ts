@@ -4,11 +4,12 @@
  */
 import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { AGENT_GROUND, ROOMS, WINGS } from './checks/room-table.ts'
+import { AGENT_GROUND, ORDER_EXCEPTIONS, ROOMS, WINGS } from './checks/room-table.ts'
 import type { Room } from './checks/room-table.ts'
 
 const FILE = path.resolve(import.meta.dirname, '../../ARCHITECTURE.md')
 const WINGS_HEAD = '| folder | subject |\n| --- | --- |\n'
+const EXCEPTIONS_HEAD = '| room | imports | why |\n| --- | --- | --- |\n'
 const ROOMS_HEAD = '| room | what lives there | may import |\n| --- | --- | --- |\n'
 
 function rowOf({ folder, about, mayImport, mayImportTypesOf = [] }: Room): string {
@@ -27,7 +28,8 @@ function withTable(text: string, head: string, rows: readonly string[]): string 
 async function main(isCheck: boolean): Promise<number> {
   const found = await readFile(FILE, 'utf8')
   const wings = Object.entries(WINGS).map(([name, { about }]) => `| \`src/agent/${name}\` | ${about} |\n`)
-  const wanted = withTable(withTable(found, WINGS_HEAD, wings), ROOMS_HEAD, ROOMS.map(rowOf))
+  const exceptions = ORDER_EXCEPTIONS.map(({ from, to, reason }) => `| \`${from}\` | \`${to}\` | ${reason} |\n`)
+  const wanted = withTable(withTable(withTable(found, WINGS_HEAD, wings), EXCEPTIONS_HEAD, exceptions), ROOMS_HEAD, ROOMS.map(rowOf))
   if (wanted === found) return 0
   if (!isCheck) await writeFile(FILE, wanted)
   process.stdout.write(`ARCHITECTURE.md: ${isCheck ? 'its table is not up to date, run `npm run docs`' : 'written'}\n`)

@@ -14,7 +14,7 @@ import { memoryOf, round, table as markdown } from '../bed.mjs'
 import { compress, nodeApplication, webApplication } from './builds.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const { LayerDifferences } = await import(join(root, 'dist/agent/images/layers/layer-differences.js'))
+const { LayerDifferences } = await import(join(root, 'dist/agent/transfer/layers/layer-differences.js'))
 
 const { values, positionals } = parseArgs({
   options: { images: { type: 'string' }, runs: { type: 'string', default: '3' } },

@@ -30,7 +30,7 @@ else await bench()
 // ---- one host -------------------------------------------------------------------
 
 function load(name) {
-  return import(`${dist}/agent/cluster/multicast/session/${name}.js`)
+  return import(`${dist}/agent/transfer/multicast/session/${name}.js`)
 }
 
 function say(what) {

@@ -45,17 +45,17 @@ import type { Readiness, SupportData } from './api/http/schemas/schemas.ts'
 import { startHttpServer } from './api/http/api-server.ts'
 import type { HttpServer, HttpServerOptions } from './api/http/api-server.ts'
 import { startImages } from './images/distribution/start-images.ts'
-import type { CacheService } from './transfer/cache/start-cache.ts'
+import type { CacheService } from './deliveries/cache/start-cache.ts'
 import type { ImageService } from './images/distribution/start-images.ts'
 import { LiveService } from './live/loading/live-service.ts'
-import { logFunctionOf, roomLogger } from './operations/monitoring/log.ts'
-import type { Logger } from './operations/monitoring/log.ts'
-import type { LogTally } from './operations/monitoring/log-tally.ts'
-import { ThreadTroubles } from './operations/monitoring/thread-troubles.ts'
+import { logFunctionOf, roomLogger } from './base/monitoring/log.ts'
+import type { Logger } from './base/monitoring/log.ts'
+import type { LogTally } from './base/monitoring/log-tally.ts'
+import { ThreadTroubles } from './base/monitoring/thread-troubles.ts'
 import { onThreadReport } from './base/threads/thread-reports.ts'
 import { isSeedBy } from './cluster/membership/member.ts'
 import type { Member } from './cluster/membership/member.ts'
-import { LazyMetrics } from './operations/monitoring/lazy-metrics.ts'
+import { LazyMetrics } from './base/monitoring/lazy-metrics.ts'
 import type { LogRing } from './cluster/serf-rpc/log-tap.ts'
 import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
 import { OwnDirectory } from './operations/startup/own-directory.ts'
@@ -64,10 +64,10 @@ import { ReachRelay } from './transfer/data-plane/multicast/reach-relay.ts'
 import { ShellHooks } from './deliveries/releases/hooks.ts'
 import { refuseUnfinishedRestore } from './operations/startup/restore-mark.ts'
 import { tellOpenSecrets } from './operations/startup/secret-files.ts'
-import type { TrustMaterial } from './security/certificates/material.ts'
-import { fixedTags, hasSeedRole } from './security/certificates/peer-check.ts'
-import { prepareTrust } from './security/certificates/prepare-trust.ts'
-import { readMaterial } from './security/certificates/read-material.ts'
+import type { TrustMaterial } from './base/certificates/material.ts'
+import { fixedTags, hasSeedRole } from './base/certificates/peer-check.ts'
+import { prepareTrust } from './base/certificates/prepare-trust.ts'
+import { readMaterial } from './base/certificates/read-material.ts'
 import type { SeedChanges } from './security/trust/seed-changes.ts'
 import { serveSeedChanges } from './security/trust/serve-seed-changes.ts'
 import type { Tokens } from './security/trust/tokens.ts'
@@ -727,7 +727,7 @@ class RunningAgent implements Agent {
   }
 
   async #startCache({ contents }: NodeServices): Promise<CacheService> {
-    const { startCache } = await import('./transfer/cache/start-cache.ts')
+    const { startCache } = await import('./deliveries/cache/start-cache.ts')
     const { freeBytes } = await import('./transfer/store/space/free-space.ts')
     const config = this.#config
     return startCache({

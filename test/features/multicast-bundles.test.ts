@@ -1,9 +1,9 @@
 /** Sockets that send and read many datagrams per system call, on the kernel's loopback interface. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { openGroupSocket, type GroupSocket } from '#src/agent/cluster/multicast/sockets/group-socket.js'
-import { listInterfaces } from '#src/agent/cluster/network/interfaces.js'
-import { systemCalls } from '#src/agent/cluster/multicast/sockets/system-calls.js'
+import { openGroupSocket, type GroupSocket } from '#src/agent/transfer/multicast/sockets/group-socket.js'
+import { listInterfaces } from '#src/agent/base/network/interfaces.js'
+import { systemCalls } from '#src/agent/transfer/multicast/sockets/system-calls.js'
 import { freePort, until } from '../testing/cluster.ts'
 
 const LOOPBACK = listInterfaces().find(({ isLoopback, family }) => isLoopback && family === 4)!

@@ -5,8 +5,8 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { TokenList } from '#src/agent/api/http/schemas/schemas-trust.js'
-import { issue } from '#src/agent/security/certificates/certificates.js'
-import { readJoinToken } from '#src/agent/security/certificates/join-token.js'
+import { issue } from '#src/agent/base/certificates/certificates.js'
+import { readJoinToken } from '#src/agent/base/certificates/join-token.js'
 import type { NewToken, Revoked } from '#src/agent/security/trust/trust-office.js'
 import {
   Cluster,

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { test } from 'node:test'
-import { isSessionGroup } from '#src/agent/cluster/multicast/session/groups.js'
+import { isSessionGroup } from '#src/agent/transfer/multicast/session/groups.js'
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import { Cluster, eventsOf, hashOf, MIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 import { agentsOn } from './testing/host-agents.ts'

@@ -2,7 +2,7 @@
 import { createPublicKey, randomBytes } from 'node:crypto'
 import { mkdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { issue, makeAuthority, makeKey } from '#src/agent/security/certificates/certificates.js'
+import { issue, makeAuthority, makeKey } from '#src/agent/base/certificates/certificates.js'
 import type { Cluster } from './cluster.ts'
 
 export class SecuredCluster {

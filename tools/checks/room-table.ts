@@ -20,24 +20,52 @@ export interface Room {
 /** Every room of the agent may import these, without naming them. */
 export const AGENT_GROUND: readonly string[] = ['src/core', 'src/outputs', 'src/agent/base']
 
-/** The folders of `src/agent`, each with the names of its rooms. */
+/** The folders of `src/agent` from the ground up, each with the names of its rooms. A folder imports only folders before it. */
 export const WINGS: Readonly<Record<string, { readonly about: string; readonly rooms: string }>> = {
-  base: { about: 'the parts that all rooms share', rooms: 'threads' },
+  base: {
+    about: 'shared parts: errors, threads, the log and metrics, network interfaces, HTTP serving, certificates',
+    rooms: 'threads monitoring network serving certificates',
+  },
+  transfer: { about: 'reads, stores and moves bytes', rooms: 'sources store layers multicast data-plane' },
   cluster: {
     about: 'who the members are, and how they talk to each other',
-    rooms: 'network membership gossip multicast serf-rpc calls records etcd node',
+    rooms: 'membership gossip serf-rpc calls records node etcd',
   },
-  transfer: { about: 'moves and stores bytes', rooms: 'sources store data-plane contents cache' },
-  deliveries: { about: 'orders, receipts and releases', rooms: 'releases catalog orders' },
-  images: { about: 'container images', rooms: 'layers distribution' },
+  security: { about: 'tokens, signed orders, and joining a secured cluster', rooms: 'access trust' },
+  deliveries: {
+    about: 'brings contents to members: fetching, orders, receipts, releases, the catalog and the HTTP cache',
+    rooms: 'contents releases orders catalog cache',
+  },
+  images: { about: 'container images', rooms: 'distribution' },
   live: { about: 'topics and streams', rooms: 'chains topics streams loading' },
-  security: { about: 'certificates, tokens and signed orders', rooms: 'certificates access trust' },
   operations: {
     about: 'configuring, starting, observing and backing up an agent',
-    rooms: 'monitoring doctor board why support startup setup backup archives config',
+    rooms: 'config doctor board why startup archives backup setup support',
   },
-  api: { about: 'the HTTP API', rooms: 'serving http' },
+  api: { about: 'the HTTP API', rooms: 'http' },
 }
+
+/** A room that imports a room of a later folder. */
+export interface OrderException {
+  readonly from: string
+  readonly to: string
+  readonly reason: string
+}
+
+/** The only imports that may go against the order of `WINGS`. */
+export const ORDER_EXCEPTIONS: readonly OrderException[] = [
+  {
+    from: 'src/agent/images/distribution',
+    to: 'src/agent/operations/config',
+    reason: 'the mirror reads its settings from the whole configuration',
+  },
+  { from: 'src/agent/operations/setup', to: 'src/agent/api/http', reason: '`polycast up` is a client of the API, and imports its types' },
+  {
+    from: 'src/agent/operations/support',
+    to: 'src/agent/api/http',
+    reason: '`polycast support` is a client of the API, and imports its types',
+  },
+]
 
 export const ROOMS: readonly Room[] = [
   { folder: 'src/core/lib', about: 'bytes, bitfields, seeded random, timers, assert', mayImport: [], isPure: true },
@@ -115,10 +143,9 @@ export const ROOMS: readonly Room[] = [
     'shared by all rooms of the agent: the tables of errors and log codes, clocks, waiting, the driver of machines, addresses, small logs on disk',
   ),
   agentRoom('threads', 'starts worker threads, carries calls between them, and ends those that hang'),
-  agentRoom('monitoring', 'the log, and the table of metrics'),
+  agentRoom('monitoring', 'the log, and the table of metrics', 'threads'),
   agentRoom('network', "the machine's interfaces, and the address that other members are told"),
   agentRoom('serving', 'parts of every HTTP server here: listening, checks of the caller, bodies, ranges'),
-  agentRoom('membership', 'members, tags and selectors'),
   agentRoom(
     'certificates',
     "a secured cluster's authority, certificates and revocations, and the protocol of joining (docs/specs/15-trust.md)",
@@ -141,23 +168,19 @@ export const ROOMS: readonly Room[] = [
     'threads network',
   ),
   agentRoom(
+    'data-plane',
+    'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `multicast/`, `live/`, `rates/`, `meters/`, `buffers/`',
+    'threads monitoring certificates sources store multicast',
+  ),
+  agentRoom('membership', 'members, tags and selectors'),
+  agentRoom(
     'gossip',
     'the thread that drives the gossip machine. `joining/`; `events/`: outcomes and large payloads; `handlers/`: scripts; ' +
       "`examination/`: the doctor's probes; `node/`: the library `polycast/gossip/node`",
     'threads network membership multicast',
   ),
-  agentRoom(
-    'data-plane',
-    'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `multicast/`, `live/`, `rates/`, `meters/`, `buffers/`',
-    'threads monitoring certificates sources store multicast',
-  ),
-  agentRoom('calls', 'calls to members by name, and the fields that many calls share', 'membership data-plane'),
-  agentRoom(
-    'doctor',
-    "`polycast doctor`: gossip's findings, whether the ports answer from both sides, certificates and clocks, the rates of links",
-    'network membership certificates gossip data-plane',
-  ),
   agentRoom('serf-rpc', "Serf's RPC protocol, for Serf's tools (docs/programming.md#working-with-serf)", 'gossip'),
+  agentRoom('calls', 'calls to members by name, and the fields that many calls share', 'membership data-plane'),
   agentRoom(
     'records',
     'small facts with copies on three replicas, and their repair (docs/specs/17-records.md)',
@@ -179,6 +202,11 @@ export const ROOMS: readonly Room[] = [
     'membership certificates data-plane',
   ),
   agentRoom(
+    'trust',
+    'keeps a node in a secured cluster: joining, renewing, tokens, revoking (docs/specs/15-trust.md)',
+    'membership certificates gossip data-plane calls records access',
+  ),
+  agentRoom(
     'contents',
     'brings a content to this node: from its source, from members, or rebuilt from an older build',
     'serving membership sources store layers data-plane calls records node',
@@ -192,7 +220,7 @@ export const ROOMS: readonly Room[] = [
     'orders',
     '`sending/`, `receiving/` and `getting/`; `ledger/`: their record on this disk; `failover/`: replicas of orders, and their leadership; ' +
       '`rolling/`: steps; `uploading/`: contents from clients without an agent; `destinations/`: histories of releases, and undo',
-    'membership sources data-plane calls records node etcd access contents releases',
+    'threads membership sources data-plane calls records node etcd access contents releases',
   ),
   agentRoom(
     'catalog',
@@ -210,11 +238,6 @@ export const ROOMS: readonly Room[] = [
     'membership certificates sources multicast gossip data-plane etcd contents cache releases',
   ),
   agentRoom(
-    'trust',
-    'keeps a node in a secured cluster: joining, renewing, tokens, revoking (docs/specs/15-trust.md)',
-    'network membership certificates gossip data-plane calls records access config',
-  ),
-  agentRoom(
     'distribution',
     "the mirror for container engines: registries' answers, rights, preheating (`preheat/`) (docs/specs/12-images.md)",
     'serving membership sources data-plane calls node access contents orders config',
@@ -228,6 +251,11 @@ export const ROOMS: readonly Room[] = [
   agentRoom('streams', 'sources, viewers and playlists of live streams', 'chains'),
   agentRoom('loading', 'loads chains, topics and streams at their first use', 'monitoring chains topics streams'),
   agentRoom(
+    'doctor',
+    "`polycast doctor`: gossip's findings, whether the ports answer from both sides, certificates and clocks, the rates of links",
+    'network membership certificates gossip data-plane',
+  ),
+  agentRoom(
     'board',
     "the dashboard's data as one document; it reads the cluster only while somebody looks (docs/operating/troubleshooting.md#the-dashboard)",
     'membership data-plane calls node contents orders distribution chains topics streams',
@@ -238,26 +266,26 @@ export const ROOMS: readonly Room[] = [
     'network data-plane calls doctor contents orders distribution board',
   ),
   agentRoom(
-    'http',
-    'the HTTP API and its OpenAPI document; the read-only address for players and browsers',
-    'serving membership certificates sources store multicast gossip data-plane doctor access contents releases orders catalog ' +
-      'config trust distribution chains topics streams loading board why',
-  ),
-  agentRoom(
     'startup',
     "the steps of a start: the data directory's owner, own tags, files with secrets, the service manager",
     'monitoring membership store orders config',
-  ),
-  agentRoom(
-    'setup',
-    '`polycast up`: finds a cluster, secures the machine, starts its agent as a service or in the background, and has a member try its ports',
-    'membership certificates store multicast doctor access config trust http startup',
   ),
   agentRoom('archives', 'writes and reads tar.gz as a stream'),
   agentRoom(
     'backup',
     '`polycast backup` and `restore`, which work on a data directory without its agent (docs/operating/cluster.md#back-up)',
     'certificates store data-plane records orders catalog trust chains startup archives',
+  ),
+  agentRoom(
+    'http',
+    'the HTTP API and its OpenAPI document; the read-only address for players and browsers',
+    'threads serving membership certificates sources store multicast gossip data-plane doctor access contents releases orders catalog ' +
+      'config trust distribution chains topics streams loading board why',
+  ),
+  agentRoom(
+    'setup',
+    '`polycast up`: finds a cluster, secures the machine, starts its agent as a service or in the background, and has a member try its ports',
+    'network membership certificates store multicast doctor access config trust http startup',
   ),
   agentRoom(
     'support',

@@ -1,20 +1,27 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { complaintAboutImport, complaintsAboutNames, complaintsAboutOrder, complaintsAboutShape, importsOf } from './rooms.ts'
+import {
+  complaintAboutImport,
+  complaintsAboutNames,
+  complaintsAboutOrder,
+  complaintsAboutShape,
+  complaintsAboutWings,
+  importsOf,
+} from './rooms.ts'
 
 function complaint(file: string, source: string): string | undefined {
   return importsOf(source).flatMap((found) => complaintAboutImport(file, found) ?? [])[0]
 }
 
 const allowed: [string, string][] = [
-  ['src/agent/cluster/records/records.test.ts', "import { FakeCluster } from '../../transfer/contents/testing/fake-cluster.ts'"],
+  ['src/agent/cluster/records/records.test.ts', "import { FakeCluster } from '../../deliveries/contents/testing/fake-cluster.ts'"],
   ['src/core/wire/reader.ts', "import { equalBytes } from '../lib/bytes.ts'"],
   ['src/core/swarm/peer.ts', "import {\n  a,\n  b,\n} from '../content/manifest.ts'"],
   ['src/core/wire/reader.test.ts', "import assert from 'node:assert/strict'"],
   ['src/sim/network.ts', "import { Peer } from '../core/swarm/index.ts'"],
   ['src/agent/transfer/store/store.ts', "import { hash } from '@napi-rs/blake-hash'"],
   ['src/agent/transfer/store/store-output.ts', "import { writeOutput } from '../../../outputs/output.ts'"],
-  ['src/agent/transfer/contents/content-locator.ts', "import { fail } from '../../base/errors.ts'"],
+  ['src/agent/deliveries/contents/content-locator.ts', "import { fail } from '../../base/errors.ts'"],
   ['src/agent/deliveries/orders/sending/ticket-supplier.ts', "import type { Calls } from '../../../cluster/calls/member-calls.ts'"],
   ['src/cli/get.ts', "import { writeOutput } from '../outputs/output.ts'"],
   ['src/cli/send.ts', "import type { Delivery } from '../agent/http/types.ts'"],
@@ -22,8 +29,9 @@ const allowed: [string, string][] = [
 ]
 
 const refused: [string, string][] = [
+  ['src/agent/transfer/store/store.ts', "import { listen } from '../../base/serving/listen.ts'"],
   ['src/agent/transfer/store/store.ts', "import type { DataPlane } from '../data-plane/data-plane.ts'"],
-  ['src/agent/cluster/multicast/ring-cipher.ts', "import type { Gossip } from '../gossip/gossip.ts'"],
+  ['src/agent/transfer/multicast/ring-cipher.ts', "import type { Gossip } from '../../cluster/gossip/gossip.ts'"],
   ['src/agent/base/time/clock.ts', "import { startAgent } from '../../agent.ts'"],
   ['src/agent/transfer/store/store.ts', "import { ManualClock } from '../../base/testing/manual-clock.ts'"],
   ['src/core/lib/bytes.ts', "import { Reader } from '../wire/reader.ts'"],
@@ -37,7 +45,7 @@ const refused: [string, string][] = [
   ['src/agent/api/http/api-server.ts', "import { main } from '../../../cli/main.ts'"],
   ['src/agent/api/http/api-server.ts', "import { createServer } from 'http'"],
   ['src/agent/api/http/api-server.ts', "import { ERRORS } from '#src/agent/base/errors.js'"],
-  ['src/agent/transfer/contents/content-locator.ts', "import type { Ledger } from '../../deliveries/orders/ledger/ledger.ts'"],
+  ['src/agent/deliveries/contents/content-locator.ts', "import type { Ledger } from '../orders/ledger/ledger.ts'"],
   ['src/cli/send.ts', "import { startAgent } from '../agent/agent-process.ts'"],
   ['src/cli/send.ts', "import type { Peer } from '../core/swarm/index.ts'"],
 ]
@@ -59,6 +67,19 @@ test('a row that names a later room is refused, for it could close a circle', ()
   const high = { folder: 'high', about: '', mayImport: ['low'] }
   assert.deepEqual(complaintsAboutOrder([low, high]), [])
   assert.match(complaintsAboutOrder([{ ...low, mayImport: ['high'] }, high]).join(), /^low may not import high/)
+})
+
+test('a room imports from a later folder of the agent only by a named exception', () => {
+  const [low, high] = ['src/agent/transfer/store', 'src/agent/cluster/calls']
+  const upward = { folder: low, about: '', mayImport: [high] }
+  const exception = { from: low, to: high, reason: '' }
+  const refusal = /^src\/agent\/transfer\/store may not import src\/agent\/cluster\/calls/
+  assert.deepEqual(complaintsAboutWings([{ folder: high, about: '', mayImport: ['src/core', low, 'src/agent/cluster/gossip'] }], []), [])
+  assert.match(complaintsAboutWings([upward], []).join(), refusal)
+  assert.match(complaintsAboutWings([{ ...upward, mayImport: [], mayImportTypesOf: [high] }], []).join(), refusal)
+  assert.match(complaintsAboutWings([upward], [{ ...exception, to: 'src/agent/cluster/gossip' }]).join(), refusal)
+  assert.deepEqual(complaintsAboutWings([upward], [exception]), [])
+  assert.match(complaintsAboutWings([], [exception]).join(), /needs no exception/)
 })
 
 test('a folder of the agent needs a row, and two files need two names', () => {

@@ -7,8 +7,8 @@ import { readFile, readdir } from 'node:fs/promises'
 import path from 'node:path'
 import { builtinModules } from 'node:module'
 import { circlesOf } from './circles.ts'
-import { ROOMS } from './room-table.ts'
-import type { Room } from './room-table.ts'
+import { ORDER_EXCEPTIONS, ROOMS, WINGS } from './room-table.ts'
+import type { OrderException, Room } from './room-table.ts'
 
 /** Entry points have the names that their users expect. */
 const ENTRY_NAMES: ReadonlySet<string> = new Set(['index.ts', 'main.ts'])
@@ -58,7 +58,7 @@ export function complaintAboutImport(file: string, { specifier, isType, isDynami
   if (isForTests(file) && file.startsWith('src/agent/')) allowed.push('src/agent')
   // The command line loads parts of the agent only when it needs them: to run one, or to word an error.
   if (room.folder === 'src/cli' && isDynamic) allowed.push('src/agent')
-  if (allowed.some((other) => target === other || target.startsWith(`${other}/`))) return undefined
+  if (allowed.some((other) => covers(other, target))) return undefined
   const permitted = [...room.mayImport, ...(room.mayImportTypesOf ?? []).map((folder) => `types of ${folder}`)]
   return fault(`${room.folder} may import ${permitted.length > 0 ? permitted.join(', ') : 'no other room'} (tools/checks/room-table.ts)`)
 }
@@ -70,6 +70,23 @@ export function complaintsAboutOrder(rooms: readonly Room[]): string[] {
       .filter((other) => rooms.slice(index + 1).some((later) => later.folder === other))
       .map((other) => `${folder} may not import ${other}, which stands after it in tools/checks/room-table.ts`),
   )
+}
+
+/** @returns a line for each row that names a room in a later folder of the agent, and for each exception that no row needs. */
+export function complaintsAboutWings(rooms: readonly Room[], exceptions: readonly OrderException[]): string[] {
+  const rankOf = (folder: string): number => Object.keys(WINGS).findIndex((wing) => `${folder}/`.startsWith(`src/agent/${wing}/`))
+  const upward = rooms
+    .filter(({ folder }) => rankOf(folder) >= 0)
+    .flatMap(({ folder, mayImport, mayImportTypesOf = [] }) => [...mayImport, ...mayImportTypesOf].map((to) => ({ from: folder, to })))
+    .filter(({ from, to }) => rankOf(to) > rankOf(from))
+  return [
+    ...upward
+      .filter(({ from, to }) => !exceptions.some((other) => other.from === from && other.to === to))
+      .map(({ from, to }) => `${from} may not import ${to}: the order of the folders is ${Object.keys(WINGS).join(', ')}`),
+    ...exceptions
+      .filter(({ from, to }) => !upward.some((other) => other.from === from && other.to === to))
+      .map(({ from, to }) => `${from} needs no exception for ${to}: remove it from tools/checks/room-table.ts`),
+  ]
 }
 
 /** @returns a line for each folder of the agent without a row, and for each name that two files of the product share. */
@@ -103,6 +120,12 @@ export function complaintsAboutShape(imports: ReadonlyMap<string, readonly Impor
   ]
 }
 
+/** Whether an entry of `mayImport` permits a file. `base` does not stand for the rooms inside it, which a row has to name. */
+function covers(entry: string, file: string): boolean {
+  if (entry === 'src/agent/base') return roomOf(file)?.folder === entry
+  return file === entry || file.startsWith(`${entry}/`)
+}
+
 function isForTests(file: string): boolean {
   return file.endsWith('.test.ts') || file.includes('/testing/')
 }
@@ -122,5 +145,11 @@ export async function checkRooms(root: string): Promise<string[]> {
     await Promise.all(files.map(async (file) => [file, importsOf(await readFile(path.join(root, file), 'utf8'))] as const)),
   )
   const complaints = [...imports].flatMap(([file, all]) => all.flatMap((found) => complaintAboutImport(file, found) ?? []))
-  return [...complaintsAboutOrder(ROOMS), ...complaintsAboutNames(files), ...complaintsAboutShape(imports), ...complaints]
+  return [
+    ...complaintsAboutOrder(ROOMS),
+    ...complaintsAboutWings(ROOMS, ORDER_EXCEPTIONS),
+    ...complaintsAboutNames(files),
+    ...complaintsAboutShape(imports),
+    ...complaints,
+  ]
 }

@@ -35,9 +35,7 @@ test('a warning or an error compiles only with a code of its level', () => {
 test('no part of the agent gets around the codes with a log type of its own, or with the console', () => {
   const ownLog =
     /\b(warn|error|fatal)(: )?\(fields: |level: [^\n]*'(warn|error)'[^\n]*message: string|Record<[^>\n]*'warn'|\bconsole\.\w+\(/
-  const files = sources().filter(
-    ([file, text]) => file !== 'operations/monitoring/log.ts' && (ownLog.test(text) || text.includes("from 'pino'")),
-  )
+  const files = sources().filter(([file, text]) => file !== 'base/monitoring/log.ts' && (ownLog.test(text) || text.includes("from 'pino'")))
   assert.deepEqual(
     files.map(([file]) => file),
     [],

@@ -1,6 +1,6 @@
 /** `polycast name`, and the commands that take `name:NAME` for a content of the cluster. */
 import type { NameChange, NameInfo, NameList } from '../../agent/deliveries/catalog/catalog-api.ts'
-import type { Copies } from '../../agent/transfer/contents/content-pins.ts'
+import type { Copies } from '../../agent/deliveries/contents/content-pins.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { formatTable, formatTime, printable, shortId } from '../terminal/formatting.ts'

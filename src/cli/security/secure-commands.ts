@@ -19,8 +19,8 @@ export const DEFAULT_SWARM_PORT = 7947
 export async function init(options: SecureOptions & { readonly address?: string }): Promise<number> {
   const [{ beginCluster, invite, joinLine }, { Issuer }, { ownPlaces }, { makeApiToken }] = await Promise.all([
     import('../../agent/security/trust/secure-node.ts'),
-    import('../../agent/security/certificates/issuer.ts'),
-    import('../../agent/security/trust/own-place.ts'),
+    import('../../agent/base/certificates/issuer.ts'),
+    import('../../agent/operations/setup/own-place.ts'),
     import('../../agent/security/access/api-token.ts'),
   ])
   const { config, origins } = await configOf(options)

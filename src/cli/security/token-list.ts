@@ -1,7 +1,7 @@
 /** `polycast token ls`. */
 import type { TokenList } from '../../agent/api/http/schemas/schemas-trust.ts'
-import type { TokenLimits } from '../../agent/security/certificates/material.ts'
-import type { ListedToken } from '../../agent/security/certificates/token-log.ts'
+import type { TokenLimits } from '../../agent/base/certificates/material.ts'
+import type { ListedToken } from '../../agent/base/certificates/token-log.ts'
 import type { Context } from '../client/context.ts'
 import { formatTable, formatTime } from '../terminal/formatting.ts'
 

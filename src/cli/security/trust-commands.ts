@@ -2,7 +2,7 @@
 import type { Lapses } from '../../agent/api/http/trust-api.ts'
 import type { RevokeOrder, RotateOrder } from '../../agent/api/http/schemas/schemas-trust.ts'
 import type { NewToken, Revoked, Rotated, TokenOrder } from '../../agent/security/trust/trust-office.ts'
-import type { ListedToken } from '../../agent/security/certificates/token-log.ts'
+import type { ListedToken } from '../../agent/base/certificates/token-log.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { tagsOf } from '../arguments/tag-pairs.ts'

@@ -1,6 +1,6 @@
 /**
  * A model of a bad network: for each datagram it decides when its copies arrive, if at all. The agent's sockets use it in tests
- * (`agent/cluster/multicast/sockets/impairment.ts`), because not every kernel has netem. The simulator may use it for its links.
+ * (`agent/transfer/multicast/sockets/impairment.ts`), because not every kernel has netem. The simulator may use it for its links.
  *
  * The stages come in the order of a real path:
  * - a rate limit, with a queue that overflows;

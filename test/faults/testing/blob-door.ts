@@ -8,12 +8,12 @@ import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { isMainThread } from 'node:worker_threads'
-import type { BlobSupply } from '#src/agent/transfer/contents/blobs/blob-supply.js'
+import type { BlobSupply } from '#src/agent/deliveries/contents/blobs/blob-supply.js'
 
 if (isMainThread && process.argv[2] === 'agent') void addDoor()
 
 async function addDoor(): Promise<void> {
-  const { Contents } = await import('#src/agent/transfer/contents/contents.js')
+  const { Contents } = await import('#src/agent/deliveries/contents/contents.js')
   const open = Contents.open.bind(Contents)
   Contents.open = async (node, options) => {
     const contents = await open(node, options)

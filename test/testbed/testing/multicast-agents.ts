@@ -1,6 +1,6 @@
 /** Waits for multicast among agents on the hosts of a LAN: for its reach, for a session's receivers, and for its address. */
 import assert from 'node:assert/strict'
-import { isSessionGroup } from '#src/agent/cluster/multicast/session/groups.js'
+import { isSessionGroup } from '#src/agent/transfer/multicast/session/groups.js'
 import { MIB, until, type Agent, type Cluster } from '../../testing/cluster.ts'
 import { limitUpload, metricsOf } from './host-api.ts'
 import type { Lan } from './lan.ts'

@@ -9,8 +9,8 @@ import { NAME_SOURCE } from '../../deliveries/catalog/name-record.ts'
 import type { SendOrder } from '../../deliveries/orders/sending/orders.ts'
 import type { ApiCaller } from '../../security/access/api-access.ts'
 import { holderOf, isLimited, mayTakeName } from '../../security/access/token-limits.ts'
-import type { Identity } from '../../security/certificates/material.ts'
-import { isContentId, isS3Prefix, keyOf, parseSendSource } from '../../transfer/contents/source-name.ts'
+import type { Identity } from '../../base/certificates/material.ts'
+import { isContentId, isS3Prefix, keyOf, parseSendSource } from '../../deliveries/contents/source-name.ts'
 import type { RouteRequest } from './route.ts'
 
 type Asking = Pick<RouteRequest, 'parts' | 'caller'>

@@ -10,7 +10,7 @@ import type { TopicList } from '../../live/topics/topic-api.ts'
 import { AgentAccess } from '../../security/access/agent-access.ts'
 import { BroughtContents } from '../../security/access/brought-contents.ts'
 import { TrustFixture } from '../../security/access/testing/trust-fixture.ts'
-import type { Identity } from '../../security/certificates/material.ts'
+import type { Identity } from '../../base/certificates/material.ts'
 import type { ContentList, ErrorReply } from './schemas/schemas.ts'
 import { TestApi, type Answer } from './testing/test-api.ts'
 

@@ -1,9 +1,9 @@
 /** Answers with a content's bytes, whole or as a range. The content may be complete or still arriving. */
-import { piecesOf } from '../../transfer/contents/pieces.ts'
-import { writeBytes } from '../../transfer/contents/write-bytes.ts'
+import { piecesOf } from '../../deliveries/contents/pieces.ts'
+import { writeBytes } from '../../deliveries/contents/write-bytes.ts'
 import type { ContentInfo } from '../../transfer/store/content-info.ts'
 import { fail, serialiseError } from '../../base/errors.ts'
-import { parseRange } from '../serving/range-header.ts'
+import { parseRange } from '../../base/serving/range-header.ts'
 import type { ApiParts, RouteReply, RouteRequest } from './route.ts'
 
 /** Looks up a content of this node by its id or a prefix of it. Errors: content-not-found, content-ambiguous. */

@@ -20,7 +20,7 @@ import type { AgentInfo } from './api.ts'
 import type { Rates, Readiness, SupportData } from './schemas/schemas.ts'
 import type { WhyService } from '../../operations/why/why-service.ts'
 import type { PlayRules } from './play-listener.ts'
-import type { S3Sources } from '../../transfer/contents/s3/s3-sources.ts'
+import type { S3Sources } from '../../deliveries/contents/s3/s3-sources.ts'
 
 /** The parts of the agent that the API shows. */
 export interface ApiParts {

@@ -1,6 +1,6 @@
 /** Keeps the signatures of other people's URLs out of the answers about deliveries and gets. */
 import type { ApiCaller } from '../../security/access/api-access.ts'
-import { loggable } from '../../transfer/contents/source-name.ts'
+import { loggable } from '../../deliveries/contents/source-name.ts'
 
 export type Replacer = (key: string, value: unknown) => unknown
 

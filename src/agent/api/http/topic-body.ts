@@ -5,7 +5,7 @@ import { MAX_KEY_BYTES, MAX_PAYLOAD_BYTES, RECORDS_TYPE, RecordWriter } from '..
 import { fail } from '../../base/errors.ts'
 import { explainError } from '../../base/errno.ts'
 import { textOf } from '../../base/files/text-file.ts'
-import { contentTypeOf, readBody } from '../serving/request-body.ts'
+import { contentTypeOf, readBody } from '../../base/serving/request-body.ts'
 
 /** The longest message fits, also in base64. */
 const MAX_BODY_BYTES = 2 * MAX_PAYLOAD_BYTES

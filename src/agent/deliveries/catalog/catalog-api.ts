@@ -1,7 +1,7 @@
 /** The shapes of the HTTP API for names, pinned copies, export and import. Clients import only the types. */
 import { z } from 'zod'
 import { answer, request } from '../../base/named-objects.ts'
-import type { Copies } from '../../transfer/contents/content-pins.ts'
+import type { Copies } from '../contents/content-pins.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
 const text = z.string()

@@ -6,7 +6,7 @@ import { COPIES } from '../../cluster/records/replicas.ts'
 import type { KindName } from '../../cluster/records/record-kinds.ts'
 import type { Subject } from '../../cluster/records/record.ts'
 import type { Node } from '../../cluster/node/node.ts'
-import type { Contents } from '../../transfer/contents/contents.ts'
+import type { Contents } from '../contents/contents.ts'
 
 export interface CatalogParts {
   readonly node: Pick<Node, 'records' | 'calls' | 'time'> & Pick<Contents, 'pins'>

@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import { fail, isPolycastError } from '../../base/errors.ts'
-import { idOf } from '../../transfer/contents/testing/fake-content.ts'
+import { idOf } from '../contents/testing/fake-content.ts'
 import { Bed, failsWith, KIB, URL_A } from './testing/test-bed.ts'
 import { passUntil, turns, until } from '../../base/testing/test-time.ts'
 

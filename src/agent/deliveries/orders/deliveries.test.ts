@@ -6,7 +6,7 @@ import test from 'node:test'
 import { fail } from '../../base/errors.ts'
 import type { SendOrder } from './sending/orders.ts'
 import type { DeliveryEvent } from './delivery-info.ts'
-import { idOf, PIECE_BYTES } from '../../transfer/contents/testing/fake-content.ts'
+import { idOf, PIECE_BYTES } from '../contents/testing/fake-content.ts'
 import { Bed, failsWith, KIB, receiptOf, URL_A } from './testing/test-bed.ts'
 import { gate, pass, passUntil, until } from '../../base/testing/test-time.ts'
 

@@ -1,6 +1,6 @@
 /** Opens, starts and closes a node with its contents and deliveries, in the order that they need. The three share the ledger. */
 import { join } from 'node:path'
-import { Contents, type ContentsOptions } from '../../transfer/contents/contents.ts'
+import { Contents, type ContentsOptions } from '../contents/contents.ts'
 import { openNode, type Node, type NodeOptions } from '../../cluster/node/node.ts'
 import { Deliveries, type DeliveriesOptions } from './deliveries.ts'
 import { Ledger } from './ledger/ledger.ts'

@@ -5,7 +5,7 @@ import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import { fail } from '../../base/errors.ts'
-import { idOf } from '../../transfer/contents/testing/fake-content.ts'
+import { idOf } from '../contents/testing/fake-content.ts'
 import { Bed, KIB, receiptOf, URL_A } from './testing/test-bed.ts'
 import { gate, pass, passUntil, until } from '../../base/testing/test-time.ts'
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { DataPlane, PublishedContent, PublishInput } from '../../transfer/data-plane/data-plane.ts'
 import { fail } from '../../base/errors.ts'
-import type { FakeNode } from '../../transfer/contents/testing/fake-node.ts'
+import type { FakeNode } from '../contents/testing/fake-node.ts'
 import { Bed, failsWith, receiptOf } from './testing/test-bed.ts'
 import { passUntil } from '../../base/testing/test-time.ts'
 

@@ -10,7 +10,7 @@ import { formatAddress, isLoopback, parseListenAddress } from '../../base/addres
 import { parseSelector } from '../../cluster/membership/selector.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { errnoOf, explainError } from '../../base/errno.ts'
-import { closeGently, listen } from '../../api/serving/listen.ts'
+import { closeGently, listen } from '../../base/serving/listen.ts'
 import type { Images, ImagesOptions } from './images.ts'
 import { RecentRequests } from './recent-requests.ts'
 import type { PreheatPort } from './preheat/preheat-port.ts'

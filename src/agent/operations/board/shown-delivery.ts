@@ -1,5 +1,5 @@
 /** Condenses a delivery for the board: a letter and a number for each node, and the failures by their reasons. */
-import { loggable } from '../../transfer/contents/source-name.ts'
+import { loggable } from '../../deliveries/contents/source-name.ts'
 import type { DeliveryInfo, DeliveryMember, RolloutInfo } from '../../deliveries/orders/delivery-info.ts'
 import { wasTooLate } from '../../../core/delivery/receipt.ts'
 import { amountOf } from '../../../core/lib/amount.ts'

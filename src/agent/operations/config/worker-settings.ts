@@ -3,12 +3,12 @@ import { isSeedBy } from '../../cluster/membership/member.ts'
 import { join } from 'node:path'
 import { isLoopback } from '../../base/addresses.ts'
 import type { AgentConfig } from './options.ts'
-import type { S3Settings } from '../../transfer/contents/s3/s3-settings.ts'
+import type { S3Settings } from '../../deliveries/contents/s3/s3-settings.ts'
 import type { WorkerOptions } from '../../transfer/data-plane/data-plane-protocol.ts'
 import type { GossipWorkerOptions } from '../../cluster/gossip/gossip-protocol.ts'
-import type { DiscoverySettings } from '../../cluster/multicast/discovery/discovery.ts'
+import type { DiscoverySettings } from '../../transfer/multicast/discovery/discovery.ts'
 import { proxySettings } from '../../transfer/sources/proxy.ts'
-import type { TrustMaterial } from '../../security/certificates/material.ts'
+import type { TrustMaterial } from '../../base/certificates/material.ts'
 
 /** The values that a worker needs beside the configuration. */
 interface Found {

@@ -6,7 +6,7 @@ import { formatAddress } from '../../base/addresses.ts'
 import type { DoctorReport } from '../../cluster/gossip/examination/doctor-report.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import type { Member } from '../../cluster/membership/member.ts'
-import type { Introduction, SwarmPlace } from '../../security/certificates/join-client.ts'
+import type { Introduction, SwarmPlace } from '../../base/certificates/join-client.ts'
 
 /** So many seeds, and so many other members, are asked whatever the target is. Their majority tells whose clock is wrong. */
 const MAX_WITNESSES = 3

@@ -1,8 +1,8 @@
 /** The doctor's view of this node's trust files. It is loaded only in a secured cluster, when somebody asks the doctor. */
-import { listAddresses } from '../../cluster/network/interfaces.ts'
-import { Issuer } from '../../security/certificates/issuer.ts'
-import { introduce } from '../../security/certificates/join-client.ts'
-import { readSeedPlaces } from '../../security/certificates/seed-places.ts'
+import { listAddresses } from '../../base/network/interfaces.ts'
+import { Issuer } from '../../base/certificates/issuer.ts'
+import { introduce } from '../../base/certificates/join-client.ts'
+import { readSeedPlaces } from '../../base/certificates/seed-places.ts'
 import type { DoctorTrust } from './introductions.ts'
 
 export async function ownTrust(dataDirectory: string): Promise<DoctorTrust> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { fail } from '../../base/errors.ts'
 import type { Finding, FindingCode } from '../../cluster/gossip/examination/findings.ts'
-import type { Introduction } from '../../security/certificates/join-client.ts'
+import type { Introduction } from '../../base/certificates/join-client.ts'
 import type { FullExamination, FullReport, PortTrial } from './report.ts'
 import { withStanding } from './standing-findings.ts'
 

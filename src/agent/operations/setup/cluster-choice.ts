@@ -1,10 +1,10 @@
 /** Decides whether a machine begins a cluster or joins one. It looks at the network first, and asks only for a token. */
 import { formatAddress, isLoopback, parseAddress } from '../../base/addresses.ts'
 import { asPolycastError, fail } from '../../base/errors.ts'
-import type { SwarmPlace } from '../../security/certificates/join-client.ts'
-import { readJoinToken } from '../../security/certificates/join-token.ts'
+import type { SwarmPlace } from '../../base/certificates/join-client.ts'
+import { readJoinToken } from '../../base/certificates/join-token.ts'
 import { OPTIONS, type AgentConfig } from '../config/options.ts'
-import { surveyNetworks } from '../../cluster/multicast/discovery/survey.ts'
+import { surveyNetworks } from '../../transfer/multicast/discovery/survey.ts'
 import type { Operator, UpWish } from './operator.ts'
 
 /** Further agents are not tried: each that does not answer costs seconds. */

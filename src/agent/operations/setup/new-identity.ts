@@ -6,7 +6,7 @@ import { chown, mkdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fromErrno } from '../../base/errno.ts'
 import { apiTokenFile } from '../../security/access/api-token.ts'
-import { TrustFiles } from '../../security/certificates/trust-files.ts'
+import { TrustFiles } from '../../base/certificates/trust-files.ts'
 import { markAsCopy } from '../startup/copied-directory.ts'
 
 const FOLDER = 'new-identity'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ReachAnswer } from '../../security/certificates/join-client.ts'
+import type { ReachAnswer } from '../../base/certificates/join-client.ts'
 import { judgeReach } from './reach-verdict.ts'
 
 const PORTS = { gossipPort: 7946, swarmPort: 7947 }

@@ -1,6 +1,6 @@
 /** Turns a member's trial of this machine's ports into the reason why no delivery could arrive. This is a pure function. */
 import { fail, type PolycastError } from '../../base/errors.ts'
-import type { ReachAnswer } from '../../security/certificates/join-client.ts'
+import type { ReachAnswer } from '../../base/certificates/join-client.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 
 /** This machine, as its own agent lists it. */

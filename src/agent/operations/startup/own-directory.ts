@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import type { AgentConfig } from '../config/options.ts'
 import { claimDirectory, describeOwner, endCopiedOrders, findOriginal } from './copied-directory.ts'
 import { asPolycastError } from '../../base/errors.ts'
-import { logFunctionOf } from '../monitoring/log.ts'
-import type { Logger } from '../monitoring/log.ts'
+import { logFunctionOf } from '../../base/monitoring/log.ts'
+import type { Logger } from '../../base/monitoring/log.ts'
 import { OwnTags, type OwnTagsOptions } from './own-tags.ts'
 
 export class OwnDirectory {

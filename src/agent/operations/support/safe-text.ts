@@ -3,7 +3,7 @@
  * goes, whatever its parameters are called. Only text from a list of fields gets here at all (safe-log.ts).
  */
 import { ERRORS } from '../../base/error-table.ts'
-import { scrubText } from '../monitoring/log-scrub.ts'
+import { scrubText } from '../../base/monitoring/log-scrub.ts'
 
 export const LEFT_OUT = '[left out]'
 

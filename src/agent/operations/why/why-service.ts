@@ -2,7 +2,7 @@
 import type { BoardParts } from '../board/board-sources.ts'
 import type { Images } from '../../images/distribution/images.ts'
 import type { WhyQuestion, WhyReport } from './why-report.ts'
-import type { Contents } from '../../transfer/contents/contents.ts'
+import type { Contents } from '../../deliveries/contents/contents.ts'
 
 export interface WhyParts extends BoardParts {
   readonly contents: Pick<Contents, 'blobs'>

@@ -4,8 +4,8 @@
  */
 import { X509Certificate } from 'node:crypto'
 import type { SecureContext } from 'node:tls'
-import type { TrustMaterial } from '../certificates/material.ts'
-import { PeerCheck } from '../certificates/peer-check.ts'
+import type { TrustMaterial } from '../../base/certificates/material.ts'
+import { PeerCheck } from '../../base/certificates/peer-check.ts'
 import { ApiAccess } from './api-access.ts'
 import { OrderGuard } from './order-guard.ts'
 import type { OrderGuardOptions } from './order-guard.ts'

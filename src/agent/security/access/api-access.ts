@@ -3,8 +3,8 @@
  * operator, or a token with a role, which a seed has issued (access-token.ts).
  */
 import { fail } from '../../base/errors.ts'
-import type { Identity, TrustMaterial } from '../certificates/material.ts'
-import { PeerCheck } from '../certificates/peer-check.ts'
+import type { Identity, TrustMaterial } from '../../base/certificates/material.ts'
+import { PeerCheck } from '../../base/certificates/peer-check.ts'
 import { readAccessToken } from './access-token.ts'
 import type { Credential } from './access-token.ts'
 import { apiTokenFile, isApiToken } from './api-token.ts'

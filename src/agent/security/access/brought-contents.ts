@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { syncDirectory } from '../../../outputs/disk/directory.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { Queues } from '../../base/queues.ts'
-import type { Identity } from '../certificates/material.ts'
+import type { Identity } from '../../base/certificates/material.ts'
 import type { ApiCaller } from './api-access.ts'
 import { holderOf, isLimited } from './token-limits.ts'
 

@@ -1,6 +1,6 @@
 /** The limits of an access token as zod fields, for the API and for the seeds' records. */
 import { z } from 'zod'
-import type { TokenLimits } from '../certificates/material.ts'
+import type { TokenLimits } from '../../base/certificates/material.ts'
 
 const text = z.string().min(1).max(1024)
 const list = (description: string): z.ZodExactOptional<z.ZodType<string[]>> =>

@@ -6,8 +6,8 @@ import { fail } from '../../base/errors.ts'
 import type { PolycastError } from '../../base/errors.ts'
 import { parseSelector } from '../../cluster/membership/selector.ts'
 import type { Placing } from '../../transfer/data-plane/output-request.ts'
-import { LIMITS_OF_ROLE } from '../certificates/material.ts'
-import type { Identity, Role, TokenLimits } from '../certificates/material.ts'
+import { LIMITS_OF_ROLE } from '../../base/certificates/material.ts'
+import type { Identity, Role, TokenLimits } from '../../base/certificates/material.ts'
 
 /** The things that a token with the role live can be allowed to do. */
 export type LiveAction = (typeof LIMITS_OF_ROLE.live)[number]

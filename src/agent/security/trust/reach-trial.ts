@@ -4,7 +4,7 @@ import { fail } from '../../base/errors.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client.ts'
-import type { ClosedPort, ReachQuestion, ReachTrial } from '../certificates/join-protocol.ts'
+import type { ClosedPort, ReachQuestion, ReachTrial } from '../../base/certificates/join-protocol.ts'
 import { TRUST_TRY_REACH } from './trust-messages.ts'
 
 /** The trial has to end within the time of a conversation. */

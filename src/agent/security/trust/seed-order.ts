@@ -2,8 +2,8 @@
 import { sign, verify, X509Certificate } from 'node:crypto'
 import { fail } from '../../base/errors.ts'
 import type { Credential } from '../access/access-token.ts'
-import type { TrustMaterial } from '../certificates/material.ts'
-import { PeerCheck } from '../certificates/peer-check.ts'
+import type { TrustMaterial } from '../../base/certificates/material.ts'
+import { PeerCheck } from '../../base/certificates/peer-check.ts'
 
 export interface SeedOrder {
   readonly action: 'add' | 'remove'

@@ -13,7 +13,7 @@ import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Calls, ServiceLog } from '../../cluster/calls/member-calls.ts'
 import { valueOf } from '../../cluster/records/record.ts'
 import type { Records } from '../../cluster/records/records.ts'
-import type { MadeToken } from '../certificates/token-log.ts'
+import type { MadeToken } from '../../base/certificates/token-log.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
 const TOKEN_USED = nodeCall('trust.used', z.object({ serial: z.string().regex(/^[0-9a-f]{1,40}$/) }), z.object({}))

@@ -1,10 +1,10 @@
 /** The calls of a secured cluster's trust, with their params and results (docs/specs/15-trust.md). */
 import { z } from 'zod'
 import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
-import type { SignedState } from '../certificates/cluster-state.ts'
-import type { Admission, Application } from '../certificates/issuer.ts'
-import { ADMIT, TRY_REACH, type ReachQuestion, type ReachTrial } from '../certificates/join-protocol.ts'
-import { ROLES } from '../certificates/material.ts'
+import type { SignedState } from '../../base/certificates/cluster-state.ts'
+import type { Admission, Application } from '../../base/certificates/issuer.ts'
+import { ADMIT, TRY_REACH, type ReachQuestion, type ReachTrial } from '../../base/certificates/join-protocol.ts'
+import { ROLES } from '../../base/certificates/material.ts'
 
 /** The result of spreading a change to the members. */
 export interface Spread {

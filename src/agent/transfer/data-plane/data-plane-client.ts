@@ -12,8 +12,8 @@ import { handOver, type Remote } from '../../base/threads/thread-port.ts'
 import { systemClock, type Clock } from '../../base/time/clock.ts'
 import { unlessAborted } from '../../base/waiting.ts'
 import { within } from '../../base/waiting.ts'
-import type { TrustMaterial } from '../../security/certificates/material.ts'
-import { identityOf } from '../../security/certificates/peer-check.ts'
+import type { TrustMaterial } from '../../base/certificates/material.ts'
+import { identityOf } from '../../base/certificates/peer-check.ts'
 import type { ContentInfo } from '../store/content-info.ts'
 import type {
   Caller,

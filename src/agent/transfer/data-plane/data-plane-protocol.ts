@@ -2,7 +2,7 @@
 import type { LogFunction } from '../../base/coded-log.ts'
 import type { RateMode } from '../../../core/multicast/packets/session-types.ts'
 import type { Signatures } from '../sources/s3/signature.ts'
-import type { TrustMaterial } from '../../security/certificates/material.ts'
+import type { TrustMaterial } from '../../base/certificates/material.ts'
 import type { StoreLimits } from '../store/contract.ts'
 import type { RangeSettings } from '../sources/ranges/range-reader.ts'
 import type { Caller } from './data-plane.ts'

@@ -2,7 +2,7 @@
  * The reach machine: finds out which members this node reaches by multicast and broadcast, on which links, up to which size and with how
  * much loss. It measures this continuously with beacons, and presents it as a table. docs/specs/10-reach.md.
  *
- * This file combines the links, and `link-reach.ts` has the protocol. Sockets and interfaces are in `agent/cluster/multicast/reach`, and
+ * This file combines the links, and `link-reach.ts` has the protocol. Sockets and interfaces are in `agent/transfer/multicast/reach`, and
  * `multicast-diagnosis.ts` explains why something does not arrive. The table's users decide how to send.
  */
 import type { Random } from '../../lib/random.ts'

@@ -20,7 +20,7 @@ import type {
   QueryResult,
   StateEvent,
 } from '../schemas/schemas-gossip.ts'
-import { MAX_EVENT_BODY_BYTES } from '../../serving/request-body.ts'
+import { MAX_EVENT_BODY_BYTES } from '../../../base/serving/request-body.ts'
 import { bytesOf, shownBytes } from '../payload.ts'
 import { json, lines, routesOf, DONE, ok } from '../route.ts'
 import type { Route, RouteReply, RouteRequest } from '../route.ts'

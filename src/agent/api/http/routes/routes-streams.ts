@@ -13,7 +13,7 @@ import { isOpen, requireOpen } from '../play-listener.ts'
 import { json, routesOf, ok } from '../route.ts'
 import type { Route, RouteRequest } from '../route.ts'
 import { agoOf, durationOf, sentStream, streamList } from '../schemas/schemas-live.ts'
-import { bodyPieces } from '../../serving/request-body.ts'
+import { bodyPieces } from '../../../base/serving/request-body.ts'
 
 const TRANSPORT_STREAM = 'video/mp2t'
 const MIN_KEEP_MS = 30_000

@@ -8,7 +8,7 @@ import type { MulticastReport } from '../../../cluster/gossip/examination/doctor
 import type { Accusation, ProbeEvidence, ProbePath, Verdict } from '../../../../core/gossip/swim/verdict.ts'
 import type { MemberOutcome } from '../../../cluster/gossip/events/roll-call.ts'
 import type { TagsChange } from '../../../cluster/membership/member.ts'
-import { MAX_EVENT_BODY_BYTES } from '../../serving/request-body.ts'
+import { MAX_EVENT_BODY_BYTES } from '../../../base/serving/request-body.ts'
 import { errorBody } from './schemas.ts'
 import { answer, register, request } from '../../../base/named-objects.ts'
 import type { Inferred } from '../../../base/inferred.ts'

@@ -1,8 +1,8 @@
 /** The shapes of tokens, revocations and authorities, as zod schemas; see schemas.ts for how they are held to their types. */
 import { z } from 'zod'
 import { LIMIT_FIELDS } from '../../../security/access/limits-schema.ts'
-import { ROLES } from '../../../security/certificates/material.ts'
-import type { ListedToken } from '../../../security/certificates/token-log.ts'
+import { ROLES } from '../../../base/certificates/material.ts'
+import type { ListedToken } from '../../../base/certificates/token-log.ts'
 import type { SeedChange } from '../../../security/trust/seed-messages.ts'
 import type { NewToken, Revoked, Rotated, TokenOrder } from '../../../security/trust/trust-office.ts'
 import type { Lapses } from '../trust-api.ts'

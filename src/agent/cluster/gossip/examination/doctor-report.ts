@@ -2,7 +2,7 @@
 import type { MatrixEntry, PathState } from '../../../../core/multicast/reach/reach-types.ts'
 import type { Finding } from './findings.ts'
 import { diagnoseMulticast } from './multicast-diagnosis.ts'
-import { type MulticastObservation } from '../../multicast/reach/multicast-observation.ts'
+import { type MulticastObservation } from '../../../transfer/multicast/reach/multicast-observation.ts'
 
 /** One family on one interface. */
 export interface MulticastLinkReport {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PeerView } from '../../../../core/multicast/reach/reach-types.ts'
 import { fail } from '../../../base/errors.ts'
-import type { NetworkInterface } from '../../network/interfaces.ts'
+import type { NetworkInterface } from '../../../base/network/interfaces.ts'
 import { diagnoseMulticast, WANTED_BUFFER_BYTES } from './multicast-diagnosis.ts'
-import { type LinkObservation, type MulticastObservation } from '../../multicast/reach/multicast-observation.ts'
+import { type LinkObservation, type MulticastObservation } from '../../../transfer/multicast/reach/multicast-observation.ts'
 
 const ETH0: NetworkInterface = {
   name: 'eth0',

@@ -10,8 +10,8 @@
  */
 import { MAX_BEACON_BYTES, type PeerView } from '../../../../core/multicast/reach/reach-types.ts'
 import type { Finding } from './findings.ts'
-import { isInSubnet, type NetworkInterface } from '../../network/interfaces.ts'
-import type { LinkObservation, MulticastObservation } from '../../multicast/reach/multicast-observation.ts'
+import { isInSubnet, type NetworkInterface } from '../../../base/network/interfaces.ts'
+import type { LinkObservation, MulticastObservation } from '../../../transfer/multicast/reach/multicast-observation.ts'
 
 /**
  * A receive buffer that is enough for sessions, which ask for twice as much. It holds 40 ms of a gigabit, about the length of an occasional

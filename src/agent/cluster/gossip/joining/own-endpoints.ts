@@ -9,7 +9,7 @@ import { hostname } from 'node:os'
 import { sameEndpoint } from '../../../../core/gossip/swim/endpoint.ts'
 import type { Endpoint } from '../../../../core/gossip/codec/memberlist-messages.ts'
 import { isLoopback, isUnspecified } from '../../../base/addresses.ts'
-import { listAddresses } from '../../network/interfaces.ts'
+import { listAddresses } from '../../../base/network/interfaces.ts'
 import { ipText } from '../../../base/ip-bytes.ts'
 
 /** This node's own addresses. */

@@ -1,7 +1,7 @@
 /** Shows this node's copies of the cluster's deliveries, to itself and to other nodes. Tickets and signatures are left out. */
 import type { Node } from '../../../cluster/node/node.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
-import { loggable } from '../../../transfer/contents/source-name.ts'
+import { loggable } from '../../contents/source-name.ts'
 import { PAGE_BYTES } from '../../../cluster/records/record-messages.ts'
 import { bytesInCall } from '../../../cluster/records/record-pages.ts'
 import { ballotOf } from '../../../cluster/records/record.ts'

@@ -11,14 +11,14 @@ import type { PolycastError } from '../../../base/errors.ts'
 import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { S3Access } from '../../../transfer/sources/s3/access.ts'
 import type { GetInfo } from '../delivery-info.ts'
-import { parseDigest } from '../../../transfer/contents/digest.ts'
-import type { Digest } from '../../../transfer/contents/digest.ts'
+import { parseDigest } from '../../contents/digest.ts'
+import type { Digest } from '../../contents/digest.ts'
 import type { GetRecord } from '../ledger/ledger-records.ts'
 import { infoOf, RunningGet, type Get } from './get-run.ts'
 import type { GetParts } from './get-run.ts'
 import { newId } from '../ids.ts'
-import { parseGetSource, withoutHeaders } from '../../../transfer/contents/source-name.ts'
-import type { SourceName } from '../../../transfer/contents/source-name.ts'
+import { parseGetSource, withoutHeaders } from '../../contents/source-name.ts'
+import type { SourceName } from '../../contents/source-name.ts'
 
 /** An order to bring a content here. */
 export interface GetOrder {

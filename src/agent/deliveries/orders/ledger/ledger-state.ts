@@ -1,5 +1,5 @@
 /** The state that the ledger's records produce, with the limits on its history. It is plain data: ledger.ts stores the records. */
-import type { KnownName } from '../../../transfer/contents/known-contents.ts'
+import type { KnownName } from '../../contents/known-contents.ts'
 import { Packed } from '../../../base/packed.ts'
 import type { TimeMark } from '../../../base/time/steady-time.ts'
 import type { OrderTime } from '../../../../core/delivery/order-clock.ts'

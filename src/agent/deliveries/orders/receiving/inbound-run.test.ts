@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import test from 'node:test'
 import { fail } from '../../../base/errors.ts'
 import { gate, until } from '../../../base/testing/test-time.ts'
-import { idOf, PIECE_BYTES } from '../../../transfer/contents/testing/fake-content.ts'
+import { idOf, PIECE_BYTES } from '../../contents/testing/fake-content.ts'
 import type { Delivery } from '../sending/outbounds.ts'
 import { Bed, receiptOf } from '../testing/test-bed.ts'
 

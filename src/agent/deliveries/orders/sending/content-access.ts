@@ -3,7 +3,7 @@
  * content that was never delivered, and that everybody can read at its source, is open to all. docs/specs/14-access.md §4.
  */
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
-import type { MayHave } from '../../../transfer/contents/content-locator.ts'
+import type { MayHave } from '../../contents/content-locator.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { matches, parseSelector } from '../../../cluster/membership/selector.ts'
 

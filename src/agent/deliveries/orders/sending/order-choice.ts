@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { fail } from '../../../base/errors.ts'
 import { anchored, checkedRules, rulesFor, type SourceChoice } from '../../../base/source-choice.ts'
-import type { RecordedSource, SourceName } from '../../../transfer/contents/source-name.ts'
+import type { RecordedSource, SourceName } from '../../contents/source-name.ts'
 import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 

@@ -19,7 +19,7 @@ import type { OpenSource } from './order-opening.ts'
 import { Outbound } from './outbound.ts'
 import type { OutboundParts } from './outbound.ts'
 import { infoOf } from '../receivers.ts'
-import type { SourceName } from '../../../transfer/contents/source-name.ts'
+import type { SourceName } from '../../contents/source-name.ts'
 import type { Supply } from './ticket-supplier.ts'
 import type { ConfirmResult, ReadyResult, ReceiptParams } from '../delivery-messages.ts'
 

@@ -9,12 +9,12 @@ import type { Node } from '../../../cluster/node/node.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
-import type { Sealed } from '../../../transfer/contents/content-publisher.ts'
-import type { SourceName } from '../../../transfer/contents/source-name.ts'
+import type { Sealed } from '../../contents/content-publisher.ts'
+import type { SourceName } from '../../contents/source-name.ts'
 import type { OpenSource } from './order-opening.ts'
 import type { TicketSupplier, Supply } from './ticket-supplier.ts'
 import type { SupplyRates } from './supply-rates.ts'
-import { isRefusal } from '../../../transfer/contents/urls/url-resolver.ts'
+import { isRefusal } from '../../contents/urls/url-resolver.ts'
 
 export interface SupplyLineParts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log'> {
   readonly ledger: Ledger

@@ -14,10 +14,10 @@ import { filesIdle, passUntil } from '../../../base/testing/test-time.ts'
 import type { Deliveries, DeliveriesOptions } from '../deliveries.ts'
 import type { SendOrder } from '../sending/orders.ts'
 import type { DeliveryInfo, Receipt } from '../delivery-info.ts'
-import { FakeCluster } from '../../../transfer/contents/testing/fake-cluster.ts'
-import type { FakeNode } from '../../../transfer/contents/testing/fake-node.ts'
+import { FakeCluster } from '../../contents/testing/fake-cluster.ts'
+import type { FakeNode } from '../../contents/testing/fake-node.ts'
 import type { Node, NodeOptions } from '../../../cluster/node/node.ts'
-import type { Contents } from '../../../transfer/contents/contents.ts'
+import type { Contents } from '../../contents/contents.ts'
 import { openServices, type NodeServices } from '../node-services.ts'
 
 export const KIB = 1024

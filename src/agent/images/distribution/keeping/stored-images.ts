@@ -6,7 +6,7 @@
 import { fail, isPolycastError } from '../../../base/errors.ts'
 import { Queues } from '../../../base/queues.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import type { BlobSupply } from '../../../transfer/contents/blobs/blob-supply.ts'
+import type { BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import type { ImageAction, ImageReceipt } from '../image-info.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
 import type { ImageDigests, ImageRecord, KnownManifest, Pin, PulledName } from '../metadata/image-knowledge.ts'

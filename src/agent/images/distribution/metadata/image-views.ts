@@ -1,6 +1,6 @@
 /** The images that were pulled here, for display. The views combine the node's records with the contents of its store. */
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
-import type { BlobSupply } from '../../../transfer/contents/blobs/blob-supply.ts'
+import type { BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import { fail } from '../../../base/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { BlobGiven, ImageBlob, ImageDetail, ImageInfo, ImageOrigins } from '../image-schemas.ts'

@@ -5,7 +5,7 @@
  */
 import { pause } from '../../../base/waiting.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
-import { OF_THE_SOURCE, ResumingBlob, type ReadableBlob } from '../../../transfer/contents/blobs/resuming-blob.ts'
+import { OF_THE_SOURCE, ResumingBlob, type ReadableBlob } from '../../../deliveries/contents/blobs/resuming-blob.ts'
 import type { HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { isPassing } from '../registry/registry-queries.ts'

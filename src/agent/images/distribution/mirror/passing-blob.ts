@@ -1,7 +1,7 @@
 /** Reads a blob from its registry for one client, without storing it. This serves a node whose disk is full. */
 import { createHash } from 'node:crypto'
-import type { BlobOrder } from '../../../transfer/contents/blobs/blob-supply.ts'
-import type { ReadableBlob } from '../../../transfer/contents/blobs/resuming-blob.ts'
+import type { BlobOrder } from '../../../deliveries/contents/blobs/blob-supply.ts'
+import type { ReadableBlob } from '../../../deliveries/contents/blobs/resuming-blob.ts'
 import { fail } from '../../../base/errors.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 

@@ -3,7 +3,7 @@
  * member has with its own login, so that they spread through the cluster from here. In a secured cluster it also sends the keys of these
  * blobs.
  */
-import type { ArrivingBlob } from '../../../transfer/contents/blobs/blob-supply.ts'
+import type { ArrivingBlob } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import { asPolycastError, fail, type PolycastError } from '../../../base/errors.ts'
 import type { KnownManifest } from '../metadata/image-knowledge.ts'
 import type { Descriptor } from '../oci-manifest.ts'

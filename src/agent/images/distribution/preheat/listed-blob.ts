@@ -1,5 +1,5 @@
 /** Opens a blob that a manifest lists, at its registry or wherever else engines find it. */
-import type { ArrivingBlob, BlobSupply } from '../../../transfer/contents/blobs/blob-supply.ts'
+import type { ArrivingBlob, BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import { inlineBytes, type Descriptor } from '../oci-manifest.ts'
 import type { Repository } from '../reference.ts'
 import type { Credential } from '../registry/credential.ts'

@@ -1,7 +1,7 @@
 /** Brings a whole blob into the store, and opens it again if its transfer breaks off. */
-import { orCancelled } from '../../../transfer/contents/content-fetcher.ts'
-import type { ArrivingBlob } from '../../../transfer/contents/blobs/blob-supply.ts'
-import { isOfTheSource } from '../../../transfer/contents/blobs/resuming-blob.ts'
+import { orCancelled } from '../../../deliveries/contents/content-fetcher.ts'
+import type { ArrivingBlob } from '../../../deliveries/contents/blobs/blob-supply.ts'
+import { isOfTheSource } from '../../../deliveries/contents/blobs/resuming-blob.ts'
 
 /** Attempts for one blob. One may break off because a token has expired or the provider is gone. */
 const MAX_TRIES = 4

@@ -5,7 +5,7 @@
  * whose certificate is unknown here: the engine may get in there, and the next upstream may have another image under that tag.
  */
 import { fail, isPolycastError } from '../../../base/errors.ts'
-import type { BlobPlace, BlobSource } from '../../../transfer/contents/blobs/blob-supply.ts'
+import type { BlobPlace, BlobSource } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import { isTlsOrProxyFault } from '../../../transfer/sources/network-failure.ts'
 import { formatImage, isDigest, type Repository } from '../reference.ts'
 import type { Route, Upstream } from '../settings/registry-route.ts'

@@ -5,7 +5,7 @@
  * Keys are kept, so a registry is asked for each key once. A cached key serves only clients whose credential the registry has accepted at
  * this node.
  */
-import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../../transfer/contents/blobs/blob-supply.ts'
+import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import { fail, isPolycastError, type PolycastError } from '../../../base/errors.ts'
 import { remember } from '../../../base/remember.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
@@ -16,7 +16,7 @@ import { formatImage, type Repository } from '../reference.ts'
 import type { Credential } from '../registry/credential.ts'
 import type { Registries } from '../registry/routed-registries.ts'
 import { isPassing } from '../registry/registry-queries.ts'
-import { readBlobKey } from '../../../transfer/contents/blobs/source-blob-key.ts'
+import { readBlobKey } from '../../../deliveries/contents/blobs/source-blob-key.ts'
 import type { SeedRelay } from '../registry/seed-relay.ts'
 import type { Routes } from '../settings/route-choice.ts'
 

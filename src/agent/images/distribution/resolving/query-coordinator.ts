@@ -10,8 +10,8 @@ import { fail } from '../../../base/errors.ts'
 import { remember } from '../../../base/remember.ts'
 import { pause } from '../../../base/waiting.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
-import { Reads } from '../../../transfer/contents/read-once/read-once.ts'
-import { untilDead } from '../../../transfer/contents/read-once/reader-watch.ts'
+import { Reads } from '../../../deliveries/contents/read-once/read-once.ts'
+import { untilDead } from '../../../deliveries/contents/read-once/reader-watch.ts'
 
 /** An answer, or the number of a lease (`errand` on the wire). Its holder asks the registry and reports the answer under this number. */
 export type Turn<Answer> = { readonly answer: Answer } | { readonly errand: number }

@@ -4,7 +4,7 @@
  */
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import { orCancelled } from '../../../transfer/contents/content-fetcher.ts'
+import { orCancelled } from '../../../deliveries/contents/content-fetcher.ts'
 import { isTlsOrProxyFault } from '../../../transfer/sources/network-failure.ts'
 import { MANIFEST_TYPES } from '../oci-manifest.ts'
 import type { Repository } from '../reference.ts'

@@ -8,7 +8,7 @@
 import { z } from 'zod'
 import { within } from '../../../base/waiting.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
-import { Coordinators } from '../../../transfer/contents/read-once/coordinators.ts'
+import { Coordinators } from '../../../deliveries/contents/read-once/coordinators.ts'
 import { registryResponse, type RegistryResponse } from '../registry/registry-response.ts'
 import { QueryCoordinator, type Turn } from './query-coordinator.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'

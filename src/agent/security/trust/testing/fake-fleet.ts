@@ -1,7 +1,7 @@
 /** A cluster whose members a test sets by hand. Replacements go to one seed's files. */
-import { addRevocations } from '../../certificates/cluster-state.ts'
-import type { Issuer } from '../../certificates/issuer.ts'
-import { replacement } from '../../certificates/revocations.ts'
+import { addRevocations } from '../../../base/certificates/cluster-state.ts'
+import type { Issuer } from '../../../base/certificates/issuer.ts'
+import { replacement } from '../../../base/certificates/revocations.ts'
 import type { Fleet } from '../machine-names.ts'
 
 /** `isSilent`: it is listed as alive, and does not answer. */

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
-import { descriptorOf } from '../../../cluster/multicast/sockets/system-calls.ts'
+import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import { descriptors } from './descriptors.ts'
 
 const skip = descriptors() === undefined && 'NOT RUN: without koffi no descriptor can be copied'

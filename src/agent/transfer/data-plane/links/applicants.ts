@@ -1,7 +1,7 @@
 /** Serves machines that ask for a certificate at the port for deliveries. Few nodes are ever asked, so the modules are loaded only then. */
 import type { TLSSocket } from 'node:tls'
-import type { Admission, Issuer } from '../../../security/certificates/issuer.ts'
-import type { ReachTrial } from '../../../security/certificates/join-protocol.ts'
+import type { Admission, Issuer } from '../../../base/certificates/issuer.ts'
+import type { ReachTrial } from '../../../base/certificates/join-protocol.ts'
 
 /** Machines that may ask at the same time. Anybody can connect for that. */
 const MAX_APPLICANTS = 512
@@ -30,9 +30,9 @@ export class Applicants {
     this.#count++
     socket.once('close', () => this.#count--)
     const [{ serveJoin }, { Issuer }, { ADMIT, TRY_REACH }] = await Promise.all([
-      import('../../../security/certificates/join-server.ts'),
-      import('../../../security/certificates/issuer.ts'),
-      import('../../../security/certificates/join-protocol.ts'),
+      import('../../../base/certificates/join-server.ts'),
+      import('../../../base/certificates/issuer.ts'),
+      import('../../../base/certificates/join-protocol.ts'),
     ])
     this.#issuer ??= new Issuer(this.#dataDirectory)
     await serveJoin(socket, this.#issuer, {

@@ -4,7 +4,7 @@
  */
 import { fail } from '../../../base/errors.ts'
 import { onAbort, unlessAborted } from '../../../base/waiting.ts'
-import type { Identity } from '../../../security/certificates/material.ts'
+import type { Identity } from '../../../base/certificates/material.ts'
 import type { Caller, CallOptions } from '../data-plane.ts'
 
 export interface OutgoingCall extends Omit<CallOptions, 'signal'> {

@@ -10,9 +10,9 @@ import type { Socket } from 'node:net'
 import { connect, TLSSocket } from 'node:tls'
 import { encodeLinkFrame, PROTOCOL_VERSION, type LinkMessage } from '../../../../core/swarm/links/link-frames.ts'
 import { isPolycastError } from '../../../base/errors.ts'
-import { JOIN_PROTOCOL } from '../../../security/certificates/join-protocol.ts'
-import type { Identity, TrustMaterial } from '../../../security/certificates/material.ts'
-import { hasSeedRole, PeerCheck } from '../../../security/certificates/peer-check.ts'
+import { JOIN_PROTOCOL } from '../../../base/certificates/join-protocol.ts'
+import type { Identity, TrustMaterial } from '../../../base/certificates/material.ts'
+import { hasSeedRole, PeerCheck } from '../../../base/certificates/peer-check.ts'
 import { remember } from '../../../base/remember.ts'
 
 /** The ALPN name of all connections to the port for deliveries, except those of joining machines. */

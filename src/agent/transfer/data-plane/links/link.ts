@@ -29,7 +29,7 @@ import type { LinksMachine } from '../../../../core/swarm/links/links-machine.ts
 import type { UplinkLoad } from '../../../../core/swarm/uplink.ts'
 import { isWireError, type WireError } from '../../../../core/wire/wire-error.ts'
 import { affordable } from '../../../base/process-limits.ts'
-import { descriptorOf } from '../../../cluster/multicast/sockets/system-calls.ts'
+import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import { descriptors } from '../lanes/descriptors.ts'
 import { tcpTotals } from '../meters/tcp-totals.ts'
 import { KEY_BYTES } from '../lanes/record-cipher.ts'

@@ -11,7 +11,7 @@ import { MAX_APP_BYTES } from '../../../../core/multicast/packets/session-packet
 import type { PeerInput } from '../../../../core/swarm/peer-types.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
 import { affordable } from '../../../base/process-limits.ts'
-import type { MulticastSessions } from '../../../cluster/multicast/session/session-client.ts'
+import type { MulticastSessions } from '../../multicast/session/session-client.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { ReachedNode } from '../data-plane.ts'
 import { BusyMeter } from '../meters/busy-meter.ts'

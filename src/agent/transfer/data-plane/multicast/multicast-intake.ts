@@ -18,10 +18,10 @@ import type { ManifestPart } from '../../../../core/swarm/frames.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import { discard } from '../buffers/discard.ts'
-import { keyById } from '../../../cluster/multicast/session/session-cipher.ts'
-import type { MulticastSessions, ReceiverHandle } from '../../../cluster/multicast/session/session-client.ts'
-import { isSessionGroup } from '../../../cluster/multicast/session/groups.ts'
-import type { ReceivedContent, ReceiverEvent, SessionBlock } from '../../../cluster/multicast/session/session-protocol.ts'
+import { keyById } from '../../multicast/session/session-cipher.ts'
+import type { MulticastSessions, ReceiverHandle } from '../../multicast/session/session-client.ts'
+import { isSessionGroup } from '../../multicast/session/groups.ts'
+import type { ReceivedContent, ReceiverEvent, SessionBlock } from '../../multicast/session/session-protocol.ts'
 
 /** The content's session, as the intake sees it. */
 export interface IntakeHost {

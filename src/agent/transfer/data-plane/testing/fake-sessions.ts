@@ -5,8 +5,8 @@ import type {
   ReceiverListener,
   SenderHandle,
   SenderListener,
-} from '../../../cluster/multicast/session/session-client.ts'
-import type { ReceiverEvent, ReceiverSettings, SenderEvent, SenderSettings } from '../../../cluster/multicast/session/session-protocol.ts'
+} from '../../multicast/session/session-client.ts'
+import type { ReceiverEvent, ReceiverSettings, SenderEvent, SenderSettings } from '../../multicast/session/session-protocol.ts'
 
 /** A session that a test plays the other side of. */
 export class FakeSender implements SenderHandle {

@@ -1,0 +1,65 @@
+/** Checks that the files in `trust/` are whole, fit together, and can be read by the agent. Otherwise OpenSSL would name no file. */
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { readFile, stat } from 'node:fs/promises'
+import { errnoOf, fromErrno } from '../errno.ts'
+import { fail } from '../errors.ts'
+import { readKeyFile } from '../keys/gossip-key-file.ts'
+import { pemsOf } from './read-material.ts'
+import { TrustFiles, type TrustFile } from './trust-files.ts'
+
+const SECRETS: readonly TrustFile[] = ['node.pem', 'node.key', 'authorities.pem', 'gossip-keys', 'authority.key']
+const OTHERS: readonly TrustFile[] = ['revoked', 'changed', 'seeds']
+const OWNER_READS = 0o400
+
+/**
+ * Returns whether the machine has secrets of a cluster. The agent itself checks less: its own rights count, and its gossip keys may be in
+ * another file. Errors: trust-damaged, trust-unreadable, data-dir-unusable.
+ */
+export async function checkTrustFiles(dataDirectory: string, { isAgent }: { readonly isAgent: boolean }): Promise<boolean> {
+  const files = new TrustFiles(dataDirectory)
+  const texts = new Map<TrustFile, string | undefined>()
+  for (const name of [...SECRETS, ...OTHERS]) texts.set(name, await readAsAgent(files, name, isAgent))
+  if (SECRETS.every((name) => texts.get(name) === undefined)) return false
+  const damage = (name: TrustFile, reason: string): Error => fail('trust-damaged', { path: files.path(name), reason })
+  const parse = <T>(name: TrustFile, read: (text: string) => T): T => {
+    const text = texts.get(name)
+    if (text === undefined || text.trim() === '') throw damage(name, text === undefined ? 'it is missing' : 'it is empty')
+    try {
+      return read(text)
+    } catch {
+      throw damage(name, 'it is cut off or garbled') // The parser's own words might quote a secret.
+    }
+  }
+  const own = parse('node.pem', firstCertificate)
+  if (!own.checkPrivateKey(parse('node.key', createPrivateKey)))
+    throw damage('node.key', 'it is not the key of the certificate in node.pem')
+  parse('authorities.pem', firstCertificate)
+  if (!isAgent) parse('gossip-keys', () => readKeyFile(files.path('gossip-keys')))
+  if (texts.get('authority.key') !== undefined) parse('authority.key', createPrivateKey)
+  return true
+}
+
+/** Throws unless the text consists of whole certificates. */
+function firstCertificate(text: string): X509Certificate {
+  const [first, ...others] = pemsOf(text).map((pem) => new X509Certificate(pem))
+  if (first === undefined || others.length + 1 !== text.split('-----BEGIN').length - 1) throw new Error('a certificate is incomplete')
+  return first
+}
+
+/** Returns undefined for a missing file. A command of root checks the rights of the directory's owner, who runs the agent. */
+async function readAsAgent(files: TrustFiles, name: TrustFile, isAgent: boolean): Promise<string | undefined> {
+  const path = files.path(name)
+  const refuse = (): Error => fail('trust-unreadable', { path, directory: files.directory, data: files.dataDirectory })
+  let text: string
+  try {
+    text = await readFile(path, 'utf8')
+  } catch (error) {
+    if (errnoOf(error) === 'ENOENT') return undefined
+    throw errnoOf(error) === 'EACCES' ? refuse() : fromErrno(error, { doing: 'data-dir', path })
+  }
+  const { uid: owner } = await stat(files.dataDirectory)
+  if (isAgent || process.getuid?.() !== 0 || owner === 0) return text
+  for (const { uid, mode } of [await stat(files.directory), await stat(path)])
+    if (uid !== owner || (mode & OWNER_READS) === 0) throw refuse()
+  return text
+}

@@ -1,0 +1,220 @@
+/** A machine's side of the conversation in which it gets a certificate from a seed (join-protocol.ts). */
+import { createPublicKey } from 'node:crypto'
+import type { X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import { connect } from 'node:tls'
+import type { SecureContext } from 'node:tls'
+import { formatDuration } from '../../../core/lib/quantities.ts'
+import { formatAddress } from '../addresses.ts'
+import { deserialiseError, fail, isPolycastError, type PolycastError } from '../errors.ts'
+import { explainError } from '../errno.ts'
+import { onAbort } from '../waiting.ts'
+import { CLOCK_TOLERANCE_MS, issue, makeAuthority } from './certificates.ts'
+import type { ClusterState } from './cluster-state.ts'
+import type { Enrolment, RenewalWish } from './issuer.ts'
+import { CONVERSATION_MS, JOIN_PROTOCOL } from './join-protocol.ts'
+import type { EnrolmentAnswer, EnrolmentRequest, Greeting, ReachTrial } from './join-protocol.ts'
+import { authorityHash } from './join-token.ts'
+import type { JoinToken } from './join-token.ts'
+import { jsonLine, jsonLines } from './json-lines.ts'
+import type { Identity, TrustMaterial } from './material.ts'
+import { PeerCheck } from './peer-check.ts'
+import { errorCode } from '../../../core/lib/unknown-values.ts'
+
+/** Large enough for a state with thousands of revocations. */
+const MAX_ANSWER_CHARACTERS = 8 * 1024 * 1024
+
+/** The address of a seed's port for deliveries. */
+export interface SwarmPlace {
+  readonly host: string
+  readonly port: number
+  /** The own address to connect from; by default the system chooses. */
+  readonly localAddress?: string
+}
+
+/** The name and credentials of a machine that asks to join. */
+export interface Applicant {
+  readonly name: string
+  /** PEM. */
+  readonly key: string
+  /** PEM, if the machine has an earlier certificate of this cluster. */
+  readonly certificate?: string
+}
+
+/**
+ * Joins with a token. Also returns the authority that the token names, against which the caller checks the enrolment. Errors:
+ * seed-unreachable, join-token-foreign, join-token-refused, clocks-differ, name-taken, not-a-seed.
+ */
+export async function requestJoin(
+  place: SwarmPlace,
+  { authority: hash, secret }: JoinToken,
+  applicant: Applicant,
+): Promise<{ enrolment: Enrolment; authority: string }> {
+  const { name, key, certificate = throwawayCertificate(applicant) } = applicant
+  let authority = ''
+  const context = new PeerCheck({ authorities: [], certificate, key, revoked: [] }).context()
+  const { enrolment } = await converse<{ enrolment: Enrolment }>(place, context, (greeting, seed) => {
+    authority = greeting.authorities.find((pem) => authorityHash(pem) === hash) ?? ''
+    if (authority === '') throw fail('join-token-foreign', { address: formatAddress(place.host, place.port) })
+    checkSeed(place, seed, greeting, { authorities: [authority], certificate: '', key: '', revoked: [] })
+    return { type: 'join', secret, name }
+  })
+  return { enrolment, authority }
+}
+
+/** Fetches the cluster's present state, and a new certificate if one is due. Errors: as above, and those of `PeerCheck`. */
+export async function requestRenewal(place: SwarmPlace, material: TrustMaterial, wish: RenewalWish = {}): Promise<Enrolment> {
+  const { enrolment } = await converse<{ enrolment: Enrolment }>(place, new PeerCheck(material).context(), (greeting, seed) => {
+    checkSeed(place, seed, greeting, material)
+    return { type: 'renew', ...wish }
+  })
+  return enrolment
+}
+
+/** Asks any member for the state that it knows. Only a seed may ask, and the answer is not signed. Errors: as `requestRenewal`. */
+export async function requestState(place: SwarmPlace, material: TrustMaterial): Promise<{ state: ClusterState; member: Identity }> {
+  let member!: Identity
+  const { state } = await converse<{ state: ClusterState }>(place, new PeerCheck(material).context(), (greeting, shown) => {
+    member = checkMember(shown, greeting, material)
+    return { type: 'state' }
+  })
+  return { state, member }
+}
+
+/** A member's trial of this machine's ports. */
+export interface ReachAnswer extends ReachTrial {
+  /** The name of the member that has tried them. */
+  readonly member: string
+  /** The address from which it sees this machine's connection come. */
+  readonly seenAddress?: string | undefined
+}
+
+/** Has any member try the ports that it lists for this machine's name. Errors: as `requestRenewal`; bad-request from an older agent. */
+export async function requestReach(
+  place: SwarmPlace,
+  material: TrustMaterial,
+  { isNameOnly, signal }: { readonly isNameOnly: boolean; readonly signal?: AbortSignal },
+): Promise<ReachAnswer> {
+  let met!: Omit<ReachAnswer, keyof ReachTrial>
+  const ask = (greeting: Greeting, shown: X509Certificate | undefined): EnrolmentRequest => {
+    checkClock(place, greeting)
+    met = { member: checkMember(shown, greeting, material).name, seenAddress: greeting.seenAddress }
+    return { type: 'reach', isNameOnly }
+  }
+  const { trial } = await converse<{ trial: ReachTrial }>(place, new PeerCheck(material).context(), ask, signal)
+  return { listed: trial.listed, closed: [...trial.closed], ...met }
+}
+
+/** The result of showing certificates to each other. */
+export interface Introduction {
+  /** The name in the other end's certificate. */
+  readonly name: string
+  /** How far its clock is ahead of this machine's. */
+  readonly aheadMs: number
+  /** The address from which it sees this machine's connection come. */
+  readonly seenAddress?: string | undefined
+  /** The fault of its certificate, and the fault that it finds in this machine's. */
+  readonly itsFault?: PolycastError | undefined
+  readonly ownFault?: PolycastError | undefined
+}
+
+/** Introduces this machine to any member, and changes nothing. Undefined if no agent of a secured cluster answers. */
+export async function introduce(place: SwarmPlace, material: TrustMaterial): Promise<Introduction | undefined> {
+  const check = new PeerCheck(material)
+  let met: Introduction | undefined
+  try {
+    await converse(place, check.context(), ({ now, seenAddress }, shown) => {
+      const identity = check.examine(shown, now)
+      const name = identity instanceof Error ? String(identity.params['name']) : identity.name
+      met = { name, aheadMs: now - Date.now(), seenAddress, itsFault: identity instanceof Error ? identity : undefined }
+      if (identity instanceof Error) throw identity
+      return { type: 'state' }
+    })
+    return met
+  } catch (error) {
+    // Other errors say nothing of the certificate: a member that accepts it still gives its state only to a seed.
+    const isRefused = isPolycastError(error) && error !== met?.itsFault && error.code.startsWith('certificate-')
+    return met && isRefused ? { ...met, ownFault: error } : met
+  }
+}
+
+/**
+ * A throwaway certificate that nobody has to trust. It carries the public key to the seed, and the handshake proves that the machine owns
+ * that key.
+ */
+function throwawayCertificate({ name, key }: Applicant): string {
+  const now = Date.now()
+  return issue(makeAuthority(now), { publicKey: createPublicKey(key), owner: { name, role: 'node' }, now })
+}
+
+/**
+ * Checks the seed's certificate against the seed's own time. If the clocks differ, the error then says so, instead of calling the
+ * certificate not yet valid.
+ */
+function checkSeed(place: SwarmPlace, seed: X509Certificate | undefined, greeting: Greeting, material: TrustMaterial): void {
+  const identity = new PeerCheck(material).examine(seed, greeting.now)
+  const isDated = isPolycastError(identity, 'certificate-early') || isPolycastError(identity, 'certificate-expired')
+  if (identity instanceof Error && !isDated) throw identity
+  checkClock(place, greeting)
+  if (identity instanceof Error) throw identity
+  if (identity.role !== 'seed') throw fail('not-a-seed', { name: identity.name })
+}
+
+function checkClock({ host, port }: SwarmPlace, { now }: Greeting): void {
+  const behindMs = now - Date.now()
+  if (Math.abs(behindMs) <= CLOCK_TOLERANCE_MS) return
+  const difference = `${formatDuration(Math.abs(behindMs))} ${behindMs > 0 ? 'behind' : 'ahead of'}`
+  throw fail('clocks-differ', { difference, address: formatAddress(host, port) })
+}
+
+/** While the only seed is away, the certificates of members expire. They still prove who the member is. */
+function checkMember(shown: X509Certificate | undefined, greeting: Greeting, material: TrustMaterial): Identity {
+  const now = Math.min(greeting.now, Date.parse(shown?.validTo ?? '') || greeting.now)
+  const identity = new PeerCheck(material).examine(shown, now)
+  if (identity instanceof Error) throw identity
+  if (identity.role !== 'node' && identity.role !== 'seed') throw fail('certificate-foreign', { name: identity.name })
+  return identity
+}
+
+async function converse<Answer extends EnrolmentAnswer>(
+  { host, port, localAddress }: SwarmPlace,
+  secureContext: SecureContext,
+  ask: (greeting: Greeting, seed: X509Certificate | undefined) => EnrolmentRequest,
+  signal?: AbortSignal,
+): Promise<Answer> {
+  const unreachable = (reason: string, cause?: unknown): Error =>
+    fail('seed-unreachable', { address: formatAddress(host, port), reason }, cause)
+  const socket = connect({
+    host,
+    port,
+    ...(localAddress === undefined ? {} : { localAddress }),
+    secureContext,
+    ALPNProtocols: [JOIN_PROTOCOL],
+    rejectUnauthorized: false,
+  })
+  // The steps below report errors themselves.
+  socket.on('error', () => undefined)
+  const timer = setTimeout(() => socket.destroy(unreachable(`no answer within ${formatDuration(CONVERSATION_MS)}`)), CONVERSATION_MS)
+  const unlisten = onAbort(signal, () => socket.destroy(unreachable('the question was withdrawn')))
+  try {
+    await once(socket, 'secureConnect')
+    if (socket.alpnProtocol !== JOIN_PROTOCOL) throw unreachable('that is not the swarm port of an agent')
+    const lines = jsonLines(socket, MAX_ANSWER_CHARACTERS)
+    const greeting = (await lines.next()).value as Greeting | undefined
+    if (greeting === undefined) throw unreachable('it has ended the connection')
+    socket.write(jsonLine(ask(greeting, socket.getPeerX509Certificate())))
+    const answer = (await lines.next()).value as EnrolmentAnswer | undefined
+    if (answer === undefined) throw unreachable('it has ended the connection')
+    if ('error' in answer) throw deserialiseError(answer.error)
+    return answer as Answer
+  } catch (error) {
+    if (isPolycastError(error)) throw error
+    if (errorCode(error) === 'ERR_SSL_WRONG_VERSION_NUMBER')
+      throw unreachable('that is no swarm port, or its agent is in no secured cluster; polycast up secures an agent', error)
+    throw unreachable(explainError(error), error)
+  } finally {
+    clearTimeout(timer)
+    unlisten()
+    socket.destroy()
+  }
+}

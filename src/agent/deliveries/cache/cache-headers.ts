@@ -1,0 +1,89 @@
+/** The headers that the cache passes between its clients and upstreams (RFC 9110 §7.6.1), and those that restrict sharing (RFC 9111). */
+import { validateHeaderName, validateHeaderValue, type IncomingHttpHeaders } from 'node:http'
+import { rangeOf } from '../../transfer/sources/http-identity.ts'
+
+export type RequestHeaders = Readonly<Record<string, string>>
+export type AnswerHeaders = Record<string, string | string[]>
+
+const OF_CONNECTION = ['connection', 'keep-alive', 'proxy-connection', 'te', 'trailer', 'transfer-encoding', 'upgrade']
+const NOT_ASKED = new Set([...OF_CONNECTION, 'host', 'expect', 'content-length', 'proxy-authorization'])
+/** All upstreams share the cache's origin, so no upstream may set anything for an origin. */
+const NOT_ANSWERED = new Set([...OF_CONNECTION, 'set-cookie', 'alt-svc', 'strict-transport-security', 'proxy-authenticate'])
+const CONDITIONS = ['if-match', 'if-none-match', 'if-modified-since', 'if-unmodified-since']
+const OF_RANGE = ['range', 'if-range']
+/** Any other header may be a credential, and stays with the upstream's own origin. */
+const HARMLESS = new Set([...CONDITIONS, ...OF_RANGE, 'accept', 'accept-encoding', 'user-agent', 'cache-control', 'pragma', 'cdn-loop'])
+
+/** The headers of a client's request, for the upstream. */
+export function askedHeaders(headers: IncomingHttpHeaders): RequestHeaders {
+  return Object.fromEntries(endToEnd(headers, NOT_ASKED).map(([name, value]) => [name, String(value)]))
+}
+
+/** The headers of an upstream's answer, for the client. The parser of answers is lenient, so invalid ones are left out. */
+export function answeredHeaders(headers: IncomingHttpHeaders): AnswerHeaders {
+  const isChunked = headers['transfer-encoding'] !== undefined
+  const entries = endToEnd(headers, NOT_ANSWERED).filter(([name]) => !(isChunked && name === 'content-length'))
+  return Object.fromEntries(entries.filter(([name, value]) => isValid(name, String(value))))
+}
+
+/** The headers that may go to another origin than the upstream's. */
+export function harmless(headers: RequestHeaders): RequestHeaders {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => HARMLESS.has(name)))
+}
+
+/** The headers of a request for the whole file as it is stored, whatever the client has already. */
+export function forWholeFile(headers: RequestHeaders): RequestHeaders {
+  return without(headers, [...CONDITIONS, ...OF_RANGE, 'accept-encoding'])
+}
+
+/** The headers of a request for the first bytes of a file as it is stored. The client's conditions still apply. */
+export function forFirstBytes(headers: RequestHeaders, bytes: number): RequestHeaders {
+  return { ...without(headers, [...OF_RANGE, 'accept-encoding']), range: `bytes=0-${bytes - 1}` }
+}
+
+export function without<Value>(headers: Readonly<Record<string, Value>>, names: readonly string[]): Record<string, Value> {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => !names.includes(name)))
+}
+
+/** The credentials among the headers, as one text; empty without any. Registries also take them in headers of their own. */
+export function credentialsOf(headers: RequestHeaders): string {
+  const names = Object.keys(headers).filter(isCredential).toSorted()
+  return names.length === 0 ? '' : JSON.stringify(names.map((name) => [name, headers[name]]))
+}
+
+export function isCredential(name: string): boolean {
+  // npm-auth-type and npm-session only describe the client.
+  return /auth|token|key|cookie|secret|passw|session|-api$/.test(name) && !name.startsWith('npm-')
+}
+
+/** The names in a list such as Cache-Control or Vary, in lower case and without their arguments. */
+export function namesIn(header: string | string[] | undefined): string[] {
+  const names = String(header ?? '')
+    .replaceAll(/"[^"]*"/g, '')
+    .split(',')
+    .map((item) => item.split('=')[0]!.trim().toLowerCase())
+  return names.filter((name) => name !== '')
+}
+
+/** Whether a partial answer holds all of its file. */
+export function isWholeRange(headers: IncomingHttpHeaders): boolean {
+  const range = rangeOf(headers)
+  return range?.first === 0 && range.last + 1 === range.total
+}
+
+function endToEnd(headers: IncomingHttpHeaders, dropped: ReadonlySet<string>): [string, string | string[]][] {
+  const named = namesIn(headers.connection)
+  return Object.entries(headers).flatMap(([name, value]) =>
+    value === undefined || dropped.has(name) || named.includes(name) ? [] : [[name, value]],
+  )
+}
+
+function isValid(name: string, value: string): boolean {
+  try {
+    validateHeaderName(name)
+    validateHeaderValue(name, value)
+    return true
+  } catch {
+    return false // TypeError: a character that HTTP does not allow there
+  }
+}

@@ -1,0 +1,420 @@
+/**
+ * One blob on its way to this node, shared by all local readers that need it.
+ *
+ * If a provider fails, the blob continues in another content. That is safe because a digest has the same bytes in every content. A reader
+ * goes on at the offset where the last content stopped, and bytes that are already on this disk are reused.
+ */
+import { setMaxListeners } from 'node:events'
+import { retryDelayMs } from '../../../base/retry.ts'
+import { onAbort, pause } from '../../../base/waiting.ts'
+import type { TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
+import { asPolycastError, deserialiseError, fail, isPolycastError, serialiseError } from '../../../base/errors.ts'
+import type { ErrorBody, PolycastError } from '../../../base/errors.ts'
+import type { Node } from '../../../cluster/node/node.ts'
+import { orCancelled } from '../content-fetcher.ts'
+import type { ChangeWaiters } from './change-waiters.ts'
+import { discard, keepAsBase, keepWhole, removeParts } from './blob-cleanup.ts'
+import type { BlobCalls } from './blob-calls.ts'
+import { LockedOut, notShown, type BlobLocks } from './blob-locks.ts'
+import { STATUS_WAIT_MS } from './blob-messages.ts'
+import type { AskParams, AskResult, BlobOffer } from './blob-messages.ts'
+import { ProviderLost, untilProviderLost } from './blob-provider-watch.ts'
+import { KnownElsewhere } from './blob-readings.ts'
+import type { BlobReading, BlobReadings, SourcedOrder } from './blob-readings.ts'
+import type { BlobRegister } from './blob-register.ts'
+import type { ArrivingBlob, BlobOrder } from './blob-supply.ts'
+import type { KnownContents } from '../known-contents.ts'
+import type { BlobBytes, BlobHold } from './opened-blob.ts'
+import type { ContentPublisher, Sealed } from '../content-publisher.ts'
+import { Rebuilding, type RebuildingParts, type WantedBlob } from './rebuilding.ts'
+import type { TransferResult, Transfers } from '../transfers.ts'
+
+export interface ArrivalParts extends Pick<Node, 'dataPlane' | 'clock' | 'log' | 'joined' | 'closing'> {
+  readonly waiters: ChangeWaiters
+  readonly blobCalls: BlobCalls
+  readonly register: BlobRegister
+  /** Undefined outside of secured clusters. */
+  readonly locks: BlobLocks | undefined
+  readonly known: KnownContents
+  readonly publisher: ContentPublisher
+  readonly readings: BlobReadings
+  readonly transfers: Transfers
+  readonly rebuilding: RebuildingParts
+  /** Called when this node reads a blob from the registry for the cluster and may have older builds of it. */
+  readonly reads: (digest: string, older: readonly string[]) => void
+}
+
+/** The content that carries the blob at the moment. */
+interface Carrier {
+  readonly id: string
+  readonly from: ArrivingBlob['from']
+  /** All bytes of a short blob that this node has read. Readers get them while the store still writes them. */
+  readonly bytes: Uint8Array | undefined
+  /** Aborts when another content takes over. */
+  readonly replaced: AbortController
+}
+
+type Report = Pick<AskParams, 'lost' | 'failed' | 'instead'>
+
+/** Attempts that may fail in a row without bringing a byte. */
+const MAX_IN_VAIN = 12
+const BACKOFF = { firstMs: 100, maxMs: 5_000 }
+/** Attempts to reach a provider that the coordinators can reach. After that this node reads the registry itself. */
+const MAX_LOST = 3
+
+export class BlobArrival implements BlobBytes {
+  readonly digest: string
+  /** Resolves when the blob is whole here; rejects when the arrival fails. */
+  readonly whole: Promise<Sealed>
+  totalBytes: number | undefined
+  isWhole = false
+  isVerified = false
+  readonly #parts: ArrivalParts
+  readonly #ended = new AbortController()
+  readonly #orders = new Set<BlobOrder>()
+  /** The orders whose registry has not failed. */
+  readonly #sources = new Set<SourcedOrder>()
+  /** Release the transfers and readings that bring the blob. Called when a new transfer takes over, and at the end. */
+  readonly #holds: (() => void)[] = []
+  /** Releases the hold that keeps the content in the store while it has readers. */
+  #letGo: () => void = () => undefined
+  #carrier: Carrier | undefined
+  readonly #older = new Set<string>()
+  #rebuilding: Rebuilding | undefined
+  #onRebuild: WantedBlob['onOutcome'] = () => undefined
+  /** A counter that rises whenever bytes arrive. */
+  #progress = 0
+  #isWaitingForDisk = false
+  #users = 0
+  #handedBytes = 0
+  /** The reason why this node could not read the blob from a registry. */
+  #sourceError: PolycastError | undefined
+  /** The swarm that was lost last, and how many times in a row. */
+  #lost = { swarmId: '', times: 0 }
+  /** Other members have the blob, but this node cannot use their ticket. */
+  #isLockedOut = false
+  /** Aborts a question to the coordinator that was asked before any order named a registry. */
+  #asking = new AbortController()
+  #settle: (sealed: Sealed) => void = () => undefined
+
+  constructor(parts: ArrivalParts, digest: string) {
+    this.#parts = parts
+    this.digest = digest
+    setMaxListeners(0, this.#ended.signal)
+    const unlisten = onAbort(parts.closing, () => this.#ended.abort())
+    const settled = new Promise<Sealed>((resolve) => (this.#settle = resolve))
+    // An abandoned transfer may still succeed, if its peers have the rest.
+    this.whole = Promise.race([settled, this.#bring()]).finally(() => {
+      unlisten()
+      this.#close()
+    })
+    this.whole.then(
+      () => removeParts(parts, digest),
+      // Readers get the error from their own calls.
+      (error: unknown) => (isPolycastError(error, 'digest-mismatch') ? discard(parts, digest, this.#carrier?.id) : undefined),
+    )
+  }
+
+  /** Adds a reader. It counts until the returned object is released. */
+  use(order: BlobOrder): BlobHold {
+    const { size, older = [] } = order
+    const source = hasSource(order) ? order : undefined
+    this.#users++
+    this.#orders.add(order)
+    for (const digest of older) this.#older.add(digest)
+    this.#onRebuild = order.onRebuild ?? this.#onRebuild
+    this.totalBytes ??= size
+    if (source !== undefined) {
+      if (this.#sources.size === 0) this.#asking.abort()
+      this.#sources.add(source)
+    }
+    const release = (): void => {
+      this.#orders.delete(order)
+      if (source !== undefined) this.#sources.delete(source)
+      // A client may get all bytes and leave while the disk still syncs. The blob must still be recorded, as a base for its next build.
+      const isAboutToEnd = !this.isOver && this.#handedBytes >= (this.totalBytes ?? Infinity)
+      if (--this.#users === 0 && !isAboutToEnd) this.#close()
+    }
+    return { bytes: this, release }
+  }
+
+  /** The id of the current carrier, or of the last one once the arrival has ended. */
+  get contentId(): string {
+    return this.#carrier?.id ?? ''
+  }
+
+  /** It stays `difference` after the end of a rebuild, because a client is often slower than the rebuild. */
+  get from(): ArrivingBlob['from'] {
+    const from = this.#carrier?.from ?? 'peers'
+    return from === 'peers' && (this.#rebuilding?.isRunning === true || this.#rebuilding?.isDone === true) ? 'difference' : from
+  }
+
+  /** Whether the arrival has ended: the blob is whole, has failed, or has no reader left. */
+  get isOver(): boolean {
+    return this.#ended.signal.aborted
+  }
+
+  async begun(signal: AbortSignal): Promise<void> {
+    await this.#nextCarrier(signal)
+  }
+
+  /** Reads bytes at an offset from the current carrier; fewer at the end of the blob. Errors: those of the arrival, cancelled. */
+  async piece(offset: number, length: number, signal: AbortSignal): Promise<Uint8Array> {
+    let carrier: Carrier | undefined
+    for (;;) {
+      carrier = await this.#nextCarrier(signal, carrier)
+      try {
+        const bytes =
+          carrier.bytes?.slice(offset, offset + length) ??
+          (await this.#parts.dataPlane.read(carrier.id, offset, length, AbortSignal.any([signal, carrier.replaced.signal])))
+        this.#handedBytes += bytes.length
+        return bytes
+      } catch (error) {
+        if (signal.aborted) throw cancelled()
+        this.#parts.log.debug(
+          { digest: this.digest, content: carrier.id, offset, reason: asPolycastError(error).message },
+          'continuing a blob in another content',
+        )
+      }
+    }
+  }
+
+  /** The current carrier. Waits for the first one, or for the one after `last`. Errors: those of the arrival, cancelled. */
+  async #nextCarrier(signal: AbortSignal, last?: Carrier): Promise<Carrier> {
+    const { waiters } = this.#parts
+    for (;;) {
+      if (signal.aborted) throw cancelled()
+      if (this.#carrier !== undefined && this.#carrier !== last) return this.#carrier
+      if (this.#ended.signal.aborted) {
+        await this.whole
+        throw fail('content-incomplete', { id: this.digest, have: 'some', total: 'its bytes' })
+      }
+      const wait = waiters.listen(this.#key, STATUS_WAIT_MS)
+      await wait.changed.finally(onAbort(signal, wait.end))
+    }
+  }
+
+  get #key(): string {
+    return `arrival ${this.digest}`
+  }
+
+  async #bring(): Promise<Sealed> {
+    const { readings, clock, log, joined } = this.#parts
+    const { signal } = this.#ended
+    // The caller that started the arrival adds its order during this wait.
+    await orCancelled(joined, signal)
+    let report: Report = {}
+    for (let inVain = 0; ;) {
+      const source = [...this.#sources].at(-1)
+      const running = readings.find(this.digest)
+      if (this.#isLockedOut && source === undefined) throw this.#sourceError ?? notShown(this.digest)
+      const isAlone = (this.#isLockedOut || this.#lost.times >= MAX_LOST) && source !== undefined
+      const way: AskResult = running !== undefined || isAlone ? { state: 'read' } : await this.#ask(source !== undefined, report)
+      // The coordinator has heard the other fields, so they are not repeated.
+      report = report.lost === undefined ? {} : { lost: report.lost }
+      if (way.state === 'wait') continue
+      if (way.state === 'none') throw this.#sourceError ?? this.#notFound(way.error)
+      const before = this.#progress
+      try {
+        if (way.state === 'come') return await this.#fetch(way)
+        const { gone } = way
+        return await this.#follow(running ?? readings.begin({ by: source!, size: this.totalBytes, gone, isAlone }))
+      } catch (error) {
+        if (signal.aborted) throw cancelled()
+        report = this.#reportOf(error, way.state === 'read' && running === undefined ? source : undefined)
+        inVain = this.#progress > before ? 0 : inVain + 1
+        if (inVain > MAX_IN_VAIN) throw asPolycastError(error instanceof ProviderLost ? (error.cause ?? this.#notFound()) : error)
+        log.debug({ digest: this.digest, reason: String(error) }, 'the transfer of a blob failed; trying another way')
+        // The first retry has no pause, because a client may be waiting for the bytes.
+        if (inVain > 1) await pause(clock, retryDelayMs(BACKOFF, inVain - 1), signal)
+      }
+    }
+  }
+
+  async #ask(mayRead: boolean, report: Report): Promise<AskResult> {
+    const { signal } = this.#ended
+    this.#asking = new AbortController()
+    // The coordinator now knows of the failure, and may choose this node again.
+    this.#parts.readings.forgetFailure(this.digest)
+    const asking = mayRead ? signal : AbortSignal.any([signal, this.#asking.signal])
+    try {
+      const answer = await this.#parts.blobCalls.ask({ digest: this.digest, mayRead, ...report }, asking)
+      // A reader with a registry may have joined while the answer was on its way.
+      return answer.state === 'none' && !mayRead && this.#sources.size > 0 ? { state: 'wait' } : answer
+    } catch (error) {
+      if (signal.aborted || !asking.aborted) throw error
+      return { state: 'wait' }
+    }
+  }
+
+  /** Fetches the blob from other nodes. */
+  async #fetch(way: BlobOffer): Promise<Sealed> {
+    const followed = new AbortController()
+    try {
+      return await this.#transfer(way, AbortSignal.any([followed.signal, this.#ended.signal]))
+    } finally {
+      followed.abort()
+    }
+  }
+
+  async #transfer({ ticket: told, giver, contentId, totalBytes }: BlobOffer, signal: AbortSignal): Promise<Sealed> {
+    const { transfers, register, locks } = this.#parts
+    const { ticket, key } = (await locks?.unlock(told, this.#orders, signal)) ?? { ticket: told }
+    this.totalBytes ??= totalBytes
+    const isWhole = (this.isVerified = contentId !== undefined)
+    const begunAt = this.#parts.clock.now()
+    const rebuilding = this.#rebuild({ provider: giver, isWhole }, signal)
+    await rebuilding?.begun
+    const isVersion = [...this.#orders].some(({ version }) => version !== undefined)
+    // Nothing is awaited between the claim and the join: another blob could claim the same content.
+    const here = await locks?.claim(this.digest, { ticket, key }, signal, isVersion)
+    if (here !== undefined) {
+      this.#comeBy(here.contentId, 'disk')
+      return this.#sealed(here)
+    }
+    // Bytes that were here before the transfer do not count as progress.
+    let have = Infinity
+    this.#isWaitingForDisk = false
+    const noteProgress = ({ haveBytes }: TransferProgress, isWaitingForDisk: boolean): void => {
+      this.#isWaitingForDisk = isWaitingForDisk
+      if (haveBytes > have) this.#progress++
+      have = haveBytes
+    }
+    const hold = transfers.join(ticket, noteProgress, { isForImages: true })
+    const former = this.#holds.splice(0)
+    this.#holds.push(() => hold.release())
+    register.notePart(this.digest, ticket.swarmId)
+    this.#comeBy(ticket.swarmId, 'peers')
+    for (const release of former) release()
+    void rebuilding?.run(ticket.swarmId)
+    const done = hold.done.then((result) => {
+      // A blob that is still being read comes at the registry's pace, which says nothing about the links between nodes.
+      if (isWhole) this.#notePace(result, this.#parts.clock.now() - begunAt)
+      locks?.sealed(ticket.swarmId, result.contentId)
+      return this.#sealed(result)
+    })
+    done.then(this.#settle, () => undefined) // The race below reports the error.
+    const lost = { swarmId: ticket.swarmId, giver }
+    try {
+      const progress = (): number => this.#progress
+      const isBusyHere = (): boolean => this.#rebuilding?.isRunning === true || this.#isWaitingForDisk
+      const gone = untilProviderLost(this.#parts, { digest: this.digest, lost, isWhole, progress, isBusyHere }, signal)
+      return await orCancelled(Promise.race([done, gone]), this.#ended.signal)
+    } catch (error) {
+      // A stall while the provider still reads may only mean a slow registry, so the provider is not reported as lost.
+      if (error instanceof ProviderLost || isFinal(error) || (isPolycastError(error, 'transfer-stalled') && !isWhole)) throw error
+      throw new ProviderLost(lost, error)
+    }
+  }
+
+  /** Starts a rebuild from an older build, unless fetching the plain bytes is expected to be faster. */
+  #rebuild(from: Pick<WantedBlob, 'provider' | 'isWhole'>, signal: AbortSignal): Rebuilding | undefined {
+    const { rebuilding } = this.#parts
+    const older = [...this.#older]
+    this.#rebuilding = undefined
+    if (older.length === 0) return undefined
+    const { digest, totalBytes } = this
+    if (from.isWhole && !rebuilding.paces.isRebuildingQuicker(digest, older)) {
+      this.#onRebuild('slower')
+      return undefined
+    }
+    return (this.#rebuilding = new Rebuilding(rebuilding, { digest, totalBytes, older, ...from, onOutcome: this.#onRebuild }, signal))
+  }
+
+  #notePace({ totalBytes, receivedBytes, reusedBytes }: TransferResult, ms: number): void {
+    const { paces } = this.#parts.rebuilding
+    if (this.#rebuilding?.hasBegun !== true) paces.notePlain(receivedBytes, ms)
+    else if (reusedBytes > receivedBytes) paces.noteRebuilt(this.digest, totalBytes, ms)
+  }
+
+  /** Follows this node's reading of the registry, which serves the whole cluster. */
+  async #follow(reading: BlobReading): Promise<Sealed> {
+    const { publisher } = this.#parts
+    const { signal } = this.#ended
+    this.isVerified = false
+    void reading.verified.then(({ contentId, bytes }) => {
+      if (!signal.aborted) this.#comeBy(contentId, 'registry', bytes)
+    })
+    const { ticket } = await orCancelled(reading.begun, signal)
+    if (reading.isStoring) return this.#sealed(await orCancelled(reading.sealed, signal))
+    // The earlier holds stay until the blob is whole, because other nodes may still give parts of the previous content.
+    this.#holds.push(publisher.want(ticket.swarmId))
+    this.totalBytes ??= reading.totalBytes
+    this.#comeBy(ticket.swarmId, 'registry')
+    if (this.#older.size > 0) this.#parts.reads(this.digest, [...this.#older])
+    return this.#sealed(await orCancelled(reading.sealed, signal))
+  }
+
+  #comeBy(id: string, from: Carrier['from'], bytes?: Uint8Array): void {
+    const { dataPlane, waiters } = this.#parts
+    const before = this.#carrier
+    this.#carrier = { id, from, bytes, replaced: new AbortController() }
+    this.totalBytes ??= bytes?.length
+    const letGo = this.#letGo
+    this.#letGo = dataPlane.beginDelivery(id, 0)
+    letGo()
+    before?.replaced.abort()
+    waiters.notify(this.#key)
+  }
+
+  async #sealed({ contentId, totalBytes }: Sealed): Promise<Sealed> {
+    await keepWhole(this.#parts, this.digest, contentId)
+    if (this.#older.size > 0) void keepAsBase(this.#parts, contentId, this.#older)
+    this.isWhole = true
+    this.totalBytes = totalBytes
+    return { contentId, totalBytes }
+  }
+
+  /** Turns a failure into a report for the coordinator. Throws if no other way can help. */
+  #reportOf(error: unknown, source: SourcedOrder | undefined): Report {
+    if (error instanceof KnownElsewhere) return { instead: error.location }
+    if (error instanceof LockedOut) {
+      // A registry that refused the key would refuse the blob too.
+      if (error.cause !== undefined) throw asPolycastError(error.cause)
+      this.#isLockedOut = true
+      return {}
+    }
+    if (error instanceof ProviderLost) {
+      const { swarmId } = error.lost
+      this.#lost = { swarmId, times: this.#lost.swarmId === swarmId ? this.#lost.times + 1 : 1 }
+      return { lost: error.lost }
+    }
+    const failed = asPolycastError(error)
+    if (isFinal(failed)) throw failed
+    if (source === undefined) return {}
+    if (failed.code.startsWith('source-')) {
+      // The source has used up its retries. Another node, or another order on this node, may still reach the registry or be let in.
+      this.#sources.delete(source)
+      this.#sourceError = failed
+    }
+    return { failed: serialiseError(failed) }
+  }
+
+  #notFound(error?: ErrorBody): PolycastError {
+    return error === undefined ? fail('content-not-found', { id: this.digest, where: 'on any live member' }) : deserialiseError(error)
+  }
+
+  /** Releases the transfers and readings. Releases the content too, once it has no reader. */
+  #close(): void {
+    this.#ended.abort()
+    this.#parts.waiters.notify(this.#key)
+    for (const release of this.#holds.splice(0)) release()
+    if (this.#users > 0) return
+    this.#letGo()
+    this.#letGo = () => undefined
+  }
+}
+
+function hasSource(order: BlobOrder): order is SourcedOrder {
+  return order.source !== undefined
+}
+
+/** Whether retrying is useless: the bytes are wrong, or this machine cannot store them. */
+function isFinal(error: unknown): boolean {
+  const codes = ['digest-mismatch', 'no-space', 'quota-exceeded', 'data-dir-unusable', 'data-dir-lost', 'too-many-open-files']
+  return isPolycastError(error) && codes.includes(error.code)
+}
+
+function cancelled(): PolycastError {
+  return fail('cancelled', { reason: 'nobody here needs the blob any more' })
+}

@@ -1,0 +1,61 @@
+/** Loads the parts for blobs at their first use, by an engine or by another node. Many agents are never asked for an image. */
+import { join } from 'node:path'
+import type { LayerDifferences } from '../../../transfer/layers/layer-differences.ts'
+import type { ArrivingBlob, BlobOrder, BlobSupply } from './blob-supply.ts'
+import type { Blobs, BlobsParts } from './blobs.ts'
+
+/** The names of the calls in blob-messages.ts. */
+export const BLOB_CALL_NAMES: readonly string[] = ['blob.ask', 'blob.begin', 'blob.standing', 'blob.difference']
+/** Older layers of images are taken apart on the disk only while this much space stays free. */
+const SCRATCH_FREE_BYTES = 1024 ** 3
+
+type Parts = Omit<BlobsParts, 'layers' | 'startedAt'> & { readonly dataDirectory: string }
+
+export class BlobService implements BlobSupply {
+  readonly #parts: Parts
+  readonly #startedAt: number
+  #loading: Promise<{ readonly blobs: Blobs; readonly layers: LayerDifferences }> | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#startedAt = parts.clock.now()
+    parts.calls.handleOnceLoaded(BLOB_CALL_NAMES, () => this.#blobs())
+  }
+
+  /** Loads the parts now if the last process has left partial blobs, which have to be swept. */
+  async start(): Promise<void> {
+    if (this.#parts.register.partial().length > 0) await this.#blobs()
+  }
+
+  async open(order: BlobOrder, signal: AbortSignal): Promise<ArrivingBlob> {
+    return (await this.#blobs()).open(order, signal)
+  }
+
+  async held(digest: string): Promise<string | undefined> {
+    return (await this.#blobs()).held(digest)
+  }
+
+  /** As `Blobs.contentsOf`. */
+  async contentsOf(digest: string): Promise<string[]> {
+    return (await this.#blobs()).contentsOf(digest)
+  }
+
+  /** Call this after `closing` has aborted. */
+  async close(): Promise<void> {
+    // A failure to load was reported to the caller that needed the parts.
+    const loaded = await this.#loading?.catch(() => undefined)
+    await loaded?.layers.close()
+    await (loaded?.blobs ?? this.#parts.register).close()
+  }
+
+  async #blobs(): Promise<Blobs> {
+    this.#loading ??= Promise.all([import('./blobs.ts'), import('../../../transfer/layers/layer-differences.ts')]).then(
+      ([{ Blobs }, { LayerDifferences }]) => {
+        const directory = join(this.#parts.dataDirectory, 'images', 'scratch')
+        const layers = new LayerDifferences({ directory, keepFreeBytes: SCRATCH_FREE_BYTES })
+        return { layers, blobs: new Blobs({ ...this.#parts, layers, startedAt: this.#startedAt }) }
+      },
+    )
+    return (await this.#loading).blobs
+  }
+}

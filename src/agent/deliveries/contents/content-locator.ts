@@ -1,0 +1,365 @@
+/**
+ * Finds the member from which to fetch a content. This module has both sides of `content.open` and `content.sealed`.
+ *
+ * The read coordinator of a URL is a seed, called its owner (read-once/). It reads the source itself, for all nodes. Without a seed that
+ * answers, this node reads the source.
+ *
+ * For a content id all members are asked in parallel, seeds first, and the first that has it is taken. An owner that lacks the current
+ * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
+ */
+import { within } from '../../base/waiting.ts'
+import { isConnectionRefused } from '../../base/errno.ts'
+import type { Caller, Ticket } from '../../transfer/data-plane/data-plane.ts'
+import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
+import type { Callee } from '../../cluster/calls/member-calls.ts'
+import type { Member } from '../../cluster/membership/member.ts'
+import { IGNORE_FILE } from '../../base/source-choice.ts'
+import type { Node } from '../../cluster/node/node.ts'
+import { isFtp } from '../../transfer/sources/location.ts'
+import { CONTENT_OPEN, CONTENT_SEALED, MAX_AVOIDED } from './content-messages.ts'
+import type { OpenParams, OpenResult, SealedResult } from './content-messages.ts'
+import type { Publication, ContentPublisher, Sealed } from './content-publisher.ts'
+import { Coordinators, isNodeFault } from './read-once/coordinators.ts'
+import { firstAnswer, SharedSearches } from './read-once/member-search.ts'
+import { callReader, untilDead } from './read-once/reader-watch.ts'
+import { isHub, isS3, loggable, ownerKeyOf } from './source-name.ts'
+import type { UrlSource } from './source-name.ts'
+import type { Transfers } from './transfers.ts'
+import { staleWarning } from './urls/url-resolver.ts'
+import type { FindHolder, Freshness, Holder, UrlContent, UrlResolver } from './urls/url-resolver.ts'
+import type { LeftOut } from './known-contents.ts'
+
+/** A content that can be fetched, and the member that provides it. */
+export interface Opened extends LeftOut {
+  readonly ticket: Ticket
+  readonly known: Sealed | undefined
+  /** Undefined if this node itself publishes the content. */
+  readonly provider: Callee | undefined
+  /** This node's publication, if it is the provider. */
+  readonly publication: Publication | undefined
+  /** The content is not for every member. */
+  readonly isPrivate?: boolean
+}
+
+interface IdOptions {
+  readonly avoid: ReadonlySet<string>
+  /** Accept only a member that has the whole content. */
+  readonly isWhole?: boolean
+  /** This node asks as the owner of a URL or as a standby, and hands the ticket on. */
+  readonly isForSource?: boolean
+  /** The members to ask. Default: all live members, seeds first. */
+  readonly among?: readonly Member[]
+  readonly signal: AbortSignal
+}
+
+/**
+ * An owner answers once the source has sent its headers. It retries a failing source several times, and waits as long as the source asks,
+ * which may be 10 min each time. The membership, not this timeout, detects an owner that dies meanwhile.
+ */
+const OPEN_URL_TIMEOUT_MS = 3_600_000
+const OPEN_ID_TIMEOUT_MS = 5_000
+/** After so many members have failed to give a URL's content to one order, the source is read again. */
+const MAX_FAILED_HOLDERS = 4
+/** Every version begins the refusal of a scheme with these words. */
+const SEED_FETCHES = 'a seed fetches'
+const PROBE_TIMEOUT_MS = 5_000
+/** `content.sealed` answers after this time at the latest. */
+const SEALED_WAIT_MS = 12_000
+const SEALED_TIMEOUT_MS = 40_000
+
+/** Whether a member may have the content found for an id or an id prefix: not at all, as one of a chosen few, or like any member. */
+export type MayHave = (found: OpenResult, asked: string, member: string, fixedTags?: Caller['fixedTags']) => 'no' | 'private' | 'open'
+
+interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'closing'> {
+  readonly publisher: ContentPublisher
+  readonly urlResolver: UrlResolver
+  readonly transfers: Transfers
+  readonly mayHave?: MayHave | undefined
+}
+
+type UrlOptions = Freshness & { readonly avoid: Set<string>; readonly signal: AbortSignal }
+
+/** Finds the provider of a content, and answers the members that look for one. */
+export class ContentLocator {
+  readonly #parts: Parts
+  readonly #owners: Coordinators
+  readonly #searches: SharedSearches<Holder>
+
+  constructor(parts: Parts) {
+    const { calls, clock } = parts
+    this.#parts = parts
+    this.#owners = new Coordinators(calls, () => calls.seeds(), Infinity)
+    this.#searches = new SharedSearches(clock)
+    calls.handle(CONTENT_OPEN, (params, from) => this.#serveOpen(params, from))
+    calls.handle(CONTENT_SEALED, ({ swarmId }) => this.#serveSealed(swarmId))
+  }
+
+  /**
+   * Opens a URL at its owner, which asks the source. Owners that fail are added to `avoid` and not asked again.
+   * Errors: the owner's source-…, cancelled.
+   */
+  async url(source: UrlSource, options: UrlOptions): Promise<Opened> {
+    const { calls, urlResolver, log } = this.#parts
+    const { avoid } = options
+    const ask = async (owner: Member): Promise<Opened | 'here' | undefined> => {
+      if (avoid.has(owner.name)) return undefined
+      if (owner.name === calls.selfName) return 'here'
+      const opened = await this.#openAt(owner, source, options)
+      if (opened === undefined) avoid.add(owner.name)
+      return opened
+    }
+    try {
+      const opened = await this.#owners.ask(ownerKeyOf(source), CONTENT_OPEN, ask, ({ name }, error) => {
+        // An older owner knows no FTP, no hubs, no prefixes, or none with rules.
+        const isOlder =
+          isPolycastError(error, 'source-unsupported') && (isS3(source.url) || isHub(source.url) || lacksFtp(source.url, error))
+        if (!isOlder && !isNodeFault(error)) throw error
+        avoid.add(name)
+        if (isOlder) return
+        log.warn(
+          { logCode: 'source-owner-silent', member: name, source: loggable(source.url), reason: asPolycastError(error).message },
+          'the owner of the source does not answer; asking the next',
+        )
+      })
+      if (opened !== undefined && opened !== 'here') return opened
+      const content = await urlResolver.publish(source, options, this.#holderBeside(avoid))
+      if (content.holder === undefined) return openedHere(content)
+      const { holder, warnings, rules } = content
+      return { ...openedAt({ name: holder }, answerOf(content)), isPrivate: urlResolver.isPrivate(source), warnings, rules }
+    } catch (error) {
+      return this.#lastOf(source, options, error)
+    }
+  }
+
+  /**
+   * Finds a member that has a content (all of it, with `isWhole`). Undefined if no answering member does. Errors: cancelled,
+   * content-ambiguous.
+   */
+  async id(id: string, options: IdOptions): Promise<Opened | undefined> {
+    const { calls, log } = this.#parts
+    const members = (options.among ?? calls.live()).filter((member) => !options.avoid.has(member.name))
+    const params: OpenParams = options.isForSource === true ? { id, isForSource: true } : { id }
+    let ambiguous: unknown
+    const seedsFirst = members.toSorted((a, b) => Number(b.isSeed) - Number(a.isSeed))
+    const found = await firstAnswer(seedsFirst, options.signal, async (member, signal) => {
+      try {
+        const answer = await calls.call(member, CONTENT_OPEN, params, { timeoutMs: OPEN_ID_TIMEOUT_MS, signal })
+        if (answer === null || !(answer.ticket.swarmId.startsWith(id) || answer.contentId?.startsWith(id) === true)) return undefined
+        if (options.isWhole === true && answer.contentId === undefined) return undefined
+        // Receivers verify by the ticket alone, so it must be the content's own.
+        return options.isForSource === true && answer.ticket.swarmId !== id ? undefined : openedAt(member, answer)
+      } catch (error) {
+        if (isPolycastError(error, 'content-ambiguous')) ambiguous = error
+        else if (!signal.aborted)
+          log.debug({ member: member.name, reason: asPolycastError(error).message }, 'a member did not say whether it has a content')
+        return undefined
+      }
+    })
+    if (found !== undefined) return found
+    if (options.signal.aborted) throw fail('cancelled', { reason: 'while the members were asked for it' })
+    if (ambiguous !== undefined) throw ambiguous
+    return undefined
+  }
+
+  /** Finds a member that has a whole content: first among the likely ones, then among all. Never rejects. */
+  async holderOf(id: string, likely: readonly Member[], options: Partial<IdOptions> = {}): Promise<Holder | undefined> {
+    const all = { avoid: new Set<string>(), isWhole: true, signal: this.#parts.closing, ...options }
+    try {
+      const found = (await this.id(id, { ...all, among: likely })) ?? (await this.id(id, all))
+      return found?.provider && { name: found.provider.name, ticket: found.ticket }
+    } catch {
+      return undefined // This node shuts down, or a member calls a full id ambiguous. The source can still be read.
+    }
+  }
+
+  /**
+   * Asks the provider how the publication of an opened content ends. Rejects with the publication's error. Undefined if the provider has
+   * forgotten it or is lost; only the transfer can tell then.
+   */
+  async sealed({ known, publication, provider, ticket }: Opened, signal: AbortSignal): Promise<Sealed | undefined> {
+    if (provider === undefined || known !== undefined) return publication?.sealed ?? known
+    const poll = (): Promise<SealedResult> =>
+      this.#parts.calls.call(provider, CONTENT_SEALED, { swarmId: ticket.swarmId }, { timeoutMs: SEALED_TIMEOUT_MS, signal })
+    for (;;) {
+      const answer = await callReader(this.#parts, provider.name, signal, poll)
+      if (answer?.state === 'sealed') return { contentId: answer.contentId, totalBytes: answer.totalBytes }
+      if (answer?.state !== 'running') return undefined
+    }
+  }
+
+  /**
+   * Resolves when the provider of a URL's content is lost, so that the next owner can be asked long before a transfer stalls. The argument
+   * `sealed` is the result of the method `sealed`. Never settles once the signal has aborted.
+   */
+  lost({ provider }: Opened, sealed: Promise<Sealed | undefined>, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      if (provider === undefined) return
+      void untilDead(this.#parts.calls, provider.name, signal).then(resolve)
+      // If the source fails, the transfer ends with that error.
+      sealed.then((end) => (end === undefined && !signal.aborted ? resolve() : undefined)).catch(() => undefined)
+    })
+  }
+
+  /** Whether the provider's machine refuses connections, so that its agent has ended. A slow provider gives false. Never rejects. */
+  async isRefusing({ provider, ticket: { swarmId } }: Opened, signal: AbortSignal): Promise<boolean> {
+    if (provider === undefined) return false
+    const probe = this.#parts.calls.call(provider, CONTENT_SEALED, { swarmId }, { timeoutMs: PROBE_TIMEOUT_MS, signal })
+    return probe.then(() => false, isConnectionRefused)
+  }
+
+  /** Opens a URL at another node. Undefined if that owner is too old for it. */
+  async #openAt(owner: Member, source: UrlSource, options: UrlOptions): Promise<Opened | undefined> {
+    const { calls, publisher } = this.#parts
+    const answer = await this.#askOwner(owner, source, options)
+    if (answer === null) return undefined
+    const { holder = owner.name, contentId = '', ticket, rules } = answer
+    // An owner of version 0.2 applies no ignore file, and delivers an emptied prefix. Its answer is dropped where that matters.
+    const needsRules = rules === undefined && (await publisher.needsRules(source.url))
+    if (needsRules === true) return undefined
+    const warning = `The seed ${owner.name} is of an older version, which applies no ${IGNORE_FILE}.`
+    const warnings = needsRules === undefined ? [...(answer.warnings ?? []), warning] : answer.warnings
+    const info = holder === calls.selfName ? await publisher.complete(contentId) : undefined
+    if (info !== undefined) return openedHere({ ...publisher.ofContent({ ...info, name: ticket.name }), warnings, rules })
+    return { ...openedAt({ name: holder }, answer), warnings, rules }
+  }
+
+  /** The holder that the last search found is asked first, so that not every order asks all members. */
+  #holderBeside(avoid: ReadonlySet<string>): FindHolder {
+    const { calls } = this.#parts
+    return async (id) => {
+      if ([...avoid].filter((name) => calls.isLive(name)).length >= MAX_FAILED_HOLDERS) return undefined
+      return this.#searches.find(
+        id,
+        (found, ageMs) => ageMs === undefined && !avoid.has(found?.name ?? ''),
+        (last) => this.holderOf(id, last && calls.isLive(last.name) ? [calls.member(last.name)!] : [], { avoid, isForSource: true }),
+      )
+    }
+  }
+
+  async #askOwner(owner: Callee, source: UrlSource, options: UrlOptions): Promise<OpenResult | null> {
+    const { url, headers, key } = source
+    this.#parts.calls.expect([owner.name])
+    // The order's age has to include the start of the thread, or the owner would ask the source once more.
+    await this.#parts.publisher.awake()
+    const params: OpenParams = {
+      url,
+      ...(Object.keys(headers).length > 0 ? { headers } : {}),
+      key,
+      ...(options.isFresh ? { fresh: true } : {}),
+      ...(options.mayBeStale ? { staleIfError: true } : {}),
+      ageMs: Math.max(0, this.#parts.time.now() - options.since),
+      ...(isS3(url) || isHub(url) ? { takesRules: true } : {}),
+      ...(options.avoid.size === 0 ? {} : { avoid: [...options.avoid].slice(-MAX_AVOIDED) }),
+    }
+    const ask = (asked: OpenParams): Promise<OpenResult | null> =>
+      this.#parts.calls.call(owner, CONTENT_OPEN, asked, { timeoutMs: OPEN_URL_TIMEOUT_MS, signal: options.signal })
+    const answer = await ask(params)
+    // An owner of version 0.1 answers from memory, without asking the source.
+    const isUnasked = answer?.contentId !== undefined && answer.isCurrent !== true && !options.isFresh
+    return isUnasked ? ask({ ...params, fresh: true }) : answer
+  }
+
+  /** The last known content of a source that the owner cannot reach, if the order accepts it and some node still has it. */
+  async #lastOf(source: UrlSource, options: Freshness & { signal: AbortSignal }, error: unknown): Promise<Opened> {
+    if (!options.mayBeStale || !isPolycastError(error, 'source-failed')) throw error
+    const last = this.#parts.urlResolver.lastKnown(source)
+    if (last === undefined) throw error
+    const { contentId: id, rules } = last
+    const warnings = [staleWarning(error)]
+    const info = await this.#parts.publisher.complete(id)
+    if (info !== undefined) return openedHere({ ...this.#parts.publisher.ofContent(info), warnings, rules })
+    const opened = await this.id(id, { avoid: new Set(), signal: options.signal })
+    if (opened === undefined) throw error
+    return { ...opened, warnings, rules }
+  }
+
+  async #serveOpen(params: OpenParams, { name: caller, hasSeedRole, fixedTags }: Caller): Promise<OpenResult | null> {
+    if (params.url !== undefined) return this.#serveUrl(params.url, params, caller)
+    if (params.id === undefined) throw fail('bad-request', { reason: 'content.open needs a url or an id' })
+    const found = await this.#held(params.id)
+    const own = found && this.#parts.mayHave?.(found, params.id, caller, fixedTags)
+    // The seed hands the ticket on, to a member for which it asked the source or to the receivers of an order that it inherited.
+    const access = own === 'no' && params.isForSource === true && hasSeedRole === true ? 'private' : own
+    // A member without access gets the same answer as for a content that is not here.
+    if (found === null || access === 'no') return null
+    if (access === 'open' && (await this.#isForImages(found.ticket.swarmId))) return null
+    return access === 'private' ? { ...found, isPrivate: true } : found
+  }
+
+  async #serveUrl(url: string, params: OpenParams, caller: string): Promise<OpenResult> {
+    const { urlResolver, time } = this.#parts
+    const unsupported = (reason: string): Error => fail('source-unsupported', { url: loggable(url), reason })
+    // Other nodes must not read this machine's files.
+    if (!/^(?:https?|ftps?|hf|s3):\/\//i.test(url)) throw unsupported(`${SEED_FETCHES} http:, https:, ftp:, ftps:, hf: and s3: for others`)
+    const { headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0, avoid, takesRules = false } = params
+    const source: UrlSource = { kind: 'url', url, headers, key: isHub(url) ? undefined : key }
+    const content = await urlResolver.publish(
+      source,
+      { isFresh, mayBeStale, since: time.now() - ageMs },
+      this.#holderBeside(new Set(avoid)),
+    )
+    const { holder, warnings = [], rules = [] } = content
+    // Its receivers would remove their files of the paths that are left out. After this refusal the caller reads the prefix itself.
+    if (rules.length > 0 && !takesRules) throw unsupported(`it has rules, and ${caller} is of an older version`)
+    return {
+      ...answerOf(content),
+      isCurrent: true,
+      ...(urlResolver.proved(source, content, caller) && { isPrivate: true }),
+      ...(holder !== undefined && { holder }),
+      ...(warnings.length > 0 && { warnings }),
+      ...(takesRules && { rules }),
+    }
+  }
+
+  /** Blobs and their differences are given only by the calls about blobs, which know which of them are private. */
+  async #isForImages(swarmId: string): Promise<boolean> {
+    return this.#parts.transfers.isForImages(swarmId) || this.#parts.publisher.isForImages(swarmId)
+  }
+
+  async #held(id: string): Promise<OpenResult | null> {
+    const publication = await this.#parts.publisher.held(id)
+    if (publication !== undefined) return answerOf(publication)
+    const ticket = this.#parts.transfers.ticketOf(id)
+    return ticket === undefined ? null : { ticket }
+  }
+
+  async #serveSealed(swarmId: string): Promise<SealedResult> {
+    const { publisher, clock, closing } = this.#parts
+    const running = publisher.running(swarmId)
+    const end =
+      running === undefined
+        ? publisher.endOf(swarmId)
+        : await within(clock, SEALED_WAIT_MS, running.sealed, closing).finally(publisher.want(swarmId))
+    if (end instanceof Error) throw end
+    if (end !== undefined) return { state: 'sealed', contentId: end.contentId, totalBytes: end.totalBytes }
+    if (running !== undefined && closing.aborted) throw fail('shutting-down', {})
+    return { state: running === undefined ? 'unknown' : 'running' }
+  }
+}
+
+/** Whether an owner refuses the scheme of FTP. A refusal of the URL itself, such as that of a folder, is final. */
+function lacksFtp(url: string, { params }: PolycastError): boolean {
+  return isFtp(url) && String(params['reason']).startsWith(SEED_FETCHES)
+}
+
+function openedAt(provider: Callee, answer: OpenResult): Opened {
+  const { ticket, contentId, totalBytes } = answer
+  const known = contentId === undefined || totalBytes === undefined ? undefined : { contentId, totalBytes }
+  return { ticket, known, provider, publication: undefined, isPrivate: answer.isPrivate === true }
+}
+
+/** A content that this node provides. */
+export function openedHere(publication: UrlContent): Opened {
+  const { ticket, known, warnings, rules } = publication
+  return { ticket, known, provider: undefined, publication, warnings, rules }
+}
+
+/** The same content under the name that its order gives it. */
+export function renamed<T extends Opened>(opened: T, name: string): T {
+  const ticket = { ...opened.ticket, name }
+  return { ...opened, ticket, publication: opened.publication && { ...opened.publication, ticket } }
+}
+
+function answerOf({ ticket, known }: Publication): OpenResult {
+  return known === undefined ? { ticket } : { ticket, contentId: known.contentId, totalBytes: known.totalBytes }
+}
