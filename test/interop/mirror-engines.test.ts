@@ -53,6 +53,12 @@ async function pushProgram(machine: MirroredHost, layout: ImageLayout, name: str
   return [...hashesIn(`${digest} ${id}`), sha256(file), sha256(await readFile(machine.host.at('/root/program')))]
 }
 
+/** A script that prints the program's version. On a busy machine ctr may end before it has copied that, so it tries again. */
+function runByCtr(image: string, container: string): string {
+  const run = `${CTR} run --rm --net-host ${image} ${container} /program --version`
+  return `for try in 1 2 3 4 5; do said=$(${run}); [ -z "$said" ] || break; done; echo "$said"`
+}
+
 function hashesIn(text: string): string[] {
   return text.match(/[0-9a-f]{64}/g) ?? []
 }
@@ -66,7 +72,7 @@ async function pullEverywhere(machine: MirroredHost, version: string, expected: 
       ${CTR} images ls -q target.digest==sha256:${expected[0]} | grep ^sha256:
       mkdir /root/mounted; ${CTR} images mount ${image} /root/mounted > /dev/null; (cd /root/mounted; sha256sum file program)
       ${CTR} images unmount --rm /root/mounted > /dev/null; rmdir /root/mounted
-      ${CTR} run --rm --net-host ${image} c1 /program --version`,
+      ${runByCtr(image, 'c1')}`,
     docker: `docker pull -q ${atHub} > /dev/null; docker image inspect -f '{{index .RepoDigests 0}} {{.Id}}' ${atHub}
       said=$(docker run --name c1 --network none ${atHub} /program --version)
       for name in file program; do docker cp c1:/$name - | tar -xO | sha256sum; done; docker rm c1; echo "$said"`,
@@ -267,10 +273,7 @@ test('an agent is killed at 20, 50 and 90 % of three layers: containerd fetches 
     assert.ok(byDocker.code === 0 && byDocker.stdout.includes(digest), `${byDocker.stdout}${byDocker.stderr}`)
     const again = [...host.said('slow').matchAll(new RegExp(`^again at${percent} (?:bytes=(\\d+))?`, 'gm'))].map(([, from]) => Number(from))
     assert.ok(again.length === 1 && again[0]! >= gotBytes, `containerd had ${gotBytes} bytes of ${name}, and went on from ${again.join()}`)
-    assert.match(
-      await machine.run('sh', '-c', `${CTR} run --rm --net-host ${SLOW_REGISTRY}/${name} c${at} /program --version`),
-      /^ldconfig/,
-    )
+    assert.match(await machine.run('sh', '-ec', runByCtr(`${SLOW_REGISTRY}/${name}`, `c${at}`)), /^ldconfig/)
   }
 })
 
