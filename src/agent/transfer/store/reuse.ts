@@ -57,9 +57,9 @@ export async function reuseChunks(
   return intake.end()
 }
 
-/** Whether `owner` is the version of a directory that `content` is going to replace. */
+/** Whether `owner` is the version of a directory that `content` is going to replace, and not one that was there before. */
 function isAtDest({ dest, manifest }: Content, owner: Content): boolean {
-  return dest !== undefined && owner.placedAt === dest && manifest.treeBytes > 0
+  return dest !== undefined && owner.placedAt === dest && manifest.treeBytes > 0 && (owner.laterVersions ?? 0) === 0
 }
 
 /** Whether a chunk lies in unchanged files at the content's destination. Most of them will stay, so it is neither read nor copied. */

@@ -9,6 +9,7 @@ import { maxEntriesInMemory } from '../../../base/directory-memory.ts'
 import { until } from '../../../base/testing/test-time.ts'
 import { useBundledThreads } from '../../../base/threads/testing/bundled-threads.ts'
 import { isSettled } from '../../sources/source-file.ts'
+import { ContentLocation } from '../../store/content-location.ts'
 import { fastDirectory } from '../../store/testing/store-fixture.ts'
 import { heldFiles } from '../../store/placed/held-files.ts'
 import { LooksAhead } from '../../store/placed/looks-ahead.ts'
@@ -167,6 +168,20 @@ test('a look ahead serves its own order while it is recent, and not after anothe
     const { files } = await contents.output(contentId, bed.dest, { overwrite: true, followsFetch: true })
     assert.equal(files?.changedHere, what === 'used' ? 0 : 1, what)
   }
+})
+
+test('a file that gets its former bytes back costs no second look at the destination', async (t) => {
+  const bed = await openBed(t)
+  const [file, former] = [join(bed.site, '2/2'), randomBytes(200_000)]
+  fs.writeFileSync(file, former)
+  await bed.deliver()
+  bed.write(2, former.length)
+  await bed.deliver()
+  fs.writeFileSync(file, former)
+  bed.write(3)
+  const looks = t.mock.method(ContentLocation.prototype, 'doubtfulChunksOf')
+  assertHas(await bed.deliver(), { written: 2 })
+  assert.equal(looks.mock.callCount(), 1)
 })
 
 test('a file that was rewritten with its length and time is sent, and a damaged index is ignored', async (t) => {
