@@ -43,14 +43,17 @@ function doneOnlyIn({ members }: ReplicatedOrder, replica: ReplicatedOrder): str
   return Object.keys(members).filter((name) => members[name]?.status === 'done' && replica.members[name]?.status !== 'done')
 }
 
-/** The members that a standby gave up for lack of the content or of a way to them. An origin that never ended the order tries again. */
+/**
+ * The members that an origin tries again, if it has never ended the order itself. A standby gave them up for lack of the content or of a
+ * way to them. Or it ended the order without knowing them, because they joined under the origin while that was cut off.
+ */
 function reopened(own: ReplicatedOrder, replica: ReplicatedOrder, now: number): string[] {
   const isLate = own.timeoutMs > 0 && now >= givenAtOf(own) + own.timeoutMs
   if (own.ended !== undefined || isLate || (replica.ended !== undefined && (replica.ended.isCancelled || replica.rollout !== undefined)))
     return []
+  const isUnserved = (receipt: MemberReceipt | null): boolean =>
+    receipt === null ? replica.ended !== undefined : isAbsent(receipt) || isHelpedByTicket(receipt)
   return Object.entries(replica.members)
-    .filter(
-      ([name, receipt]) => receipt !== null && (isAbsent(receipt) || isHelpedByTicket(receipt)) && (own.members[name] ?? null) === null,
-    )
+    .filter(([name, receipt]) => isUnserved(receipt) && (own.members[name] ?? null) === null)
     .map(([name]) => name)
 }
