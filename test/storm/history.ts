@@ -69,7 +69,7 @@ export interface SourceFacts {
   readonly versions: { readonly name: string; readonly hashes: Hashes }[]
   /** The time in which it was changed behind its orders' backs. A deleted source has no end. */
   spoiled?: Span
-  /** For a content id: the order that has delivered it. */
+  /** For a content id and for an undo: the order that has delivered it. */
   readonly deliveredBy?: string
 }
 

@@ -203,6 +203,8 @@ describe('excuses', () => {
   )
   const collected = (...members: string[]): Entries => ({ collections: members.map((member) => ({ member, from: 105_000, to: 105_001 })) })
   fires('fails', 'a content is not found though one member has it', { orders: [v1, get], ...collected('s1') }, collected('s1', 's2'))
+  const undo = { ...get, kind: 'undo' as const, place: PLACE }
+  fires('fails', 'an undo finds no release though one member has it', { orders: [v1, undo], ...collected('s1') }, collected('s1', 's2'))
 
   const upload = failing(done('v1', 100, 110, { kind: 'upload', at: 's1' }), 'content-not-found')
   const edits = [{ at: 104_000, place: PLACE, member: 's1', path: '' }]

@@ -142,7 +142,9 @@ function noHolder({ history, order, member, span }: Failed): string | undefined 
   const delivery = isGone ? order : history.orders.find(({ id }) => id === order.source.deliveredBy)
   if (delivery === undefined) return undefined
   const since = { from: delivery.from, to: span.to! }
-  const isReplaced = history.orders.some((other) => other.place === delivery.place && other !== delivery && overlaps(other, since))
+  // A release keeps its folder when the next one comes.
+  const isReplaced =
+    order.kind !== 'undo' && history.orders.some((other) => other.place === delivery.place && other !== delivery && overlaps(other, since))
   const mayLack = (holder: string): boolean =>
     history.members.some(({ name, quotaBytes }) => name === holder && quotaBytes !== undefined) ||
     history.collections.some((collection) => collection.member === holder && overlaps(collection, since)) ||

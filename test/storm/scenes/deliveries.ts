@@ -73,7 +73,7 @@ export async function releaseAndUndo(scene: Scene): Promise<void> {
   if (undone.acceptedAt === undefined) return
   const at = scene.anySeed()
   await runOrder(scene.world, {
-    facts: { id: `the undo of ${undone.id}`, kind: 'undo', source: good.source, here: true },
+    facts: { id: `the undo of ${undone.id}`, kind: 'undo', source: { ...good.source, deliveredBy: good.id }, here: true },
     place,
     at,
     description: `back to ${good.id}`,
