@@ -30,7 +30,7 @@ function report(mesh: MeshPlan, id: string, now: number, what: Partial<AnnounceM
   mesh.reported(id, { type: 'announce', ...nothing, ...what }, now)
 }
 
-/** All peers gain alike for 3 s, and each sends the given multiple of that. Returns the last rank of each. */
+/** All peers gain alike for 3 s, each sends the given multiple of that, and the origin the rest. Returns the last rank of each. */
 function run(mesh: MeshPlan, shareOf: (peer: number) => number, isBusy: boolean, fromStep = 0): Map<string, number | undefined> {
   const ranks: Map<string, number | undefined> = new Map()
   for (let step = fromStep + 1; step <= fromStep + 15; step++) {
@@ -38,6 +38,8 @@ function run(mesh: MeshPlan, shareOf: (peer: number) => number, isBusy: boolean,
       const totals = { haveBytes: step * STEP_BYTES, sentBytes: sentBytes + shareOf(Number(id.slice(1))) * STEP_BYTES }
       report(mesh, id, step * STEP_MS, { ...totals, slowPeers: isBusy ? [id] : [] })
     }
+    const lacking = [...mesh.nodes.values()].reduce((sum, { haveBytes, sentBytes = 0 }) => sum + haveBytes - sentBytes, 0)
+    mesh.originSent(Math.max(0, lacking), step * STEP_MS)
     for (const { to, rank } of mesh.takePlans(step * STEP_MS)) ranks.set(to, rank)
   }
   return ranks
@@ -147,6 +149,24 @@ test('the peers that send the most get more neighbours, and are among those that
   assert.equal(nodesOf(mesh, ({ isWeak }) => !isWeak).length, 10)
 })
 
+test('the further neighbours of a strong peer are at its own site while the link of that site is full', () => {
+  const remoteWith = (lateStripes: number[]): number => {
+    const mesh = meshOf(300, 2)
+    for (let step = 1; step <= 30; step++) {
+      for (const [index, { id }] of [...mesh.nodes.values()].entries()) {
+        const sentBytes = index >= 290 && step > 25 ? 10 * (step - 25) * STEP_BYTES : 0
+        report(mesh, id, step * STEP_MS, { haveBytes: step * STEP_BYTES, sentBytes, lateStripes })
+      }
+      mesh.takePlans(step * STEP_MS)
+    }
+    const { neighbours, site } = mesh.nodes.get('p299')!
+    assert.ok(neighbours.size > 24)
+    return [...neighbours].filter((other) => other.site !== site).length
+  }
+  assert.equal(remoteWith([0]), 0)
+  assert.ok(remoteWith([]) > 0)
+})
+
 test('the origin feeds all peers if it sends nearly everything, and a few if they relay it', () => {
   const fedWith = (share: number): number => {
     const mesh = meshOf(300)
@@ -154,6 +174,16 @@ test('the origin feeds all peers if it sends nearly everything, and a few if the
     return nodesOf(mesh, ({ isFed }) => isFed).length
   }
   assert.deepEqual([fedWith(0.1), fedWith(299 / 300)], [300, 24])
+})
+
+test('the origin feeds no more peers because their reports of sent bytes lag behind their gains', () => {
+  const mesh = meshOf(300)
+  for (let step = 1; step <= 15; step++) {
+    for (const { id } of mesh.nodes.values()) report(mesh, id, step * STEP_MS, { haveBytes: step * STEP_BYTES, sentBytes: 0 })
+    mesh.originSent(step * STEP_BYTES, step * STEP_MS)
+    mesh.takePlans(step * STEP_MS)
+  }
+  assert.equal(nodesOf(mesh, ({ isFed }) => isFed).length, 24)
 })
 
 test('a lost neighbour is replaced and not chosen again', () => {

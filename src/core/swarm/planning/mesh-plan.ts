@@ -154,6 +154,11 @@ export class MeshPlan {
     if (message.nearPeer !== undefined && node.zone === '') this.#isNear(node, this.nodes.get(message.nearPeer))
   }
 
+  /** Notes the total that the origin has sent. */
+  originSent(sentBytes: number, now: number): void {
+    this.#shares.note(this.#shares.origin, 0, sentBytes, false, now)
+  }
+
   /** While multicast reaches some peers, the origin feeds no others. They ask their neighbours. */
   cover(covered: ReadonlySet<string>): void {
     this.#isFeedingDue ||= covered !== this.#covered
@@ -231,11 +236,15 @@ export class MeshPlan {
       }
       this.#appointGateways(members)
     }
-    const fed = Math.min(this.#maxFed, Math.floor(NEIGHBOURS * this.#shares.originShare))
+    const fed = Math.min(this.#maxFed, Math.floor(NEIGHBOURS * this.#shares.shareOf(this.#shares.origin)))
     if (fed > GROWTH * this.#fedPlaces) [this.#fedPlaces, this.#isFeedingDue] = [fed, true]
+    // Further neighbours are at other sites only while both links have room, because their announcements alone can fill one.
+    const hasOpenLink = ({ zone, site }: MeshNode): boolean =>
+      zone === '' && GATEWAYS + this.#links.get(site)!.places >= this.#sites.get(site)!.length
+    const open = this.#all.filter(hasOpenLink)
     for (const node of this.#all) {
       const wanted = Math.min(MAX_NEIGHBOURS, NEIGHBOURS * this.#shares.shareOf(node))
-      if (wanted > GROWTH * node.neighbours.size) this.#connect(node, node.zone === '' ? this.#all : this.#sites.get(node.site)!, wanted)
+      if (wanted > GROWTH * node.neighbours.size) this.#connect(node, hasOpenLink(node) ? open : this.#sites.get(node.site)!, wanted)
     }
   }
 

@@ -3,7 +3,7 @@ import type { Random } from '../../lib/random.ts'
 import type { AnnounceMessage, PlanMessage } from '../frames.ts'
 
 export type TrackerInput =
-  /** A peer announces that it takes part, and its progress. With `origin` the tracker judges better when the trees should end. */
+  /** A peer announces that it takes part, and its progress. With `origin` the tracker knows when to end the trees, and how many to feed. */
   | { readonly type: 'announce'; readonly from: string; readonly message: AnnounceMessage; readonly origin?: OriginLoad }
   /** A peer has answered a probe, or cannot. `canTakeMore` is false then, and also if the peer limits its download rate. */
   | { readonly type: 'probed'; readonly from: string; readonly canTakeMore: boolean }

@@ -82,6 +82,7 @@ export class SwarmTracker {
     switch (input.type) {
       case 'announce':
         if (input.origin !== undefined) for (const part of [this.#trees.lag, this.#probes]) part.note(input.origin, now)
+        if (input.origin !== undefined) this.#mesh?.originSent(input.origin.sentBytes, now)
         this.#announce(input.from, input.message, input.origin?.sentBytes ?? Infinity, now)
         break
       case 'probed':

@@ -1,6 +1,6 @@
 /**
- * Compares the nodes of a mesh by the bytes that they have sent lately, going by their announcements. Bytes that peers have gained and no
- * peer has sent came from the origin. A node that sends little may only be idle, so it is weak only if requests wait for its uplink.
+ * Compares the nodes of a mesh by the bytes that they have sent lately, going by their announcements. A node that sends little may only be
+ * idle, so it is weak only if requests wait for its uplink.
  */
 
 /** The figures are updated this often, ms. */
@@ -26,8 +26,7 @@ export interface Uploader {
 }
 
 export class UploadShares {
-  /** The origin's bytes, as a multiple of an average peer's gain. */
-  originShare = 0
+  readonly origin: Uploader = this.begin(0)
   readonly #runBytes: number
   #updatedAt = -Infinity
   /** The bytes that all peers have gained lately, the part since the last update, and the average. */
@@ -61,10 +60,9 @@ export class UploadShares {
     this.#updatedAt = now
     this.#gainedBytes = kept * (this.#gainedBytes + this.#newBytes)
     this.#newBytes = 0
-    let originBytes = this.#gainedBytes
-    for (const node of nodes.values()) originBytes -= node.recentBytes *= kept
+    for (const node of nodes.values()) node.recentBytes *= kept
+    this.origin.recentBytes *= kept
     this.#averageBytes = this.#gainedBytes / nodes.size + AVERAGE_SLACK_RUNS * this.#runBytes
-    this.originShare = originBytes / this.#averageBytes
     return true
   }
 
