@@ -68,6 +68,7 @@ const transfer: z.ZodType<TransferFacts> = z.object({
   activeMs: amount,
   receivingMs: amount,
   pausedMs: amount,
+  frozenMs: z.exactOptional(amount),
   isWhole: z.boolean(),
   receivedBytes: amount,
   multicastBytes: amount,
@@ -77,7 +78,9 @@ const transfer: z.ZodType<TransferFacts> = z.object({
   placingMs: amount,
   cpu: z.object({ runMs: amount, queuedMs: amount, throttledMs: amount }),
   lanes: z.exactOptional(lanes),
-  limits: z.array(z.object({ kind: z.enum(RATE_LIMIT_KINDS), bytesPerSec: amount, ms: amount })).max(RATE_LIMIT_KINDS.length),
+  limits: z
+    .array(z.object({ kind: z.enum(RATE_LIMIT_KINDS), bytesPerSec: amount, ms: amount, isChanged: z.exactOptional(z.boolean()) }))
+    .max(RATE_LIMIT_KINDS.length),
   source: z.exactOptional(source),
   multicast: z.exactOptional(
     z.object({ packets: amount, repairPackets: amount, outpaced: z.exactOptional(z.array(nodeName).max(MAX_OUTPACED)) }),

@@ -6,7 +6,7 @@ import type { Witness } from './evidence.ts'
 import { involved, type Scene } from './scene.ts'
 import { timeShare } from './shares.ts'
 
-/** The share of the time that a CPU quota has to account for. It is low, because a throttled thread certainly had work to do. */
+/** The share of the time that a CPU quota or a stop has to account for. It is low, because a throttled thread certainly had work to do. */
 const MIN_THROTTLED_SHARE = 0.5
 /** The same for a thread that runs or waits for a processor. On a busy machine a thread waits much without holding anything up. */
 const MIN_CROWDED_SHARE = 0.8
@@ -21,6 +21,20 @@ export function starvedCpu(scene: Scene): Verdict | undefined {
     return isRunning || one.cpu.throttledMs >= MIN_THROTTLED_SHARE * ms || usesAllCores(one, ms)
   })
   return witness && cpuVerdict(witness, scene)
+}
+
+/** A receiver whose agent was stopped. This is tried after the disk, because a thread that waits for its disk does not run either. */
+export function frozenAgent({ name, receiver, ms }: Scene): Verdict | undefined {
+  const frozenMs = receiver?.frozenMs ?? 0
+  if (frozenMs < MIN_THROTTLED_SHARE * ms) return undefined
+  return {
+    cause: 'cpu',
+    member: name,
+    sentence: `The agent of ${name} limited it: it did not run for a while.`,
+    evidence: [`its data thread stood still for ${timeShare(frozenMs, ms)}`],
+    figures: { frozenMs, totalMs: ms },
+    advice: `Look on ${name} for a stopped process, a paused container or virtual machine, or swapping.`,
+  }
 }
 
 /** A thread that shares the processors with much other work. This is tried only when no limit fits. */

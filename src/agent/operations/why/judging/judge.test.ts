@@ -123,6 +123,8 @@ const CASES: Record<string, [Evidence, string]> = {
   'the rate of multicast': [sampleEvidence({ ...byMulticast(0), s: limit('multicast') }), 'rate-limit s'],
   'a limit that was not reached': [sampleEvidence({ s: limit('upload', MS / 4) }), 'nothing'],
   "the receiver's own upload rate": [sampleEvidence({ c: limit('upload') }), 'nothing'],
+  'a stopped agent, which makes the link look slow': [slowToC({ c: { frozenMs: 0.8 * MS } }), 'cpu c'],
+  'a short stop': [sampleEvidence({ c: { frozenMs: 0.2 * MS } }), 'nothing'],
   'a slow source': [sampleEvidence({ s: reading(MS, 0.9 * MS) }), 'source s'],
   'a slow source, and then a pause': [sampleEvidence({ s: reading(MS, MS), c: PAUSED }), 'source s'],
   "the delivery's rate, and then a pause": [sampleEvidence({ s: { ...limit('delivery'), activeMs: 2.2 * MS }, c: PAUSED }), 'rate-limit'],
@@ -312,6 +314,11 @@ test('a shared link is named by its zones, or by the members behind it', () => {
   assert.match(plain.advice, /its own tag zone/)
   const zoned = judge(RECORDED_MULTICAST['two zones, and one relay that sent nearly all across']![0])
   assert.match(zoned.sentence, /^The link from the zone a to the zone b limited it/)
+})
+
+test('a limit that was lifted during the transfer is not said to be set', () => {
+  const { sentence } = judge(sampleEvidence({ s: { limits: [{ kind: 'upload', bytesPerSec: 1e6, ms: MS, isChanged: true }] } }))
+  assert.equal(sentence, 'The upload-rate of s limited it: it was changed meanwhile, and was as low as 8.0 Mbit/s.')
 })
 
 test('a verdict tells of the pause that it leaves out', () => {

@@ -9,7 +9,7 @@ import { formatBytes, formatDuration, someNames } from '../../../../core/lib/qua
 import { choiceText } from '../../../../core/multicast/choice/choice-words.ts'
 import type { Bound, Gap, Verdict, WhyReport } from '../why-report.ts'
 import { boundOf, verdictWith } from './bound.ts'
-import { cpuMs, crowdedCpu, starvedCpu } from './cpu-causes.ts'
+import { cpuMs, crowdedCpu, frozenAgent, starvedCpu } from './cpu-causes.ts'
 import type { Evidence, Witness } from './evidence.ts'
 import { disk, rateLimit, source } from './machine-causes.ts'
 import { linksOf } from './measured-links.ts'
@@ -28,7 +28,7 @@ const MIN_JUDGED_MS = 1000
 
 type Cause = (scene: Scene) => Verdict | undefined
 
-const MACHINE_LIMITS = [source, disk]
+const MACHINE_LIMITS = [source, disk, frozenAgent]
 const NETWORK_LIMITS = [loss, wrongZone, socketBuffers, sharedLink, slowEnd]
 
 const GAP_WORDS: Readonly<Record<Gap['reason'], string>> = {

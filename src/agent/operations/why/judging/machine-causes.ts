@@ -37,7 +37,7 @@ export function rateLimit(scene: Scene): Verdict | undefined {
   return {
     cause: 'rate-limit',
     ...(limit.kind === 'delivery' ? {} : { member: witness.name }),
-    sentence: `${words} limited it: it is set to ${formatLinkRate(limit.bytesPerSec)}.`,
+    sentence: `${words} limited it: it ${limit.isChanged === true ? 'was changed meanwhile, and was as low as' : 'is set to'} ${formatLinkRate(limit.bytesPerSec)}.`,
     evidence: [
       `${witness.name} ${isTaking ? 'took' : 'sent'} ${bytesIn(bytes, wholeMs)}`,
       `at the limit, its transfers need ${timeShare(limit.ms, wholeMs)}`,

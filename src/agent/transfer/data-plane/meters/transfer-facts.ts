@@ -13,6 +13,8 @@ export interface LimitFacts {
   readonly bytesPerSec: number
   /** The time that the bytes need at this rate. It is near the transfer's own time if the limit was reached. */
   readonly ms: number
+  /** The limit was changed or lifted meanwhile. `bytesPerSec` is then its lowest rate. */
+  readonly isChanged?: boolean
 }
 
 /** The kernel's figures for the sending side of a connection, or of a link together with the connections of its lanes. */
@@ -113,6 +115,8 @@ export interface TransferFacts {
   readonly receivingMs: number
   /** The part of `receivingMs` in which chunks were missing and none came for seconds, after the first had come. */
   readonly pausedMs: number
+  /** The part of `receivingMs` in which the thread did not run for seconds at a time. Older agents omit it. */
+  readonly frozenMs?: number
   readonly isWhole: boolean
   readonly receivedBytes: number
   /** The part of `receivedBytes` that came by multicast. */

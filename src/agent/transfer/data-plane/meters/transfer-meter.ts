@@ -28,6 +28,8 @@ export interface MeteredNode {
 
 /** A transfer is over when the content is whole and nothing was sent for so long, ms. */
 const PAUSE_MS = 10_000
+/** A meter is read several times a second, so a longer gap means that the thread has stood still, ms. */
+const FROZEN_MS = 2000
 
 type LimitKind = LimitFacts['kind']
 type Totals = CpuFacts &
@@ -47,8 +49,8 @@ export class TransferMeter {
   readonly #wallAt: number = Date.now()
   readonly #first: Totals
   #last: Totals
-  /** The last rate of each limit that was set. */
-  readonly #rates: Map<LimitKind, number> = new Map()
+  /** The lowest and the highest rate of each limit. */
+  readonly #rates: Map<LimitKind, readonly [lowest: number, highest: number]> = new Map()
   #readAt: number
   #sentAt: number
   /** At the last reading bytes were still expected, or under way. */
@@ -56,6 +58,7 @@ export class TransferMeter {
   #hasMulticast = false
   #origin = ''
   #placingMs = 0
+  #frozenMs = 0
 
   constructor(session: Session, node: MeteredNode, now: number) {
     this.#session = session
@@ -87,6 +90,8 @@ export class TransferMeter {
     const hasSent = session.sentBytes !== this.#last.sentBytes
     if (!hasSent && !this.#isPending) return
     if (hasSent || !session.isFinished) this.#sentAt = now
+    const gapMs = (session.finishedAt ?? now) - this.#readAt
+    if (gapMs > FROZEN_MS) this.#frozenMs += gapMs
     this.#readAt = now
     this.#isPending = !session.isFinished
     for (const link of session.peers.links) {
@@ -130,6 +135,7 @@ export class TransferMeter {
       activeMs: this.#readAt - this.#begunAt,
       receivingMs: Math.max(0, (session.finishedAt ?? this.#readAt) - this.#begunAt),
       pausedMs: this.#pauses.ms,
+      frozenMs: this.#frozenMs,
       isWhole: session.isFinished,
       receivedBytes: grown('receivedBytes'),
       multicastBytes: grown('multicastBytes'),
@@ -139,7 +145,12 @@ export class TransferMeter {
       placingMs: this.#placingMs,
       cpu: { runMs: grown('runMs'), queuedMs: grown('queuedMs'), throttledMs: grown('throttledMs') },
       lanes: { threads: this.#node.threads, cores: this.#node.cores(), ...this.#lanes.facts() },
-      limits: [...this.#rates].map(([kind, bytesPerSec]) => ({ kind, bytesPerSec, ms: grown(kind) })),
+      limits: [...this.#rates].map(([kind, [lowest, highest]]) => ({
+        kind,
+        bytesPerSec: lowest,
+        ms: grown(kind),
+        isChanged: lowest < highest,
+      })),
       ...(this.source && { source: this.source.facts }),
       ...(this.#hasMulticast && { multicast: { packets: grown('packets'), repairPackets: grown('repairPackets'), outpaced } }),
       ...(choice && { choice }),
@@ -159,7 +170,11 @@ export class TransferMeter {
       download: downloadLimit.bytesPerSec,
       multicast: (this.#hasMulticast && multicast?.settings.rateBytesPerSec) || Infinity,
     }
-    for (const kind of RATE_LIMIT_KINDS) if (rates[kind] < Infinity) this.#rates.set(kind, rates[kind])
+    for (const kind of RATE_LIMIT_KINDS) {
+      // A limit counts from the time at which it was set, because the rate of a delivery or of multicast comes after the session.
+      const [lowest, highest] = this.#rates.get(kind) ?? [rates[kind], rates[kind]]
+      if (lowest < Infinity) this.#rates.set(kind, [Math.min(lowest, rates[kind]), Math.max(highest, rates[kind])])
+    }
   }
 
   #totals(): Totals {
