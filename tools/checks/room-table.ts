@@ -294,7 +294,7 @@ export const ROOMS: readonly Room[] = [
   ),
   {
     folder: 'src/agent',
-    about: '`agent.ts` puts one node together, and `agent-process.ts` runs it as a process',
+    about: '`agent.ts` puts one node together from the parts that the files beside it make, and `agent-process.ts` runs it as a process',
     mayImport: [...AGENT_GROUND, 'src/agent'],
   },
   {

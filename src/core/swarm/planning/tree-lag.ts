@@ -130,7 +130,8 @@ export class TreeLag {
 
   /**
    * Whether peers may seem overloaded or late although their links are equal. On long paths the windows take many seconds to grow. In a
-   * fast transfer on busy cores the peers fall behind in turns, and a mesh would take even more CPU. On crowded ones they do so at any rate.
+   * fast transfer on busy cores the peers fall behind in turns, and a mesh would take even more CPU. On crowded cores they do so at any
+   * rate.
    */
   isUnsteady(now: number): boolean {
     const isFast = this.#leaderBytes > FAST_RATE * (now - this.#firstAt)

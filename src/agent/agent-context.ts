@@ -1,0 +1,67 @@
+/** The inputs of an agent, and the things that its parts share while they are put together. */
+import type { Worker } from 'node:worker_threads'
+import type { AgentConfig } from './operations/config/options.ts'
+import type { PolycastError } from './base/errors.ts'
+import type { SupportData } from './api/http/schemas/schemas.ts'
+import type { roomLogger } from './base/monitoring/log.ts'
+import type { Logger } from './base/monitoring/log.ts'
+import type { LogTally } from './base/monitoring/log-tally.ts'
+import type { ThreadTroubles } from './base/monitoring/thread-troubles.ts'
+import type { LazyMetrics } from './base/monitoring/lazy-metrics.ts'
+import type { LogRing } from './cluster/serf-rpc/log-tap.ts'
+
+/** The inputs of `startAgent`. */
+export interface AgentOptions {
+  readonly config: AgentConfig
+  /** Whether the advertised address is configured. If not, the agent chooses one and follows its changes. */
+  readonly isAddressGiven: boolean
+  /** The worker from `startGossipThread`. It is started early, so that both threads load their modules at the same time. */
+  readonly gossipThread: Worker
+  /** The package's version. */
+  readonly version: string
+  readonly log: Logger
+  /** The last lines of the log, for Serf's monitor. */
+  readonly logRing: LogRing
+  /** The counts of the log's codes, for the metrics. */
+  readonly logTally: LogTally
+  /** Gives the configuration and the last lines of the log, without secrets. */
+  readonly support: () => Promise<SupportData>
+  /** Called when the node cannot go on. The owner must then stop it. */
+  readonly onFatal: (error: PolycastError) => void
+  /** Called when a client tells the node to leave. The owner must then stop it. */
+  readonly onLeave: () => void
+}
+
+/** The parts that have to be stopped, in the order in which that happens. */
+export const STOP_ORDER = [
+  'hooks',
+  'mirror of images',
+  'cache',
+  'event handlers',
+  'Serf RPC',
+  'topics and streams',
+  'deliveries',
+  'HTTP API',
+  'monitoring',
+  'address for players',
+  'multicast',
+  'trust',
+  'gossip',
+  'data plane',
+  'thread of gossip',
+] as const
+export type StoppedPart = (typeof STOP_ORDER)[number]
+
+export interface AgentContext extends Omit<AgentOptions, 'config' | 'log'> {
+  /** The effective configuration, including limits that commands have set. */
+  config: AgentConfig
+  readonly log: (room: Parameters<typeof roomLogger>[1]) => Logger
+  readonly metrics: LazyMetrics
+  readonly threads: ThreadTroubles
+  /** Aborts when the stop begins. */
+  readonly closing: AbortSignal
+  /** Resolves when the node has met a member, or has waited long enough for one. */
+  readonly joined: Promise<void>
+  /** Names the way to stop a part that has started. */
+  readonly onStop: (part: StoppedPart, stop: (options: { readonly isForGood: boolean }) => unknown) => void
+}

@@ -1,0 +1,101 @@
+/** Feeds an agent's metrics: by the events of its parts, and by their figures at the time of a request. */
+import type { AgentAccess } from './security/access/agent-access.ts'
+import type { BoardService } from './operations/board/board-service.ts'
+import type { DataPlane } from './transfer/data-plane/data-plane.ts'
+import type { GossipClient } from './cluster/gossip/gossip-client.ts'
+import type { HttpServerOptions } from './api/http/api-server.ts'
+import type { startImages } from './images/distribution/start-images.ts'
+import type { LazyMetrics } from './base/monitoring/lazy-metrics.ts'
+import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
+import type { AgentContext } from './agent-context.ts'
+import type { LiveService } from './live/loading/live-service.ts'
+import type { CacheObserver } from './deliveries/cache/cache.ts'
+import type { Deliveries, DeliveriesOptions } from './deliveries/orders/deliveries.ts'
+
+export function deliveryObserver(metrics: LazyMetrics): NonNullable<DeliveriesOptions['observer']> {
+  return {
+    receipt: ({ status, error }) => {
+      metrics.add('polycast_receipts_total', 1, { result: status === 'done' ? 'done' : (error?.code ?? status) })
+      const isCalledOff = error?.code === 'cancelled' || error?.code === 'delivery-superseded'
+      if (status !== 'done' && status !== 'left' && !isCalledOff) metrics.add('polycast_failed_receipts_total', 1)
+    },
+    ended: ({ state, createdAt, endedAt = createdAt }) => {
+      metrics.add('polycast_deliveries_total', 1, { result: state })
+      metrics.add('polycast_delivery_duration_seconds', (endedAt - createdAt) / 1000)
+    },
+  }
+}
+
+export function imageObserver(metrics: LazyMetrics, board: BoardService): Parameters<typeof startImages>[0]['observer'] {
+  return {
+    answered: (kind, status) => metrics.add('polycast_mirror_requests_total', 1, { kind, code: String(status) }),
+    gave: (from, bytes) => {
+      board.countEngineBytes(bytes)
+      metrics.add('polycast_mirror_bytes_total', bytes, { from })
+    },
+    gaveBlob: (firstMs, lastMs) => {
+      metrics.add('polycast_mirror_first_byte_seconds', firstMs / 1000)
+      metrics.add('polycast_mirror_last_byte_seconds', lastMs / 1000)
+    },
+    rebuilt: (outcome) => metrics.add('polycast_mirror_rebuilds_total', 1, { outcome }),
+    wasStale: () => metrics.add('polycast_mirror_stale_tags_total', 1),
+    refused: () => metrics.add('polycast_mirror_refused_total', 1),
+    askedRegistry: (code) => metrics.add('polycast_registry_requests_total', 1, { code }),
+  }
+}
+
+export function cacheObserver(metrics: LazyMetrics, board: BoardService): CacheObserver {
+  return {
+    answered: (upstream, status) => metrics.add('polycast_cache_requests_total', 1, { upstream, code: String(status) }),
+    gave: (upstream, from, bytes) => {
+      board.countCacheBytes(bytes, from === 'peers' || from === 'disk')
+      metrics.add('polycast_cache_bytes_total', bytes, { upstream, from })
+    },
+  }
+}
+
+export function requestObserver(metrics: LazyMetrics): NonNullable<HttpServerOptions['onRequest']> {
+  return ({ method, route, status, durationMs, error }) => {
+    metrics.add('polycast_http_requests_total', 1, { method, route, status: String(status) })
+    metrics.add('polycast_http_request_duration_seconds', durationMs / 1000, { method, route })
+    if (error !== undefined) metrics.add('polycast_errors_total', 1, { code: error.code })
+  }
+}
+
+/** The parts whose figures are read at each request. */
+export interface MeasuredParts {
+  readonly dataPlane: DataPlane
+  readonly gossip: GossipClient
+  readonly deliveries: Deliveries
+  readonly live: LiveService
+  readonly serfRpc: SerfRpcServer | undefined
+  readonly access: AgentAccess | undefined
+}
+
+export async function renderMetrics(context: AgentContext, parts: MeasuredParts): Promise<{ text: string; contentType: string }> {
+  const { dataPlane, gossip, deliveries, live, serfRpc, access } = parts
+  const metrics = await context.metrics.made()
+  metrics.applyStats(await dataPlane.stats())
+  metrics.set('polycast_threads_blocked', context.threads.blockages.length)
+  metrics.set('polycast_deliveries_running', deliveries.stats().outbound)
+  metrics.applyStats(await gossip.gossipStats())
+  metrics.applyStats(await live.stats())
+  const rpc = Object.entries(serfRpc?.counters ?? {})
+  metrics.applyStats(Object.fromEntries(rpc.map(([name, value]) => [`rpc.${name}`, value])))
+  const members = gossip.members()
+  for (const status of ['alive', 'suspect', 'dead', 'left'] as const) {
+    const some = members.filter((member) => member.status === status)
+    metrics.set('polycast_members', some.length, { status })
+    metrics.set('polycast_seeds', some.filter((member) => member.isSeed).length, { status })
+  }
+  for (const [reason, count] of Object.entries(deliveries.held())) metrics.set('polycast_deliveries_held', count, { reason })
+  metrics.applyLogCodes(context.logTally.codes())
+  metrics.set('polycast_certificate_expiry_timestamp_seconds', (access?.expiresAt ?? 0) / 1000)
+  const { diskSpace } = await import('./transfer/store/space/free-space.ts')
+  // A disk that cannot be asked must not take the other metrics with it. The store logs its own failures.
+  const disk = await diskSpace(context.config.dataDirectory).catch(() => undefined)
+  const isKnown = disk !== undefined && Number.isFinite(disk.totalBytes)
+  metrics.set('polycast_disk_free_bytes', isKnown ? disk.freeBytes : 0)
+  metrics.set('polycast_disk_size_bytes', isKnown ? disk.totalBytes : 0)
+  return metrics.render()
+}

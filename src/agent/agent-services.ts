@@ -1,0 +1,147 @@
+/** Opens the services of an agent: deliveries, uploads, images, the cache, topics and streams, and the views of them. */
+import type { AgentAccess } from './security/access/agent-access.ts'
+import { isLoopback } from './base/addresses.ts'
+import { BoardService } from './operations/board/board-service.ts'
+import { systemClock } from './base/time/clock.ts'
+import { systemUptime } from './base/time/steady-time.ts'
+import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
+import { hadUploads } from './deliveries/orders/uploading/unfinished-uploads.ts'
+import type { Uploads } from './deliveries/orders/uploading/uploads.ts'
+import type { NodeServices } from './deliveries/orders/node-services.ts'
+import type { MulticastReach } from './deliveries/orders/sending/outbound.ts'
+import type { Decisions } from './cluster/etcd/decisions.ts'
+import { decisionsOf } from './cluster/etcd/lazy-decisions.ts'
+import type { GossipClient } from './cluster/gossip/gossip-client.ts'
+import { startImages } from './images/distribution/start-images.ts'
+import type { CacheService } from './deliveries/cache/start-cache.ts'
+import type { ImageService } from './images/distribution/start-images.ts'
+import { LiveService } from './live/loading/live-service.ts'
+import type { ShellHooks } from './deliveries/releases/hooks.ts'
+import { WhyService, type WhyParts } from './operations/why/why-service.ts'
+import { s3Settings, sourceSettings } from './operations/config/worker-settings.ts'
+import type { Node } from './cluster/node/node.ts'
+import type { AgentContext } from './agent-context.ts'
+import { cacheObserver, deliveryObserver, imageObserver } from './agent-metrics.ts'
+import { orApiToken } from './agent-trust.ts'
+import type { DeliveriesOptions } from './deliveries/orders/deliveries.ts'
+
+export interface ServiceParts {
+  readonly dataPlane: AgentDataPlane
+  readonly gossip: GossipClient
+  readonly multicast: MulticastReach
+  readonly access: AgentAccess | undefined
+  readonly hooks: ShellHooks
+  /** A reload changes this array in place. */
+  readonly destRoots: string[]
+  readonly httpPort: () => number
+}
+
+export interface AgentServices extends NodeServices {
+  readonly decisions: Decisions | undefined
+  /** Opens them at the first call. */
+  readonly uploads: () => Promise<Uploads>
+  readonly images: ImageService
+  readonly cache: CacheService | undefined
+  readonly live: LiveService
+  readonly board: BoardService
+  readonly why: WhyService
+}
+
+/** They answer no member until `start`. */
+export async function openAgentServices(context: AgentContext, parts: ServiceParts): Promise<AgentServices> {
+  const { config, version } = context
+  const { dataPlane, gossip, access, destRoots } = parts
+  const decisions = decisionsOf(config, context.closing)
+  const services = await openDeliveries(context, parts, decisions, async () => (await images.images()).kind)
+  context.onStop('deliveries', () => services.close())
+  const { node, contents, deliveries } = services
+  let opening: Promise<Uploads> | undefined
+  const uploads = (): Promise<Uploads> =>
+    (opening ??= import('./deliveries/orders/uploading/uploads.ts').then(
+      ({ Uploads }) => new Uploads({ ...node, intake: dataPlane.intake, contents, deliveries, destRoots, settings: () => context.config }),
+    ))
+  const observed: WhyParts = { version, ...node, contents, deliveries, images: () => images.images(), live: () => live.open() }
+  const board = new BoardService(observed)
+  if (hadUploads(config.dataDirectory)) await uploads()
+  const images = await startMirror(context, services, access, board)
+  context.onStop('mirror of images', () => images.close(config.shutdownTimeoutMs / 2))
+  const cache = config.cache.length > 0 ? await startHttpCache(context, services, board) : undefined
+  context.onStop('cache', () => cache?.close(config.shutdownTimeoutMs / 4))
+  const live = createLive(context, dataPlane, gossip, node)
+  context.onStop('topics and streams', () => live.close())
+  return { ...services, decisions, uploads, images, cache, live, board, why: new WhyService(observed) }
+}
+
+async function openDeliveries(
+  context: AgentContext,
+  { dataPlane, gossip: membership, multicast, access, hooks, destRoots, httpPort }: ServiceParts,
+  decisions: Decisions | undefined,
+  images: NonNullable<DeliveriesOptions['images']>,
+): Promise<NodeServices> {
+  const { config } = context
+  const { openServices } = await import('./deliveries/orders/node-services.ts')
+  const machine = { dataDirectory: config.dataDirectory, clock: systemClock, uptime: systemUptime }
+  const node = { ...machine, dataPlane, membership, log: context.log('deliveries'), joined: context.joined }
+  return openServices(node, {
+    destRoots,
+    hooks,
+    images,
+    apiPlace: () => ({
+      host: isLoopback(config.httpBind) ? config.httpBind : 'member',
+      port: httpPort(),
+      isTls: access !== undefined && !isLoopback(config.httpBind),
+    }),
+    timeoutMs: config.deliveryTimeoutMs,
+    callTimeoutMs: config.callTimeoutMs,
+    multicast,
+    guard: access?.orders,
+    decisions,
+    s3: s3Settings(config),
+    observer: deliveryObserver(context.metrics),
+  })
+}
+
+function startMirror(
+  context: AgentContext,
+  { node: { dataPlane, calls }, contents, deliveries }: NodeServices,
+  access: AgentAccess | undefined,
+  board: BoardService,
+): Promise<ImageService> {
+  const { config } = context
+  // Registries can order deliveries through the preheat port, so by default it needs the same token as the API.
+  const preheatKeyFile = orApiToken(context, access, config.preheatKeyFile)
+  return startImages({
+    address: config.mirror,
+    config: { ...config, preheatKeyFile },
+    guard: access?.orders,
+    dataPlane,
+    supply: contents.blobs,
+    calls,
+    deliveries,
+    clock: systemClock,
+    log: context.log('images'),
+    observer: imageObserver(context.metrics, board),
+  })
+}
+
+async function startHttpCache(context: AgentContext, { contents }: NodeServices, board: BoardService): Promise<CacheService> {
+  const { startCache } = await import('./deliveries/cache/start-cache.ts')
+  const { freeBytes } = await import('./transfer/store/space/free-space.ts')
+  const { config } = context
+  return startCache({
+    address: config.cacheBind,
+    upstreams: config.cache,
+    source: sourceSettings(config),
+    supply: contents.blobs,
+    freeBytes: () => freeBytes(config.dataDirectory),
+    clock: systemClock,
+    log: context.log('cache'),
+    observer: cacheObserver(context.metrics, board),
+  })
+}
+
+function createLive(context: AgentContext, dataPlane: AgentDataPlane, gossip: GossipClient, { calls, time }: Node): LiveService {
+  const { dataDirectory, topicKeepMs, liveQuotaBytes: keepBytes } = context.config
+  const node = { live: dataPlane.live, gossip: gossip.chains, calls, time, clock: systemClock, log: context.log('live') }
+  return new LiveService({ ...node, dataDirectory, topicKeepMs, keepBytes, boot: systemUptime.boot })
+}

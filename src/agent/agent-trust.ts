@@ -1,0 +1,134 @@
+/** The parts of an agent that has a certificate: it asks API clients for tokens, checks the signatures of orders, and renews itself. */
+import { AgentAccess } from './security/access/agent-access.ts'
+import { apiTokenFile, makeApiToken } from './security/access/api-token.ts'
+import { isLoopback, isUnspecified } from './base/addresses.ts'
+import { systemClock } from './base/time/clock.ts'
+import { keepMemoryFromCoreFiles } from './operations/startup/core-files.ts'
+import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
+import { fail } from './base/errors.ts'
+import type { GossipClient } from './cluster/gossip/gossip-client.ts'
+import type { TrustMaterial } from './base/certificates/material.ts'
+import { hasSeedRole } from './base/certificates/peer-check.ts'
+import type { Tokens } from './security/trust/tokens.ts'
+import type { CertificateRenewer } from './security/trust/certificate-renewer.ts'
+import type { TrustOffice } from './security/trust/trust-office.ts'
+import type { Node } from './cluster/node/node.ts'
+import type { AgentContext } from './agent-context.ts'
+
+/** Errors: data-dir-unusable. */
+export async function openAccess(context: AgentContext, material: TrustMaterial): Promise<AgentAccess> {
+  const { dataDirectory } = context.config
+  if (!(await keepMemoryFromCoreFiles()))
+    context.log('agent').warn({ logCode: 'core-files-allowed' }, 'a core file of this agent would hold its keys; ulimit -c 0 prevents one')
+  await makeApiToken(dataDirectory)
+  if (context.config.isSeed !== hasSeedRole(material))
+    context
+      .log('agent')
+      .warn(
+        { logCode: 'seed-option-ignored', isSeed: hasSeedRole(material) },
+        'in a secured cluster no option or tag decides whether a machine is a seed; use polycast seed add or remove',
+      )
+  const takesFromMembers = (): boolean => context.config.ordersFrom === 'members'
+  return new AgentAccess(dataDirectory, material, { now: Date.now, takesFromMembers })
+}
+
+/** A configured key file. Without one, a secured node uses the file of its API token. */
+export function orApiToken({ config }: AgentContext, access: AgentAccess | undefined, keyFile: string): string {
+  return keyFile === '' && access !== undefined ? apiTokenFile(config.dataDirectory) : keyFile
+}
+
+export interface TrustParts {
+  readonly access: AgentAccess
+  readonly dataPlane: AgentDataPlane
+  readonly gossip: GossipClient
+  readonly node: Node
+  readonly onSeedRole: (isSeed: boolean) => Promise<void>
+}
+
+export class AgentTrust {
+  readonly renewer: CertificateRenewer
+  readonly #context: AgentContext
+  readonly #parts: TrustParts
+  #tokens: Promise<Tokens> | undefined
+
+  private constructor(context: AgentContext, parts: TrustParts, renewer: CertificateRenewer) {
+    this.#context = context
+    this.#parts = parts
+    this.renewer = renewer
+  }
+
+  static async open(context: AgentContext, parts: TrustParts): Promise<AgentTrust> {
+    const {
+      access,
+      dataPlane,
+      gossip,
+      node: { calls },
+      onSeedRole,
+    } = parts
+    const [{ CertificateRenewer }, { serveReachTrials }] = await Promise.all([
+      import('./security/trust/certificate-renewer.ts'),
+      import('./security/trust/reach-trial.ts'),
+    ])
+    serveReachTrials(calls, gossip, dataPlane)
+    const { dataDirectory } = context.config
+    const renewer = new CertificateRenewer({
+      ...{ dataDirectory, dataPlane, calls, gossip, clock: systemClock, log: context.log('agent') },
+      onMaterial: (material) => {
+        access.use(material)
+        publishCertificate(parts)
+      },
+      onSeedRole,
+      api: () => {
+        const { httpBind, apiAliases } = context.config
+        return { bind: isUnspecified(httpBind) || isLoopback(httpBind) ? undefined : httpBind, names: apiAliases }
+      },
+    })
+    context.onStop('trust', () => renewer.close())
+    return new AgentTrust(context, parts, renewer)
+  }
+
+  /** Loads the tokens while gossip starts, and starts them after it. */
+  async startTokens(gossipStart: Promise<{ hasBefore: boolean }>): Promise<void> {
+    await (this.#tokens = this.#openTokens(gossipStart))
+  }
+
+  async start(material: TrustMaterial): Promise<void> {
+    this.renewer.serve()
+    await this.renewer.start(material)
+    publishCertificate(this.#parts)
+  }
+
+  /** Errors: overloaded. */
+  async office(): Promise<TrustOffice> {
+    if (this.#tokens === undefined) throw fail('overloaded', { reason: 'it is starting' })
+    const { TrustOffice } = await import('./security/trust/trust-office.ts')
+    return new TrustOffice(this.renewer, await this.#tokens, this.#parts.gossip, this.#parts.dataPlane.swarmPort)
+  }
+
+  async #openTokens(gossipStart: Promise<{ hasBefore: boolean }>): Promise<Tokens> {
+    const { access, dataPlane, gossip, node } = this.#parts
+    const { renewer } = this
+    const context = this.#context
+    const [{ Tokens }, { LiveFleet }, { hasBefore }] = await Promise.all([
+      import('./security/trust/tokens.ts'),
+      import('./security/trust/live-fleet.ts'),
+      gossipStart,
+    ])
+    const { calls, records } = node
+    const { TokenUses } = await import('./security/trust/token-uses.ts')
+    const uses = new TokenUses(node)
+    access.api.onUse((serial) => void uses.note(serial))
+    const { tombstoneTimeoutMs } = context.config
+    const fleet = new LiveFleet({ gossip, dataPlane, renewer, calls, clock: systemClock, log: context.log('agent'), tombstoneTimeoutMs })
+    const tokens = new Tokens(records, renewer.issuer, fleet)
+    await tokens.start(context.joined, hasBefore)
+    tokens.serve(calls)
+    fleet.serve(tokens.names)
+    return tokens
+  }
+}
+
+function publishCertificate({ gossip, access }: TrustParts): void {
+  // If the worker has ended, `onFatal` reports that.
+  gossip.publishCertificate(access.expiresAt).catch(() => undefined)
+}
