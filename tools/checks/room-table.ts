@@ -180,7 +180,11 @@ export const ROOMS: readonly Room[] = [
     'threads network membership multicast',
   ),
   agentRoom('serf-rpc', "Serf's RPC protocol, for Serf's tools (docs/programming.md#working-with-serf)", 'gossip'),
-  agentRoom('calls', 'calls to members by name, and the fields that many calls share', 'membership data-plane'),
+  agentRoom(
+    'calls',
+    'calls to members by name, and the fields that many calls share; `compat/`: fallbacks for agents without a protocol number',
+    'membership data-plane',
+  ),
   agentRoom(
     'records',
     'small facts with copies on three replicas, and their repair (docs/specs/17-records.md)',

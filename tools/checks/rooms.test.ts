@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   complaintAboutImport,
+  complaintsAboutFallbacks,
   complaintsAboutNames,
   complaintsAboutOrder,
   complaintsAboutShape,
@@ -98,4 +99,18 @@ test('files that import each other and crowded folders are named', () => {
   assert.deepEqual(shape({ 'x/a': ['b', 'c'], 'x/b': ['c'], 'x/c': [] }), [])
   assert.deepEqual(shape({ 'x/a': ['b'], 'x/b': ['c', 'd'], 'x/c': ['a'], 'x/d': [] }), ['these files import each other: x/a, x/b, x/c'])
   assert.match(shape(Object.fromEntries(Array.from({ length: 30 }, (_, index) => [`x/${index}`, []]))).join(), /^x has 30 source files/)
+})
+
+test('only the folder of fallbacks may judge an error by a missing call or by its words', () => {
+  const guesses = [
+    'if (isUnknownCall(error, CALL)) return',
+    "error.params['unknownCall'] === name",
+    "String(error.params['reason']).endsWith('no method')",
+    "error.message.includes('too old')",
+    "/too old/.test(String(error.params['reason']))",
+  ]
+  const count = (file: string, lines = guesses): number => complaintsAboutFallbacks(file, lines.join('\n')).length
+  assert.equal(count('src/agent/live/topics/a.ts'), guesses.length)
+  assert.equal(count('src/agent/cluster/calls/compat/a.ts'), 0)
+  assert.equal(count('src/agent/live/topics/a.ts', ["error.code === 'bad-request'", "error.message.includes('--ca-file')"]), 0)
 })

@@ -1,5 +1,6 @@
 /**
  * Holds the source tree against room-table.ts: the direction of imports, the use of packages, the names of files, and the size of folders.
+ * It also keeps the fallbacks for older agents in their folder.
  *
  * Imports are found by their text. That is reliable because the formatter writes them all alike.
  */
@@ -14,6 +15,20 @@ import type { OrderException, Room } from './room-table.ts'
 const ENTRY_NAMES: ReadonlySet<string> = new Set(['index.ts', 'main.ts'])
 
 const MAX_FILES_IN_FOLDER = 26
+
+const COMPAT_FOLDER = 'src/agent/cluster/calls/compat/'
+/** These read no errors of members. The first two read those of other programs, and the mirror reads this agent's own. */
+const OTHER_ERROR_READERS = [
+  'src/agent/cluster/etcd/',
+  'src/agent/transfer/sources/',
+  'src/agent/images/distribution/mirror/mirror-errors.ts',
+]
+/** Ways to judge an error by a missing call or by its words. The name of a flag is no such word, since it never changes. */
+const ERROR_GUESSES = [
+  /\bisUnknownCall\b|params\['unknownCall'\]/,
+  /(?:\['reason'\]\)?|\.message)\.(?:includes|startsWith|endsWith|match)\((?!'--)/,
+  /\.test\((?:String\()?[\w.]*params\['reason'\]/,
+]
 
 export interface Import {
   /** The text between the quotes. */
@@ -120,6 +135,16 @@ export function complaintsAboutShape(imports: ReadonlyMap<string, readonly Impor
   ]
 }
 
+/** @returns a line for each place in the agent that judges an error by a missing call or by its words, outside the folder for that. */
+export function complaintsAboutFallbacks(file: string, source: string): string[] {
+  const isExempt = isForTests(file) || [COMPAT_FOLDER, ...OTHER_ERROR_READERS].some((place) => file.startsWith(place))
+  if (isExempt || !file.startsWith('src/agent/')) return []
+  const advice = `ask calls.supports, use the error's code, or put the fallback into ${COMPAT_FOLDER}`
+  return source
+    .split('\n')
+    .flatMap((line, index) => (ERROR_GUESSES.some((guess) => guess.test(line)) ? `${file}:${index + 1}: ${advice}` : []))
+}
+
 /** Whether an entry of `mayImport` permits a file. `base` does not stand for the rooms inside it, which a row has to name. */
 function covers(entry: string, file: string): boolean {
   if (entry === 'src/agent/base') return roomOf(file)?.folder === entry
@@ -141,9 +166,8 @@ export async function checkRooms(root: string): Promise<string[]> {
   const files = entries
     .filter((entry) => entry.isFile() && /\.tsx?$/.test(entry.name))
     .map((entry) => path.relative(root, path.join(entry.parentPath, entry.name)))
-  const imports = new Map(
-    await Promise.all(files.map(async (file) => [file, importsOf(await readFile(path.join(root, file), 'utf8'))] as const)),
-  )
+  const sources = await Promise.all(files.map(async (file) => [file, await readFile(path.join(root, file), 'utf8')] as const))
+  const imports = new Map(sources.map(([file, source]) => [file, importsOf(source)]))
   const complaints = [...imports].flatMap(([file, all]) => all.flatMap((found) => complaintAboutImport(file, found) ?? []))
   return [
     ...complaintsAboutOrder(ROOMS),
@@ -151,5 +175,6 @@ export async function checkRooms(root: string): Promise<string[]> {
     ...complaintsAboutNames(files),
     ...complaintsAboutShape(imports),
     ...complaints,
+    ...sources.flatMap(([file, source]) => complaintsAboutFallbacks(file, source)),
   ]
 }

@@ -11,6 +11,7 @@ import type { Member } from '../membership/member.ts'
 import type { Membership } from '../membership/membership.ts'
 import { hasFeature, type Feature } from '../membership/protocol.ts'
 import { checked } from './call-fields.ts'
+import { explained } from './compat/unknown-calls.ts'
 import type { NodeCall } from './node-call.ts'
 import { assert } from '../../../core/lib/assert.ts'
 
@@ -168,7 +169,8 @@ export class Calls {
   }
 
   /**
-   * Calls a member. Errors: member-unreachable (also if it dies meanwhile or its answer is invalid), cancelled, or the member's own error.
+   * Calls a member. Errors: member-unreachable (also if it dies meanwhile or its answer is invalid), cancelled, the member's own error,
+   * or one that says that its agent is too old (compat/unknown-calls.ts).
    */
   async call<P, R>(callee: Callee, call: NodeCall<P, R>, params: NoInfer<P>, options: Omit<CallOptions, 'member'>): Promise<R> {
     const { name: method, result } = call
@@ -197,7 +199,7 @@ export class Calls {
     } catch (error) {
       if (options.signal?.aborted === true) throw fail('cancelled', { reason: `while ${method} was under way` }, error)
       if (hasDied) throw fail('member-unreachable', { address, reason: 'it died meanwhile' }, error)
-      throw error
+      throw explained(error, call, callee.name)
     } finally {
       pending.delete(end)
       if (pending.size === 0) this.#pending.delete(callee.name)
@@ -256,12 +258,6 @@ export class Calls {
 /** Alive, or not yet known to be dead. */
 export function isLive(member: Member): boolean {
   return member.status === 'alive' || member.status === 'suspect'
-}
-
-/** Whether the error says that the called agent does not know the call. Agents up to 0.2 say so only in the text. */
-export function isUnknownCall(error: unknown, { name }: { readonly name: string }): boolean {
-  if (!isPolycastError(error, 'bad-request')) return false
-  return error.params['unknownCall'] === name || String(error.params['reason']).endsWith(`no method ${name}`)
 }
 
 function swarmAddress(member: Member): string {

@@ -1,5 +1,4 @@
 /** Calls to the replicas of records. In a secured cluster nothing is told to a member that only calls itself a seed. */
-import { isUnknownCall } from '../calls/member-calls.ts'
 import type { Calls } from '../calls/member-calls.ts'
 import type { SteadyTime } from '../../base/time/steady-time.ts'
 import { isPolycastError } from '../../base/errors.ts'
@@ -37,8 +36,8 @@ export class ReplicaCalls {
     try {
       return await calls.call({ name }, call, params, options)
     } catch (error) {
-      if (isUnknownCall(error, call)) replicas.passOver(name)
-      else if (isPolycastError(error, 'not-a-seed'))
+      replicas.unable.note(name, call, error)
+      if (isPolycastError(error, 'not-a-seed'))
         for (const one of [name, calls.selfName]) if (error.params['name'] === one) replicas.passOver(one)
       throw error
     }

@@ -6,6 +6,7 @@
  * stand-ins. A secured cluster has no stand-ins: records hold tickets and the hashes of tokens, and a member may be captured.
  */
 import type { Clock } from '../../base/time/clock.ts'
+import { OutdatedMembers } from '../calls/compat/unknown-calls.ts'
 import type { Calls } from '../calls/member-calls.ts'
 import { rendezvousOrder } from '../../base/rendezvous.ts'
 import type { Member } from '../membership/member.ts'
@@ -30,7 +31,7 @@ export class Replicas {
   readonly #hasStandIns: boolean
   readonly #startedAt: number
   /** Members that keep no records: they do not know the calls, or call themselves seeds without the certificate of one. */
-  readonly #unable = new Set<string>()
+  readonly unable = new OutdatedMembers(() => (this.#pool = undefined))
   #pool: Pool | undefined
 
   constructor(calls: Calls, clock: Clock, hasStandIns: boolean) {
@@ -79,14 +80,14 @@ export class Replicas {
 
   /** A member has changed. It may have been upgraded, too. */
   changed(name: string): void {
-    this.#unable.delete(name)
+    this.unable.delete(name)
     this.#pool = undefined
   }
 
   /** A member has shown that it keeps no records. It may be this node. */
   passOver(name: string): void {
-    if (this.#unable.has(name)) return
-    this.#unable.add(name)
+    if (this.unable.has(name)) return
+    this.unable.add(name)
     this.#pool = undefined
   }
 
@@ -96,8 +97,8 @@ export class Replicas {
     const calls = this.#calls
     const isLearning = now - this.#startedAt < LEARNING_MS
     const isAble = ({ name, swarmPort }: Member): boolean =>
-      swarmPort > 0 && !this.#unable.has(name) && (isLearning || calls.agentVersion(name) !== undefined)
-    const able = [...(this.#unable.has(calls.selfName) ? [] : [calls.self]), ...calls.live().filter(isAble)]
+      swarmPort > 0 && !this.unable.has(name) && (isLearning || calls.agentVersion(name) !== undefined)
+    const able = [...(this.unable.has(calls.selfName) ? [] : [calls.self]), ...calls.live().filter(isAble)]
     const members = able.filter(({ isSeed }) => isSeed)
     if (this.#hasStandIns && members.length < COPIES) {
       const others = able.filter(({ isSeed }) => !isSeed)

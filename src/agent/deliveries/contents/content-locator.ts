@@ -10,7 +10,8 @@
 import { within } from '../../base/waiting.ts'
 import { isConnectionRefused } from '../../base/errno.ts'
 import type { Caller, Ticket } from '../../transfer/data-plane/data-plane.ts'
-import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
+import { refusesScheme, SEED_FETCHES } from '../../cluster/calls/compat/error-texts.ts'
 import type { Callee } from '../../cluster/calls/member-calls.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { IGNORE_FILE } from '../../base/source-choice.ts'
@@ -60,8 +61,6 @@ const OPEN_URL_TIMEOUT_MS = 3_600_000
 const OPEN_ID_TIMEOUT_MS = 5_000
 /** After so many members have failed to give a URL's content to one order, the source is read again. */
 const MAX_FAILED_HOLDERS = 4
-/** Every version begins the refusal of a scheme with these words. */
-const SEED_FETCHES = 'a seed fetches'
 const PROBE_TIMEOUT_MS = 5_000
 /** `content.sealed` answers after this time at the latest. */
 const SEALED_WAIT_MS = 12_000
@@ -112,7 +111,8 @@ export class ContentLocator {
       const opened = await this.#owners.ask(ownerKeyOf(source), CONTENT_OPEN, ask, ({ name }, error) => {
         // An older owner knows no FTP, no hubs, no prefixes, or none with rules.
         const isOlder =
-          isPolycastError(error, 'source-unsupported') && (isS3(source.url) || isHub(source.url) || lacksFtp(source.url, error))
+          isPolycastError(error, 'source-unsupported') &&
+          (isS3(source.url) || isHub(source.url) || (isFtp(source.url) && refusesScheme(error)))
         if (!isOlder && !isNodeFault(error)) throw error
         avoid.add(name)
         if (isOlder) return
@@ -335,11 +335,6 @@ export class ContentLocator {
     if (running !== undefined && closing.aborted) throw fail('shutting-down', {})
     return { state: running === undefined ? 'unknown' : 'running' }
   }
-}
-
-/** Whether an owner refuses the scheme of FTP. A refusal of the URL itself, such as that of a folder, is final. */
-function lacksFtp(url: string, { params }: PolycastError): boolean {
-  return isFtp(url) && String(params['reason']).startsWith(SEED_FETCHES)
 }
 
 function openedAt(provider: Callee, answer: OpenResult): Opened {

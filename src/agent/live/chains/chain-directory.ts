@@ -4,6 +4,7 @@ import { carriedOver, type Clear } from '../../../core/live/clears.ts'
 import { ASKED_HOLDERS, type Candidates } from '../../../core/live/holders.ts'
 import { covers } from '../../../core/live/topic-names.ts'
 import type { Clock } from '../../base/time/clock.ts'
+import { OutdatedMembers } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls, ServiceLog } from '../../cluster/calls/member-calls.ts'
 import { rendezvousOrder, weightOf } from '../../base/rendezvous.ts'
 import { asPolycastError } from '../../base/errors.ts'
@@ -58,7 +59,7 @@ export class Directory {
   readonly #clears: Map<string, Map<string, readonly Clear[]>> = new Map()
   readonly #vouched: Map<string, Map<string, Listed>> = new Map()
   /** Members whose version has no chains. */
-  readonly #unable: Set<string> = new Set()
+  readonly unable = new OutdatedMembers((node) => this.nodes.call(node))
 
   constructor({ gossip, calls, clock, log }: { gossip: ChainGossip; calls: Calls; clock: Clock; log: ServiceLog }) {
     this.#gossip = gossip
@@ -134,15 +135,8 @@ export class Directory {
   /** A member's version comes later than the member, so one without a version counts until a call to it says otherwise. */
   canHold(node: string): boolean {
     const calls = this.#calls
-    const isAble = calls.agentVersion(node) !== undefined || (!this.#unable.has(node) && (calls.member(node)?.swarmPort ?? 0) > 0)
+    const isAble = calls.agentVersion(node) !== undefined || (!this.unable.has(node) && (calls.member(node)?.swarmPort ?? 0) > 0)
     return node === calls.selfName || (this.isUp(node) && isAble)
-  }
-
-  /** Notes a member whose version has no chains. */
-  markUnable(node: string): void {
-    if (this.#unable.has(node)) return
-    this.#unable.add(node)
-    this.nodes.call(node)
   }
 
   listed(publisher: string, named: Named): Listed | undefined {

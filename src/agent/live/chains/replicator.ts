@@ -5,7 +5,7 @@
 import { Holders } from '../../../core/live/holders.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { Throttle } from '../../base/time/throttle.ts'
-import { isUnknownCall } from '../../cluster/calls/member-calls.ts'
+import { OutdatedMembers } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { ChainHost } from './chain.ts'
 import { CHAIN_KEEP, CHAIN_PUSH, type KeepParams } from './chain-messages.ts'
 
@@ -39,7 +39,7 @@ export class Replicator {
   readonly #holders: Holders
   readonly #throttle: Throttle
   /** Holders whose version has no `chain.keep`. They keep the last batch in memory. */
-  readonly #outdated: Set<string> = new Set()
+  readonly #outdated = new OutdatedMembers()
   #isClosed = false
 
   constructor(host: ChainHost, source: ReplicationSource) {
@@ -116,12 +116,9 @@ export class Replicator {
       return undefined
     } catch (error) {
       // A push names no publisher, so only the publisher itself can fall back to it.
-      if (isUnknownCall(error, CHAIN_KEEP) && offer.publisher === calls.selfName) {
-        this.#outdated.add(name)
-        return this.#give(name, offer, version, until)
-      }
+      if (offer.publisher === calls.selfName && this.#outdated.note(name, CHAIN_KEEP, error)) return this.#give(name, offer, version, until)
       this.#holders.failed(name)
-      if (isUnknownCall(error, CHAIN_PUSH)) directory.markUnable(name)
+      directory.unable.note(name, CHAIN_PUSH, error)
       const reason = asPolycastError(error).message
       log.debug({ member: name, reason }, 'a member did not take a copy of retained values')
       return reason

@@ -4,7 +4,7 @@ import { HOLDERS } from '../../../core/live/holders.ts'
 import { LastValues, type Value } from '../../../core/live/last-values.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { Queues } from '../../base/queues.ts'
-import { isUnknownCall } from '../../cluster/calls/member-calls.ts'
+import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Chain, ChainHost } from './chain.ts'
 import { CHAIN_CLEAR, CHAIN_VALUES, type ClearParams, type Progress, type ValuesParams, type ValuesResult } from './chain-messages.ts'
 import type { HeldCopies } from './held-copies.ts'
@@ -92,14 +92,10 @@ export class Retained {
 
   async #find(chain: Chain): Promise<Found | undefined> {
     if (chain instanceof OwnChain) return this.#fromOwn(chain)
-    try {
-      const found = await this.#pull(chain, chain.publisher)
-      if (found !== undefined) return found
-    } catch (error) {
-      if (isUnknownCall(error, CHAIN_VALUES)) return this.#fromLog(chain)
-      this.#noteSilence(chain.publisher, error)
-    }
-    return this.#fromHolders(chain)
+    const found = await this.#pull(chain, chain.publisher)
+      .catch(ifTooOld(CHAIN_VALUES, () => 'too-old' as const))
+      .catch((error: unknown) => this.#noteSilence(chain.publisher, error))
+    return found === 'too-old' ? this.#fromLog(chain) : (found ?? this.#fromHolders(chain))
   }
 
   async #fromOwn(chain: OwnChain): Promise<Found> {

@@ -8,7 +8,7 @@ import { hash, randomInt } from 'node:crypto'
 import { earlierOf, endingsOf, type Ending } from '../../../core/live/losses.ts'
 import { CHAIN_DIGITS, chainOf } from '../../../core/live/position.ts'
 import { asPolycastError } from '../../base/errors.ts'
-import { isUnknownCall } from '../../cluster/calls/member-calls.ts'
+import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { ChainState } from '../../cluster/gossip/chain-gossip.ts'
 import type { Chain, ChainHost } from '../chains/chain.ts'
 import { parse, type Listed } from '../chains/chain-directory.ts'
@@ -179,12 +179,9 @@ export class Endings {
   async #fateAt(name: string, epoch: string): Promise<Fate> {
     const { calls } = this.#host
     const options = { timeoutMs: CALL_TIMEOUT_MS }
-    try {
-      return (await calls.call({ name }, TOPIC_FATE, { epoch }, options)).fate
-    } catch (error) {
-      if (!isUnknownCall(error, TOPIC_FATE)) throw error
-      return (await calls.call({ name }, CHAIN_READ, { epoch, where: { number: 0, count: 0 } }, options)) === null ? 'unknown' : 'kept'
-    }
+    const byReading = async (): Promise<Fate> =>
+      (await calls.call({ name }, CHAIN_READ, { epoch, where: { number: 0, count: 0 } }, options)) === null ? 'unknown' : 'kept'
+    return calls.call({ name }, TOPIC_FATE, { epoch }, options).then(({ fate }) => fate, ifTooOld(TOPIC_FATE, byReading))
   }
 
   #headChanged({ publisher, head: { kind, name: topic, epoch }, isGone }: Listed & { readonly isGone: boolean }): void {

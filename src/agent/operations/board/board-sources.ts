@@ -1,7 +1,7 @@
 /** Everything that the board reads, as one interface, and how an agent provides it. Tests provide it for a simulated cluster. */
 import type { ChainInfo } from '../../live/chains/overview.ts'
 import type { Clock } from '../../base/time/clock.ts'
-import { isUnknownCall } from '../../cluster/calls/member-calls.ts'
+import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../deliveries/orders/deliveries.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
@@ -60,16 +60,11 @@ export function agentSources(parts: BoardParts): BoardSources {
     index: () => cluster.index(),
     delivery: (id) => cluster.find(id),
     async swarm(name, delivery) {
-      try {
-        const { swarm } = await calls.call({ name }, BOARD_SWARM, { delivery }, CALL_OPTIONS)
-        if (swarm !== undefined) return swarm
-        if ((await cluster.find(delivery))?.isImage === true)
-          return 'Each layer of an image has a swarm of its own. See: polycast image why'
-        return 'It has no record of exchanging chunks of this delivery.'
-      } catch (error) {
-        if (isUnknownCall(error, BOARD_SWARM)) return 'Its agent is too old to tell its peers and chunks.'
-        throw error
-      }
+      const tooOld = ifTooOld(BOARD_SWARM, () => ({ swarm: 'Its agent is too old to tell its peers and chunks.' }))
+      const { swarm } = await calls.call({ name }, BOARD_SWARM, { delivery }, CALL_OPTIONS).catch(tooOld)
+      if (swarm !== undefined) return swarm
+      if ((await cluster.find(delivery))?.isImage === true) return 'Each layer of an image has a swarm of its own. See: polycast image why'
+      return 'It has no record of exchanging chunks of this delivery.'
     },
     registryBytes: (name) => calls.call({ name }, BOARD_REGISTRY, {}, CALL_OPTIONS),
     async chains() {

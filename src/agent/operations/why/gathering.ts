@@ -5,7 +5,8 @@
  * origin of the swarm, and the peers that fed them. So a question costs as much with 5,000 members as with 100.
  */
 import { agentSources, type BoardSources } from '../board/board-sources.ts'
-import { isLive, isUnknownCall } from '../../cluster/calls/member-calls.ts'
+import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
+import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { TransferFacts } from '../../transfer/data-plane/meters/transfer-facts.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
 import type { Evidence, Witness } from './judging/evidence.ts'
@@ -36,10 +37,10 @@ export function sourcesOf(parts: WhyParts): WhySources {
     async ask(name, question) {
       if (!calls.isLive(name)) return 'silent'
       try {
-        return await calls.call({ name }, WHY_FACTS, question, CALL_OPTIONS)
-      } catch (error) {
+        return await calls.call({ name }, WHY_FACTS, question, CALL_OPTIONS).catch(ifTooOld(WHY_FACTS, () => 'outdated' as const))
+      } catch {
         // The report names the member, and the doctor finds out why it does not answer.
-        return isUnknownCall(error, WHY_FACTS) ? 'outdated' : 'silent'
+        return 'silent'
       }
     },
   }

@@ -4,7 +4,7 @@ import type { CodedLog } from '../../base/coded-log.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { within } from '../../base/waiting.ts'
-import { isUnknownCall } from '../../cluster/calls/member-calls.ts'
+import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client.ts'
@@ -91,10 +91,10 @@ export class LiveFleet implements Fleet {
     const asked = seeds.map(({ name }) =>
       calls.call({ name }, TRUST_GROUPS, {}, { timeoutMs: PATIENCE_MS, needsSeedRole: true }).then(
         () => [],
-        (error: unknown) => (isUnknownCall(error, TRUST_GROUPS) ? [name] : []),
+        ifTooOld(TRUST_GROUPS, () => [name]),
       ),
     )
-    return (await Promise.all(asked)).flat()
+    return (await Promise.allSettled(asked)).flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []))
   }
 
   /** Never rejects: a member that is not told learns of the replacements when it next asks a seed. */

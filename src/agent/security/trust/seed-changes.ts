@@ -8,7 +8,8 @@ import { X509Certificate } from 'node:crypto'
 import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { pause } from '../../base/waiting.ts'
-import { isLive, isUnknownCall } from '../../cluster/calls/member-calls.ts'
+import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
+import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { NodeCall } from '../../cluster/calls/node-call.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import type { Credential } from '../access/access-token.ts'
@@ -46,11 +47,12 @@ export class SeedChanges {
     // Each seed is asked twice, because the first answer is lost if one of the two nodes changes its role.
     for (const { name } of seeds.flatMap((seed) => [seed, seed])) {
       try {
-        const change = await calls.call({ name }, SEED_ORDER, signed, { timeoutMs: 2 * CHANGE_TIMEOUT_MS, needsSeedRole: true })
-        return { ...change, isChanged: change.isChanged || isChanged }
+        const change = await calls
+          .call({ name }, SEED_ORDER, signed, { timeoutMs: 2 * CHANGE_TIMEOUT_MS, needsSeedRole: true })
+          .catch(ifTooOld(SEED_ORDER, (error) => void (last = error)))
+        if (change !== undefined) return { ...change, isChanged: change.isChanged || isChanged }
       } catch (error) {
-        if (!isPolycastError(error, 'member-unreachable') && !isPolycastError(error, 'not-a-seed') && !isUnknownCall(error, SEED_ORDER))
-          throw error
+        if (!isPolycastError(error, 'member-unreachable') && !isPolycastError(error, 'not-a-seed')) throw error
         last = error
       }
     }
@@ -112,17 +114,11 @@ export class SeedChanges {
   async #status(name: string, mustBeSeed: boolean = false): Promise<SeedStatus> {
     const { calls, renewer } = this.#parts
     if (name === calls.selfName) return this.own.status()
-    try {
-      return await calls.call(
-        { name },
-        SEED_STATUS,
-        {},
-        { timeoutMs: STATUS_TIMEOUT_MS, needsSeedRole: mustBeSeed && renewer !== undefined },
-      )
-    } catch (error) {
-      if (!isUnknownCall(error, SEED_STATUS)) throw error
+    const options = { timeoutMs: STATUS_TIMEOUT_MS, needsSeedRole: mustBeSeed && renewer !== undefined }
+    const refuse = (error: unknown): never => {
       throw fail('seed-change-refused', { name, reason: 'its agent is of an earlier version', hint: 'Upgrade it first.' }, error)
     }
+    return calls.call({ name }, SEED_STATUS, {}, options).catch(ifTooOld(SEED_STATUS, refuse))
   }
 
   /** The other seeds learn of the new holder of the key before it gets the key. Undefined in a cluster that is not secured. */
@@ -149,17 +145,14 @@ export class SeedChanges {
   /** Has every seed copy its share of the records to the new one. */
   async #copyRecords(to: string): Promise<boolean> {
     const { calls, records } = this.#parts
+    // A replica of an earlier version copies its share by itself.
     const copies = records.replicas
       .all()
       .filter(({ name }) => name !== to)
       .map(({ name }) =>
         name === calls.selfName
           ? this.own.copyTo(to)
-          : calls.call({ name }, SEED_COPY, { to }, { timeoutMs: CHANGE_TIMEOUT_MS }).catch((error: unknown) => {
-              // A replica of an earlier version copies its share by itself.
-              if (isUnknownCall(error, SEED_COPY)) return true
-              throw error
-            }),
+          : calls.call({ name }, SEED_COPY, { to }, { timeoutMs: CHANGE_TIMEOUT_MS }).catch(ifTooOld(SEED_COPY, () => true)),
       )
     return (await Promise.all(copies)).every(Boolean)
   }

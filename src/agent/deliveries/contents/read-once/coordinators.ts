@@ -4,7 +4,8 @@
  */
 import { isPolycastError } from '../../../base/errors.ts'
 import { rendezvousOrder } from '../../../base/rendezvous.ts'
-import { isUnknownCall, type Calls } from '../../../cluster/calls/member-calls.ts'
+import { OutdatedMembers } from '../../../cluster/calls/compat/unknown-calls.ts'
+import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 
 /** The read coordinators of one kind of source. */
@@ -12,7 +13,7 @@ export class Coordinators {
   readonly #calls: Calls
   readonly #candidates: () => readonly Member[]
   readonly #maxSilent: number
-  readonly #outdated = new Set<string>()
+  readonly #outdated = new OutdatedMembers()
 
   /** All releases must name the same candidates for a kind of source. After `maxSilent` of them have failed, no further one is asked. */
   constructor(calls: Calls, candidates: () => readonly Member[], maxSilent: number) {
@@ -49,9 +50,7 @@ export class Coordinators {
 
   /** Whether the error shows that a member does not know the call. It is skipped then, until it announces a version. */
   noteIfOutdated(name: string, method: { readonly name: string }, error: unknown): boolean {
-    const isUnknown = isUnknownCall(error, method)
-    if (isUnknown) this.#outdated.add(name)
-    return isUnknown
+    return this.#outdated.note(name, method, error)
   }
 
   isOutdated(name: string): boolean {

@@ -7,7 +7,8 @@ import { isOwn } from '../../../../core/delivery/lead.ts'
 import { isWithin } from '../../../../outputs/disk/directory.ts'
 import { forEachOf } from '../../../../outputs/parallel.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
-import { isLive, isUnknownCall } from '../../../cluster/calls/member-calls.ts'
+import { ifTooOld } from '../../../cluster/calls/compat/unknown-calls.ts'
+import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import { isReceiver, parseSelector } from '../../../cluster/membership/selector.ts'
@@ -167,15 +168,14 @@ export class Destinations {
     try {
       const inUse = await (member.name === calls.selfName
         ? inUseHere({ dest })
-        : calls.call(member, RELEASE_IN_USE, { dest }, { timeoutMs: CALL_TIMEOUT_MS, signal }))
+        : calls
+            .call(member, RELEASE_IN_USE, { dest }, { timeoutMs: CALL_TIMEOUT_MS, signal })
+            .catch(ifTooOld(RELEASE_IN_USE, () => undefined)))
+      if (inUse === undefined) return { ...about, state: 'unknown', reason: 'its agent is too old to tell' }
       const isDesired = inUse.contentId !== undefined && inUse.contentId === desiredContentId
       return { ...about, ...inUse, state: isDesired ? 'desired' : inUse.path === undefined ? 'none' : 'other' }
     } catch (error) {
-      return {
-        ...about,
-        state: 'unknown',
-        reason: isUnknownCall(error, RELEASE_IN_USE) ? 'its agent is too old to tell' : asPolycastError(error).message,
-      }
+      return { ...about, state: 'unknown', reason: asPolycastError(error).message }
     }
   }
 }

@@ -3,8 +3,7 @@ import type { Call, CallResult } from '../../../../core/delivery/coordinator/coo
 import { toldLead } from '../../../../core/delivery/lead.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
-import { fail, serialiseError } from '../../../base/errors.ts'
-import { isUnknownCall } from '../../../cluster/calls/member-calls.ts'
+import { serialiseError } from '../../../base/errors.ts'
 import { parseSelector } from '../../../cluster/membership/selector.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import {
@@ -92,8 +91,7 @@ export async function callReceiver(parts: ReceiverCallParts, delivery: CallingDe
       }
     }
   } catch (thrown) {
-    const isOutdated = offerCallOf(order) !== DELIVERY_OFFER && isUnknownCall(thrown, offerCallOf(order))
-    const error = serialiseError(isOutdated ? fail('member-outdated', callee) : thrown)
+    const error = serialiseError(thrown)
     log.debug({ delivery: order.id, member: call.member, call: call.method, reason: error.message }, 'a call to a receiver failed')
     return { state: 'failed', error }
   }

@@ -6,7 +6,6 @@
 import { z } from 'zod'
 import { asPolycastError, fail, serialiseError } from '../../../base/errors.ts'
 import { bytes } from '../../../cluster/calls/call-fields.ts'
-import { isUnknownCall } from '../../../cluster/calls/member-calls.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { orderSignature } from '../../../deliveries/orders/delivery-messages.ts'
@@ -84,7 +83,7 @@ export class ImageChanges {
       const changed = await (isHere ? this.obey(params, name) : calls.call({ name }, IMAGES_CHANGE, params, CALL_OPTIONS))
       return { name, status: changed.digests.length === 0 ? 'absent' : 'done', ...changed }
     } catch (raw) {
-      const error = isUnknownCall(raw, IMAGES_CHANGE) ? fail('member-without-image-changes', { name }) : asPolycastError(raw)
+      const error = asPolycastError(raw)
       return {
         name,
         status: error.code === 'member-unreachable' ? 'unreachable' : 'failed',

@@ -3,7 +3,7 @@
  * receivers lack. That needs the login, which is only in the memory of the node that took the order. docs/specs/12-images.md §5.
  */
 import { fail } from '../../../base/errors.ts'
-import { isUnknownCall, type Callee } from '../../../cluster/calls/member-calls.ts'
+import type { Callee } from '../../../cluster/calls/member-calls.ts'
 import type { CallOptions } from '../../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../../deliveries/orders/deliveries.ts'
 import type { OfferParams, ReceiverStateResult } from '../../../deliveries/orders/delivery-messages.ts'
@@ -92,9 +92,7 @@ export class PullCoordination {
       ageMs: image.ageMs + (offer.order?.ageMs ?? 0),
       progressMs: Math.max(offer.progressMs, offered.size * PROGRESS_MS_PER_MEMBER),
     }
-    const standing = await calls.call(to, IMAGES_BRING, params, { ...options, timeoutMs: CALL_TIMEOUT_MS }).catch((error: unknown) => {
-      throw isUnknownCall(error, IMAGES_BRING) ? fail('member-without-images', { name: to.name }) : error
-    })
+    const standing = await calls.call(to, IMAGES_BRING, params, { ...options, timeoutMs: CALL_TIMEOUT_MS })
     this.#note(pull, to.name, standing)
     return standing.receipt === undefined ? { state: 'running' } : { state: 'ended', receipt: standing.receipt }
   }
