@@ -6,6 +6,7 @@ import { fail, type PolycastError } from '../errors.ts'
 import type { SampleOwner, SampleService, SampleSettings } from './testing/sample-service.ts'
 import { handOver } from './thread-port.ts'
 import { WorkerThread } from './worker-thread.ts'
+import { Forwarder } from './forwarder.ts'
 
 const spawn = (): Worker => new Worker(new URL('./testing/sample.worker.js', import.meta.url))
 const ignore = (): void => undefined
@@ -26,6 +27,16 @@ test('a running worker', async (t) => {
   await t.test('answers calls, has parts, and calls its owner', async () => {
     assert.equal(await thread.part('texts').call('upper', 'one'), 'ONE')
     assert.equal(await remote.call('greet'), 'hello owner')
+  })
+
+  await t.test('lends its methods to a class that lacks them', async () => {
+    class Client extends Forwarder<Omit<SampleService, 'threadId'>> {
+      async threadId(): Promise<number> {
+        return -1
+      }
+    }
+    const client = await Promise.resolve(new Client((method, ...args) => remote.call(method, ...args)))
+    assert.deepEqual([await client.greet(), await client.threadId()], ['hello owner', -1])
   })
 
   await t.test('gets messages in order, and moves only the buffers that are handed over', async () => {

@@ -15,12 +15,9 @@ import { matches, parseSelector } from '../membership/selector.ts'
 import { pause } from '../../base/waiting.ts'
 import { PROTOCOL } from '../membership/protocol.ts'
 import { DEFAULT_SERF_LIMITS } from '../../../core/gossip/serf/serf-types.ts'
-import type { Coordinate } from '../../../core/gossip/codec/serf-messages.ts'
 import type { ReachEntry } from '../../../core/multicast/reach/reach-types.ts'
-import type { Verdict } from '../../../core/gossip/swim/verdict.ts'
 import { WorkerThread } from '../../base/threads/worker-thread.ts'
 import type { QueryReply } from './events/roll-call.ts'
-import type { DoctorReport } from './examination/doctor-report.ts'
 import type { GossipNode } from './gossip-node.ts'
 import type {
   EventOptions,
@@ -46,6 +43,7 @@ import { LargeEvents, RESERVED_PREFIX, type PayloadCarrier } from './events/larg
 import { ReportedEvents } from './events/reported-events.ts'
 import type { FormerMember, GossipOwner, GossipWorkerEvent, GossipWorkerOptions, JoinOutcome } from './gossip-protocol.ts'
 import { Queues } from '../../base/queues.ts'
+import { Forwarder } from '../../base/threads/forwarder.ts'
 
 const DECIDED_POLL_MS = 100
 
@@ -70,8 +68,14 @@ const RECHECK_MS = 30_000
 /** The most former members that are tried in one retry. */
 const MAX_REJOINS = 16
 
+/** The methods of the worker that other code may call as they are. */
+type Direct = Pick<
+  GossipNode,
+  'explain' | 'coordinate' | 'doctor' | 'gossipStats' | 'tryPorts' | 'reachWanted' | 'ringKeys' | 'replaceKeys'
+>
+
 /** One node's gossip, as its main thread sees it. */
-export class GossipClient implements Gossip {
+export class GossipClient extends Forwarder<Direct> implements Gossip {
   readonly chains: ChainGossip = new ChainGossip({
     set: (key, value) => (value === undefined ? this.#call('removeState', key) : this.#call('setState', key, value)),
     notify: (bytes) => this.#call('notice', bytes),
@@ -108,6 +112,7 @@ export class GossipClient implements Gossip {
   readonly #queues = new Queues()
 
   constructor(options: StartGossipOptions) {
+    super((method, ...args) => this.#call(method, ...args))
     this.#options = options
     const { name, bind, advertise, port, tags } = options.worker
     this.#members.set(name, {
@@ -295,10 +300,6 @@ export class GossipClient implements Gossip {
     await this.#call('forget', name, isPrune)
   }
 
-  explain(name: string): Promise<Verdict | undefined> {
-    return this.#call('explain', name)
-  }
-
   // ---- events and queries ----
 
   /** Sets the carrier for payloads of up to `maxBytes` that are too large for an event. It is used only if all members understand it. */
@@ -425,10 +426,6 @@ export class GossipClient implements Gossip {
     return this.#states.add(listener)
   }
 
-  coordinate(name?: string): Promise<Coordinate | undefined> {
-    return this.#call('coordinate', name)
-  }
-
   // ---- multicast ----
 
   /** By member: how multicast and broadcast from this node reach it, one entry per link. Members of which nothing is known are absent. */
@@ -439,34 +436,6 @@ export class GossipClient implements Gossip {
   /** Calls back with the whole table after each change. */
   onReach(listener: (reach: ReadonlyMap<string, readonly ReachEntry[]>) => void): () => void {
     return this.#reachChanges.add(listener)
-  }
-
-  /** This node will soon send to many members. For some seconds, reach is probed as fast as possible. */
-  async reachWanted(): Promise<void> {
-    await this.#call('reachWanted')
-  }
-
-  /** Replaces the keys of this node only, the primary one first. Does nothing if gossip is not encrypted. */
-  replaceKeys(keys: readonly Uint8Array[]): Promise<void> {
-    return this.#call('replaceKeys', keys)
-  }
-
-  /** The keys of gossip, the primary one first; none if it is not encrypted. */
-  ringKeys(): Promise<readonly Uint8Array[]> {
-    return this.#call('ringKeys')
-  }
-
-  doctor(target?: string): Promise<DoctorReport> {
-    return this.#call('doctor', target)
-  }
-
-  /** Whether a member answers at its gossip port, by each protocol. Takes 2.5 s at most. */
-  tryPorts(name: string): Promise<{ udp: boolean; tcp: boolean }> {
-    return this.#call('tryPorts', name)
-  }
-
-  gossipStats(): Promise<Record<string, number>> {
-    return this.#call('stats')
   }
 
   // ---- the worker ----

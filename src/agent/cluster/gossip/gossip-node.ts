@@ -571,12 +571,12 @@ export class GossipNode {
     this.#handle({ type: 'remove-state', key })
   }
 
-  /** The keys of the ring, the primary one first. */
+  /** The keys of the ring, the primary one first; none if gossip is not encrypted. */
   ringKeys(): readonly Uint8Array[] {
     return this.#lanKeyring?.keys ?? []
   }
 
-  /** Replaces the keys of this node alone, the primary one first. Queries change them on all members. */
+  /** Replaces the keys of this node alone, the primary one first, if gossip is encrypted. Queries change them on all members. */
   replaceKeys(keys: readonly Uint8Array[]): void {
     const before = this.#keyring?.keys
     if (before === undefined || (before.length === keys.length && before.every((key, index) => equalBytes(key, keys[index]!)))) return
@@ -584,19 +584,20 @@ export class GossipNode {
     this.#keepKeys('replace')
   }
 
-  coordinate(node: string | undefined): Coordinate | undefined {
+  coordinate(node?: string): Coordinate | undefined {
     return this.#running.serf.coordinate(node)
   }
 
-  /** This node will soon send to many members. */
+  /** This node will soon send to many members. For some seconds, reach is probed as fast as possible. */
   reachWanted(): void {
     this.#reach?.wanted()
   }
 
-  async doctor(target: string | undefined): Promise<DoctorReport> {
+  async doctor(target?: string): Promise<DoctorReport> {
     return withMulticast(await this.#doctor.examine(target), target === undefined ? this.#reach?.observe() : undefined)
   }
 
+  /** Whether a member answers at its gossip port, by each protocol. Takes 2.5 s at most. */
   tryPorts(name: string): Promise<{ udp: boolean; tcp: boolean }> {
     return this.#doctor.tryPorts(name)
   }
@@ -607,7 +608,7 @@ export class GossipNode {
     return this.#running.serf.undecided().map(({ name, tags }) => ({ name, tags: Object.fromEntries(tags) }))
   }
 
-  stats(): Record<string, number> {
+  gossipStats(): Record<string, number> {
     this.#outbox.flush()
     const { serf, state, broadcast } = this.#running
     const stats: Record<string, number> = {}

@@ -10,15 +10,12 @@ import type { LogFunction } from '../../base/coded-log.ts'
 import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
 import { handOver, type Remote } from '../../base/threads/thread-port.ts'
 import { systemClock, type Clock } from '../../base/time/clock.ts'
-import { unlessAborted } from '../../base/waiting.ts'
-import { within } from '../../base/waiting.ts'
+import { unlessAborted, within } from '../../base/waiting.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import { identityOf } from '../../base/certificates/peer-check.ts'
-import type { ContentInfo } from '../store/content-info.ts'
 import type {
   Caller,
   CallOptions,
-  ContentOperations,
   ContentSupply,
   DataPlane,
   FetchOptions,
@@ -28,18 +25,13 @@ import type {
   PublishedContent,
   PublishInput,
   PublishOptions,
-  ReachedNode,
-  SwarmDetail,
   SwarmListener,
-  SwarmUnderWay,
   Ticket,
   Transfer,
 } from './data-plane.ts'
 import { noteRead, takeSpare } from './buffers/discard.ts'
 import { LivePlane } from './live/live-plane.ts'
 import { callerOf, makeCall, type CalledNode, type OutgoingCall } from './links/call-checks.ts'
-import type { MemberPlace } from './links/member-places.ts'
-import type { TransferFacts } from './meters/transfer-facts.ts'
 import { PlaneThread, repeatIfStuck } from './rest/plane-thread.ts'
 import type { SignObjects } from './publishing/object-urls.ts'
 import type { AnyInput, BegunContent } from './publishing/publishing.ts'
@@ -65,55 +57,17 @@ const WAIT_OF_MS = 2000
 
 type Handler = (params: unknown, from: Caller) => Promise<unknown>
 
-/** The data plane of a running agent. */
-export interface AgentDataPlane extends DataPlane {
-  readonly live: LivePlane
-  readonly intake: Pick<Remote<UploadIntake>, 'call'>
-  /** The reason why the thread cannot start at present, or is blocked. The start is repeated until it succeeds. */
-  readonly failure: PolycastError | undefined
-  /** Sets the nodes that multicast reaches, and the group's keys with the primary one first. Without encrypted gossip there are no keys. */
-  setMulticast(reached: readonly ReachedNode[], keys: readonly Uint8Array[]): void
-  /** Tries the port for deliveries of a member by a new connection. */
-  tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer>
-  /** The rate of the last transfer to each member. */
-  linkRates(): Promise<LinkRate[]>
-  /** The IP address that others reach this node at from now on. */
-  setAddress(address: string): Promise<void>
-  /** Sets new limits. If the quota shrinks, contents that nobody needs are evicted. */
-  setLimits(limits: WorkerLimits): Promise<void>
-  /** Replaces the trust material of a secured node. Links to nodes that are no longer trusted end at once. */
-  setTrust(trust: TrustMaterial): Promise<void>
-  /** Notes new addresses of members. In a secured cluster no other addresses are dialled. */
-  noteMembers(members: readonly MemberPlace[]): void
-}
-
 /** Starts the data plane. Errors: `data-dir-locked`, `address-in-use`, …. */
 export async function startDataPlane(options: StartOptions): Promise<AgentDataPlane> {
-  return new WorkerDataPlane(options).start()
+  const dataPlane = new AgentDataPlane(options)
+  await dataPlane.open()
+  return dataPlane
 }
 
-/** The operations on contents that always need the thread, and that the client only forwards. */
-const FORWARDED = [
-  'checkRoom',
-  'checkMemory',
-  'lookAhead',
-  'stageEarly',
-  'output',
-  'pieceEnds',
-  'track',
-  'pin',
-  'unpin',
-  'setImageBase',
-  'remove',
-  'gc',
-  'verify',
-] as const
-type Forwarded = Pick<ContentOperations, (typeof FORWARDED)[number]>
-
-class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
-  readonly live: LivePlane
-  readonly intake: AgentDataPlane['intake']
-  readonly #thread: PlaneThread
+/** The data plane of a running agent. */
+export class AgentDataPlane extends PlaneThread implements DataPlane {
+  readonly live: LivePlane = new LivePlane(this.part('parts'), (ticket) => this.withPass(ticket))
+  readonly intake: Pick<Remote<UploadIntake>, 'call'> = this.part('intake')
   readonly #handlers: Map<string, Handler> = new Map()
   /** Emits a method's name when it is declared. */
   readonly #declared: EventEmitter = new EventEmitter().setMaxListeners(0)
@@ -130,8 +84,8 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
         name: 'data',
         resourceLimits: { maxYoungGenerationSizeMb: Math.max(1, Math.round((3 * options.semiSpaceBytes) / 2 ** 20)) },
       })
-    const serve: DataNodeOwner['serve'] = (method, params, from) => this.#serve(method, params, from)
-    const owner: Omit<DataNodeOwner, 'serve'> = {
+    const owner: DataNodeOwner = {
+      serve: (method, params, from) => this.#serve(method, params, from),
       signAgain: (signerId, keys) => this.#signers.get(signerId)?.(keys) ?? Promise.reject(fail('cancelled', { reason: 'it has ended' })),
       nextPiece: async (feedId) => {
         const next = await this.#feeds.get(feedId)?.next()
@@ -139,43 +93,17 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
       },
       log: options.log,
     }
-    this.#thread = new PlaneThread({
-      settings: options.worker,
-      spawn,
-      serve,
-      owner,
-      onCrash: options.onCrash,
-      clock: options.clock ?? systemClock,
-    })
-    this.intake = this.#thread.part('intake')
-    this.live = new LivePlane(this.#thread.part('parts'), (ticket) => this.withPass(ticket))
-  }
-
-  /** Takes the data directory and the port, and then adds the forwarding methods. */
-  async start(): Promise<AgentDataPlane> {
-    await this.#thread.open()
-    const contents = this.#thread.part('contents')
-    const forwarded = FORWARDED.map((name) => [name, (...args: never) => repeatIfStuck(() => contents.call(name, ...args))])
-    return Object.assign(this, Object.fromEntries(forwarded) as Forwarded)
+    super({ settings: options.worker, spawn, owner, onCrash: options.onCrash, clock: options.clock ?? systemClock })
   }
 
   get swarmPort(): number {
-    return this.#thread.settings.swarmPort
-  }
-
-  get failure(): PolycastError | undefined {
-    return this.#thread.failure
+    return this.settings.swarmPort
   }
 
   async read(contentId: string, offset: number, length: number, arriving?: AbortSignal, isEager?: boolean): Promise<Uint8Array> {
     arriving?.throwIfAborted()
-    const contents = this.#thread.part('contents')
+    const contents = this.part('contents')
     return noteRead(await repeatIfStuck(() => contents.call('read', contentId, offset, length, arriving, isEager, takeSpare(length))))
-  }
-
-  /** It needs the thread, which checks the files that hold the content. */
-  content(id: string): Promise<ContentInfo | undefined> {
-    return repeatIfStuck(() => this.#thread.part('contents').call('content', id))
   }
 
   async publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent> {
@@ -219,7 +147,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
       // A function can go to the worker only as an argument of its own.
       const [sent, onVerified] = 'url' in input ? [{ ...input, onVerified: undefined }, input.onVerified] : [input, undefined]
       const ended = repeatIfStuck(
-        () => this.#thread.part('publishing').call('publish', sent, options, onBegun, onOtherVersion, onVerified),
+        () => this.part('publishing').call('publish', sent, options, onBegun, onOtherVersion, onVerified),
         (tries) => mayRepeat && tries < 2,
       )
       // Once the content has begun, neither has an effect. A failure that nobody awaits then counts as handled.
@@ -228,7 +156,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
   }
 
   withPass(ticket: Ticket): Ticket {
-    const { trust } = this.#thread.settings
+    const { trust } = this.settings
     return trust === undefined ? ticket : { ...ticket, pass: ownPass(trust.key, ticket.swarmId) }
   }
 
@@ -238,7 +166,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
       for (const listener of listeners) listener(progress, isWaitingForDisk)
     }
     const abort = new AbortController()
-    const done = repeatIfStuck(() => this.#thread.part('fetching').call('fetch', ticket, options, onProgress, abort.signal))
+    const done = repeatIfStuck(() => this.part('fetching').call('fetch', ticket, options, onProgress, abort.signal))
     // A caller that cancels need not await the end.
     done.catch(() => undefined)
     return {
@@ -254,7 +182,7 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
   /** A failure here only means that the bytes come from other nodes. */
   supply(swarmId: string): ContentSupply {
     const supplyId = this.#nextId++
-    const supplying = this.#thread.part('supplying')
+    const supplying = this.part('supplying')
     const begun = supplying.call('begin', supplyId, swarmId).catch(() => undefined)
     return {
       add: async (offset, bytes) => {
@@ -267,31 +195,31 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
   }
 
   watchSwarm(swarmId: string, listener: SwarmListener): () => void {
-    return untilStopped((signal) => this.#thread.part('sessions').call('watch', swarmId, listener, signal))
+    return untilStopped((signal) => this.part('sessions').call('watch', swarmId, listener, signal))
   }
 
   beginDelivery(swarmId: string, bytesPerSec: number): () => void {
-    return untilStopped((signal) => this.#thread.part('sessions').call('deliver', swarmId, bytesPerSec, signal))
+    return untilStopped((signal) => this.part('sessions').call('deliver', swarmId, bytesPerSec, signal))
   }
 
   async call(address: string, method: string, params: unknown, { signal, ...options }: CallOptions): Promise<unknown> {
     signal?.throwIfAborted()
-    const { self } = this.#thread
+    const { self } = this
     const call = { address, method, params, ...options }
     const isSelf = options.member === undefined ? address === self.address : options.member === self.name
     if (isSelf) return makeCall(call, () => this.#reachSelf(call), signal).catch((error: unknown) => Promise.reject(asPolycastError(error)))
     if (options.member !== undefined) this.expectCalls([{ name: options.member, address }])
-    return this.#thread.part('calls').call('call', call, signal)
+    return this.part('calls').call('call', call, signal)
   }
 
   /** A call to this node needs no link, and so starts no thread. */
   async #reachSelf({ method, params }: OutgoingCall): Promise<CalledNode> {
     // As before a call of another node, the watches get the count of sent bytes first.
-    await this.#thread.peek(
+    await this.peek(
       (thread) => thread.part('sessions').call('reportSent'),
       () => undefined,
     )
-    const { self, settings } = this.#thread
+    const { self, settings } = this
     const identity = settings.trust && identityOf(new X509Certificate(settings.trust.certificate))
     const from = callerOf(self.name, self.address, identity)
     return {
@@ -301,103 +229,52 @@ class WorkerDataPlane implements Omit<AgentDataPlane, keyof Forwarded> {
     }
   }
 
-  expectCalls(members: readonly MemberPlace[]): void {
-    this.#thread.expectCalls(members)
-  }
-
-  awake(): Promise<void> {
-    return this.#thread.awake()
-  }
-
   onCall(method: string, handler: Handler): void {
     this.#handlers.set(method, handler)
     this.#declared.emit(method)
   }
 
+  /** Tries the port for deliveries of a member by a new connection. */
   tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
-    return repeatIfStuck(() => this.#thread.use((thread) => thread.remote.call('tryPort', address, name, timeoutMs)))
+    return repeatIfStuck(() => this.use((thread) => thread.remote.call('tryPort', address, name, timeoutMs)))
   }
 
   // ---- questions and settings that do not start the thread ----
 
-  contents(): Promise<ContentInfo[]> {
-    return this.#thread.peek(
-      (thread) => thread.part('contents').call('contents'),
-      ({ contents }) => structuredClone(contents),
-    )
-  }
-
-  underWay(): Promise<SwarmUnderWay[]> {
-    return this.#thread.peek(
-      (thread) => thread.part('contents').call('underWay'),
-      () => [],
-    )
-  }
-
   async waitOf(swarmId: string): Promise<string | undefined> {
-    const asking = this.#thread.peek(
+    const asking = this.peek(
       async (thread) => ({ wait: await thread.part('contents').call('waitOf', swarmId) }),
       () => ({ wait: undefined }),
-    )
-    const answer = await within(
-      systemClock,
-      WAIT_OF_MS,
-      asking.catch(() => undefined),
-    )
+    ).catch(() => undefined)
+    const answer = await within(systemClock, WAIT_OF_MS, asking)
     return answer === undefined ? 'its thread for transfers, which does not answer' : answer.wait
   }
 
-  swarmDetail(swarmId: string): Promise<SwarmDetail | undefined> {
-    return this.#thread.peek(
-      (thread) => thread.part('contents').call('swarmDetail', swarmId),
-      ({ details }) => details.get(swarmId),
-    )
-  }
-
-  transferFacts(): Promise<TransferFacts[]> {
-    return this.#thread.peek(
-      (thread) => thread.part('contents').call('transferFacts'),
-      ({ transfers }) => [...transfers],
-    )
-  }
-
+  /** The rate of the last transfer to each member. */
   linkRates(): Promise<LinkRate[]> {
-    return this.#thread.peek(
+    return this.peek(
       (thread) => thread.remote.call('linkRates'),
       ({ linkRates }) => [...linkRates],
     )
   }
 
-  stats(): Promise<Record<string, number>> {
-    return this.#thread.stats()
-  }
-
+  /** The IP address that others reach this node at from now on. */
   setAddress(advertise: string): Promise<void> {
-    return this.#thread.change({ advertise }, (node) => node.call('setAddress', advertise))
+    return this.change({ advertise }, (node) => node.call('setAddress', advertise))
   }
 
+  /** Replaces the trust material of a secured node. Links to nodes that are no longer trusted end at once. */
   setTrust(trust: TrustMaterial): Promise<void> {
-    return this.#thread.change({ trust }, (node) => node.call('setTrust', trust))
+    return this.change({ trust }, (node) => node.call('setTrust', trust))
   }
 
+  /** Sets new limits. If the quota shrinks, contents that nobody needs are evicted. */
   async setLimits({ zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast }: WorkerLimits): Promise<void> {
     const limits = { zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast }
     // Only an open store can evict contents.
-    const isNewQuota = !isDeepStrictEqual(storeLimits, this.#thread.settings.storeLimits)
-    const evicted = isNewQuota ? this.#thread.use((thread) => thread.remote.call('setLimits', limits)) : undefined
-    await Promise.all([evicted, this.#thread.change(limits, (node) => node.call('setLimits', limits))])
-  }
-
-  setMulticast(reached: readonly ReachedNode[], keys: readonly Uint8Array[]): void {
-    this.#thread.setMulticast(reached, keys)
-  }
-
-  noteMembers(members: readonly MemberPlace[]): void {
-    this.#thread.noteMembers(members)
-  }
-
-  close(): Promise<void> {
-    return this.#thread.close()
+    const isNewQuota = !isDeepStrictEqual(storeLimits, this.settings.storeLimits)
+    const evicted = isNewQuota ? this.use((thread) => thread.remote.call('setLimits', limits)) : undefined
+    await Promise.all([evicted, this.change(limits, (node) => node.call('setLimits', limits))])
   }
 
   async #serve(method: string, params: unknown, from: Caller): Promise<unknown> {

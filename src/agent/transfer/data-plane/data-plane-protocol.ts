@@ -5,7 +5,7 @@ import type { Signatures } from '../sources/s3/signature.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import type { StoreLimits } from '../store/contract.ts'
 import type { RangeSettings } from '../sources/ranges/range-reader.ts'
-import type { Caller } from './data-plane.ts'
+import type { Caller } from './plane-types.ts'
 import type { SavedState } from './rest/saved-state.ts'
 
 /** The settings that the worker starts with. */

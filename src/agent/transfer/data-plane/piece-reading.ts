@@ -28,7 +28,7 @@ const MAX_PIECE_ENDS = 64
 /** Reads of this length or more move to the main thread without a copy. Shorter ones may share their buffer with other bytes. */
 const MIN_HANDED_OVER_BYTES = 64 * 1024
 
-/** See `ContentOperations.pieceEnds`. */
+/** See `StoreOperations.pieceEnds`. */
 export function pieceEnds({ manifest, have }: StoredContent, offset: number): number[] {
   const ends: number[] = []
   if (offset >= manifest.knownBytes) return ends

@@ -1,11 +1,11 @@
-/** The real `ContentOperations`, which documents each method. */
+/** The operations on the contents of this node's store. Each public method is also one of `DataPlane`, in the main thread. */
 import { MIN_ENTRY_BYTES, TREE_HEAD_BYTES, treeEntryCount } from '../../../core/content/tree.ts'
 import { maxEntriesInMemory, requireMemoryFor } from '../../base/directory-memory.ts'
 import { unlessAborted } from '../../base/waiting.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
 import { requireRoom } from '../store/space/free-space.ts'
-import type { ContentOperations, SwarmDetail, SwarmUnderWay, Ticket } from './data-plane.ts'
+import type { SwarmDetail, SwarmUnderWay, Ticket } from './plane-types.ts'
 import type { ContentInfo } from '../store/content-info.ts'
 import type { Fetching } from './sessions/fetching.ts'
 import { manifestOf } from './content-heads.ts'
@@ -28,7 +28,7 @@ export interface StoreOperationsHost {
 /** While a content is read, the machine's files that hold it are checked for changes this often. */
 const RECHECK_MS = 1000
 
-export class StoreOperations implements ContentOperations {
+export class StoreOperations {
   readonly #host: StoreOperationsHost
   readonly #checkedAt: WeakMap<StoredContent, number> = new WeakMap()
 
@@ -40,26 +40,32 @@ export class StoreOperations implements ContentOperations {
     return this.#store.contents()
   }
 
+  /** Finds by content id, growing id, or a unique prefix of at least 8 hex digits. */
   async content(id: string): Promise<ContentInfo | undefined> {
     return (await this.#find(id))?.info()
   }
 
+  /** The current transfers to or from other nodes. */
   async underWay(): Promise<SwarmUnderWay[]> {
     return this.#host.sessions.underWay()
   }
 
+  /** Completes the sentence "It waits for …" about a swarm on this node. Undefined if it moves, is whole, or is unknown. Never rejects. */
   async waitOf(swarmId: string): Promise<string | undefined> {
     return this.#host.waits.of(swarmId)
   }
 
+  /** This node's part in a swarm that runs, or in one of the last that have ended. */
   async swarmDetail(swarmId: string): Promise<SwarmDetail | undefined> {
     return this.#host.sessions.detail(swarmId)
   }
 
+  /** The measurements of the last transfers since this node started, and of the running ones. */
   async transferFacts(): Promise<TransferFacts[]> {
     return this.#host.sessions.meters.facts()
   }
 
+  /** Makes this node a tracker of a content's swarm, so that others can fetch the chunks that it has, even if some are missing. */
   async track(swarmId: string): Promise<void> {
     const stored = await this.#find(swarmId)
     if (stored === undefined) throw fail('content-not-found', { id: swarmId, where: 'here' })
@@ -78,11 +84,21 @@ export class StoreOperations implements ContentOperations {
     return this.#store.unpin(id)
   }
 
+  /** Whether layers of images are made from this one, so that it is to stay longer than others. */
   setImageBase(id: string, isBase: boolean): Promise<void> {
     return this.#store.setImageBase(id, isBase)
   }
 
-  /** `spare` is a buffer of the main thread, which gets it back with the bytes. */
+  /**
+   * Reads bytes of a content. Chunks that lie outside the store are verified first.
+   *
+   * With `arriving` the call waits for chunks that are still on their way, and has them fetched next. That signal cancels the wait. Older
+   * chunks in the store are then verified too, and a read across the content's known end returns fewer bytes. With `isEager` it waits only
+   * for the first byte and returns as many as are here, which is none at the end.
+   * The client adds `spare`, a buffer that it gets back with the bytes.
+   *
+   * Rejects with `content-incomplete`, or with the reason why no more chunks come.
+   */
   async read(
     contentId: string,
     offset: number,
@@ -108,12 +124,16 @@ export class StoreOperations implements ContentOperations {
     return this.#readPiece(contentId, stored, { offset, length: Math.max(0, end - offset), isChecked: session === undefined, spare })
   }
 
+  /**
+   * The ends of the next pieces from `offset` on that are cheapest to read, because no chunk lies in two of them. They cover only bytes
+   * that are here, so there may be none.
+   */
   async pieceEnds(contentId: string, offset: number): Promise<number[]> {
     const stored = this.#store.find(contentId)
     return stored === undefined ? [] : pieceEnds(stored, offset)
   }
 
-  /** The store checks its own disk when it creates the content. Another disk needs room for a copy. */
+  /** Rejects with `no-space` if a copy will not fit on the disk of a destination. The store checks its own disk itself. */
   async checkRoom({ swarmId, header, diskBytes = Infinity }: Ticket, dest: string): Promise<void> {
     const manifest = header === undefined ? undefined : manifestOf(Buffer.from(header, 'base64'), Buffer.from(swarmId, 'hex'))
     const totalBytes = manifest?.expectedBytes
@@ -123,15 +143,24 @@ export class StoreOperations implements ContentOperations {
     await requireRoom(dest, this.#store.directory, neededBytes)
   }
 
+  /**
+   * Rejects with `too-little-memory` if a content is a directory with too many files for this node. For one that is being fetched, it may
+   * wait for the first chunk, and then also rejects if the fetch fails.
+   */
   async checkMemory(swarmId: string, signal: AbortSignal): Promise<void> {
     const stored = await this.#joined(swarmId, signal)
     if (stored !== undefined) await this.#requireMemory(stored, signal)
   }
 
+  /** Looks at the delivered files at a real path, so that the fetch of an order that is about to come need not. */
   async lookAhead(dest: string, orderId: string): Promise<void> {
     await collectLists(await this.#store.lookAhead(dest, orderId))
   }
 
+  /**
+   * Stages the files of a directory that is being fetched, for an `output` with the same arguments. That pays only at a new destination
+   * with room to spare, and nothing is done elsewhere. Resolves once an output has taken the files, or the signal has had them removed.
+   */
   async stageEarly(swarmId: string, dest: string, request: OutputRequest, signal: AbortSignal): Promise<void> {
     const stored = await this.#joined(swarmId, signal)
     if (stored === undefined) return
@@ -139,6 +168,7 @@ export class StoreOperations implements ContentOperations {
     if (!signal.aborted) await stored.stageEarly(dest, request, signal)
   }
 
+  /** Writes a complete content to a path outside of the store: aside, then renamed. */
   async output(contentId: string, dest: string, request: OutputRequest): Promise<OutputResult> {
     const stored = this.#store.find(contentId)
     if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })

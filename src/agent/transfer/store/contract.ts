@@ -188,7 +188,7 @@ export interface StoredContent {
   reuse(fromChunk: number): Promise<{ chunks: number; bytes: number }>
   /** Makes a complete content durable; until then a restart finds it partial. */
   finish(): Promise<void>
-  /** See `ContentOperations.stageEarly`. */
+  /** See `StoreOperations.stageEarly`. */
   stageEarly(dest: string, options: OutputOptions, signal: AbortSignal): Promise<void>
   /** Writes a complete content to a path outside of the store: aside, then renamed. */
   output(dest: string, options?: OutputOptions): Promise<Written>

@@ -5,7 +5,7 @@
 import { fail } from '../../../base/errors.ts'
 import { onAbort, unlessAborted } from '../../../base/waiting.ts'
 import type { Identity } from '../../../base/certificates/material.ts'
-import type { Caller, CallOptions } from '../data-plane.ts'
+import type { Caller, CallOptions } from '../plane-types.ts'
 
 export interface OutgoingCall extends Omit<CallOptions, 'signal'> {
   readonly address: string

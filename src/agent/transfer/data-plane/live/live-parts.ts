@@ -1,7 +1,4 @@
-/**
- * The parts of chains in the data plane's thread. It writes this node's own, and follows those of others. `live-plane.ts` documents the
- * methods.
- */
+/** The parts of chains in the data plane's thread. It writes this node's own, and follows those of others. */
 import { MAX_CHUNK_FACTOR } from '../../../../core/content/chunk-size.ts'
 import type { ManifestAuthor } from '../../../../core/content/index.ts'
 import { LIVE_MEDIA_TYPE } from '../../../../core/content/limits.ts'
@@ -11,7 +8,7 @@ import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
 import { handOver } from '../../../base/threads/thread-port.ts'
 import { blake3 } from '../blake3.ts'
-import type { Ticket } from '../data-plane.ts'
+import type { Ticket } from '../plane-types.ts'
 import { discard } from '../buffers/discard.ts'
 import { newAuthor } from '../content-heads.ts'
 import type { Session } from '../sessions/session.ts'
@@ -47,6 +44,7 @@ export class LiveParts {
     return this.#open.size > 0
   }
 
+  /** Begins a part, pinned in the store, and gives its id. Errors: no-space, quota-exceeded. */
   async open(name: string): Promise<string> {
     const averageBytes = MAX_BATCH_BYTES / MAX_CHUNK_FACTOR
     const author = newAuthor({ averageBytes, mediaType: LIVE_MEDIA_TYPE, treeBytes: 0, expectedBytes: undefined })
@@ -71,6 +69,7 @@ export class LiveParts {
     part.session?.appended(first, chunks.length)
   }
 
+  /** Ends a part. It is sealed and synced, unless an append has failed. */
   async close(id: string): Promise<void> {
     const part = this.#open.get(id)
     if (part === undefined) return
@@ -122,6 +121,7 @@ export class LiveParts {
     else session?.handle({ type: 'skip', toChunk: fromChunk })
   }
 
+  /** Verified chunks from the disk: the first one, and those that follow it within `maxBytes`. None where the first one is not there. */
   async read(id: string, firstChunk: number, maxBytes: number): Promise<Uint8Array[]> {
     const stored = await this.#find(id)
     if (stored === undefined || !stored.have.has(firstChunk)) return []
@@ -140,6 +140,7 @@ export class LiveParts {
     }
   }
 
+  /** How much of a part is here, from its first chunk on and without a gap; undefined where the store does not know it. */
   async measure(id: string): Promise<{ chunks: number; bytes: number } | undefined> {
     const stored = await this.#find(id)
     if (stored === undefined) return undefined
@@ -147,18 +148,21 @@ export class LiveParts {
     return { chunks, bytes: stored.manifest.chunkOffset(chunks) }
   }
 
+  /** Removes a part, if it is there. */
   async remove(id: string): Promise<void> {
     this.#open.delete(id)
     // Ids of followed parts come from other nodes, and must not name anything else.
     if (this.#host.store().find(id)?.info().mediaType === LIVE_MEDIA_TYPE) await this.#host.remove(id)
   }
 
+  /** Removes all parts but these: the others are left from an earlier run. */
   async keepOnly(ids: readonly string[]): Promise<void> {
     const store = this.#host.store()
     const kept = new Set(ids.map((id) => store.find(id)))
     for (const { id, mediaType } of store.contents()) if (mediaType === LIVE_MEDIA_TYPE && !kept.has(store.find(id))) await this.remove(id)
   }
 
+  /** Counts all files of retained values against the store's quota. See `Store.setOtherBytes`. Errors: quota-exceeded. */
   countValues(bytes: number, isReserving: boolean): Promise<void> {
     return this.#host.store().setOtherBytes(bytes, isReserving)
   }

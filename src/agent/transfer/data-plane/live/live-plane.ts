@@ -3,8 +3,9 @@
  * may begin in the middle (docs/specs/16-chains.md §3). The data plane does not look into the chunks.
  */
 import { handOver, type Remote } from '../../../base/threads/thread-port.ts'
-import type { Ticket } from '../data-plane.ts'
+import type { Ticket } from '../plane-types.ts'
 import type { LiveParts } from './live-parts.ts'
+import { Forwarder } from '../../../base/threads/forwarder.ts'
 
 /** A part that comes to this node by its swarm. */
 export interface FollowedPart {
@@ -17,19 +18,15 @@ export interface FollowedPart {
 
 type ChunkListener = (chunk: number, bytes: Uint8Array) => void
 
-export class LivePlane {
+export class LivePlane extends Forwarder<Omit<LiveParts, 'append' | 'share' | 'follow' | 'move'>> {
   readonly #parts: Pick<Remote<LiveParts>, 'call'>
   readonly #withPass: (ticket: Ticket) => Ticket
   #nextId = 1
 
   constructor(parts: Pick<Remote<LiveParts>, 'call'>, withPass: (ticket: Ticket) => Ticket) {
+    super((method, ...args) => parts.call(method, ...args))
     this.#parts = parts
     this.#withPass = withPass
-  }
-
-  /** Begins a part, pinned in the store, and gives its id. Errors: no-space, quota-exceeded. */
-  open(name: string): Promise<string> {
-    return this.#parts.call('open', name)
   }
 
   /**
@@ -39,11 +36,6 @@ export class LivePlane {
   append(id: string, chunks: readonly Uint8Array[]): Promise<void> {
     const buffers = chunks.map(({ buffer }) => buffer)
     return this.#parts.call('append', id, handOver(chunks, buffers))
-  }
-
-  /** Ends a part. It is sealed and synced, unless an append has failed. */
-  close(id: string): Promise<void> {
-    return this.#parts.call('close', id)
   }
 
   /** Begins the swarm of a part that is open or sealed here; undefined for any other. */
@@ -62,30 +54,5 @@ export class LivePlane {
       skipTo: move,
       stop: () => move(Infinity),
     }
-  }
-
-  /** Verified chunks from the disk: the first one, and those that follow it within `maxBytes`. None where the first one is not there. */
-  read(id: string, firstChunk: number, maxBytes: number): Promise<Uint8Array[]> {
-    return this.#parts.call('read', id, firstChunk, maxBytes)
-  }
-
-  /** How much of a part is here, from its first chunk on and without a gap; undefined where the store does not know it. */
-  measure(id: string): Promise<{ chunks: number; bytes: number } | undefined> {
-    return this.#parts.call('measure', id)
-  }
-
-  /** Removes a part, if it is there. */
-  remove(id: string): Promise<void> {
-    return this.#parts.call('remove', id)
-  }
-
-  /** Removes all parts but these: the others are left from an earlier run. */
-  keepOnly(ids: readonly string[]): Promise<void> {
-    return this.#parts.call('keepOnly', ids)
-  }
-
-  /** Counts all files of retained values against the store's quota. See `Store.setOtherBytes`. Errors: quota-exceeded. */
-  countValues(bytes: number, isReserving: boolean): Promise<void> {
-    return this.#parts.call('countValues', bytes, isReserving)
   }
 }

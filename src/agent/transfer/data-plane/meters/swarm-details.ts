@@ -1,7 +1,7 @@
 /** Describes this node's part in a swarm for the dashboard: its chunks, and the bytes that it has exchanged with each peer. */
 import type { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { remember } from '../../../base/remember.ts'
-import type { PeerExchange, SwarmDetail } from '../data-plane.ts'
+import type { PeerExchange, SwarmDetail } from '../plane-types.ts'
 import type { Session } from '../sessions/session.ts'
 
 /** Peers in a description: those with the most bytes. */

@@ -82,7 +82,7 @@ export class TransferMeters {
     this.#restingAt.set(session, session.sentBytes)
   }
 
-  /** See `ContentOperations.transferFacts`. */
+  /** See `StoreOperations.transferFacts`. */
   facts(): TransferFacts[] {
     return [...this.#ended, ...[...this.#running.values()].map((meter) => meter.facts(this.#now()))]
   }

@@ -1,6 +1,6 @@
 /** The current transfers and their rates. They are sampled several times a second, so a request is answered at once. */
 import { TransferPace } from '../../../../core/lib/transfer-pace.ts'
-import type { SwarmUnderWay } from '../data-plane.ts'
+import type { SwarmUnderWay } from '../plane-types.ts'
 import type { Session } from '../sessions/session.ts'
 
 interface Paces {

@@ -11,7 +11,7 @@ import type { ProgressReport } from '../../../../core/multicast/choice/progress-
 import type { Choice } from '../../../../core/multicast/choice/way-choice.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
-import type { ReachedNode } from '../data-plane.ts'
+import type { ReachedNode } from '../plane-types.ts'
 import { Sending, type SendingHost } from './multicast-sending.ts'
 import { WayChooser, type OriginSample } from './way-chooser.ts'
 

@@ -3,7 +3,7 @@
  * delivery service asks for the reach before it makes its offers.
  */
 import type { ReachEntry } from '../../../../core/multicast/reach/reach-types.ts'
-import type { ReachedNode } from '../data-plane.ts'
+import type { ReachedNode } from '../plane-types.ts'
 import { asPolycastError } from '../../../base/errors.ts'
 
 export interface ReachRelayParts {

@@ -3,7 +3,7 @@ import type { Manifest } from '../../../../core/content/index.ts'
 import type { FileList } from '../../../../outputs/disk/file-list.ts'
 import type { Download } from '../../sources/ranges/download-target.ts'
 import type { PlacedSource } from '../../store/placed/placed-source.ts'
-import type { VerifiedContent } from '../data-plane.ts'
+import type { VerifiedContent } from '../plane-types.ts'
 import type { SourceMeter } from '../meters/source-meter.ts'
 import type { Digests } from './digest-check.ts'
 

@@ -143,7 +143,7 @@ test('a health check, a request for a certificate, a call to itself and new sett
   assert.deepEqual(await plane.call(address, 'who', {}, CALL), { name: 'a', address })
   await plane.setTrust({ ...trust })
   await plane.setLimits({ ...loopbackSettings('unused', 'a'), uploadRateBytesPerSec: 5 })
-  assert.ok((await plane.stats())['store.quotaBytes']! > 0)
+  assert.ok((await plane.stats())['store.quotaBytes'] > 0)
   assert.equal(node.logged('starts'), 0)
 })
 
@@ -269,7 +269,7 @@ for (const restMs of [600_000, 0]) {
     t.after(plane.watchSwarm(ticket.swarmId, () => reports++))
     const transfer = plane.fetch(ticket)
     await new Promise((resolve) => transfer.onProgress(({ haveBytes }) => haveBytes > 0 && resolve(undefined)))
-    const received = (await plane.stats())['link.receivedBytes']!
+    const received = (await plane.stats())['link.receivedBytes']
     await hang(threadId(), PROMISE_LOOP)
     const faster = plane.setLimits(loopbackSettings('unused', 'a'))
     const stats = plane.stats()
@@ -281,7 +281,7 @@ for (const restMs of [600_000, 0]) {
     assert.equal((await stats)['link.receivedBytes'], received)
     const [{ contentId }] = await Promise.all([transfer.done, faster, call, closed, until(() => reports > 0)])
     assert.deepEqual(Buffer.from(await plane.read(contentId, 0, bytes.length)), bytes)
-    assert.ok((await plane.stats())['link.receivedBytes']! >= bytes.length)
+    assert.ok((await plane.stats())['link.receivedBytes'] >= bytes.length)
     assert.equal((await origin.plane.tryPort(node.address, 'a', CALL.timeoutMs)).result, 'answered')
     await assert.rejects(open(t, 'b', { dataDirectory: join(node.directory, 'data') }), { code: 'data-dir-locked' })
   })

@@ -25,17 +25,18 @@ import { bytesOf } from '../../store/space/room.ts'
 import { claimStore, contentsDirectoryOf } from '../../store/store-claim.ts'
 import type { DataNode } from '../data-node.ts'
 import type { DataNodeOwner, NodeSettings, WorkerOptions } from '../data-plane-protocol.ts'
-import type { Caller, ReachedNode } from '../data-plane.ts'
+import type { Caller, ReachedNode } from '../plane-types.ts'
 import type { MemberPlace } from '../links/member-places.ts'
 import { PortListener } from './port-listener.ts'
 import { INITIAL_STATE, type SavedState } from './saved-state.ts'
 import { WakeUps } from './wake-ups.ts'
+import { Forwarder } from '../../../base/threads/forwarder.ts'
+import type { StoreOperations } from '../store-operations.ts'
 
 export interface PlaneThreadOptions {
   readonly settings: WorkerOptions
   readonly spawn: () => Worker
-  readonly serve: DataNodeOwner['serve']
-  readonly owner: Omit<DataNodeOwner, 'serve'>
+  readonly owner: DataNodeOwner
   /** Called if the thread ends by itself, or another agent takes the data directory. */
   readonly onCrash: (error: PolycastError) => void
   readonly clock: Clock
@@ -52,7 +53,16 @@ const EXIT_MS = 10_000
 /** The metrics wait this long for the thread, and then show its last figures. They are needed most when it does not answer. */
 const STATS_MS = 5000
 
-export class PlaneThread {
+/** The operations that start no thread, with their answers during a rest. */
+const AT_REST: Partial<Record<keyof StoreOperations, (saved: SavedState, swarmId: string) => unknown>> = {
+  contents: ({ contents }) => structuredClone(contents),
+  underWay: () => [],
+  swarmDetail: ({ details }, swarmId) => details.get(swarmId),
+  transferFacts: ({ transfers }) => [...transfers],
+}
+
+/** The thread, its settings, and the operations on its contents. */
+export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitOf'>> {
   readonly #options: PlaneThreadOptions
   readonly #isHosted: boolean = PortListener.isPossible
   readonly #canRest: boolean
@@ -78,6 +88,13 @@ export class PlaneThread {
   #isOpen = false
 
   constructor(options: PlaneThreadOptions) {
+    super((method, ...args) => {
+      const work = (thread: Thread) => thread.part('contents').call(method, ...args)
+      const atRest = AT_REST[method]
+      return atRest === undefined
+        ? repeatIfStuck(() => this.use(work))
+        : this.peek(work, (saved) => atRest(saved, args[0] as string) as never)
+    })
     const { settings, clock } = options
     this.#options = options
     this.#settings = settings
@@ -98,23 +115,23 @@ export class PlaneThread {
         this.#refuseIfBlocked()
         await this.#resting.pass((thread) => thread.remote.call('adopt', fd))
       },
-      askSelf: (method, params) => options.serve(method, params, { ...this.self, hasSeedRole: true }),
+      askSelf: (method, params) => options.owner.serve(method, params, { ...this.self, hasSeedRole: true }),
       log: options.owner.log,
     })
   }
 
   /** The settings as they are now. */
-  get settings(): WorkerOptions {
+  protected get settings(): WorkerOptions {
     return this.#settings
   }
 
-  /** The reason why the last start of the thread failed, or why the thread is blocked. */
+  /** The reason why the thread cannot start at present, or is blocked. The start is repeated until it succeeds. */
   get failure(): PolycastError | undefined {
     return this.#failure ?? this.#thread?.blockage
   }
 
   /** This node as the caller of a call. Its address is empty while it has none. */
-  get self(): Caller {
+  protected get self(): Caller {
     const { name, advertise, swarmPort } = this.#settings
     return { name, address: advertise === '' ? '' : formatAddress(advertise, swarmPort) }
   }
@@ -148,7 +165,7 @@ export class PlaneThread {
   }
 
   /** See `RestingThread.use`. */
-  use<T>(work: (thread: Thread) => Promise<T>): Promise<T> {
+  protected use<T>(work: (thread: Thread) => Promise<T>): Promise<T> {
     return this.#resting.use(work)
   }
 
@@ -166,12 +183,12 @@ export class PlaneThread {
   }
 
   /** A part of the thread's `DataNode`. Each call of it is a use. */
-  part<Name extends keyof DataNode>(name: Name): Pick<Remote<DataNode[Name]>, 'call'> {
+  protected part<Name extends keyof DataNode>(name: Name): Pick<Remote<DataNode[Name]>, 'call'> {
     return { call: (method, ...args) => this.use((thread) => thread.part(name).call(method, ...args)) }
   }
 
   /** Asks the thread if it runs, and otherwise answers from the saved state. */
-  peek<T>(work: (thread: Thread) => Promise<T>, atRest: (saved: SavedState) => T | Promise<T>): Promise<T> {
+  protected peek<T>(work: (thread: Thread) => Promise<T>, atRest: (saved: SavedState) => T | Promise<T>): Promise<T> {
     const fromSaved = (): T | Promise<T> => {
       if (this.#isSavedOutdated && this.#failure !== undefined) throw this.#failure
       return atRest(this.#saved ?? INITIAL_STATE)
@@ -196,7 +213,7 @@ export class PlaneThread {
 
   // ---- settings: a thread that runs is told, and a later one starts with them ----
 
-  change(settings: Partial<WorkerOptions>, tell: (node: Remote<DataNode>) => Promise<void>): Promise<void> {
+  protected change(settings: Partial<WorkerOptions>, tell: (node: Remote<DataNode>) => Promise<void>): Promise<void> {
     this.#settings = { ...this.#settings, ...settings }
     return repeatIfStuck(() =>
       this.#resting.peek(
@@ -206,12 +223,14 @@ export class PlaneThread {
     )
   }
 
+  /** Notes new addresses of members. In a secured cluster no other addresses are dialled. */
   noteMembers(members: readonly MemberPlace[]): void {
     const changed = members.filter(({ name, address }) => this.#places.get(name) !== address)
     for (const { name, address } of changed) this.#places.set(name, address)
     if (changed.length > 0) this.#thread?.remote.tell('noteMembers', changed)
   }
 
+  /** Sets the nodes that multicast reaches, and the group's keys with the primary one first. Without encrypted gossip there are no keys. */
   setMulticast(reached: readonly ReachedNode[], keys: readonly Uint8Array[]): void {
     this.#multicast = [reached, keys]
     this.#thread?.remote.tell('setMulticast', reached, keys)
@@ -254,7 +273,7 @@ export class PlaneThread {
       if (this.#thread !== undefined) await this.#awaitExit(this.#thread)
       const settings: NodeSettings = { ...this.#settings, isClaimed: true, isHosted: this.#isHosted, saved: this.#saved }
       // A call of another node puts off the rest, because more are likely to follow.
-      const serve: DataNodeOwner['serve'] = (...call) => this.use(() => this.#options.serve(...call))
+      const serve: DataNodeOwner['serve'] = (...call) => this.use(() => owner.serve(...call))
       const watched = { watch: { stallTimeoutMs: settings.stallTimeoutMs, clock }, onStuck: () => this.#replace(), onCrash }
       const thread: Thread = new WorkerThread(this.#spare.take(), { name: 'data', settings, owner: { ...owner, serve }, ...watched })
       this.#thread = thread

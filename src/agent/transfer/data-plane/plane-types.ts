@@ -1,0 +1,247 @@
+/** The values that the main thread and the data plane's thread exchange. Code outside this folder imports them from `data-plane.ts`. */
+import type { SourceTls } from '../sources/source-tls.ts'
+import type { SourceChoice } from '../../base/source-choice.ts'
+import type { SignObjects, ListedPrefix } from './publishing/object-urls.ts'
+
+/** All that a node needs in order to fetch a content. It holds no credential of the source. */
+export interface Ticket {
+  /** Hex. The growing id while the content was being published when the ticket was made, else the content id. */
+  swarmId: string
+  /** Swarm addresses (`host:port`) of the trackers, in the order in which they are tried. */
+  trackers: readonly string[]
+  /** The content's name for people: the base name of a file or directory. */
+  name: string
+  /** Base64 of the growing header, or of the root, so that a receiver can start at once. */
+  header?: string
+  /** The disk space that a sparse content takes, if that is known to be less than its length. */
+  diskBytes?: number
+  /** How long to wait for an announced invitation to a multicast session before asking peers for chunks. */
+  multicastWaitMs?: number
+  /** Hex. In a secured cluster peers serve only the members that have it. */
+  pass?: string
+}
+
+/** A content that others may fetch already, while its source may still be being read. */
+export interface PublishedContent {
+  ticket: Ticket
+  /** One sentence for each part of the source that was left out, with the reason. */
+  warnings?: readonly string[]
+  /** The version that a URL's source had when the reading began, as `publishIfChanged` takes it. Absent if the source names none. */
+  version?: string
+  /** Resolves if the reading goes on under another version than `version`, as at a mirror. Otherwise it never settles. */
+  otherVersion?: Promise<void>
+  /** Settles once the whole source was read, with the version that it was by then; rejects with a PolycastError. */
+  sealed: Promise<{ contentId: string; totalBytes: number; version?: string }>
+}
+
+/** How far one transfer into the store is. */
+export interface TransferProgress {
+  haveBytes: number
+  /** Undefined as long as nobody knows it. */
+  totalBytes: number | undefined
+  /** Bytes of chunks that came over the network in this transfer. */
+  receivedBytes: number
+  /** The part of `receivedBytes` that came by multicast. */
+  multicastBytes: number
+  /** Bytes of chunks taken from other contents of this node's store. */
+  reusedBytes: number
+  peers: number
+}
+
+/** `isWaitingForDisk`: chunks have come that are not written or synced yet, so a pause is not the fault of other nodes. */
+export type ProgressListener = (progress: TransferProgress, isWaitingForDisk: boolean) => void
+
+/** The result of a transfer. The counts are those of `TransferProgress`. */
+export interface CompletedTransfer {
+  readonly contentId: string
+  readonly totalBytes: number
+  readonly receivedBytes: number
+  readonly multicastBytes: number
+  readonly reusedBytes: number
+}
+
+/** One content on its way into the store. */
+export interface Transfer {
+  /** Settles once every chunk is in the store, verified and synced; rejects with a PolycastError. */
+  readonly done: Promise<CompletedTransfer>
+  /** Calls back on every progress. The returned function unsubscribes. */
+  onProgress(listener: ProgressListener): () => void
+  /** Cancels the transfer, and `done` rejects with `cancelled`. Received chunks stay in the store. */
+  cancel(): void
+}
+
+/** Bytes of a content that this node makes itself while it fetches it. */
+export interface ContentSupply {
+  /**
+   * Adds the next bytes and takes over their buffer. They are verified like those of peers, and gaps are allowed. Resolves when more can be
+   * taken, with false if no more are needed.
+   */
+  add(offset: number, bytes: Uint8Array): Promise<boolean>
+  /** The rest comes from other nodes. */
+  end(): void
+}
+
+/** How far one peer of a swarm is, as its tracker was told. */
+export interface SwarmPeerProgress {
+  /** The node's name. */
+  name: string
+  /** The swarm address, `host:port`. */
+  address: string
+  haveBytes: number
+  isComplete: boolean
+}
+
+/**
+ * Gets the bytes that this node has sent since the watch began, and the progress of each peer. A new count is also reported before a call
+ * of another node is served. Such a report may name no peers.
+ */
+export type SwarmListener = (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void
+
+/** A node that hears this one by multicast. */
+export interface ReachedNode {
+  readonly name: string
+  /** The interface of this node that reaches it. `family` is that of the addresses there. */
+  readonly interface: string
+  readonly family: 4 | 6
+  /** The longest UDP payload that reaches it. */
+  readonly datagramBytes: number
+}
+
+/**
+ * The source of a content. With `isKept` the bytes are copied into the store, because the client may delete the source once it was read.
+ * With `hasTimes` the tree of a directory records each entry's modification time. With `isFresh` all its files are read, also those
+ * that seem unchanged. `orderedAt` is set where a path is read again for an order of that time, ms since 1970. If it has changed since
+ * and may be half-written, the publication fails with `path-changed` (sources/finished-source.ts).
+ */
+export type PublishInput =
+  | { path: string; isKept?: boolean; isFresh?: boolean; hasTimes?: boolean; choice?: SourceChoice | undefined; orderedAt?: number }
+  | UrlInput
+
+export interface FetchOptions {
+  /** A new content is evicted when the disk gets full. */
+  readonly isForImages?: boolean
+  /** The real path that the content will be written to. The files that are there may hold most of it. */
+  readonly dest?: string | undefined
+  /** The order that wants it, for `lookAhead`. */
+  readonly orderId?: string
+}
+
+/** All bytes of a short content, which have the digest that was announced. */
+export interface VerifiedContent {
+  readonly contentId: string
+  readonly bytes: Uint8Array
+}
+
+/** A URL that is to be published. */
+export interface UrlInput {
+  readonly url: string
+  readonly headers?: Readonly<Record<string, string>>
+  readonly tls?: SourceTls | undefined
+  /** The `sha256:…`, `sha512:…` or `blake3:…` that the bytes must have. On a mismatch the content is never sealed. */
+  readonly digest?: string
+  /** The version that the source must have, from its first byte to its last. Otherwise the reading fails with `source-changed`. */
+  readonly version?: string
+  /** It is a file of the cache for models and packages, and not a blob of a registry. */
+  readonly isForCache?: boolean
+  /** The expected length, if it is known together with the digest. */
+  readonly bytes?: number
+  /**
+   * Ids of local contents that hold some of the bytes at the same offsets. Those bytes are not read from the source. It needs `digest`, or
+   * `partsVersion`.
+   */
+  readonly parts?: readonly string[]
+  /** The version that the parts were read from. They are used only if the source still has it. */
+  readonly partsVersion?: string
+  /** Called for a source with `digest` that is short enough to be read whole, before the store has it. Storing it may still fail. */
+  readonly onVerified?: ((content: VerifiedContent) => void) | undefined
+  /** The URL is a prefix of S3 or a commit of a hub, and these are its objects. */
+  readonly prefix?: ListedPrefix
+  /** Signs objects of the prefix whose signatures the store has refused. */
+  readonly signAgain?: SignObjects
+  /** Stands for `signAgain` inside the worker. */
+  readonly signerId?: number
+}
+
+export interface PublishOptions {
+  readonly name?: string
+  /** The approximate number of receivers. */
+  readonly receivers?: number
+  /** For container images, and no delivery: see `fetch`. */
+  readonly isForImages?: boolean
+}
+
+/** The node that a call came from. */
+export interface Caller {
+  name: string
+  /** The swarm address, `host:port`. */
+  address: string
+  /** Its certificate has the role seed. A tag proves nothing: any member may set one. */
+  hasSeedRole?: boolean
+  /** The tags in its certificate. They count before those that it announces. */
+  fixedTags?: Readonly<Record<string, string>>
+}
+
+/**
+ * The result of a new connection to a node's port for deliveries. `refused`: the host answers, but nothing listens. `unreachable`: there is
+ * no route to the host. `silent`: connecting timed out. `closed`: it connected, but the other end did not identify itself as that node.
+ */
+export interface PortAnswer {
+  readonly result: 'answered' | 'refused' | 'unreachable' | 'silent' | 'closed'
+  /** The reason in words, unless the result is `answered`. */
+  readonly reason: string
+}
+
+/** A content that goes to or from other nodes at the moment, or that somebody waits for. */
+export interface SwarmUnderWay {
+  readonly swarmId: string
+  readonly name: string
+  /** The bytes of the content that this node has. */
+  readonly haveBytes: number
+  readonly totalBytes?: number
+  /** Both rates are averages over the last seconds. */
+  readonly sentBytesPerSec: number
+  readonly receivedBytesPerSec: number
+  /** The estimated time until the content is here, or on the tracker until the slowest receiver has it. */
+  readonly leftMs?: number
+}
+
+/** The rate of this node's last transfer to a member. */
+export interface LinkRate {
+  readonly member: string
+  readonly bytesPerSec: number
+  readonly bytes: number
+  /** When the last of it arrived, ms since 1970. */
+  readonly at: number
+}
+
+/** Bytes of chunks that this node has got from a peer, and given to it. */
+export interface PeerExchange {
+  readonly name: string
+  readonly receivedBytes: number
+  readonly sentBytes: number
+}
+
+/** This node's part in the swarm of one content. */
+export interface SwarmDetail {
+  /** The chunks that the manifest has so far. */
+  readonly chunkCount: number
+  readonly haveChunks: number
+  /** The chunks in equal parts, a digit each: 0 if none of the part is here, 9 if all of it is. */
+  readonly parts: string
+  readonly multicastBytes: number
+  readonly reusedBytes: number
+  /** The peers with the most bytes. */
+  readonly peers: readonly PeerExchange[]
+  readonly unlistedPeers: number
+}
+
+export interface CallOptions {
+  readonly timeoutMs: number
+  readonly signal?: AbortSignal
+  /** The name of the member that is meant: another one that answers at the address is not called. */
+  readonly member?: string
+  /** The call is made only if the member's certificate has the role seed; else it fails with `not-a-seed`. */
+  readonly needsSeedRole?: boolean
+  /** By key, the values that a tag in the member's certificate may have; with another one the call fails with `tag-not-certified`. */
+  readonly allowedTags?: Readonly<Record<string, readonly string[]>>
+}
