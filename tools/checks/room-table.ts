@@ -152,7 +152,7 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom(
     'sources',
-    'reads files, http(s), FTP (`ftp/`), S3 (`s3/`) and hubs (`hub/`), large ones side by side (`ranges/`); one conformance suite for all',
+    'reads files, http(s), FTP (`ftp/`), S3 (`s3/`) and hubs (`hub/`), large ones side by side (`ranges/`); `kinds/` has a row for each scheme',
     'threads',
   ),
   agentRoom(

@@ -10,7 +10,8 @@ import type { SendOrder } from '../../deliveries/orders/sending/orders.ts'
 import type { ApiCaller } from '../../security/access/api-access.ts'
 import { holderOf, isLimited, mayTakeName } from '../../security/access/token-limits.ts'
 import type { Identity } from '../../base/certificates/material.ts'
-import { isContentId, isS3Prefix, keyOf, parseSendSource } from '../../deliveries/contents/source-name.ts'
+import { kindOf } from '../../transfer/sources/kinds/source-kinds.ts'
+import { isContentId, keyOf, parseSendSource } from '../../deliveries/contents/source-name.ts'
 import type { RouteRequest } from './route.ts'
 
 type Asking = Pick<RouteRequest, 'parts' | 'caller'>
@@ -58,8 +59,10 @@ export function withOwnSourceKey({ sourceKey, ...order }: SendOrder, caller: Api
   const identity = limitedOf(caller)
   if (identity === undefined) return sourceKey === undefined ? order : { ...order, sourceKey }
   const source = parseSendSource(order.source, order.headers, sourceKey, order.s3)
+  if (source.kind !== 'url') return order
+  const { usesAgentKeys, isTree } = kindOf(source.url)
   // The default key of a prefix already names the holder of its credentials.
-  if (source.kind !== 'url' || isS3Prefix(source.url)) return order
+  if (usesAgentKeys && isTree(source.url) === true) return order
   return { ...order, sourceKey: `token ${holderOf(identity)} ${hash('sha256', keyOf(source))}` }
 }
 

@@ -11,7 +11,8 @@ import type { Opened } from './content-locator.ts'
 import { findProvider, type ProviderParts } from './providers.ts'
 import type { Publication, Sealed } from './content-publisher.ts'
 import type { SourceName } from './source-name.ts'
-import { isHub, isS3, loggable } from './source-name.ts'
+import { kindOf } from '../../transfer/sources/kinds/source-kinds.ts'
+import { loggable } from './source-name.ts'
 import type { Transfers } from './transfers.ts'
 import { isRefusal } from './urls/url-resolver.ts'
 import type { UrlResolver } from './urls/url-resolver.ts'
@@ -110,7 +111,7 @@ export class ContentFetcher {
         if (source.kind !== 'url') return acquired
         await this.#parts.urlResolver.name(url!, acquired.info.id, opened.rules)
         // The store may know the same bytes by the name of another object.
-        const info = isS3(source.url) || isHub(source.url) ? { ...acquired.info, name: opened.ticket.name } : acquired.info
+        const info = kindOf(source.url).lister !== undefined ? { ...acquired.info, name: opened.ticket.name } : acquired.info
         return { ...acquired, info, ...(warnings.length === 0 ? {} : { warnings }) }
       } catch (error) {
         letGo()

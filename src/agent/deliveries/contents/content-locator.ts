@@ -16,14 +16,15 @@ import type { Callee } from '../../cluster/calls/member-calls.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { IGNORE_FILE } from '../../base/source-choice.ts'
 import type { Node } from '../../cluster/node/node.ts'
-import { isFtp } from '../../transfer/sources/location.ts'
+import { findKind, kindOf, SCHEMES } from '../../transfer/sources/kinds/source-kinds.ts'
 import { CONTENT_OPEN, CONTENT_SEALED, MAX_AVOIDED } from './content-messages.ts'
 import type { OpenParams, OpenResult, SealedResult } from './content-messages.ts'
 import type { Publication, ContentPublisher, Sealed } from './content-publisher.ts'
 import { Coordinators, isNodeFault } from './read-once/coordinators.ts'
 import { firstAnswer, SharedSearches } from './read-once/member-search.ts'
 import { callReader, untilDead } from './read-once/reader-watch.ts'
-import { isHub, isS3, loggable, ownerKeyOf } from './source-name.ts'
+import type { Listings } from './listings.ts'
+import { keyOf, loggable } from './source-name.ts'
 import type { UrlSource } from './source-name.ts'
 import type { Transfers } from './transfers.ts'
 import { staleWarning } from './urls/url-resolver.ts'
@@ -71,6 +72,7 @@ export type MayHave = (found: OpenResult, asked: string, member: string, fixedTa
 
 interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'closing'> {
   readonly publisher: ContentPublisher
+  readonly listings: Listings
   readonly urlResolver: UrlResolver
   readonly transfers: Transfers
   readonly mayHave?: MayHave | undefined
@@ -107,12 +109,13 @@ export class ContentLocator {
       if (opened === undefined) avoid.add(owner.name)
       return opened
     }
+    const kind = findKind(source.url)
+    const ownerKey = kind?.ownerKeyOf?.(source.url) ?? keyOf(source)
     try {
-      const opened = await this.#owners.ask(ownerKeyOf(source), CONTENT_OPEN, ask, ({ name }, error) => {
-        // An older owner knows no FTP, no hubs, no prefixes, or none with rules.
+      const opened = await this.#owners.ask(ownerKey, CONTENT_OPEN, ask, ({ name }, error) => {
+        // An older owner may lack the scheme, or refuse a listing with rules.
         const isOlder =
-          isPolycastError(error, 'source-unsupported') &&
-          (isS3(source.url) || isHub(source.url) || (isFtp(source.url) && refusesScheme(error)))
+          isPolycastError(error, 'source-unsupported') && kind !== undefined && (kind.lister !== undefined || refusesScheme(error))
         if (!isOlder && !isNodeFault(error)) throw error
         avoid.add(name)
         if (isOlder) return
@@ -214,7 +217,7 @@ export class ContentLocator {
     if (answer === null) return undefined
     const { holder = owner.name, contentId = '', ticket, rules } = answer
     // An owner of version 0.2 applies no ignore file, and delivers an emptied prefix. Its answer is dropped where that matters.
-    const needsRules = rules === undefined && (await publisher.needsRules(source.url))
+    const needsRules = rules === undefined && (await this.#parts.listings.needsRules(source.url))
     if (needsRules === true) return undefined
     const warning = `The seed ${owner.name} is of an older version, which applies no ${IGNORE_FILE}.`
     const warnings = needsRules === undefined ? [...(answer.warnings ?? []), warning] : answer.warnings
@@ -248,7 +251,7 @@ export class ContentLocator {
       ...(options.isFresh ? { fresh: true } : {}),
       ...(options.mayBeStale ? { staleIfError: true } : {}),
       ageMs: Math.max(0, this.#parts.time.now() - options.since),
-      ...(isS3(url) || isHub(url) ? { takesRules: true } : {}),
+      ...(kindOf(url).lister !== undefined ? { takesRules: true } : {}),
       ...(options.avoid.size === 0 ? {} : { avoid: [...options.avoid].slice(-MAX_AVOIDED) }),
     }
     const ask = (asked: OpenParams): Promise<OpenResult | null> =>
@@ -290,9 +293,10 @@ export class ContentLocator {
     const { urlResolver, time } = this.#parts
     const unsupported = (reason: string): Error => fail('source-unsupported', { url: loggable(url), reason })
     // Other nodes must not read this machine's files.
-    if (!/^(?:https?|ftps?|hf|s3):\/\//i.test(url)) throw unsupported(`${SEED_FETCHES} http:, https:, ftp:, ftps:, hf: and s3: for others`)
+    if (findKind(url) === undefined)
+      throw unsupported(`${SEED_FETCHES} ${SCHEMES.slice(0, -1).join(':, ')}: and ${SCHEMES.at(-1)}: for others`)
     const { headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0, avoid, takesRules = false } = params
-    const source: UrlSource = { kind: 'url', url, headers, key: isHub(url) ? undefined : key }
+    const source: UrlSource = { kind: 'url', url, headers, key: kindOf(url).isProvedByListing ? undefined : key }
     const content = await urlResolver.publish(
       source,
       { isFresh, mayBeStale, since: time.now() - ageMs },

@@ -14,10 +14,8 @@ import type { SourceChoice } from '../../base/source-choice.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { STEADY_MS } from '../../transfer/sources/source-file.ts'
 import { isReliable, stampOf } from './path-stamp.ts'
-import { isHub, isS3 } from './source-name.ts'
 import type { Unfinished } from './urls/source-records.ts'
-import type { HubRepositories } from './hub/hub-repositories.ts'
-import type { S3Prefixes } from './s3/s3-prefixes.ts'
+import type { Listings } from './listings.ts'
 
 /** The result of a publication. */
 export interface Sealed {
@@ -64,10 +62,7 @@ type PathInput = Extract<PublishInput, { path: string }>
 
 interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'time' | 'log'> {
   readonly known: KnownContents
-  /** Loads the reader of S3's prefixes. */
-  readonly prefixes: () => Promise<S3Prefixes>
-  /** Loads the reader of hubs. */
-  readonly hubs: () => Promise<HubRepositories>
+  readonly listings: Listings
 }
 
 /** How long an order waits for a changed source to be finished. Each attempt to read it takes `STEADY_MS`. */
@@ -104,24 +99,10 @@ export class ContentPublisher {
     unfinished?: Unfinished,
     isFresh = false,
   ): Promise<Publication | undefined> {
-    const plain = Object.keys(headers).length > 0 ? { url, headers } : { url }
-    let whole: UrlInput | undefined = plain
-    if (isS3(url)) whole = await (await this.#parts.prefixes()).list(url, held)
-    if (isHub(url)) whole = await (await this.#parts.hubs()).list(url, headers, held, isFresh)
+    const whole = await this.#parts.listings.inputOf(url, headers, held, isFresh)
     if (whole === undefined) return undefined
     const input = unfinished === undefined ? whole : { ...whole, parts: unfinished.parts, partsVersion: unfinished.version }
     return this.#publishIfChanged(input, held, {})
-  }
-
-  /** The objects that were left out when a URL was last asked, and why. Only prefixes of S3 and hubs leave something out. */
-  async leftOutOf(url: string): Promise<LeftOut> {
-    if (isHub(url)) return (await this.#parts.hubs()).leftOut(url)
-    return isS3(url) ? (await this.#parts.prefixes()).leftOut(url) : {}
-  }
-
-  /** Whether a URL is a prefix of which this version would deliver less than version 0.2. Undefined if this node cannot list it. */
-  async needsRules(url: string): Promise<boolean | undefined> {
-    return isS3(url) && (await this.#parts.prefixes()).needsRules(url)
   }
 
   /** Publishes the content of a URL, which must match the input's digest or version. Errors: source-…, digest-mismatch. */

@@ -5,7 +5,7 @@ import { ContentFetcher } from './content-fetcher.ts'
 import { BlobRegister } from './blobs/blob-register.ts'
 import { BlobService } from './blobs/blob-service.ts'
 import { ContentPins } from './content-pins.ts'
-import type { HubRepositories } from './hub/hub-repositories.ts'
+import { Listings } from './listings.ts'
 import type { KnownContents } from './known-contents.ts'
 import { ContentLocator, type MayHave } from './content-locator.ts'
 import { ContentPublisher } from './content-publisher.ts'
@@ -27,6 +27,7 @@ export interface ContentsOptions {
 export class Contents {
   readonly transfers: Transfers
   readonly s3: S3Sources
+  readonly listings: Listings
   readonly publisher: ContentPublisher
   readonly urlResolver: UrlResolver
   readonly locator: ContentLocator
@@ -38,16 +39,14 @@ export class Contents {
   private constructor(node: Node, { known, mayHave, s3: settings }: ContentsOptions, register: BlobRegister) {
     const transfers = (this.transfers = new Transfers(node.dataPlane))
     const s3 = (this.s3 = new S3Sources({ ...node, settings }))
-    let loaded: Promise<HubRepositories> | undefined
-    const hubs = (): Promise<HubRepositories> =>
-      (loaded ??= import('./hub/hub-repositories.ts').then(({ HubRepositories }) => new HubRepositories({ ...node, http: settings?.http })))
-    const publisher = (this.publisher = new ContentPublisher({ ...node, known, hubs, prefixes: () => s3.prefixes() }))
+    const listings = (this.listings = new Listings({ ...node, http: settings?.http ?? {}, s3: () => s3.lister() }))
+    const publisher = (this.publisher = new ContentPublisher({ ...node, known, listings }))
     const sources = new SourceRecords(node)
     const urlParts = new UrlParts({ ...node, publisher, records: sources })
-    const urlResolver = new UrlResolver({ ...node, publisher, known, records: sources, urlParts, mustProve: node.isSecured })
+    const urlResolver = new UrlResolver({ ...node, publisher, listings, known, records: sources, urlParts, mustProve: node.isSecured })
     this.urlResolver = urlResolver
-    const locator = (this.locator = new ContentLocator({ ...node, publisher, urlResolver, transfers, mayHave }))
-    const fetcher = (this.fetcher = new ContentFetcher({ ...node, publisher, urlResolver, locator, s3, transfers }))
+    const locator = (this.locator = new ContentLocator({ ...node, publisher, listings, urlResolver, transfers, mayHave }))
+    const fetcher = (this.fetcher = new ContentFetcher({ ...node, publisher, urlResolver, locator, listings, transfers }))
     this.blobs = new BlobService({ ...node, known, register, publisher, locator, transfers })
     this.pins = new ContentPins({ ...node, publisher, locator, fetcher, mayHave })
   }

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { isPolycastError } from '../../base/errors.ts'
-import { isS3Prefix, isTreeUrl, loggable, parseGetSource, parseSendSource, withoutHeaders } from './source-name.ts'
+import { kindOf } from '../../transfer/sources/kinds/source-kinds.ts'
+import { loggable, parseGetSource, parseSendSource, withoutHeaders } from './source-name.ts'
+
+const isTreeUrl = (url: string): boolean | undefined => kindOf(url).isTree(url)
 
 test('a source is a URL, a path or a content id', () => {
   const id = 'ab'.repeat(32)
@@ -62,7 +65,7 @@ test('a query may hold a signature, so it is not logged', () => {
 test('an s3: URL keeps its key as it is, and is recorded without its keys', () => {
   const source = parseGetSource('S3://b/a b%20#?', {}, undefined, { region: 'r', credentials: { accessKeyId: 'a', secretAccessKey: 's' } })
   assert.deepEqual(withoutHeaders(source), { kind: 'url', url: 's3://b/a b%20#?', hasHeaders: true, s3: { region: 'r' } })
-  assert.deepEqual(['s3://b', 's3://b/', 's3://b/p/', 's3://b/p', 'https://h/'].map(isS3Prefix), [true, true, true, false, false])
+  assert.deepEqual(['s3://b', 's3://b/', 's3://b/p/', 's3://b/p', 'https://h/'].map(isTreeUrl), [true, true, true, false, false])
   assert.throws(() => parseGetSource('s3://id:hunter2/x@b/k'), { code: 'source-unsupported', message: /^(?!.*hunter2)/ })
 })
 

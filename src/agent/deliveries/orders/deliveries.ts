@@ -101,14 +101,14 @@ export class Deliveries {
 
   private constructor(node: Node, contents: Contents, ledger: Ledger, options: DeliveriesOptions) {
     const { dataDirectory, dataPlane, calls, records, clock, time, log, closing } = node
-    const { transfers, s3, publisher, locator, fetcher } = contents
+    const { transfers, listings, publisher, locator, fetcher } = contents
     const callTimeoutMs = options.callTimeoutMs ?? DEFAULT_CALL_TIMEOUT_MS
     const destRoots = options.destRoots ?? [join(dataDirectory, 'files')]
     this.#ledger = ledger
     this.#node = node
     this.#transfers = transfers
     this.payloads = new Payloads({ ...node, publisher, fetcher, callTimeoutMs }, join(dataDirectory, 'payloads'))
-    const ticketSupplier = new TicketSupplier({ calls, time, publisher, locator, s3 })
+    const ticketSupplier = new TicketSupplier({ calls, time, publisher, locator, listings })
     this.#gets = new Gets({ dataPlane, ledger, clock, time, log, publisher, fetcher })
     const ranks = new Ranks({ ...node, ledger })
     this.inbounds = new Inbounds({

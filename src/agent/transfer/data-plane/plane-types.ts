@@ -1,7 +1,7 @@
 /** The values that the main thread and the data plane's thread exchange. Code outside this folder imports them from `data-plane.ts`. */
 import type { SourceTls } from '../sources/source-tls.ts'
 import type { SourceChoice } from '../../base/source-choice.ts'
-import type { SignObjects, ListedPrefix } from './publishing/object-urls.ts'
+import type { Listing, SignObjects } from '../sources/kinds/listed-source.ts'
 
 /** All that a node needs in order to fetch a content. It holds no credential of the source. */
 export interface Ticket {
@@ -154,9 +154,9 @@ export interface UrlInput {
   readonly partsVersion?: string
   /** Called for a source with `digest` that is short enough to be read whole, before the store has it. Storing it may still fail. */
   readonly onVerified?: ((content: VerifiedContent) => void) | undefined
-  /** The URL is a prefix of S3 or a commit of a hub, and these are its objects. */
-  readonly prefix?: ListedPrefix
-  /** Signs objects of the prefix whose signatures the store has refused. */
+  /** The objects of a URL whose kind is listed. */
+  readonly listing?: Listing
+  /** Signs objects of the listing whose signatures the store has refused. */
   readonly signAgain?: SignObjects
   /** Stands for `signAgain` inside the worker. */
   readonly signerId?: number

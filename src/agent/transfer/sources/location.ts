@@ -116,7 +116,3 @@ export function portOf(url: URL): number {
 }
 
 const DEFAULT_PORTS: Readonly<Record<string, number>> = { 'https:': 443, 'ftp:': 21 }
-
-export function isFtp(url: string): boolean {
-  return /^ftps?:\/\//i.test(url)
-}

@@ -10,7 +10,8 @@ import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { Delivery } from '../../../deliveries/orders/sending/outbounds.ts'
 import type { SendOrder } from '../../../deliveries/orders/sending/orders.ts'
 import type { GetOrder } from '../../../deliveries/orders/getting/gets.ts'
-import { isContentId, isS3, parseSendSource } from '../../../deliveries/contents/source-name.ts'
+import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
+import { isContentId, parseSendSource } from '../../../deliveries/contents/source-name.ts'
 import { mustHaveName, ownContent, withOwnSourceKey } from '../content-rights.ts'
 import { joined, replyQuery, replyWith } from '../order-reply.ts'
 import type { ReplyQuery } from '../order-reply.ts'
@@ -393,7 +394,7 @@ export function mayReadPaths({ role, isRemote }: RouteRequest['caller']): boolea
  * A caller on another machine may use the agent's own S3 keys only with the role admin. Otherwise it could get every object that they open.
  */
 export function withoutOwnKeys(order: SendOrder, { role, isRemote }: Pick<RouteRequest['caller'], 'role' | 'isRemote'>): SendOrder {
-  const isKeyless = role !== 'admin' && isRemote === true && isS3(order.source) && order.s3?.credentials === undefined
+  const isKeyless = role !== 'admin' && isRemote === true && kindOf(order.source).usesAgentKeys && order.s3?.credentials === undefined
   return isKeyless ? { ...order, s3: { ...order.s3, anonymous: true } } : order
 }
 

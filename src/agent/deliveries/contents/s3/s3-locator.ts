@@ -8,7 +8,7 @@
 import { randomBytes } from 'node:crypto'
 import { fail, isPolycastError } from '../../../base/errors.ts'
 import { remember } from '../../../base/remember.ts'
-import type { SourceChoice } from '../../../base/source-choice.ts'
+import type { ListedOrder } from '../../../transfer/sources/kinds/listed-source.ts'
 import { AS_STORED } from '../../../transfer/sources/location.ts'
 import type { S3Access, S3Credentials } from '../../../transfer/sources/s3/access.ts'
 import {
@@ -25,29 +25,17 @@ import { findAccess } from '../../../transfer/sources/s3/find-access.ts'
 import { isArchived, reasonOf } from '../../../transfer/sources/s3/refusal.ts'
 import { rightRegion } from '../../../transfer/sources/s3/region.ts'
 import { Signer, type Signatures } from '../../../transfer/sources/s3/signature.ts'
-import { renamed, type Opened, type ContentLocator } from '../content-locator.ts'
+import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { formatPrefixUrl, holderOf } from './prefix-url.ts'
 import type { S3Parts, SignParams } from './s3-settings.ts'
-import { isS3Prefix, type UrlSource } from '../source-name.ts'
-
-export type S3OpenOptions = Parameters<ContentLocator['url']>[1] & {
-  /** Give the files of a prefix the modification times of their objects. */
-  readonly hasTimes?: boolean
-  readonly choice?: SourceChoice | undefined
-}
-
-export interface OpenedS3 extends Opened {
-  /** The source as its owner knows it. */
-  readonly source: UrlSource
-}
+import type { UrlSource } from '../source-name.ts'
 
 /** One try to open a source. */
-interface Attempt {
+interface Attempt<Opened> {
   readonly source: UrlSource
   readonly location: S3Location
   readonly access: S3Access
-  readonly locator: ContentLocator
-  readonly options: S3OpenOptions
+  readonly order: ListedOrder<Opened>
 }
 
 interface Grant {
@@ -82,21 +70,19 @@ export class S3Locator {
   }
 
   /** Errors: object-…, aws-settings-unusable, source-…, usage, cancelled. */
-  async open(source: UrlSource, locator: ContentLocator, options: S3OpenOptions): Promise<OpenedS3> {
+  async open<Opened>(source: UrlSource, order: ListedOrder<Opened>): Promise<Opened> {
     const location = parseS3Url(source.url)
     const given = await this.#completed(source.s3 ?? {})
     const place = `${given.endpoint} ${location.bucket}`
     for (let isFirst = true; ; isFirst = false) {
       const access = { ...given, region: given.region ?? this.#regions.get(place) ?? given.defaultRegion ?? DEFAULT_REGION }
       const at = bucketUrl(location.bucket, access)
-      const attempt = { source, location, access, locator, options }
+      const attempt = { source, location, access, order }
       try {
-        const opened = await (isS3Prefix(source.url) ? this.#openPrefix(attempt) : this.#openObject(attempt))
-        // Use the name from the order, not that from a header of the object or of another object with the same bytes.
-        return renamed(opened, nameOf(location))
+        return await (kindOf(source.url).isTree(source.url) === true ? this.#openPrefix(attempt) : this.#openObject(attempt))
       } catch (error) {
         const mayMove = isFirst && given.region === undefined
-        const region = mayMove ? await rightRegion(error, at, this.#parts.settings?.http ?? {}, options.signal) : undefined
+        const region = mayMove ? await rightRegion(error, at, this.#parts.settings?.http ?? {}, order.signal) : undefined
         if (region === undefined) throw worded(error, attempt)
         remember(this.#regions, place, region, MAX_REGIONS)
       }
@@ -145,16 +131,16 @@ export class S3Locator {
     return (await findAccess(chosen, environment, { mayAskInstanceMetadata, http, timeoutMs: KEYS_TIMEOUT_MS })).credentials
   }
 
-  async #openObject({ source: { key }, location, access, locator, options }: Attempt): Promise<OpenedS3> {
+  #openObject<Opened>({ source: { key }, location, access, order }: Attempt<Opened>): Promise<Opened> {
     const bucket = new Bucket(bucketUrl(location.bucket, access))
     const signer = this.#signerOf(access)
     const signed = signer === undefined ? {} : signedBy(signer.query, bucket.signObject(signer, location.key))
     const headers = signer !== undefined && this.#hasOldSeed() ? { 'x-polycast-private': '1' } : {}
     const source: UrlSource = { kind: 'url', url: bucket.objectUrl(location.key, signed) + AS_STORED, headers, key }
-    return { ...(await locator.url(source, options)), source }
+    return order.openAtOwner(source, nameOf(location))
   }
 
-  async #openPrefix({ source: { key, s3 }, location, access, locator, options }: Attempt): Promise<OpenedS3> {
+  async #openPrefix<Opened>({ source: { key, s3 }, location, access, order }: Attempt<Opened>): Promise<Opened> {
     const { calls, isSecured } = this.#parts
     const at = bucketUrl(location.bucket, access)
     const isSigned = access.credentials !== undefined
@@ -163,20 +149,20 @@ export class S3Locator {
       bucket: location.bucket,
       prefix: location.key,
       at,
-      hasTimes: options.hasTimes === true,
-      choice: options.choice,
+      hasTimes: order.hasTimes,
+      choice: order.choice,
       holder: isSecured && access.credentials !== undefined ? holderOf(access.credentials.accessKeyId) : undefined,
       grant: isSigned ? { signer: calls.selfName, id } : undefined,
     })
     // Orders with one key share a reading, which must not give one of them the objects that it excludes.
-    const source: UrlSource = { kind: 'url', url, headers: {}, key: options.choice === undefined ? key : undefined }
-    const { signal } = options
+    const source: UrlSource = { kind: 'url', url, headers: {}, key: order.choice === undefined ? key : undefined }
+    const { signal } = order
     if (isSigned) this.#grants.set(id, { bucket: new Bucket(at), prefix: location.key, access, given: s3?.credentials, signal })
     const end = (): boolean => this.#grants.delete(id)
     try {
-      const opened = await locator.url(source, options)
-      if (isSigned) locator.sealed(opened, signal).then(end, end)
-      return { ...opened, source }
+      const opened = await order.openAtOwner(source, nameOf(location))
+      if (isSigned) order.ended(opened).then(end, end)
+      return opened
     } catch (error) {
       end()
       throw error
@@ -204,7 +190,7 @@ function isSameEndpoint(a: string, b: string): boolean {
 }
 
 /** Rewords a store's refusal in the terms of the order: its `s3://` URL, and the store and keys that were used. */
-function worded(error: unknown, { source: { url }, location, access }: Attempt): unknown {
+function worded<Opened>(error: unknown, { source: { url }, location, access }: Attempt<Opened>): unknown {
   if (isArchived(error)) return fail('object-archived', { url }, error)
   if (isPolycastError(error, 'source-failed') && error.message.includes('--ca-file')) {
     const reason = `${error.params['reason']}. AWS_CA_BUNDLE counts only in the environment of that agent, and ca_bundle does not`

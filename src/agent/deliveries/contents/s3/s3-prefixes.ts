@@ -5,12 +5,10 @@
  * The version of a prefix is a hash of its listing. So an unchanged prefix costs its listing, and no object is read.
  */
 import { createHash } from 'node:crypto'
-import type { UrlInput } from '../../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
-import { Queues } from '../../../base/queues.ts'
-import { remember } from '../../../base/remember.ts'
 import { objectsOfVersion } from '../../../transfer/data-plane/publishing/former-prefixes.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
+import type { Listed } from '../../../transfer/sources/kinds/listed-source.ts'
 import { ArchivedObjects, type ArchiveCheck } from '../../../transfer/sources/s3/archived.ts'
 import { Bucket, nameOf, signedBy } from '../../../transfer/sources/s3/bucket.ts'
 import { listObjects } from '../../../transfer/sources/s3/listing.ts'
@@ -20,38 +18,18 @@ import { MAX_SIGNED_KEYS, type Signatures } from '../../../transfer/sources/s3/s
 import { checked } from '../../../cluster/calls/call-fields.ts'
 import { holderOf, parsePrefixUrl, type PrefixUrl } from './prefix-url.ts'
 import type { S3Parts, SignParams } from './s3-settings.ts'
-import type { LeftOut } from '../known-contents.ts'
 import { unsignedUrl } from '../source-key.ts'
 import { S3_SIGN } from './s3-messages.ts'
 
 const SIGN_TIMEOUT_MS = 30_000
-/** Prefixes whose left-out objects are remembered. */
-const MAX_LEFT_OUT = 256
 
 export class S3Prefixes {
   readonly #parts: S3Parts
   readonly #signHere: (params: SignParams) => Promise<unknown>
-  /** One queue for each unsigned URL. */
-  readonly #listings = new Queues()
-  readonly #leftOut = new Map<string, LeftOut>()
 
   constructor(parts: S3Parts, signHere: (params: SignParams) => Promise<unknown>) {
     this.#parts = parts
     this.#signHere = signHere
-  }
-
-  /**
-   * Undefined if the prefix still has the version `held`. Listings of one prefix take turns, since each is kept in memory. Errors:
-   * source-….
-   */
-  async list(url: string, held: string | undefined): Promise<UrlInput | undefined> {
-    const key = unsignedUrl(url)
-    return this.#listings.run(key, () => this.#list(parsePrefixUrl(url), key, held))
-  }
-
-  /** The objects that the last listing of a prefix left out, and why. */
-  leftOut(url: string): LeftOut {
-    return this.#leftOut.get(unsignedUrl(url)) ?? { warnings: [], rules: [] }
   }
 
   /**
@@ -61,20 +39,20 @@ export class S3Prefixes {
   async needsRules(url: string): Promise<boolean | undefined> {
     const http = { ...this.#parts.settings?.http, retries: 0 }
     try {
-      return (await this.#listings.run(unsignedUrl(url), () => this.#treeOf(parsePrefixUrl(url), undefined, http))).rules.length > 0
+      return (await this.#treeOf(parsePrefixUrl(url), undefined, http)).rules.length > 0
     } catch (error) {
       return isPolycastError(error, 'source-failed') || isPolycastError(error, 'source-forbidden') ? undefined : true
     }
   }
 
-  async #list(source: PrefixUrl, key: string, held: string | undefined): Promise<UrlInput | undefined> {
+  /** Errors: source-…. */
+  async list(url: string, held: string | undefined): Promise<Listed> {
+    const source = parsePrefixUrl(url)
     const { bucket, prefix, at } = source
     const listed = await this.#treeOf(source, held, this.#parts.settings?.http ?? {})
     const { tree, files, warnings, rules } = listed
-    if (warnings.length + rules.length === 0) this.#leftOut.delete(key)
-    else remember(this.#leftOut, key, { warnings, rules }, MAX_LEFT_OUT)
-    const version = versionOf(key, listed)
-    if (version === held) return undefined
+    const version = versionOf(unsignedUrl(url), listed)
+    if (version === held) return { warnings, rules }
     let query = {}
     const signatures: string[] = []
     for (let first = 0; first < files.length; first += MAX_SIGNED_KEYS) {
@@ -82,11 +60,11 @@ export class S3Prefixes {
       query = signed.query
       signatures.push(...signed.signatures)
     }
-    return {
-      url: locationOf(source),
-      prefix: { bucket, name: nameOf({ bucket, key: prefix }), at, tree, files, version, query, signatures },
-      ...(source.grant === undefined ? {} : { signAgain: (keys) => this.#sign(source, { keys, isRenewal: true }) }),
-    }
+    const listing = { name: nameOf({ bucket, key: prefix }), location: `s3://${bucket}`, at, tree, files, version }
+    const input = { url: locationOf(source), listing }
+    if (source.grant === undefined) return { warnings, rules, input }
+    const signAgain = (keys: string[]): Promise<Signatures> => this.#sign(source, { keys, isRenewal: true })
+    return { warnings, rules, input: { ...input, listing: { ...listing, signed: { query, signatures } }, signAgain } }
   }
 
   async #treeOf(source: PrefixUrl, held: string | undefined, http: HttpSourceOptions): Promise<PrefixTree> {

@@ -22,6 +22,7 @@ import { ContentPublisher } from '../content-publisher.ts'
 import { rendezvousOrder } from '../../../base/rendezvous.ts'
 import { SteadyTime } from '../../../base/time/steady-time.ts'
 import { LayerDifferences } from '../../../transfer/layers/layer-differences.ts'
+import { Listings } from '../listings.ts'
 import { Transfers } from '../transfers.ts'
 import { UrlResolver } from '../urls/url-resolver.ts'
 
@@ -91,12 +92,24 @@ export class BlobBed {
     const calls = new Calls(node, node.membership, () => this.clock.now())
     const known = this.#knownOf(name)
     const transfers = new Transfers(node)
-    const unused = (): never => assert.fail('these tests have no S3 and no hub')
-    const publisher = new ContentPublisher({ dataPlane: node, calls, known, clock, time, log, prefixes: unused, hubs: unused })
-    const urlResolver = new UrlResolver({ publisher, known, clock, time, log, mustProve: false })
+    const unused = (): never => assert.fail('these tests have no S3')
+    const listings = new Listings({ http: {}, closing: closing.signal, log, s3: unused })
+    const publisher = new ContentPublisher({ dataPlane: node, calls, known, clock, time, log, listings })
+    const urlResolver = new UrlResolver({ publisher, listings, known, clock, time, log, mustProve: false })
     // These tests have no deliveries, so no content is restricted to a selector.
     const mayHave = this.#options.isSecured ? (): 'open' => 'open' : undefined
-    const locator = new ContentLocator({ calls, clock, time, log, publisher, urlResolver, transfers, closing: closing.signal, mayHave })
+    const locator = new ContentLocator({
+      calls,
+      clock,
+      time,
+      log,
+      publisher,
+      listings,
+      urlResolver,
+      transfers,
+      closing: closing.signal,
+      mayHave,
+    })
     const register = await BlobRegister.open(join(node.disk.directory, 'blobs'), log)
     const joined = this.joined
     const parts = {

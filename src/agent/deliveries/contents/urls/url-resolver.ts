@@ -25,7 +25,9 @@ import type { KnownContents, KnownName } from '../known-contents.ts'
 import type { Publication, ContentPublisher, Sealed } from '../content-publisher.ts'
 import { Reads } from '../read-once/read-once.ts'
 import { unsignedUrl } from '../source-key.ts'
-import { isHub, keyOf, loggable } from '../source-name.ts'
+import type { Listings } from '../listings.ts'
+import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
+import { keyOf, loggable } from '../source-name.ts'
 import type { UrlSource } from '../source-name.ts'
 import type { UrlParts } from './url-parts.ts'
 import type { RecordedSource, SourceIdentity, SourceRecord, SourceRecords, Unfinished } from './source-records.ts'
@@ -79,6 +81,7 @@ const KEEP_MS = 60_000
 
 interface Parts extends Pick<Node, 'clock' | 'time' | 'log'> {
   readonly publisher: ContentPublisher
+  readonly listings: Listings
   readonly known: KnownContents
   readonly records?: SourceRecords
   readonly urlParts?: UrlParts
@@ -173,7 +176,7 @@ export class UrlResolver {
       share: async (last) => {
         if (last.askedAt < since || (isFresh && !last.isFresh)) return undefined
         const isSameAsker = last.source.url === source.url && isDeepStrictEqual(last.source.headers, source.headers)
-        const mustProve = !isSameAsker && (this.#parts.mustProve || isHub(source.url))
+        const mustProve = !isSameAsker && (this.#parts.mustProve || isProvedByListing(source))
         try {
           const shared = await (last.contentId === undefined ? last.publication : this.#again(last, question))
           return shared && mustProve ? await this.#proven(source, key, shared) : shared
@@ -193,8 +196,8 @@ export class UrlResolver {
     return this.#withLeftOut(changed ?? shared, url)
   }
 
-  async #withLeftOut(content: UrlContent, url: string): Promise<UrlContent> {
-    return { ...content, ...(await this.#parts.publisher.leftOutOf(url)) }
+  #withLeftOut(content: UrlContent, url: string): UrlContent {
+    return { ...content, ...this.#parts.listings.leftOutOf(url) }
   }
 
   /** The content of a finished reading; undefined if no member has it any more. */
@@ -275,7 +278,7 @@ export class UrlResolver {
     const unfinished = running === undefined ? recorded.unfinished : undefined
     const continued = isFresh || this.#parts.urlParts?.hasWrong(unfinished) === true ? undefined : unfinished
     // The parts of a hub's repository may have been read with another order's token.
-    const isGuarded = this.isPrivate(source) || (this.#parts.mustProve && isHub(url))
+    const isGuarded = this.isPrivate(source) || (this.#parts.mustProve && isProvedByListing(source))
     const protect = async (id: string): Promise<void> => (isGuarded ? this.keepPrivate(id) : undefined)
     if (continued !== undefined) await this.#parts.urlParts?.gather(continued, protect)
     let changed = await this.#open(question, version, continued)
@@ -356,7 +359,7 @@ export class UrlResolver {
   #identity(source: UrlSource): SourceIdentity {
     // A key given by the user counts only together with the host. Otherwise a member could prove access at a server of its own.
     const key = this.#parts.mustProve && source.key !== undefined ? `${new URL(source.url).host} ${source.key}` : keyOf(source)
-    return { key, headers: isHub(source.url) ? '' : textOf(source.headers) }
+    return { key, headers: isProvedByListing(source) ? '' : textOf(source.headers) }
   }
 }
 
@@ -366,9 +369,13 @@ function textOf(headers: UrlSource['headers']): string {
   return names.length === 0 ? '' : JSON.stringify(names.map((name) => [name, headers[name]]))
 }
 
+function isProvedByListing({ url }: UrlSource): boolean {
+  return kindOf(url).isProvedByListing === true
+}
+
 /** Orders with the same key share a reading. */
 function readKeyOf({ source, key }: Question): string {
-  return isHub(source.url) ? source.url : key
+  return isProvedByListing(source) ? source.url : key
 }
 
 /** The warning for a user whose order gets a content that may be out of date. */

@@ -12,7 +12,7 @@ import { z } from 'zod'
 import type { Lead } from '../../../../core/delivery/lead.ts'
 import type { EtcdEntry } from '../../../../core/delivery/leadership/leadership-types.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
-import { isS3 } from '../../contents/source-name.ts'
+import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { bytes, errorBody, hex, nodeName, rules, ticket, time } from '../../../cluster/calls/call-fields.ts'
 import { OWNER_KEY } from '../../../cluster/records/record-kinds.ts'
 import { valueOf } from '../../../cluster/records/record.ts'
@@ -65,7 +65,7 @@ const shown = z.object({
     z
       .object({ kind: z.literal('url'), url: text, hasHeaders: z.boolean(), key: optional(text), hub: optional(hub) })
       // The store and the keys of S3 are those of the node that was asked. A standby must not use its own in their place.
-      .transform((source) => (isS3(source.url) ? { ...source, hasHeaders: true } : source)),
+      .transform((source) => (kindOf(source.url).usesAgentKeys ? { ...source, hasHeaders: true } : source)),
     z.object({ kind: z.literal('id'), id: text }),
   ]),
   name: text,

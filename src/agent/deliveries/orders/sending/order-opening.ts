@@ -9,9 +9,8 @@ import { fail } from '../../../base/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
-import { isHub, isS3 } from '../../contents/source-name.ts'
+import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import type { SourceName } from '../../contents/source-name.ts'
-import { nameFromUrl } from '../../../transfer/sources/location.ts'
 import type { OpenedTerms, OrderRecord } from '../ledger/ledger-records.ts'
 import { termsOf, wordsOf } from '../order-words.ts'
 import { wantedPath } from '../receiving/destination.ts'
@@ -78,7 +77,5 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
 /** The name that an order has until its source answers. */
 export function expectedName(source: SourceName): string {
   if (source.kind !== 'url') return source.kind === 'path' ? basename(source.path) : source.id
-  // The revision follows the name of a hub's repository, and may have slashes.
-  if (isHub(source.url)) return basename(source.url.replace(/^(hf:\/\/(?:[^/@]+\/){1,2}[^/@]+)@(?:refs\/(?:pr|convert)\/)?[^/]+/, '$1'))
-  return isS3(source.url) ? basename(source.url) : nameFromUrl(new URL(source.url))
+  return kindOf(source.url).nameOf(source.url)
 }

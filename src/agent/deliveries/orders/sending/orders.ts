@@ -33,7 +33,8 @@ import { givenAtOf } from '../../../../core/delivery/order.ts'
 import { isReceiver, namesOf, parseSelector, type Selector } from '../../../cluster/membership/selector.ts'
 import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { S3Access } from '../../../transfer/sources/s3/access.ts'
-import { isTreeUrl, loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
+import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
+import { loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import { choiceOf, isSameChoice, isSameHubChoice, sparing } from './order-choice.ts'
 import type { ChoiceWishes } from './order-choice.ts'
@@ -369,7 +370,7 @@ export class Orders {
   /** The shape of a source, as far as it can be told before it is read. The reading reports its faults. */
   async #shapeOf(source: SourceName): Promise<Pick<OrderRecord, 'isTree' | 'attributes' | 'expectedBytes' | 'namedContent'>> {
     if (source.kind === 'url') {
-      const isTree = isTreeUrl(source.url)
+      const isTree = kindOf(source.url).isTree(source.url)
       return isTree === undefined ? {} : { isTree }
     }
     if (source.kind === 'id') {

@@ -8,16 +8,10 @@ import { createHash } from 'node:crypto'
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isPolycastError } from '../../../base/errors.ts'
+import { FAMILY_DIGITS, type Listing } from '../../sources/kinds/listed-source.ts'
 import type { ListedObject } from '../../sources/s3/listing.ts'
 import { markOf } from '../../sources/s3/prefix-tree.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
-
-/** The note about a version. */
-interface Version {
-  readonly version: string
-  readonly tree: Uint8Array
-  readonly files: readonly ListedObject[]
-}
 
 /** A file as it was read. */
 interface Note {
@@ -27,7 +21,6 @@ interface Note {
   readonly totalBytes: number
 }
 
-export const FAMILY_DIGITS = 32
 /** The most versions of a family that are searched for an object. */
 const MAX_FAMILY = 8
 const FOLDER = 's3-prefixes'
@@ -42,7 +35,7 @@ const ENTRY_BYTES = MARK_BYTES + LENGTH_BYTES
 const PIECE_BYTES = 1024 * 1024
 
 /** The objects that earlier versions have left in the store. */
-export type FormerFiles = Pick<FormerPrefix, 'has' | 'read'>
+export type FormerFiles = Pick<FormerPrefix, 'read'>
 
 /** The objects of the newest versions of this version's family. Those begin with the same `FAMILY_DIGITS` digits. */
 export async function familyOf(store: Store, version: string): Promise<FormerFiles> {
@@ -54,8 +47,7 @@ export async function familyOf(store: Store, version: string): Promise<FormerFil
     if (member !== undefined && members.push(member) === MAX_FAMILY) break
   }
   return {
-    has: (object) => members.some((member) => member.has(object)),
-    async *read(object, from = 0, to = object.bytes) {
+    async *read(object, from, to) {
       for (const member of members)
         for await (const part of member.read(object, from, to)) {
           from += part.length
@@ -84,14 +76,9 @@ export class FormerPrefix {
     return stored === undefined ? undefined : new FormerPrefix(stored, note!)
   }
 
-  /** Whether it has this very version of an object. */
-  has(object: ListedObject): boolean {
-    return this.#offsetOf(object) !== undefined
-  }
-
   /** The bytes of an object from `from` to before `to`, verified. They end early, or at once, where they are not here. */
-  async *read(object: ListedObject, from: number = 0, to: number = object.bytes): AsyncGenerator<Uint8Array, void> {
-    const begin = this.#offsetOf(object)
+  async *read(object: ListedObject, from: number, to: number): AsyncGenerator<Uint8Array, void> {
+    const begin = this.#isLost ? undefined : this.#note.offsets.get(markOf(object).toString('latin1'))
     if (begin === undefined) return
     const end = begin + to
     for (let at = begin + from; at < end;) {
@@ -100,10 +87,6 @@ export class FormerPrefix {
       at += part.length
       yield part
     }
-  }
-
-  #offsetOf(object: ListedObject): number | undefined {
-    return this.#isLost ? undefined : this.#note.offsets.get(markOf(object).toString('latin1'))
   }
 
   async #load(offset: number): Promise<boolean> {
@@ -126,7 +109,7 @@ export async function objectsOfVersion(dataDirectory: string, version: string): 
 }
 
 /** Notes the content of a version, in place of the version before it. Rejects with errno errors. */
-export async function notePrefix(store: Store, { version, tree, files }: Version, contentId: string, former = ''): Promise<void> {
+export async function notePrefix(store: Store, { version, tree, files }: Listing, contentId: string, former = ''): Promise<void> {
   const body = Buffer.alloc(HEAD_BYTES + files.length * ENTRY_BYTES)
   body.write(contentId, 'hex')
   body.writeUIntBE(tree.length, HASH_BYTES, LENGTH_BYTES)

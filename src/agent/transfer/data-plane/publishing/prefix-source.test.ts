@@ -5,10 +5,11 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { fail } from '../../../base/errors.ts'
+import type { Listing } from '../../sources/kinds/listed-source.ts'
+import { prefixObjects } from '../../sources/s3/prefix-objects.ts'
 import { answer, serve, UnrulyServer, type Handler, type Served } from '../../sources/testing/unruly-server.ts'
 import type { Store } from '../../store/contract.ts'
 import { FormerPrefix, notePrefix } from './former-prefixes.ts'
-import type { ListedPrefix } from './object-urls.ts'
 import { readPrefix } from './prefix-source.ts'
 
 const MIB = 1024 * 1024
@@ -16,21 +17,23 @@ const VERSION = 'a'.repeat(64)
 const OBJECTS = { a: Buffer.from('first'), b: Buffer.alloc(9 * MIB, 'large.'), c: Buffer.alloc(0), d: Buffer.from('last') }
 const WHOLE = Buffer.concat([Buffer.from('tree'), ...Object.values(OBJECTS)])
 
-async function prefixFor(t: TestContext): Promise<{ server: UnrulyServer; listed: ListedPrefix }> {
+async function prefixFor(t: TestContext): Promise<{ server: UnrulyServer; listed: Listing }> {
   const server = await UnrulyServer.start()
   t.after(() => server.close())
   for (const [key, bytes] of Object.entries(OBJECTS)) server.on(`/${key}`, serve({ bytes, etag: `"${key}"`, writeBytes: MIB }))
   const files = Object.entries(OBJECTS).map(([key, { length }]) => ({ key, bytes: length, etag: key, modifiedAt: 0 }))
   const at = server.url('/').href
-  return { server, listed: { bucket: 'x', name: 'x', at, tree: Buffer.from('tree'), files, version: VERSION, query: {}, signatures: [] } }
+  return { server, listed: { location: 's3://x', name: 'x', at, tree: Buffer.from('tree'), files, version: VERSION } }
 }
 
-function read(listed: ListedPrefix, former?: FormerPrefix): Promise<Buffer> {
-  return buffer(readPrefix(listed, { http: {}, former, metered: (chunks) => chunks, signal: new AbortController().signal }))
+function read(listed: Listing, former?: FormerPrefix): Promise<Buffer> {
+  return buffer(
+    readPrefix(listed, { openObjects: prefixObjects, http: {}, former, metered: (chunks) => chunks, signal: new AbortController().signal }),
+  )
 }
 
 /** A store with the whole prefix, of which only the first bytes can be read. */
-async function storeFor(t: TestContext, listed: ListedPrefix, goodBytes: number): Promise<Store> {
+async function storeFor(t: TestContext, listed: Listing, goodBytes: number): Promise<Store> {
   const directory = await mkdtemp(join(tmpdir(), 'polycast-test-'))
   t.after(() => rm(directory, { recursive: true }))
   const readBytes = (offset: number, length: number): Promise<Uint8Array> =>

@@ -3,6 +3,7 @@ import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { FtpServer } from '../../sources/ftp/testing/ftp-server.ts'
+import type { Listing } from '../../sources/kinds/listed-source.ts'
 import { NO_PROXIES } from '../../sources/proxy.ts'
 import { downloadBed } from '../../sources/ranges/testing/download-bed.ts'
 import type { Signatures } from '../../sources/s3/signature.ts'
@@ -12,7 +13,6 @@ import { randomBytes } from '../../store/testing/store-fixture.ts'
 import type { UrlInput } from '../data-plane.ts'
 import { SourceMeter } from '../meters/source-meter.ts'
 import { RateLimit } from '../rates/rate-limit.ts'
-import type { ListedPrefix } from './object-urls.ts'
 import { UrlInputs } from './url-inputs.ts'
 
 const MIB = 1024 * 1024
@@ -142,7 +142,7 @@ test('FTP goes on at the first byte that is not held, if the version is the same
   assert.deepEqual(server.offsets, [5 * MIB - 1024, 0])
 })
 
-async function prefixOf(t: TestContext): Promise<{ server: UnrulyServer; url: string; prefix: ListedPrefix }> {
+async function prefixOf(t: TestContext): Promise<{ server: UnrulyServer; url: string; listing: Listing }> {
   const server = await serverOf(t, answer(404))
   const ends = [100, 200, 200, 6 * MIB, 9 * MIB, BYTES.length]
   const files = ends.slice(1).map((end, index) => {
@@ -151,26 +151,30 @@ async function prefixOf(t: TestContext): Promise<{ server: UnrulyServer; url: st
     server.on(`/${index}`, serve({ bytes: BYTES.subarray(ends[index], end), etag: `"e${index}"`, writeBytes: MIB }))
     return { key: String(index), bytes: end - ends[index]!, etag, modifiedAt: 0 }
   })
-  const listed = { bucket: 'b', name: 'b', at: server.url('/').href, tree: BYTES.subarray(0, 100), files, version: 'v' }
-  return { server, url: 's3://b/', prefix: { ...listed, query: {}, signatures: [] } }
+  const listing = { location: 's3://b', name: 'b', at: server.url('/').href, tree: BYTES.subarray(0, 100), files, version: 'v' }
+  return { server, url: 's3://b/', listing }
 }
 
 test('a prefix of large objects is read in ranges, and goes on from held bytes', async (t) => {
-  const { server, url, prefix } = await prefixOf(t)
-  assert.deepEqual(await read(t, { url, prefix }), ['ranges', BYTES.length - 100])
+  const { server, url, listing } = await prefixOf(t)
+  assert.deepEqual(await read(t, { url, listing }), ['ranges', BYTES.length - 100])
   // The object without an ETag is read whole, with the MiB of it that is held.
-  assert.deepEqual(await read(t, { url, prefix, parts: ['part'], partsVersion: 'v' }), ['ranges', BYTES.length - HELD_BYTES + MIB])
+  assert.deepEqual(await read(t, { url, listing, parts: ['part'], partsVersion: 'v' }), ['ranges', BYTES.length - HELD_BYTES + MIB])
   server.on('/4', serve({ bytes: BYTES.subarray(9 * MIB), etag: '"new"' }))
-  await assert.rejects(read(t, { url, prefix }), { code: 'source-changed', message: /s3:\/\/b\/4 .*in the listing/ })
+  await assert.rejects(read(t, { url, listing }), { code: 'source-changed', message: /s3:\/\/b\/4 .*in the listing/ })
 })
 
 test('ranges whose signatures are refused go on with new ones', async (t) => {
-  const { server, url, prefix } = await prefixOf(t)
-  const large = { ...prefix, files: [{ key: 'a', bytes: BYTES.length - 100, etag: '1', modifiedAt: 0 }], signatures: ['old'] }
+  const { server, url, listing } = await prefixOf(t)
+  const large = {
+    ...listing,
+    files: [{ key: 'a', bytes: BYTES.length - 100, etag: '1', modifiedAt: 0 }],
+    signed: { query: {}, signatures: ['old'] },
+  }
   server.on('/a?X-Amz-Signature=old', answer(403))
   server.on('/a?X-Amz-Signature=new', serve({ ...SERVED, bytes: BYTES.subarray(100) }))
-  assert.deepEqual(await read(t, { url, prefix: large, signerId: 1 }), ['ranges', BYTES.length - 100])
+  assert.deepEqual(await read(t, { url, listing: large, signerId: 1 }), ['ranges', BYTES.length - 100])
   assert.ok(server.requests.every(({ headers }) => headers.range !== undefined))
   server.on('/a?X-Amz-Signature=new', answer(403))
-  await assert.rejects(read(t, { url, prefix: large, signerId: 1 }), { code: 'object-refused' })
+  await assert.rejects(read(t, { url, listing: large, signerId: 1 }), { code: 'object-refused' })
 })

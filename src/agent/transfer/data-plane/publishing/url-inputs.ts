@@ -8,13 +8,15 @@ import type { LogFunction } from '../../../base/coded-log.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { createSource, registryHeadTimeoutMs, withDefaults, type HttpSourceOptions } from '../../sources/http-source.ts'
-import { DEFAULT_MEDIA_TYPE, isFtp, nameFromUrl } from '../../sources/location.ts'
+import { DEFAULT_MEDIA_TYPE, nameFromUrl } from '../../sources/location.ts'
+import type { Listing } from '../../sources/kinds/listed-source.ts'
 import { MIN_RANGED_BYTES, type DownloadPlan, type RemoteObject } from '../../sources/ranges/download-plan.ts'
 import { lastRequestAt } from '../../sources/ranges/expiry.ts'
 import type { RangeVersion } from '../../sources/ranges/range-version.ts'
 import { givesRanges, mayGiveWhole, rangeVersionOf, streamOfVersion } from '../../sources/ranges/ranged-url.ts'
 import { readUpTo } from '../../sources/read-up-to.ts'
 import { MAX_SHORT_BYTES, SharedConnections } from '../../sources/shared-connections.ts'
+import { kindOf } from '../../sources/kinds/source-kinds.ts'
 import type { Source, SourceStream, VersionedSource } from '../../sources/source.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
 import type { DataNodeOwner, WorkerOptions } from '../data-plane-protocol.ts'
@@ -24,7 +26,6 @@ import type { RateLimit } from '../rates/rate-limit.ts'
 import type { Session } from '../sessions/session.ts'
 import { continued, heldOrMissing, heldThenRest, type HeldPart } from './held-parts.ts'
 import type { IngestStream } from './ingest-stream.ts'
-import type { ListedPrefix } from './object-urls.ts'
 import type { OpenedInput } from './opened-input.ts'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 
@@ -112,9 +113,9 @@ class UrlOpening {
   }
 
   async open(shared: SharedConnections): Promise<OpenedInput | undefined> {
-    const { url, prefix, digest, bytes = Infinity } = this.#input
-    if (prefix !== undefined) return this.#openPrefix(prefix)
-    if (digest === undefined && isFtp(url)) return this.#openFtp()
+    const { url, listing, digest, bytes = Infinity } = this.#input
+    if (listing !== undefined) return this.#openPrefix(listing)
+    if (digest === undefined && !/^http/i.test(url)) return this.#openFtp()
     if (digest !== undefined && bytes <= MAX_SHORT_BYTES)
       return shared.use(this.#http, (http) => this.#readShort(this.#sourceOf(url, http)))
     const source = this.#sourceOf(url, this.#http)
@@ -175,10 +176,9 @@ class UrlOpening {
 
   /** An FTP server gives one stream. After an unfinished reading of the same version, that stream begins where the held bytes end. */
   async #openFtp(): Promise<OpenedInput | undefined> {
-    const { createFtpSource } = await import('../../sources/ftp/ftp-source.ts')
     const { url, partsVersion: validator } = this.#input
     const { held, signal, meter } = this.#order
-    const source = createFtpSource(new URL(url), this.#http)
+    const source = await kindOf(url).open!(url, this.#http)
     const { location } = source
     const parts = validator === held ? [] : await this.#heldParts()
     const info = parts[0]?.stored.info()
@@ -195,7 +195,7 @@ class UrlOpening {
   }
 
   /** Objects that have not changed since the version that is held come from the store. */
-  async #openPrefix(listed: ListedPrefix): Promise<OpenedInput> {
+  async #openPrefix(listed: Listing): Promise<OpenedInput> {
     const [{ digestsOf, lengthOf, planPrefix, readPrefix }, { familyOf, FormerPrefix, notePrefix }] = await Promise.all([
       import('./prefix-source.ts'),
       import('./former-prefixes.ts'),
@@ -204,12 +204,12 @@ class UrlOpening {
     const { held, signal } = this.#order
     const store = this.#host.store()
     const signAgain = signerId === undefined ? undefined : (keys: string[]) => this.#host.signAgain(signerId, keys)
-    const { hub, files, tree, name } = listed
-    const former = hub?.isFresh === false ? familyOf(store, listed.version) : FormerPrefix.open(store, held ?? '')
-    const reading = { http: this.#http, signAgain, former: await former }
+    const { hasDigests, hasFamily, files, tree, name } = listed
+    const former = hasFamily === true ? familyOf(store, listed.version) : FormerPrefix.open(store, held ?? '')
+    const reading = { openObjects: await kindOf(location).objects!(), http: this.#http, signAgain, former: await former }
     const parts = partsVersion === listed.version ? await this.#heldParts() : []
     const totalBytes = lengthOf(listed)
-    const hasLargeFile = hub !== undefined && files.some((file) => file.bytes >= MIN_RANGED_BYTES)
+    const hasLargeFile = hasDigests === true && files.some((file) => file.bytes >= MIN_RANGED_BYTES)
     const isLarge = this.#host.settings.maxConnections > 1 && (hasLargeFile || totalBytes >= MIN_RANGED_OBJECT_BYTES * files.length)
     const bytes =
       totalBytes >= MIN_RANGED_BYTES && (isLarge || parts.length > 0)
@@ -307,7 +307,16 @@ class UrlOpening {
 
   #downloadOfObject(location: string, version: RangeVersion, stream: RemoteObject['stream'], parts: readonly HeldPart[]): DownloadedBytes {
     const { url, headers = {} } = this.#input
-    const object = { url, headers, location, version, position: 0, bytes: version.totalBytes, lastRequestAt: this.#lastRequestAt(), stream }
+    const object = {
+      url: () => url,
+      headers,
+      location,
+      version,
+      position: 0,
+      bytes: version.totalBytes,
+      lastRequestAt: this.#lastRequestAt(),
+      stream,
+    }
     return this.#download(async function* () {
       for await (const step of heldOrMissing(parts, object.bytes)) yield step instanceof Uint8Array ? step : { ...step, object }
     })

@@ -1,20 +1,25 @@
 /**
- * Reads a file of a hub as one stream. The caller checks its digest. Each request begins at the hub, so a retry gets a new link to the CDN.
+ * Reads the files of a hub. The caller checks their digests, because the CDN has ETags of its own. Each request begins at the hub, so a
+ * retry gets a new link to the CDN.
  */
 import { fail, isPolycastError } from '../../../base/errors.ts'
 import { createHttpSource, type HttpSourceOptions } from '../http-source.ts'
+import type { OpenObjects } from '../kinds/listed-source.ts'
+import { encodePath } from '../s3/signature.ts'
 
-export interface HubFile {
-  readonly url: string
-  /** Its name in messages. */
-  readonly location: string
-  /** Its length in the listing. */
-  readonly bytes: number
+export const hubFiles: OpenObjects = (listing, http) => (index) => {
+  const { key, bytes } = listing.files[index]!
+  const file = { url: listing.at + encodePath(key), location: `${listing.location}/${key}`, bytes }
+  return {
+    url: () => file.url,
+    version: { totalBytes: bytes },
+    stream: (offset, signal) => Promise.resolve({ offset, chunks: readHubFile(file, offset, http, signal) }),
+  }
 }
 
 /** The bytes from `offset` on. Errors: hub-refused, source-…, cancelled. */
 export async function* readHubFile(
-  { url, location, bytes }: HubFile,
+  { url, location, bytes }: { url: string; location: string; bytes: number },
   offset: number,
   http: HttpSourceOptions,
   signal: AbortSignal,

@@ -6,7 +6,8 @@ export const MIN_RANGED_BYTES: number = 16 * 1024 * 1024
 
 /** A file on the web, an object of S3 or a blob. Its bytes are one stretch of the content. */
 export interface RemoteObject {
-  readonly url: string
+  /** Its present URL, whose signature may have been renewed. */
+  readonly url: () => string
   /** Gives the URL with a new signature, or undefined. A refused range is asked for once more with it. */
   readonly renewUrl?: () => Promise<string | undefined>
   readonly headers: Readonly<Record<string, string>>

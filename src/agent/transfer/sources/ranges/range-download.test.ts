@@ -45,7 +45,7 @@ async function fetchOf(t: TestContext, handler: Handler, scheme: 'http' | 'https
     const stream: RemoteObject['stream'] = (offset, signal) =>
       streamOfVersion(createHttpSource(url, http), { validator, offset, signal }, () => counts.otherVersions++)
     const place = { position: 0, bytes: BYTES.length, lastRequestAt: Infinity }
-    const object = { url: url.href, headers: {}, location: url.href, version, stream, ...place, ...other }
+    const object = { url: () => url.href, headers: {}, location: url.href, version, stream, ...place, ...other }
     const onReceived = (count: number): void => void (counts.receivedBytes += count)
     const options = { settings, retrying: withDefaults(http), maxConnections: 8, limit: NO_LIMIT, onReceived, ...more }
     await downloadInRanges(() => [{ object, position: 0, end: BYTES.length }], options, bed)

@@ -204,7 +204,7 @@ class RangeDownload {
     const unlisten = onAbort(this.#failed.signal, () => range.abort.abort())
     const read = (url: string): Promise<RangeResult> =>
       readers[range.lane]!.call('read', { ...request, url }, (written) => this.#progressed(range, written), range.abort.signal)
-    read(object.url)
+    read(object.url())
       .then(async (result) => {
         const url = result.kind === 'unusable' && result.bytes === 0 ? await object.renewUrl?.() : undefined
         return url === undefined ? result : read(url)

@@ -1,0 +1,52 @@
+/** Lists the sources that have many objects, by the lister of their kind. It remembers what each listing has left out. */
+import { Queues } from '../../base/queues.ts'
+import { remember } from '../../base/remember.ts'
+import type { UrlInput } from '../../transfer/data-plane/data-plane.ts'
+import type { Lister, ListerHost } from '../../transfer/sources/kinds/listed-source.ts'
+import { kindOf, type SourceKind } from '../../transfer/sources/kinds/source-kinds.ts'
+import type { LeftOut } from './known-contents.ts'
+import { unsignedUrl } from './source-key.ts'
+
+/** Sources whose left-out objects are remembered. */
+const MAX_LEFT_OUT = 256
+
+export class Listings {
+  readonly #host: ListerHost
+  readonly #listers = new Map<SourceKind, Promise<Lister> | undefined>()
+  /** Listings of one source take turns, since each is kept in memory. */
+  readonly #turns = new Queues()
+  readonly #leftOut = new Map<string, LeftOut>()
+
+  constructor(host: ListerHost) {
+    this.#host = host
+  }
+
+  /** Undefined if the URL's kind has single files. */
+  listerOf(url: string): Promise<Lister> | undefined {
+    const kind = kindOf(url)
+    if (!this.#listers.has(kind)) this.#listers.set(kind, kind.lister?.(this.#host))
+    return this.#listers.get(kind)
+  }
+
+  /** The data plane's input for any URL. Undefined if a listing shows that the source still has the version `held`. */
+  async inputOf(url: string, headers: Record<string, string>, held: string | undefined, isFresh: boolean): Promise<UrlInput | undefined> {
+    const lister = await this.listerOf(url)
+    if (lister === undefined) return Object.keys(headers).length > 0 ? { url, headers } : { url }
+    const key = unsignedUrl(url)
+    const { input, warnings, rules } = await this.#turns.run(key, () => lister.list({ url, headers }, held, isFresh))
+    if (warnings.length + rules.length === 0) this.#leftOut.delete(key)
+    else remember(this.#leftOut, key, { warnings, rules }, MAX_LEFT_OUT)
+    return input
+  }
+
+  /** The objects that the last listing of a URL left out, and why. */
+  leftOutOf(url: string): LeftOut {
+    return kindOf(url).lister === undefined ? {} : (this.#leftOut.get(unsignedUrl(url)) ?? { warnings: [], rules: [] })
+  }
+
+  /** See `Lister`. */
+  async needsRules(url: string): Promise<boolean | undefined> {
+    const lister = await this.listerOf(url)
+    return lister?.needsRules !== undefined && this.#turns.run(unsignedUrl(url), () => lister.needsRules!(url))
+  }
+}
