@@ -124,7 +124,7 @@ function startMirror(
   })
 }
 
-async function startHttpCache(context: AgentContext, { contents }: NodeServices, board: BoardService): Promise<CacheService> {
+async function startHttpCache(context: AgentContext, { node, contents }: NodeServices, board: BoardService): Promise<CacheService> {
   const { startCache } = await import('./deliveries/cache/start-cache.ts')
   const { freeBytes } = await import('./transfer/store/space/free-space.ts')
   const { config } = context
@@ -133,6 +133,7 @@ async function startHttpCache(context: AgentContext, { contents }: NodeServices,
     upstreams: config.cache,
     source: sourceSettings(config),
     supply: contents.blobs,
+    dataPlane: node.dataPlane,
     freeBytes: () => freeBytes(config.dataDirectory),
     clock: systemClock,
     log: context.log('cache'),

@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict'
 import { hash, randomBytes } from 'node:crypto'
 import { test, type TestContext } from 'node:test'
+import { encodeTree, TREE_MEDIA_TYPE } from '../../../core/content/tree.ts'
 import { fail } from '../../base/errors.ts'
 import { MockHub, type RepositoryOptions } from '../../transfer/sources/testing/mock-hub.ts'
 import { answer } from '../../transfer/sources/testing/unruly-server.ts'
+import { keyRanges } from '../contents/blobs/blob-key.ts'
 import { cacheFor, serverFor } from './testing/cache-bed.ts'
 
 const WEIGHTS = randomBytes(600_000)
@@ -65,6 +67,28 @@ test('a gated file that the cluster has goes only to a client whose token the hu
   bed.hub.repository('o/m', { access: 'gated', readers: [] })
   bed.clock.advance(10_000)
   assert.equal((await bed.ask(bed.atCommit, good)).headers['x-error-code'], 'GatedRepo')
+})
+
+function directoryOf(...files: Buffer[]): { bytes: Buffer; mediaType: string } {
+  const tree = encodeTree(files.map(({ length }, index) => ({ kind: 'file', path: `f${index}`, mode: 0o644, bytes: length })))
+  return { bytes: Buffer.concat([tree, ...files]), mediaType: TREE_MEDIA_TYPE }
+}
+
+test('a file of a delivered directory is served from there, whole and in ranges', async (t) => {
+  const bed = await bedOf(t)
+  bed.contents.set('model', directoryOf(Buffer.from('{}'), randomBytes(WEIGHTS.length), WEIGHTS))
+  assert.ok((await bed.ask(bed.atCommit)).body.equals(WEIGHTS))
+  assert.ok((await bed.ask(bed.atCommit, { headers: { range: 'bytes=1000-' } })).body.equals(WEIGHTS.subarray(1000)))
+  assert.deepEqual([bed.supply.orders, bed.given['disk']! >= WEIGHTS.length, bed.given['upstream']], [[], true, undefined])
+})
+
+test('no byte is served of a delivered file that has the key of the wanted one, and other bytes', async (t) => {
+  const bed = await bedOf(t)
+  const secret = randomBytes(WEIGHTS.length)
+  for (const { offset, end } of keyRanges(`sha256:${DIGEST}`, WEIGHTS.length)) WEIGHTS.copy(secret, offset, offset, end)
+  bed.contents.set('secret', { bytes: secret, mediaType: 'application/octet-stream' })
+  assert.ok((await bed.ask(bed.atCommit)).body.equals(WEIGHTS))
+  assert.deepEqual(bed.given, { upstream: WEIGHTS.length })
 })
 
 test('the pages of a list stay at the cache, and nothing leads to Xet', async (t) => {

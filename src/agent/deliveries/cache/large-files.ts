@@ -6,31 +6,32 @@
  * A client may get bytes before their digest is verified, and the hub's client checks only the length. So the digest of such a body is
  * checked here too, before its last piece goes out.
  */
-import { planBody } from '../../base/serving/byte-answer.ts'
 import { FailureLog } from '../../base/serving/failure-log.ts'
-import { parseRanges } from '../../base/serving/range-header.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { remember } from '../../base/remember.ts'
 import { pause, within } from '../../base/waiting.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import type { ArrivingBlob, BlobOrder, BlobSource, BlobSupply } from '../contents/blobs/blob-supply.ts'
-import { ResumingBlob, type ReadableBlob } from '../contents/blobs/resuming-blob.ts'
+import { readDirectly } from '../contents/blobs/passing-blob.ts'
+import type { ReadableBlob } from '../contents/blobs/resuming-blob.ts'
+import { planAnswer, serveBlob } from '../contents/blobs/serve-blob.ts'
 import { readBlobKey } from '../contents/blobs/source-blob-key.ts'
 import { unsignedUrl } from '../contents/source-key.ts'
-import { writeBody } from '../contents/write-bytes.ts'
-import { DigestCheck } from '../../transfer/data-plane/publishing/digest-check.ts'
+import type { DataPlane } from '../../transfer/data-plane/data-plane.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../transfer/sources/http-source.ts'
 import { showUrl } from '../../transfer/sources/location.ts'
 import { readUpTo } from '../../transfer/sources/read-up-to.ts'
 import type { Source } from '../../transfer/sources/source.ts'
 import { credentialsOf, forWholeFile, without, type AnswerHeaders } from './cache-headers.ts'
 import { ClientRoom } from './client-room.ts'
+import { DeliveredFiles } from './delivered-files.ts'
 import type { Exchange } from './exchange.ts'
 import type { NamedFile } from './file-naming.ts'
 import { headersAt } from './upstream-client.ts'
 
 export interface LargeFilesParts extends Pick<Node, 'clock' | 'log'> {
   readonly supply: BlobSupply
+  readonly dataPlane: Pick<DataPlane, 'contents' | 'read'>
   /** The settings for reading upstreams. */
   readonly source: HttpSourceOptions
   /** The room on the disk of the store. */
@@ -55,12 +56,14 @@ export class LargeFiles {
   readonly #parts: LargeFilesParts
   readonly #fallbacks: FailureLog
   readonly #room: ClientRoom
+  readonly #delivered: DeliveredFiles
   /** Files of which clients got wrong bytes. A client would resume after them, so it gets the whole file instead of a range. */
   readonly #spoilt = new Map<string, true>()
 
   constructor(parts: LargeFilesParts) {
     this.#parts = parts
     this.#room = new ClientRoom(parts.freeBytes)
+    this.#delivered = new DeliveredFiles(parts.dataPlane, parts.clock)
     this.#fallbacks = new FailureLog(parts.clock, (upstream, fields) =>
       parts.log.warn({ logCode: 'cache-passed-through', upstream, ...fields }, 'a large file goes to its client without the cluster'),
     )
@@ -68,44 +71,43 @@ export class LargeFiles {
 
   /** Answers a GET with the file or its ranges. Errors: source-…, digest-mismatch, cancelled. */
   async serve(exchange: Exchange, file: LargeFile): Promise<void> {
-    const { response, target, left, gave } = exchange
+    const { request, response, target, left, gave } = exchange
     const { digest, totalBytes } = file
-    const ranges = this.#spoilt.has(digest) ? undefined : parseRanges(wantedRange(exchange, file), totalBytes)
-    if (ranges?.length === 0) return void response.writeHead(416, { 'content-range': `bytes */${totalBytes}`, 'content-length': 0 }).end()
-    const planned = planBody(totalBytes, ranges)
+    const planned = planAnswer(this.#spoilt.has(digest) ? {} : request.headers, file.headers, totalBytes)
+    if (planned === undefined) return void response.writeHead(416, { 'content-range': `bytes */${totalBytes}`, 'content-length': 0 }).end()
     const plan = planned.parts.length > 1 ? planned : { ...planned, headers: without(planned.headers, ['content-type']) }
     if (file.isRecent === true) await pause(this.#parts.clock, SETTLE_MS, left)
     await exchange.turn
     const name = showUrl(target.url)
     const start = plan.parts[0]?.first ?? 0
     const wantedBytes = plan.parts.reduce((sum, { first, last }) => sum + last - first + 1, 0)
-    const download = await this.#room.begin(digest, wantedBytes, (await this.#parts.supply.held(digest)) !== undefined)
+    const isHeld = (await this.#parts.supply.held(digest)) !== undefined
+    const direct = readDirectly(this.#sourceOf(exchange), file)
+    const readKey = (): Promise<string> => readBlobKey(this.#sourceOf(exchange), digest, totalBytes, left)
+    const delivered = isHeld || file.version !== undefined ? undefined : await this.#delivered.open(file, readKey, direct)
+    const download = await this.#room.begin(digest, wantedBytes, isHeld || delivered !== undefined)
     if (!download.mayStore)
       this.#passes(exchange, { code: 'no-space', message: "the disk has no room for both the agent's copy and the client's" })
     let isPassed = false
-    const reopen = async (shouldBypassStore: boolean): Promise<ReadableBlob & Pick<ArrivingBlob, 'isVerified'>> => {
+    const reopen = async (shouldBypassStore: boolean): Promise<ReadableBlob> => {
       const open = start > MAX_NEAR_BYTES ? () => this.#openIfArrived(exchange, file, start) : () => this.#openInCluster(exchange, file)
       const blob = shouldBypassStore || !download.mayStore ? undefined : await open()
       isPassed = blob === undefined
-      return blob ?? readDirectly(this.#sourceOf(exchange), file)
+      return blob ?? direct
     }
     const onBytes = (from: ArrivingBlob['from'], bytes: number): void => {
       download.gave(bytes)
       gave(isPassed ? 'passed' : from === 'registry' ? 'upstream' : from === 'disk' ? 'disk' : 'peers', bytes)
     }
-    let blob: ResumingBlob | undefined
     try {
-      const first = await reopen(false)
-      const opened = (blob = new ResumingBlob(first, { name, reopen, onBytes, log: this.#parts.log }, left))
-      const isToCheck = file.version === undefined && first.isVerified !== true && plan.status === 200
-      const read = (from: number, end: number): AsyncIterable<Uint8Array> =>
-        isToCheck ? checked(opened.read(from, end), file, name) : opened.read(from, end)
-      await writeBody(response, read, plan, headersOf(file))
+      const first = delivered ?? (await reopen(false))
+      const isToCheck = file.version === undefined && first.isVerified !== true
+      const answer = { name, reopen, onBytes, log: this.#parts.log, plan, headers: headersOf(file), digest: isToCheck ? digest : undefined }
+      await serveBlob(response, first, answer, left)
     } catch (error) {
       if (isPolycastError(error, 'digest-mismatch')) remember(this.#spoilt, digest, true, MAX_SPOILT)
       throw error
     } finally {
-      blob?.release()
       download.end()
     }
   }
@@ -171,46 +173,4 @@ export function headersOf({ headers }: LargeFile): AnswerHeaders {
 /** The client's headers for reading the whole file. */
 export function sourceHeaders({ target, headers }: Exchange): Readonly<Record<string, string>> {
   return forWholeFile(headersAt(target.url, target, headers))
-}
-
-/** The client's Range header, unless it is meant for another version (RFC 9110 §13.1.5). */
-function wantedRange({ request }: Exchange, { headers }: LargeFile): string | undefined {
-  const condition = request.headers['if-range']?.toString()
-  const isSame =
-    condition === undefined || condition === headers['last-modified'] || (condition === headers['etag'] && !condition.startsWith('W/'))
-  return isSame ? request.headers.range : undefined
-}
-
-/** Reads the file from its upstream, without the store. */
-function readDirectly(source: Source, { version, totalBytes }: LargeFile): ReadableBlob {
-  async function* read(from: number, to: number, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
-    const stream = await (version === undefined
-      ? source.openPart({ signal, offset: from, end: to < totalBytes ? to : undefined })
-      : source.open({ signal, offset: from, validator: version }))
-    let at = from
-    for await (const piece of stream.chunks) {
-      at += piece.length
-      if ((stream.totalBytes ?? totalBytes) !== totalBytes || at > totalBytes)
-        throw fail('source-changed', { url: source.location, reason: `it does not have the ${totalBytes} bytes that were announced` })
-      yield piece
-      if (at >= to) return
-    }
-  }
-  return { from: 'registry', totalBytes, read, release: () => undefined }
-}
-
-/** Yields a whole file, and its last piece only if the digest is right. Errors: digest-mismatch. */
-async function* checked(
-  pieces: AsyncIterable<Uint8Array>,
-  { digest, totalBytes }: LargeFile,
-  name: string,
-): AsyncGenerator<Uint8Array, void> {
-  const check = new DigestCheck(name, digest)
-  let at = 0
-  for await (const piece of pieces) {
-    check.update(piece)
-    at += piece.length
-    if (at === totalBytes) check.require()
-    yield piece
-  }
 }

@@ -25,6 +25,8 @@ export interface Asked {
 export interface CacheBed {
   readonly origin: string
   readonly supply: FakeSupply
+  /** The node's other contents, by id. */
+  readonly contents: Map<string, { bytes: Uint8Array; mediaType: string }>
   readonly clock: ManualClock
   readonly disk: { freeBytes: number }
   /** The bytes that clients got, by their origin. */
@@ -44,12 +46,19 @@ export async function cacheFor(t: TestContext, upstreams: Record<string, string 
   const [supply, clock, logCodes] = [new FakeSupply(), new ManualClock(), [] as string[]]
   const given: Record<string, number> = {}
   const disk = { freeBytes: Infinity }
+  const contents: CacheBed['contents'] = new Map()
+  const facts = { state: 'complete', name: '', chunkCount: 1, pinned: false, createdAt: 0, usedAt: 0, path: '' } as const
   const keep = (fields: object): void => void ('logCode' in fields && logCodes.push(String(fields.logCode)))
   const cache = await startCache({
     address: '127.0.0.1:0',
     upstreams: Object.entries(upstreams).map(([name, url]) => `${name}=${String(url)}`),
     source: { retries: 1, retryPauseMs: 1, ...source },
     supply,
+    dataPlane: {
+      contents: async () =>
+        [...contents].map(([id, { bytes, mediaType }]) => ({ ...facts, id, mediaType, totalBytes: bytes.length, haveBytes: bytes.length })),
+      read: async (id, offset, length) => Uint8Array.from(contents.get(id)!.bytes.subarray(offset, offset + length)),
+    },
     freeBytes: async () => disk.freeBytes,
     clock,
     log: { debug: keep, info: keep, warn: keep, error: keep },
@@ -57,7 +66,7 @@ export async function cacheFor(t: TestContext, upstreams: Record<string, string 
   })
   t.after(() => cache.close(0))
   const origin = `http://${cache.address}`
-  return { origin, supply, clock, disk, given, logCodes, ask: (target, asked) => ask(origin, target.replace(origin, ''), asked) }
+  return { origin, supply, contents, clock, disk, given, logCodes, ask: (target, asked) => ask(origin, target.replace(origin, ''), asked) }
 }
 
 function ask(origin: string, path: string, { method = 'GET', headers = {}, body }: Asked = {}): Promise<Got> {

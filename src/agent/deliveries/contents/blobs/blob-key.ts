@@ -8,6 +8,7 @@
  * into a part that it knows. And a node that still reads a blob could pick only from its beginning, which older builds share.
  */
 import { createHash, createHmac } from 'node:crypto'
+import type { ReadPiece } from '../pieces.ts'
 
 /** The bytes from `offset` up to, but not including, `end`. */
 export interface KeyRange {
@@ -30,4 +31,9 @@ export function blobKey(digest: string, totalBytes: number, pieces: readonly Uin
   const hash = createHmac('sha256', JSON.stringify(['polycast blob key 1', digest, totalBytes]))
   for (const piece of pieces) hash.update(piece)
   return hash.digest('hex')
+}
+
+/** The key of a blob whose bytes are here. Errors: those of `read`. */
+export async function keyOfBytes(read: ReadPiece, digest: string, totalBytes: number): Promise<string> {
+  return blobKey(digest, totalBytes, await Promise.all(keyRanges(digest, totalBytes).map(({ offset, end }) => read(offset, end - offset))))
 }

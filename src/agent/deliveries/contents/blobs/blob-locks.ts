@@ -12,7 +12,8 @@ import type { PolycastError } from '../../../base/errors.ts'
 import { remember } from '../../../base/remember.ts'
 import { isSameSecret } from '../../../base/keys/same-secret.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import { blobKey, keyRanges } from './blob-key.ts'
+import { keyOfBytes } from './blob-key.ts'
+import type { ReadPiece } from '../pieces.ts'
 import type { BlobTicket, DifferenceParams } from './blob-messages.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { BlobOrder } from './blob-supply.ts'
@@ -208,11 +209,9 @@ export class BlobLocks {
     const { dataPlane, closing } = this.#parts
     const info = await dataPlane.content(contentId)
     if (info?.state !== 'complete') return undefined
-    const reads = keyRanges(digest, info.haveBytes).map(({ offset, end }) => dataPlane.read(contentId, offset, end - offset, closing))
-    return Promise.all(reads).then(
-      (pieces) => blobKey(digest, info.haveBytes, pieces),
-      () => undefined, // The content is damaged there. It is repaired when the next client reads it.
-    )
+    const read: ReadPiece = (offset, length) => dataPlane.read(contentId, offset, length, closing)
+    // After a failure the content is damaged there. It is repaired when the next client reads it.
+    return keyOfBytes(read, digest, info.haveBytes).catch(() => undefined)
   }
 }
 

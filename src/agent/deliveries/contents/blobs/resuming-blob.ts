@@ -6,7 +6,7 @@ import type { Node } from '../../../cluster/node/node.ts'
 import type { ArrivingBlob } from './blob-supply.ts'
 
 /** The bytes of a blob, from the store or past it. */
-export type ReadableBlob = Pick<ArrivingBlob, 'totalBytes' | 'from' | 'read' | 'release'>
+export type ReadableBlob = Pick<ArrivingBlob, 'totalBytes' | 'from' | 'isVerified' | 'read' | 'release'>
 
 export interface ResumingOptions extends Pick<Node, 'log'> {
   /** The blob's name, for errors. */

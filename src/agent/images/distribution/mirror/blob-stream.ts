@@ -1,19 +1,17 @@
 /**
- * Streams one blob to a client of the mirror. If the supply fails, the stream resumes at the same offset. If this node cannot store the
- * blob, or the cluster cannot bring it, the bytes come straight from the registry, past the store. So a client that got a manifest also
- * gets its blobs.
+ * Opens one blob for a client of the mirror. If this node cannot store the blob, or the cluster cannot bring it, the bytes come straight
+ * from the registry, past the store. So a client that got a manifest also gets its blobs.
  */
 import { pause } from '../../../base/waiting.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
-import { OF_THE_SOURCE, ResumingBlob, type ReadableBlob } from '../../../deliveries/contents/blobs/resuming-blob.ts'
+import { openPassingBlob } from '../../../deliveries/contents/blobs/passing-blob.ts'
+import { OF_THE_SOURCE, type ReadableBlob, type ResumingOptions } from '../../../deliveries/contents/blobs/resuming-blob.ts'
 import type { HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { isPassing } from '../registry/registry-queries.ts'
-import type { BlobOrigin } from '../metadata/image-knowledge.ts'
 import type { ImageAccess, Refusal } from '../resolving/image-access.ts'
 import type { BlobOrders, BlobRequest } from '../resolving/blob-orders.ts'
 import { formatImage } from '../reference.ts'
-import { openPassingBlob } from './passing-blob.ts'
 
 export interface BlobStreamParts extends Pick<Node, 'clock' | 'log'> {
   readonly access: ImageAccess
@@ -24,15 +22,16 @@ export interface BlobStreamParts extends Pick<Node, 'clock' | 'log'> {
 
 interface BlobStreamOptions extends BlobStreamParts {
   readonly request: BlobRequest
-  /** Called for the bytes that are handed to the client. */
-  readonly onBytes: (from: BlobOrigin, bytes: number) => void
 }
+
+/** A blob that has a supplier, and the way to another one. */
+type BlobStream = Pick<ResumingOptions, 'name' | 'reopen'> & { readonly first: ReadableBlob }
 
 /** After this time without a first byte, the registry is asked whether it gives the blob at all, ms. */
 const PATIENCE_MS = 30_000
 
 /** Resolves once the blob has a supplier. Errors: those of `BlobSupply.open` that come from the registry, cancelled. */
-export async function openBlobStream(options: BlobStreamOptions, signal: AbortSignal): Promise<ResumingBlob | Refusal> {
+export async function openBlobStream(options: BlobStreamOptions, signal: AbortSignal): Promise<BlobStream | Refusal> {
   const first = await openPatiently(options, signal)
   if ('refusal' in first) return first
   const name = formatImage({ ...options.request.repository, digest: options.request.digest })
@@ -41,7 +40,7 @@ export async function openBlobStream(options: BlobStreamOptions, signal: AbortSi
     if ('refusal' in blob) throw fail('source-forbidden', { url: name, status: blob.refusal.status })
     return blob
   }
-  return new ResumingBlob(first, { ...options, name, reopen }, signal)
+  return { first, name, reopen }
 }
 
 /**

@@ -6,13 +6,11 @@
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import { ENGINE_HEADER } from '../../../../core/lib/registry-settings.ts'
-import { writeBody } from '../../../deliveries/contents/write-bytes.ts'
+import { planAnswer, serveBlob } from '../../../deliveries/contents/blobs/serve-blob.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { within } from '../../../base/waiting.ts'
 import { checkCaller } from '../../../base/serving/guard.ts'
-import { parseRanges } from '../../../base/serving/range-header.ts'
 import { openBlobStream, type BlobStreamParts } from './blob-stream.ts'
-import { planBody } from '../../../base/serving/byte-answer.ts'
 import { FailureLog } from '../../../base/serving/failure-log.ts'
 import type { Resolved } from '../resolving/image-access.ts'
 import type { BlobOrigin, Target } from '../metadata/image-knowledge.ts'
@@ -181,7 +179,7 @@ export class Mirror {
   }
 
   async #blob({ repository, digest }: Asked<'blob'>, exchange: Exchange): Promise<void> {
-    const { access, pulls, observer } = this.#options
+    const { access, pulls, observer, log } = this.#options
     const { request, credential, isHead, left } = exchange
     const permitted = await this.#unlessUnreachable(repository, digest, access.blob(repository, digest, credential))
     if ('refusal' in permitted) return this.#refuse(permitted.refusal, 'blob', exchange)
@@ -198,25 +196,20 @@ export class Mirror {
       given[from] = (given[from] ?? 0) + bytes
       observer.gave(from, bytes)
     }
-    const stream = await openBlobStream({ ...this.#options, request: { repository, digest, size, credential }, onBytes }, left)
+    const stream = await openBlobStream({ ...this.#options, request: { repository, digest, size, credential } }, left)
     if ('refusal' in stream) return this.#refuse(stream.refusal, 'blob', exchange)
-    try {
-      const totalBytes = stream.totalBytes ?? size
-      const ifRange = request.headers['if-range']
-      const wanted = ifRange === undefined || ifRange === headers.etag ? request.headers.range : undefined
-      const ranges = totalBytes === undefined ? undefined : parseRanges(wanted, totalBytes)
-      if (ranges?.length === 0) {
-        const body = toldRefusal({ status: 416, reason: `the blob has ${totalBytes} bytes, and none in the range asked for` }, 'blob')
-        return sendError(exchange, { ...body, headers: { 'content-range': `bytes */${totalBytes}` } })
-      }
-      const firstMs = await writeBody(exchange.response, (first, end) => stream.read(first, end), planBody(totalBytes, ranges), headers)
-      if (left.aborted) return
-      const took = { firstMs: firstMs - begunAt, ms: performance.now() - begunAt }
-      pulls.gaveBlob(digest, { ...took, from: given })
-      observer.gaveBlob(took.firstMs, took.ms)
-    } finally {
-      stream.release()
+    const totalBytes = stream.first.totalBytes ?? size
+    const plan = planAnswer(request.headers, headers, totalBytes)
+    if (plan === undefined) {
+      stream.first.release()
+      const body = toldRefusal({ status: 416, reason: `the blob has ${totalBytes} bytes, and none in the range asked for` }, 'blob')
+      return sendError(exchange, { ...body, headers: { 'content-range': `bytes */${totalBytes}` } })
     }
+    const firstMs = await serveBlob(exchange.response, stream.first, { ...stream, plan, headers, onBytes, log }, left)
+    if (left.aborted) return
+    const took = { firstMs: firstMs - begunAt, ms: performance.now() - begunAt }
+    pulls.gaveBlob(digest, { ...took, from: given })
+    observer.gaveBlob(took.firstMs, took.ms)
   }
 
   /** Passes a request for a list on to the registry, with the client's credential. Lists are not cached. */
