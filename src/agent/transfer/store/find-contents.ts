@@ -10,7 +10,8 @@ import { closeFile, openFile, randomName } from './disk/files.ts'
 import { CONTENT_NAME, TRASH_NAME } from './space/garbage.ts'
 import type { FileStamp, JournalState } from './journal.ts'
 import type { ContentHost } from './content-host.ts'
-import { Content, readStamp } from './stored-content.ts'
+import { readStamp } from './content-sync.ts'
+import { Content } from './stored-content.ts'
 
 /** The result of the scan. */
 export interface FoundContents {

@@ -1,25 +1,19 @@
 /**
- * One content on this disk: its manifest, its bytes, and the set of its present chunks. The table of contents and the journal belong to the
- * store, which a content calls through `ContentHost`.
+ * One content on this disk: its manifest, its written chunks and its holders. The table of contents and the journal belong to the store,
+ * which a content calls through `ContentHost`. Reading, output and durability are parts of their own.
  *
  * An unused complete content keeps only a few fields in memory, and reads its manifest again on demand. A partial content that was found at
- * the start is read on demand, or by the store in the background. Unless the store was closed cleanly, each chunk that its side file claims
- * is verified before it enters `have`.
+ * the start is read on demand, or by the store in the background.
  */
 import * as fs from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
-import { LIVE_MEDIA_TYPE } from '../../../core/content/limits.ts'
+import { join } from 'node:path'
 import type { Manifest } from '../../../core/content/manifest.ts'
 import { assert } from '../../../core/lib/assert.ts'
 import type { Bitfield } from '../../../core/lib/bitfield.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
-import { syncDirectory } from '../../../outputs/disk/directory.ts'
-import type { EarlyStage } from '../../../outputs/early-stage.ts'
-import { remember } from '../../base/remember.ts'
 import type { ContentInfo } from './content-info.ts'
-import { fail, type PolycastError, isPolycastError } from '../../base/errors.ts'
+import { fail, type PolycastError } from '../../base/errors.ts'
 import { fromErrno, rethrow, unlessNoSpace } from '../../base/errno.ts'
-import { onAbort } from '../../base/waiting.ts'
 import { ContentFiles } from './content-files.ts'
 import type { ContentHost } from './content-host.ts'
 import { ContentPages } from './content-pages.ts'
@@ -27,11 +21,9 @@ import type { ContentFollower, NewContent, StoredContent } from './contract.ts'
 import type { Place } from './chunk-index.ts'
 import { DataFile } from './disk/data-file.ts'
 import { closeFile, hasOtherNames, openFile, shortenFile } from './disk/files.ts'
-import { BLOCK_BYTES, blocksOf, diskBytes, removeUnfinished } from './space/garbage.ts'
+import { BLOCK_BYTES, blocksOf, diskBytes } from './space/garbage.ts'
 import type { ImageUse } from './space/eviction-order.ts'
 import type { ContentRecord, FileStamp } from './journal.ts'
-import { ArrivingContent } from './placed/arriving-content.ts'
-import { Handover } from './placed/handover.ts'
 import { Loans, type Lender } from './placed/loans.ts'
 import { hasStage } from './placed/staged-files.ts'
 import { withoutZeros, type Stretch } from '../../../outputs/disk/holes.ts'
@@ -40,21 +32,20 @@ import type { OutputOptions, Written } from './store-output.ts'
 import type { ByteLocation, SharedWriting } from './disk/file-ranges.ts'
 import { placedRanges, type Placement } from './placed/placement.ts'
 import type { PresentChunks } from './placed/present-chunks.ts'
-import { checkChunks, chunksOf, readVerified } from './verification.ts'
+import { checkChunks, chunksOf } from './verification.ts'
 import { ContentLocation } from './content-location.ts'
 import { WriteQueue } from './disk/write-queue.ts'
-import type { ContentState } from './content-state.ts'
+import type { ContentCore } from './content-core.ts'
+import { ContentOutput } from './content-output.ts'
+import { ContentReader } from './content-reader.ts'
+import { ContentSync, readStamp } from './content-sync.ts'
 
 /** Bytes that a manifest takes on the disk: a fixed part, and a part per chunk. */
 const MANIFEST_BYTES = 512
 const CHUNK_RECORD_BYTES = 36
-/** How many recent reads are cached: those of one chunk, and those across its ends. */
-const MAX_NEAR = 4
-/** A shorter directory has arrived before an early stage could begin. */
-const MIN_EARLY_BYTES = 1024 * 1024
 
 /** A content in the store's table. */
-export class Content implements StoredContent, ContentState {
+export class Content implements StoredContent, ContentCore {
   readonly id: string
   readonly directory: string
   readonly path: string
@@ -74,7 +65,7 @@ export class Content implements StoredContent, ContentState {
   /** Bytes that the store's quota counts for it. */
   reservedBytes = 0
   /** Bytes of disk that it takes in the store, measured when it became complete. */
-  #takenBytes: number | undefined
+  takenBytes: number | undefined
   #placedAt: string | undefined
   #stamp: FileStamp | undefined
   /** Bytes of disk that it takes at most, according to its sender. Less than its length if it has holes. */
@@ -89,28 +80,19 @@ export class Content implements StoredContent, ContentState {
   readonly pages: ContentPages = new ContentPages(this)
   readonly #host: ContentHost<Content>
   readonly #writes: WriteQueue
+  readonly #reader: ContentReader = new ContentReader(this)
+  readonly #sync: ContentSync<Content>
+  readonly #output: ContentOutput<Content>
   readonly #holders: Set<{ readonly user: string; readonly follower: ContentFollower | undefined }> = new Set()
   /** Undefined while the content is unloaded. */
   #files: ContentFiles | undefined
-  /** The data file's stamp when the store was closed cleanly. */
-  #cleanStamp: FileStamp | undefined
-  /** The result of the recovery is only in memory, so the next start must verify the chunks again. */
-  #isRecoveryUnsaved = false
-  #recovering: Promise<void> | undefined
   /** Placements that it has left. Their open files may still be read until the last holder is gone. */
   readonly #left: Placement[] = []
-  #isHandingOver = false
-  #early: { readonly source: ArrivingContent; readonly stage: EarlyStage } | undefined
   /** Whether unwritten ranges of the data file are sure to be holes. True if this process made the file and found no bad chunk in it. */
   #hasHoles = false
-  #finishing: Promise<void> | undefined
   /** Whether the data file is a hard link to a file of the machine. Then reads are verified, and a copy replaces it before any write. */
-  #isShared = false
+  isShared = false
   #parting: Promise<void> | undefined
-  /**
-   * Cache of the last reads from files of the machine. One chunk of a directory may span hundreds of files, and each read opens them all.
-   */
-  readonly #near: Map<string, Promise<Uint8Array>> = new Map()
 
   private constructor(directory: string, id: string, label: ContentLabel, host: ContentHost<Content>) {
     this.id = id
@@ -121,6 +103,8 @@ export class Content implements StoredContent, ContentState {
     this.createdAt = label.createdAt
     this.usedAt = label.createdAt
     this.#host = host
+    this.#sync = new ContentSync<Content>(this, host)
+    this.#output = new ContentOutput<Content>(this, host, this.#sync)
     this.location = new ContentLocation(this, { runBatch: host.runBatch, looksAhead: host.looksAhead, reserve: () => host.reserve(this) })
     this.#writes = new WriteQueue(
       (buffers, position) => this.data.write(buffers, position),
@@ -141,8 +125,8 @@ export class Content implements StoredContent, ContentState {
       content.#files.placements = [source.placement]
       content.placedAt = source.path
     }
-    content.#recovering = Promise.resolve()
-    content.#takeFields(manifest)
+    content.#sync.noteNew()
+    content.takeFields(manifest)
     return content
   }
 
@@ -158,8 +142,8 @@ export class Content implements StoredContent, ContentState {
     content.image = record.image
     content.placedAt = record.placedAt
     content.stamp = record.complete
-    content.#takenBytes = record.takenBytes
-    content.#cleanStamp = cleanStamp === undefined || hasStage(content) ? undefined : cleanStamp
+    content.takenBytes = record.takenBytes
+    content.#sync.cleanStamp = cleanStamp === undefined || hasStage(content) ? undefined : cleanStamp
     return content
   }
 
@@ -268,7 +252,7 @@ export class Content implements StoredContent, ContentState {
 
   /** Bytes of disk that it is known to need in the store: its own files and their directory, without files of the machine. */
   wantedBytes(): number {
-    if (this.stamp !== undefined && this.#takenBytes !== undefined) return this.#takenBytes
+    if (this.stamp !== undefined && this.takenBytes !== undefined) return this.takenBytes
     const sideBytes = 2 * BLOCK_BYTES + blocksOf(MANIFEST_BYTES + CHUNK_RECORD_BYTES * this.chunkCount)
     return sideBytes + blocksOf(this.dataBytes)
   }
@@ -283,7 +267,7 @@ export class Content implements StoredContent, ContentState {
   toRecord(): ContentRecord {
     const { id, contentId, name, mediaType, totalBytes, chunkCount, createdAt, usedAt, isPinned, placedAt, image } = this
     const complete = this.loans.isEmpty ? this.stamp : undefined
-    const takenBytes = complete && this.#takenBytes
+    const takenBytes = complete && this.takenBytes
     return { id, contentId, name, mediaType, totalBytes, chunkCount, createdAt, usedAt, isPinned, placedAt, complete, takenBytes, image }
   }
 
@@ -306,22 +290,18 @@ export class Content implements StoredContent, ContentState {
 
   /** Frees the in-memory state of a complete content that nobody holds. It is read again on demand. */
   unload(): void {
-    if (this.stamp !== undefined && !this.isHeld && this.#finishing === undefined) this.#files = undefined
+    if (this.stamp !== undefined && !this.isHeld && !this.#sync.isFinishing) this.#files = undefined
   }
 
   recovered(): Promise<void> {
-    this.#recovering ??= this.#recover().catch((error: unknown) => {
-      this.#recovering = undefined
-      throw error
-    })
-    return this.#recovering
+    return this.#sync.recovered()
   }
 
   async manifestGrew(mayWait?: boolean): Promise<void> {
-    this.#checkUsable()
+    this.checkUsable()
     if (this.stamp !== undefined) return
     const { manifest, manifestFile } = this.load()
-    this.#takeFields(manifest)
+    this.takeFields(manifest)
     for (const follower of this.followers) follower.grew()
     await this.#host.reserve(this)
     await manifestFile.save(mayWait)
@@ -330,20 +310,20 @@ export class Content implements StoredContent, ContentState {
   async write(firstChunk: number, count: number, parts: readonly Uint8Array[]): Promise<void> {
     if (this.writeNow(firstChunk, count, parts)) return
     if (this.placedAt !== undefined) await this.location.reclaim()
-    if (this.#isShared) await this.#part()
+    if (this.isShared) await this.#part()
     if (this.wantedBytes() > this.reservedBytes) await this.#host.reserve(this)
     const stretches = this.#stretchesOf(firstChunk, count, parts)
     await Promise.all(stretches.map((stretch) => this.#writes.write(stretch.position, stretch.bytes, stretch.parts))).catch(
-      this.#onDiskError,
+      this.onDiskError,
     )
     this.#wrote(firstChunk, count)
   }
 
   writeNow(firstChunk: number, count: number, parts: readonly Uint8Array[]): boolean {
-    this.#checkUsable()
+    this.checkUsable()
     if (this.load().have.hasRange(firstChunk, count)) return true
-    if (this.placedAt !== undefined || this.#isShared || this.wantedBytes() > this.reservedBytes) return false
-    if (this.#early?.source.window?.take(firstChunk, count, parts) === true) {
+    if (this.placedAt !== undefined || this.isShared || this.wantedBytes() > this.reservedBytes) return false
+    if (this.#output.early?.source.window?.take(firstChunk, count, parts) === true) {
       this.#add(firstChunk, count)
       return true
     }
@@ -352,7 +332,7 @@ export class Content implements StoredContent, ContentState {
     try {
       for (const stretch of stretches) if (!this.#writes.writeNow(stretch.position, stretch.parts)) return false
     } catch (error) {
-      this.#onDiskError(error)
+      this.onDiskError(error)
     }
     this.#wrote(firstChunk, count)
     return true
@@ -380,44 +360,44 @@ export class Content implements StoredContent, ContentState {
     const files = this.load()
     files.add(firstChunk, count)
     files.haveFile.note(firstChunk, count, files.manifest.rangeBytes(firstChunk, count))
-    this.#early?.source.arrived()
+    this.#output.early?.source.arrived()
   }
 
   /** Records verified consecutive chunks that stay in the delivered files of other contents. */
   borrow(firstChunk: number, places: readonly Place<Lender>[]): void {
     for (const [i, place] of places.entries()) this.loans.add(firstChunk + i, place)
     this.load().add(firstChunk, places.length)
-    this.#early?.source.arrived()
+    this.#output.early?.source.arrived()
   }
 
   async refer(firstChunk: number, count: number, part: Uint8Array): Promise<void> {
-    this.#checkUsable()
+    this.checkUsable()
     const files = this.load()
     const position = files.manifest.chunkOffset(firstChunk)
     const ownBytes = (files.placements[0]?.start ?? Infinity) - position
     if (ownBytes > 0)
-      await this.#writes.write(position, Math.min(ownBytes, part.length), [part.subarray(0, ownBytes)]).catch(this.#onDiskError)
+      await this.#writes.write(position, Math.min(ownBytes, part.length), [part.subarray(0, ownBytes)]).catch(this.onDiskError)
     this.#wrote(firstChunk, count)
   }
 
   async writeTree(tree: Uint8Array): Promise<void> {
-    this.#checkUsable()
-    await this.data.write([tree], 0).catch(this.#onDiskError)
+    this.checkUsable()
+    await this.data.write([tree], 0).catch(this.onDiskError)
   }
 
   async shareWriting(onRecall: () => void): Promise<SharedWriting | undefined> {
-    this.#checkUsable()
+    this.checkUsable()
     await this.#host.reserve(this)
     const { data } = this
-    const shared = await data.share(onRecall).catch(this.#onDiskError)
-    if (data === this.data && this.placedAt === undefined && !this.#isShared && !this.isComplete)
+    const shared = await data.share(onRecall).catch(this.onDiskError)
+    if (data === this.data && this.placedAt === undefined && !this.isShared && !this.isComplete)
       return { file: { fd: shared.fd, path: this.path, hasHoles: this.#hasHoles }, release: shared.release }
     shared.release()
     return undefined
   }
 
   noteWritten(firstChunk: number, count: number): void {
-    this.#checkUsable()
+    this.checkUsable()
     if (!this.have.hasRange(firstChunk, count)) this.#wrote(firstChunk, count)
   }
 
@@ -425,54 +405,15 @@ export class Content implements StoredContent, ContentState {
     if (!this.loans.isEmpty && this.loans.has(...chunksOf(this.manifest, offset, bytes))) return undefined
     this.pages.used(offset, bytes)
     const [placement] = this.load().placements
-    return { ranges: placedRanges(this.path, placement, offset, bytes), mustVerify: placement !== undefined || this.#isShared }
+    return { ranges: placedRanges(this.path, placement, offset, bytes), mustVerify: placement !== undefined || this.isShared }
   }
 
-  async read(firstChunk: number, count: number, into?: Uint8Array): Promise<Uint8Array> {
-    if (!this.have.hasRange(firstChunk, count)) throw this.#incomplete()
-    const { manifest, placements } = this.load()
-    const position = manifest.chunkOffset(firstChunk)
-    const bytes = manifest.chunkOffset(firstChunk + count) - position
-    if (placements.length === 0 && !this.#isShared && !this.loans.has(firstChunk, count)) return this.#readAt(position, bytes, into)
-    return this.#readChecked(firstChunk, count, into ?? Buffer.allocUnsafe(bytes))
+  read(firstChunk: number, count: number, into?: Uint8Array): Promise<Uint8Array> {
+    return this.#reader.read(firstChunk, count, into)
   }
 
-  async #readChecked(firstChunk: number, count: number, buffer: Uint8Array): Promise<Uint8Array> {
-    const { manifest } = this.load()
-    const bad = await readVerified(manifest, this.location.sources(), firstChunk, count, buffer)
-    if (bad.length === 0) return buffer
-    // While an output renames its files, one may be found under neither name for a moment.
-    if (!this.#isHandingOver) await this.drop(bad)
-    throw this.#incomplete()
-  }
-
-  async readBytes(offset: number, length: number, isChecked = false, spare?: Uint8Array): Promise<Uint8Array> {
-    const { manifest, placements } = this.load()
-    assert(offset >= 0 && length >= 0, 'a range of bytes')
-    if (length === 0) return new Uint8Array(0)
-    if (offset + length > manifest.knownBytes) throw this.#incomplete()
-    const [first, count] = chunksOf(manifest, offset, length)
-    if (!this.have.hasRange(first, count)) throw this.#incomplete()
-    const isOwn =
-      !isChecked && !this.#isShared && !this.loans.has(first, count) && placements.every(({ start }) => offset + length <= start)
-    const bytes = isOwn ? length : manifest.rangeBytes(first, count)
-    const into = spare !== undefined && spare.length >= bytes ? spare.subarray(0, bytes) : undefined
-    if (isOwn) return this.#readAt(offset, length, into)
-    const at = offset - manifest.chunkOffset(first)
-    return (await (into === undefined ? this.#readNear(first, count) : this.#readChecked(first, count, into))).subarray(at, at + length)
-  }
-
-  /** Reads verified chunks through a small cache. A reader of consecutive small files asks for the same chunks repeatedly. */
-  #readNear(firstChunk: number, count: number): Promise<Uint8Array> {
-    const key = `${firstChunk} ${count}`
-    const known = this.#near.get(key)
-    if (known !== undefined) return known
-    const bytes = this.load().manifest.rangeBytes(firstChunk, count)
-    const reading = this.#readChecked(firstChunk, count, Buffer.allocUnsafe(bytes))
-    if (!this.isHeld || count > 2) return reading
-    remember(this.#near, key, reading, MAX_NEAR)
-    reading.catch(() => this.#near.delete(key))
-    return reading
+  readBytes(offset: number, length: number, isChecked?: boolean, spare?: Uint8Array): Promise<Uint8Array> {
+    return this.#reader.readBytes(offset, length, isChecked, spare)
   }
 
   setDestination({ dest, present }: Pick<NewContent, 'dest' | 'present'>): void {
@@ -485,47 +426,23 @@ export class Content implements StoredContent, ContentState {
   }
 
   finish(): Promise<void> {
-    // A finished content must not wait for its outputs.
-    if (this.stamp !== undefined) return this.#finishing ?? this.#finish()
-    this.#finishing ??= this.location.inTurn(() => this.#finish()).finally(() => (this.#finishing = undefined))
-    return this.#finishing
+    return this.#sync.finish()
   }
 
-  async stageEarly(dest: string, options: OutputOptions, signal: AbortSignal): Promise<void> {
-    if (this.isRemoved || this.#early !== undefined || this.placedAt !== undefined || this.isComplete) return
-    const { treeBytes, expectedBytes = 0 } = this.manifest
-    if (treeBytes === 0 || expectedBytes < MIN_EARLY_BYTES) return
-    // The stage's chunks are claimed without a change of the data file.
-    this.#cleanStamp = undefined
-    const source = new ArrivingContent(this, this.#host)
-    const ended = this.#host.stageEarly(source, dest, options, (stage) => (this.#early = { source, stage }))
-    const unlisten = onAbort(signal, () => this.#early?.stage.stop())
-    await ended.finally(() => {
-      unlisten()
-      this.#early = undefined
-    })
+  stageEarly(dest: string, options: OutputOptions, signal: AbortSignal): Promise<void> {
+    return this.#output.stageEarly(dest, options, signal)
   }
 
-  async output(dest: string, options: OutputOptions = {}): Promise<Written> {
-    const release = this.hold('an output')
-    try {
-      await this.#host.saveNeeded(this, resolve(dest))
-      return await this.location.inTurn(() => this.#output(dest, options))
-    } finally {
-      release()
-    }
+  output(dest: string, options: OutputOptions = {}): Promise<Written> {
+    return this.#output.write(dest, options)
   }
 
-  async checkUnchanged(): Promise<boolean> {
-    // A running output has just checked, and is renaming the files that hold the bytes.
-    if (this.#isHandingOver) return true
-    try {
-      await this.#checkStamp()
-      return true
-    } catch (error) {
-      if (isPolycastError(error, 'content-damaged') || isPolycastError(error, 'content-incomplete')) return false
-      throw error
-    }
+  checkUnchanged(): Promise<boolean> {
+    return this.#output.checkUnchanged()
+  }
+
+  get isHandingOver(): boolean {
+    return this.#output.isHandingOver
   }
 
   touch(): void {
@@ -539,7 +456,7 @@ export class Content implements StoredContent, ContentState {
     this.#holders.add(holder)
     return () => {
       if (!this.#holders.delete(holder) || this.#holders.size > 0) return
-      this.#near.clear()
+      this.#reader.forget()
       this.#closePlacedFiles()
       if (this.location.hasOrigin) this.#host.unused(this)
       this.#host.released(this)
@@ -548,20 +465,20 @@ export class Content implements StoredContent, ContentState {
 
   /** Reads all chunks that are there and drops those that are bad; returns how many were read, and the bad ones. */
   async verify(only?: readonly (readonly [first: number, count: number])[]): Promise<{ chunks: number; bad: number[] }> {
-    this.#checkUsable()
+    this.checkUsable()
     await this.recovered()
     const ranges = only ?? this.have.ranges()
     const bad: number[] = []
     const chunks = ranges.reduce((sum, [, count]) => sum + count, 0)
     await this.#writes.idle()
-    await this.#check(ranges, (chunk, isGood) => isGood || bad.push(chunk))
-    this.#checkUsable()
+    await this.check(ranges, (chunk, isGood) => isGood || bad.push(chunk))
+    this.checkUsable()
     if (bad.length > 0) await this.drop(bad)
     return { chunks, bad }
   }
 
   /** See `checkChunks`. It ends early if the content is removed or the store closes. */
-  #check(ranges: Parameters<typeof checkChunks>[2], onChecked: (chunk: number, isGood: boolean) => void): Promise<boolean> {
+  check(ranges: Parameters<typeof checkChunks>[2], onChecked: (chunk: number, isGood: boolean) => void): Promise<boolean> {
     return checkChunks(this.manifest, this.location.sources(), ranges, onChecked, () => this.isRemoved || this.#host.isClosing())
   }
 
@@ -572,10 +489,10 @@ export class Content implements StoredContent, ContentState {
       files.drop(chunk)
       this.loans.remove(chunk)
     }
-    this.#isShared = hasOtherNames(this.path)
+    this.isShared = hasOtherNames(this.path)
     this.#hasHoles = false
     // The bad bytes may have been staged.
-    this.#early?.stage.stop()
+    this.#output.early?.stage.stop()
     // Other threads would go on taking the bad bytes for holes.
     void this.data.recall()
     // The journal comes first. After a crash in between, the content is partial, so all its claims are verified.
@@ -595,35 +512,26 @@ export class Content implements StoredContent, ContentState {
     this.load().placements = placements
     await this.#reopen()
     await change()
-    this.#isShared = false
+    this.isShared = false
     if (placements.length > 0) this.loans.clear()
     this.placedAt = at
-    this.#takenBytes = diskBytes(this.directory)
+    this.takenBytes = diskBytes(this.directory)
     if (this.stamp !== undefined) this.stamp = await readStamp(this.path)
     this.#host.relocated(this)
     // Without this record the next start finds the bytes as it does after a crash.
     await this.#host.record(this, true).catch(unlessNoSpace)
   }
 
-  /** Writes and syncs the whole state of a partial content. Returns the stamp under which that state can be trusted, if there is one. */
+  /** See `ContentSync.settle`. */
   async settle(): Promise<FileStamp | undefined> {
-    await this.#early?.source.window?.saveRing()
-    if (this.#files === undefined || this.stamp !== undefined) return this.#cleanStamp
-    const { manifestFile, haveFile, claims } = this.#files
-    await this.#writes.idle()
-    await Promise.all([
-      manifestFile.save().then(() => manifestFile.sync()),
-      haveFile.flush().then(() => haveFile.sync()),
-      this.pages.sync(),
-    ])
-    // The side file may claim borrowed chunks, which the data file lacks.
-    return claims === undefined && !this.#isRecoveryUnsaved && this.loans.isEmpty ? readStamp(this.path) : undefined
+    await this.#output.early?.source.window?.saveRing()
+    return this.#sync.settle(this.#writes)
   }
 
   /** Ends all work on its files: nothing below its directory is touched afterwards. */
   async detach(): Promise<void> {
     this.isRemoved = true
-    this.#early?.stage.stop()
+    this.#output.early?.stage.stop()
     await this.#writes.idle()
     await this.pages.stop()
     await this.#files?.haveFile.shut()
@@ -636,111 +544,10 @@ export class Content implements StoredContent, ContentState {
     for (const placement of [...this.#left.splice(0), ...(this.#files?.placements ?? [])]) placement.letGo()
   }
 
-  async #output(dest: string, options: OutputOptions): Promise<Written> {
-    this.#checkUsable()
-    if (!this.isComplete) throw this.#incomplete()
-    await this.#writesEnded()
-    if (options.followsFetch !== true) this.location.takeRecentLooks()
-    await this.#checkStamp()
-    // The output waits for its stage, which must not wait for any chunk now.
-    const arriving = this.#early?.source
-    arriving?.arrived()
-    const handover = new Handover(this)
-    this.#isHandingOver = true
-    try {
-      const written = await this.#host.output(this, dest, options, handover, this.#early?.stage)
-      // The destination is complete, even if a full disk keeps the store from noting where the bytes lie.
-      await handover.end(resolve(dest)).catch((error: unknown) => {
-        unlessNoSpace(error)
-        return handover.giveUp().catch(unlessNoSpace)
-      })
-      // The files do not hold all of it, and the version that has lent it chunks is about to go. Without room it becomes partial then.
-      if (!this.loans.isEmpty) await this.location.copyBack().catch(() => undefined)
-      this.#host.liesAt(this, this.placedAt ?? resolve(dest))
-      return written
-    } catch (error) {
-      await handover.giveUp()
-      // Files of the machine that held chunks have changed, although their looks may not show it. Dropped chunks can be fetched again.
-      if (isPolycastError(error, 'content-incomplete')) await this.verify()
-      throw error
-    } finally {
-      await arriving?.window?.end()
-      this.#isHandingOver = false
-    }
-  }
-
-  async #finish(): Promise<void> {
-    this.#checkUsable()
-    if (this.stamp !== undefined) return
-    if (!this.isComplete) {
-      this.pages.check() // a failure of the disk may be the cause
-      throw this.#incomplete()
-    }
-    const { manifest, placements } = this.load()
-    this.#takeFields(manifest)
-    await this.#writesEnded()
-    const ownBytes = placements[0]?.start ?? this.totalBytes ?? 0
-    const stamp = await this.#syncAll(ownBytes).catch(this.#onDiskError)
-    this.#checkUsable()
-    if (!this.isComplete) throw this.#incomplete() // a reader has dropped chunks during the sync
-    if (stamp.bytes !== ownBytes) throw this.#damage(`its data file has ${stamp.bytes} bytes instead of ${ownBytes}`)
-    this.#takenBytes = diskBytes(this.directory)
-    this.stamp = stamp
-    try {
-      await this.#host.record(this, true)
-    } catch (error) {
-      this.stamp = undefined
-      throw error
-    }
-    this.dest = this.present = undefined
-    for (const follower of this.followers) follower.grew()
-    this.#host.completed(this)
-  }
-
-  /** Makes all files of a complete content durable, and returns the stamp of its data file. */
-  async #syncAll(ownBytes: number): Promise<FileStamp> {
-    const { manifestFile, haveFile } = this.load()
-    if ((await readStamp(this.path)).bytes > ownBytes) await shortenFile(this.path, ownBytes) // another program has extended it
-    const directories = [this.directory, dirname(this.directory)].map(syncDirectory)
-    await Promise.all([this.location.save(), this.pages.finish(), manifestFile.finish(this), haveFile.flush(), ...directories])
-    return readStamp(this.path)
-  }
-
   /** A write after the sync would change the stamp, and one after an output would go to a file of the machine. */
-  async #writesEnded(): Promise<void> {
+  async writesEnded(): Promise<void> {
     await this.data.recall()
     await this.#writes.idle()
-  }
-
-  async #recover(): Promise<void> {
-    const files = this.load()
-    if (hasStage(this)) await this.#host.leftoversCleared
-    await removeUnfinished(this.directory, ['data', 'manifest', 'have', 'stage'])
-    const { claims } = files
-    const isLive = this.mediaType === LIVE_MEDIA_TYPE
-    // An agent reads its live contents during its start, which must succeed on a full disk.
-    const leaveUnsaved = (error: unknown): void => {
-      if (!isLive || !isPolycastError(error, 'no-space')) throw error
-      this.#isRecoveryUnsaved = true
-    }
-    if (claims !== undefined) {
-      // Claims are written late. The last chunks of a live content cannot be fetched again, so all are looked for.
-      if (isLive) claims.setRange(0, claims.length)
-      let good = 0
-      const onChecked = (chunk: number, isGood: boolean): void => {
-        if (!isGood) return
-        good++
-        files.add(chunk, 1)
-      }
-      if (!(await this.#check(claims.ranges(), onChecked))) return
-      // An unverified claim must not stay, because it would be trusted after the next clean close.
-      if (good < claims.count || files.claimsMore || isLive) await files.haveFile.replace(files.have).catch(leaveUnsaved)
-      files.claims = undefined
-      this.#host.report({ type: 'recovered', id: this.id, goodChunks: good, droppedChunks: claims.count - good })
-    }
-    if (this.stamp !== undefined || !this.isComplete) return
-    await this.location.undoUnfinishedMove().catch(rethrow('data-dir', this.path))
-    await this.#finish().catch(leaveUnsaved)
   }
 
   /** Closes the data file once nobody uses it, so that another file may take its name. */
@@ -755,7 +562,7 @@ export class Content implements StoredContent, ContentState {
     this.#parting ??= (async () => {
       await this.#reopen()
       await shortenFile(this.path, this.totalBytes ?? (await readStamp(this.path)).bytes)
-      this.#isShared = false
+      this.isShared = false
     })()
       .catch(rethrow('data-dir', this.path))
       .finally(() => (this.#parting = undefined))
@@ -764,16 +571,16 @@ export class Content implements StoredContent, ContentState {
 
   /** Reads manifest and side files from the disk. */
   #read(): ContentFiles {
-    this.#isShared = hasOtherNames(this.path)
+    this.isShared = hasOtherNames(this.path)
     const wasComplete = this.stamp !== undefined
-    const trust = wasComplete ? 'all' : this.#cleanStamp === undefined ? 'verify' : 'claims'
+    const trust = wasComplete ? 'all' : this.#sync.cleanStamp === undefined ? 'verify' : 'claims'
     let found: ReturnType<typeof ContentFiles.read>
     try {
       found = ContentFiles.read(this.directory, this.id, trust, this.#host.checks, this.#onUnsaved)
     } catch (error) {
       throw fromErrno(error, { doing: 'data-dir', path: this.directory })
     }
-    if (found === undefined) throw this.#damage('its manifest cannot be read')
+    if (found === undefined) throw this.damage('its manifest cannot be read')
     const { files, label } = found
     if (this.name === '' && label !== undefined) this.name = label.name
     if (wasComplete && this.placedAt !== undefined && files.placements.length === 0) {
@@ -785,7 +592,7 @@ export class Content implements StoredContent, ContentState {
     // A crash may have come after the bytes left the store, and before the journal recorded that.
     this.placedAt ??= files.placements[0]?.files.pathAt(0)
     if (!wasComplete) {
-      this.#takeFields(files.manifest)
+      this.takeFields(files.manifest)
     } else if (files.manifest.isComplete) {
       this.#host.loaded(this)
     } else {
@@ -797,7 +604,7 @@ export class Content implements StoredContent, ContentState {
   }
 
   /** Updates the fields for the table and the journal from the manifest. */
-  #takeFields(manifest: Manifest): void {
+  takeFields(manifest: Manifest): void {
     const root = manifest.root()
     this.mediaType = manifest.mediaType
     this.totalBytes = manifest.expectedBytes
@@ -806,35 +613,6 @@ export class Content implements StoredContent, ContentState {
     if (id === undefined || this.contentId !== undefined) return
     this.contentId = toHex(id)
     this.#host.sealed(this)
-  }
-
-  async #readAt(position: number, bytes: number, into?: Uint8Array): Promise<Uint8Array> {
-    assert(into === undefined || into.length === bytes, 'a buffer as long as what is read')
-    const buffer = into ?? Buffer.allocUnsafe(bytes)
-    this.pages.used(position, bytes)
-    const read = await this.data.read(buffer, position).catch(this.#onDiskError)
-    if (read < bytes) throw this.#damage(`its data file ends at byte ${position + read}`)
-    return buffer
-  }
-
-  /** A data file that somebody else wrote to is verified before anything is made from it. */
-  async #checkStamp(): Promise<void> {
-    const expected = this.stamp
-    if (expected === undefined) return
-    if (this.loans.isInDoubt && (await this.verify()).bad.length > 0) throw this.#incomplete()
-    const { placements, manifest } = this.load()
-    const [placement] = placements
-    if (placement !== undefined) {
-      const gone = await this.location.check(manifest, placement)
-      if (gone > 0) throw this.#damage(`files that held it were changed or removed; ${gone} of its chunks are gone`)
-      return
-    }
-    const found = await readStamp(this.path).catch(rethrow('data-dir', this.path))
-    if (found.bytes === expected.bytes && found.mtimeNs === expected.mtimeNs) return
-    const { bad } = await this.verify()
-    if (bad.length > 0) throw this.#damage(`another program wrote to it; ${bad.length} of its chunks are bad`)
-    this.stamp = undefined
-    await this.#finish()
   }
 
   #reportBad(chunks: number): void {
@@ -846,17 +624,17 @@ export class Content implements StoredContent, ContentState {
     this.#host.report({ type: 'failed', doing: `save which chunks of ${this.id} are written`, error })
 
   /** Throws the error of a failed call on the data file, unless the content's removal or the store's end has caused it. */
-  readonly #onDiskError = (error: unknown): never => {
-    this.#checkUsable()
+  readonly onDiskError = (error: unknown): never => {
+    this.checkUsable()
     throw fromErrno(error, { doing: 'data-dir', path: this.path })
   }
 
-  #checkUsable(): void {
+  checkUsable(): void {
     this.#host.checkUsable()
     if (this.isRemoved) throw fail('content-not-found', { id: this.contentId ?? this.id, where: 'here' })
   }
 
-  #incomplete(): PolycastError {
+  incomplete(): PolycastError {
     return fail('content-incomplete', {
       id: this.contentId ?? this.id,
       have: this.haveBytes,
@@ -864,13 +642,7 @@ export class Content implements StoredContent, ContentState {
     })
   }
 
-  #damage(reason: string): PolycastError {
+  damage(reason: string): PolycastError {
     return fail('content-damaged', { id: this.contentId ?? this.id, reason })
   }
-}
-
-/** The stamp of a file; rejects with errno errors. */
-export async function readStamp(path: string): Promise<FileStamp> {
-  const stat = await fs.promises.stat(path, { bigint: true })
-  return { bytes: Number(stat.size), mtimeNs: String(stat.mtimeNs) }
 }

@@ -1,0 +1,125 @@
+/** Writes one content to paths of the machine: early, while a directory arrives, and when it is complete. */
+import { resolve } from 'node:path'
+import type { EarlyStage } from '../../../outputs/early-stage.ts'
+import { isPolycastError } from '../../base/errors.ts'
+import { rethrow, unlessNoSpace } from '../../base/errno.ts'
+import { onAbort } from '../../base/waiting.ts'
+import type { ContentHost } from './content-host.ts'
+import { ArrivingContent } from './placed/arriving-content.ts'
+import { Handover } from './placed/handover.ts'
+import type { OutputOptions, Written } from './store-output.ts'
+import type { ContentCore } from './content-core.ts'
+import type { ContentSync } from './content-sync.ts'
+import { readStamp } from './content-sync.ts'
+
+/** A shorter directory has arrived before an early stage could begin. */
+const MIN_EARLY_BYTES = 1024 * 1024
+
+export class ContentOutput<Content extends ContentCore> {
+  /** An output is renaming the files that hold the bytes. */
+  isHandingOver = false
+  early: { readonly source: ArrivingContent; readonly stage: EarlyStage } | undefined
+  readonly #content: Content
+  readonly #host: ContentHost<Content>
+  readonly #sync: ContentSync<Content>
+
+  constructor(content: Content, host: ContentHost<Content>, sync: ContentSync<Content>) {
+    this.#content = content
+    this.#host = host
+    this.#sync = sync
+  }
+
+  async stageEarly(dest: string, options: OutputOptions, signal: AbortSignal): Promise<void> {
+    const content = this.#content
+    if (content.isRemoved || this.early !== undefined || content.placedAt !== undefined || content.isComplete) return
+    const { treeBytes, expectedBytes = 0 } = content.manifest
+    if (treeBytes === 0 || expectedBytes < MIN_EARLY_BYTES) return
+    // The stage's chunks are claimed without a change of the data file.
+    this.#sync.cleanStamp = undefined
+    const source = new ArrivingContent(content, this.#host)
+    const ended = this.#host.stageEarly(source, dest, options, (stage) => (this.early = { source, stage }))
+    const unlisten = onAbort(signal, () => this.early?.stage.stop())
+    await ended.finally(() => {
+      unlisten()
+      this.early = undefined
+    })
+  }
+
+  async write(dest: string, options: OutputOptions): Promise<Written> {
+    const content = this.#content
+    const release = content.hold('an output')
+    try {
+      await this.#host.saveNeeded(content, resolve(dest))
+      return await content.location.inTurn(() => this.#write(dest, options))
+    } finally {
+      release()
+    }
+  }
+
+  async checkUnchanged(): Promise<boolean> {
+    // A running output has just checked, and is renaming the files that hold the bytes.
+    if (this.isHandingOver) return true
+    try {
+      await this.#checkStamp()
+      return true
+    } catch (error) {
+      if (isPolycastError(error, 'content-damaged') || isPolycastError(error, 'content-incomplete')) return false
+      throw error
+    }
+  }
+
+  async #write(dest: string, options: OutputOptions): Promise<Written> {
+    const content = this.#content
+    content.checkUsable()
+    if (!content.isComplete) throw content.incomplete()
+    await content.writesEnded()
+    if (options.followsFetch !== true) content.location.takeRecentLooks()
+    await this.#checkStamp()
+    // The output waits for its stage, which must not wait for any chunk now.
+    const arriving = this.early?.source
+    arriving?.arrived()
+    const handover = new Handover(content)
+    this.isHandingOver = true
+    try {
+      const written = await this.#host.output(content, dest, options, handover, this.early?.stage)
+      // The destination is complete, even if a full disk keeps the store from noting where the bytes lie.
+      await handover.end(resolve(dest)).catch((error: unknown) => {
+        unlessNoSpace(error)
+        return handover.giveUp().catch(unlessNoSpace)
+      })
+      // The files do not hold all of it, and the version that has lent it chunks is about to go. Without room it becomes partial then.
+      if (!content.loans.isEmpty) await content.location.copyBack().catch(() => undefined)
+      this.#host.liesAt(content, content.placedAt ?? resolve(dest))
+      return written
+    } catch (error) {
+      await handover.giveUp()
+      // Files of the machine that held chunks have changed, although their looks may not show it. Dropped chunks can be fetched again.
+      if (isPolycastError(error, 'content-incomplete')) await content.verify()
+      throw error
+    } finally {
+      await arriving?.window?.end()
+      this.isHandingOver = false
+    }
+  }
+
+  /** A data file that somebody else wrote to is verified before anything is made from it. */
+  async #checkStamp(): Promise<void> {
+    const content = this.#content
+    const expected = content.stamp
+    if (expected === undefined) return
+    if (content.loans.isInDoubt && (await content.verify()).bad.length > 0) throw content.incomplete()
+    const { placements, manifest } = content.load()
+    const [placement] = placements
+    if (placement !== undefined) {
+      const gone = await content.location.check(manifest, placement)
+      if (gone > 0) throw content.damage(`files that held it were changed or removed; ${gone} of its chunks are gone`)
+      return
+    }
+    const found = await readStamp(content.path).catch(rethrow('data-dir', content.path))
+    if (found.bytes === expected.bytes && found.mtimeNs === expected.mtimeNs) return
+    const { bad } = await content.verify()
+    if (bad.length > 0) throw content.damage(`another program wrote to it; ${bad.length} of its chunks are bad`)
+    content.stamp = undefined
+    await this.#sync.finishNow()
+  }
+}

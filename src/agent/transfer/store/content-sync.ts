@@ -1,0 +1,151 @@
+/**
+ * Makes one content durable, and recovers it at the next start. Unless the store was closed cleanly, each chunk that the side file of a
+ * partial content claims is verified before it enters `have`.
+ */
+import * as fs from 'node:fs'
+import { dirname } from 'node:path'
+import { LIVE_MEDIA_TYPE } from '../../../core/content/limits.ts'
+import { syncDirectory } from '../../../outputs/disk/directory.ts'
+import { isPolycastError } from '../../base/errors.ts'
+import { rethrow } from '../../base/errno.ts'
+import type { ContentHost } from './content-host.ts'
+import { shortenFile } from './disk/files.ts'
+import { diskBytes, removeUnfinished } from './space/garbage.ts'
+import type { FileStamp } from './journal.ts'
+import { hasStage } from './placed/staged-files.ts'
+import type { WriteQueue } from './disk/write-queue.ts'
+import type { ContentCore } from './content-core.ts'
+
+export class ContentSync<Content extends ContentCore> {
+  /** The data file's stamp when the store was closed cleanly. */
+  cleanStamp: FileStamp | undefined
+  /** The result of the recovery is only in memory, so the next start must verify the chunks again. */
+  #isRecoveryUnsaved = false
+  #recovering: Promise<void> | undefined
+  #finishing: Promise<void> | undefined
+  readonly #content: Content
+  readonly #host: ContentHost<Content>
+
+  constructor(content: Content, host: ContentHost<Content>) {
+    this.#content = content
+    this.#host = host
+  }
+
+  get isFinishing(): boolean {
+    return this.#finishing !== undefined
+  }
+
+  /** A content that was made in this run has nothing to recover. */
+  noteNew(): void {
+    this.#recovering = Promise.resolve()
+  }
+
+  recovered(): Promise<void> {
+    this.#recovering ??= this.#recover().catch((error: unknown) => {
+      this.#recovering = undefined
+      throw error
+    })
+    return this.#recovering
+  }
+
+  finish(): Promise<void> {
+    const content = this.#content
+    // A finished content must not wait for its outputs.
+    if (content.stamp !== undefined) return this.#finishing ?? this.finishNow()
+    this.#finishing ??= content.location.inTurn(() => this.finishNow()).finally(() => (this.#finishing = undefined))
+    return this.#finishing
+  }
+
+  /** `finish`, for work that has its turn already. */
+  async finishNow(): Promise<void> {
+    const content = this.#content
+    content.checkUsable()
+    if (content.stamp !== undefined) return
+    if (!content.isComplete) {
+      content.pages.check() // a failure of the disk may be the cause
+      throw content.incomplete()
+    }
+    const { manifest, placements } = content.load()
+    content.takeFields(manifest)
+    await content.writesEnded()
+    const ownBytes = placements[0]?.start ?? content.totalBytes ?? 0
+    const stamp = await this.#syncAll(ownBytes).catch(content.onDiskError)
+    content.checkUsable()
+    if (!content.isComplete) throw content.incomplete() // a reader has dropped chunks during the sync
+    if (stamp.bytes !== ownBytes) throw content.damage(`its data file has ${stamp.bytes} bytes instead of ${ownBytes}`)
+    content.takenBytes = diskBytes(content.directory)
+    content.stamp = stamp
+    try {
+      await this.#host.record(content, true)
+    } catch (error) {
+      content.stamp = undefined
+      throw error
+    }
+    content.dest = content.present = undefined
+    for (const follower of content.followers) follower.grew()
+    this.#host.completed(content)
+  }
+
+  /** Writes and syncs the whole state of a partial content. Returns the stamp under which that state can be trusted, if there is one. */
+  async settle(writes: WriteQueue): Promise<FileStamp | undefined> {
+    const content = this.#content
+    if (!content.isLoaded || content.stamp !== undefined) return this.cleanStamp
+    const { manifestFile, haveFile, claims } = content.load()
+    await writes.idle()
+    await Promise.all([
+      manifestFile.save().then(() => manifestFile.sync()),
+      haveFile.flush().then(() => haveFile.sync()),
+      content.pages.sync(),
+    ])
+    // The side file may claim borrowed chunks, which the data file lacks.
+    return claims === undefined && !this.#isRecoveryUnsaved && content.loans.isEmpty ? readStamp(content.path) : undefined
+  }
+
+  /** Makes all files of a complete content durable, and returns the stamp of its data file. */
+  async #syncAll(ownBytes: number): Promise<FileStamp> {
+    const content = this.#content
+    const { manifestFile, haveFile } = content.load()
+    if ((await readStamp(content.path)).bytes > ownBytes) await shortenFile(content.path, ownBytes) // another program has extended it
+    const directories = [content.directory, dirname(content.directory)].map(syncDirectory)
+    await Promise.all([content.location.save(), content.pages.finish(), manifestFile.finish(content), haveFile.flush(), ...directories])
+    return readStamp(content.path)
+  }
+
+  async #recover(): Promise<void> {
+    const content = this.#content
+    const files = content.load()
+    if (hasStage(content)) await this.#host.leftoversCleared
+    await removeUnfinished(content.directory, ['data', 'manifest', 'have', 'stage'])
+    const { claims } = files
+    const isLive = content.mediaType === LIVE_MEDIA_TYPE
+    // An agent reads its live contents during its start, which must succeed on a full disk.
+    const leaveUnsaved = (error: unknown): void => {
+      if (!isLive || !isPolycastError(error, 'no-space')) throw error
+      this.#isRecoveryUnsaved = true
+    }
+    if (claims !== undefined) {
+      // Claims are written late. The last chunks of a live content cannot be fetched again, so all are looked for.
+      if (isLive) claims.setRange(0, claims.length)
+      let good = 0
+      const onChecked = (chunk: number, isGood: boolean): void => {
+        if (!isGood) return
+        good++
+        files.add(chunk, 1)
+      }
+      if (!(await content.check(claims.ranges(), onChecked))) return
+      // An unverified claim must not stay, because it would be trusted after the next clean close.
+      if (good < claims.count || files.claimsMore || isLive) await files.haveFile.replace(files.have).catch(leaveUnsaved)
+      files.claims = undefined
+      this.#host.report({ type: 'recovered', id: content.id, goodChunks: good, droppedChunks: claims.count - good })
+    }
+    if (content.stamp !== undefined || !content.isComplete) return
+    await content.location.undoUnfinishedMove().catch(rethrow('data-dir', content.path))
+    await this.finishNow().catch(leaveUnsaved)
+  }
+}
+
+/** The stamp of a file; rejects with errno errors. */
+export async function readStamp(path: string): Promise<FileStamp> {
+  const stat = await fs.promises.stat(path, { bigint: true })
+  return { bytes: Number(stat.size), mtimeNs: String(stat.mtimeNs) }
+}
