@@ -5,10 +5,10 @@
  * The records are kept in a log, so that a restarted coordinator sends no node to a registry for a blob that the cluster has. Any record
  * may be out of date, so its user checks with the nodes that it names. The log holds no URL and no credential.
  */
-import { asPolycastError } from '../../../base/errors.ts'
+import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
 import type { ServiceLog } from '../../../cluster/calls/member-calls.ts'
 import { remember } from '../../../base/remember.ts'
-import { RecordLog } from '../../../base/files/record-log.ts'
+import { DurableTable } from '../../../base/files/durable-table.ts'
 
 /** A blob that some member has whole. */
 export interface WholeBlob {
@@ -47,17 +47,17 @@ export class BlobRegister {
   readonly #readers = new Map<string, string>()
   readonly #parts = new Map<string, readonly string[]>()
   readonly #locks = new Map<string, string>()
-  #file: RecordLog | undefined
+  readonly #table: DurableTable<BlobRecord>
 
-  private constructor(log: ServiceLog) {
+  private constructor(path: string, log: ServiceLog) {
     this.#log = log
+    this.#table = new DurableTable(path, { apply: (record) => this.#apply(record), records: () => this.#records() })
   }
 
-  /** Opens or creates the register at a path. Errors: data-dir-unusable, no-space. */
+  /** Errors: data-dir-unusable. */
   static async open(path: string, log: ServiceLog): Promise<BlobRegister> {
-    const register = new BlobRegister(log)
-    register.#file = await RecordLog.open(path, (record) => register.#apply(record as BlobRecord))
-    register.#file.keepShort(() => register.#records())
+    const register = new BlobRegister(path, log)
+    await register.#table.load()
     return register
   }
 
@@ -122,15 +122,13 @@ export class BlobRegister {
   }
 
   /** Closes the log. Later changes stay in memory only. */
-  async close(): Promise<void> {
-    const file = this.#file
-    this.#file = undefined
-    await file?.close()
+  close(): Promise<void> {
+    return this.#table.close()
   }
 
   #note(record: BlobRecord): void {
-    this.#apply(record)
-    this.#file?.append(record).catch((error: unknown) => {
+    this.#table.change(record).catch((error: unknown) => {
+      if (isPolycastError(error, 'shutting-down')) return
       this.#log.warn(
         { logCode: 'image-records-not-written', reason: asPolycastError(error).message },
         'the records of blobs cannot be written; after a restart a registry may be asked again',
