@@ -220,7 +220,7 @@ export class Calls {
     else this.#dataPlane.onCall(name, serve)
   }
 
-  /** Answers the calls of a part that is loaded at its first use. `load` makes that part, which then calls `handle` for each name. */
+  /** Answers calls that many agents never get. Their schemas take memory, so `load` runs at the first one, and calls `handle` for each. */
   handleOnceLoaded(names: readonly string[], load: () => Promise<unknown>): void {
     for (const name of names) {
       this.#lateHandlers.set(name, undefined)
@@ -231,16 +231,6 @@ export class Calls {
         return serve(raw, from)
       })
     }
-  }
-
-  /** As `handle`, for a call that many agents never get. Its declaration is loaded when it first comes, because schemas take memory. */
-  handleLazily<P, R>(name: string, load: () => Promise<NodeCall<P, R>>, handler: CallHandler<P, NoInfer<R>>): void {
-    let call: NodeCall<P, R> | undefined
-    this.#dataPlane.onCall(name, async (raw, from) => {
-      call ??= await load()
-      assert(call.name === name, 'the declaration of the call that came')
-      return this.#serve(call.params, handler, raw, from)
-    })
   }
 
   async #serve<P>(params: z.ZodType<P>, handler: CallHandler<P, unknown>, raw: unknown, from: Caller): Promise<unknown> {

@@ -40,6 +40,8 @@ const HEADERS_TIMEOUT_MS = 10_000
 /** Engines reuse their connections, and fail if one is closed just as they send a request. */
 const KEEP_ALIVE_MS = 65_000
 
+const CALL_NAMES = ['bring', 'leave', 'standing', 'relay', 'fetch', 'change', 'ask', 'tell'].map((name) => `images.${name}`)
+
 /**
  * Starts the image service. If the mirror's port is taken, the agent runs without a mirror. The preheat port is configured explicitly, so
  * its failure is an error: address-in-use, address-unusable, config-invalid, selector-invalid.
@@ -53,7 +55,7 @@ export async function startImages(options: StartImagesOptions): Promise<ImageSer
   let ports: readonly number[] = []
   const images = (): Promise<Images> =>
     (loading ??= import('./images.ts').then(({ Images }) => Images.open({ ...options, operator, ...ownAddresses(wanted?.host, ports) })))
-  answerCalls(options, images)
+  options.calls.handleOnceLoaded(CALL_NAMES, async () => (await import('./image-calls.ts')).answerImageCalls(options.calls, images))
   const preheatPort = await openPreheatPort(options, images)
   const requests = new RecentRequests()
   const servers = wanted === undefined ? [] : await openMirror(wanted, () => mirrorServer(images, requests, log), log)
@@ -127,52 +129,6 @@ function ownAddresses(host: string | undefined, ports: readonly number[]): Pick<
   if (host === undefined || ports.length === 0) return { ownHosts: [], isLoopback: true }
   const names = [host, ...(isLoopback(host) ? ['localhost', '127.0.0.1'] : [])]
   return { ownHosts: ports.flatMap((port) => names.map((name) => formatAddress(name, port))), isLoopback: isLoopback(host) }
-}
-
-function answerCalls({ calls }: StartImagesOptions, images: () => Promise<Images>): void {
-  const declared = () => import('./preheat/preheat-messages.ts')
-  calls.handleLazily(
-    'images.bring',
-    async () => (await declared()).IMAGES_BRING,
-    async (params, from) => (await images()).reception.offered(params, from),
-  )
-  calls.handleLazily(
-    'images.leave',
-    async () => (await declared()).IMAGES_LEAVE,
-    async (params, from) => (await images()).reception.cancelled(params, from),
-  )
-  calls.handleLazily(
-    'images.standing',
-    async () => (await declared()).IMAGES_STANDING,
-    async (params, from) => (await images()).coordination.heard(params, from.name),
-  )
-  const relayed = () => import('./registry/relay-messages.ts')
-  calls.handleLazily(
-    'images.relay',
-    async () => (await relayed()).IMAGES_RELAY,
-    async (params) => (await images()).relaying.relay(params),
-  )
-  calls.handleLazily(
-    'images.fetch',
-    async () => (await relayed()).IMAGES_FETCH,
-    async (params) => (await images()).relaying.fetch(params),
-  )
-  calls.handleLazily(
-    'images.change',
-    async () => (await import('./keeping/image-changes.ts')).IMAGES_CHANGE,
-    async (params, from) => (await images()).changes.obey(params, from.name),
-  )
-  const queries = () => import('./resolving/shared-queries.ts')
-  calls.handleLazily(
-    'images.ask',
-    async () => (await queries()).IMAGES_ASK,
-    async ({ key }, from) => (await images()).shared.asked(key, from.name),
-  )
-  calls.handleLazily(
-    'images.tell',
-    async () => (await queries()).IMAGES_TELL,
-    async (params) => (await images()).shared.told(params),
-  )
 }
 
 function mirrorServer(images: () => Promise<Images>, requests: RecentRequests, log: ImagesOptions['log']): Server {

@@ -15,6 +15,9 @@ export interface Live {
   readonly writers: Writers
 }
 
+const CHAIN_CALLS = ['chain.read', 'chain.push', 'chain.keep', 'chain.values', 'chain.clear', 'chain.segments', 'chain.figures']
+const TOPIC_CALLS = ['topic.fate', 'topic.removals', 'topic.bookmark']
+
 export class LiveService {
   readonly #options: ChainsOptions
   #opening: Promise<Live> | undefined
@@ -24,60 +27,8 @@ export class LiveService {
 
   constructor(options: ChainsOptions) {
     this.#options = options
-    const { calls } = options
-    const declared = () => import('../chains/chain-messages.ts')
-    const chains = async (): Promise<Chains> => (await this.open()).chains
-    calls.handleLazily(
-      'chain.read',
-      async () => (await declared()).CHAIN_READ,
-      async (params) => (await chains()).read(params),
-    )
-    calls.handleLazily(
-      'chain.push',
-      async () => (await declared()).CHAIN_PUSH,
-      async (params, from) => (await chains()).push(params, from.name),
-    )
-    calls.handleLazily(
-      'chain.keep',
-      async () => (await declared()).CHAIN_KEEP,
-      async (params, from) => (await chains()).keep(params, from.name),
-    )
-    calls.handleLazily(
-      'chain.values',
-      async () => (await declared()).CHAIN_VALUES,
-      async (params) => (await chains()).values(params),
-    )
-    calls.handleLazily(
-      'chain.clear',
-      async () => (await declared()).CHAIN_CLEAR,
-      async (params) => (await chains()).clear(params),
-    )
-    calls.handleLazily(
-      'chain.segments',
-      async () => (await declared()).CHAIN_SEGMENTS,
-      async ({ epoch }) => (await chains()).segments(epoch),
-    )
-    calls.handleLazily(
-      'chain.figures',
-      async () => (await declared()).CHAIN_FIGURES,
-      async () => (await chains()).figures(),
-    )
-    const ofTopics = () => import('../topics/topic-calls.ts')
-    calls.handleLazily(
-      'topic.fate',
-      async () => (await ofTopics()).TOPIC_FATE,
-      async ({ epoch }) => (await this.open()).topics.fate(epoch),
-    )
-    calls.handleLazily(
-      'topic.removals',
-      async () => (await ofTopics()).TOPIC_REMOVALS,
-      async ({ since }) => (await this.open()).topics.removals(since),
-    )
-    calls.handleLazily(
-      'topic.bookmark',
-      async () => (await ofTopics()).TOPIC_BOOKMARK,
-      async ({ bookmark }) => (await this.open()).topics.bookmark(bookmark),
-    )
+    const answer = async (): Promise<void> => (await import('./live-calls.ts')).answerLiveCalls(options, () => this.open())
+    options.calls.handleOnceLoaded([...CHAIN_CALLS, ...TOPIC_CALLS], answer)
   }
 
   /** Call this once gossip runs. A node that has published before, or holds copies, loads them at once. Errors: data-dir-unusable. */

@@ -20,21 +20,15 @@ export class BoardService {
   constructor(parts: BoardParts) {
     this.#parts = parts
     const { dataPlane, calls, deliveries } = parts
-    const declared = () => import('./board-calls.ts')
-    calls.handleLazily(
-      'board.registry',
-      async () => (await declared()).BOARD_REGISTRY,
-      () => this.#registryBytes(),
-    )
-    calls.handleLazily(
-      'board.swarm',
-      async () => (await declared()).BOARD_SWARM,
-      async ({ delivery }) => {
+    calls.handleOnceLoaded(['board.registry', 'board.swarm'], async () => {
+      const { BOARD_REGISTRY, BOARD_SWARM } = await import('./board-calls.ts')
+      calls.handle(BOARD_REGISTRY, () => this.#registryBytes())
+      calls.handle(BOARD_SWARM, async ({ delivery }) => {
         const swarmId = deliveries.swarmOf(delivery)
         const swarm = swarmId === undefined ? undefined : await dataPlane.swarmDetail(swarmId)
         return swarm === undefined ? {} : { swarm }
-      },
-    )
+      })
+    })
   }
 
   /** Counts bytes that the mirror has given to a container engine. */

@@ -14,11 +14,10 @@ export class WhyService {
 
   constructor(parts: WhyParts) {
     this.#parts = parts
-    parts.calls.handleLazily(
-      'why.facts',
-      async () => (await import('./why-calls.ts')).WHY_FACTS,
-      async (question) => (await import('./own-facts.ts')).ownFacts(parts, question),
-    )
+    parts.calls.handleOnceLoaded(['why.facts'], async () => {
+      const [{ WHY_FACTS }, { ownFacts }] = await Promise.all([import('./why-calls.ts'), import('./own-facts.ts')])
+      parts.calls.handle(WHY_FACTS, (question) => ownFacts(parts, question))
+    })
   }
 
   /** Errors: subject-not-found, member-unreachable. */

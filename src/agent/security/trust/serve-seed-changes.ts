@@ -6,7 +6,11 @@ import type { SeedChanges } from './seed-changes.ts'
 import type { SeedParts, SeedRole } from './seed-role.ts'
 
 /** Returns the function that loads this node's `SeedChanges`. */
-export function serveSeedChanges(calls: Pick<Calls, 'handleLazily'>, parts: SeedParts, clock: Clock): () => Promise<SeedChanges> {
+export function serveSeedChanges(
+  calls: Pick<Calls, 'handle' | 'handleOnceLoaded'>,
+  parts: SeedParts,
+  clock: Clock,
+): () => Promise<SeedChanges> {
   let loading: Promise<SeedChanges> | undefined
   const load = (): Promise<SeedChanges> =>
     (loading ??= import('./seed-changes.ts').then(({ SeedChanges }) => new SeedChanges(parts, clock)))
@@ -15,30 +19,13 @@ export function serveSeedChanges(calls: Pick<Calls, 'handleLazily'>, parts: Seed
     own.checkCaller(from)
     return own
   }
-  calls.handleLazily(
-    'seed.status',
-    async () => (await import('./seed-messages.ts')).SEED_STATUS,
-    async (_params, from) => (await roleFor(from)).status(),
-  )
-  calls.handleLazily(
-    'seed.appoint',
-    async () => (await import('./seed-messages.ts')).SEED_APPOINT,
-    async ({ enrolment }, from) => (await roleFor(from)).accept(enrolment).then(() => ({})),
-  )
-  calls.handleLazily(
-    'seed.copy',
-    async () => (await import('./seed-messages.ts')).SEED_COPY,
-    async ({ to }, from) => (await roleFor(from)).copyTo(to),
-  )
-  calls.handleLazily(
-    'seed.resign',
-    async () => (await import('./seed-messages.ts')).SEED_RESIGN,
-    async (_params, from) => (await roleFor(from)).resign().then(() => ({})),
-  )
-  calls.handleLazily(
-    'seed.order',
-    async () => (await import('./seed-messages.ts')).SEED_ORDER,
-    async (order, from) => (await load()).takeOrder(order, from.name),
-  )
+  calls.handleOnceLoaded(['seed.status', 'seed.appoint', 'seed.copy', 'seed.resign', 'seed.order'], async () => {
+    const { SEED_APPOINT, SEED_COPY, SEED_ORDER, SEED_RESIGN, SEED_STATUS } = await import('./seed-messages.ts')
+    calls.handle(SEED_STATUS, async (_params, from) => (await roleFor(from)).status())
+    calls.handle(SEED_APPOINT, async ({ enrolment }, from) => (await roleFor(from)).accept(enrolment).then(() => ({})))
+    calls.handle(SEED_COPY, async ({ to }, from) => (await roleFor(from)).copyTo(to))
+    calls.handle(SEED_RESIGN, async (_params, from) => (await roleFor(from)).resign().then(() => ({})))
+    calls.handle(SEED_ORDER, async (order, from) => (await load()).takeOrder(order, from.name))
+  })
   return load
 }
