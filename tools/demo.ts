@@ -14,7 +14,6 @@ import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { parseArgs } from 'node:util'
 import type { DeliveryEvent, DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
-import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import { ApiClient } from '#src/cli/client/api-client.js'
 import { Agents, mostLanes, POLYCAST, stopChild, withoutPolycast, type Agent } from './demo/agents.ts'
 import { generateSource, prepareSource, sha256, type DemoSource } from './demo/source.ts'
@@ -90,7 +89,7 @@ class Demo {
 
   /** Lifts the seed's limit, and delivers to one node. */
   async #sendUnlimited(seed: Agent, source: DemoSource, { name }: Agent): Promise<DeliveryInfo> {
-    await (await ApiClient.at(seed.http)).json('PUT', '/v1/rates', { body: { upload: '0' } })
+    await (await ApiClient.at(seed.http)).json('PUT /v1/rates', { body: { upload: '0' } })
     const delivery = await this.#send(seed, source, `name=${name}`)
     if (delivery.state !== 'done') throw new Error(`the delivery to ${name} did not succeed.\n${report(delivery)}`)
     say(unlimitedLine(delivery))
@@ -107,7 +106,7 @@ class Demo {
     const nodes = await Promise.all(starting)
     const api = await ApiClient.at(seed.http)
     for (const startedAt = performance.now(); ;) {
-      const { members } = await api.json<MemberList>('GET', '/v1/members')
+      const { members } = await api.json('GET /v1/members')
       const alive = members.filter((member) => member.status === 'alive').length
       if (alive > AGENTS) return { seed, nodes }
       if (performance.now() - startedAt > JOIN_LIMIT_MS) {

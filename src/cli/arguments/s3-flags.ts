@@ -50,7 +50,7 @@ export function renewKeys(context: Context, flags: S3Flags, environment: Environ
   if (renewalId === undefined || signal.aborted) return
   const renew = async (): Promise<S3Credentials> => {
     const { credentials = keys } = await s3Access(flags, api.url, environment, { signal })
-    await api.json('PUT', `/v1/s3-keys/${renewalId}`, { body: credentials, signal })
+    await api.json('PUT /v1/s3-keys/{id}', { path: { id: renewalId }, body: credentials, signal })
     return { ...credentials, renewalId }
   }
   // A failure is tried again while the keys hold. Afterwards the order fails with the store's refusal, if it still needs them.

@@ -1,5 +1,4 @@
 /** The address of an agent's cache, as the user of the command reaches it. */
-import type { AgentInfo } from '../../agent/api/http/api.ts'
 import type { Context } from '../client/context.ts'
 
 /** `bound` is the `host:port` at which the agent at `apiUrl` listens. */
@@ -16,7 +15,7 @@ export function cacheAddress(bound: string, apiUrl: string): URL {
 export async function upstreamBehind(url: string, api: Context['api']): Promise<string> {
   const [, origin, name = ''] = /^(http:\/\/[^/]+)\/([^/]+)\/?$/.exec(url) ?? []
   if (origin === undefined) return url
-  const { addresses, cache = {} } = await api.json<AgentInfo>('GET', '/v1/agent')
+  const { addresses, cache = {} } = await api.json('GET /v1/agent')
   const isOfCache = addresses.cache !== undefined && cacheAddress(addresses.cache, api.url).origin === origin
   return isOfCache && Object.hasOwn(cache, name) ? cache[name]! : url
 }

@@ -1,5 +1,4 @@
 /** `polycast cache env`: the variables that point download tools at the agent's cache, as lines for a shell. */
-import type { AgentInfo } from '../../agent/api/http/api.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { isOwnHost } from '../client/token.ts'
@@ -11,7 +10,7 @@ import { isLoopbackHost, isToolUpstream, proxyExceptions, toolVariables } from '
 
 /** Errors: cache-off, cache-not-reachable. */
 export async function cacheEnv(context: Context): Promise<void> {
-  const { name, version, addresses, cache } = await context.api.json<AgentInfo>('GET', '/v1/agent')
+  const { name, version, addresses, cache } = await context.api.json('GET /v1/agent')
   if (addresses.cache === undefined || cache === undefined) throw await failure('cache-off', { name, version })
   const address = cacheAddress(addresses.cache, context.api.url)
   if (isLoopbackHost(address.hostname) && !isOwnHost(new URL(context.api.url).hostname))

@@ -1,18 +1,29 @@
-/** Lets a command wait for an agent that is away for a while, for example because it restarts. */
+/** Waits for an agent that is away: it has stopped, restarts or is frozen, or a proxy answers in its place. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { ErrorBody } from '../../agent/base/errors.ts'
 import { ConnectionLost } from './api-client.ts'
 import type { Context } from './context.ts'
-import { Failure, failure } from './failure.ts'
+import { failure, hasCode } from './failure.ts'
 
 /** An agent that is away for longer is unlikely to come back by itself. */
 const MAX_AWAY_MS = 10 * 60_000
-/** A service manager has restarted the agent within this time. */
-const MAX_PARTING_MS = 15_000
-const TRY_EVERY_MS = 300
+/** The mean pause between tries. It varies, so that the clients of one agent do not all come back at once. */
+const RETRY_MS = 300
 /** A server that accepts this many connections in a row without ever answering is not a restarting agent. */
 const MAX_DUMB_CONNECTIONS = 4
 
-/** The messages that a command prints about an absence. */
+/** How a client waits. By default it does so silently, and for ever. */
+interface Patience {
+  /** Called once for each absence. */
+  readonly onGone?: (error: Error) => void
+  readonly onBack?: () => void
+  /** Makes the error for an agent that has been away for `MAX_AWAY_MS`. */
+  readonly tooLong?: () => Promise<Error>
+  /** Ends the waiting. */
+  readonly signal?: AbortSignal
+}
+
+/** The messages that a command with an order prints about an absence. */
 interface Words {
   /** Says what has happened; by default that the agent has stopped. */
   readonly news?: string
@@ -22,17 +33,36 @@ interface Words {
   readonly advice: string
 }
 
-/** Tracks the absences of the agent while one command runs. */
+/** Tracks the absences of a client's agent. */
 export class Absence {
-  readonly #context: Context
-  readonly #words: Words
+  readonly #patience: Patience
   #since: number | undefined
-  #hasAnswered = false
+  /** An agent that has never answered is not waited for, because its address may be wrong. */
+  #hasAnswered = true
   #dumbConnections = 0
 
-  constructor(context: Context, words: Words) {
-    this.#context = context
-    this.#words = words
+  constructor(patience: Patience = {}) {
+    this.#patience = patience
+  }
+
+  /** For a command that gives an order. It waits for some minutes, and also after Ctrl-C, so that it can cancel the order. */
+  static ofOrder(context: Context, { news = 'the agent has stopped', hope, advice }: Words): Absence {
+    const reason = `it stopped ${Math.round(MAX_AWAY_MS / 60_000)} minutes ago. ${advice}`
+    const absence = new Absence({
+      onGone: () => context.note(`polycast: ${news}; waiting until it is back. ${hope}\n`),
+      tooLong: () => failure('api-unreachable', { url: context.api.url, reason }),
+    })
+    absence.#hasAnswered = false
+    return absence
+  }
+
+  /** For a command that runs for weeks, and whose agent has answered before. It waits until Ctrl-C. */
+  static endless(context: Context): Absence {
+    return new Absence({
+      onGone: ({ message }) => context.note(`polycast: ${message} Waiting for it.\n`),
+      onBack: () => context.note('polycast: The agent is back.\n'),
+      signal: context.interrupted,
+    })
   }
 
   get isOn(): boolean {
@@ -41,6 +71,7 @@ export class Absence {
 
   /** The agent has answered. */
   end(): void {
+    if (this.isOn) this.#patience.onBack?.()
     this.#since = undefined
     this.#hasAnswered = true
   }
@@ -50,33 +81,26 @@ export class Absence {
    * Errors: api-unreachable if the agent was never there, or does not come back.
    */
   async wait(error: unknown): Promise<void> {
-    const now = performance.now()
+    const { onGone, tooLong, signal } = this.#patience
     this.#dumbConnections = error instanceof ConnectionLost && !this.#hasAnswered ? this.#dumbConnections + 1 : 0
-    if (this.#dumbConnections >= MAX_DUMB_CONNECTIONS) throw error
-    if (this.#since === undefined) {
-      // The last answer may have come from another agent, while the command's own one was refusing connections.
-      if (!(this.#hasAnswered ? isAway(error) : isLost(error))) throw error
-      this.#since = now
-      this.#context.note(`polycast: ${this.#words.news ?? 'the agent has stopped'}; waiting until it is back. ${this.#words.hope}\n`)
-    } else if (!isAway(error)) throw error
-    if (now - this.#since > MAX_AWAY_MS) {
-      const reason = `it stopped ${Math.round(MAX_AWAY_MS / 60_000)} minutes ago. ${this.#words.advice}`
-      throw await failure('api-unreachable', { url: this.#context.api.url, reason })
-    }
-    await new Promise((resolve) => setTimeout(resolve, TRY_EVERY_MS))
+    // The last answer may have come from another agent, while the command's own one was refusing connections.
+    const isGone = this.#hasAnswered || this.isOn ? isAway(error) : error instanceof ConnectionLost || hasCode(error, 'shutting-down')
+    if (!isGone || signal?.aborted === true || this.#dumbConnections >= MAX_DUMB_CONNECTIONS) throw error
+    if (!this.isOn) onGone?.(error as Error)
+    this.#since ??= performance.now()
+    if (tooLong !== undefined && performance.now() - this.#since > MAX_AWAY_MS) throw await tooLong()
+    await sleep(RETRY_MS * (0.5 + Math.random()), undefined, { signal })
   }
 
-  /**
-   * Retries until the agent answers, but only for some seconds, because the user waits for this command to end.
-   * `advice` is shown if the agent does not answer.
-   */
-  async outlast<T>(ask: () => Promise<T>, advice: string): Promise<T> {
-    for (const endsAt = performance.now() + MAX_PARTING_MS; ;) {
+  /** Repeats a request until the agent answers it. `giveUp` is called each time that it is away, and may throw. Errors: as `wait`. */
+  async answerTo<T>(ask: () => Promise<T>, giveUp?: (error: unknown) => Promise<void> | void): Promise<T> {
+    for (;;) {
       try {
-        return await ask()
+        const answer = await ask()
+        this.end()
+        return answer
       } catch (error) {
-        if (isAway(error) && performance.now() > endsAt)
-          throw await failure('api-unreachable', { url: this.#context.api.url, reason: `it has stopped. ${advice}` })
+        if (isAway(error)) await giveUp?.(error)
         await this.wait(error)
       }
     }
@@ -124,18 +148,14 @@ export async function* eventsToTheEnd<Event extends OrderEvent>(
     } catch (error) {
       if (signal.aborted) return
       // The agent stopped before it had saved the order.
-      const isUnknown = absence.isOn && error instanceof Failure && error.body.code === 'delivery-not-found'
+      const isUnknown = absence.isOn && hasCode(error, 'delivery-not-found')
       if (isUnknown && give !== undefined) ask = give
       else await absence.wait(error)
     }
   }
 }
 
-/** Whether an agent that was there has just ended, or is about to. */
-function isLost(error: unknown): boolean {
-  return error instanceof ConnectionLost || (error instanceof Failure && error.body.code === 'shutting-down')
-}
-
+/** Whether a failure means that the agent is not there, or is about to stop. */
 export function isAway(error: unknown): boolean {
-  return isLost(error) || (error instanceof Failure && error.body.code === 'api-unreachable')
+  return hasCode(error, 'api-unreachable', 'shutting-down')
 }

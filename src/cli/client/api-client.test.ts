@@ -13,7 +13,7 @@ test('a watched stream lasts while the agent answers for its health, and is lost
   t.mock.timers.enable({ apis: ['setInterval'] })
   const api = await ApiClient.at(`127.0.0.1:${(server.address() as AddressInfo).port}`)
   const json = t.mock.method(api, 'json')
-  const lines = api.lines<number>('GET', '/events', { isWatched: true })
+  const lines = api.lines('GET /v1/events', { isWatched: true })
   const [first, stream] = [lines.next(), await nextResponse()]
 
   t.mock.timers.tick(HEALTH_MS)

@@ -6,6 +6,7 @@ import { text as readText } from 'node:stream/consumers'
 import type { ErrorReply } from '../../agent/api/http/schemas/schemas.ts'
 import { Failure, failure } from './failure.ts'
 import { isOwnHost, tokenNearby } from './token.ts'
+import type { AnswerOf, InputOf, LineOf, RouteName } from '../../agent/api/http/route-types.ts'
 
 /** Where the local agent listens unless it is told otherwise. */
 export const DEFAULT_API = 'http://127.0.0.1:7948'
@@ -16,9 +17,8 @@ const PASSING_STATUSES = new Set([404, 408, 429])
 /** A watched request ends if the agent leaves a question for its health unanswered for this long, ms. */
 export const HEALTH_MS = 30_000
 
-/** The body and options of a request. */
-export interface Request {
-  readonly body?: unknown
+/** The options of a request to any route. */
+interface Options {
   /** In place of a body in JSON. */
   readonly bytes?: Uint8Array | Readable
   /** Many similar requests follow, so the connection is kept alive. */
@@ -29,8 +29,17 @@ export interface Request {
   readonly signal?: AbortSignal | undefined
 }
 
-/** A body whose optional fields may be undefined, which JSON leaves out. */
-export type Body<T> = { readonly [Key in keyof T]: T[Key] | (undefined extends T[Key] ? undefined : never) }
+/** A request to a route. */
+export type Request<Name extends RouteName> = InputOf<Name> & Options
+
+/** The request is optional unless the route has a body, or parameters in its path. */
+type RequestArgument<Name extends RouteName> = [Request<Name>] | (object extends InputOf<Name> ? [] : never)
+
+interface AnyRequest extends Options {
+  readonly path?: Readonly<Record<string, string>>
+  readonly query?: object | undefined
+  readonly body?: unknown
+}
 
 /** The connection ended while an answer was awaited: an agent was there, and has gone. */
 export class ConnectionLost extends Failure {}
@@ -83,19 +92,19 @@ export class ApiClient {
   }
 
   /** A request that is answered with one JSON document. Errors: api-unreachable, proxy-refused, and those that the agent answers. */
-  async json<T>(method: string, path: string, request: Request = {}): Promise<T> {
-    const response = await this.#open(method, path, request)
+  async json<Name extends RouteName>(route: Name, ...[request]: RequestArgument<Name>): Promise<AnswerOf<Name>> {
+    const response = await this.#open(route, request)
     const text = await readText(response).catch(async (error: unknown) => {
       throw await this.#lost(`it ended in the middle of its answer (${reasonOf(error)})`)
     })
-    return JSON.parse(text) as T
+    return JSON.parse(text) as AnswerOf<Name>
   }
 
   /**
    * A request that is answered with JSON lines. Errors: api-unreachable (also if the answer breaks off), and those that the agent answers.
    */
-  async *lines<T>(method: string, path: string, request: Request = {}): AsyncGenerator<T> {
-    const response = await this.#open(method, path, request)
+  async *lines<Name extends RouteName>(route: Name, request: Request<Name>): AsyncGenerator<LineOf<Name>> {
+    const response = await this.#open(route, request)
     // A long line may come in thousands of pieces, so each piece is scanned only once.
     let begun: string[] = []
     response.setEncoding('utf8')
@@ -106,7 +115,7 @@ export class ApiClient {
         for (const next of others) {
           const line = begun.join('')
           begun = [next]
-          yield JSON.parse(line) as T
+          yield JSON.parse(line) as LineOf<Name>
         }
       }
     } catch (error) {
@@ -116,20 +125,26 @@ export class ApiClient {
   }
 
   /** A request that is answered with bytes. Errors: api-unreachable, and those that the agent answers. */
-  async bytes(path: string, request: Request = {}): Promise<IncomingMessage> {
-    return this.#open('GET', path, request)
+  async bytes<Name extends RouteName>(route: Name, ...[request]: RequestArgument<Name>): Promise<IncomingMessage> {
+    return this.#open(route, request)
   }
 
   /**
-   * As `bytes`, for a long body. Each piece is valid only until the next one is asked for. With `isEager`, no byte waits for more to come.
+   * Reads a content's bytes. Each piece is valid only until the next one is asked for. With `isEager`, no byte waits for more to come.
    * If the body breaks off, the error is the socket's.
    */
-  async *pieces(path: string, { headers, signal = this.#end }: Request, isEager = false): AsyncGenerator<Uint8Array, void> {
+  async *pieces(id: string, { headers = {}, signal = this.#end }: Options, isEager = false): AsyncGenerator<Uint8Array, void> {
+    const route = 'GET /v1/contents/{id}/data'
+    const request = { path: { id }, headers, signal }
     const { DirectBody } = await import('./direct-body.ts')
     const direct = this.url.startsWith('http:')
-      ? await DirectBody.open(new URL(path, this.url), { headers: { ...this.#commonHeaders(), ...headers }, isEager, signal })
+      ? await DirectBody.open(new URL(targetOf(route, request), this.url), {
+          headers: { ...this.#commonHeaders(), ...headers },
+          isEager,
+          signal,
+        })
       : undefined
-    yield* direct?.pieces() ?? (await this.bytes(path, { headers: headers ?? {}, signal }))
+    yield* direct?.pieces() ?? (await this.bytes(route, request))
   }
 
   #commonHeaders(): Record<string, string> {
@@ -140,10 +155,10 @@ export class ApiClient {
     }
   }
 
-  async #open(method: string, path: string, request: Request): Promise<IncomingMessage> {
+  async #open(route: RouteName, request: AnyRequest = {}): Promise<IncomingMessage> {
     // Another request may find the token while this one is under way.
     const hadToken = this.#token !== undefined
-    const response = await this.#ask(method, path, request)
+    const response = await this.#ask(route, request)
     if ((response.statusCode ?? 0) < 400) {
       this.#hasAnswered = true
       return response
@@ -153,14 +168,12 @@ export class ApiClient {
     const token = hadToken ? undefined : await tokenNearby(this.url, error.body)
     if (token === undefined) throw error
     this.#token = token
-    return this.#open(method, path, request)
+    return this.#open(route, request)
   }
 
-  async #ask(
-    method: string,
-    path: string,
-    { body, bytes, isFrequent, isWatched, headers: further, signal = this.#end }: Request,
-  ): Promise<IncomingMessage> {
+  async #ask(route: RouteName, given: AnyRequest): Promise<IncomingMessage> {
+    const { body, bytes, isFrequent, isWatched, headers: further, signal = this.#end } = given
+    const [method, url] = [route.split(' ')[0], this.url + targetOf(route, given)]
     const text = body === undefined ? undefined : JSON.stringify(body)
     const common = this.#commonHeaders()
     const headers =
@@ -169,7 +182,7 @@ export class ApiClient {
     const begin = this.url.startsWith('https:') ? await sealedRequest(this.#token) : httpRequest
     return await new Promise<IncomingMessage>((resolve, reject) => {
       const options = { method, headers: { ...headers, ...further }, agent: isFrequent === true ? undefined : false, signal }
-      const request = begin(`${this.url}${path}`, options, resolve)
+      const request = begin(url, options, resolve)
       request.on('error', reject)
       if (isWatched === true) this.#watch(request)
       request.once('socket', (socket) => {
@@ -201,7 +214,7 @@ export class ApiClient {
       if (isAsking) return void request.destroy(new Error('it does not answer'))
       isAsking = true
       // Any answer or failure will do: the request itself notices an agent that has gone.
-      void this.json('GET', '/healthz', { signal: over.signal })
+      void this.json('GET /healthz', { signal: over.signal })
         .catch(() => undefined)
         .then(() => (isAsking = false))
     }, HEALTH_MS)
@@ -239,6 +252,13 @@ export class ApiClient {
       return failure('proxy-refused', { url, reason: `HTTP ${status}` })
     return failure('api-unreachable', { url, reason: `the server there is not a Polycast agent (HTTP ${status})` })
   }
+}
+
+/** The path and query of a request, as they stand in its URL. */
+export function targetOf(route: RouteName, { path = {}, query = {} }: AnyRequest): string {
+  const pairs = Object.entries(query).flatMap(([name, value]) => [value ?? []].flat().map((one): [string, string] => [name, String(one)]))
+  const pathname = route.replace(/^\w+ /, '').replace(/\{(\w+)\}/g, (_, name: string) => encodeURIComponent(path[name]!))
+  return pairs.length === 0 ? pathname : `${pathname}?${new URLSearchParams(pairs).toString()}`
 }
 
 type BeginRequest = (url: string, options: RequestOptions, answer: (response: IncomingMessage) => void) => ClientRequest

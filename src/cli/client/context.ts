@@ -74,7 +74,7 @@ export class Context {
     if (this.#apis.length === 1) return
     for (const api of new Set([this.#api, ...this.#apis])) {
       // If none answers, the command's own request reports why.
-      if ((await api.json('GET', '/readyz', { signal: AbortSignal.timeout(PROBE_MS) }).catch(() => undefined)) === undefined) continue
+      if ((await api.json('GET /readyz', { signal: AbortSignal.timeout(PROBE_MS) }).catch(() => undefined)) === undefined) continue
       if (api !== this.#api) this.note(`polycast: ${this.#api.url} does not answer; using ${api.url}\n`)
       this.#api = api
       return

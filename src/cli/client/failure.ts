@@ -23,6 +23,18 @@ export async function failure<Code extends ErrorCode>(code: Code, params: ErrorP
   return new Failure(serialiseError(fail(code, params)))
 }
 
+/** Whether a thrown value is a failure with one of these codes. */
+export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
+  return error instanceof Failure && codes.some((code) => code === error.body.code)
+}
+
+/** For `catch`: turns a failure with one of these codes into undefined, and throws any other again. */
+export function ignoring(...codes: readonly ErrorCode[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!hasCode(error, ...codes)) throw error
+  }
+}
+
 /** Converts any thrown value to a failure. */
 export async function asFailure(error: unknown): Promise<Failure> {
   if (error instanceof Failure) return error

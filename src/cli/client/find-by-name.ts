@@ -1,18 +1,19 @@
 /** Finds orders and contents by their names, when no id is given. */
 import type { ContentInfo } from '../../agent/transfer/store/content-info.ts'
 import type { DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
-import type { ContentList, DeliveryList } from '../../agent/api/http/schemas/schemas.ts'
+import type { DeliveryList } from '../../agent/api/http/schemas/schemas.ts'
 import type { Context } from './context.ts'
-import { Failure, failure } from './failure.ts'
+import { failure, hasCode } from './failure.ts'
 import { shortId } from '../terminal/formatting.ts'
+import type { ErrorCode } from '../../agent/base/error-table.ts'
 
 /** An agent of an earlier version does not list transfers. */
 type Listing = Partial<DeliveryList> & Pick<DeliveryList, 'deliveries'>
 
 /** The deliveries that were ordered at the node, or in its cluster. An agent of version 0.1 gives its own either way. */
 export function listOf({ api }: Context, scope: 'node' | 'cluster'): Promise<Listing> {
-  const own = (): Promise<Listing> => api.json('GET', '/v1/deliveries')
-  return scope === 'node' ? own() : orElse(api.json<Listing>('GET', '/v1/deliveries?scope=cluster'), 'bad-request', own)
+  const list = (query = {}): Promise<Listing> => api.json('GET /v1/deliveries', { query })
+  return scope === 'node' ? list() : orElse(list({ scope }), 'bad-request', list)
 }
 
 /**
@@ -24,9 +25,9 @@ export async function findDelivery(context: Context, given: string | undefined):
     const own = (await named(context, given, 'node')).at(-1)
     if (own === undefined) return (await named(context, given, 'cluster')).at(-1)
     // A standby may have taken it further.
-    return own.endedAt === undefined ? context.api.json('GET', deliveryPath(own.id)) : own
+    return own.endedAt === undefined ? context.api.json('GET /v1/deliveries/{id}', { path: { id: own.id } }) : own
   }
-  if (given !== undefined) return orElse(context.api.json('GET', deliveryPath(given)), 'delivery-not-found', last)
+  if (given !== undefined) return orElse(context.api.json('GET /v1/deliveries/{id}', { path: { id: given } }), 'delivery-not-found', last)
   const found = await last()
   if (found === undefined) throw await failure('delivery-not-found', { id: 'at all' })
   return found
@@ -46,12 +47,16 @@ export function withNamed(context: Context, given: string, act: (id: string) => 
 
 /** A content by its id or the beginning of it, else the one of that name that was used last. Errors: content-not-found. */
 export async function findContent({ api }: Context, given: string): Promise<ContentInfo> {
-  return orElse(api.json('GET', contentPath(given)), 'content-not-found', async () => (await contentsNamed(api, given))[0])
+  return orElse(
+    api.json('GET /v1/contents/{id}', { path: { id: given } }),
+    'content-not-found',
+    async () => (await contentsNamed(api, given))[0],
+  )
 }
 
 /** The only matching content, for actions that cannot be undone. Errors: content-not-found, usage. */
 export function findOnlyContent({ api }: Context, given: string): Promise<ContentInfo> {
-  return orElse(api.json<ContentInfo>('GET', contentPath(given)), 'content-not-found', async () => {
+  return orElse(api.json('GET /v1/contents/{id}', { path: { id: given } }), 'content-not-found', async () => {
     const same = await contentsNamed(api, given)
     if (same.length <= 1) return same[0]
     const ids = same.map((content) => shortId(content.id)).join(', ')
@@ -59,17 +64,9 @@ export function findOnlyContent({ api }: Context, given: string): Promise<Conten
   })
 }
 
-export function deliveryPath(id: string): string {
-  return `/v1/deliveries/${encodeURIComponent(id)}`
-}
-
-export function contentPath(id: string): string {
-  return `/v1/contents/${encodeURIComponent(id)}`
-}
-
 /** The one that was used last comes first. */
 async function contentsNamed(api: Context['api'], given: string): Promise<ContentInfo[]> {
-  const { contents } = await api.json<ContentList>('GET', '/v1/contents')
+  const { contents } = await api.json('GET /v1/contents')
   return contents.filter(({ name }) => name === given).toSorted((a, b) => b.usedAt - a.usedAt)
 }
 
@@ -79,11 +76,11 @@ async function named(context: Context, name: string | undefined, scope: 'node' |
 }
 
 /** Resolves with `asked`, or falls back to `find` if the agent answers with this code. */
-async function orElse<T>(asked: Promise<T>, code: string, find: () => Promise<T | undefined>): Promise<T> {
+async function orElse<T>(asked: Promise<T>, code: ErrorCode, find: () => Promise<T | undefined>): Promise<T> {
   try {
     return await asked
   } catch (error) {
-    const other = error instanceof Failure && error.body.code === code ? await find() : undefined
+    const other = hasCode(error, code) ? await find() : undefined
     if (other === undefined) throw error
     return other
   }

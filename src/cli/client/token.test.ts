@@ -25,7 +25,7 @@ test('the command line finds the token of the agent on its machine, and knows a 
   const access = new AgentAccess(directory, trust.material('localhost'), { now: Date.now, takesFromMembers: () => false })
   const api = await TestApi.open(t, ['n1', 'n2'], access)
   const ask = async (host: string, token?: string): Promise<unknown> =>
-    (await ApiClient.at(`${host}:${api.port}`, token)).json('GET', '/v1/members')
+    (await ApiClient.at(`${host}:${api.port}`, token)).json('GET /v1/members')
   const [plain, sealed] = ['http://127.0.0.1', 'https://localhost']
   const eye = trust.token({ name: 'eye', role: 'read' })
 
@@ -69,11 +69,11 @@ test('a request is repeated with the token that another request has found meanwh
   const refusal = JSON.stringify({ error: { code: 'token-needed', message: 'no token', params: { file: apiTokenFile(directory) } } })
   const server = createServer(({ url, headers }, response) => {
     if (headers.authorization !== undefined) response.end('"answered"')
-    else void (url === '/late' ? early : Promise.resolve()).then(() => response.writeHead(401).end(refusal))
+    else void (url === '/readyz' ? early : Promise.resolve()).then(() => response.writeHead(401).end(refusal))
   })
   t.after(() => server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const client = await ApiClient.at(`127.0.0.1:${(server.address() as AddressInfo).port}`)
-  const early: Promise<unknown> = client.json('GET', '/early')
-  assert.deepEqual(await Promise.all([early, client.json('GET', '/late')]), ['answered', 'answered'])
+  const early: Promise<unknown> = client.json('GET /healthz')
+  assert.deepEqual(await Promise.all([early, client.json('GET /readyz')]), ['answered', 'answered'])
 })

@@ -1,6 +1,4 @@
 /** `polycast join`, `leave`, `forget`, `tags`, `rtt`: this node in its cluster. */
-import type { Done } from '../../agent/api/http/schemas/schemas.ts'
-import type { ForgetOrder, JoinOrder, JoinResult, RttEstimate, TagSet } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { TagsChange } from '../../agent/cluster/membership/member.ts'
 import { tagsOf } from '../arguments/tag-pairs.ts'
 import type { Context } from '../client/context.ts'
@@ -15,21 +13,19 @@ export async function join(
 ): Promise<void> {
   if (options.data !== undefined || options.name !== undefined)
     throw await failure('usage', { reason: '--data and --name prepare a machine for a secured cluster, and need --token.' })
-  const body: JoinOrder = { addresses }
-  const result = await context.api.json<JoinResult>('POST', '/v1/join', { body })
+  const result = await context.api.json('POST /v1/join', { body: { addresses } })
   context.report(result, () => `${result.joined} of ${addresses.length} answered\n`)
 }
 
 /** Runs `leave`. */
 export async function leave(context: Context): Promise<void> {
-  const result = await context.api.json<Done>('POST', '/v1/leave')
+  const result = await context.api.json('POST /v1/leave')
   context.report(result, () => 'the node is leaving the cluster, and its agent will stop\n')
 }
 
 /** Runs `forget`. */
 export async function forget(context: Context, name: string, options: { readonly prune?: boolean }): Promise<void> {
-  const body: ForgetOrder = options.prune === true ? { prune: true } : {}
-  const result = await context.api.json<Done>('POST', `/v1/members/${encodeURIComponent(name)}/forget`, { body })
+  const result = await context.api.json('POST /v1/members/{name}/forget', { path: { name }, body: { prune: options.prune } })
   context.report(result, () => `${printable(name)} ${options.prune === true ? 'is forgotten' : 'is marked as having left'}\n`)
 }
 
@@ -42,7 +38,7 @@ export interface TagsOptions {
 /** Runs `tags`: prints them all, after the change if there is one. */
 export async function tags(context: Context, options: TagsOptions): Promise<void> {
   const body = await changeOf(options)
-  const result = await context.api.json<TagSet>(body === undefined ? 'GET' : 'PUT', '/v1/tags', { body })
+  const result = await (body === undefined ? context.api.json('GET /v1/tags') : context.api.json('PUT /v1/tags', { body }))
   context.report(result, () => formatLines(Object.entries(result.tags).map(([key, value]) => `${key}=${value}`)))
 }
 
@@ -53,7 +49,7 @@ async function changeOf(options: TagsOptions): Promise<TagsChange | undefined> {
 
 /** Runs `rtt`. */
 export async function rtt(context: Context, member: string, other: string | undefined): Promise<void> {
-  const query = new URLSearchParams(other === undefined ? { to: member } : { from: member, to: other })
-  const result = await context.api.json<RttEstimate>('GET', `/v1/rtt?${query.toString()}`)
+  const query = other === undefined ? { to: member } : { from: member, to: other }
+  const result = await context.api.json('GET /v1/rtt', { query })
   context.report(result, () => `${printable(result.from)} to ${printable(result.to)}: about ${formatRtt(result.rttMs)}\n`)
 }

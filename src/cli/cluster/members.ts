@@ -1,7 +1,5 @@
 /** `polycast members`: the members as one node sees them, and the evidence against those that are not well. */
-import type { MemberList } from '../../agent/api/http/schemas/schemas-gossip.ts'
-import type { ListedMember, MemberVerdict } from '../../agent/api/http/schemas/schemas-gossip.ts'
-import type { RevokedList } from '../../agent/api/http/schemas/schemas-trust.ts'
+import type { ListedMember } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { formatRtt, formatTable, formatTime } from '../terminal/formatting.ts'
@@ -21,14 +19,14 @@ export async function members(context: Context, options: MembersOptions): Promis
   if (options.seeds === true && options.revoked === true) throw await failure('usage', { reason: '--revoked does not go with --seeds.' })
   if (views.length > 1) throw await failure('usage', { reason: `Give only one of ${views.map((flag) => `--${flag}`).join(' and ')}.` })
   if (options.revoked === true) return listRevoked(context)
-  const all = await context.api.json<MemberList>('GET', '/v1/members')
+  const all = await context.api.json('GET /v1/members')
   const list = options.seeds === true ? { ...all, members: all.members.filter(({ isSeed }) => isSeed) } : all
   const table = options.certificates === true ? certificates : options.detailed === true ? detailed : brief
   context.report(list, () => table(list.members))
 }
 
 async function listRevoked(context: Context): Promise<void> {
-  const list = await context.api.json<RevokedList>('GET', '/v1/revocations')
+  const list = await context.api.json('GET /v1/revocations')
   const rows = list.revoked.map(({ name, revokedAt, isMemberAgain }) => [
     name,
     formatTime(revokedAt),
@@ -39,7 +37,7 @@ async function listRevoked(context: Context): Promise<void> {
 
 /** `members show`. */
 export async function showMember(context: Context, name: string): Promise<void> {
-  const answer = await context.api.json<MemberVerdict>('GET', `/v1/members/${encodeURIComponent(name)}/verdict`)
+  const answer = await context.api.json('GET /v1/members/{name}/verdict', { path: { name } })
   context.report(answer, () => verdictText(answer, Date.now()))
 }
 

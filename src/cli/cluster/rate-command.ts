@@ -1,5 +1,5 @@
 /** `polycast rate`: how much a node may send and take. */
-import type { Rates, RatesChange } from '../../agent/api/http/schemas/schemas.ts'
+import type { RatesChange } from '../../agent/api/http/schemas/schemas.ts'
 import type { Context } from '../client/context.ts'
 import { bytesPerSecond } from '../arguments/duration.ts'
 import { formatBytes, formatLinkRate } from '../terminal/formatting.ts'
@@ -9,7 +9,7 @@ export async function rate(context: Context, { upload, download }: RatesChange):
   if (upload !== undefined) await bytesPerSecond('--upload', upload)
   if (download !== undefined) await bytesPerSecond('--download', download)
   const isChange = upload !== undefined || download !== undefined
-  const rates = await context.api.json<Rates>(isChange ? 'PUT' : 'GET', '/v1/rates', isChange ? { body: { upload, download } } : {})
+  const rates = await (isChange ? context.api.json('PUT /v1/rates', { body: { upload, download } }) : context.api.json('GET /v1/rates'))
   context.report(rates, () => `upload    ${limitText(rates.upload)}\ndownload  ${limitText(rates.download)}\n`)
 }
 

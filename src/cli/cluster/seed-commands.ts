@@ -5,14 +5,14 @@ import { printable } from '../terminal/formatting.ts'
 
 /** Runs `seed add`. */
 export async function addSeed(context: Context, name: string): Promise<void> {
-  const change = await context.api.json<SeedChange>('PUT', `/v1/seeds/${encodeURIComponent(name)}`)
+  const change = await context.api.json('PUT /v1/seeds/{name}', { path: { name } })
   context.report(change, () => `${printable(name)} is a seed ${change.isChanged ? 'now' : 'already'}; ${seedsText(change)}\n`)
   if (change.isChanged && change.hasHadKey) context.note(`${printable(name)} has the authority's key: protect it like the other seeds\n`)
 }
 
 /** Runs `seed remove`. */
 export async function removeSeed(context: Context, name: string): Promise<void> {
-  const change = await context.api.json<SeedChange>('DELETE', `/v1/seeds/${encodeURIComponent(name)}`)
+  const change = await context.api.json('DELETE /v1/seeds/{name}', { path: { name } })
   const shown = printable(name)
   context.report(change, () => `${shown} is ${change.isChanged ? 'a plain member now' : 'not a seed'}; ${seedsText(change)}\n`)
   if (!change.hasHadKey) return

@@ -7,7 +7,6 @@ import { failure } from '../client/failure.ts'
 import { openInput, writePrivate } from '../arguments/private-file.ts'
 import { count, printable } from '../terminal/formatting.ts'
 
-const ROUTE = '/v1/catalog'
 /** An upper bound on the last line of an export. */
 const MAX_END_CHARACTERS = 1024
 
@@ -15,7 +14,7 @@ const MAX_END_CHARACTERS = 1024
 export async function exportCatalog(context: Context, file: string, options: { readonly overwrite?: boolean }): Promise<void> {
   let tail = ''
   async function* pieces(): AsyncGenerator<Buffer> {
-    const answer = await context.api.bytes(ROUTE)
+    const answer = await context.api.bytes('GET /v1/catalog')
     try {
       for await (const piece of answer as AsyncIterable<Buffer>) {
         tail = (tail + piece.subarray(-MAX_END_CHARACTERS).toString()).slice(-MAX_END_CHARACTERS)
@@ -48,8 +47,8 @@ export async function importCatalog(context: Context, file: string): Promise<voi
 async function upload({ api }: Context, bytes: Readable): Promise<ImportResult> {
   try {
     // A stream cannot be sent twice, so the token of this machine is found by another request.
-    await api.json('GET', '/v1/agent')
-    return await api.json('POST', ROUTE, { bytes, headers: { 'content-type': 'application/x-ndjson' } })
+    await api.json('GET /v1/agent')
+    return await api.json('POST /v1/catalog', { bytes, headers: { 'content-type': 'application/x-ndjson' } })
   } finally {
     bytes.destroy()
   }

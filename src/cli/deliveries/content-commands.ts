@@ -1,14 +1,13 @@
 /** `polycast content`: the contents that a node holds. */
 import type { ContentInfo } from '../../agent/transfer/store/content-info.ts'
-import type { ContentList, GcResult, VerifyResult } from '../../agent/api/http/schemas/schemas.ts'
 import type { Context } from '../client/context.ts'
-import { contentPath, findContent, findOnlyContent } from '../client/find-by-name.ts'
+import { findContent, findOnlyContent } from '../client/find-by-name.ts'
 import { count, formatBytes, formatTable, formatTime, shortId, formatFacts } from '../terminal/formatting.ts'
 import { pinCopies } from './name-commands.ts'
 
 /** `content ls`. */
 export async function listContents(context: Context): Promise<void> {
-  const { contents } = await context.api.json<ContentList>('GET', '/v1/contents')
+  const { contents } = await context.api.json('GET /v1/contents')
 
   const rows = contents
     .toSorted((a, b) => b.usedAt - a.usedAt)
@@ -55,8 +54,8 @@ export function unpin(context: Context, ids: readonly string[], { copies }: { re
 
 async function pinHere(context: Context, ids: readonly string[], isPinned: boolean): Promise<void> {
   for (const given of ids) {
-    const path = contentPath((await findOnlyContent(context, given)).id)
-    const content = await context.api.json<ContentInfo>(isPinned ? 'PUT' : 'DELETE', `${path}/pin`)
+    const path = { id: (await findOnlyContent(context, given)).id }
+    const content = await context.api.json(`${isPinned ? 'PUT' : 'DELETE'} /v1/contents/{id}/pin`, { path })
     context.report(content, () => `${content.id} ${isPinned ? 'pinned' : 'not pinned'}\n`)
   }
 }
@@ -65,7 +64,7 @@ async function pinHere(context: Context, ids: readonly string[], isPinned: boole
 export async function removeContents(context: Context, ids: readonly string[], options: { readonly force?: boolean }): Promise<void> {
   for (const given of ids) {
     const { id, kept } = await findOnlyContent(context, given)
-    await context.api.json('DELETE', `${contentPath(id)}${options.force === true ? '?force=true' : ''}`)
+    await context.api.json('DELETE /v1/contents/{id}', { path: { id }, query: { force: options.force } })
     context.report({ id, isRemoved: true }, () => `${id} removed\n`)
     if (kept === 'in-use')
       context.note(`polycast: ${shortId(id)} was in use. An order that still needs it must find it at its source or on another member.\n`)
@@ -74,17 +73,17 @@ export async function removeContents(context: Context, ids: readonly string[], o
 
 /** `content gc`. */
 export async function collectGarbage(context: Context): Promise<void> {
-  const result = await context.api.json<GcResult>('POST', '/v1/gc')
+  const result = await context.api.json('POST /v1/gc')
   context.report(result, () => `${count(result.removed, 'content')} removed, ${formatBytes(result.bytes)} freed\n`)
 }
 
 /** `content verify`: exit code 1 if a chunk is bad. */
 export async function verifyContents(context: Context, ids: readonly string[]): Promise<number> {
   const given = await Promise.all(ids.map((id) => findOnlyContent(context, id)))
-  const all = given.length > 0 ? given : (await context.api.json<ContentList>('GET', '/v1/contents')).contents
+  const all = given.length > 0 ? given : (await context.api.json('GET /v1/contents')).contents
   let damaged = 0
   for (const { id } of all) {
-    const { chunks, bad } = await context.api.json<VerifyResult>('POST', `${contentPath(id)}/verify`)
+    const { chunks, bad } = await context.api.json('POST /v1/contents/{id}/verify', { path: { id } })
     if (bad.length > 0) damaged++
     context.report({ id, chunks, bad }, () =>
       bad.length === 0

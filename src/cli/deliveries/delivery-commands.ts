@@ -1,7 +1,6 @@
 /** `polycast deliveries`: the commands that look at deliveries. */
 import type { DeliveryMember, TransferInfo } from '../../agent/deliveries/orders/delivery-info.ts'
-import { Context } from '../client/context.ts'
-import type { CommonOptions } from '../client/context.ts'
+import type { Context } from '../client/context.ts'
 import { noticeLine, receiptLines, rolloutLine, stateText, summary, warningLines } from './delivery-view.ts'
 import { explain } from '../client/failure.ts'
 import { formatBytes, formatDuration, formatTable, formatTime, printable } from '../terminal/formatting.ts'
@@ -10,27 +9,22 @@ import { findDelivery, listOf } from '../client/find-by-name.ts'
 import { follow } from '../send/send.ts'
 
 /** `deliveries ls`. */
-export async function listDeliveries(options: CommonOptions & { readonly here?: boolean }): Promise<number> {
-  const context = await Context.open(options)
+export async function listDeliveries(context: Context, options: { readonly here?: boolean }): Promise<void> {
   // An agent of an earlier version does not list transfers.
   const { deliveries, transfers = [] } = await listOf(context, options.here === true ? 'node' : 'cluster')
-  if (context.isJson) context.printJson({ deliveries, transfers })
-  else {
-    const rows = deliveries.map((delivery) => [
-      delivery.id,
-      stateText(delivery),
-      `${delivery.members.filter(({ receipt }) => receipt?.status === 'done').length}/${delivery.members.length}`,
-      delivery.totalBytes === undefined ? '' : formatBytes(delivery.totalBytes),
-      formatTime(delivery.createdAt),
-      delivery.selector,
-      delivery.undoes === undefined ? delivery.source : `undo of ${delivery.undoes}`,
-      delivery.orderedBy === undefined ? (delivery.origin ?? '') : `${delivery.origin ?? ''} (token ${delivery.orderedBy})`.trim(),
-    ])
-    context.print(formatTable(['DELIVERY', 'STATE', '>DONE', '>SIZE', 'ORDERED', 'TO', 'SOURCE', 'FROM'], rows))
-    if (transfers.length > 0) context.print(`\nBeing transferred now:\n${transferTable(transfers)}`)
-  }
-  context.close()
-  return 0
+  if (context.isJson) return context.printJson({ deliveries, transfers })
+  const rows = deliveries.map((delivery) => [
+    delivery.id,
+    stateText(delivery),
+    `${delivery.members.filter(({ receipt }) => receipt?.status === 'done').length}/${delivery.members.length}`,
+    delivery.totalBytes === undefined ? '' : formatBytes(delivery.totalBytes),
+    formatTime(delivery.createdAt),
+    delivery.selector,
+    delivery.undoes === undefined ? delivery.source : `undo of ${delivery.undoes}`,
+    delivery.orderedBy === undefined ? (delivery.origin ?? '') : `${delivery.origin ?? ''} (token ${delivery.orderedBy})`.trim(),
+  ])
+  context.print(formatTable(['DELIVERY', 'STATE', '>DONE', '>SIZE', 'ORDERED', 'TO', 'SOURCE', 'FROM'], rows))
+  if (transfers.length > 0) context.print(`\nBeing transferred now:\n${transferTable(transfers)}`)
 }
 
 function transferTable(transfers: readonly TransferInfo[]): string {
@@ -58,10 +52,8 @@ function rateText(bytesPerSec: number): string {
 }
 
 /** `deliveries show`; the exit code is that which `send` had. */
-export async function showDelivery(given: string | undefined, options: CommonOptions): Promise<number> {
-  const context = await Context.open(options)
+export async function showDelivery(context: Context, given: string | undefined): Promise<number> {
   const delivery = await findDelivery(context, given)
-  context.close()
   const exitCode = delivery.error?.exitCode ?? (delivery.endedAt === undefined || delivery.state === 'done' ? 0 : 3)
   if (context.isJson) {
     context.printJson(delivery)
@@ -86,11 +78,6 @@ export async function showDelivery(given: string | undefined, options: CommonOpt
 }
 
 /** `deliveries follow`: like `send`, for a delivery that goes on already. */
-export async function followDelivery(given: string | undefined, options: CommonOptions): Promise<number> {
-  const context = await Context.open(options)
-  try {
-    return await follow(context, (await findDelivery(context, given)).id)
-  } finally {
-    context.close()
-  }
+export async function followDelivery(context: Context, given: string | undefined): Promise<number> {
+  return follow(context, (await findDelivery(context, given)).id)
 }

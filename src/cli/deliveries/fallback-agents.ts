@@ -1,25 +1,24 @@
 /** The agents at which a command follows its delivery while its own agent is away. */
 import type { DeliveryEvent } from '../../agent/deliveries/orders/delivery-info.ts'
-import { isAway } from '../client/agent-absence.ts'
+import { Absence, isAway } from '../client/agent-absence.ts'
 import type { ApiClient } from '../client/api-client.ts'
 import type { Context } from '../client/context.ts'
-import { deliveryPath } from '../client/find-by-name.ts'
+import type { PullOrder } from '../../agent/images/distribution/preheat/preheat-info.ts'
 
 /** An agent that does not begin to answer in this time is passed over. */
 const ANSWER_MS = 5_000
-const REPEAT_EVERY_MS = 300
 
 export class OtherAgents {
   readonly #context: Context
-  readonly #path: string
+  readonly #path: { readonly id: string }
   readonly #signal: AbortSignal
   #others: readonly ApiClient[] = []
   #answering: ApiClient
-  #isRepeatDue = false
+  #isRepeating = false
 
   constructor(context: Context, id: string, signal: AbortSignal) {
     this.#context = context
-    this.#path = deliveryPath(id)
+    this.#path = { id }
     this.#signal = signal
     this.#answering = context.api
   }
@@ -33,24 +32,22 @@ export class OtherAgents {
   async learn(): Promise<void> {
     const { api } = this.#context
     try {
-      const { apis } = await api.json<{ apis: string[] }>('GET', `${this.#path}/apis`, { signal: this.#signal })
+      const { apis } = await api.json('GET /v1/deliveries/{id}/apis', { path: this.#path, signal: this.#signal })
       this.#others = await Promise.all(apis.map((url) => api.other(url)))
     } catch {
       // An agent of an earlier version knows none. The command then waits for its own.
     }
   }
 
-  /** Gives an order to the command's own agent again as soon as that is back, wherever the command follows it meanwhile. */
-  repeatWhenBack(route: string, body: object): void {
-    const give = (): void => {
-      this.#isRepeatDue = false
-      this.#context.api.json('POST', `${route}?reply=start`, { body, signal: this.#signal }).catch((error: unknown) => {
-        // After any other error the delivery's own events say how it ends.
-        if (isAway(error) && !this.#signal.aborted) this.repeatWhenBack(route, body)
-      })
-    }
-    if (!this.#isRepeatDue) setTimeout(give, REPEAT_EVERY_MS).unref()
-    this.#isRepeatDue = true
+  /** Gives a pull to the command's own agent again as soon as that is back, wherever the command follows it meanwhile. */
+  repeatWhenBack(body: PullOrder): void {
+    if (this.#isRepeating) return
+    this.#isRepeating = true
+    const signal = this.#signal
+    void new Absence({ signal })
+      .answerTo(() => this.#context.api.json('POST /v1/image-pulls', { query: { reply: 'start' }, body, signal }))
+      .catch(() => undefined) // The delivery's own events say how it ends.
+      .finally(() => (this.#isRepeating = false))
   }
 
   /** The events of the delivery, from the command's own agent or else from another one. Errors: those of its own agent. */
@@ -84,7 +81,7 @@ export class OtherAgents {
   }
 
   async *#eventsAt(api: ApiClient, signal: AbortSignal): AsyncGenerator<DeliveryEvent> {
-    for await (const event of api.lines<DeliveryEvent>('GET', `${this.#path}/events`, { signal, isWatched: true })) {
+    for await (const event of api.lines('GET /v1/deliveries/{id}/events', { path: this.#path, signal, isWatched: true })) {
       if (api !== this.#answering && api !== this.#context.api) this.#context.note(`polycast: following the delivery at ${api.url}\n`)
       this.#answering = api
       yield event

@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { verbose, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
 import { addCatalog, addContent, addNames } from './program-catalog.ts'
-import { standalone, withAgent } from '../arguments/actions.ts'
+import { withAgent } from '../arguments/actions.ts'
 
 const WHICH = 'by id or name; the latest by default'
 const WHICH_RUNNING = 'by id or name'
@@ -16,23 +16,23 @@ export function addDeliveries(program: Command): void {
   const deliveries = program.command('deliveries').alias('delivery').description('list, follow, pause, resume and cancel deliveries')
   apiCommand(deliveries, 'ls', 'list the deliveries of the cluster, and the transfers on this machine')
     .option('--here', 'only those that were ordered at this node')
-    .action(standalone(async () => (await import('./delivery-commands.ts')).listDeliveries))
+    .action(withAgent(async () => (await import('./delivery-commands.ts')).listDeliveries, 'handle'))
   verbose(apiCommand(deliveries, 'show [delivery]', `show a delivery and its receipts, ${WHICH}`)).action(
-    standalone(async () => (await import('./delivery-commands.ts')).showDelivery),
+    withAgent(async () => (await import('./delivery-commands.ts')).showDelivery, 'handle'),
   )
   verbose(apiCommand(deliveries, 'follow [delivery]', `watch a delivery until it ends, ${WHICH}`)).action(
-    standalone(async () => (await import('./delivery-commands.ts')).followDelivery),
+    withAgent(async () => (await import('./delivery-commands.ts')).followDelivery, 'handle'),
   )
   verbose(apiCommand(deliveries, 'cancel <delivery>', `cancel a delivery, ${WHICH_RUNNING}; members that have it keep it`)).action(
-    standalone(async () => (await import('./steering-commands.ts')).cancelDelivery),
+    withAgent(async () => (await import('./steering-commands.ts')).cancelDelivery, 'handle'),
   )
   verbose(apiCommand(deliveries, 'pause <delivery>', `pause a delivery after its current batch, ${WHICH_RUNNING}`)).action(
-    standalone(async () => (await import('./steering-commands.ts')).pauseDelivery),
+    withAgent(async () => (await import('./steering-commands.ts')).pauseDelivery, 'handle'),
   )
   verbose(apiCommand(deliveries, 'resume <delivery>', `resume a delivery that is paused or has no coordinator, ${WHICH_RUNNING}`))
     .option('--force', 'resume even without a majority of its voters; make sure that they are down, not just partitioned')
     .option('--detach', DETACH_HELP)
-    .action(standalone(async () => (await import('./steering-commands.ts')).resumeDelivery))
+    .action(withAgent(async () => (await import('./steering-commands.ts')).resumeDelivery, 'handle'))
   addUndo(deliveries)
   apiCommand(program, 'releases [dest]', 'show the releases at a destination, and the one that each member runs').action(
     withAgent(async () => (await import('./release-commands.ts')).showReleases),
@@ -51,5 +51,5 @@ function addUndo(parent: Command): void {
     .option('--max-failed <count>', 'pause when more members than this have failed: 2, 5%; by default as for the release')
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')
     .option('--detach', DETACH_HELP)
-    .action(standalone(async () => (await import('./steering-commands.ts')).undo))
+    .action(withAgent(async () => (await import('./steering-commands.ts')).undo, 'handle'))
 }

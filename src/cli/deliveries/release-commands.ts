@@ -1,12 +1,10 @@
 /** `polycast releases`: the history of a destination, and the release that each member runs. */
-import type { DestinationList } from '../../agent/deliveries/orders/destinations/destination-info.ts'
 import type { DestinationInfo, MemberRelease, ReleaseInfo } from '../../agent/deliveries/orders/destinations/destination-info.ts'
 import type { Context } from '../client/context.ts'
 import { count, formatTable, formatTime, printable, shortId } from '../terminal/formatting.ts'
 
 export async function showReleases(context: Context, dest: string | undefined): Promise<void> {
-  const query = dest === undefined ? '' : `?dest=${encodeURIComponent(dest)}`
-  const list = await context.api.json<DestinationList>('GET', `/v1/releases${query}`)
+  const list = await context.api.json('GET /v1/releases', { query: { dest } })
   context.report(list, () => (dest === undefined ? overview(list.destinations) : list.destinations.map(details).join('\n')))
 }
 

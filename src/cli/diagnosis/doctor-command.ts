@@ -1,6 +1,5 @@
 /** `polycast doctor`: prints the faults of a member or the way to it, with evidence and advice. */
 import type { FullExamination, FullReport } from '../../agent/operations/doctor/report.ts'
-import type { DoctorOrder } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Context } from '../client/context.ts'
 import { count, formatBytes, formatDuration, formatLinkRate, printable } from '../terminal/formatting.ts'
 import { multicastLines } from './multicast-view.ts'
@@ -12,8 +11,7 @@ const EXIT_PROBLEM = 3
 
 /** Runs the command; gives its exit code. */
 export async function doctor(context: Context, target: string | undefined): Promise<number> {
-  const body: DoctorOrder = target === undefined ? {} : { target }
-  const report = await context.api.json<FullReport>('POST', '/v1/doctor', { body })
+  const report = await context.api.json('POST /v1/doctor', { body: { target } })
   context.report(report, () => reportText(report, target, context.isVerbose))
   const isWell = report.examined.every(({ findings }) => findings.every(({ severity }) => severity !== 'problem'))
   return isWell ? 0 : EXIT_PROBLEM

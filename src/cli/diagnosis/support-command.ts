@@ -1,7 +1,6 @@
 /** `polycast support`: one archive with all that somebody needs to look into a fault, and without secrets. */
 import { lstat } from 'node:fs/promises'
 import { hostname } from 'node:os'
-import { text as textOf } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import type { SupportPart } from '../../agent/operations/support/collect-support.ts'
 import { nativePath } from '../../outputs/native-path.ts'
@@ -65,10 +64,8 @@ async function collect(options: SupportOptions, timeoutMs: number): Promise<Supp
   const context = await Context.open(options)
   // Nothing is written yet, so Ctrl-C may end the process at once.
   context.close()
-  const { api } = context
   return collectSupport({
-    ask: async (method, path, signal) =>
-      method === 'GET' ? textOf(await api.bytes(path, { signal })) : JSON.stringify(await api.json(method, path, { body: {}, signal })),
+    api: context.api,
     version: version(),
     data: options.data,
     config: options.config,

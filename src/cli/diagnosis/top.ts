@@ -1,6 +1,6 @@
 /** `polycast top`: the dashboard in a terminal, from the same board and the same view model as the page. */
 import { onAbort } from '../../agent/base/waiting.ts'
-import type { Board, BoardFocus, BoardUpdate } from '../../agent/operations/board/board-data.ts'
+import type { Board, BoardFocus } from '../../agent/operations/board/board-data.ts'
 import { BoardFeed, Refusal, type AskBoard, type FeedState } from '../../dashboard/model/board-feed.ts'
 import { viewOf } from '../../dashboard/model/board-view.ts'
 import type { Context } from '../client/context.ts'
@@ -71,7 +71,8 @@ class BoardStates {
     const ask: AskBoard = async (path, signal) => {
       this.#failure = undefined
       try {
-        return await api.json<BoardUpdate>('GET', `/${path}`, { signal, isFrequent: true })
+        const query = Object.fromEntries(new URL(path, api.url).searchParams)
+        return await api.json('GET /v1/board', { query, signal, isFrequent: true })
       } catch (error) {
         if (!(error instanceof Failure) || signal.aborted) throw error
         this.#failure = error

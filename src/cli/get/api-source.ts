@@ -54,7 +54,7 @@ export class ApiSource implements OutputSource {
     let left = length
     let reason = 'its answer has the wrong length'
     try {
-      for await (const piece of this.#api.pieces(`/v1/contents/${this.id}/data`, { headers, signal: this.#signal })) {
+      for await (const piece of this.#api.pieces(this.id, { headers, signal: this.#signal })) {
         left -= piece.length
         if (left < 0) break
         yield piece

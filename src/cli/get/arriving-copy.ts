@@ -98,7 +98,7 @@ export class ArrivingCopy {
   }
 
   #lookUp(id: string, signal: AbortSignal): Promise<ContentInfo> {
-    return this.#api.json('GET', `/v1/contents/${id}`, { signal })
+    return this.#api.json('GET /v1/contents/{id}', { path: { id }, signal })
   }
 
   /** Yields the bytes from one offset up to another, or to the content's end, as they arrive. */
@@ -107,7 +107,7 @@ export class ArrivingCopy {
     // A content of unknown length can only be read from its beginning.
     let at = totalBytes === undefined ? 0 : from
     const headers = at === 0 ? {} : { range: `bytes=${at}-` }
-    for await (const piece of this.#api.pieces(`/v1/contents/${id}/data`, { headers, signal }, this.#target.isEager)) {
+    for await (const piece of this.#api.pieces(id, { headers, signal }, this.#target.isEager)) {
       if (at + piece.length > from) yield piece.subarray(Math.max(0, from - at), Math.min(piece.length, to - at))
       at += piece.length
       if (at >= to) return

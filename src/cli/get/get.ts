@@ -50,7 +50,7 @@ export async function get(context: Context, given: string, options: GetOptions):
     return end?.event === 'done' ? showResult(context, end) : showFailure(context, end)
   }
   const show = (event: GetEvent): GetEvent => (event.event === 'progress' ? event : { ...event, get: { ...event.get, output } })
-  const absence = new Absence(context, KEPT)
+  const absence = Absence.ofOrder(context, KEPT)
   for (let fetch = 1; ; fetch++) {
     const target = new writing.PathOutput(context.api, output, options.overwrite)
     try {
@@ -107,8 +107,8 @@ async function bring(
   const startedAt = performance.now()
   let lastNotice: string | undefined
   // Closing the connection cancels a get. The agent keeps the chunks that arrived.
-  const give = (): AsyncIterable<GetEvent> => context.api.lines('POST', '/v1/gets', { body: order, signal })
-  for await (const event of eventsToTheEnd<GetEvent>({ give }, absence ?? new Absence(context, KEPT), signal)) {
+  const give = (): AsyncIterable<GetEvent> => context.api.lines('POST /v1/gets', { body: order, signal })
+  for await (const event of eventsToTheEnd<GetEvent>({ give }, absence ?? Absence.ofOrder(context, KEPT), signal)) {
     if (event.event === 'done' || event.event === 'error') {
       context.live.clear()
       const warnings = event.event === 'done' && (!context.isJson || show === undefined) ? event.result.warnings : undefined

@@ -18,8 +18,8 @@ const WORDS: Readonly<Record<ImageAction, { done: string; absent: string; bytes:
 /** The command for an action. It gives its exit code. */
 export function changeImage(action: ImageAction): (context: Context, image: string, options: ChangeOptions) => Promise<number> {
   return async (context, image, { to, force }) => {
-    const body = { action, image, ...(to === undefined ? {} : { selector: to }), ...(force === true ? { force } : {}) }
-    const change = await context.api.json<ImageChange>('POST', '/v1/image-changes', { body })
+    const body = { action, image, selector: to, force }
+    const change = await context.api.json('POST /v1/image-changes', { body })
     const { members } = change
     const errors = members.flatMap(({ error }) => error ?? [])
     if (to === undefined && errors[0] !== undefined) throw new Failure(errors[0])

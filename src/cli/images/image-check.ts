@@ -44,10 +44,7 @@ async function check(context: Context, reference: string | undefined, options: C
     mirror: options.mirror,
     reference,
   })
-  const askAgent: AskAgent = (query) => {
-    const search = query === undefined ? '' : `?from=${query.from}&containing=${encodeURIComponent(query.containing)}`
-    return context.api.json('GET', `/v1/mirror-requests${search}`)
-  }
+  const askAgent: AskAgent = (query) => context.api.json('GET /v1/mirror-requests', { query: { ...query } })
   const mirrors = new Map<string, MirrorVerdict>()
   const pulls: Pull[] = []
   for (const { engine, mirror } of checked) {

@@ -1,11 +1,11 @@
 /** `polycast image ls`, `show` and `why`: the images that were pulled through a node. */
-import type { ImageBlob, ImageDetail, ImageInfo, ImageList, ImageOrigins } from '../../agent/images/distribution/image-schemas.ts'
+import type { ImageBlob, ImageInfo, ImageOrigins } from '../../agent/images/distribution/image-schemas.ts'
 import type { Context } from '../client/context.ts'
 import { formatBytes, formatDuration, formatRate, formatTable, formatTime, printable, formatFacts } from '../terminal/formatting.ts'
 
 /** `image ls`. */
 export async function listImages(context: Context): Promise<void> {
-  const { images } = await context.api.json<ImageList>('GET', '/v1/images')
+  const { images } = await context.api.json('GET /v1/images')
 
   const rows = images.map((image) => [
     image.name,
@@ -20,7 +20,7 @@ export async function listImages(context: Context): Promise<void> {
 
 /** `image show`. */
 export async function showImage(context: Context, reference: string): Promise<void> {
-  const image = await find(context, reference)
+  const image = await context.api.json('GET /v1/images/{ref}', { path: { ref: reference } })
   const facts = formatFacts([
     ['image', image.name],
     ['digest', image.digest],
@@ -37,7 +37,7 @@ export async function showImage(context: Context, reference: string): Promise<vo
 
 /** `image why`: explains all blobs of an image, or the one blob that a digest names. */
 export async function explainImage(context: Context, reference: string): Promise<void> {
-  const image = await find(context, reference)
+  const image = await context.api.json('GET /v1/images/{ref}', { path: { ref: reference } })
   const digits = reference.replace(/^sha\d+:/, '')
   const named = image.blobs.filter(({ digest }) => digits.length >= 8 && digest.split(':')[1]?.startsWith(digits) === true)
   const blobs = named.length > 0 ? named : image.blobs
@@ -50,10 +50,6 @@ export async function explainImage(context: Context, reference: string): Promise
   ])
   const table = formatTable(['BLOB', '>SIZE', 'FROM', '>WAITED', '>TOOK', '>RATE'], rows)
   context.report({ ...image, blobs }, () => `${printable(image.name)}\n${table}${limitText(blobs)}`)
-}
-
-function find(context: Context, reference: string): Promise<ImageDetail> {
-  return context.api.json<ImageDetail>('GET', `/v1/images/${encodeURIComponent(reference)}`)
 }
 
 function hereText({ haveBytes, totalBytes, isPinned }: ImageInfo): string {

@@ -1,6 +1,6 @@
 /** `polycast event`, `query`, `monitor`: the messages between members. */
 import type { ShownBytes } from '../../agent/api/http/gossip-api.ts'
-import type { ClusterEvent, EventOrder, EventSent, QueryEvent, QueryOrder } from '../../agent/api/http/schemas/schemas-gossip.ts'
+import type { ClusterEvent, EventSent, QueryEvent } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { Failure, failure, INTERRUPTED } from '../client/failure.ts'
@@ -8,7 +8,6 @@ import { count, formatTime, printable } from '../terminal/formatting.ts'
 import { givenBytes, MAX_EVENT_BYTES } from '../arguments/payload-input.ts'
 import { answersOf, namesText, receiptsOf } from '../terminal/outcome-view.ts'
 import type { EventView } from '../terminal/outcome-view.ts'
-import type { Body } from '../client/api-client.ts'
 
 /** The exit code if some members have missed an event or a query. */
 const SOME_FAILED = 3
@@ -23,7 +22,7 @@ export interface EventOptions {
 
 /** Runs `event`. */
 export async function event(context: Context, name: string, payload: string | undefined, options: EventOptions): Promise<number> {
-  const body: Body<EventOrder> = {
+  const body = {
     name,
     ...(await givenBytes(payload, MAX_EVENT_BYTES)),
     coalesce: options.coalesce,
@@ -31,7 +30,7 @@ export async function event(context: Context, name: string, payload: string | un
     to: options.to,
     timeoutMs: await milliseconds('--timeout', options.timeout),
   }
-  const sent = await context.api.json<EventSent>('POST', '/v1/events', { body })
+  const sent = await context.api.json('POST /v1/events', { body })
   const { text, isWell } = sentText(sent, { name, isAimed: options.to !== undefined, isTimed: options.timeout !== undefined })
   context.report(sent, () => text)
   return isWell ? 0 : SOME_FAILED
@@ -57,7 +56,7 @@ export interface QueryOptions {
 
 /** Runs `query`: answers as they come, then how many there were. */
 export async function query(context: Context, name: string, payload: string | undefined, options: QueryOptions): Promise<number> {
-  const body: Body<QueryOrder> = {
+  const body = {
     name,
     ...(await givenBytes(payload)),
     to: options.to,
@@ -66,7 +65,7 @@ export async function query(context: Context, name: string, payload: string | un
     relayFactor: options.relayFactor === undefined ? undefined : await wholeNumber('--relay-factor', options.relayFactor),
   }
   // Closing the connection ends a query early.
-  for await (const line of context.api.lines<QueryEvent>('POST', '/v1/queries', { body, signal: context.interrupted })) {
+  for await (const line of context.api.lines('POST /v1/queries', { body, signal: context.interrupted })) {
     if (context.isJson) context.printJson(line)
     if (line.event === 'error') {
       if (context.isJson) return line.error.exitCode ?? 1
@@ -105,22 +104,21 @@ export interface MonitorOptions {
 
 /** Runs `monitor`, until Ctrl-C or as many lines as are wanted. */
 export async function monitor(context: Context, options: MonitorOptions): Promise<number> {
-  const query = new URLSearchParams()
-  if (options.filter !== undefined) query.set('filter', options.filter)
-  return followLines<ClusterEvent>(context, `/v1/events?${query.toString()}`, options, eventText)
+  const follow = (limit?: number) =>
+    context.api.lines('GET /v1/events', { query: { filter: options.filter, limit }, signal: context.interrupted })
+  return followLines(context, follow, options, eventText)
 }
 
 /** Shows the lines of a stream that begins with `started` and goes on until Ctrl-C, or as many as `--count` says. */
 export async function followLines<Event extends { event: string }>(
   context: Context,
-  path: string,
+  follow: (limit?: number) => AsyncIterable<Event>,
   options: { readonly count?: string },
   text: (event: Event) => string,
 ): Promise<number> {
   const most = options.count === undefined ? Infinity : await wholeNumber('--count', options.count)
-  const limit = most === Infinity ? '' : `&limit=${most}`
   let shown = 0
-  for await (const event of context.api.lines<Event>('GET', `${path}${limit}`, { signal: context.interrupted })) {
+  for await (const event of follow(most === Infinity ? undefined : most)) {
     if (context.isJson) context.printJson(event)
     if (event.event === 'started') continue
     if (!context.isJson) context.print(text(event))

@@ -2,7 +2,6 @@
 import type { Published } from '../../agent/live/topics/topic-api.ts'
 import { pathToBytes } from '../../core/lib/path-bytes.ts'
 import { MAX_PAYLOAD_BYTES } from '../../core/live/message-records.ts'
-import { AgentReturn } from '../client/agent-return.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { failure } from '../client/failure.ts'
@@ -11,6 +10,8 @@ import { readInput, standardInput } from '../arguments/payload-input.ts'
 import { topicPath } from '../topics/topic-path.ts'
 import { wholeLines } from './line-batches.ts'
 import { onAbort } from '../../agent/base/waiting.ts'
+import type { Request } from '../client/api-client.ts'
+import { Absence } from '../client/agent-absence.ts'
 
 interface PubOptions {
   readonly lines?: boolean
@@ -19,6 +20,8 @@ interface PubOptions {
   readonly report?: boolean
 }
 
+const ROUTE = 'POST /v1/topics/{topic}'
+
 export async function pub(context: Context, topic: string, payload: string | undefined, options: PubOptions): Promise<number> {
   // An open standard input would keep the process alive.
   onAbort(context.closed, () => process.stdin.destroy())
@@ -26,11 +29,11 @@ export async function pub(context: Context, topic: string, payload: string | und
   if (ttl !== undefined) await milliseconds('--ttl', ttl)
   if (payload === undefined && lines !== true && process.stdin.isTTY)
     throw await failure('usage', { reason: 'Give a payload, or - to type it and end with Ctrl-D.' })
-  const path = await topicPath(topic, { lines, key, ttl, report })
+  const request = { path: await topicPath(topic), query: { lines, key, ttl, report }, isFrequent: true }
   const isGiven = payload !== undefined && payload !== '-'
-  if (lines === true && !isGiven) return tell(context, await publishLines(context, path))
+  if (lines === true && !isGiven) return tell(context, await publishLines(context, request))
   const bytes = isGiven ? bytesOf(context, payload) : await readInput(MAX_PAYLOAD_BYTES)
-  return tell(context, await context.api.json<Published>('POST', path, { bytes, isFrequent: true }))
+  return tell(context, await context.api.json(ROUTE, { ...request, bytes }))
 }
 
 /** The bytes of an argument. Those that are not UTF-8 are known only on Linux, where `exactArguments` keeps them as it does for paths. */
@@ -41,17 +44,17 @@ function bytesOf(context: Context, payload: string): Uint8Array {
 }
 
 /** Waits for an agent that restarts, and repeats the request that got no answer. Its number keeps the agent from writing it twice. */
-async function publishLines(context: Context, path: string): Promise<Published> {
+async function publishLines(context: Context, request: Request<typeof ROUTE>): Promise<Published> {
   // An agent that is not there at the start is a mistake, and is not waited for.
-  await context.api.json('GET', '/healthz', { isFrequent: true })
-  const [agent, id] = [new AgentReturn(context), crypto.randomUUID()]
+  await context.api.json('GET /healthz', { isFrequent: true })
+  const [agent, id] = [Absence.endless(context), crypto.randomUUID()]
   let all: Published | undefined
   let number = 0
   for await (const bytes of wholeLines(await standardInput())) {
-    const request = { bytes, isFrequent: true, headers: { 'polycast-writer': `${id}:${number++}` } }
-    all = sum(all, await agent.answerTo(() => context.api.json<Published>('POST', path, request)))
+    const numbered = { ...request, bytes, headers: { 'polycast-writer': `${id}:${number++}` } }
+    all = sum(all, await agent.answerTo(() => context.api.json(ROUTE, numbered)))
   }
-  return all ?? context.api.json<Published>('POST', path)
+  return all ?? context.api.json(ROUTE, request)
 }
 
 /** A node that lacked any of the messages is missing. The copies of the last request have all retained values. */

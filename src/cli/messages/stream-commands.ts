@@ -1,7 +1,5 @@
 /** `polycast stream send|play|ls`. */
 import { onAbort } from '../../agent/base/waiting.ts'
-import type { AgentInfo } from '../../agent/api/http/api.ts'
-import type { StreamList } from '../../agent/live/streams/streams.ts'
 import { streamProblem } from '../../core/live/topic-names.ts'
 import { chainTable } from './chain-table.ts'
 import type { Context } from '../client/context.ts'
@@ -9,9 +7,10 @@ import { milliseconds, timeOrAgo } from '../arguments/duration.ts'
 import { failure } from '../client/failure.ts'
 import { formatBytes, formatDuration, printable } from '../terminal/formatting.ts'
 import { openInput } from './stream-input.ts'
-import { askForStream, playedBytes } from './stream-playing.ts'
+import { askForStream, playedBytes, type Past } from './stream-playing.ts'
 import { sendInput } from './stream-sending.ts'
 import { sendDatagrams } from './stream-udp.ts'
+import { targetOf } from '../client/api-client.ts'
 
 interface SendOptions {
   readonly keep?: string
@@ -23,18 +22,17 @@ interface SendOptions {
 const WAITING = 'Its viewers wait 30 s for the next source.'
 
 export async function sendStream(context: Context, name: string, source = '-', options: SendOptions): Promise<void> {
-  const path = `/v1/streams/${await inPath(name)}`
-  const keep = options.keep === undefined ? '' : `&keep=${await milliseconds('--keep', options.keep)}ms`
-  const program = options.program === undefined ? '' : `&program=${options.program}`
-  const standby = options.standby === true ? '&standby=true' : ''
+  await checkName(name)
+  const keep = options.keep === undefined ? undefined : `${await milliseconds('--keep', options.keep)}ms`
   // A stream cannot be sent twice, so the token is found by another request first.
-  await context.api.json('GET', '/v1/agent')
+  await context.api.json('GET /v1/agent')
   const input = await openInput(source, { signal: context.closed, warn: warnOf(context) })
   onAbort(context.closed, () => input.bytes.destroy())
   onAbort(context.interrupted, () => context.note(`${name} is stopped. ${WAITING}\n`))
   // The end of a pipe looks the same whether its encoder has finished or crashed.
   const mayResume = !input.isRecorded && options.final !== true
-  const sent = await sendInput(context, `${path}?paced=${input.isRecorded}${keep}${program}${standby}`, input, mayResume)
+  const query = { paced: input.isRecorded, keep, program: options.program, standby: options.standby }
+  const sent = await sendInput(context, { path: { name }, query }, input, mayResume)
   const ended = `${name} has ended: ${formatBytes(sent.bytes)} in ${formatDuration(sent.durationMs)}`
   context.report(sent, () => (mayResume ? `The input of ${ended}. ${WAITING}\n` : `${ended}\n`))
 }
@@ -48,15 +46,14 @@ export async function playStream(
   if (output !== undefined && output !== '-' && !/^udp:\/\//i.test(output))
     throw await failure('usage', { reason: `-o takes - or udp://GROUP:PORT. For a file: -o - > FILE.` })
   if (options.allowGaps === true && from === undefined) throw await failure('usage', { reason: '--allow-gaps needs --from.' })
-  const gaps = options.allowGaps === true ? '&gaps=true' : ''
-  const base = `/live/${await inPath(name)}`
+  await checkName(name)
   const ago = from === undefined ? undefined : await timeOrAgo('--from', from)
-  const path = `${base}.ts${ago === undefined ? '' : `?from=${encodeURIComponent(ago)}${gaps}`}`
+  const past = ago === undefined ? {} : { from: ago, gaps: options.allowGaps }
   const fromAt = ago === undefined ? undefined : /^\d{4}-/.test(ago) ? Date.parse(ago) : Date.now() - (await milliseconds('--from', ago))
-  const response = await askForStream(context, path)
+  const response = await askForStream(context, name, past)
   try {
-    if (output === undefined) return await printAddresses(context, { ts: path, hls: `${base}.m3u8`, channels: '/live/channels.m3u' })
-    const bytes = playedBytes(context, { name, path: `${base}.ts`, fromAt, gaps }, response)
+    if (output === undefined) return await printAddresses(context, name, past)
+    const bytes = playedBytes(context, { name, fromAt, gaps: options.allowGaps }, response)
     await (output === '-' ? context.copyOut(bytes) : sendDatagrams(output, bytes, warnOf(context)))
   } finally {
     response.destroy()
@@ -64,14 +61,15 @@ export async function playStream(
 }
 
 export async function listStreams(context: Context): Promise<void> {
-  const list = await context.api.json<StreamList>('GET', '/v1/streams')
+  const list = await context.api.json('GET /v1/streams')
   context.report(list, () => (list.streams.length === 0 ? 'no streams\n' : chainTable('stream', list.streams)))
 }
 
-async function printAddresses(context: Context, paths: Readonly<Record<'ts' | 'hls' | 'channels', string>>): Promise<void> {
-  const { play } = (await context.api.json<AgentInfo>('GET', '/v1/agent')).addresses
+async function printAddresses(context: Context, name: string, past: Past): Promise<void> {
+  const { play } = (await context.api.json('GET /v1/agent')).addresses
   const base = play === undefined ? context.api.url : `http://${play}`
-  const [ts, hls, channels] = [paths.ts, paths.hls, paths.channels].map((path) => base + path)
+  const urlOf = (file: string, query: Past = {}): string => base + targetOf('GET /live/{file}', { path: { file }, query })
+  const [ts, hls, channels] = [urlOf(`${name}.ts`, past), urlOf(`${name}.m3u8`), urlOf('channels.m3u')]
   if (context.isJson) return context.printJson({ ts, hls, channels })
   context.print(`VLC, mpv, ffplay:  ${ts}\nbrowsers, phones:  ${hls}\nall channels:      ${channels}\n`)
   if (play === undefined)
@@ -83,8 +81,7 @@ function warnOf(context: Context): (text: string) => void {
 }
 
 /** Errors: stream-invalid. */
-async function inPath(name: string): Promise<string> {
+async function checkName(name: string): Promise<void> {
   const reason = streamProblem(name)
   if (reason !== undefined) throw await failure('stream-invalid', { name: JSON.stringify(name.slice(0, 200)), reason })
-  return encodeURIComponent(name)
 }

@@ -2,11 +2,11 @@
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { END_PACKET, END_PACKET_HEADER, PACKET_BYTES } from '../../core/live/ts-packets.ts'
-import { isAway } from '../client/agent-absence.ts'
-import { AgentReturn } from '../client/agent-return.ts'
+import { Absence, isAway } from '../client/agent-absence.ts'
 import type { Context } from '../client/context.ts'
-import { Failure, failure } from '../client/failure.ts'
+import { failure, hasCode } from '../client/failure.ts'
 import { bytesAfter, wholePackets } from './packet-flow.ts'
+import type { Request } from '../client/api-client.ts'
 
 /** After the agent's return, the source gets this time to come back, too. */
 const SOURCE_MS = 30_000
@@ -20,23 +20,24 @@ const EARLIER_MS = 2000
 
 export interface Playing {
   readonly name: string
-  /** The path of the live stream. */
-  readonly path: string
   /** The start of a recording, ms since 1970. */
   readonly fromAt: number | undefined
-  /** The end of a recording's query that allows gaps; else empty. */
-  readonly gaps: string
+  /** Whether a recording may have gaps. */
+  readonly gaps: boolean | undefined
 }
 
+/** The query for a recording. That of a live stream is empty. */
+export type Past = NonNullable<Request<'GET /live/{file}'>['query']>
+
 /** Asks for a stream, with a packet that confirms its end. Errors: those of `ApiClient.bytes`. */
-export function askForStream({ api }: Context, path: string): Promise<IncomingMessage> {
-  return api.bytes(path, { headers: { [END_PACKET_HEADER]: 'true' } })
+export function askForStream({ api }: Context, name: string, query: Past = {}): Promise<IncomingMessage> {
+  return api.bytes('GET /live/{file}', { path: { file: `${name}.ts` }, query, headers: { [END_PACKET_HEADER]: 'true' } })
 }
 
 /** Yields the bytes of the first answer and of those after it. Errors: stream-broken, and those that the agent answers. */
 export async function* playedBytes(context: Context, playing: Playing, first: IncomingMessage): AsyncGenerator<Buffer> {
-  const { name, path, fromAt, gaps } = playing
-  const agent = new AgentReturn(context)
+  const { name, fromAt, gaps } = playing
+  const agent = Absence.endless(context)
   const last = new LastBytes()
   let response = first
   let bytes = packetsOf(response)
@@ -55,7 +56,7 @@ export async function* playedBytes(context: Context, playing: Playing, first: In
         if (!(error instanceof CutOff) || context.interrupted.aborted) throw error
       }
       if (!isWhole || searching !== undefined) break
-      const { live, wasAway } = await liveAgain(context, agent, path)
+      const { live, wasAway } = await liveAgain(context, agent, name)
       if (fromAt === undefined) {
         if (live === undefined) break
         bytes = packetsOf((response = live))
@@ -67,7 +68,7 @@ export async function* playedBytes(context: Context, playing: Playing, first: In
       // Without a source, the rest that is kept is still written.
       isWhole = live !== undefined
       const again = await agent.answerTo(() =>
-        askForStream(context, `${path}?from=${Math.ceil(Date.now() - fromAt) + EARLIER_MS}ms${gaps}`),
+        askForStream(context, name, { from: `${Math.ceil(Date.now() - fromAt) + EARLIER_MS}ms`, gaps }),
       )
       searching = setTimeout(() => again.destroy(new Error('the place was not found')), SEARCH_MS)
       bytes = bytesAfter(packetsOf((response = again)), last.mark(), () => {
@@ -101,11 +102,11 @@ async function* packetsOf(response: IncomingMessage): AsyncGenerator<Buffer> {
 }
 
 /** Asks for the live stream. It is waited for only if the agent has been away: otherwise the agent has waited for it already. */
-async function liveAgain(context: Context, agent: AgentReturn, path: string): Promise<{ live?: IncomingMessage; wasAway: boolean }> {
+async function liveAgain(context: Context, agent: Absence, name: string): Promise<{ live?: IncomingMessage; wasAway: boolean }> {
   let awayAt = -Infinity
   const ask = (): Promise<IncomingMessage | undefined> =>
-    askForStream(context, path).catch((error: unknown) => {
-      if (error instanceof Failure && ['stream-not-found', 'member-unreachable'].includes(error.body.code)) return undefined
+    askForStream(context, name).catch((error: unknown) => {
+      if (hasCode(error, 'stream-not-found', 'member-unreachable')) return undefined
       if (isAway(error)) awayAt = performance.now()
       throw error
     })

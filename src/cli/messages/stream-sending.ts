@@ -2,11 +2,12 @@
 import { PassThrough, Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { SentStream } from '../../agent/live/streams/streams.ts'
-import { AgentReturn } from '../client/agent-return.ts'
 import type { Context } from '../client/context.ts'
-import { Failure, failure } from '../client/failure.ts'
+import { failure, hasCode } from '../client/failure.ts'
 import { atPlayingSpeed } from './packet-flow.ts'
 import type { StreamInput } from './stream-input.ts'
+import type { Request } from '../client/api-client.ts'
+import { Absence } from '../client/agent-absence.ts'
 
 /** After a break, the agent may hold the name for the lost connection until that counts as silent. */
 const RECLAIM_MS = 15_000
@@ -18,10 +19,15 @@ const RETRY_MS = 1000
  * Errors: stream-source-failed, stream-incomplete, proxy-refused, api-unreachable (the input has ended while the agent was away),
  * and those that the agent answers.
  */
-export async function sendInput(context: Context, path: string, input: StreamInput, mayResume: boolean): Promise<SentStream> {
+export async function sendInput(
+  context: Context,
+  request: Request<'PUT /v1/streams/{name}'>,
+  input: StreamInput,
+  mayResume: boolean,
+): Promise<SentStream> {
   const time = { now: () => performance.now(), sleep: (ms: number) => sleep(ms, undefined, { signal: context.closed }) }
   const bytes = input.isRecorded ? Readable.from(atPlayingSpeed(input.bytes, time), { objectMode: false }) : input.bytes
-  const agent = new AgentReturn(context)
+  const agent = Absence.endless(context)
   // A header, because older agents refuse a query that they do not know.
   const headers = { 'content-type': 'video/mp2t', 'polycast-may-resume': String(mayResume) }
   let body: PassThrough | undefined
@@ -31,41 +37,35 @@ export async function sendInput(context: Context, path: string, input: StreamInp
   bytes.on('error', (error) => body?.destroy(error))
   const checkInput = async (error: unknown): Promise<void> => {
     if (bytes.errored !== null) throw await failure('stream-source-failed', { reason: bytes.errored.message })
-    if (bytes.readableEnded) throw new InputEnded(error)
+    if (bytes.readableEnded) throw error
   }
   try {
     while (sent === undefined) {
       body = bytes.pipe(new PassThrough())
       try {
-        sent = await context.api.json<SentStream>('PUT', path, { bytes: body, headers })
+        sent = await context.api.json('PUT /v1/streams/{name}', { ...request, bytes: body, headers })
       } catch (error) {
         firstBreak ??= error as Error
         bytes.unpipe(body)
         body = void body.destroy()
         await checkInput(error)
         if (!input.isRecorded) bytes.resume()
-        if (error instanceof Failure && error.body.code === 'stream-taken' && time.now() < reclaimUntil) await time.sleep(RETRY_MS)
+        if (hasCode(error, 'stream-taken') && time.now() < reclaimUntil) await time.sleep(RETRY_MS)
         else {
           await agent.wait(error)
-          await agent.answerTo(() => checkInput(error).then(() => context.api.json('GET', '/v1/streams')))
+          await agent.answerTo(
+            () => context.api.json('GET /v1/streams'),
+            () => checkInput(error),
+          )
           reclaimUntil = time.now() + RECLAIM_MS
         }
         await checkInput(error)
       }
     }
-  } catch (error) {
-    throw error instanceof InputEnded ? error.cause : error
   } finally {
     bytes.destroy()
   }
   if (input.isRecorded && firstBreak !== undefined)
     throw await failure('stream-incomplete', { reason: firstBreak.message.replace(/\.$/, '') })
   return sent
-}
-
-/** Carries the agent's last error past the wait for the agent, which would take it for a reason to wait on. */
-class InputEnded extends Error {
-  constructor(cause: unknown) {
-    super('the input has ended', { cause })
-  }
 }

@@ -1,5 +1,5 @@
 /** `polycast topic ls|clear|rm|forget`. */
-import type { Cleared, TopicList } from '../../agent/live/topics/topic-api.ts'
+import type { TopicList } from '../../agent/live/topics/topic-api.ts'
 import { covers } from '../../core/live/topic-names.ts'
 import { chainTable, someNodes } from './chain-table.ts'
 import type { Context } from '../client/context.ts'
@@ -7,12 +7,12 @@ import { formatLines } from '../terminal/formatting.ts'
 import { topicPath } from '../topics/topic-path.ts'
 
 export async function listTopics(context: Context, pattern = '**'): Promise<void> {
-  const list = await context.api.json<TopicList>('GET', `/v1/topics?pattern=${encodeURIComponent(pattern)}`)
+  const list = await context.api.json('GET /v1/topics', { query: { pattern } })
   context.report(list, () => describe(list, pattern))
 }
 
 export async function clearTopic(context: Context, topic: string, { key }: { readonly key?: string }): Promise<void> {
-  const cleared = await context.api.json<Cleared>('DELETE', await topicPath(topic, { key }, 'retained'))
+  const cleared = await context.api.json('DELETE /v1/retained/{topic}', { path: await topicPath(topic), query: { key } })
   const pending = cleared.publishers.flatMap(({ publisher, isPending }) => (isPending ? [publisher] : []))
   context.report(cleared, () =>
     pending.length === 0 ? '' : `cleared; other nodes keep the clear until ${someNodes(pending)} can take it\n`,
@@ -20,11 +20,11 @@ export async function clearTopic(context: Context, topic: string, { key }: { rea
 }
 
 export async function removeTopic(context: Context, topic: string): Promise<void> {
-  context.report(await context.api.json('DELETE', await topicPath(topic)), () => '')
+  context.report(await context.api.json('DELETE /v1/topics/{topic}', { path: await topicPath(topic) }), () => '')
 }
 
 export async function forgetSubscription(context: Context, name: string): Promise<void> {
-  context.report(await context.api.json('DELETE', `/v1/subscriptions/${encodeURIComponent(name)}`), () => '')
+  context.report(await context.api.json('DELETE /v1/subscriptions/{name}', { path: { name } }), () => '')
 }
 
 /** Patterns that match no topic are listed, because they are often typing errors. */

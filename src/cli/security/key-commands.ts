@@ -26,7 +26,7 @@ export function keygen(options: { readonly json?: boolean }): void {
 
 /** `keys list`. */
 export async function listKeys(context: Context, options: { readonly reveal?: boolean }): Promise<number> {
-  const report = await context.api.json<KeyReport>('GET', '/v1/keys')
+  const report = await context.api.json('GET /v1/keys')
   const show = options.reveal === true ? (key: string): string => key : fingerprint
   const rows = Object.entries(report.keys).map(([key, members]) => [show(key), String(members), String(report.primaryKeys[key] ?? 0)])
   return tell(
@@ -40,8 +40,7 @@ export async function listKeys(context: Context, options: { readonly reveal?: bo
 /** `keys install`, `use` and `remove`. */
 export async function changeKeys(context: Context, operation: KeyOrder['operation'], file: string | undefined): Promise<number> {
   const key = (await namedKey(context, operation, file)) ?? (await readKey(file))
-  const body: KeyOrder = { operation, key }
-  const report = await context.api.json<KeyReport>('POST', '/v1/keys', { body })
+  const report = await context.api.json('POST /v1/keys', { body: { operation, key } })
   return tell(
     context,
     report,
@@ -60,7 +59,7 @@ const WORDS: Readonly<Record<KeyOrder['operation'], string>> = {
 async function namedKey(context: Context, operation: KeyOrder['operation'], text: string = ''): Promise<string | undefined> {
   if (!/^[0-9a-f]{8}$/.test(text) || existsSync(text)) return undefined
   if (operation === 'install') throw await failure('usage', { reason: `${text} is a fingerprint: installing a key needs the key itself.` })
-  const { keys } = await context.api.json<KeyReport>('GET', '/v1/keys')
+  const { keys } = await context.api.json('GET /v1/keys')
   const [key, ...others] = Object.keys(keys).filter((one) => fingerprint(one) === text)
   if (key !== undefined && others.length === 0) return key
   const what = key === undefined ? 'No member has a key' : 'The members have several keys'

@@ -1,5 +1,4 @@
 /** `polycast token ls`. */
-import type { TokenList } from '../../agent/api/http/schemas/schemas-trust.ts'
 import type { TokenLimits } from '../../agent/base/certificates/material.ts'
 import type { ListedToken } from '../../agent/base/certificates/token-log.ts'
 import type { Context } from '../client/context.ts'
@@ -19,7 +18,7 @@ const FLAGS: Readonly<Record<keyof TokenLimits, string>> = {
 
 /** Runs `token ls`. */
 export async function listTokens(context: Context): Promise<void> {
-  const list = await context.api.json<TokenList>('GET', '/v1/tokens')
+  const list = await context.api.json('GET /v1/tokens')
   context.report(list, () => tokenTable(list.tokens, Date.now()))
 }
 

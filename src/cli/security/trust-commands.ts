@@ -1,7 +1,6 @@
 /** `polycast token`, `revoke` and `ca`: admit machines to a secured cluster, shut them out, and replace the authority. */
 import type { Lapses } from '../../agent/api/http/trust-api.ts'
-import type { RevokeOrder, RotateOrder } from '../../agent/api/http/schemas/schemas-trust.ts'
-import type { NewToken, Revoked, Rotated, TokenOrder } from '../../agent/security/trust/trust-office.ts'
+import type { TokenOrder } from '../../agent/security/trust/trust-office.ts'
 import type { ListedToken } from '../../agent/base/certificates/token-log.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
@@ -9,7 +8,6 @@ import { tagsOf } from '../arguments/tag-pairs.ts'
 import { failure } from '../client/failure.ts'
 import { RENEWAL } from '../deliveries/delivery-view.ts'
 import { formatTime, printable } from '../terminal/formatting.ts'
-import type { Body } from '../client/api-client.ts'
 
 /** The exit code where some members were not told. */
 const SOME_MISSING = 3
@@ -49,7 +47,7 @@ export async function createToken(context: Context, options: TokenOptions): Prom
     throw await failure('usage', { reason: `--ttl can be at least 1s and at most ${MAX_TTL_DAYS}d.` })
   if (uses !== undefined && !/^[1-9]\d{0,5}$/.test(uses))
     throw await failure('usage', { reason: `--uses ${uses} is not a positive whole number.` })
-  const body: Body<TokenOrder> = {
+  const body = {
     role: role as TokenOrder['role'],
     name,
     uses: uses === undefined ? undefined : Number(uses),
@@ -62,7 +60,7 @@ export async function createToken(context: Context, options: TokenOptions): Prom
     contents: options.content,
     ...{ publish, subscribe, sendStreams, playStreams },
   }
-  const made = await context.api.json<NewToken>('POST', '/v1/tokens', { body })
+  const made = await context.api.json('POST /v1/tokens', { body })
   if (context.isJson) return context.printJson(made)
   if (made.missing !== undefined)
     context.note(`only this seed has the token, until one of these is back: ${made.missing.map(printable).join(', ')}\n`)
@@ -80,7 +78,7 @@ export async function removeTokens(context: Context, ids: readonly string[]): Pr
   const missing = new Set<string>()
   let lapsedOrders: Lapses['lapsedOrders']
   for (const id of ids) {
-    const told = await context.api.json<Rotated & Lapses>('DELETE', `/v1/tokens/${encodeURIComponent(id)}`)
+    const told = await context.api.json('DELETE /v1/tokens/{id}', { path: { id } })
     for (const member of told.missing) missing.add(member)
     lapsedOrders = told.lapsedOrders
     if (!context.isJson) context.print(`Token ${printable(id)} is revoked\n`)
@@ -92,8 +90,7 @@ export async function removeTokens(context: Context, ids: readonly string[]): Pr
 
 /** Runs `revoke`. */
 export async function revoke(context: Context, name: string, options: { readonly force?: boolean }): Promise<number> {
-  const body: RevokeOrder = options.force === true ? { name, force: true } : { name }
-  const result = await context.api.json<Revoked & Lapses>('POST', '/v1/revocations', { body })
+  const result = await context.api.json('POST /v1/revocations', { body: { name, force: options.force } })
   context.report(result, () => `${printable(name)} is shut out\n`)
   if (!result.isKnown)
     context.note(`no member called ${printable(name)} was ever seen here; only a token that is made from now on admits one\n`)
@@ -121,8 +118,7 @@ export async function revoke(context: Context, name: string, options: { readonly
 /** Runs `ca rotate`. */
 export async function rotateAuthority(context: Context, options: { readonly forget?: boolean }): Promise<number> {
   const isForgetting = options.forget === true
-  const body: RotateOrder = isForgetting ? { forget: true } : {}
-  const result = await context.api.json<Rotated & Lapses>('POST', '/v1/authorities', { body })
+  const result = await context.api.json('POST /v1/authorities', { body: { forget: options.forget } })
   if (context.isJson) context.printJson(result)
   else if (isForgetting) context.print('the earlier authorities are no longer trusted\n')
   else

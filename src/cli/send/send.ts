@@ -1,7 +1,7 @@
 /** `polycast send`: a delivery with a receipt from each member. */
 import { isAbsolute } from 'node:path'
 import { onAbort } from '../../agent/base/waiting.ts'
-import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
+import type { DeliveryEvent } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../agent/deliveries/orders/sending/orders.ts'
 import type { PullOrder } from '../../agent/images/distribution/preheat/preheat-info.ts'
 import type { Placing } from '../../outputs/placing.ts'
@@ -11,12 +11,15 @@ import type { CommonOptions } from '../client/context.ts'
 import { DeliveryView, noticeLine, warningLines } from '../deliveries/delivery-view.ts'
 import { bytesPerSecond, milliseconds } from '../arguments/duration.ts'
 import { absolutePath, isThere } from '../arguments/exact-paths.ts'
-import { Failure, failure, INTERRUPTED } from '../client/failure.ts'
+import { failure, hasCode, INTERRUPTED } from '../client/failure.ts'
 import { isOwnHost } from '../client/token.ts'
 import { OtherAgents } from '../deliveries/fallback-agents.ts'
 import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
 import { confirmIfEmpty, warnOfIdleFlags } from './source-checks.ts'
+
+/** A cancel waits only this long for an agent that is away, because the user wants the command to end. A restart takes less. */
+const MAX_PARTING_MS = 15_000
 
 /** The flags of `polycast send`. */
 export interface SendOptions extends CommonOptions, SourceFlags {
@@ -68,7 +71,7 @@ export async function send(source: string, options: SendOptions): Promise<number
     const prepare = async (): Promise<SendOrder> =>
       uploadIfMeant(context, isListedHere ? await confirmIfEmpty(context, given) : given, options)
     const body = await prepare().catch((error: unknown) => {
-      if (!context.interrupted.aborted || (error instanceof Failure && error.body.code === 'upload-timeout')) throw error
+      if (!context.interrupted.aborted || hasCode(error, 'upload-timeout')) throw error
     })
     if (body === undefined) return INTERRUPTED
     if (options.watch === true) return await (await import('./watch/watch.ts')).watch(context, body, options, follow)
@@ -123,20 +126,23 @@ export async function follow(
   observe?: (event: DeliveryEvent) => void,
 ): Promise<number> {
   const { api, interrupted } = context
-  const route = order !== undefined && 'image' in order ? '/v1/image-pulls' : '/v1/deliveries'
+  const orders = order !== undefined && 'image' in order ? 'image-pulls' : 'deliveries'
   const words = { hope: 'The delivery then resumes.', advice: `The delivery resumes when it is back: polycast deliveries follow ${id}` }
-  const absence = new Absence(context, words)
+  const absence = Absence.ofOrder(context, words)
   // The agent has taken the upload, so it is no mistake in its address if it is away now.
   if (order !== undefined && 'uploaded' in order) absence.end()
   const watching = new AbortController()
   const { signal } = watching
   const agents = new OtherAgents(context, id, signal)
+  const request = { signal, isWatched: true }
+  const give = (body: SendOrder | PullOrder): AsyncIterable<DeliveryEvent> =>
+    'image' in body ? api.lines('POST /v1/image-pulls', { ...request, body }) : api.lines('POST /v1/deliveries', { ...request, body })
   const events = eventsToTheEnd<DeliveryEvent>(
     {
-      ...(order === undefined ? {} : { give: () => api.lines('POST', route, { body: order, signal, isWatched: true }) }),
+      ...(order === undefined ? {} : { give: () => give(order) }),
       watch: () => {
         // The login for an image is only in the agent's memory.
-        if (order !== undefined && 'login' in order) agents.repeatWhenBack(route, order)
+        if (order !== undefined && 'login' in order) agents.repeatWhenBack(order)
         return agents.events()
       },
     },
@@ -152,10 +158,15 @@ export async function follow(
     if (order === undefined) return INTERRUPTED
     context.note(`polycast: cancelling the delivery ${id}; press Ctrl-C once more to leave it running\n`)
     const advice = `The delivery is not cancelled, and resumes when it is back: polycast deliveries cancel ${id}`
-    const cancel = (): Promise<unknown> =>
-      absence.outlast(() => agents.api.json<DeliveryInfo>('DELETE', `${route}/${encodeURIComponent(id)}`, { isWatched: true }), advice)
+    const cancel = (): Promise<unknown> => {
+      const endsAt = performance.now() + MAX_PARTING_MS
+      const giveUp = async (): Promise<void> => {
+        if (performance.now() > endsAt) throw await failure('api-unreachable', { url: api.url, reason: `it has stopped. ${advice}` })
+      }
+      return absence.answerTo(() => agents.api.json(`DELETE /v1/${orders}/{id}`, { path: { id }, isWatched: true }), giveUp)
+    }
     await cancel().catch(async (error: unknown) => {
-      if (!(error instanceof Failure) || error.body.code !== 'delivery-not-found') throw error
+      if (!hasCode(error, 'delivery-not-found')) throw error
       // An agent of version 0.1 does not know an order that it is still opening.
       await begun
       await cancel()
@@ -189,7 +200,7 @@ async function show(context: Context, events: AsyncIterable<DeliveryEvent>, hear
 }
 
 async function detach(context: Context, body: SendOrder): Promise<number> {
-  const delivery = await context.api.json<DeliveryInfo>('POST', '/v1/deliveries?reply=start', { body })
+  const delivery = await context.api.json('POST /v1/deliveries', { query: { reply: 'start' }, body })
   if (context.isJson) context.printJson(delivery)
   else {
     context.note(warningLines(delivery) + noticeLine(delivery.notice))

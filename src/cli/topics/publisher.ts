@@ -68,8 +68,9 @@ export class Publisher {
   async #send(topic: string, request: Request): Promise<Published> {
     request.isSent = true
     const { ttlMs, report } = request.options
-    const path = await topicPath(topic, { ttl: ttlMs === undefined ? undefined : `${ttlMs}ms`, report })
-    return this.#api.json('POST', path, { bytes: request.writer.finish(), headers: { 'content-type': RECORDS_TYPE }, isFrequent: true })
+    const query = { ttl: ttlMs === undefined ? undefined : `${ttlMs}ms`, report }
+    const body = { bytes: request.writer.finish(), headers: { 'content-type': RECORDS_TYPE } }
+    return this.#api.json('POST /v1/topics/{topic}', { path: await topicPath(topic), query, ...body, isFrequent: true })
   }
 }
 

@@ -21,8 +21,8 @@ async function replacedAgent(reasonOf: (part: string) => string): Promise<{ subs
   const taken: string[] = []
   let seq = 0
   const api = {
-    bytes: async (path: string, { headers }: { headers: Record<string, string> }) => {
-      if (path.includes(WORKER)) throw await failure('bad-request', { reason: reasonOf('its query') })
+    bytes: async (_route: string, { query, headers }: Record<'query' | 'headers', Record<string, string>>) => {
+      if (Object.values(query).includes(WORKER)) throw await failure('bad-request', { reason: reasonOf('its query') })
       const response = Object.assign(new PassThrough(), { socket: { setTimeout: () => ({ on: () => undefined }) } })
       const isFirst = seq++ === 0
       if (!isFirst) taken.push(`resume ${headers['last-event-id']}`)
@@ -30,7 +30,7 @@ async function replacedAgent(reasonOf: (part: string) => string): Promise<{ subs
       response.write(frameOf({ type: 'records', topic: 'T', publisher: 'a', epoch: EPOCH, firstSeq: seq, count: 1, at: 0 }, Buffer.of(0)))
       return isFirst ? response.end() : response
     },
-    json: async (_method: string, _path: string, { body }: { body: { after: string; worker?: string } }) => {
+    json: async (_route: string, { body }: { body: { after: string; worker?: string } }) => {
       if (body.worker !== undefined) throw await failure('bad-request', { reason: reasonOf('its body') })
       taken.push(`acknowledge ${body.after}`)
     },

@@ -1,6 +1,5 @@
 /** A program's subscription. It resumes when its agent comes back, and never hands out a message twice. */
 import { EventEmitter, once } from 'node:events'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Missed, SlowPolicy, Waiting } from '../../agent/live/topics/topic-api.ts'
 import { MAX_SENT_ENTRIES, Position, positionText, UNKNOWN_EPOCH } from '../../core/live/position.ts'
 import { isExpired, splitRecords, WORKER_RECORDS_TYPE } from '../../core/live/message-records.ts'
@@ -11,6 +10,7 @@ import { framesOf } from './subscription-frames.ts'
 import { Inbox } from './inbox.ts'
 import { expiredFrom, messagesOf, runOf, type Message, type Run } from './message.ts'
 import { topicPath } from './topic-path.ts'
+import { Absence, isAway } from '../client/agent-absence.ts'
 
 export interface SubscribeOptions {
   /**
@@ -34,9 +34,8 @@ export interface SubscribeOptions {
   readonly onLost?: (error: Error) => void
 }
 
-const RETRY_MS = 500
 /** A closed subscriber tries this often to give its last acknowledgement to an agent that is away. */
-const LAST_TRIES = 20
+const LAST_TRIES = 33
 /** The timeout for a silent connection. An agent sends something every 25 s. */
 const SILENCE_MS = 60_000
 /** This many objects at a time are still collected young. */
@@ -62,7 +61,8 @@ export class Subscriber implements AsyncIterable<Message> {
   /** Emits `change` when the inbox changes, or the subscription is ready or over. */
   readonly #events = new EventEmitter()
   readonly #closing = new AbortController()
-  #state: 'opening' | 'ready' | 'lost' = 'opening'
+  readonly #absence = new Absence({ onGone: (error) => this.#options.onLost?.(error) })
+  #wasReady = false
   #error: unknown
 
   private constructor(api: ApiClient, patterns: readonly string[], options: SubscribeOptions) {
@@ -123,19 +123,21 @@ export class Subscriber implements AsyncIterable<Message> {
     const { as: name } = this.#options
     if (name === undefined || this.#taken.size === 0) return
     const taken = this.#taken
-    let worker = this.#worker
+    const worker = this.#worker
     this.#taken = new Position()
     this.#isWorking = false
-    for (let left = LAST_TRIES; ;) {
-      const request = { body: { after: worker === undefined ? plainText(taken) : taken.text(), worker }, isFrequent: true }
-      try {
-        return void (await this.#api.json('PUT', `/v1/subscriptions/${encodeURIComponent(name)}`, request))
-      } catch (error) {
-        if (worker !== undefined && isOldRefusal(error)) worker = undefined
-        else if (!isAbsence(error) || (this.#closing.signal.aborted && --left === 0)) throw error
-        else await sleep(RETRY_MS)
-      }
+    let left = LAST_TRIES
+    const giveUp = (error: unknown): void => {
+      if (this.#closing.signal.aborted && --left === 0) throw error
     }
+    const give = (body: { after: string; worker?: string }): Promise<unknown> =>
+      new Absence().answerTo(() => this.#api.json('PUT /v1/subscriptions/{name}', { path: { name }, body, isFrequent: true }), giveUp)
+    try {
+      if (worker !== undefined) return void (await give({ after: taken.text(), worker }))
+    } catch (error) {
+      if (!isOldRefusal(error)) throw error
+    }
+    await give({ after: plainText(taken) })
   }
 
   /** Ends the subscription. A loop that is at work still acknowledges its message, so this stops a worker without a repeat. */
@@ -163,17 +165,15 @@ export class Subscriber implements AsyncIterable<Message> {
     while (!this.#closing.signal.aborted) {
       const error = await this.#read().catch((raw: unknown) => (raw instanceof Failure ? raw : this.#gone(String(raw))))
       if (this.#closing.signal.aborted) return
-      if (this.#state === 'lost' && isOldRefusal(error) && !this.#isAgentOld) {
+      if (this.#absence.isOn && isOldRefusal(error) && !this.#isAgentOld) {
         this.#isAgentOld = true
         continue
       }
-      if (this.#state === 'opening' || !isAbsence(error)) {
+      if (!this.#wasReady || !isAway(error)) {
         this.#error = error
         return void this.#events.emit('change')
       }
-      if (this.#state === 'ready') this.#options.onLost?.(error)
-      this.#state = 'lost'
-      await sleep(RETRY_MS * (0.5 + Math.random()))
+      await this.#absence.wait(error)
     }
   }
 
@@ -183,10 +183,10 @@ export class Subscriber implements AsyncIterable<Message> {
     const { signal } = this.#closing
     const waiting = this.#isAgentOld ? {} : { worker: this.#worker, 'publisher-timeout': this.#options.publisherTimeout }
     const [first = '', ...also] = this.#patterns
-    const path = await topicPath(first, { also, last, 'last-per-key': this.#options.lastPerKey, from, since, slow, as, ...waiting })
+    const query = { also, last, 'last-per-key': this.#options.lastPerKey, from, since, slow, as, ...waiting }
     const position = this.#isAgentOld ? plainText(this.#resumeAt, MAX_SENT_ENTRIES) : this.#resumeAt.text(MAX_SENT_ENTRIES)
     const headers = { accept: WORKER_RECORDS_TYPE, 'last-event-id': position }
-    const response = await this.#api.bytes(path, { headers, signal })
+    const response = await this.#api.bytes('GET /v1/topics/{topic}', { path: await topicPath(first), query, headers, signal })
     response.socket.setTimeout(SILENCE_MS).on('timeout', () => (this.#inbox.isFull ? undefined : response.destroy()))
     const backlog = new ConnectionBacklog()
     for await (const { body, ...head } of framesOf(response)) {
@@ -195,7 +195,8 @@ export class Subscriber implements AsyncIterable<Message> {
         this.#resumeAt = new Position()
         this.#resumeAt.add(head.position)
         if (head.type === 'ready') this.#worker = head.worker
-        this.#state = 'ready'
+        this.#wasReady = true
+        this.#absence.end()
         this.#isAgentOld = false
       } else if (head.type === 'waiting') (this.#options.onWaiting ?? warnOfWaiting)(head)
       else if (head.type === 'records') {
@@ -283,8 +284,4 @@ function plainText(position: Position, maxEntries: number = Infinity): string {
 
 function isOldRefusal(error: unknown): boolean {
   return error instanceof Failure && error.body.code === 'bad-request' && OLD_REFUSAL.test(String(error.body.params['reason']))
-}
-
-function isAbsence(error: unknown): boolean {
-  return error instanceof Failure && ['api-unreachable', 'shutting-down'].includes(error.body.code)
 }

@@ -32,6 +32,6 @@ export async function connect(options: ConnectOptions = {}): Promise<TopicClient
   return {
     publish: (topic, payload, how) => publisher.publish(topic, payload, how),
     subscribe: (topics, how = {}) => Subscriber.open(api, [topics].flat(), how),
-    clear: async (topic, { key } = {}) => api.json('DELETE', await topicPath(topic, { key }, 'retained')),
+    clear: async (topic, { key } = {}) => api.json('DELETE /v1/retained/{topic}', { path: await topicPath(topic), query: { key } }),
   }
 }

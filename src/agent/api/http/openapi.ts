@@ -112,11 +112,11 @@ function parameters(route: Route): Json {
   return all.length === 0 ? {} : { parameters: all }
 }
 
-function answer({ description, schema, contentType, json }: RouteResponse): Json {
+function answer({ description, contentType, json, line }: RouteResponse): Json {
   return {
     description,
     content: {
-      [contentType]: schema === undefined ? {} : { schema: reference(schema) },
+      [contentType]: line === undefined ? {} : { schema: reference(line) },
       ...(json === undefined ? {} : { 'application/json': { schema: reference(json) } }),
     },
   }

@@ -85,13 +85,13 @@ export interface RouteRequest<Query = unknown, Body = unknown, Param extends str
 export type RouteReply = { readonly status: number; readonly json: unknown } | undefined
 
 /** One answer of a route in the document. */
-export interface RouteResponse {
+export interface RouteResponse<Document = unknown, Line = unknown> {
   readonly description: string
-  /** Absent where the body isn't JSON. */
-  readonly schema?: z.ZodType
   readonly contentType: string
-  /** Set if the answer may also be a JSON document. */
-  readonly json?: z.ZodType
+  /** Set if the answer may be one JSON document. */
+  readonly json?: z.ZodType<Document>
+  /** Set if the answer may be JSON lines. */
+  readonly line?: z.ZodType<Line>
 }
 
 /** One row of the table. */
@@ -146,27 +146,31 @@ export interface Route {
   readonly handle: (request: RouteRequest) => RouteReply | Promise<RouteReply>
 }
 
+/** The names of the `{name}` parts of a path. */
+export type PathParams<Path> = Path extends `${string}{${infer Name}}${infer Rest}` ? Name | PathParams<Rest> : never
+
 /** A row whose handler is typed by its schemas and the parameters of its path. */
-interface TypedRow<Query, Body, Param extends string> extends Omit<Route, 'tag' | 'pathParams' | 'query' | 'body' | 'handle'> {
+interface TypedRow<Method, Path, Query, Body, Document, Line> extends Omit<Route, 'method' | 'path' | 'tag' | 'query' | 'body' | 'handle'> {
+  readonly method: Method
+  readonly path: Path
+  /** Overrides the tag of `routesOf`. */
   readonly tag?: Route['tag']
-  readonly pathParams?: Readonly<Record<Param, string>>
   readonly query?: z.ZodObject & z.ZodType<Query>
   readonly body?: z.ZodType<Body>
-  readonly handle: (request: RouteRequest<Query, Body, Param>) => RouteReply | Promise<RouteReply>
+  readonly responses: Route['responses'] & { readonly 200: RouteResponse<Document, Line> }
+  readonly handle: (request: RouteRequest<Query, Body, PathParams<Path>>) => RouteReply | Promise<RouteReply>
 }
 
-/** Declares a route. */
-export function route<Query = undefined, Body = undefined, Param extends string = string>(
-  row: TypedRow<Query, Body, Param> & Pick<Route, 'tag'>,
-): Route {
-  return row as Route
+/** A row that keeps its types for the clients of the API (route-types.ts). `types` exists only for the compiler. */
+export interface TypedRoute<Name, Query, Body, Document, Line> extends Route {
+  readonly types?: { name: Name; query: Query; body: Body; document: Document; line: Line }
 }
 
-/** As `route`, for routes that have this tag unless they name another. */
-export function routesOf(
-  tag: Route['tag'],
-): <Query = undefined, Body = undefined, Param extends string = never>(row: TypedRow<Query, Body, Param>) => Route {
-  return (row) => route({ tag, ...row })
+/** Makes the function that declares the routes of a tag. */
+export function routesOf(tag: Route['tag']) {
+  return <Method extends Route['method'], Path extends string, Query = undefined, Body = undefined, Document = never, Line = never>(
+    row: TypedRow<Method, Path, Query, Body, Document, Line>,
+  ) => ({ tag, ...row }) as TypedRoute<`${Method} ${Path}`, Query, Body, Document, Line>
 }
 
 /** A successful answer. */
@@ -178,11 +182,11 @@ export function ok(document: unknown): RouteReply {
 export const DONE: RouteReply = ok({ isDone: true })
 
 /** A JSON answer in the document. */
-export function json(description: string, schema: z.ZodType): RouteResponse {
-  return { description, schema, contentType: 'application/json' }
+export function json<Document>(description: string, schema: z.ZodType<Document>): RouteResponse<Document, never> {
+  return { description, contentType: 'application/json', json: schema }
 }
 
 /** A stream of JSON lines in the document; `end` is the JSON document that it may be instead. */
-export function lines(description: string, schema: z.ZodType, end?: z.ZodType): RouteResponse {
-  return { description, schema, contentType: 'application/x-ndjson', ...(end === undefined ? {} : { json: end }) }
+export function lines<Line, End = never>(description: string, line: z.ZodType<Line>, end?: z.ZodType<End>): RouteResponse<End, Line> {
+  return { description, contentType: 'application/x-ndjson', line, ...(end && { json: end }) }
 }

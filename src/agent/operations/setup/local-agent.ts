@@ -13,13 +13,13 @@ import { deserialiseError, fail, isPolycastError } from '../../base/errors.ts'
 import { awakeClock } from '../../base/time/clock.ts'
 import { pause } from '../../base/waiting.ts'
 import type { Member } from '../../cluster/membership/member.ts'
-import type { FullExamination, FullReport } from '../doctor/report.ts'
+import type { FullExamination } from '../doctor/report.ts'
 import { apiOf } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
 import type { AgentInfo } from '../../api/http/api.ts'
-import type { MemberList } from '../../api/http/schemas/schemas-gossip.ts'
 import type { ErrorReply } from '../../api/http/schemas/schemas.ts'
 import { lockDirectory } from '../../transfer/store/lock.ts'
+import type { AnswerOf, InputOf, RouteName } from '../../api/http/route-types.ts'
 
 /** A program that holds the port and says nothing for so long is no working agent. */
 const ANSWER_MS = 5000
@@ -37,38 +37,38 @@ export interface LocalAgent {
 export async function findAgent(config: AgentConfig): Promise<LocalAgent | undefined> {
   const infoIn = (answer: Partial<AgentInfo> | undefined): AgentInfo | undefined =>
     typeof answer?.dataDirectory === 'string' ? (answer as AgentInfo) : undefined
-  const open = await request<AgentInfo & ErrorReply>(config, '/v1/agent', false)
-  if (open?.error?.code === 'token-needed') return { isSecured: true, info: infoIn(await request(config, '/v1/agent', true)) }
+  const open = await request(config, 'GET /v1/agent', false)
+  if (open?.error?.code === 'token-needed') return { isSecured: true, info: infoIn(await request(config, 'GET /v1/agent', true)) }
   const info = infoIn(open)
   return info === undefined ? undefined : { isSecured: false, info }
 }
 
 /** The API answers before the start is over, and the start may still fail. */
 export async function isReady(config: AgentConfig): Promise<boolean> {
-  return (await request<{ status: string }>(config, '/readyz', false))?.status === 'ready'
+  return (await request(config, 'GET /readyz', false))?.status === 'ready'
 }
 
 /** The members that the agent knows, itself included. None if it does not answer. */
 export async function listMembers(config: AgentConfig): Promise<readonly Member[]> {
-  return (await request<MemberList>(config, '/v1/members', true))?.members ?? []
+  return (await request(config, 'GET /v1/members', true))?.members ?? []
 }
 
 /** The doctor's findings on a member. Undefined if the agent does not answer. */
 export async function examineMember(config: AgentConfig, target: string): Promise<FullExamination | undefined> {
-  const report = await request<FullReport>(config, '/v1/doctor', true, { method: 'POST', body: { target } })
+  const report = await request(config, 'POST /v1/doctor', true, { target })
   return report?.examined?.find(({ name }) => name === target)
 }
 
 /** Sets tags as `polycast tags --set` does, so they last over restarts. Errors: those that the agent answers, api-unreachable. */
 export async function setTags(config: AgentConfig, set: Readonly<Record<string, string>>): Promise<void> {
-  const answer = await request<ErrorReply>(config, '/v1/tags', true, { method: 'PUT', body: { set } })
+  const answer = await request(config, 'PUT /v1/tags', true, { set })
   if (answer === undefined) throw fail('api-unreachable', { url: apiOf(config), reason: 'it has stopped before the tags were set' })
   if (answer.error !== undefined) throw deserialiseError(answer.error)
 }
 
 /** Makes the agent leave the cluster, and waits until it has given up the data directory. Errors: as `whileLocked`. */
 export async function stopAgent(config: AgentConfig, signal: AbortSignal): Promise<void> {
-  await request(config, '/v1/leave', true, { method: 'POST' })
+  await request(config, 'POST /v1/leave', true)
   for (const endsAt = performance.now() + ORDER_MS; ; await pause(awakeClock, POLL_MS, signal)) {
     signal.throwIfAborted()
     try {
@@ -114,19 +114,21 @@ export async function checkPorts({ bind, gossipPort, swarmPort, httpBind, httpPo
   }
 }
 
-async function request<T>(
+/** The answer may be an error, or come from another program. */
+async function request<Name extends RouteName>(
   config: AgentConfig,
-  path: string,
+  route: Name,
   hasToken: boolean,
-  order?: { readonly method: string; readonly body?: object },
-): Promise<Partial<T> | undefined> {
+  body?: InputOf<Name>['body'],
+): Promise<Partial<AnswerOf<Name> & ErrorReply> | undefined> {
+  const [method, path] = route.split(' ')
   try {
     const headers = hasToken ? { authorization: `Bearer ${(await readFile(apiTokenFile(config.dataDirectory), 'utf8')).trim()}` } : {}
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const signal = AbortSignal.timeout(order === undefined ? ANSWER_MS : ORDER_MS)
-      const asking = httpRequest(apiOf(config) + path, { method: order?.method ?? 'GET', headers, agent: false, signal }, resolve)
-      if (order?.body !== undefined) asking.setHeader('content-type', 'application/json')
-      asking.on('error', reject).end(JSON.stringify(order?.body))
+      const signal = AbortSignal.timeout(method === 'GET' ? ANSWER_MS : ORDER_MS)
+      const asking = httpRequest(apiOf(config) + path, { method, headers, agent: false, signal }, resolve)
+      if (body !== undefined) asking.setHeader('content-type', 'application/json')
+      asking.on('error', reject).end(JSON.stringify(body))
     })
     return (await json(response)) ?? undefined
   } catch {

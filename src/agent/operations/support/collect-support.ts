@@ -4,24 +4,26 @@
  */
 import { setMaxListeners } from 'node:events'
 import type { Readable } from 'node:stream'
+import { text as readText } from 'node:stream/consumers'
 import { formatDuration } from '../../../core/lib/quantities.ts'
 import { explainError } from '../../base/errno.ts'
 import { isPolycastError } from '../../base/errors.ts'
 import { unlessAborted } from '../../base/waiting.ts'
 import { loadLocalConfig } from '../config/load.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
-import type { AgentInfo } from '../../api/http/api.ts'
-import type { MemberList } from '../../api/http/schemas/schemas-gossip.ts'
-import type { DeliveryList, SupportData } from '../../api/http/schemas/schemas.ts'
 import { fileLines, findLogFile, journalLines, streamLines } from './log-places.ts'
 import { directoryFacts, systemFacts } from './machine-facts.ts'
 import { safeConfig, safeTags } from './safe-config.ts'
 import { safeLog } from './safe-log.ts'
 import { safeJson, safeText } from './safe-text.ts'
+import type { AnswerOf, InputOf, RouteName } from '../../api/http/route-types.ts'
 
 export interface SupportOrder {
-  /** Asks the agent's API, and gives the text of the answer. */
-  readonly ask: (method: 'GET' | 'POST', path: string, signal: AbortSignal) => Promise<string>
+  /** A client of the agent's API. */
+  readonly api: {
+    json<Name extends RouteName>(route: Name, request: InputOf<Name> & { signal: AbortSignal }): Promise<AnswerOf<Name>>
+    bytes(route: 'GET /metrics', request: { signal: AbortSignal }): Promise<Readable>
+  }
   readonly version: string
   /** The agent's files, for the case that it does not answer. */
   readonly data?: string | undefined
@@ -41,13 +43,12 @@ const MAX_FAILURES = 20
 
 /** Never rejects, and ends within the time limit. */
 export async function collectSupport(order: SupportOrder): Promise<SupportPart[]> {
-  const { timeoutMs, unit } = order
+  const { api, timeoutMs, unit } = order
   const signal = AbortSignal.timeout(timeoutMs)
   // All parts wait for this signal at once, which Node would report as a leak.
   setMaxListeners(0, signal)
   // The agent gets less time for its first answers, so that the files of this machine can still stand in for them.
   const early = AbortSignal.timeout(Math.ceil(timeoutMs / 2))
-  const ask = async <T>(path: string, limit = signal): Promise<T> => JSON.parse(await order.ask('GET', path, limit)) as T
   const part = (name: string, about: string, make: () => Promise<string>, limit = signal): Promise<SupportPart> =>
     unlessAborted(make(), signal).then(
       (text) => ({ name, about, text }),
@@ -56,8 +57,8 @@ export async function collectSupport(order: SupportOrder): Promise<SupportPart[]
         return { name, about, reason: limit.aborted ? late : reasonOf(error) }
       },
     )
-  const agent = ask<AgentInfo>('/v1/agent', early)
-  const inside = ask<SupportData>('/v1/support', early)
+  const agent = api.json('GET /v1/agent', { signal: early })
+  const inside = api.json('GET /v1/support', { signal: early })
   const local = loadLocalConfig(order)
   const directory = agent.then(
     ({ dataDirectory }) => order.data ?? dataDirectory,
@@ -87,13 +88,15 @@ export async function collectSupport(order: SupportOrder): Promise<SupportPart[]
       safeJson(await directoryFacts(await directory)),
     ),
     part('members.json', 'the members with their versions and tags', async () =>
-      safeJson((await ask<MemberList>('/v1/members')).members.map(withSafeTags)),
+      safeJson((await api.json('GET /v1/members', { signal })).members.map(withSafeTags)),
     ),
-    part('doctor.json', "the doctor's report", async () => safeJson(JSON.parse(await order.ask('POST', '/v1/doctor', signal)))),
+    part('doctor.json', "the doctor's report", async () => safeJson(await api.json('POST /v1/doctor', { body: {}, signal }))),
     part('deliveries.json', 'the last deliveries ordered here', async () =>
-      safeJson((await ask<DeliveryList>('/v1/deliveries')).deliveries.slice(-MAX_DELIVERIES).map(summaryOf)),
+      safeJson((await api.json('GET /v1/deliveries', { signal })).deliveries.slice(-MAX_DELIVERIES).map(summaryOf)),
     ),
-    part('metrics.txt', 'all metrics', async () => (await order.ask('GET', '/metrics', signal)).split('\n').map(safeText).join('\n')),
+    part('metrics.txt', 'all metrics', async () =>
+      (await readText(await api.bytes('GET /metrics', { signal }))).split('\n').map(safeText).join('\n'),
+    ),
     part('log-agent.txt', "the last lines of the log, from the agent's memory", async () => safeLog((await inside).log), early),
     part('log-journal.txt', `the journal of the unit ${safeText(unit)}`, async () => safeLog(await journalLines(unit, signal))),
     ownLog.then((path) => (path === undefined ? undefined : logPart('log-file.txt', path))),

@@ -1,5 +1,4 @@
 /** Opens the path of an order on this machine, with the rules and refusals that an agent applies to its own paths. */
-import type { AgentInfo } from '../../../agent/api/http/api.ts'
 import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'
 import type { UploadSource } from '../../../agent/transfer/data-plane/uploads/upload-source.ts'
 import type { Context } from '../../client/context.ts'
@@ -22,7 +21,7 @@ export async function openLocal(context: Context, order: SendOrder): Promise<Loc
   const { source: path, placing } = order
   const { api, interrupted, closed } = context
   const secretsIn = isOwnHost(new URL(api.url).hostname)
-    ? (await api.json<AgentInfo>('GET', '/v1/agent', { signal: interrupted })).dataDirectory
+    ? (await api.json('GET /v1/agent', { signal: interrupted })).dataDirectory
     : undefined
   if (secretsIn !== undefined) await refuseSecrets(secretsIn, path)
   const choice = await choiceOf(order, { kind: 'path', path }, (await findPath(path))?.isTree, secretsIn)

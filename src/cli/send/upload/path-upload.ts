@@ -5,7 +5,7 @@ import type { UploadInfo, UploadRequest } from '../../../agent/deliveries/orders
 import type { UploadSource } from '../../../agent/transfer/data-plane/uploads/upload-source.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import type { Context } from '../../client/context.ts'
-import { Failure, failure } from '../../client/failure.ts'
+import { Failure, failure, ignoring } from '../../client/failure.ts'
 import { formatBytes, formatDuration, printable } from '../../terminal/formatting.ts'
 import { bar, percent } from '../../terminal/live-lines.ts'
 import { openLocal } from './local-source.ts'
@@ -84,9 +84,8 @@ class Uploader {
     for (let fruitless = 1; ; fruitless++) {
       const { id, node } = await this.#begin()
       const before = this.#uploadedBytes
-      const route = `/v1/uploads/${id}`
       try {
-        const contentId = await this.#bring(route)
+        const contentId = await this.#bring(id)
         const durationMs = Math.round(performance.now() - begunAt)
         return { event: 'uploaded', node, contentId, totalBytes: this.#source.totalBytes, uploadedBytes: this.#uploadedBytes, durationMs }
       } catch (error) {
@@ -94,41 +93,39 @@ class Uploader {
         if (!(error instanceof Failure) || !LOST.has(error.body.code) || fruitless === MAX_FRUITLESS) throw error
       } finally {
         // An agent that does not hear this ends the upload after a minute.
-        await this.#context.api.json('DELETE', route, { isFrequent: true, signal: AbortSignal.timeout(PARTING_MS) }).catch(() => undefined)
+        const request = { path: { id }, isFrequent: true, signal: AbortSignal.timeout(PARTING_MS) }
+        await this.#context.api.json('DELETE /v1/uploads/{id}', request).catch(() => undefined)
       }
     }
   }
 
   async #begin(): Promise<UploadInfo> {
-    try {
-      return await this.#requests.ask<UploadInfo>('POST', '/v1/uploads', { body: this.#announcement })
-    } catch (error) {
-      if (!(error instanceof Failure) || error.body.code !== 'route-not-found') throw error
-      throw await failure('upload-unsupported', { url: this.#context.api.url })
-    }
+    const begun = await this.#requests.ask('POST /v1/uploads', { body: this.#announcement }).catch(ignoring('route-not-found'))
+    if (begun === undefined) throw await failure('upload-unsupported', { url: this.#context.api.url })
+    return begun
   }
 
   /** Returns the content id. */
-  async #bring(route: string): Promise<string> {
+  async #bring(id: string): Promise<string> {
     const [{ encodeManifest }, { UploadWindows }] = await Promise.all([
       import('../../../agent/transfer/data-plane/uploads/upload-format.ts'),
       import('../../../agent/transfer/data-plane/uploads/upload-windows.ts'),
     ])
     const [requests, source] = [this.#requests, this.#source]
     const manifest = await source.manifest((readBytes) => this.#draw('reading', readBytes))
-    let { plan } = await requests.ask<UploadInfo>('PUT', `${route}/manifest`, { bytes: encodeManifest(manifest) })
+    let { plan } = await requests.ask('PUT /v1/uploads/{id}/manifest', { path: { id }, bytes: encodeManifest(manifest) })
     while (plan === undefined) {
       this.#context.live.draw(() => ['the agent is gathering the chunks that the cluster has'])
-      ;({ plan } = await requests.ask<UploadInfo>('GET', route))
+      ;({ plan } = await requests.ask('GET /v1/uploads/{id}', { path: { id } }))
     }
     let doneBytes = 0
     const onTaken = (sentBytes: number, bytes: number): void => {
       this.#uploadedBytes += sentBytes
       this.#draw('uploading', (doneBytes += bytes))
     }
-    await new WindowSender({ requests, source, windows: new UploadWindows(manifest, plan), route, onTaken }).run(this.#context.interrupted)
+    await new WindowSender({ requests, source, windows: new UploadWindows(manifest, plan), id, onTaken }).run(this.#context.interrupted)
     source.requireUnchanged()
-    await requests.ask('POST', `${route}/finish`)
+    await requests.ask('POST /v1/uploads/{id}/finish', { path: { id } })
     return toHex(manifest.swarmId)
   }
 

@@ -1,11 +1,11 @@
 /** The requests of an upload. They outlast lost connections, restarts of the agent, and an agent that is busy with other uploads. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { onAbort } from '../../../agent/base/waiting.ts'
-import { Absence, isAway } from '../../client/agent-absence.ts'
-import { ConnectionLost } from '../../client/api-client.ts'
+import { Absence } from '../../client/agent-absence.ts'
 import type { Request } from '../../client/api-client.ts'
 import type { Context } from '../../client/context.ts'
 import { Failure, failure } from '../../client/failure.ts'
+import type { AnswerOf, RouteName } from '../../../agent/api/http/route-types.ts'
 
 /** A connection that has not answered in this time counts as lost. The agent waits 60 s for a body. */
 const ANSWER_MS = 120_000
@@ -20,33 +20,32 @@ const WORDS = {
 export class UploadRequests {
   readonly #context: Context
   readonly #absence: Absence
-  #hasAnswered = false
   #busySince: number | undefined
 
   constructor(context: Context) {
     this.#context = context
-    this.#absence = new Absence(context, WORDS)
+    this.#absence = Absence.ofOrder(context, WORDS)
   }
 
   /** Repeats a request until it is answered. Errors: those that the agent answers, api-unreachable. */
-  async ask<T>(method: string, path: string, request: Request = {}): Promise<T> {
+  async ask<Name extends RouteName>(route: Name, request: Request<Name>): Promise<AnswerOf<Name>> {
     for (;;) {
-      const answer = await this.tryOnce<T>(method, path, request)
+      const answer = await this.tryOnce(route, request)
       if (answer !== undefined) return answer
     }
   }
 
   /** Makes a request. If it is worth repeating, this pauses and returns undefined. Errors: as `ask`. */
-  async tryOnce<T>(method: string, path: string, { signal = this.#context.interrupted, ...request }: Request): Promise<T | undefined> {
-    const { api } = this.#context
+  async tryOnce<Name extends RouteName>(route: Name, request: Request<Name>): Promise<AnswerOf<Name> | undefined> {
+    const { api, interrupted } = this.#context
+    const { signal = interrupted } = request
     const abort = new AbortController()
     const timer = setTimeout(() => abort.abort(), ANSWER_MS)
     const unlisten = onAbort(signal, () => abort.abort())
-    const headers = request.bytes === undefined ? {} : { 'content-type': 'application/octet-stream' }
+    const headers: Record<string, string> = request.bytes === undefined ? {} : { 'content-type': 'application/octet-stream' }
     try {
-      const answer = await api.json<T>(method, path, { ...request, headers, isFrequent: true, signal: abort.signal })
+      const answer = await api.json(route, { ...request, headers, isFrequent: true, signal: abort.signal })
       this.#absence.end()
-      this.#hasAnswered = true
       this.#busySince = undefined
       return answer
     } catch (error) {
@@ -66,7 +65,7 @@ export class UploadRequests {
       if (performance.now() - (this.#busySince ??= performance.now()) > MAX_BUSY_MS) throw error
       return delay(BUSY_PAUSE_MS, undefined, { signal })
     }
-    await this.#absence.wait(this.#hasAnswered && isAway(error) ? new ConnectionLost(error.body) : error)
+    await this.#absence.wait(error)
     await this.#context.chooseAgent()
   }
 }

@@ -1,15 +1,14 @@
 /** Decides whether the path of a `send` means this machine's file or the agent's (docs/reference/behaviour.md). */
 import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'
-import type { PathFacts, PathQuestion } from '../../../agent/deliveries/orders/uploading/upload-info.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import type { Context } from '../../client/context.ts'
-import { Failure, failure } from '../../client/failure.ts'
+import { failure, ignoring } from '../../client/failure.ts'
 import { isOwnHost } from '../../client/token.ts'
 import { printable } from '../../terminal/formatting.ts'
 import { openLocal } from './local-source.ts'
 import { UploadRequests } from './upload-requests.ts'
 
-const ROUTE = '/v1/path-facts'
+const ROUTE = 'POST /v1/path-facts'
 
 /**
  * Whether the path is uploaded. It is, unless the caller may read the agent's paths and the agent has that path or the caller does not.
@@ -26,7 +25,8 @@ export async function isUploaded(context: Context, order: SendOrder, isAgentPath
   if (isAgentPath && isNear) return false
   const { findPath } = await import('../../../agent/deliveries/orders/uploading/found-path.ts')
   const [facts, own] = await Promise.all([
-    unlessUnknown(new UploadRequests(context).ask('POST', ROUTE, { body: { path } })),
+    // An older agent lacks the route.
+    new UploadRequests(context).ask(ROUTE, { body: { path } }).catch(ignoring('route-not-found')),
     findPath(path),
   ])
   if (facts === undefined) {
@@ -50,20 +50,9 @@ export async function isUploaded(context: Context, order: SendOrder, isAgentPath
 async function isSameContent(context: Context, { placing: _placing, ...order }: SendOrder): Promise<boolean> {
   const { source: path, exclude, copyLinks, allowEmpty } = order
   const { source } = await openLocal(context, order)
-  const choice = { ...(exclude && { exclude }), ...(copyLinks && { copyLinks }), ...(allowEmpty && { allowEmpty }) }
-  const body: PathQuestion = { path, read: true, ...choice }
+  const body = { path, read: true, exclude, copyLinks, allowEmpty }
   // Reading a large path takes longer than the requests of an upload may.
-  const asked = context.api.json<PathFacts>('POST', ROUTE, { body, signal: AbortSignal.any([context.interrupted, context.closed]) })
+  const asked = context.api.json(ROUTE, { body, signal: AbortSignal.any([context.interrupted, context.closed]) })
   const [manifest, facts] = await Promise.all([source.manifest(), asked])
   return toHex(manifest.swarmId) === facts.contentId
-}
-
-/** Undefined if the agent is too old to answer. */
-async function unlessUnknown(answer: Promise<PathFacts>): Promise<PathFacts | undefined> {
-  try {
-    return await answer
-  } catch (error) {
-    if (error instanceof Failure && error.body.code === 'route-not-found') return undefined
-    throw error
-  }
 }

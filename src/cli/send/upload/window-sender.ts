@@ -1,15 +1,15 @@
 /** Sends the windows of one plan, several at a time. Their size follows the speed of the connection, and shrinks when it is cut. */
 import type { UploadSource } from '../../../agent/transfer/data-plane/uploads/upload-source.ts'
 import type { UploadWindow, UploadWindows } from '../../../agent/transfer/data-plane/uploads/upload-windows.ts'
-import { Failure, failure } from '../../client/failure.ts'
+import { failure, hasCode } from '../../client/failure.ts'
 import type { UploadRequests } from './upload-requests.ts'
 
 interface Parts {
   readonly requests: UploadRequests
   readonly source: UploadSource
   readonly windows: UploadWindows
-  /** The path of the upload in the API. */
-  readonly route: string
+  /** The id of the upload. */
+  readonly id: string
   /** Called for each window that the agent has taken, with its bytes that were sent, and all its bytes. */
   readonly onTaken: (sentBytes: number, bytes: number) => void
 }
@@ -53,14 +53,14 @@ export class WindowSender {
   }
 
   async #send(window: UploadWindow, signal: AbortSignal): Promise<void> {
-    const { requests, windows, source, route, onTaken } = this.#parts
+    const { requests, windows, source, id, onTaken } = this.#parts
     const [first, count] = window.run
     const bytes = windows.bodyOf(window)
     const begunAt = performance.now()
     const answer = await requests
-      .tryOnce('PUT', `${route}/chunks?first=${first}&count=${count}`, { bytes, signal })
+      .tryOnce('PUT /v1/uploads/{id}/chunks', { path: { id }, query: { first, count }, bytes, signal })
       .catch(async (error: unknown) => {
-        if (!(error instanceof Failure) || error.body.code !== 'upload-mismatch' || windows.isIntact(window)) throw error
+        if (!hasCode(error, 'upload-mismatch') || windows.isIntact(window)) throw error
         // This names the file, if its stamp shows the change.
         source.requireUnchanged()
         throw await failure('path-changed', { path: source.path })

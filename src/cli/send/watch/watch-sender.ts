@@ -6,17 +6,16 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { DeliveryEvent, DeliveryInfo } from '../../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'
-import type { AgentInfo } from '../../../agent/api/http/api.ts'
-import type { MemberList } from '../../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Member } from '../../../agent/cluster/membership/member.ts'
 import { amountOf } from '../../../core/lib/amount.ts'
 import type { Context } from '../../client/context.ts'
-import { asFailure, explain, Failure, INTERRUPTED } from '../../client/failure.ts'
-import { deliveryPath } from '../../client/find-by-name.ts'
+import { asFailure, explain, Failure, ignoring, INTERRUPTED } from '../../client/failure.ts'
 import { formatDuration, printable } from '../../terminal/formatting.ts'
 import { sparingSource } from './watch-here.ts'
 import { Laggards, retryMsAfter } from './watch-members.ts'
 import type { SourceWatch } from './watch-source.ts'
+import type { AnswerOf, RouteName } from '../../../agent/api/http/route-types.ts'
+import type { Request } from '../../client/api-client.ts'
 
 /** Gives an order and shows it to its end. Returns the exit code that `send` would have. */
 export type Deliver = (context: Context, id: string, order: SendOrder, observe: (event: DeliveryEvent) => void) => Promise<number>
@@ -153,7 +152,7 @@ export class Sender {
 
   /** The agent is asked each time: its tags and its roots may change while it runs. */
   async #sparingOrder(): Promise<SendOrder> {
-    const agent = await this.#get<AgentInfo>('/v1/agent')
+    const agent = await this.#get('GET /v1/agent', {})
     const order = await sparingSource(this.#order, agent)
     if (order !== this.#order && this.#self?.here !== false)
       this.#tell('on this machine the destination is the watched path itself, so only the other members get deliveries')
@@ -228,7 +227,7 @@ export class Sender {
     if (due !== undefined && (isNeeded || due.every((name) => awaited.has(name)))) return
     if (open.isCancelledHere !== true) this.#tell(`no longer waiting for ${listed([...awaited.keys()])}`)
     open.isCancelledHere = true
-    await this.#context.api.json('DELETE', deliveryPath(open.id), { signal: this.#context.interrupted })
+    await this.#context.api.json('DELETE /v1/deliveries/{id}', { path: { id: open.id }, signal: this.#context.interrupted })
   }
 
   /** Whether the order can be given as it is, because nobody would get it a second time or it has to become the standing one. */
@@ -249,21 +248,18 @@ export class Sender {
   async #receivers(): Promise<Member[]> {
     const { isReceiver, parseSelector } = await import('../../../agent/cluster/membership/selector.ts')
     const selector = parseSelector(this.#order.selector)
-    const { members } = await this.#get<MemberList>('/v1/members')
+    const { members } = await this.#get('GET /v1/members', {})
     this.#pollMs = members.length * POLL_MS_PER_MEMBER
     return members.filter((member) => isReceiver(selector, member, this.#self?.name ?? '', this.#self?.here))
   }
 
   /** Undefined if the agent has refused the order, or has lost it. */
   #info({ id }: Open): Promise<DeliveryInfo | undefined> {
-    return this.#get<DeliveryInfo>(deliveryPath(id)).catch((error: unknown) => {
-      if (error instanceof Failure && error.body.code === 'delivery-not-found') return undefined
-      throw error
-    })
+    return this.#get('GET /v1/deliveries/{id}', { path: { id } }).catch(ignoring('delivery-not-found'))
   }
 
-  async #get<T>(path: string): Promise<T> {
-    const answer = await this.#context.api.json<T>('GET', path, { signal: this.#context.interrupted })
+  async #get<Name extends RouteName>(route: Name, request: Request<Name>): Promise<AnswerOf<Name>> {
+    const answer = await this.#context.api.json(route, { ...request, signal: this.#context.interrupted })
     this.#hasSaidUnanswered = false
     return answer
   }

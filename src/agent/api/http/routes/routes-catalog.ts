@@ -11,7 +11,7 @@ import type { ErrorCode } from '../../../base/error-table.ts'
 import { contentTypeOf, bodyPieces } from '../../../base/serving/request-body.ts'
 import { hasName, mustHaveName } from '../content-rights.ts'
 import { json, routesOf, ok } from '../route.ts'
-import type { Route, RouteReply, RouteRequest } from '../route.ts'
+import type { RouteReply, RouteRequest } from '../route.ts'
 import {
   copies,
   copiesOrder,
@@ -32,7 +32,7 @@ const COPIES = { ...SHARED, path: '/v1/contents/{id}/copies', pathParams: { id: 
 const route = routesOf('catalog')
 
 /** The rows for `/v1/names`, `/v1/catalog` and the copies of a content. */
-export const CATALOG_ROUTES: readonly Route[] = [
+export const CATALOG_ROUTES = [
   route({
     ...SHARED,
     method: 'GET',

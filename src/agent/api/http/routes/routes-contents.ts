@@ -3,7 +3,6 @@ import { z } from 'zod'
 import { contentsOf, ownContent } from '../content-rights.ts'
 import { contentOf, readContent } from '../read-content.ts'
 import { json, routesOf, DONE, ok } from '../route.ts'
-import type { Route } from '../route.ts'
 import { contentInfo, contentList, done, gcResult, verifyResult } from '../schemas/schemas.ts'
 
 const ONE = { pathParams: { id: 'a content id, or at least 8 digits of one' }, errors: ['content-not-found', 'content-ambiguous'] } as const
@@ -11,7 +10,7 @@ const ONE = { pathParams: { id: 'a content id, or at least 8 digits of one' }, e
 const route = routesOf('contents')
 
 /** The rows for `/v1/contents` and the garbage collection. */
-export const CONTENT_ROUTES: readonly Route[] = [
+export const CONTENT_ROUTES = [
   route({
     method: 'GET',
     path: '/v1/contents',

@@ -2,13 +2,11 @@
 import { z } from 'zod'
 import type { BoardUpdate } from '../../../operations/board/board-data.ts'
 import { json, routesOf, ok } from '../route.ts'
-import type { Route, RouteReply, RouteRequest } from '../route.ts'
+import type { RouteReply, RouteRequest } from '../route.ts'
 import { answer } from '../../../base/named-objects.ts'
 
-type AnyObject = Record<string, unknown>
-
 const anyObject = z.record(z.string(), z.unknown())
-const boardUpdate: z.ZodType<Pick<BoardUpdate, 'cursor'> & { board?: AnyObject; changes?: AnyObject }> = answer(
+const boardUpdate = answer(
   'BoardUpdate',
   'The board, or its changes. The shape of the board belongs to the dashboard and may change with each version.',
   {
@@ -23,7 +21,7 @@ const UNCHANGED = { description: 'The browser has this version already.', conten
 const route = routesOf('operation')
 
 /** The rows for `/`, `/dashboard` and `/v1/board`. */
-export const DASHBOARD_ROUTES: readonly Route[] = [
+export const DASHBOARD_ROUTES = [
   route({
     method: 'GET',
     path: '/',
@@ -56,7 +54,7 @@ export const DASHBOARD_ROUTES: readonly Route[] = [
       delivery: z.string().min(1).max(128).optional().describe('the delivery to show; by default the newest that runs, or the newest'),
       node: z.string().min(1).max(255).optional().describe('a node to show with its peers, its receipt and its chunks'),
     }),
-    responses: { 200: json('The board, or its changes.', boardUpdate) },
+    responses: { 200: json('The board, or its changes.', boardUpdate as z.ZodType as z.ZodType<BoardUpdate>) },
     handle: async ({ parts, query: { cursor, ...focus } }) => ok(await parts.board.update(focus, cursor)),
   }),
 ]

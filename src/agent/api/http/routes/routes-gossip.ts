@@ -6,7 +6,6 @@ import { distance } from '../../../../core/gossip/serf/vivaldi.ts'
 import type { Gossip, GossipMember } from '../../../cluster/gossip/gossip.ts'
 import type { ListedMember, MemberVerdict } from '../schemas/schemas-gossip.ts'
 import { json, routesOf, DONE, ok } from '../route.ts'
-import type { Route } from '../route.ts'
 import { done } from '../schemas/schemas.ts'
 import {
   doctorOrder,
@@ -35,7 +34,7 @@ const rttQuery = z.strictObject({
 const route = routesOf('cluster')
 
 /** The rows for members, tags, keys and distances. */
-export const GOSSIP_ROUTES: readonly Route[] = [
+export const GOSSIP_ROUTES = [
   route({
     method: 'GET',
     path: '/v1/members',

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { replyQuery, replyWith } from '../order-reply.ts'
 import { json, lines, routesOf, ok } from '../route.ts'
-import type { Route, RouteRequest } from '../route.ts'
+import type { RouteRequest } from '../route.ts'
 import { imageDetail, imageList } from '../../../images/distribution/image-schemas.ts'
 import { imageChange, imageChangeOrder, notedRequests, pullList, pullOrder } from '../schemas/schemas-images.ts'
 import { deliveryEvent, deliveryInfo } from '../schemas/schemas.ts'
@@ -13,7 +13,7 @@ const PULL_ID = { id: 'the id of an image pull, whichever node it was ordered at
 const route = routesOf('images')
 
 /** The rows for `/v1/images`, `/v1/image-changes` and `/v1/image-pulls`. */
-export const IMAGE_ROUTES: readonly Route[] = [
+export const IMAGE_ROUTES = [
   route({
     method: 'GET',
     path: '/v1/images',

@@ -23,7 +23,7 @@ import type {
 import { MAX_EVENT_BODY_BYTES } from '../../../base/serving/request-body.ts'
 import { bytesOf, shownBytes } from '../payload.ts'
 import { json, lines, routesOf, DONE, ok } from '../route.ts'
-import type { Route, RouteReply, RouteRequest } from '../route.ts'
+import type { RouteReply, RouteRequest } from '../route.ts'
 import { done } from '../schemas/schemas.ts'
 import {
   clusterEvent,
@@ -65,7 +65,7 @@ const queryQuery = z.strictObject({
 const route = routesOf('messages')
 
 /** The rows for events, queries and state. */
-export const MESSAGE_ROUTES: readonly Route[] = [
+export const MESSAGE_ROUTES = [
   route({
     method: 'POST',
     path: '/v1/events',

@@ -4,13 +4,12 @@ import { readValue, Refusal } from '../../../operations/config/option-kinds.ts'
 import { optionRow, type OptionName } from '../../../operations/config/options.ts'
 import { fail } from '../../../base/errors.ts'
 import { json, routesOf, ok } from '../route.ts'
-import type { Route } from '../route.ts'
 import { agentInfo, health, rates, ratesChange, readiness, supportData } from '../schemas/schemas.ts'
 
 const route = routesOf('operation')
 
 /** The rows for the node, the checks and the document. */
-export const NODE_ROUTES: readonly Route[] = [
+export const NODE_ROUTES = [
   route({
     method: 'GET',
     path: '/v1/agent',

@@ -3,21 +3,19 @@ import type { IncomingMessage } from 'node:http'
 import { z } from 'zod'
 import { onAbort } from '../../../base/waiting.ts'
 import type { Get } from '../../../deliveries/orders/getting/get-run.ts'
-import type { UndoOrder } from '../../../deliveries/orders/destinations/undo.ts'
 import { Names } from '../../../deliveries/catalog/moved-names.ts'
 import { NAME_SOURCE } from '../../../deliveries/catalog/name-record.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { Delivery } from '../../../deliveries/orders/sending/outbounds.ts'
 import type { SendOrder } from '../../../deliveries/orders/sending/orders.ts'
-import type { GetOrder } from '../../../deliveries/orders/getting/gets.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { isContentId, parseSendSource } from '../../../deliveries/contents/source-name.ts'
 import { mustHaveName, ownContent, withOwnSourceKey } from '../content-rights.ts'
 import { joined, replyQuery, replyWith } from '../order-reply.ts'
 import type { ReplyQuery } from '../order-reply.ts'
-import { json, lines, route } from '../route.ts'
+import { json, lines, ok, routesOf } from '../route.ts'
 import type { Command } from '../../../../core/delivery/leadership/leadership-types.ts'
-import type { Route, RouteReply, RouteRequest } from '../route.ts'
+import type { RouteReply, RouteRequest } from '../route.ts'
 import {
   deliveryApis,
   deliveryEvent,
@@ -42,16 +40,17 @@ const AGE_HEADER = {
     'how long ago the order was given, in milliseconds. An answer that the source of a URL gave since then serves the order, so orders given together ask the source once',
 }
 
+const route = routesOf('deliveries')
+
 /** The rows for `/v1/deliveries` and `/v1/gets`. */
-export const ORDER_ROUTES: readonly Route[] = [
-  route<ReplyQuery, SendOrder>({
+export const ORDER_ROUTES = [
+  route({
     method: 'POST',
     path: '/v1/deliveries',
     operationId: 'send',
     role: 'deliver',
     readsPaths: true,
     needsMembers: true,
-    tag: 'deliveries',
     summary: 'Deliver a content to the members of a selector',
     description:
       'Answers with a stream of events, one JSON object per line; see the query `reply` for other ways. The delivery continues when the connection is closed: only DELETE ends it. With reply=start the answer comes when a source of this machine was read to its end, and may be deleted. A client that leaves before it was told the id, and gave none of its own, cancels the delivery. The same `id` again joins the delivery; if that has ended, nothing is sent, and the earlier result comes with a warning. A source that takes long to open and then fails gives a failed delivery, not a plain error.',
@@ -109,12 +108,11 @@ export const ORDER_ROUTES: readonly Route[] = [
       return replyWith(request, isRepeated ? joined(delivery) : delivery, () => undefined)
     },
   }),
-  route<{ scope: 'node' | 'cluster' }>({
+  route({
     method: 'GET',
     path: '/v1/deliveries',
     operationId: 'listDeliveries',
     role: 'read',
-    tag: 'deliveries',
     summary: 'The deliveries ordered at this node or in the cluster, and all that is being transferred on this node',
     query: z.strictObject({
       scope: z
@@ -130,7 +128,7 @@ export const ORDER_ROUTES: readonly Route[] = [
       const transfers = await parts.deliveries.transfers()
       if (query.scope === 'cluster') await parts.joined()
       const deliveries = query.scope === 'cluster' ? await parts.deliveries.cluster.list() : parts.deliveries.list()
-      return { status: 200, json: { deliveries, transfers } }
+      return ok({ deliveries, transfers })
     },
   }),
   route({
@@ -138,19 +136,17 @@ export const ORDER_ROUTES: readonly Route[] = [
     path: '/v1/deliveries/{id}',
     operationId: 'showDelivery',
     role: 'read',
-    tag: 'deliveries',
     summary: 'One delivery with its receipts',
     pathParams: DELIVERY_ID,
     responses: { 200: json('The delivery as it is now.', deliveryInfo) },
     errors: ['delivery-not-found'],
-    handle: async (request) => ({ status: 200, json: (await deliveryOf(request)).info() }),
+    handle: async (request) => ok((await deliveryOf(request)).info()),
   }),
   route({
     method: 'GET',
     path: '/v1/deliveries/{id}/events',
     operationId: 'followDelivery',
     role: 'read',
-    tag: 'deliveries',
     summary: 'Follow a delivery to its end',
     pathParams: DELIVERY_ID,
     responses: { 200: lines('Its state, the receipts so far, and all later events.', deliveryEvent) },
@@ -162,7 +158,6 @@ export const ORDER_ROUTES: readonly Route[] = [
     path: '/v1/deliveries/{id}',
     operationId: 'cancelDelivery',
     role: 'deliver',
-    tag: 'deliveries',
     summary: 'Cancel a delivery',
     description:
       'Members that have it keep it; the others are told to give up, and keep the chunks that arrived for a later delivery. One that has ended stays as it is. One that is not recorded yet is forgotten. With the role deliver, only deliveries that were ordered with the same token.',
@@ -171,11 +166,11 @@ export const ORDER_ROUTES: readonly Route[] = [
     errors: ['delivery-not-found', 'cancel-unconfirmed', 'order-refused'],
     async handle(request) {
       const { signer } = request.caller
-      const id = request.path['id'] ?? ''
+      const id = request.path.id
       if (request.caller.role !== 'admin' && signer !== undefined && request.parts.deliveries.orders.isOfAnother(id, signer))
         throw fail('role-too-small', { name: signer.identity.name, role: signer.identity.role, needed: 'admin' })
       const givenUp = request.parts.deliveries.orders.giveUp(id)
-      if (givenUp !== undefined) return { status: 200, json: givenUp }
+      if (givenUp !== undefined) return ok(givenUp)
       return steer(request, 'cancel')
     },
   }),
@@ -184,7 +179,6 @@ export const ORDER_ROUTES: readonly Route[] = [
     path: '/v1/deliveries/{id}/pause',
     operationId: 'pauseDelivery',
     role: 'deliver',
-    tag: 'deliveries',
     summary: 'Begin no further batch of a rolling delivery',
     description: 'The current batch finishes, and all members keep receiving the content.',
     pathParams: DELIVERY_ID,
@@ -192,12 +186,11 @@ export const ORDER_ROUTES: readonly Route[] = [
     errors: ['delivery-not-found', 'delivery-undecided', 'order-refused', 'usage'],
     handle: (request) => steer(request, 'pause'),
   }),
-  route<{ force: 'true' | 'false' }>({
+  route({
     method: 'POST',
     path: '/v1/deliveries/{id}/resume',
     operationId: 'resumeDelivery',
     role: 'deliver',
-    tag: 'deliveries',
     summary: 'Resume a delivery that is paused or has no coordinator',
     description: 'Members that have failed stay as they are, and the next failure pauses it again.',
     pathParams: DELIVERY_ID,
@@ -208,13 +201,12 @@ export const ORDER_ROUTES: readonly Route[] = [
     errors: ['delivery-not-found', 'delivery-undecided', 'order-refused', 'usage'],
     handle: (request) => steer(request, request.query.force === 'true' ? 'force' : 'resume'),
   }),
-  route<ReplyQuery, UndoOrder>({
+  route({
     method: 'POST',
     path: '/v1/deliveries/{id}/undo',
     operationId: 'undoDelivery',
     role: 'deliver',
     needsMembers: true,
-    tag: 'deliveries',
     summary: 'Take a release back',
     description:
       'Cancels the release if it still runs. Then all its members switch to the last good release before it, and run its hook. Only members that lack that release fetch it. The undo is a delivery of its own, and is answered as one.',
@@ -238,40 +230,37 @@ export const ORDER_ROUTES: readonly Route[] = [
     ],
     async handle(request) {
       await request.parts.decided(request.body.selector ?? 'all')
-      const undo = await request.parts.deliveries.orders.undo(request.path['id'] ?? '', request.body, request.caller.signer)
+      const undo = await request.parts.deliveries.orders.undo(request.path.id, request.body, request.caller.signer)
       return replyWith(request, undo, () => undefined)
     },
   }),
-  route<{ dest?: string }>({
+  route({
     method: 'GET',
     path: '/v1/releases',
     operationId: 'listReleases',
     role: 'read',
     needsMembers: true,
-    tag: 'deliveries',
     summary: 'The history of releases at each destination, and the release that each member runs',
     query: z.strictObject({
       dest: z.exactOptional(z.string().min(1).max(4096).describe('a destination or the name of a content; its members are then asked')),
     }),
     responses: { 200: json('The destinations, the same at each node.', destinationList) },
     errors: ['release-not-found', 'member-unreachable'],
-    handle: async ({ parts, query }) => ({ status: 200, json: { destinations: await parts.deliveries.destinations.list(query.dest) } }),
+    handle: async ({ parts, query }) => ok({ destinations: await parts.deliveries.destinations.list(query.dest) }),
   }),
   route({
     method: 'GET',
     path: '/v1/deliveries/{id}/apis',
     operationId: 'listDeliveryApis',
     role: 'read',
-    tag: 'deliveries',
     summary: 'Other agents at which a delivery can be followed if this one dies',
     pathParams: DELIVERY_ID,
     responses: {
       200: json('The APIs of its replicas, as far as they can be reached from this machine.', deliveryApis),
     },
-    errors: [],
-    handle: async ({ parts, path }) => ({ status: 200, json: { apis: await parts.deliveries.cluster.apisOf(path['id'] ?? '') } }),
+    handle: async ({ parts, path }) => ok({ apis: await parts.deliveries.cluster.apisOf(path.id) }),
   }),
-  route<ReplyQuery, GetOrder>({
+  route({
     method: 'POST',
     path: '/v1/gets',
     operationId: 'get',
@@ -329,8 +318,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     tag: 'gets',
     summary: 'The gets of this node',
     responses: { 200: json('All that run, and the last ones that ended.', getList) },
-    errors: [],
-    handle: ({ parts }) => Promise.resolve({ status: 200, json: { gets: parts.deliveries.gets() } }),
+    handle: ({ parts }) => ok({ gets: parts.deliveries.gets() }),
   }),
   route({
     method: 'GET',
@@ -342,7 +330,7 @@ export const ORDER_ROUTES: readonly Route[] = [
     pathParams: { id: 'the id of a get of this node' },
     responses: { 200: json('The get as it is now.', getInfo) },
     errors: ['delivery-not-found'],
-    handle: (request) => Promise.resolve({ status: 200, json: getOf(request).info() }),
+    handle: (request) => ok(getOf(request).info()),
   }),
   route({
     method: 'DELETE',
@@ -359,7 +347,7 @@ export const ORDER_ROUTES: readonly Route[] = [
       const get = getOf(request)
       get.cancel(CANCELLED_HERE)
       await Promise.allSettled([get.done])
-      return { status: 200, json: get.info() }
+      return ok(get.info())
     },
   }),
 ]
@@ -414,21 +402,21 @@ function ageOf({ headers }: IncomingMessage): number {
   return typeof age === 'string' && /^\d{1,9}$/.test(age) ? Number(age) : 0
 }
 
-async function deliveryOf({ parts, path }: RouteRequest<never, never> | RouteRequest): Promise<Pick<Delivery, 'info' | 'follow'>> {
+async function deliveryOf({ parts, path }: RouteRequest<unknown, unknown, 'id'>): Promise<Pick<Delivery, 'info' | 'follow'>> {
   const { deliveries } = parts
-  const id = path['id'] ?? ''
+  const id = path.id
   if (deliveries.find(id) === undefined) await parts.joined()
   return deliveries.find(id) ?? deliveries.cluster.watch(await deliveries.cluster.show(id))
 }
 
-async function steer({ parts, path, caller }: RouteRequest<never, never> | RouteRequest, command: Command): Promise<RouteReply> {
-  const id = path['id'] ?? ''
+async function steer({ parts, path, caller }: RouteRequest<unknown, unknown, 'id'>, command: Command): Promise<RouteReply> {
+  const id = path.id
   if (parts.deliveries.find(id) === undefined) await parts.joined()
-  return { status: 200, json: await parts.deliveries.cluster.command(id, command, caller.signer) }
+  return ok(await parts.deliveries.cluster.command(id, command, caller.signer))
 }
 
-function getOf({ parts, path }: RouteRequest<never, never> | RouteRequest): Get {
-  const id = path['id'] ?? ''
+function getOf({ parts, path }: RouteRequest<unknown, unknown, 'id'>): Get {
+  const id = path.id
   const get = parts.deliveries.findGet(id)
   if (get === undefined) throw fail('delivery-not-found', { id })
   return get

@@ -1,13 +1,12 @@
 /** Routes that add and remove seeds, and the list of revoked machines. */
 import { json, routesOf, ok } from '../route.ts'
-import type { Route } from '../route.ts'
 import { revokedList, seedChange } from '../schemas/schemas-trust.ts'
 
 const route = routesOf('trust')
 const NAME_PARAM = { name: 'the name of a running member' }
 const ERRORS = ['seed-needed', 'member-not-found', 'member-unreachable', 'seed-change-refused', 'seed-change-unconfirmed'] as const
 
-export const SEED_ROUTES: readonly Route[] = [
+export const SEED_ROUTES = [
   route({
     method: 'PUT',
     path: '/v1/seeds/{name}',

@@ -11,7 +11,7 @@ import { channelList } from '../channel-list.ts'
 import { beginEndless } from '../endless-answer.ts'
 import { isOpen, requireOpen } from '../play-listener.ts'
 import { json, routesOf, ok } from '../route.ts'
-import type { Route, RouteRequest } from '../route.ts'
+import type { RouteRequest } from '../route.ts'
 import { agoOf, durationOf, sentStream, streamList } from '../schemas/schemas-live.ts'
 import { bodyPieces } from '../../../base/serving/request-body.ts'
 
@@ -26,7 +26,7 @@ const yes = z.enum(['true', 'false'])
 const route = routesOf('streams')
 
 /** The rows for `/v1/streams` and `/live`. */
-export const STREAM_ROUTES: readonly Route[] = [
+export const STREAM_ROUTES = [
   route({
     method: 'GET',
     path: '/v1/streams',
@@ -65,7 +65,7 @@ export const STREAM_ROUTES: readonly Route[] = [
   }),
 ]
 
-function sourceRoute(method: 'PUT' | 'POST', operationId: string): Route {
+function sourceRoute<Method extends 'PUT' | 'POST'>(method: Method, operationId: string) {
   return route({
     method,
     path: '/v1/streams/{name}',

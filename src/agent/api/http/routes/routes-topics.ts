@@ -8,7 +8,7 @@ import type { ApiCaller } from '../../../security/access/api-access.ts'
 import { holderOf, mayDo, mustBeAllowed } from '../../../security/access/token-limits.ts'
 import { requireOpen } from '../play-listener.ts'
 import { json, lines, routesOf, DONE, ok } from '../route.ts'
-import type { Route, RouteRequest } from '../route.ts'
+import type { RouteRequest } from '../route.ts'
 import { acknowledgement, agoOf, cleared, durationOf, published, topicLine, topicList } from '../schemas/schemas-live.ts'
 import { done } from '../schemas/schemas.ts'
 import { readRecords } from '../topic-body.ts'
@@ -57,7 +57,7 @@ const subscribeQuery = z.strictObject({
 const route = routesOf('topics')
 
 /** The rows for `/v1/topics` and `/v1/subscriptions`. */
-export const TOPIC_ROUTES: readonly Route[] = [
+export const TOPIC_ROUTES = [
   route({
     method: 'GET',
     path: '/v1/topics',

@@ -1,12 +1,12 @@
 /** Routes of a secured cluster's trust: tokens, revocations, and the authority. */
 import { json, routesOf, ok } from '../route.ts'
-import type { ApiParts, Route, RouteReply } from '../route.ts'
+import type { ApiParts, RouteReply } from '../route.ts'
 import { newToken, revoked, revokeOrder, rotated, rotateOrder, tokenList, tokenOrder } from '../schemas/schemas-trust.ts'
 
 const route = routesOf('trust')
 
 /** The rows for tokens, revocations and the authority. */
-export const TRUST_ROUTES: readonly Route[] = [
+export const TRUST_ROUTES = [
   route({
     method: 'POST',
     path: '/v1/tokens',

@@ -8,7 +8,6 @@ import type { PathFacts } from '../../../deliveries/orders/uploading/upload-info
 import type { UploadBody } from '../../../deliveries/orders/uploading/uploads.ts'
 import { readBody } from '../../../base/serving/request-body.ts'
 import { DONE, json, ok, routesOf } from '../route.ts'
-import type { Route } from '../route.ts'
 import { pathFacts, pathQuestion, uploadInfo, uploadRequest } from '../schemas/schemas-uploads.ts'
 import { done } from '../schemas/schemas.ts'
 import { mayReadPaths } from './routes-orders.ts'
@@ -22,7 +21,7 @@ const LOST = ['upload-not-found', 'content-not-found', 'content-incomplete'] as 
 const route = routesOf('uploads')
 
 /** The rows for `/v1/uploads` and `/v1/path-facts`. */
-export const UPLOAD_ROUTES: readonly Route[] = [
+export const UPLOAD_ROUTES = [
   route({
     method: 'POST',
     path: '/v1/uploads',

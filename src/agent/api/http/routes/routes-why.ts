@@ -1,7 +1,7 @@
 /** The route of `polycast why`. */
 import { z } from 'zod'
 import { CAUSES, NETWORK_LIMIT_KINDS, SUBJECT_KINDS, type WhyReport } from '../../../operations/why/why-report.ts'
-import { json, route, type Route, ok } from '../route.ts'
+import { json, routesOf, ok } from '../route.ts'
 import { answer } from '../../../base/named-objects.ts'
 
 const networkLimit = z.object({
@@ -46,15 +46,16 @@ const whyReport: z.ZodType<WhyReport> = answer(
   },
 )
 
+const route = routesOf('deliveries')
+
 /** The row for `/v1/why`. */
-export const WHY_ROUTES: readonly Route[] = [
+export const WHY_ROUTES = [
   route({
     method: 'GET',
     path: '/v1/why',
     operationId: 'explainSpeed',
     role: 'read',
     needsMembers: true,
-    tag: 'deliveries',
     summary: 'The cause that limited a delivery, a member or an image, and what to change',
     description: 'It asks at most about 100 members for their measurements, and sends no test traffic.',
     query: z.strictObject({

@@ -1,5 +1,4 @@
 /** The one table of the HTTP API: every route that the agent answers, and nothing else. */
-import type { Route } from '../route.ts'
 // The OpenAPI document lists the schemas in the order in which they are loaded.
 import { CONTENT_ROUTES } from './routes-contents.ts'
 import { CATALOG_ROUTES } from './routes-catalog.ts'
@@ -18,7 +17,7 @@ import { UPLOAD_ROUTES } from './routes-uploads.ts'
 import { WHY_ROUTES } from './routes-why.ts'
 
 /** All routes, in the order of the document. */
-export const ROUTES: readonly Route[] = [
+export const ROUTES = [
   ...ORDER_ROUTES,
   ...UPLOAD_ROUTES,
   ...S3_ROUTES,

@@ -115,15 +115,12 @@ export const memberVerdict = answer('MemberVerdict', "A member's status, and the
   verdict: optional(verdict),
 })
 
-export type JoinOrder = Inferred<typeof joinOrder>
 export const joinOrder = request('JoinOrder', 'Agents to join.', {
   addresses: z.array(text.min(1).max(512)).min(1).max(1000).describe('HOST or HOST:PORT, at their gossip port'),
 })
 
-export type JoinResult = Inferred<typeof joinResult>
 export const joinResult = answer('JoinResult', 'How many agents answered.', { joined: z.int() })
 
-export type ForgetOrder = Inferred<typeof forgetOrder>
 export const forgetOrder = request('ForgetOrder', 'How a dead member is given up.', {
   prune: optional(z.boolean().describe('forget it at once, instead of keeping it as one that left')),
 })
@@ -133,7 +130,6 @@ export const tagsChange: z.ZodType<TagsChange> = request('TagsChange', 'Tags of 
   remove: optional(z.array(text.max(256)).max(256)),
 })
 
-export type TagSet = Inferred<typeof tagSet>
 export const tagSet = answer('TagSet', 'The tags of this node.', { tags: z.record(text, text) })
 
 const givenUpTo = (most: number) => ({
@@ -158,7 +154,6 @@ const memberOutcome: z.ZodType<MemberOutcome> = answer('MemberOutcome', 'The out
   complaint: optional(text.describe('the first line that it wrote to its standard error')),
 })
 
-export type EventOrder = Inferred<typeof eventOrder>
 export const eventOrder = request('EventOrder', 'An event to send to all members, or to some.', {
   name,
   ...givenUpTo(MAX_EVENT_BODY_BYTES),
@@ -265,7 +260,6 @@ export const nodeState = answer('NodeState', 'The state that a node keeps for al
   entries: z.array(stateEntry),
 })
 
-export type StateOrder = Inferred<typeof stateOrder>
 export const stateOrder = request('StateOrder', "A value for a key of this node's state.", {
   ...given,
   ttlMs: optional(z.int().min(1).describe('milliseconds after which the key expires')),
@@ -301,14 +295,12 @@ export const keyReport: z.ZodType<KeyReport> = answer('KeyReport', 'The answers 
   primaryKeys: z.record(text, z.int()).describe('by key, in base64: on how many members it is the one that is sent with'),
 })
 
-export type RttEstimate = Inferred<typeof rttEstimate>
 export const rttEstimate = answer('RttEstimate', 'The round-trip time between two members, estimated from where they are among all.', {
   from: text,
   to: text,
   rttMs: milliseconds,
 })
 
-export type DoctorOrder = Inferred<typeof doctorOrder>
 export const doctorOrder = request('DoctorOrder', 'The target of an examination. Without one, this node and all members are examined.', {
   target: optional(text.min(1).max(512).describe('the name of a member, or HOST:PORT')),
 })

@@ -63,7 +63,6 @@ const listedToken: z.ZodType<ListedToken> = answer('Token', 'A token that a seed
 export type TokenList = Inferred<typeof tokenList>
 export const tokenList = answer('TokenList', 'Tokens.', { tokens: z.array(listedToken) })
 
-export type RevokeOrder = Inferred<typeof revokeOrder>
 export const revokeOrder = request('RevokeOrder', 'The machine or user to shut out.', {
   name,
   force: optional(z.boolean().describe('accepts a name that no machine and no token has had')),
@@ -85,7 +84,6 @@ export const revoked: z.ZodType<Revoked & Lapses> = answer('Revoked', 'The resul
   wasSeed: z.boolean().describe('it has had the key of an authority, which is to be replaced'),
 })
 
-export type RotateOrder = Inferred<typeof rotateOrder>
 export const rotateOrder = request('RotateOrder', 'A change of the authority.', {
   forget: optional(z.boolean().describe('makes no new one, but ends the trust in all but the newest')),
 })

@@ -588,16 +588,12 @@ export const gcResult = answer('GcResult', 'The number and size of the removed c
   bytes,
 })
 
-/** The result of a verification. */
-export type VerifyResult = Inferred<typeof verifyResult>
 export const verifyResult = answer('VerifyResult', 'The result of a verification.', {
   chunks: z.int(),
   /** Indexes of chunks whose bytes don't have their hash; they were dropped, and a get fetches them again. */
   bad: z.array(z.int()).describe('chunks that were dropped; a get fetches them again'),
 })
 
-/** The answer of a route that changes something and has no result. */
-export type Done = Inferred<typeof done>
 export const done = answer('Done', 'It is done.', { isDone: z.literal(true) })
 
 export const health = answer('Health', 'The process answers.', { status: z.literal('ok') })

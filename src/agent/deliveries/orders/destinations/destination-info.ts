@@ -49,8 +49,6 @@ const destinationInfo = answer('Destination', 'A destination of releases.', {
   members: optional(z.array(memberRelease).describe('only if `dest` was asked for')),
 })
 
-/** `GET /v1/releases`. */
-export type DestinationList = Inferred<typeof destinationList>
 export const destinationList = answer('DestinationList', 'Destinations of releases.', {
   destinations: z.array(destinationInfo),
 })
