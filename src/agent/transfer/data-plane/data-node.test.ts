@@ -78,8 +78,7 @@ test('a watch keeps a content and a delivery sets its rate, each until its signa
 
 test('a call without an answer ends at its timeout, or when the other node closes', async (t) => {
   const [caller, callee] = await Promise.all([openNode(t, 'caller'), openNode(t, 'callee')])
-  const call = (timeoutMs: number): Promise<unknown> =>
-    caller.node.calls.call({ address: callee.address, method: 'm', params: 1, timeoutMs })
+  const call = (timeoutMs: number): Promise<unknown> => caller.node.call({ address: callee.address, method: 'm', params: 1, timeoutMs })
   await assert.rejects(call(1), { code: 'member-unreachable', message: /no answer to m within 1 ms/ })
   const waiting = assert.rejects(call(3_600_000), { code: 'member-unreachable' })
   await until(() => caller.node.stats()['swarm.connections'] === 1)
@@ -111,7 +110,7 @@ test('the tracker learns which peer sent wrong bytes, and the receiver gets the 
   assert.deepEqual(Buffer.from(await receiver.node.contents.read((await fetched).contentId, 0, bytes.length)), bytes)
 
   for (const params of [null, 'text', { swarmId: 'ab', peer: 'receiver' }, { swarmId: ticket.swarmId, peer: 7 }]) {
-    assert.equal(await faulty.node.calls.call({ address: origin.address, method: 'swarm.accuse', params, timeoutMs: 30_000 }), null)
+    assert.equal(await faulty.node.call({ address: origin.address, method: 'swarm.accuse', params, timeoutMs: 30_000 }), null)
   }
   assert.equal(origin.logged.filter((line) => line.includes('wrong bytes')).length, 1)
 })

@@ -13,7 +13,7 @@ import { openStore } from '../store/store.ts'
 import type { Remote } from '../../base/threads/thread-port.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import { blake3 } from './blake3.ts'
-import { newMulticastFigures, type MulticastPart } from './multicast/content-multicast.ts'
+import type { NodeParts } from './node-parts.ts'
 import { Findings } from './multicast/network-findings.ts'
 import { LimitShares } from './multicast/limit-shares.ts'
 import type { Caller, LinkRate, PortAnswer, ReachedNode } from './plane-types.ts'
@@ -30,7 +30,8 @@ import { Links } from './links/links.ts'
 import { TransferWaits } from './meters/transfer-waits.ts'
 import { LiveParts } from './live/live-parts.ts'
 import { MemberPlaces, type MemberPlace } from './links/member-places.ts'
-import { NodeCalls } from './links/node-calls.ts'
+import { makeCall, type CalledNode, type OutgoingCall } from './links/call-checks.ts'
+import { LinkCalls } from './links/link-calls.ts'
 import { Publishing } from './publishing/publishing.ts'
 import { RateLimit } from './rates/rate-limit.ts'
 import { StoreOperations } from './store-operations.ts'
@@ -38,10 +39,10 @@ import { UploadIntake } from './uploads/upload-intake.ts'
 import { Supplying } from './sessions/supplying.ts'
 import { SwarmPasses } from './links/swarm-passes.ts'
 import { SwarmSessions } from './sessions/swarm-sessions.ts'
-import type { DataNodeOwner, MulticastSettings, NodeSettings, WorkerLimits } from './data-plane-protocol.ts'
+import type { DataNodeOwner, NodeSettings, WorkerLimits } from './data-plane-protocol.ts'
 import type { SwarmCalls, Unchecked } from './links/swarm-calls.ts'
 import { MAX_RATED_MEMBERS } from './links/link-rates.ts'
-import { INITIAL_STATE, withEarlierCounts, type SavedState } from './rest/saved-state.ts'
+import { INITIAL_STATE, type SavedState } from './rest/saved-state.ts'
 import { isSlowToOpen, recoverPartial } from './rest/reopening.ts'
 
 const PROGRESS_MS = 400
@@ -63,7 +64,6 @@ const STORE_WARNINGS = {
 const now = (): number => performance.now()
 
 export class DataNode {
-  readonly calls: NodeCalls
   readonly sessions: SwarmSessions
   readonly fetching: Fetching
   readonly publishing: Publishing
@@ -72,8 +72,7 @@ export class DataNode {
   readonly intake: UploadIntake
   readonly parts: LiveParts
   readonly #options: NodeSettings
-  readonly #earlier: SavedState
-  readonly #passes: SwarmPasses | undefined
+  readonly #node: NodeParts
   readonly #owner: Remote<DataNodeOwner>
   readonly #links: Links
   readonly #lanes: NodeLanes
@@ -82,10 +81,6 @@ export class DataNode {
   readonly #places: MemberPlaces
   readonly #applicants: Applicants
   readonly #refusals: RefusalLog
-  /** Undefined if multicast is turned off. */
-  readonly #multicast: MulticastPart | undefined
-  readonly #uploadLimit: RateLimit
-  readonly #downloadLimit: RateLimit
   readonly #progress: BusyInterval = new BusyInterval(() => this.#tick(), {
     everyMs: PROGRESS_MS,
     isBusy: () => this.fetching.isBusy || this.sessions.isBusy,
@@ -94,81 +89,39 @@ export class DataNode {
   #swarmPort = 0
   #advertise: string
   #zone: string
-  #reached: readonly ReachedNode[] = []
-  #groupKeys: readonly Uint8Array[] = []
-  #evictedContents = 0
-  #damagedChunks = 0
 
   constructor(options: NodeSettings, owner: Remote<DataNodeOwner>) {
     this.#options = options
-    this.#earlier = options.saved ?? INITIAL_STATE
     this.#owner = owner
     this.#advertise = options.advertise
     this.#zone = options.zone
     this.#places = new MemberPlaces(options.trust !== undefined)
     this.#applicants = new Applicants(options.dataDirectory, (method, params) =>
-      owner.call('serve', method, params, { name: options.name, address: this.#address(), hasSeedRole: true }),
+      owner.call('serve', method, params, { name: options.name, address: node.address(), hasSeedRole: true }),
     )
-    this.#refusals = new RefusalLog(this.#log)
-    this.#uploadLimit = new RateLimit(options.uploadRateBytesPerSec, now)
-    this.#downloadLimit = new RateLimit(options.downloadRateBytesPerSec, now)
-    this.#multicast = options.multicast.isOn ? this.#makeMulticast(options.multicast) : undefined
-    const passes = options.trust && new SwarmPasses(options.name, options.trust.key, this.#earlier.passes)
-    this.#passes = passes
-    const node = {
-      store: (): Store => this.#store,
-      address: (): string => this.#address(),
-      dial: (address: string, name?: string): Promise<Link> => this.#dial(address, name),
-      wake: (): void => this.#progress.wake(),
-      log: this.#log,
-    }
-    this.calls = new NodeCalls({ ...node, name: options.name, serve: (...call) => this.#serve(...call) })
+    const node = (this.#node = this.#makeParts())
+    this.#refusals = new RefusalLog(node.log)
     this.#lanes = this.#makeLanes()
-    const sessions = new SwarmSessions({
-      ...node,
-      options,
-      calls: this.calls.onLinks,
-      lanes: this.#lanes,
-      uploadLimit: this.#uploadLimit,
-      downloadLimit: this.#downloadLimit,
-      multicast: this.#multicast,
-      zone: () => this.#zone,
-      linkRates: () => this.linkRates(),
-      linkTo: (name) => this.#links.byName(name),
-    })
+    const sessions = (this.sessions = new SwarmSessions(node, this.#lanes))
     this.#fileThreads = new FileThreads({ stallTimeoutMs: options.stallTimeoutMs, now })
     const trees = new TreeInputs({ ...node, threads: this.#fileThreads, maxFiles: options.maxDirectoryFiles })
-    const fetching = new Fetching({ ...node, trees, sessions, passes, calls: this.calls.onLinks })
-    const publishing = new Publishing({
-      ...node,
-      trees,
+    this.fetching = new Fetching({ ...node, trees, sessions })
+    const parts = { ...node, trees, sessions, fetching: this.fetching }
+    this.publishing = new Publishing({
+      ...parts,
       settings: options.source,
-      downloadLimit: this.#downloadLimit,
       begin: (stored, swarmId, receivers) => sessions.open(stored, true, [], { swarmId, receivers }),
       readsFrom: (session, source) => sessions.meters.readsFrom(session, source),
       bringing: (stored) => sessions.bringing(stored),
       signAgain: (signerId, keys) => owner.call('signAgain', signerId, keys),
       nextPiece: (feedId) => owner.call('nextPiece', feedId),
     })
-    sessions.meters.restore(this.#earlier.transfers)
-    sessions.details.restore(this.#earlier.details)
-    this.sessions = sessions
-    this.fetching = fetching
-    this.publishing = publishing
-    this.#waits = new TransferWaits({ ...node, sessions, fetching, uploadLimit: this.#uploadLimit, downloadLimit: this.#downloadLimit })
-    this.contents = new StoreOperations({ ...node, waits: this.#waits, sessions, fetching, lanes: this.#lanes.pool })
-    this.supplying = new Supplying(async (swarmId) => {
-      await fetching.joining(swarmId)?.catch(() => undefined) // The transfer reports its own failure.
-      return sessions.get(swarmId)
-    })
-    this.intake = new UploadIntake({ ...node, maxFiles: options.maxDirectoryFiles })
-    this.parts = new LiveParts({
-      ...node,
-      begin: (stored) => sessions.open(stored, true, []),
-      join: (ticket) => fetching.join(ticket, {}, new AbortController().signal),
-      remove: (id) => this.contents.remove(id, { force: true }),
-    })
-    this.#links = this.#makeLinks(passes)
+    this.#waits = new TransferWaits(parts)
+    this.contents = new StoreOperations({ ...parts, waits: this.#waits, lanes: this.#lanes.pool })
+    this.supplying = new Supplying(parts)
+    this.intake = new UploadIntake(node)
+    this.parts = new LiveParts(parts)
+    this.#links = this.#makeLinks()
   }
 
   /** Opens the store, and the port unless the main thread holds it. */
@@ -180,7 +133,7 @@ export class DataNode {
       hash: blake3,
       verify: verifySignature,
       limits: storeLimits,
-      otherBytes: this.#earlier.otherBytes,
+      otherBytes: this.#node.earlier.otherBytes,
       runBatch: this.#fileThreads.runBatch,
       partialMaxAgeMs: partialKeepMs > 0 ? partialKeepMs : Infinity,
       onEvent: (event) => this.#storeEvent(event),
@@ -201,9 +154,19 @@ export class DataNode {
     this.sessions.close()
     this.#links.close()
     await Promise.all([this.#lanes.pool.close(), this.#fileThreads.pool.close()])
-    await this.#multicast?.sessions.close()
+    await this.#node.multicast?.sessions.close()
     await this.#openStore?.close()
     this.#openStore = undefined
+  }
+
+  /** See `DataPlane.call`. A call to this node stays in the main thread. */
+  call(call: OutgoingCall, signal?: AbortSignal): Promise<unknown> {
+    const { dial, calls } = this.#node
+    const reach = async (): Promise<CalledNode> => {
+      const link = await dial(call.address, call.member)
+      return { name: link.name, identity: link.peer?.identity, send: (ended) => calls.call(link, call.method, call.params, ended) }
+    }
+    return makeCall(call, reach, signal)
   }
 
   // ---- rest; see `rest/plane-thread.ts` ----
@@ -217,7 +180,7 @@ export class DataNode {
   /** Gives up the links if nothing is going on. After the result true, only the main thread can give this thread work. */
   async windDown(): Promise<boolean> {
     if (this.#isBusy || isSlowToOpen(this.#store)) return false
-    const areClosed = await this.#links.requestClose((link, frames) => this.calls.onLinks.ask(link, 'swarm.close', { frames }))
+    const areClosed = await this.#links.requestClose((link, frames) => this.#node.calls.ask(link, 'swarm.close', { frames }))
     return areClosed && !this.#isBusy
   }
 
@@ -229,15 +192,15 @@ export class DataNode {
       otherBytes: this.#store.otherBytes(),
       transfers: this.sessions.meters.facts(),
       details: this.sessions.details.ended,
-      passes: this.#passes?.given ?? new Map(),
+      passes: this.#node.passes?.given ?? new Map(),
       linkRates: this.linkRates(),
-      findings: this.#multicast?.findings.kept ?? [],
+      findings: this.#node.multicast?.findings.kept ?? [],
     }
   }
 
   /** Whether there is work besides the running calls of the main thread. */
   get #isBusy(): boolean {
-    const parts = [this.sessions, this.calls.onLinks, this.intake, this.parts, this.#store, this.#applicants, this.#refusals]
+    const parts = [this.sessions, this.#node.calls, this.intake, this.parts, this.#store, this.#applicants, this.#refusals]
     return [...parts, this.#lanes.pool, this.#fileThreads.pool].some(({ isBusy }) => isBusy)
   }
 
@@ -251,16 +214,16 @@ export class DataNode {
 
   async setLimits({ zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast }: WorkerLimits): Promise<void> {
     this.#zone = zone
-    this.#uploadLimit.set(uploadRateBytesPerSec)
-    this.#downloadLimit.set(downloadRateBytesPerSec)
-    if (this.#multicast !== undefined) this.#multicast.settings = multicast
+    this.#node.uploadLimit.set(uploadRateBytesPerSec)
+    this.#node.downloadLimit.set(downloadRateBytesPerSec)
+    if (this.#node.multicast !== undefined) this.#node.multicast.settings = multicast
     this.sessions.rateChanged(...this.sessions.all())
     await this.#store.setLimits(storeLimits)
   }
 
   setTrust(trust: TrustMaterial): void {
     this.#links.setTrust(trust)
-    if (this.#passes !== undefined) this.#passes.nodeKey = trust.key
+    if (this.#node.passes !== undefined) this.#node.passes.nodeKey = trust.key
   }
 
   noteMembers(members: readonly MemberPlace[]): void {
@@ -268,9 +231,8 @@ export class DataNode {
   }
 
   setMulticast(reached: readonly ReachedNode[], keys: readonly Uint8Array[]): void {
-    this.#reached = reached
-    this.#groupKeys = keys
-    for (const session of this.sessions.all()) session.multicast?.candidatesChanged()
+    if (this.#node.multicast !== undefined) Object.assign(this.#node.multicast, { reached, keys })
+    for (const session of this.sessions.all()) session.multicast?.origin?.changed()
   }
 
   tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
@@ -286,72 +248,58 @@ export class DataNode {
       at: Math.round(wall + at),
     }))
     const members = new Set(rates.map(({ member }) => member))
-    return [...this.#earlier.linkRates.filter(({ member }) => !members.has(member)), ...rates].slice(-MAX_RATED_MEMBERS)
+    return [...this.#node.earlier.linkRates.filter(({ member }) => !members.has(member)), ...rates].slice(-MAX_RATED_MEMBERS)
   }
 
   stats(): DataPlaneStats {
-    const swarms = this.sessions.totals()
-    const links = this.#links.totals()
     const store = this.#store
-    const sources = this.publishing.figures
-    const { sent, received } = this.#multicast?.figures ?? newMulticastFigures()
-    const own: DataPlaneStats = {
-      'swarm.sentBytes': swarms.sentBytes,
-      'swarm.receivedBytes': swarms.receivedBytes,
-      'swarm.duplicateBytes': swarms.duplicateBytes,
-      'swarm.badBytes': swarms.badBytes,
-      'swarm.droppedPeers': swarms.droppedPeers,
+    const stats: DataPlaneStats = {
+      ...this.#node.counts,
       'swarm.connections': this.#links.count,
       'swarm.lanes': this.#lanes.pool.count,
-      'swarm.neighbours': swarms.neighbours,
+      'swarm.neighbours': 0,
       'swarm.active': this.sessions.all().length,
-      'link.sentBytes': links.sentBytes,
-      'link.receivedBytes': links.receivedBytes,
-      'multicast.sentSessions': sent.sessions,
-      'multicast.sentBytes': sent.sentBytes,
-      'multicast.sourcePackets': sent.sourcePackets,
-      'multicast.proactivePackets': sent.proactivePackets,
-      'multicast.repairPackets': sent.repairPackets,
-      'multicast.receivedSessions': received.sessions,
-      'multicast.receivedBytes': received.bytes,
-      'multicast.receivedBlocks': received.blocks,
-      'multicast.givenUpBlocks': received.givenUpBlocks,
       'store.contents': store.count,
       'store.bytes': store.usedBytes(),
       'store.imageBytes': store.imageBytes(),
       'store.quotaBytes': Number.isFinite(store.quotaBytes()) ? store.quotaBytes() : 0,
-      'store.reusedBytes': swarms.reusedBytes,
-      'store.damagedChunks': this.#damagedChunks,
-      'store.evictedContents': this.#evictedContents,
-      'source.fetches': sources.fetches,
-      'source.receivedBytes': sources.receivedBytes,
-      'source.registryBytes': sources.registryBytes,
-      'source.retries': sources.retries,
     }
-    return withEarlierCounts(own, this.#earlier.stats)
+    this.sessions.addRunning(stats)
+    const [links, sources] = [this.#links.totals(), this.publishing.figures]
+    for (const key of ['sentBytes', 'receivedBytes'] as const) stats[`link.${key}`] += links[key]
+    for (const key of ['fetches', 'receivedBytes', 'registryBytes', 'retries'] as const) stats[`source.${key}`] += sources[key]
+    return stats
   }
 
   // ---- wiring ----
 
-  #makeMulticast(settings: MulticastSettings): MulticastPart {
+  #makeParts(): NodeParts {
+    const options = this.#options
+    const { name, trust, multicast: settings, saved: earlier = INITIAL_STATE } = options
+    const uploadLimit = new RateLimit(options.uploadRateBytesPerSec, now)
+    const [findings, shares] = [new Findings(earlier.findings), new LimitShares(uploadLimit)]
     return {
-      settings,
-      sessions: new NodeSessions(),
-      figures: newMulticastFigures(),
-      findings: new Findings(this.#earlier.findings),
-      shares: new LimitShares(this.#uploadLimit),
-      reached: () => this.#reached,
-      keys: () => this.#groupKeys,
-      log: this.#log,
+      ...{ options, earlier, uploadLimit, now },
+      counts: { ...earlier.stats },
+      downloadLimit: new RateLimit(options.downloadRateBytesPerSec, now),
+      multicast: settings.isOn ? { settings, sessions: new NodeSessions(), findings, shares, reached: [], keys: [] } : undefined,
+      passes: trust && new SwarmPasses(name, trust.key, earlier.passes),
+      calls: new LinkCalls(name, (...call) => this.#serve(...call)),
+      store: () => this.#store,
+      address: () => (this.#advertise === '' ? '' : formatAddress(this.#advertise, this.#swarmPort)),
+      zone: () => this.#zone,
+      linkRates: () => this.linkRates(),
+      linkTo: (peer) => this.#links.byName(peer),
+      // Other members supply the addresses, so `MemberPlaces` checks each one first.
+      dial: (address, peer) => this.#places.known(address).then(() => this.#links.dial(address, peer)),
+      wake: () => this.#progress.wake(),
+      log: (...entry) => this.#owner.tell('log', ...entry),
     }
   }
 
   #makeLanes(): NodeLanes {
-    const { threads, stallTimeoutMs } = this.#options
     return new NodeLanes({
-      ...{ threads, stallTimeoutMs, now, log: this.#log },
-      calls: this.calls.onLinks,
-      downloadLimit: this.#downloadLimit,
+      ...this.#node,
       lanesFor: (swarmId, peer) => this.sessions.lanesFor(swarmId, peer),
       dial: async ({ name, remote }, token) => {
         await this.#places.known(remote!.address)
@@ -360,17 +308,17 @@ export class DataNode {
     })
   }
 
-  #makeLinks(passes: SwarmPasses | undefined): Links {
+  #makeLinks(): Links {
     const { name, uploadWindowBytes, dialTimeoutMs, trust } = this.#options
     const { sessions } = this
-    const calls = this.calls.onLinks
+    const { calls, passes, address, downloadLimit } = this.#node
     const instance = randomBytes(16)
     return new Links({
-      self: () => ({ name, address: this.#address(), instance }),
+      self: () => ({ name, address: address(), instance }),
       minWindowBytes: Math.min(256 * 1024, uploadWindowBytes),
       maxWindowBytes: uploadWindowBytes,
       dialTimeoutMs,
-      downloadLimit: this.#downloadLimit,
+      downloadLimit,
       trust,
       onJoin: (socket) => void this.#applicants.serve(socket),
       onRefused: (from, reason) => this.#refusals.note(from, reason),
@@ -399,16 +347,10 @@ export class DataNode {
     if (isCall('swarm.close')) return this.#links.serveClose(link, (asked as Unchecked<'swarm.close'>).frames)
     if (isCall('swarm.head')) return this.fetching.serveHead(asked, from)
     if (isCall('swarm.accuse')) return this.sessions.serveAccusation(asked, from)
-    if (isCall('swarm.probe')) return this.#downloadLimit.bytesPerSec === Infinity
+    if (isCall('swarm.probe')) return this.#node.downloadLimit.bytesPerSec === Infinity
     // The call may be the receipt that ends a delivery, whose count of sent bytes is then written down.
     this.sessions.reportSent()
     return this.#owner.call('serve', method, params, from)
-  }
-
-  /** Other members supply the addresses, so `MemberPlaces` checks each one first. */
-  async #dial(address: string, name?: string): Promise<Link> {
-    await this.#places.known(address)
-    return this.#links.dial(address, name)
   }
 
   #tick(): void {
@@ -420,22 +362,16 @@ export class DataNode {
 
   #storeEvent(event: StoreEvent): void {
     const { type, ...fields } = event
-    if (type === 'evicted') this.#evictedContents++
-    if (event.type === 'damaged') this.#damagedChunks += event.badChunks
+    const { counts, log } = this.#node
+    if (type === 'evicted') counts['store.evictedContents']++
+    if (event.type === 'damaged') counts['store.damagedChunks'] += event.badChunks
     const logCode = STORE_WARNINGS[event.type === 'output' ? event.what : event.type]
-    if (logCode === undefined) this.#log('info', `store: ${type}`, fields)
-    else this.#log('warn', `store: ${type}`, { logCode, ...fields })
+    if (logCode === undefined) log('info', `store: ${type}`, fields)
+    else log('warn', `store: ${type}`, { logCode, ...fields })
   }
-
-  readonly #log: DataNodeOwner['log'] = (...entry) => this.#owner.tell('log', ...entry)
 
   get #store(): Store {
     if (this.#openStore === undefined) throw fail('shutting-down', {})
     return this.#openStore
-  }
-
-  /** The address at which others reach this node; empty while it has none. */
-  #address(): string {
-    return this.#advertise === '' ? '' : formatAddress(this.#advertise, this.#swarmPort)
   }
 }

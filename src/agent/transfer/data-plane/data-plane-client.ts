@@ -209,7 +209,7 @@ export class AgentDataPlane extends PlaneThread implements DataPlane {
     const isSelf = options.member === undefined ? address === self.address : options.member === self.name
     if (isSelf) return makeCall(call, () => this.#reachSelf(call), signal).catch((error: unknown) => Promise.reject(asPolycastError(error)))
     if (options.member !== undefined) this.expectCalls([{ name: options.member, address }])
-    return this.part('calls').call('call', call, signal)
+    return this.use((thread) => thread.remote.call('call', call, signal))
   }
 
   /** A call to this node needs no link, and so starts no thread. */

@@ -7,23 +7,16 @@ import type { Store, StoredContent } from '../store/contract.ts'
 import { requireRoom } from '../store/space/free-space.ts'
 import type { SwarmDetail, SwarmUnderWay, Ticket } from './plane-types.ts'
 import type { ContentInfo } from '../store/content-info.ts'
-import type { Fetching } from './sessions/fetching.ts'
+import type { TransferParts } from './sessions/fetching.ts'
 import { manifestOf } from './content-heads.ts'
 import type { LanePool } from './lanes/lane-pool.ts'
 import type { OutputRequest, OutputResult } from './output-request.ts'
 import { pieceEnds, readPiece, type PieceRequest } from './piece-reading.ts'
 import { collectLists } from './publishing/list-garbage.ts'
-import type { SwarmSessions } from './sessions/swarm-sessions.ts'
 import type { TransferWaits } from './meters/transfer-waits.ts'
 import type { TransferFacts } from './meters/transfer-facts.ts'
 
-export interface StoreOperationsHost {
-  readonly waits: Pick<TransferWaits, 'of'>
-  readonly sessions: SwarmSessions
-  readonly fetching: Fetching
-  readonly lanes: LanePool
-  readonly store: () => Store
-}
+type StoreOperationsHost = TransferParts & { readonly waits: TransferWaits; readonly lanes: LanePool }
 
 /** While a content is read, the machine's files that hold it are checked for changes this often. */
 const RECHECK_MS = 1000

@@ -58,7 +58,7 @@ class Bed {
     t.mock.method(OutgoingBundle.prototype, 'tick', () => undefined)
     const count = (intake: SessionIntake, link: Link, bytes: number): void => {
       const session = this.#nodes.flatMap(({ node }) => node.sessions.all()).find((one) => one.intake === intake)!
-      const key = `${link.name} to ${session.host.name}`
+      const key = `${link.name} to ${session.host.options.name}`
       this.laneBytes.set(key, (this.laneBytes.get(key) ?? 0) + bytes)
       const { onFirstRuns } = this
       this.onFirstRuns = undefined
@@ -171,10 +171,13 @@ test('in a secured cluster receivers relay in lanes, and a stranger to the bundl
   bed.onFirstRuns = (receiver) => {
     const { token, link } = [...receiver.host.lanes.bundles.values()].find((bundle) => !(bundle instanceof OutgoingBundle))!
     const other = sessionOf(
-      [origin, a, b].find((one) => ![link.name, receiver.host.name].includes(sessionOf(one, ticket).host.name))!,
+      [origin, a, b].find((one) => ![link.name, receiver.host.options.name].includes(sessionOf(one, ticket).host.options.name))!,
       ticket,
     )
-    stranger = assert.rejects(other.host.lanes.dial(other.host.linkTo(receiver.host.name)!, token), /it named lanes that are not open/)
+    stranger = assert.rejects(
+      other.host.lanes.dial(other.host.linkTo(receiver.host.options.name)!, token),
+      /it named lanes that are not open/,
+    )
   }
   await Promise.all([fetch(a, ticket), fetch(b, ticket)])
   await Promise.all([stranger, bed.requireCopy(a, ticket), bed.requireCopy(b, ticket)])

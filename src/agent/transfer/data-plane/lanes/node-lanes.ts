@@ -1,21 +1,17 @@
 /** The lanes of this node, and the calls and connections by which other nodes open and end bundles. */
-import type { LogFunction } from '../../../base/coded-log.ts'
-import type { RateLimit } from '../rates/rate-limit.ts'
 import type { LinkCalls } from '../links/link-calls.ts'
 import type { DetachedConnection, Link } from '../links/link.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
 import { IncomingBundle } from './incoming-bundle.ts'
 import { QUICK_BYTES_PER_SEC, TOKEN_BYTES, type BundleHost, type LaneBundle } from './lane-bundle.ts'
-import { LanePool, type LanePoolOptions } from './lane-pool.ts'
+import { LanePool } from './lane-pool.ts'
 import type { SessionLanes } from './session-lanes.ts'
+import type { NodeParts } from '../node-parts.ts'
 
-export interface NodeLanesOptions extends LanePoolOptions {
-  readonly calls: LinkCalls
-  readonly downloadLimit: RateLimit
+export interface NodeLanesHost extends Omit<NodeParts, 'dial'> {
   readonly dial: (link: Link, token: string) => Promise<DetachedConnection>
   /** The lanes of a content's session, if this peer is its neighbour. */
   readonly lanesFor: (swarmId: string, peer: string) => SessionLanes | undefined
-  readonly log: LogFunction
 }
 
 const TOKEN = new RegExp(`^[0-9a-f]{${2 * TOKEN_BYTES}}$`)
@@ -26,24 +22,24 @@ export class NodeLanes implements BundleHost {
   readonly pool: LanePool
   readonly bundles: Map<string, LaneBundle> = new Map()
   readonly calls: LinkCalls
-  readonly dial: NodeLanesOptions['dial']
+  readonly dial: NodeLanesHost['dial']
   readonly now: () => number
-  readonly #options: NodeLanesOptions
+  readonly #host: NodeLanesHost
   readonly #failedPeers: Set<string> = new Set()
 
-  constructor(options: NodeLanesOptions) {
-    this.#options = options
-    this.pool = new LanePool(options)
-    this.calls = options.calls
-    this.dial = options.dial
-    this.now = options.now
+  constructor(host: NodeLanesHost) {
+    this.#host = host
+    this.pool = new LanePool({ ...host.options, now: host.now })
+    this.calls = host.calls
+    this.dial = host.dial
+    this.now = host.now
   }
 
   failed({ name: peer }: Link, reason: string): void {
     if (this.#failedPeers.has(peer)) return
     this.#failedPeers.add(peer)
     setTimeout(() => this.#failedPeers.delete(peer), FAILED_MS).unref()
-    this.#options.log('warn', `the lanes with ${peer} do not work, so one connection is used: ${reason}`, {
+    this.#host.log('warn', `the lanes with ${peer} do not work, so one connection is used: ${reason}`, {
       logCode: 'lanes-failed',
       peer,
       reason,
@@ -57,8 +53,8 @@ export class NodeLanes implements BundleHost {
   /** A stranger gets the same answer as for a content that is not here. */
   async serveOpen({ swarmId, token }: Unchecked<'swarm.lanes'>, link: Link): Promise<boolean> {
     if (typeof swarmId !== 'string' || typeof token !== 'string' || !TOKEN.test(token)) return false
-    if (this.#options.downloadLimit.bytesPerSec < QUICK_BYTES_PER_SEC) return false
-    return (await this.#options.lanesFor(swarmId, link.name)?.accept(link, token)) ?? false
+    if (this.#host.downloadLimit.bytesPerSec < QUICK_BYTES_PER_SEC) return false
+    return (await this.#host.lanesFor(swarmId, link.name)?.accept(link, token)) ?? false
   }
 
   serveEnd({ token, bytes }: Unchecked<'swarm.lanes-end'>, link: Link): number {

@@ -5,22 +5,14 @@ import { LIVE_MEDIA_TYPE } from '../../../../core/content/limits.ts'
 import { copyBytes } from '../../../../core/lib/bytes.ts'
 import { MAX_BATCH_BYTES } from '../../../../core/live/batch.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
-import type { Store, StoredContent } from '../../store/contract.ts'
+import type { StoredContent } from '../../store/contract.ts'
 import { handOver } from '../../../base/threads/thread-port.ts'
 import { blake3 } from '../blake3.ts'
 import type { Ticket } from '../plane-types.ts'
 import { discard } from '../buffers/discard.ts'
 import { newAuthor } from '../content-heads.ts'
 import type { Session } from '../sessions/session.ts'
-
-export interface LiveHost {
-  readonly store: () => Store
-  /** The session in which this node hands a content out. */
-  readonly begin: (stored: StoredContent) => Session
-  readonly join: (ticket: Ticket) => Promise<Session>
-  readonly remove: (id: string) => Promise<void>
-  readonly address: () => string
-}
+import type { TransferParts } from '../sessions/fetching.ts'
 
 interface OpenPart {
   readonly author: ManifestAuthor
@@ -31,11 +23,11 @@ interface OpenPart {
 }
 
 export class LiveParts {
-  readonly #host: LiveHost
+  readonly #host: TransferParts
   readonly #open: Map<string, OpenPart> = new Map()
   readonly #followed: Map<number, Promise<Session>> = new Map()
 
-  constructor(host: LiveHost) {
+  constructor(host: TransferParts) {
     this.#host = host
   }
 
@@ -90,7 +82,7 @@ export class LiveParts {
     const part = this.#open.get(id)
     const stored = this.#host.store().find(id)
     if (stored === undefined || (part === undefined && !stored.isComplete)) return undefined
-    const session = this.#host.begin(stored)
+    const session = this.#host.sessions.open(stored, true, [])
     if (part !== undefined && part.session === undefined) {
       part.session = session
       part.stopUsing = session.use()
@@ -100,7 +92,7 @@ export class LiveParts {
   }
 
   async follow(followId: number, ticket: Ticket, fromChunk: number, onChunk: (chunk: number, bytes: Uint8Array) => void): Promise<void> {
-    const joining = this.#host.join(ticket)
+    const joining = this.#host.fetching.join(ticket, {}, new AbortController().signal)
     this.#followed.set(followId, joining)
     try {
       const session = await joining
@@ -151,8 +143,9 @@ export class LiveParts {
   /** Removes a part, if it is there. */
   async remove(id: string): Promise<void> {
     this.#open.delete(id)
+    const store = this.#host.store()
     // Ids of followed parts come from other nodes, and must not name anything else.
-    if (this.#host.store().find(id)?.info().mediaType === LIVE_MEDIA_TYPE) await this.#host.remove(id)
+    if (store.find(id)?.info().mediaType === LIVE_MEDIA_TYPE) await store.remove(id, { force: true })
   }
 
   /** Removes all parts but these: the others are left from an earlier run. */

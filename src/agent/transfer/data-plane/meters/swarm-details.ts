@@ -12,16 +12,12 @@ const MAX_PARTS = 128
 const MAX_ENDED = 128
 
 export class SwarmDetails {
-  readonly #ended: Map<string, SwarmDetail> = new Map()
-
   /** The descriptions of ended sessions, by swarm id. */
-  get ended(): ReadonlyMap<string, SwarmDetail> {
-    return this.#ended
-  }
+  readonly ended: Map<string, SwarmDetail>
 
   /** Takes over the descriptions of an earlier thread. */
-  restore(ended: ReadonlyMap<string, SwarmDetail>): void {
-    for (const [swarmId, detail] of ended) this.#ended.set(swarmId, detail)
+  constructor(ended: ReadonlyMap<string, SwarmDetail>) {
+    this.ended = new Map(ended)
   }
 
   /** Keeps the description of a session that ends, because people look at a node after it has failed. */
@@ -29,13 +25,13 @@ export class SwarmDetails {
     // The parts of a stream end all the time, and would push the deliveries out.
     if (session.peer.options.isLive === true) return
     // A later session that moved nothing would hide how the content came here.
-    if (session.peerBytes.byName.size === 0 && this.#ended.has(session.swarmId)) return
-    remember(this.#ended, session.swarmId, describe(session), MAX_ENDED)
+    if (session.peerBytes.byName.size === 0 && this.ended.has(session.swarmId)) return
+    remember(this.ended, session.swarmId, describe(session), MAX_ENDED)
   }
 
   /** Describes the running session of a swarm, or else its last one. */
   of(swarmId: string, running: Session | undefined): SwarmDetail | undefined {
-    return running === undefined ? this.#ended.get(swarmId) : describe(running)
+    return running === undefined ? this.ended.get(swarmId) : describe(running)
   }
 }
 
@@ -48,7 +44,7 @@ function describe(session: Session): SwarmDetail {
     chunkCount: have.length,
     haveChunks: have.count,
     parts: chunkParts(have),
-    multicastBytes: session.multicast?.receivedBytes ?? 0,
+    multicastBytes: session.intake.multicastBytes,
     reusedBytes: session.reusedBytes,
     peers: peers.slice(0, MAX_LISTED_PEERS),
     unlistedPeers: Math.max(0, peers.length - MAX_LISTED_PEERS),

@@ -4,23 +4,17 @@
  * The parts of the data plane keep running totals. The meter reads them at the data plane's tick, and only while bytes move. So it costs
  * nothing per chunk, and nothing on an idle node.
  */
-import type { MulticastPart } from '../multicast/content-multicast.ts'
 import type { Link } from '../links/link.ts'
 import { LaneMeter, type LaneTimes } from './lane-meter.ts'
 import { LinkMeter } from './link-meter.ts'
 import { PauseMeter } from './pause-meter.ts'
-import type { RateLimit } from '../rates/rate-limit.ts'
 import type { Session } from '../sessions/session.ts'
 import type { SourceMeter } from './source-meter.ts'
 import { MAX_OUTPACED, RATE_LIMIT_KINDS, type CpuFacts, type LimitFacts, type TransferFacts } from './transfer-facts.ts'
+import type { NodeParts } from '../node-parts.ts'
 
 /** The parts of a node that all its transfers share. */
-export interface MeteredNode {
-  readonly name: string
-  readonly uploadLimit: RateLimit
-  readonly downloadLimit: RateLimit
-  readonly multicast: MulticastPart | undefined
-  readonly threads: number
+export interface MeteredNode extends NodeParts {
   cores(): number
   cpu(): CpuFacts
   laneTimes(): LaneTimes
@@ -123,8 +117,8 @@ export class TransferMeter {
     const session = this.#session
     const { id, isForImages = false } = session.stored.info()
     const grown = (key: keyof Totals): number => Math.max(0, this.#last[key] - this.#first[key])
-    const outpaced = [...(session.multicast?.outpaced ?? [])].slice(0, MAX_OUTPACED)
-    const choice = session.multicast?.choice
+    const outpaced = [...(session.multicast?.origin?.outpaced ?? [])].slice(0, MAX_OUTPACED)
+    const choice = session.multicast?.origin?.choice
     return {
       swarmId: session.swarmId,
       contentId: id,
@@ -144,7 +138,7 @@ export class TransferMeter {
       diskMs: grown('diskMs') + this.#lanes.diskMs(grown('laneDiskMs')),
       placingMs: this.#placingMs,
       cpu: { runMs: grown('runMs'), queuedMs: grown('queuedMs'), throttledMs: grown('throttledMs') },
-      lanes: { threads: this.#node.threads, cores: this.#node.cores(), ...this.#lanes.facts() },
+      lanes: { threads: this.#node.options.threads, cores: this.#node.cores(), ...this.#lanes.facts() },
       limits: [...this.#rates].map(([kind, [lowest, highest]]) => ({
         kind,
         bytesPerSec: lowest,
@@ -160,9 +154,9 @@ export class TransferMeter {
 
   #noteSettings(): void {
     const session = this.#session
-    const { name, uploadLimit, downloadLimit, multicast } = this.#node
+    const { options, uploadLimit, downloadLimit, multicast } = this.#node
     const isPlanning = session.peers.tracker !== undefined
-    if (this.#origin === '') this.#origin = isPlanning ? name : (session.peers.contact.link?.name ?? '')
+    if (this.#origin === '') this.#origin = isPlanning ? options.name : (session.peers.contact.link?.name ?? '')
     this.#hasMulticast ||= isPlanning && session.multicast?.isActive === true
     const rates: Record<LimitKind, number> = {
       delivery: session.uploadLimit.bytesPerSec,
@@ -179,22 +173,21 @@ export class TransferMeter {
 
   #totals(): Totals {
     const session = this.#session
-    const { uploadLimit, downloadLimit, multicast } = this.#node
-    const sent = multicast?.figures.sent
+    const { uploadLimit, downloadLimit, multicast, counts } = this.#node
     return {
       ...this.#node.cpu(),
       delivery: session.uploadLimit.spentMs,
       upload: uploadLimit.spentMs,
       download: downloadLimit.spentMs,
-      multicast: (1000 * (sent?.sentBytes ?? 0)) / (multicast?.settings.rateBytesPerSec || Infinity),
+      multicast: (1000 * counts['multicast.sentBytes']) / (multicast?.settings.rateBytesPerSec || Infinity),
       receivedBytes: session.receivedBytes,
-      multicastBytes: session.multicast?.receivedBytes ?? 0,
+      multicastBytes: session.intake.multicastBytes,
       reusedBytes: session.reusedBytes,
       sentBytes: session.sentBytes,
       diskMs: session.io.behind.ms,
       laneDiskMs: session.lanes.diskMs,
-      packets: sent?.sourcePackets ?? 0,
-      repairPackets: (sent?.proactivePackets ?? 0) + (sent?.repairPackets ?? 0),
+      packets: counts['multicast.sourcePackets'],
+      repairPackets: counts['multicast.proactivePackets'] + counts['multicast.repairPackets'],
     }
   }
 }

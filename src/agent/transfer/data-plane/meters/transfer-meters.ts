@@ -7,6 +7,7 @@ import type { Session } from '../sessions/session.ts'
 import type { SourceMeter } from './source-meter.ts'
 import type { TransferFacts } from './transfer-facts.ts'
 import { TransferMeter, type MeteredNode } from './transfer-meter.ts'
+import type { NodeParts } from '../node-parts.ts'
 
 /** Ended transfers whose facts are kept. The oldest one goes first. */
 const MAX_ENDED = 256
@@ -17,25 +18,20 @@ const CORES_READING_MS = 10_000
 
 export class TransferMeters {
   readonly #node: MeteredNode
-  readonly #now: () => number
   readonly #running: Map<Session, TransferMeter> = new Map()
   /** The bytes that a session had sent when its last transfer ended. */
   readonly #restingAt: WeakMap<Session, number> = new WeakMap()
-  readonly #ended: TransferFacts[] = []
+  readonly #ended: TransferFacts[]
 
-  constructor(node: Omit<MeteredNode, 'cores' | 'cpu' | 'laneTimes'>, lanes: LanePool, now: () => number) {
+  constructor(node: NodeParts, lanes: LanePool) {
+    const { now } = node
     this.#node = {
       ...node,
       cores: shared(usableCores, CORES_READING_MS, now),
       cpu: shared(cpuTimes, CPU_READING_MS, now),
       laneTimes: shared(() => lanes.times(), CPU_READING_MS, now),
     }
-    this.#now = now
-  }
-
-  /** Takes over the facts of an earlier thread. */
-  restore(ended: readonly TransferFacts[]): void {
-    this.#ended.push(...ended)
+    this.#ended = [...node.earlier.transfers]
   }
 
   /** A session, or a delivery of its content, begins. A transfer that still receives or sends goes on being measured as one. */
@@ -45,7 +41,7 @@ export class TransferMeters {
     const meter = this.#running.get(session)
     if (meter !== undefined && !(session.isFinished && meter.hasMoved && meter.isResting)) return
     this.end(session)
-    this.#running.set(session, new TransferMeter(session, this.#node, this.#now()))
+    this.#running.set(session, new TransferMeter(session, this.#node, this.#node.now()))
   }
 
   readsFrom(session: Session, source: SourceMeter): void {
@@ -61,22 +57,22 @@ export class TransferMeters {
 
   /** A content was written to a destination in so many ms. */
   placed(contentId: string, ms: number): void {
-    for (const [{ stored }, meter] of this.#running) if (stored.id === contentId) return meter.placed(ms, this.#now())
+    for (const [{ stored }, meter] of this.#running) if (stored.id === contentId) return meter.placed(ms, this.#node.now())
     const at = this.#ended.findLastIndex((facts) => facts.contentId === contentId)
     if (at >= 0 && this.#ended[at]!.placingMs === 0) this.#ended[at] = { ...this.#ended[at]!, placingMs: ms }
   }
 
   tick(session: Session): void {
     const meter = this.#running.get(session)
-    meter?.read(this.#now())
-    if (meter?.isOver(this.#now()) === true) this.end(session)
+    meter?.read(this.#node.now())
+    if (meter?.isOver(this.#node.now()) === true) this.end(session)
     else if (meter === undefined && session.sentBytes !== this.#restingAt.get(session)) this.begin(session)
   }
 
   end(session: Session): void {
     const meter = this.#running.get(session)
     if (meter === undefined) return
-    if (meter.hasMoved || meter.source !== undefined || !session.isFinished) this.#ended.push(meter.facts(this.#now()))
+    if (meter.hasMoved || meter.source !== undefined || !session.isFinished) this.#ended.push(meter.facts(this.#node.now()))
     if (this.#ended.length > MAX_ENDED) this.#ended.shift()
     this.#running.delete(session)
     this.#restingAt.set(session, session.sentBytes)
@@ -84,7 +80,7 @@ export class TransferMeters {
 
   /** See `StoreOperations.transferFacts`. */
   facts(): TransferFacts[] {
-    return [...this.#ended, ...[...this.#running.values()].map((meter) => meter.facts(this.#now()))]
+    return [...this.#ended, ...[...this.#running.values()].map((meter) => meter.facts(this.#node.now()))]
   }
 }
 

@@ -1,28 +1,18 @@
 /** Says what a transfer without progress waits for. Each answer completes the sentence "It waits for …". */
 import { formatBytes } from '../../../../core/lib/quantities.ts'
-import type { LogFunction } from '../../../base/coded-log.ts'
 import { STANDSTILL_MS } from '../../../base/time/standstill.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
-import type { Fetching } from '../sessions/fetching.ts'
 import type { Session } from '../sessions/session.ts'
-import type { SwarmSessions } from '../sessions/swarm-sessions.ts'
-
-export interface TransferWaitsHost {
-  readonly sessions: Pick<SwarmSessions, 'get' | 'all'>
-  readonly fetching: Pick<Fetching, 'joining' | 'askedTrackers'>
-  readonly uploadLimit: RateLimit
-  readonly downloadLimit: RateLimit
-  readonly log: LogFunction
-}
+import type { TransferParts } from '../sessions/fetching.ts'
 
 /** A transfer that got chunks within this time waits for nothing. */
 const MOVING_MS = 3000
 
 export class TransferWaits {
-  readonly #host: TransferWaitsHost
+  readonly #host: TransferParts
   readonly #logged: WeakMap<Session, string> = new WeakMap()
 
-  constructor(host: TransferWaitsHost) {
+  constructor(host: TransferParts) {
     this.#host = host
   }
 

@@ -3,12 +3,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { encodeInvitation } from '../../../../core/multicast/packets/invitation.ts'
-import { ContentMulticast, newMulticastFigures, type ContentHost, type MulticastPart } from './content-multicast.ts'
+import { ContentMulticast } from './content-multicast.ts'
 import { Findings } from './network-findings.ts'
 import { LimitShares } from './limit-shares.ts'
 import { RateLimit } from '../rates/rate-limit.ts'
 import { FakeSessions } from '../testing/fake-sessions.ts'
 import { until } from '../../../base/testing/test-time.ts'
+import type { MulticastPart, MulticastSession } from './multicast-hosts.ts'
 
 const INVITATION = encodeInvitation({
   sessionId: '0102030405060708',
@@ -34,21 +35,15 @@ function joinsAfter(foundBytes: number): Promise<number> {
       resolve(now)
       multicast.end()
     }
-    const part = { settings: { isReceiving: true }, sessions: { receive }, figures: newMulticastFigures(), keys: () => [] }
-    const host = {
-      stored: { have },
+    const part = { settings: { isReceiving: true }, sessions: { receive }, keys: [] }
+    const session = {
+      host: { counts: {}, now: () => (now += 50) },
+      stored: { have, info: () => ({ haveBytes: 600_000 }) },
       view: { knownChunks: have.length, isComplete: false, manifest: {} },
-      canReuse: true,
-      foundBytes: () => foundBytes,
-      have: () => have,
-      wantedFrom: () => 0,
-      isSearched: () => true,
-      isSupplied: () => false,
-      isDone: () => false,
-      handle: () => undefined,
-      now: () => (now += 50),
+      peer: { have, wantedFrom: 0, isDone: false, options: { canReuse: true }, status: () => ({ receivedBytes: 600_000 - foundBytes }) },
+      intake: { isSearched: true, isSupplied: false, hold: () => undefined },
     }
-    const multicast = new ContentMulticast(part as unknown as MulticastPart, host as unknown as ContentHost)
+    const multicast = new ContentMulticast(part as unknown as MulticastPart, session as unknown as MulticastSession)
     multicast.heard('origin', INVITATION, true)
   })
 }
@@ -65,31 +60,38 @@ test('no session is begun for receivers that make the content themselves, until 
   const totalBytes = 10_000
   const names = ['a', 'b', 'c']
   const sessions = new FakeSessions()
-  const open = (host: object): ContentMulticast => {
+  const open = (session: object): ContentMulticast => {
     const settings = { isReceiving: true, minReceivers: 2, minBytes: 1000, datagramBytes: 0 }
-    const reached = (): object[] => names.map((name) => ({ name, interface: 'eth0', family: 4, datagramBytes: 1472 }))
+    const reached = names.map((name) => ({ name, interface: 'eth0', family: 4, datagramBytes: 1472 }))
     const shares = new LimitShares(new RateLimit(0, () => 0))
-    const part = { settings, sessions, figures: newMulticastFigures(), keys: () => [], reached, findings: new Findings(), shares }
-    const common = { view: { manifest: { expectedBytes: totalBytes } }, uploadBytesPerSec: () => Infinity, now: () => 0 }
-    const multicast = new ContentMulticast(part as unknown as MulticastPart, { ...common, ...host } as unknown as ContentHost)
+    const part = { settings, sessions, keys: [], reached, findings: new Findings(), shares }
+    const common = {
+      view: { manifest: { expectedBytes: totalBytes } },
+      uploadBytesPerSec: Infinity,
+      peer: { options: {} },
+      host: { counts: {}, now: () => 0 },
+    }
+    const multicast = new ContentMulticast(part as unknown as MulticastPart, { ...common, ...session } as unknown as MulticastSession)
     t.after(() => multicast.end())
     return multicast
   }
   let looks = 0
-  const origin = open({
-    candidates: () => {
-      looks++
-      return names.map((id) => ({ id, haveBytes: 0, isComplete: false }))
-    },
-  })
+  const peers = (): object[] => {
+    looks++
+    return names.map((id) => ({ id, haveBytes: 0, isComplete: false }))
+  }
+  const origin = open({ peers: { tracker: { peers } } })
   origin.becomeOrigin()
   const sessionsAfterLook = async (): Promise<number> => {
     const before = looks
-    origin.candidatesChanged()
+    origin.origin!.changed()
     await until(() => looks > before)
     return sessions.senders.length
   }
-  const [a, b, c] = names.map((name) => open({ isSupplied: () => true, tellOrigin: (body: Uint8Array) => origin.heard(name, body, false) }))
+  const [a, b, c] = names.map((name) => {
+    const send = (_swarmId: string, { invitation }: { invitation: Uint8Array }): void => origin.heard(name, invitation, false)
+    return open({ intake: { isSupplied: true }, peers: { contact: { link: { send } } } })
+  })
   a!.supplied()
   b!.supplied()
   c!.originUp()

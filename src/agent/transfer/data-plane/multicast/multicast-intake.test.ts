@@ -8,6 +8,7 @@ import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import type { SessionBlock } from '../../multicast/session/session-protocol.ts'
 import { FakeSessions, type FakeReceiver } from '../testing/fake-sessions.ts'
 import { MulticastIntake } from './multicast-intake.ts'
+import { INITIAL_STATE } from '../rest/saved-state.ts'
 
 const CHUNK_BYTES = 1000
 const KEY = new Uint8Array(32).fill(7)
@@ -32,7 +33,7 @@ function bed(keys: readonly Uint8Array[] = [KEY]): Bed {
     name: 'h1',
     sessions,
     ttl: 1,
-    figures: { bytes: 0, sessions: 0, blocks: 0, givenUpBlocks: 0 },
+    counts: { ...INITIAL_STATE.stats },
     keys: () => keys,
     content: () => ({ bytes: content.knownChunks * CHUNK_BYTES, isLive: false }),
     get knownChunks() {

@@ -9,50 +9,18 @@
  * The peer machine verifies the chunks like those of a neighbour. The origin (`multicast-origin.ts`) chooses the receivers and the chunks,
  * and the session's machine (core/multicast) gets the datagrams across. docs/specs/11-multicast-transfer.md.
  */
-import type { LogFunction } from '../../../base/coded-log.ts'
 import { ContentAssembler, type AssemblerOutput } from '../../../../core/multicast/payload/content-assembler.ts'
 import { decodeBlock } from '../../../../core/multicast/payload/content-block.ts'
 import { REPEATS_FOR_LATE } from '../../../../core/multicast/payload/needs.ts'
 import { decodeInvitation } from '../../../../core/multicast/packets/invitation.ts'
-import type { ManifestPart } from '../../../../core/swarm/frames.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import { discard } from '../buffers/discard.ts'
 import { keyById } from '../../multicast/session/session-cipher.ts'
-import type { MulticastSessions, ReceiverHandle } from '../../multicast/session/session-client.ts'
+import type { ReceiverHandle } from '../../multicast/session/session-client.ts'
 import { isSessionGroup } from '../../multicast/session/groups.ts'
-import type { ReceivedContent, ReceiverEvent, SessionBlock } from '../../multicast/session/session-protocol.ts'
-
-/** The content's session, as the intake sees it. */
-export interface IntakeHost {
-  readonly name: string
-  readonly sessions: MulticastSessions
-  readonly ttl: number
-  /** The counters that all contents of the node share. */
-  readonly figures: IntakeFigures
-  keys(): readonly Uint8Array[]
-  content(): ReceivedContent
-  /** Chunks that the manifest knows, and the length of one of them. */
-  readonly knownChunks: number
-  chunkBytes(chunk: number): number
-  isMissing(chunk: number): boolean
-  isDone(): boolean
-  /** Known chunks are missing. */
-  isLacking(): boolean
-  /** The list of needs for the origin. It waits a limited time for the search of this node's disk. */
-  needs(): Promise<Uint8Array>
-  /** Missing chunks come by multicast from this one on; Infinity: none do. */
-  hold(fromChunk: number): void
-  acceptManifest(part: ManifestPart): void
-  /** Takes consecutive, unverified chunks that are known and missing. Their bytes come in parts, and are copied. */
-  bring(firstChunk: number, count: number, parts: readonly Uint8Array[]): void
-  /** Tells the origin that this node gets nothing from the session. */
-  decline(): void
-  readonly log: LogFunction
-  now(): number
-  /** Calls back after `ms`. The returned function cancels. */
-  after(ms: number, what: () => void): () => void
-}
+import type { ReceiverEvent, SessionBlock } from '../../multicast/session/session-protocol.ts'
+import type { IntakeHost } from './multicast-hosts.ts'
 
 /** If known chunks are missing and none comes for this long, the swarm takes over, although the session is alive. */
 const STALLED_MS = 2500
@@ -61,15 +29,6 @@ const LOOK_MS = 500
 const MAX_BROUGHT_BYTES = 2 * 1024 * 1024
 
 type Chunks = AssemblerOutput & { readonly type: 'chunks' }
-
-/** The counters of received multicast. */
-export interface IntakeFigures {
-  /** Bytes of chunks that were missing. */
-  bytes: number
-  sessions: number
-  blocks: number
-  givenUpBlocks: number
-}
 
 interface Joined {
   readonly sessionId: string
@@ -149,7 +108,7 @@ export class MulticastIntake {
       handle: undefined,
     }
     this.#joined = joined
-    host.figures.sessions++
+    host.counts['multicast.receivedSessions']++
     this.#hold(0)
     void host.needs().then((app) => {
       if (this.#joined !== joined) return
@@ -207,12 +166,12 @@ export class MulticastIntake {
     if (this.#joined !== joined) return
     switch (event.type) {
       case 'received':
-        this.#host.figures.blocks += event.blocks.length
+        this.#host.counts['multicast.receivedBlocks'] += event.blocks.length
         this.#blocks(joined, event.blocks)
         if (event.isLent !== true) for (const { payload } of event.blocks) discard(payload)
         return
       case 'given-up':
-        this.#host.figures.givenUpBlocks++
+        this.#host.counts['multicast.givenUpBlocks']++
         return this.#take(joined, joined.assembler.releasePieces())
       case 'heard':
         this.#progressAt = this.#host.now()
@@ -265,7 +224,7 @@ export class MulticastIntake {
     if (chunks.length === 0) return
     const bytes = chunks.reduce((sum, run) => sum + run.bytes.length, 0)
     this.#progressAt = this.#host.now()
-    this.#host.figures.bytes += bytes
+    this.#host.counts['multicast.receivedBytes'] += bytes
     this.#bytes += bytes
     // The session had stalled, and now brings chunks again.
     if (this.#heldFrom === Infinity && !this.#host.isDone()) this.#hold(joined.firstChunk)

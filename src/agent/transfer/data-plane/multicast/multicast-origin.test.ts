@@ -7,13 +7,14 @@ import { REPEATS_FOR_LATE } from '../../../../core/multicast/payload/needs.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
 import type { ReachedNode } from '../data-plane.ts'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
-import type { OriginFigures } from './multicast-sending.ts'
 import { FakeSessions, type FakeSender } from '../testing/fake-sessions.ts'
 import type { NextBlock } from './multicast-blocks.ts'
-import { MulticastOrigin, type Candidate } from './multicast-origin.ts'
+import { MulticastOrigin } from './multicast-origin.ts'
 import { Findings } from './network-findings.ts'
 import { LimitShares } from './limit-shares.ts'
 import { RateLimit } from '../rates/rate-limit.ts'
+import { INITIAL_STATE } from '../rest/saved-state.ts'
+import type { Candidate } from './multicast-hosts.ts'
 
 const MIB = 1024 * 1024
 
@@ -26,13 +27,7 @@ class Bed {
   readonly invitations: Map<string, Invitation> = new Map()
   readonly joined: string[] = []
   readonly blocks: NextBlock[] = []
-  readonly figures: OriginFigures = {
-    sessions: 0,
-    sentBytes: 0,
-    sourcePackets: 0,
-    proactivePackets: 0,
-    repairPackets: 0,
-  }
+  readonly counts = { ...INITIAL_STATE.stats }
   reached: ReachedNode[] = []
   covered: string[] = []
   readonly logged: Record<string, unknown>[] = []
@@ -73,7 +68,7 @@ class Bed {
       announce: (name) => this.announced.push(name),
       askProgress: (name) => this.asked.push(name),
       sessions: this.sessions,
-      figures: this.figures,
+      counts: this.counts,
       reached: () => this.reached,
       key: () => undefined,
       candidates: () => this.candidates.values(),
@@ -337,8 +332,8 @@ void test('sent bytes are counted, and the tracker is told which peers hear the 
   assert.deepEqual(bed.covered, ['a'])
   bed.time.advance(30)
   assert.deepEqual(bed.covered, [])
-  assert.equal(bed.figures.sentBytes, 1600)
-  assert.equal(bed.figures.sourcePackets, 9)
+  assert.equal(bed.counts['multicast.sentBytes'], 1600)
+  assert.equal(bed.counts['multicast.sourcePackets'], 9)
   assert.ok(!bed.origin.isActive)
   // Both will have said in a moment that they have everything.
   bed.look()

@@ -9,39 +9,11 @@
 import { appendTo } from '../../../../core/lib/multimaps.ts'
 import type { ProgressReport } from '../../../../core/multicast/choice/progress-report.ts'
 import type { Choice } from '../../../../core/multicast/choice/way-choice.ts'
-import type { Clock } from '../../../base/time/clock.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
 import type { ReachedNode } from '../plane-types.ts'
-import { Sending, type SendingHost } from './multicast-sending.ts'
-import { WayChooser, type OriginSample } from './way-chooser.ts'
-
-/** A receiver as the tracker knows it. */
-export interface Candidate {
-  readonly id: string
-  readonly haveBytes: number
-  readonly isComplete: boolean
-}
-
-/** The swarm's figures at the origin. */
-export type SwarmSample = Pick<OriginSample, 'readableBytes' | 'runBytes' | 'sentBytes' | 'acknowledgedBytes' | 'isOriginBusy'>
-
-/** The surroundings that the content's session gives to the origin. */
-export interface OriginHost extends SendingHost {
-  /** The way is chosen by measurement. Otherwise multicast is used wherever it reaches enough receivers. */
-  readonly isChoosing: boolean
-  swarmSample(): SwarmSample
-  askProgress(name: string): void
-  /** Tells a receiver that an invitation is coming. */
-  announce(name: string): void
-  reached(): readonly ReachedNode[]
-  candidates(): Iterable<Candidate>
-  /** The content's length; undefined while it is unknown. */
-  totalBytes(): number | undefined
-  /** All receivers that multicast reaches in sessions that run. */
-  covered(names: ReadonlySet<string>): void
-  /** The most that may be sent of the content now, all sessions together; Infinity for no limit. */
-  uploadBytesPerSec(): number
-}
+import { Sending } from './multicast-sending.ts'
+import { WayChooser } from './way-chooser.ts'
+import type { Candidate, OriginHost } from './multicast-hosts.ts'
 
 /** The shortest time between two checks of the receivers, and between two reports. Each of thousands announces itself twice a second. */
 const LOOK_MS = 25
@@ -60,13 +32,14 @@ interface Dropped {
 
 /** The multicast of one content that this node sends. */
 export class MulticastOrigin {
+  /** The receivers that a session has expelled because they could not keep up with the others. */
+  readonly outpaced: Set<string> = new Set()
   readonly #host: OriginHost
   /** By interface and family. */
   readonly #running: Map<string, Sending> = new Map()
   readonly #dropped: Map<string, Dropped> = new Map()
   /** The interfaces whose last session had so much loss that TCP is slow. There a session pays off even for a single latecomer. */
   readonly #lossy: Set<string> = new Set()
-  readonly #outpaced: Set<string> = new Set()
   readonly #looks: Throttle
   readonly #tells: Throttle
   readonly #chooser: WayChooser | undefined
@@ -76,7 +49,7 @@ export class MulticastOrigin {
 
   constructor(host: OriginHost) {
     this.#host = host
-    const clock: Pick<Clock, 'schedule'> = { schedule: (delayMs, what) => host.after(delayMs, what) }
+    const clock = { schedule: host.after }
     this.#looks = new Throttle(clock, LOOK_MS, () => this.#look())
     this.#tells = new Throttle(clock, LOOK_MS, () => this.#tellCovered())
     if (host.isChoosing) this.#chooser = this.#makeChooser()
@@ -85,11 +58,6 @@ export class MulticastOrigin {
 
   get isActive(): boolean {
     return this.#running.size > 0
-  }
-
-  /** The receivers that a session has expelled because they could not keep up with the others. */
-  get outpaced(): ReadonlySet<string> {
-    return this.#outpaced
   }
 
   /** Undefined if nothing was chosen: multicast is always used, or could not serve enough receivers. */
@@ -137,7 +105,7 @@ export class MulticastOrigin {
   #makeChooser(): WayChooser {
     const host = this.#host
     return new WayChooser({
-      findings: host.findings,
+      ...host,
       receivers: () => this.#servable(),
       sample: () => ({
         ...host.swarmSample(),
@@ -146,14 +114,10 @@ export class MulticastOrigin {
         isSessionWaiting: [...this.#running.values()].some((sending) => sending.isWaiting),
         limitBytesPerSec: Math.min(host.uploadBytesPerSec(), host.settings.rateBytesPerSec || Infinity),
       }),
-      askProgress: (name) => host.askProgress(name),
       switched: () => {
         if (this.choice?.way === 'multicast') this.changed()
         else for (const sending of this.#running.values()) sending.withdraw()
       },
-      log: host.log,
-      now: () => host.now(),
-      after: (ms, what) => host.after(ms, what),
     })
   }
 
@@ -216,7 +180,7 @@ export class MulticastOrigin {
       isSwarmSlow: this.#chooser !== undefined,
       took: (bytes) => (this.#sessionBytes += bytes / Math.max(1, this.#running.size)),
       dropped: (name) => this.#drop(name),
-      outpaced: (name) => this.#outpaced.add(name),
+      outpaced: (name) => this.outpaced.add(name),
       served: (name) => this.#dropped.set(name, { until: this.#host.now() + SERVED_MS, times: this.#dropped.get(name)?.times ?? 0 }),
       reached: () => this.#tells.poke(),
       over: () => {
@@ -228,7 +192,7 @@ export class MulticastOrigin {
         this.changed()
       },
     })
-    this.#host.figures.sessions++
+    this.#host.counts['multicast.sentSessions']++
     this.#running.set(way, sending)
     this.rateChanged()
   }

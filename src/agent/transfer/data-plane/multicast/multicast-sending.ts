@@ -5,51 +5,17 @@
  * The session's machine (core/multicast) gets the datagrams across, and `multicast-intake.ts` unpacks the blocks at the receivers.
  */
 import { randomBytes } from 'node:crypto'
-import type { LogFunction } from '../../../base/coded-log.ts'
 import { pickGroup } from '../../../../core/multicast/packets/group-addresses.ts'
 import { encodeInvitation } from '../../../../core/multicast/packets/invitation.ts'
 import type { SenderStatus } from '../../../../core/multicast/packets/session-machine-types.ts'
 import { REPEATS_FOR_LATE } from '../../../../core/multicast/payload/needs.ts'
 import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
 import { keyIdOf } from '../../multicast/session/session-cipher.ts'
-import type { MulticastSessions, SenderHandle } from '../../multicast/session/session-client.ts'
+import type { SenderHandle } from '../../multicast/session/session-client.ts'
 import type { SenderEvent } from '../../multicast/session/session-protocol.ts'
 import type { ReachedNode } from '../plane-types.ts'
 import type { BlockSource } from './multicast-blocks.ts'
-import type { Findings } from './network-findings.ts'
-import type { LimitShares } from './limit-shares.ts'
-import type { MulticastSettings } from '../data-plane-protocol.ts'
-
-/** The surroundings that the content's session gives to a multicast session. */
-export interface SendingHost {
-  readonly settings: MulticastSettings
-  readonly sessions: MulticastSessions
-  readonly findings: Findings
-  readonly shares: LimitShares
-  /** The counters that all contents of the node share. */
-  readonly figures: OriginFigures
-  /** The primary key of the group; undefined where nothing is encrypted. */
-  key(): Uint8Array | undefined
-  /** Creates the source of one session's blocks. */
-  blocks(maxPayloadBytes: number): BlockSource
-  /** Sends an invitation to a receiver; false where there is no connection with it. */
-  invite(name: string, invitation: Uint8Array): boolean
-  /** So many bytes more were sent. */
-  sent(bytes: number): void
-  readonly log: LogFunction
-  now(): number
-  after(ms: number, what: () => void): () => void
-}
-
-/** The counters of sent multicast. */
-export interface OriginFigures {
-  sessions: number
-  /** On the network, UDP payload: chunks, parity and control packets. */
-  sentBytes: number
-  sourcePackets: number
-  proactivePackets: number
-  repairPackets: number
-}
+import type { OriginHost } from './multicast-hosts.ts'
 
 /** Source symbols of a block: larger ones need less parity for the same loss. */
 const BLOCK_SYMBOLS = 200
@@ -79,7 +45,7 @@ export interface SendingOwner {
 
 /** One session under way. */
 export class Sending {
-  readonly #host: SendingHost
+  readonly #host: OriginHost
   readonly #owner: SendingOwner
   readonly #sessionId: string = randomBytes(8).toString('hex')
   readonly #salt: Uint8Array = randomBytes(SALT_BYTES)
@@ -115,7 +81,7 @@ export class Sending {
   #limitBytesPerSec = Infinity
   #endFlush: (() => void) | undefined
 
-  constructor(host: SendingHost, nodes: readonly ReachedNode[], owner: SendingOwner) {
+  constructor(host: OriginHost, nodes: readonly ReachedNode[], owner: SendingOwner) {
     this.#host = host
     this.#owner = owner
     this.#key = host.key()
@@ -312,14 +278,14 @@ export class Sending {
 
   #count(status: SenderStatus, sentBytes: number): void {
     const { sourcePackets, proactivePackets, repairPackets, foundBytesPerSec } = status
-    const { figures, findings, shares } = this.#host
+    const { counts, findings, shares } = this.#host
     if (foundBytesPerSec !== undefined) findings.keep('rate', foundBytesPerSec, this.#heard)
     const last = this.#last
-    figures.sourcePackets += sourcePackets - last.sourcePackets
-    figures.proactivePackets += proactivePackets - last.proactivePackets
-    figures.repairPackets += repairPackets - last.repairPackets
+    counts['multicast.sourcePackets'] += sourcePackets - last.sourcePackets
+    counts['multicast.proactivePackets'] += proactivePackets - last.proactivePackets
+    counts['multicast.repairPackets'] += repairPackets - last.repairPackets
     this.#last = { sourcePackets, proactivePackets, repairPackets }
-    figures.sentBytes += sentBytes - this.#sentBytes
+    counts['multicast.sentBytes'] += sentBytes - this.#sentBytes
     this.#host.sent(sentBytes - this.#sentBytes)
     shares.sent(this, sentBytes - this.#sentBytes, this.#host.now())
     this.#sentBytes = sentBytes

@@ -4,27 +4,21 @@
  *
  * The panel is asked for its progress, because the announcements of a slow swarm are seconds apart.
  */
-import type { LogFunction } from '../../../base/coded-log.ts'
 import { choiceText } from '../../../../core/multicast/choice/choice-words.ts'
 import type { ProgressReport } from '../../../../core/multicast/choice/progress-report.ts'
 import { lowerMedian, type WaySample } from '../../../../core/multicast/choice/rate-window.ts'
 import { WayChoice, type Choice } from '../../../../core/multicast/choice/way-choice.ts'
-import type { Findings } from './network-findings.ts'
+import type { OriginHost } from './multicast-hosts.ts'
 
 /** The origin's own part of a sample. */
-export type OriginSample = Omit<WaySample, 'receivers' | 'panel' | 'haveBytes' | 'areReportsFresh' | 'areReceiversBusy'>
+type OriginSample = Omit<WaySample, 'receivers' | 'panel' | 'haveBytes' | 'areReportsFresh' | 'areReceiversBusy'>
 
-export interface ChooserHost {
-  readonly findings: Findings
+export interface ChooserHost extends OriginHost {
   /** The bytes of each receiver that a session could serve, by name; empty if they are too few for one. */
   receivers(): ReadonlyMap<string, number>
   sample(): OriginSample
-  askProgress(name: string): void
   /** The way has changed. */
   switched(): void
-  readonly log: LogFunction
-  now(): number
-  after(ms: number, what: () => void): () => void
 }
 
 /** The time between two samples is a tenth of the time on the present way, within these bounds, ms. */

@@ -204,7 +204,7 @@ export class LaneIngest {
   #cutHere(block: Block): Promise<CutBlock> {
     const { readAhead, host } = this.#session
     const { signal } = this.#input.abort
-    this.#own ??= ownCutter(this.#plan, { keep: readAhead.keep.bind(readAhead), stallTimeoutMs: host.stallTimeoutMs, signal })
+    this.#own ??= ownCutter(this.#plan, { keep: readAhead.keep.bind(readAhead), stallTimeoutMs: host.options.stallTimeoutMs, signal })
     const cut = this.#own.cut(block)
     this.#input.holdUntil(cut)
     return cut

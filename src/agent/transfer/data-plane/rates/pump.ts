@@ -6,7 +6,13 @@ import { addTo } from '../../../../core/lib/multimaps.ts'
 import type { Link } from '../links/link.ts'
 import type { RateLimit } from './rate-limit.ts'
 import { RateTurns } from './rate-turns.ts'
-import type { Session } from '../sessions/session.ts'
+
+/** `Session` documents these. */
+export interface PumpedSession {
+  readonly uploadLimit: RateLimit
+  sendNext(link: Link, now: number): number
+  flush(): void
+}
 
 const SOON = Promise.resolve()
 
@@ -14,13 +20,13 @@ export class Pump {
   sentBytes = 0
   readonly #uploadLimit: RateLimit
   readonly #now: () => number
-  readonly #offers: Map<Link, Set<Session>> = new Map()
+  readonly #offers: Map<Link, Set<PumpedSession>> = new Map()
   readonly #due: Set<Link> = new Set()
   #isDue = false
   /** Links that wait for the upload rate. */
   readonly #turns: RateTurns<Link>
   /** Links that wait for the rate of a session. */
-  readonly #sessionTurns: Map<Session, RateTurns<Link>> = new Map()
+  readonly #sessionTurns: Map<PumpedSession, RateTurns<Link>> = new Map()
 
   constructor(uploadLimit: RateLimit, now: () => number) {
     this.#uploadLimit = uploadLimit
@@ -29,7 +35,7 @@ export class Pump {
   }
 
   /** A session has something for a link: it is asked for it soon. */
-  offer(link: Link, session: Session): void {
+  offer(link: Link, session: PumpedSession): void {
     addTo(this.#offers, link, session)
     this.#due.add(link)
     if (this.#isDue) return
@@ -80,7 +86,7 @@ export class Pump {
     for (const turns of this.#sessionTurns.values()) turns.forget(link)
   }
 
-  sessionEnded(session: Session): void {
+  sessionEnded(session: PumpedSession): void {
     for (const offered of this.#offers.values()) offered.delete(session)
     this.#sessionTurns.get(session)?.stop()
     this.#sessionTurns.delete(session)
@@ -91,7 +97,7 @@ export class Pump {
     for (const turns of this.#sessionTurns.values()) turns.stop()
   }
 
-  #turnsOf(session: Session): RateTurns<Link> {
+  #turnsOf(session: PumpedSession): RateTurns<Link> {
     const known = this.#sessionTurns.get(session)
     if (known !== undefined) return known
     const turns = new RateTurns<Link>(session.uploadLimit, (link) => {

@@ -22,8 +22,7 @@ export interface SavedState {
   readonly findings: KeptFindings
 }
 
-/** The figures that describe the present. Each thread reports them anew. */
-const GAUGES = {
+const NO_STATS: DataPlaneStats = {
   'swarm.connections': 0,
   'swarm.lanes': 0,
   'swarm.neighbours': 0,
@@ -32,10 +31,6 @@ const GAUGES = {
   'store.bytes': 0,
   'store.imageBytes': 0,
   'store.quotaBytes': 0,
-}
-
-/** The figures that count from the start of the agent. */
-const COUNTERS = {
   'swarm.sentBytes': 0,
   'swarm.receivedBytes': 0,
   'swarm.duplicateBytes': 0,
@@ -63,7 +58,7 @@ const COUNTERS = {
 
 /** The state of a node whose thread has not run yet. */
 export const INITIAL_STATE: SavedState = {
-  stats: { ...GAUGES, ...COUNTERS },
+  stats: NO_STATS,
   contents: [],
   canEvictImages: false,
   otherBytes: 0,
@@ -72,11 +67,4 @@ export const INITIAL_STATE: SavedState = {
   passes: new Map(),
   linkRates: [],
   findings: [],
-}
-
-/** Adds the counts of earlier threads to the figures of this one. */
-export function withEarlierCounts(own: DataPlaneStats, earlier: DataPlaneStats): DataPlaneStats {
-  const stats = { ...own }
-  for (const key of Object.keys(COUNTERS) as (keyof typeof COUNTERS)[]) stats[key] += earlier[key]
-  return stats
 }

@@ -4,29 +4,21 @@
  */
 import type { Manifest } from '../../../../core/content/index.ts'
 import { fail } from '../../../base/errors.ts'
-import type { Store } from '../../store/contract.ts'
-import type { LinkCalls } from '../links/link-calls.ts'
 import type { Caller, CompletedTransfer, FetchOptions, ProgressListener, Ticket } from '../plane-types.ts'
 import { headOf, manifestOf } from '../content-heads.ts'
-import type { Link } from '../links/link.ts'
 import type { TreeInputs } from '../publishing/tree-inputs.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
 import type { Session } from './session.ts'
-import type { SwarmPasses } from '../links/swarm-passes.ts'
 import { isWhole, type SwarmSessions } from './swarm-sessions.ts'
+import type { NodeParts } from '../node-parts.ts'
 
-export interface FetchingHost {
+export interface FetchingHost extends NodeParts {
   readonly sessions: SwarmSessions
-  readonly calls: LinkCalls
-  readonly trees: Pick<TreeInputs, 'survey'>
-  /** Undefined outside a secured cluster. */
-  readonly passes: SwarmPasses | undefined
-  readonly store: () => Store
-  readonly address: () => string
-  readonly dial: (address: string) => Promise<Link>
-  /** A transfer has begun, so `tick` is needed. */
-  readonly wake: () => void
+  readonly trees: TreeInputs
 }
+
+/** The node, for the parts that are built on its transfers. */
+export type TransferParts = FetchingHost & { readonly fetching: Fetching }
 
 /** A shorter content is fetched sooner than the files at its destination are read. */
 const MIN_SURVEYED_BYTES = 1024 * 1024

@@ -10,6 +10,8 @@ import { equalBytes } from '../../../../core/lib/bytes.ts'
 import type { ContentView, ManifestParts } from '../../../../core/swarm/content-view.ts'
 import type { ManifestPart } from '../../../../core/swarm/frames.ts'
 import { runChunksFor } from '../../../../core/swarm/geometry.ts'
+import { lowerMedian } from '../../../../core/multicast/choice/rate-window.ts'
+import type { LinkRate } from '../plane-types.ts'
 
 /** The origin's estimate of its swarm, which decides the length of runs. */
 export interface ExpectedSwarm {
@@ -20,12 +22,20 @@ export interface ExpectedSwarm {
 /** With so few peers, long runs cost little on slow links too. So links without a measured rate count as 200 Mbit/s. */
 const MAX_UNMEASURED_PEERS = 4
 const UNMEASURED_BYTES_PER_SEC = 25_000_000
+/** See `usualRate`. */
+const MIN_RATED_BYTES = 4 * 1024 * 1024
 
-export function expectSwarm(peers: number, measuredBytesPerSec: number | undefined, limitBytesPerSec: number): ExpectedSwarm {
+export function expectSwarm(peers: number, rates: readonly LinkRate[], limitBytesPerSec: number): ExpectedSwarm {
   return {
     peers,
-    bytesPerSec: Math.min(limitBytesPerSec, measuredBytesPerSec ?? (peers <= MAX_UNMEASURED_PEERS ? UNMEASURED_BYTES_PER_SEC : 0)),
+    bytesPerSec: Math.min(limitBytesPerSec, usualRate(rates) ?? (peers <= MAX_UNMEASURED_PEERS ? UNMEASURED_BYTES_PER_SEC : 0)),
   }
+}
+
+/** The median rate. Short transfers are left out, because they end before a link has reached its rate. */
+function usualRate(rates: readonly LinkRate[]): number | undefined {
+  const rated = rates.flatMap(({ bytes, bytesPerSec }) => (bytes < MIN_RATED_BYTES ? [] : [bytesPerSec]))
+  return rated.length === 0 ? undefined : lowerMedian(rated)
 }
 
 export class ManifestView implements ContentView {

@@ -15,6 +15,8 @@ import type { SessionState } from './swarm-session-host.ts'
 export class SessionIntake {
   /** Bytes that were rebuilt on this node. */
   suppliedBytes = 0
+  /** Bytes of chunks that came by multicast. */
+  multicastBytes = 0
   /** Called with each arriving chunk of a link or of multicast, as a view that is valid during the call. */
   onChunk: ((chunk: number, bytes: Uint8Array) => void) | undefined
   readonly #session: SessionState

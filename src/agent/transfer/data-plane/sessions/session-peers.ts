@@ -12,6 +12,7 @@ import { deserialiseError, fail, type PolycastError } from '../../../base/errors
 import type { Link } from '../links/link.ts'
 import { TrackerContact } from './tracker-contact.ts'
 import type { SessionState } from './swarm-session-host.ts'
+import { DEFAULT_PEER_LIMITS } from '../../../../core/swarm/peer-types.ts'
 
 /** The outputs of the machines that are about other nodes. */
 export type PeersOutput = TrackerOutput | Exclude<PeerOutput, { type: 'write' | 'reuse' | 'complete' }>
@@ -27,13 +28,15 @@ export class SessionPeers {
   readonly #links: Map<string, Link> = new Map()
   /** Peers that announced themselves to this tracker. */
   readonly #tracked: Map<string, Link> = new Map()
+  /** The node first met at each address. Another node at that address is not the one that the ticket meant. */
+  readonly #names: Map<string, string> = new Map()
 
   /** `trackers` are swarm addresses, without this node's. */
   constructor(session: SessionState, trackers: readonly string[]) {
     this.#session = session
     this.contact = new TrackerContact({
       addresses: trackers,
-      dial: (address) => session.host.dial(address),
+      dial: (address) => this.#dial(address),
       onUp: (link) => this.#trackerUp(link),
       onDown: () => this.#trackerDown(),
       random: Math.random,
@@ -62,19 +65,21 @@ export class SessionPeers {
 
   becomeTracker(): void {
     if (this.tracker !== undefined) return
-    const { host, view, swarmId, multicast } = this.#session
+    const { host, view, swarmId, multicast, peer } = this.#session
+    const { name, stripes, maxNeighbours } = host.options
     const { runChunks, manifest } = view
     this.tracker = new SwarmTracker({
-      originId: host.name,
-      originAddress: host.address,
-      originZone: host.zone,
+      originId: name,
+      originAddress: host.address(),
+      originZone: peer.options.zone,
       runChunks,
       runBytes: runChunks * manifest.averageBytes,
       isLive: view.isLive,
       canMesh: true,
       pathMs: (id) => this.#tracked.get(id)?.pathMs,
       random: new Random(`tracker ${swarmId}`),
-      limits: host.trackerLimits,
+      // A limit that the operator has chosen holds for the origin of a mesh too.
+      limits: { stripes, ...(maxNeighbours !== DEFAULT_PEER_LIMITS.maxNeighbours && { maxFed: maxNeighbours }) },
     })
     multicast?.becomeOrigin()
   }
@@ -164,16 +169,20 @@ export class SessionPeers {
         return this.contact.link?.send(swarmId, this.contact.link.readsMesh ? output.message : withoutMesh(output.message))
       case 'uploadable': {
         const link = this.#links.get(output.to)
-        if (link !== undefined) host.offer(link, this.#session)
+        if (link !== undefined) host.pump.offer(link, this.#session)
         return
       }
       case 'connect':
         return void this.#connect(output.id, output.address)
       case 'misbehaved': {
-        host.peerDropped(output.id, swarmId, output.reason)
+        const { id, reason } = output
+        host.counts['swarm.droppedPeers']++
+        host.log('warn', `peer ${id} was dropped: ${reason}`, { logCode: 'peer-dropped', peer: id, content: swarmId, reason })
         const tracker = this.contact.link
-        if (output.hasSentWrongBytes && tracker !== undefined && tracker.name !== output.id) host.accuse(tracker, swarmId, output.id)
-        return this.#links.get(output.id)?.close(output.reason)
+        // An older tracker does not know the call, and any tracker may be gone. This node has dropped the peer either way.
+        if (output.hasSentWrongBytes && tracker !== undefined && tracker.name !== id)
+          host.calls.ask(tracker, 'swarm.accuse', { swarmId, peer: id }).catch(() => undefined)
+        return this.#links.get(id)?.close(reason)
       }
       case 'closed':
         // `#closed` has already handled the peer's `close`, before the machine learned that the neighbour is gone.
@@ -181,10 +190,16 @@ export class SessionPeers {
     }
   }
 
+  async #dial(address: string): Promise<Link> {
+    const link = await this.#session.host.dial(address, this.#names.get(address))
+    this.#names.set(address, link.name)
+    return link
+  }
+
   async #connect(id: string, address: string): Promise<void> {
     const session = this.#session
     try {
-      const link = session.host.linkTo(id) ?? (await session.host.dial(address))
+      const link = session.host.linkTo(id) ?? (await this.#dial(address))
       if (session.isEnded) return
       if (link.name !== id) throw fail('member-unreachable', { address, reason: `it calls itself ${link.name}, not ${id}` })
       // An empty `have` makes this node the peer's neighbour, even if it has nothing to offer yet.
@@ -218,10 +233,10 @@ export class SessionPeers {
       haveBytes,
       isHeldUp: (isHeldUp || readAhead.isWaiting) && uploadBytesPerSec === Infinity,
       sentBytes,
-      uplinkBytes: host.uplinkBytes(),
+      uplinkBytes: host.pump.sentBytes,
     }
     this.#track({ type: 'announce', from: link.name, message, origin })
-    session.multicast?.candidatesChanged()
+    session.multicast?.origin?.changed()
   }
 
   #track(input: TrackerInput): void {
@@ -229,7 +244,7 @@ export class SessionPeers {
     const tracker = this.tracker!
     const wasMesh = tracker.isMesh
     tracker.handle(input, host.now())
-    if (tracker.isMesh && !wasMesh) host.becameMesh(swarmId)
+    if (tracker.isMesh && !wasMesh) host.log('info', 'the links are uneven, so the swarm becomes a mesh', { content: swarmId })
     this.#session.flush()
     const probe = tracker.nextProbe(host.now())
     if (probe !== undefined) void this.#probe(probe)
@@ -237,7 +252,9 @@ export class SessionPeers {
 
   async #probe({ to, bytes }: Probe): Promise<void> {
     const link = this.#tracked.get(to)
-    const canTakeMore = await (link === undefined ? Promise.resolve(false) : this.#session.host.probe(link, bytes))
+    const asked = link && this.#session.host.calls.ask(link, 'swarm.probe', { padding: ' '.repeat(bytes) })
+    // An older agent does not know the call, and any peer may be gone.
+    const canTakeMore = (await asked?.catch(() => false)) === true
     if (!this.#session.isEnded) this.#track({ type: 'probed', from: to, canTakeMore })
   }
 
@@ -283,8 +300,8 @@ export class SessionPeers {
     multicast?.originUp()
     link.send(swarmId, {
       type: 'announce',
-      address: host.address,
-      zone: host.zone,
+      address: host.address(),
+      zone: peer.options.zone,
       haveBytes: peer.status().haveBytes,
       isComplete: peer.isDone,
       lateStripes: [],

@@ -9,18 +9,21 @@ import { gate, turns } from '../../../base/testing/test-time.ts'
 import type { Link } from '../links/link.ts'
 import type { SessionHost } from './swarm-session-host.ts'
 import { Session } from './session.ts'
+import { loopbackSettings } from '../testing/plane-settings.ts'
 
 const MIB = 1024 * 1024
+const OPTIONS = { ...loopbackSettings('unused', 'n1'), stallTimeoutMs: Infinity }
 
 function openSession(t: TestContext, stored: StoredContent, canReuse: boolean, more: Partial<SessionHost<Session>> = {}): Session {
   const host = {
-    name: 'n1',
-    canReuse,
-    stallTimeoutMs: Infinity,
+    options: OPTIONS,
+    store: () => ({ count: canReuse ? 2 : 1 }),
+    address: () => 'n1:1',
+    zone: () => '',
     now: () => 0,
     uploadLimitOf: () => ({ bytesPerSec: Infinity }),
-    uploadBytesPerSec: () => Infinity,
-    uplinkBytes: () => 0,
+    uploadLimit: { bytesPerSec: Infinity },
+    pump: { sentBytes: 0 },
     lanes: {},
     linkChanged: () => undefined,
     sessionEnded: () => undefined,
@@ -100,7 +103,7 @@ test('a transfer without progress fails as stalled', async (t) => {
   const stored = await store.create(manifest, { name: 'file' })
   t.mock.timers.enable({ apis: ['setTimeout'] })
   let now = 0
-  const session = openSession(t, stored, false, { now: () => now, stallTimeoutMs: 30_000 })
+  const session = openSession(t, stored, false, { now: () => now, options: { ...OPTIONS, stallTimeoutMs: 30_000 } })
   const stalled = assert.rejects(session.completed(), { code: 'transfer-stalled' })
   for (; now < 29_000; t.mock.timers.tick(1000)) now += 1000
   assert.equal(session.isEnded, false)
@@ -140,7 +143,7 @@ const ANNOUNCE = {
 test('a peer that comes back on a new link begins anew, although its old link is still open', async (t) => {
   const { store } = await openSample(t, temporaryDirectory(t))
   const stored = await put(store, makeEvenSample(randomBytes('tracked', 4096), 1024))
-  const session = openSession(t, stored, false, { address: 'n1:1', zone: '' })
+  const session = openSession(t, stored, false)
   const links = [linkToPeer(), linkToPeer(), linkToPeer()]
   for (const link of links) session.peers.message(link, ANNOUNCE)
   assert.deepEqual(

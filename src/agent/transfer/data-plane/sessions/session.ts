@@ -33,8 +33,8 @@ import { expectSwarm, ManifestView } from './manifest-view.ts'
 import { ReadAhead } from './read-ahead.ts'
 import type { SessionHost, SessionState } from './swarm-session-host.ts'
 import { SessionIntake } from './session-intake.ts'
-import { multicastHostOf } from './session-multicast.ts'
 import { SessionPeers } from './session-peers.ts'
+import { DEFAULT_PEER_LIMITS } from '../../../../core/swarm/peer-types.ts'
 
 export interface SessionOptions {
   readonly host: SessionHost<Session>
@@ -45,7 +45,7 @@ export interface SessionOptions {
   /** Swarm addresses of the trackers, without this node. */
   readonly trackers: readonly string[]
   /** How long to wait for an announced multicast invitation before asking peers; 0 if none is announced. */
-  readonly multicastWaitMs: number
+  readonly multicastWaitMs?: number | undefined
   /** The approximate number of receivers; undefined if it is unknown. */
   readonly receivers?: number | undefined
 }
@@ -55,6 +55,8 @@ interface Waiter {
   readonly reject: (error: Error) => void
 }
 
+/** A session that nobody uses is kept this long for those who may still ask, unless the thread is to rest sooner. */
+const IDLE_MS = 60_000
 /** A cancelled transfer continues this long, because it may be ordered again at once. */
 const GIVEN_UP_MS = 1000
 /** A slow link gets a longer run in parts, so that its peer sees progress and relays sooner. */
@@ -93,6 +95,7 @@ export class Session implements SessionState {
   readonly #releaseHold: () => void
   readonly #end: AbortController = new AbortController()
   readonly #waiters: Set<Waiter> = new Set()
+  readonly #idleMs: number
   #users = 0
   #idleSince: number
   #givenUpAt = Infinity
@@ -100,7 +103,7 @@ export class Session implements SessionState {
   /** A peer has asked for a chunk that is gone. */
   #isLossFelt = false
 
-  constructor({ host, swarmId, stored, isOrigin, trackers, multicastWaitMs, receivers }: SessionOptions) {
+  constructor({ host, swarmId, stored, isOrigin, trackers, multicastWaitMs = 0, receivers }: SessionOptions) {
     this.host = host
     this.swarmId = swarmId
     this.stored = stored
@@ -129,26 +132,29 @@ export class Session implements SessionState {
       lost: (chunks) => this.#lost(chunks),
       removed: () => this.end('the content was removed'),
     })
-    const expected = receivers === undefined ? undefined : expectSwarm(receivers, host.usualBytesPerSec(), this.uploadBytesPerSec)
+    const expected = receivers === undefined ? undefined : expectSwarm(receivers, host.linkRates(), this.uploadBytesPerSec)
     const view = new ManifestView(stored.manifest, Buffer.from(swarmId, 'hex'), () => this.#persistManifest(), expected)
     this.view = view
+    const { name, maxNeighbours, requestTimeoutMs, restMs } = host.options
+    this.#idleMs = restMs > 0 ? Math.min(restMs, IDLE_MS) : IDLE_MS
+    const isChosen = maxNeighbours !== DEFAULT_PEER_LIMITS.maxNeighbours
     this.peer = new SwarmPeer(
       {
-        id: host.name,
-        address: host.address,
-        zone: host.zone,
+        id: name,
+        address: host.address(),
+        zone: host.zone(),
         content: view,
         isOrigin,
-        canReuse: (host.canReuse || stored.present !== undefined) && !isOrigin && !view.isLive,
+        canReuse: (host.store().count > 1 || stored.present !== undefined) && !isOrigin && !view.isLive,
         isLive: view.isLive,
         pathMs: (id) => this.peers.pathMs(id),
-        random: new Random(`${host.name} ${swarmId}`),
-        limits: host.peerLimits,
+        random: new Random(`${name} ${swarmId}`),
+        limits: { maxNeighbours, minRequestTimeoutMs: requestTimeoutMs, ...(isChosen && { fedNeighbours: 0 }) },
       },
       stored.have.clone(),
       host.now(),
     )
-    this.multicast = host.multicast && new ContentMulticast(host.multicast, multicastHostOf(this))
+    this.multicast = host.multicast && new ContentMulticast(host.multicast, this)
     if (isOrigin) this.peers.becomeTracker()
     if (multicastWaitMs > 0) this.multicast?.expect(multicastWaitMs)
     this.flush()
@@ -179,7 +185,7 @@ export class Session implements SessionState {
 
   /** The lowest of the limits on sending the content; Infinity for none. */
   get uploadBytesPerSec(): number {
-    return Math.min(this.host.uploadBytesPerSec(), this.uploadLimit.bytesPerSec)
+    return Math.min(this.host.uploadLimit.bytesPerSec, this.uploadLimit.bytesPerSec)
   }
 
   progress(): TransferProgress {
@@ -188,7 +194,7 @@ export class Session implements SessionState {
       haveBytes: status.haveBytes,
       totalBytes: this.stored.manifest.expectedBytes,
       receivedBytes: this.receivedBytes,
-      multicastBytes: this.multicast?.receivedBytes ?? 0,
+      multicastBytes: this.intake.multicastBytes,
       reusedBytes: this.reusedBytes,
       peers: status.neighbours,
     }
@@ -219,14 +225,14 @@ export class Session implements SessionState {
   /** Somebody here waits for the content, or another node gets it from this one. */
   isUsed(now: number): boolean {
     if (this.#users > 0 || this.#waiters.size > 0 || this.multicast?.isActive === true) return true
-    for (const neighbour of this.peer.neighbours.values()) if (neighbour.isChild || now - neighbour.askedAt < this.host.idleMs) return true
+    for (const neighbour of this.peer.neighbours.values()) if (neighbour.isChild || now - neighbour.askedAt < this.#idleMs) return true
     return false
   }
 
   /** Nobody has used the session for long. */
   isIdle(now: number): boolean {
     if (this.isUsed(now)) this.#idleSince = now
-    return now - this.#idleSince > this.host.idleMs
+    return now - this.#idleSince > this.#idleMs
   }
 
   /** Whether the last local user has cancelled and none has come since. The rest of the content is then not fetched. */
@@ -357,11 +363,11 @@ export class Session implements SessionState {
     this.#isLossFelt ||= payload === undefined && this.hasLost
     this.checkSupply()
     this.#offer(link)
-    if (!link.isClosed) this.host.refill(link)
+    if (!link.isClosed) this.host.pump.fill(link)
   }
 
   #offer(link: Link): void {
-    if (!this.isEnded && !link.isClosed) this.host.offer(link, this)
+    if (!this.isEnded && !link.isClosed) this.host.pump.offer(link, this)
   }
 
   // ---- the end ----
@@ -389,7 +395,7 @@ export class Session implements SessionState {
     const path = isOrigin ? stored.placedAt : undefined
     if (this.isEnded) return
     this.#endWith(
-      path === undefined ? fail('content-not-found', { id, where: `on ${host.name} any more` }) : fail('path-changed', { path }),
+      path === undefined ? fail('content-not-found', { id, where: `on ${host.options.name} any more` }) : fail('path-changed', { path }),
     )
   }
 
@@ -440,7 +446,7 @@ export class Session implements SessionState {
   #checkStall(now: number): void {
     if (this.peer.isDone || this.isOrigin || this.#waiters.size === 0) return
     const { lastProgressAt, haveBytes } = this.peer.status()
-    if (now - lastProgressAt < this.host.stallTimeoutMs) return
+    if (now - lastProgressAt < this.host.options.stallTimeoutMs) return
     if (this.isWaitingForDisk)
       return this.fail(diskStalled(this.lanes.content.slowCall ?? { path: this.stored.path, ms: now - lastProgressAt }))
     const totalBytes = this.stored.manifest.expectedBytes
@@ -472,7 +478,7 @@ export class Session implements SessionState {
       case 'reuse':
         return this.intake.reuse(output.fromChunk, output.upTo)
       case 'complete':
-        this.multicast?.done()
+        this.multicast?.origin?.grew()
         if (!this.#isFinishing) void this.#finish()
         return
       default:

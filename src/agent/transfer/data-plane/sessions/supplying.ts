@@ -1,18 +1,19 @@
 /** Hands bytes that the main thread makes to the sessions that are fetching their contents (supplied-bytes.ts). */
-import type { Session } from './session.ts'
 import type { SuppliedBytes } from './supplied-bytes.ts'
+import type { TransferParts } from './fetching.ts'
 
 export class Supplying {
-  readonly #sessionOf: (swarmId: string) => Promise<Session | undefined>
+  readonly #host: TransferParts
   readonly #running: Map<number, Promise<SuppliedBytes | undefined>> = new Map()
 
-  /** `sessionOf` waits for the session of a transfer that was just ordered. */
-  constructor(sessionOf: (swarmId: string) => Promise<Session | undefined>) {
-    this.#sessionOf = sessionOf
+  constructor(host: TransferParts) {
+    this.#host = host
   }
 
   async begin(supplyId: number, swarmId: string): Promise<void> {
-    const supplied = this.#sessionOf(swarmId).then((session) => session?.intake.supply())
+    const { fetching, sessions } = this.#host
+    // The transfer may just have been ordered. It reports its own failure.
+    const supplied = Promise.allSettled([fetching.joining(swarmId)]).then(() => sessions.get(swarmId)?.intake.supply())
     this.#running.set(supplyId, supplied)
     await supplied
   }

@@ -2,63 +2,28 @@
  * The sessions of this node, one for each swarm that it takes part in. This class opens and ends them, routes the messages of links
  * to them, and keeps the watches and rates that the main thread has set for their contents.
  */
-import type { LogFunction } from '../../../base/coded-log.ts'
-import { lowerMedian } from '../../../../core/multicast/choice/rate-window.ts'
 import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
-import { DEFAULT_PEER_LIMITS } from '../../../../core/swarm/peer-types.ts'
 import { whenAborted } from '../../../base/waiting.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
-import type { Store, StoredContent } from '../../store/contract.ts'
-import type { LinkCalls } from '../links/link-calls.ts'
-import type { MulticastPart } from '../multicast/content-multicast.ts'
-import type { Caller, LinkRate, SwarmDetail, SwarmListener, SwarmPeerProgress, SwarmUnderWay } from '../plane-types.ts'
+import type { StoredContent } from '../../store/contract.ts'
+import type { Caller, SwarmDetail, SwarmListener, SwarmPeerProgress, SwarmUnderWay } from '../plane-types.ts'
 import { DeliveryRates } from '../rates/delivery-rates.ts'
 import type { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Link } from '../links/link.ts'
 import { Pump } from '../rates/pump.ts'
-import type { RateLimit } from '../rates/rate-limit.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
 import type { BundleHost } from '../lanes/lane-bundle.ts'
 import type { SessionHost } from './swarm-session-host.ts'
-import { Session } from './session.ts'
+import { Session, type SessionOptions } from './session.ts'
 import type { Slab } from '../buffers/slabs.ts'
 import { SwarmDetails } from '../meters/swarm-details.ts'
 import { TransferMeters } from '../meters/transfer-meters.ts'
 import { UnderWay } from '../meters/under-way.ts'
-import type { WorkerOptions } from '../data-plane-protocol.ts'
+import type { NodeParts } from '../node-parts.ts'
+import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
 
-export interface SwarmSessionsHost {
-  readonly options: WorkerOptions
-  /** For all contents together. */
-  readonly uploadLimit: RateLimit
-  readonly downloadLimit: RateLimit
-  /** Undefined if multicast is turned off. */
-  readonly multicast: MulticastPart | undefined
-  readonly calls: LinkCalls
-  readonly lanes: BundleHost
-  readonly store: () => Store
-  readonly address: () => string
-  readonly zone: () => string
-  readonly linkRates: () => readonly LinkRate[]
-  readonly linkTo: (name: string) => Link | undefined
-  readonly dial: (address: string, name?: string) => Promise<Link>
-  /** A session or a watch has begun, so `tick` is needed. */
-  readonly wake: () => void
-  readonly log: LogFunction
-}
-
-export interface SessionStart {
-  /** By default the content's id in the store. */
-  readonly swarmId?: string
-  readonly multicastWaitMs?: number | undefined
-  readonly receivers?: number | undefined
-}
-
-/** Totals of all sessions since the start; `neighbours` counts the present ones. */
-export type SwarmTotals = Record<
-  'sentBytes' | 'receivedBytes' | 'duplicateBytes' | 'badBytes' | 'reusedBytes' | 'droppedPeers' | 'neighbours',
-  number
->
+/** `swarmId` is by default the content's id in the store. */
+type SessionStart = Partial<Pick<SessionOptions, 'swarmId' | 'multicastWaitMs' | 'receivers'>>
 
 interface Watch {
   readonly swarmId: string
@@ -72,10 +37,6 @@ interface Watch {
 
 /** Messages that are kept for a content while it is looked up. Later ones are dropped. */
 const MAX_EARLY_MESSAGES = 64
-/** A session that nobody uses is kept this long for those who may still ask, unless the thread is to rest sooner. */
-const IDLE_MS = 60_000
-/** See `usualRate`. */
-const MIN_RATED_BYTES = 4 * 1024 * 1024
 /** For messages without a payload. */
 const NO_SLAB = { retain: () => undefined, release: () => undefined } as unknown as Slab
 
@@ -84,33 +45,35 @@ const now = (): number => performance.now()
 export class SwarmSessions {
   readonly pump: Pump
   readonly meters: TransferMeters
-  readonly details: SwarmDetails = new SwarmDetails()
-  readonly #host: SwarmSessionsHost
+  readonly details: SwarmDetails
+  readonly #host: SessionHost<Session>
   readonly #sessions: Map<string, Session> = new Map()
   /** Contents that a peer has opened and that are being looked up, with the peers and messages that came meanwhile. */
   readonly #opening: Map<string, { links: Set<Link>; early: { link: Link; message: SwarmMessage }[] }> = new Map()
   readonly #watches: Set<Watch> = new Set()
   readonly #rates: DeliveryRates = new DeliveryRates(now)
   readonly #underWay: UnderWay = new UnderWay()
-  readonly #ended: SwarmTotals = {
-    sentBytes: 0,
-    receivedBytes: 0,
-    duplicateBytes: 0,
-    badBytes: 0,
-    reusedBytes: 0,
-    droppedPeers: 0,
-    neighbours: 0,
-  }
 
-  constructor(host: SwarmSessionsHost) {
-    this.#host = host
-    this.pump = new Pump(host.uploadLimit, now)
-    const { options, uploadLimit, downloadLimit, multicast } = host
-    this.meters = new TransferMeters(
-      { name: options.name, threads: options.threads, uploadLimit, downloadLimit, multicast },
-      host.lanes.pool,
-      now,
-    )
+  constructor(node: NodeParts, lanes: BundleHost) {
+    this.pump = new Pump(node.uploadLimit, now)
+    this.meters = new TransferMeters(node, lanes.pool)
+    this.details = new SwarmDetails(node.earlier.details)
+    this.#host = {
+      ...node,
+      lanes,
+      pump: this.pump,
+      isWatched: (swarmId) => this.#isWatched(swarmId),
+      uploadLimitOf: (swarmId) => this.#rates.limitOf(swarmId),
+      linkChanged: (session, link) => this.meters.linkChanged(session, link),
+      sessionEnded: (session) => {
+        this.meters.end(session)
+        this.#sessions.delete(session.swarmId)
+        this.details.keep(session)
+        this.#rates.forget(session.swarmId)
+        this.pump.sessionEnded(session)
+        addBytes(node.counts, session)
+      },
+    }
   }
 
   get(swarmId: string): Session | undefined {
@@ -132,7 +95,7 @@ export class SwarmSessions {
     stored: StoredContent,
     isOrigin: boolean,
     trackers: readonly string[],
-    { swarmId = stored.id, multicastWaitMs = 0, receivers }: SessionStart = {},
+    { swarmId = stored.id, multicastWaitMs, receivers }: SessionStart = {},
   ): Session {
     if (stored.isComplete) this.#sessions.get(swarmId)?.yieldTo(stored)
     const existing = this.#sessions.get(swarmId)
@@ -142,7 +105,7 @@ export class SwarmSessions {
       else existing.peers.addTrackers(trackers)
       return existing
     }
-    const session = new Session({ host: this.#sessionHost(), swarmId, stored, isOrigin, trackers, multicastWaitMs, receivers })
+    const session = new Session({ host: this.#host, swarmId, stored, isOrigin, trackers, multicastWaitMs, receivers })
     if (!session.isEnded) {
       this.#sessions.set(swarmId, session)
       this.meters.begin(session)
@@ -194,7 +157,7 @@ export class SwarmSessions {
   }
 
   rateChanged(...sessions: (Session | undefined)[]): void {
-    for (const session of sessions) session?.multicast?.rateChanged()
+    for (const session of sessions) session?.multicast?.origin?.rateChanged()
     this.pump.ratesChanged()
   }
 
@@ -323,88 +286,23 @@ export class SwarmSessions {
     return this.details.of(swarmId, this.#sessions.get(swarmId))
   }
 
-  totals(): SwarmTotals {
-    const totals = { ...this.#ended }
+  /** Adds the figures of the running sessions. Those of ended ones are in the node's counts. */
+  addRunning(stats: DataPlaneStats): void {
     for (const session of this.#sessions.values()) {
-      addBytes(totals, session)
-      totals.neighbours += session.peer.status().neighbours
+      addBytes(stats, session)
+      stats['swarm.neighbours'] += session.peer.status().neighbours
     }
-    return totals
   }
 
   close(): void {
     this.pump.stop()
     for (const session of this.all()) session.end('the agent is shutting down')
   }
-
-  #sessionHost(): SessionHost<Session> {
-    const host = this.#host
-    const { name, maxNeighbours, requestTimeoutMs, stripes, stallTimeoutMs, restMs } = host.options
-    // A limit that the operator has chosen holds for the origin of a mesh too.
-    const isChosen = maxNeighbours !== DEFAULT_PEER_LIMITS.maxNeighbours
-    /** The node first met at each address. Another node at that address is not the one that the ticket meant. */
-    const names = new Map<string, string>()
-    return {
-      name,
-      get address() {
-        return host.address()
-      },
-      zone: host.zone(),
-      peerLimits: { maxNeighbours, minRequestTimeoutMs: requestTimeoutMs, ...(isChosen && { fedNeighbours: 0 }) },
-      trackerLimits: { stripes, ...(isChosen && { maxFed: maxNeighbours }) },
-      stallTimeoutMs,
-      idleMs: restMs > 0 ? Math.min(restMs, IDLE_MS) : IDLE_MS,
-      canReuse: host.store().count > 1,
-      multicast: host.multicast,
-      lanes: host.lanes,
-      now,
-      linkTo: host.linkTo,
-      dial: async (to) => {
-        const link = await host.dial(to, names.get(to))
-        names.set(to, link.name)
-        return link
-      },
-      offer: (link, session) => this.pump.offer(link, session),
-      refill: (link) => this.pump.fill(link),
-      uploaded: (bytes) => host.uploadLimit.take(bytes),
-      isWatched: (swarmId) => this.#isWatched(swarmId),
-      uploadLimitOf: (swarmId) => this.#rates.limitOf(swarmId),
-      uploadBytesPerSec: () => host.uploadLimit.bytesPerSec,
-      usualBytesPerSec: () => usualRate(host.linkRates()),
-      uplinkBytes: () => this.pump.sentBytes,
-      peerDropped: (peer, swarmId, reason) => {
-        this.#ended.droppedPeers++
-        host.log('warn', `peer ${peer} was dropped: ${reason}`, { logCode: 'peer-dropped', peer, content: swarmId, reason })
-      },
-      becameMesh: (content) => host.log('info', 'the links are uneven, so the swarm becomes a mesh', { content }),
-      accuse: (tracker, swarmId, peer) => {
-        // An older tracker does not know the call, and any tracker may be gone. This node has dropped the peer either way.
-        host.calls.ask(tracker, 'swarm.accuse', { swarmId, peer }).catch(() => undefined)
-      },
-      // An older agent does not know the call, and any peer may be gone.
-      probe: async (link, bytes) => (await host.calls.ask(link, 'swarm.probe', { padding: ' '.repeat(bytes) }).catch(() => false)) === true,
-      linkChanged: (session, link) => this.meters.linkChanged(session, link),
-      sessionEnded: (session) => {
-        this.meters.end(session)
-        this.#sessions.delete(session.swarmId)
-        this.details.keep(session)
-        this.#rates.forget(session.swarmId)
-        this.pump.sessionEnded(session)
-        addBytes(this.#ended, session)
-      },
-    }
-  }
 }
 
 /** Whether all of a content is here, after a check of the files that hold it. An earlier check may have found chunks missing, too. */
 export async function isWhole(stored: StoredContent): Promise<boolean> {
   return (await stored.checkUnchanged()) && stored.isComplete
-}
-
-/** The median rate. Short transfers are left out, because they end before a link has reached its rate. */
-function usualRate(rates: readonly LinkRate[]): number | undefined {
-  const rated = rates.flatMap(({ bytes, bytesPerSec }) => (bytes < MIN_RATED_BYTES ? [] : [bytesPerSec]))
-  return rated.length === 0 ? undefined : lowerMedian(rated)
 }
 
 function sentSince(watch: Watch, session: Session): number {
@@ -416,11 +314,11 @@ function tell(watch: Watch, session: Session, peers: SwarmPeerProgress[]): void 
   watch.listener({ sentBytes: watch.reportedBytes, peers })
 }
 
-function addBytes(totals: SwarmTotals, session: Session): void {
+function addBytes(stats: DataPlaneStats, session: Session): void {
   const { duplicateBytes, badBytes } = session.peer.status()
-  totals.sentBytes += session.sentBytes
-  totals.receivedBytes += session.receivedBytes
-  totals.reusedBytes += session.reusedBytes
-  totals.duplicateBytes += duplicateBytes
-  totals.badBytes += badBytes
+  stats['swarm.sentBytes'] += session.sentBytes
+  stats['swarm.receivedBytes'] += session.receivedBytes
+  stats['store.reusedBytes'] += session.reusedBytes
+  stats['swarm.duplicateBytes'] += duplicateBytes
+  stats['swarm.badBytes'] += badBytes
 }

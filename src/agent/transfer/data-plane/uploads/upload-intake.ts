@@ -10,16 +10,11 @@ import { TREE_HEAD_BYTES, treeEntryCount } from '../../../../core/content/tree.t
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { equalBytes } from '../../../../core/lib/bytes.ts'
 import { fail } from '../../../base/errors.ts'
-import type { Store, StoredContent } from '../../store/contract.ts'
+import type { StoredContent } from '../../store/contract.ts'
 import { isWhole } from '../sessions/swarm-sessions.ts'
 import { decodeManifest, proofOf, runsWithin } from './upload-format.ts'
 import { MAX_WINDOW_BYTES, type ChunkRun, type UploadPlan } from './upload-plan.ts'
-
-export interface UploadIntakeHost {
-  readonly store: () => Store
-  /** The option max-directory-files. */
-  readonly maxFiles: number
-}
+import type { NodeParts } from '../node-parts.ts'
 
 interface Account {
   readonly nonce: Uint8Array
@@ -38,10 +33,10 @@ interface OpenUpload {
 }
 
 export class UploadIntake {
-  readonly #host: UploadIntakeHost
+  readonly #host: NodeParts
   readonly #open: Map<string, OpenUpload> = new Map()
 
-  constructor(host: UploadIntakeHost) {
+  constructor(host: NodeParts) {
     this.#host = host
   }
 
@@ -120,7 +115,7 @@ export class UploadIntake {
     if (!account.settled.isFull())
       throw fail('bad-request', { reason: `chunk ${account.settled.nextClear(0)} was neither sent nor proved` })
     for (const [chunk, original] of account.originals) if (!have.has(chunk)) await stored.write(chunk, 1, [await stored.read(original, 1)])
-    const { maxFiles } = this.#host
+    const maxFiles = this.#host.options.maxDirectoryFiles
     // The limit counts files and directories separately.
     if (treeEntryCount(await stored.readBytes(0, Math.min(manifest.treeBytes, TREE_HEAD_BYTES))) > 2 * maxFiles)
       throw fail('too-many-files', { path: stored.info().name, limit: maxFiles })

@@ -1,0 +1,40 @@
+/** The parts of a data node that most of its other parts need. `DataNode` makes them. */
+import type { LogFunction } from '../../base/coded-log.ts'
+import type { DataPlaneStats } from '../../base/monitoring/metrics.ts'
+import type { Store } from '../store/contract.ts'
+import type { WorkerOptions } from './data-plane-protocol.ts'
+import type { LinkCalls } from './links/link-calls.ts'
+import type { Link } from './links/link.ts'
+import type { SwarmPasses } from './links/swarm-passes.ts'
+import type { MulticastPart } from './multicast/multicast-hosts.ts'
+import type { LinkRate } from './plane-types.ts'
+import type { RateLimit } from './rates/rate-limit.ts'
+import type { SavedState } from './rest/saved-state.ts'
+
+export interface NodeParts {
+  /** The settings at the start of the thread. */
+  readonly options: WorkerOptions
+  /** Left by the last thread. */
+  readonly earlier: SavedState
+  /** The counters since the start of the agent. The parts add to them. */
+  readonly counts: DataPlaneStats
+  /** For all contents together. */
+  readonly uploadLimit: RateLimit
+  readonly downloadLimit: RateLimit
+  /** Undefined if multicast is turned off. */
+  readonly multicast: MulticastPart | undefined
+  /** Undefined outside a secured cluster. */
+  readonly passes: SwarmPasses | undefined
+  readonly calls: LinkCalls
+  readonly store: () => Store
+  /** The address at which others reach this node; empty while it has none. */
+  readonly address: () => string
+  readonly zone: () => string
+  readonly linkRates: () => readonly LinkRate[]
+  readonly linkTo: (name: string) => Link | undefined
+  readonly dial: (address: string, name?: string) => Promise<Link>
+  /** A session, a watch or a transfer has begun, so the node's tick is needed. */
+  readonly wake: () => void
+  readonly now: () => number
+  readonly log: LogFunction
+}
