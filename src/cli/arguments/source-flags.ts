@@ -1,5 +1,5 @@
 /** The flags of `get` and `send` about the source of a URL. */
-import type { GetOrder } from '../../agent/deliveries/orders/getting/gets.ts'
+import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import type { Context } from '../client/context.ts'
 import { readHeaders } from './headers.ts'
 import type { RuleFlag } from './rule-flags.ts'

@@ -28,7 +28,7 @@ test('top has every part of the page, the failures before the rest', () => {
 
 test('top shows an undo as one, and the failures of a batch', () => {
   const board = sampleBoard()
-  board.shown!.undoes = 'old'
+  Object.assign(board.shown!, { undoes: 'old' })
   const lines = topLines(viewOf(board), 100).map((line) => lineText(line, 100, false))
   assert.match(lines.join('\n'), /^undo of app {2}running {2}rolls back old on all, at app\n0 of 3 rolled back$[^]*1: stopped, 1 failed/m)
 })

@@ -1,6 +1,6 @@
 /** `polycast get`: brings a URL or a content id to this machine. */
 import type { GetEvent, GetResult } from '../../agent/deliveries/orders/delivery-info.ts'
-import type { GetOrder } from '../../agent/deliveries/orders/getting/gets.ts'
+import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { Absence, eventsToTheEnd } from '../client/agent-absence.ts'
 import type { Context } from '../client/context.ts'
 import { explain, Failure, failure, INTERRUPTED } from '../client/failure.ts'

@@ -1,7 +1,7 @@
 /** `polycast send` after it has given its order, in the test's own process and with an agent that is a stub. */
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
-import type { SendOrder } from '../../agent/deliveries/orders/sending/orders.ts'
+import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { follow, send } from './send.ts'

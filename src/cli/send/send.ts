@@ -2,7 +2,7 @@
 import { isAbsolute } from 'node:path'
 import { onAbort } from '../../agent/base/waiting.ts'
 import type { DeliveryEvent } from '../../agent/deliveries/orders/delivery-info.ts'
-import type { SendOrder } from '../../agent/deliveries/orders/sending/orders.ts'
+import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import type { PullOrder } from '../../agent/images/distribution/preheat/preheat-info.ts'
 import type { Placing } from '../../outputs/placing.ts'
 import { Absence, eventsToTheEnd } from '../client/agent-absence.ts'

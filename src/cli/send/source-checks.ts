@@ -1,7 +1,7 @@
 /** Catches the orders that probably do not mean what they say, before `send` gives them. */
 import { readdir } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
-import type { SendOrder } from '../../agent/deliveries/orders/sending/orders.ts'
+import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { isThere } from '../arguments/exact-paths.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'

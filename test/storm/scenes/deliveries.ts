@@ -1,6 +1,6 @@
 /** Scenes of plain deliveries and releases that follow or meet each other. */
 import type { Random } from '#src/core/lib/random.js'
-import type { SendOrder } from '#src/agent/deliveries/orders/sending/orders.js'
+import type { SendOrder } from '#src/agent/deliveries/orders/order-requests.js'
 import { MIB, sampleBytes } from '../../testing/cluster.ts'
 import { between, chance } from '../play/chance.ts'
 import { byApi } from '../play/giving.ts'

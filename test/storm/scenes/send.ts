@@ -1,6 +1,6 @@
 /** Sends a source to all members, in a random way and perhaps with a mishap. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { SendOrder } from '#src/agent/deliveries/orders/sending/orders.js'
+import type { SendOrder } from '#src/agent/deliveries/orders/order-requests.js'
 import { MIB } from '../../testing/cluster.ts'
 import type { Order } from '../history.ts'
 import { between, chance } from '../play/chance.ts'

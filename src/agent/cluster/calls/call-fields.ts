@@ -7,6 +7,8 @@ import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
 
 export const bytes = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER)
 export const time = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
+export const byteCount = bytes.describe('bytes')
+export const milliseconds = time.describe('milliseconds')
 /** Lines of a `.gitignore`. */
 export const rules: z.ZodType<readonly string[]> = z.array(z.string().max(MAX_RULES_CHARACTERS)).max(MAX_RULES_CHARACTERS)
 /** The id of a content, or a growing id. */
@@ -14,14 +16,30 @@ export const hex = z.string().regex(/^[0-9a-f]{64}$/)
 export const nodeName = z.string().min(1).max(255)
 export const nodeAddress = z.string().min(1).max(300)
 
+/**
+ * Keeps the bounds of a field out of the OpenAPI document. It is for shapes that both a call and an answer of the API have: a member's
+ * message is checked against the bounds, but clients are not promised them.
+ */
+export function unlisted<Schema extends z.ZodType>(schema: Schema): Schema {
+  return schema.meta({ minimum: undefined, minLength: undefined, maxLength: undefined, pattern: undefined })
+}
+
+const MAX_SENTENCE = 8192
+/** A sentence or a paragraph for people. */
+export const sentence = unlisted(z.string().max(MAX_SENTENCE))
+const shortName = unlisted(z.string().max(64))
+
 export const errorBody: z.ZodType<ErrorBody> = z.object({
-  code: z.string().max(64),
-  message: z.string().max(8192),
-  advice: z.string().max(8192),
-  isRetryable: z.boolean(),
-  exitCode: z.exactOptional(z.number().int()),
-  params: z.record(z.string().max(64), z.union([z.string().max(8192), z.number()])),
-})
+  code: shortName.describe('the kind of failure, in kebab-case: stable, for programs'),
+  message: sentence.describe('the failure and its cause, for people'),
+  advice: sentence.describe('what to do about it'),
+  exitCode: z.exactOptional(z.int().describe('the exit code of the command line')),
+  isRetryable: z.boolean().describe('whether the same call may succeed later without a change'),
+  params: z.record(
+    shortName,
+    z.union([z.string(), z.number()]).refine((value) => String(value).length <= MAX_SENTENCE),
+  ),
+} satisfies Record<keyof ErrorBody, z.ZodType>)
 
 /** The longest time that a ticket may make a receiver wait for multicast. */
 const MAX_MULTICAST_WAIT_MS = 1_000

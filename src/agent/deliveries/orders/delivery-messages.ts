@@ -6,12 +6,11 @@ import { z } from 'zod'
 import { isAmount } from '../../../core/lib/amount.ts'
 import type { OrderSignature } from '../../security/access/signed-order.ts'
 import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
-import type { FileAttributes, PlacedFiles, Placing, Preview } from '../../transfer/data-plane/output-request.ts'
+import type { FileAttributes, Placing } from '../../transfer/data-plane/output-request.ts'
 import { bytes, errorBody, hex, nodeName, nothing, rules, ticket, time } from '../../cluster/calls/call-fields.ts'
-import type { HookResult } from '../releases/hooks.ts'
-import type { Receipt } from './delivery-info.ts'
+import { receipt } from './receipt-fields.ts'
 import type { ToldLead } from '../../../core/delivery/lead.ts'
-import { isSharedPath, MAX_SHARED } from './rolling/steps.ts'
+import { steps } from './rolling/steps.ts'
 import type { Steps } from './rolling/steps.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../base/inferred.ts'
@@ -22,17 +21,30 @@ const path = z.string().max(4096)
 /** Every offer has a ticket. An undo and an image pull have this one, which nobody uses. */
 export const NO_TICKET: Ticket = { swarmId: '0'.repeat(64), trackers: ['none'], name: '' }
 
+/** The fields of a placing that a client chooses. */
+export const placingFields = {
+  mode: z.exactOptional(
+    z
+      .string()
+      .regex(/^[0-7]{3,4}$/)
+      .describe("permission bits in octal, such as 0640, instead of the source's"),
+  ),
+  owner: z.exactOptional(z.string().min(1).max(256).describe('user name or number of the receiving machines')),
+  group: z.exactOptional(z.string().min(1).max(256).describe('group name or number of the receiving machines')),
+  times: z.exactOptional(z.boolean().describe('everything keeps the time of change that it has at the source')),
+  delete: z.exactOptional(z.boolean().describe('a directory loses everything that the source lacks, not only files of earlier deliveries')),
+  replace: z.exactOptional(z.boolean().describe('a directory is replaced whole, in one step')),
+  maxDelete: z.exactOptional(
+    z.string().max(16).describe('a member that would remove more files than this number or share, such as 10%, changes nothing'),
+  ),
+}
+
 export const placing: z.ZodType<Placing> = z.object({
-  mode: z.exactOptional(z.string().regex(/^[0-7]{3,4}$/)),
-  owner: z.exactOptional(z.string().min(1).max(256)),
-  group: z.exactOptional(z.string().min(1).max(256)),
-  times: z.exactOptional(z.boolean()),
-  delete: z.exactOptional(z.boolean()),
-  replace: z.exactOptional(z.boolean()),
+  ...placingFields,
   maxDelete: z.exactOptional(z.string().refine(isAmount)),
   spare: z.exactOptional(rules),
   dryRun: z.exactOptional(z.literal(true)),
-})
+} satisfies Record<Exclude<keyof Placing, 'isUnprivileged'>, z.ZodType>)
 
 /** Whether an order has a part that version 0.2 would ignore. */
 export function isGuarded(order: { placing?: Placing; steps?: Steps }): boolean {
@@ -42,46 +54,7 @@ export function isGuarded(order: { placing?: Placing; steps?: Steps }): boolean 
 
 export const fileAttributes: z.ZodType<FileAttributes> = z.object({ mode: z.number().int().min(0).max(0o777), modifiedAtMs: time })
 
-export const steps: z.ZodType<Steps> = z.object({
-  isRelease: z.exactOptional(z.literal(true)),
-  keep: z.exactOptional(z.int().min(1).max(1000)),
-  hook: z.exactOptional(z.string().min(1).max(128)),
-  before: z.exactOptional(z.string().min(1).max(128)),
-  shared: z.exactOptional(z.array(path.refine(isSharedPath)).max(MAX_SHARED)),
-  isForced: z.exactOptional(z.literal(true)),
-  isBatched: z.exactOptional(z.literal(true)),
-  undoes: z.exactOptional(deliveryId),
-})
-
 export const toldLead: z.ZodType<ToldLead> = z.object({ origin: nodeName, term: z.int().min(1) })
-
-const hookResult: z.ZodType<HookResult> = z.object({
-  name: z.string().max(128),
-  exitCode: z.exactOptional(z.int()),
-  signal: z.exactOptional(z.string().max(32)),
-  output: z.string().max(8192),
-  durationMs: time,
-  problem: z.exactOptional(z.string().max(8192)),
-})
-
-const pathList = z.object({ count: bytes, paths: z.array(path) })
-const placedFiles: z.ZodType<PlacedFiles> = z.object({
-  written: bytes,
-  unchanged: bytes,
-  removed: bytes,
-  changedHere: bytes,
-  left: z.exactOptional(pathList),
-})
-
-const preview: z.ZodType<Preview> = z.object({
-  written: pathList,
-  replaced: pathList,
-  adjusted: pathList,
-  removed: pathList,
-  unchanged: bytes,
-  lackingBytes: bytes,
-  left: z.exactOptional(pathList),
-})
 
 /** In a secured cluster: the signer of an order, and the signed terms. */
 export const orderSignature: z.ZodType<OrderSignature> = z.object({
@@ -92,28 +65,6 @@ export const orderSignature: z.ZodType<OrderSignature> = z.object({
   certificate: z.string().max(8192),
   signature: z.string().max(256),
   bridges: z.exactOptional(z.array(z.string().max(8192)).max(8)),
-})
-
-export const receipt: z.ZodType<Receipt> = z.object({
-  member: nodeName,
-  status: z.enum(['done', 'failed', 'left', 'unreachable']),
-  error: z.exactOptional(errorBody),
-  contentId: z.exactOptional(hex),
-  path: z.exactOptional(path),
-  totalBytes: bytes,
-  receivedBytes: bytes,
-  multicastBytes: z.exactOptional(bytes),
-  reusedBytes: bytes,
-  files: z.exactOptional(placedFiles),
-  preview: z.exactOptional(preview),
-  previousPath: z.exactOptional(path),
-  differingFiles: z.exactOptional(bytes),
-  otherPlatform: z.exactOptional(z.string().max(200)),
-  beforeHook: z.exactOptional(hookResult),
-  hook: z.exactOptional(hookResult),
-  rollbackHook: z.exactOptional(hookResult),
-  durationMs: time,
-  at: time,
 })
 
 /**

@@ -26,7 +26,7 @@ export const orderedImage = z.object({
   /** The age of the registry's answer about the tag, ms. */
   ageMs: time,
   /** Such as `linux/arm64`. An empty list means each receiver's own platform, `all` means every one. */
-  platforms: z.array(text).max(64),
+  platforms: z.array(text).max(64).readonly(),
 })
 
 /** `docker.io/library/nginx@sha256:…`. */

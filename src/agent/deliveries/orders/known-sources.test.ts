@@ -12,7 +12,7 @@ import { rendezvousOrder } from '../../base/rendezvous.ts'
 import { fail } from '../../base/errors.ts'
 import { gate, passUntil, until } from '../../base/testing/test-time.ts'
 import type { GetResult } from './delivery-info.ts'
-import type { GetOrder } from './getting/gets.ts'
+import type { GetOrder } from './order-requests.ts'
 import { Bed, failsWith, KIB, URL_A } from './testing/test-bed.ts'
 
 const DOWN = fail('source-failed', { url: URL_A, reason: 'connection refused' })

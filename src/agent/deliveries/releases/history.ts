@@ -5,7 +5,7 @@
 import type { PlacedFiles } from '../../../outputs/placing.ts'
 import { lazySchema } from '../../base/lazy-schema.ts'
 import type { LazySchema } from '../../base/lazy-schema.ts'
-import type { HookResult } from './hooks.ts'
+import type { HookResult } from './hook-result.ts'
 
 /** A folder below `releases` that the agent made, or is about to make. */
 export interface Folder {

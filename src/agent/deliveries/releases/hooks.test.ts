@@ -8,7 +8,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { temporaryDirectory } from '../../../outputs/testing/sample-source.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { ShellHooks } from './hooks.ts'
-import type { HookCall, HookResult } from './hooks.ts'
+import type { HookCall } from './hooks.ts'
+import type { HookResult } from './hook-result.ts'
 
 const CALL: HookCall = { deliveryId: 'send-1', action: 'deliver', dest: '/srv/app', path: '/srv/app/releases/a' }
 

@@ -11,18 +11,7 @@ import { runScript } from '../../base/script.ts'
 import type { ScriptEnd } from '../../base/script.ts'
 import { anchored } from './hook-command.ts'
 import { HOOK_VARIABLES, parseHook } from './hook-spec.ts'
-
-/** How one run of a hook ended. */
-export interface HookResult {
-  name: string
-  exitCode?: number
-  signal?: string
-  /** The last 4 KiB of standard output and standard error. */
-  output: string
-  durationMs: number
-  /** Set exactly when it failed: "exited with 1", "ran longer than 60 s". */
-  problem?: string
-}
+import type { HookResult } from './hook-result.ts'
 
 /** The values that a hook gets. */
 export interface HookCall {

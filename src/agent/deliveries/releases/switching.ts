@@ -7,7 +7,8 @@
 import { explainError } from '../../base/errno.ts'
 import { addSwitch, markUndone, unfinishedOf, unstage } from './history.ts'
 import type { Switch } from './history.ts'
-import type { HookCall, HookResult } from './hooks.ts'
+import type { HookCall } from './hooks.ts'
+import type { HookResult } from './hook-result.ts'
 import type { Site } from './site.ts'
 
 /** A hook that ends the agent each time would otherwise be run again at every start, for ever. */

@@ -99,8 +99,8 @@ test('a failure counts for the batch of its member, and a member that failed bef
       ...member,
       receipt: { ...receipt!, ...failures[member.name] },
     })
-    delivery.members = delivery.members.map(failed).toSorted((a, b) => (a.name < b.name ? -1 : 1))
-    delivery.rollout = { batches: ['1', '2'], maxFailed: '5', begun: 6 }
+    const members = delivery.members.map(failed).toSorted((a, b) => (a.name < b.name ? -1 : 1))
+    Object.assign(delivery, { members, rollout: { batches: ['1', '2'], maxFailed: '5', begun: 6 } })
     return (await viewer.look({ delivery: delivery.id })).shown?.batches?.failedCounts
   }
   const byHook = { status: 'failed', hook: { name: 'restart', output: '', durationMs: 1, problem: 'exited with 1' } } as const

@@ -1,5 +1,5 @@
 /** Opens the path of an order on this machine, with the rules and refusals that an agent applies to its own paths. */
-import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'
+import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import type { UploadSource } from '../../../agent/transfer/data-plane/uploads/upload-source.ts'
 import type { Context } from '../../client/context.ts'
 import { isOwnHost } from '../../client/token.ts'

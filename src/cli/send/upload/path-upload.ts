@@ -1,6 +1,6 @@
 /** Uploads the path of a `send` to the agent, and turns its order into one for the uploaded content (docs/specs/19-uploads.md). */
 import { basename } from 'node:path'
-import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'
+import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import type { UploadInfo, UploadRequest } from '../../../agent/deliveries/orders/uploading/upload-info.ts'
 import type { UploadSource } from '../../../agent/transfer/data-plane/uploads/upload-source.ts'
 import { toHex } from '../../../core/lib/bytes.ts'

@@ -1,5 +1,5 @@
 /** Decides whether the path of a `send` means this machine's file or the agent's (docs/reference/behaviour.md). */
-import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'
+import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import type { Context } from '../../client/context.ts'
 import { failure, ignoring } from '../../client/failure.ts'

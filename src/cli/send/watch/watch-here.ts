@@ -3,7 +3,7 @@
  * with an older version.
  */
 import { basename, dirname, join, resolve } from 'node:path'
-import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'
+import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import type { AgentInfo } from '../../../agent/api/http/api.ts'
 import type { Member } from '../../../agent/cluster/membership/member.ts'
 import { isWithin } from '../../../outputs/disk/directory.ts'

@@ -5,7 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { DeliveryEvent, DeliveryInfo } from '../../../agent/deliveries/orders/delivery-info.ts'
-import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'
+import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import type { Member } from '../../../agent/cluster/membership/member.ts'
 import { amountOf } from '../../../core/lib/amount.ts'
 import type { Context } from '../../client/context.ts'

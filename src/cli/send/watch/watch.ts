@@ -1,7 +1,7 @@
 /** `polycast send --watch`: delivers a path at once, and again after each change, one delivery at a time (docs/operating/deliveries.md). */
 import { stat } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
-import type { SendOrder } from '../../../agent/deliveries/orders/sending/orders.ts'
+import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
 import type { Context } from '../../client/context.ts'
 import { milliseconds } from '../../arguments/duration.ts'

@@ -8,7 +8,7 @@ import type { PathFacts } from '../../../deliveries/orders/uploading/upload-info
 import type { UploadBody } from '../../../deliveries/orders/uploading/uploads.ts'
 import { readBody } from '../../../base/serving/request-body.ts'
 import { DONE, json, ok, routesOf } from '../route.ts'
-import { pathFacts, pathQuestion, uploadInfo, uploadRequest } from '../schemas/schemas-uploads.ts'
+import { pathFacts, pathQuestion, uploadInfo, uploadRequest } from '../../../deliveries/orders/uploading/upload-info.ts'
 import { done } from '../schemas/schemas.ts'
 import { mayReadPaths } from './routes-orders.ts'
 
@@ -126,8 +126,8 @@ export const UPLOAD_ROUTES = [
       const mayRead = mayReadPaths(caller)
       const found = mayRead ? await findPath(body.path) : undefined
       const facts: PathFacts = { node: parts.agent().name, mayRead, ...(found === undefined ? {} : { found }) }
-      if (found !== undefined && body.read === true) facts.contentId = await (await parts.uploads()).contentOfPath(body, found.isTree)
-      return ok(facts)
+      if (found === undefined || body.read !== true) return ok(facts)
+      return ok({ ...facts, contentId: await (await parts.uploads()).contentOfPath(body, found.isTree) })
     },
   }),
 ]

@@ -5,7 +5,8 @@ import type { ImageChange, ImageChangeOrder, ImageReceipt } from '../../../image
 import type { DeliveryInfo } from '../../../deliveries/orders/delivery-info.ts'
 import type { PullOrder } from '../../../images/distribution/preheat/preheat-info.ts'
 import type { NotedRequest, NotedRequests } from '../../../../core/lib/mirror-requests.ts'
-import { deliveryInfo, errorBody, orderId } from './schemas.ts'
+import { deliveryInfo, errorBody } from './schemas.ts'
+import { orderId } from '../../../deliveries/orders/order-requests.ts'
 import { answer, request } from '../../../base/named-objects.ts'
 
 const text = z.string()

@@ -5,10 +5,9 @@ import { join } from 'node:path'
 import test from 'node:test'
 import { until } from '../../../base/testing/test-time.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
-import type { SendOrder } from '../sending/orders.ts'
+import type { SendOrder, UndoOrder } from '../order-requests.ts'
 import { ReleaseBed } from '../testing/release-bed.ts'
 import { failsWith, receiptOf } from '../testing/test-bed.ts'
-import type { UndoOrder } from './undo.ts'
 
 const isAtRest = ({ state }: DeliveryInfo): boolean => state !== 'running'
 

@@ -16,21 +16,11 @@ import { outsideToken } from '../receiving/destination.ts'
 import type { ClusterDeliveries } from '../failover/cluster-deliveries.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import { stepsOf } from '../rolling/steps.ts'
-import type { StepWishes } from '../rolling/steps.ts'
 import { NO_SUPPLY } from '../sending/ticket-supplier.ts'
 import type { TicketSupplier, Supply } from '../sending/ticket-supplier.ts'
 import type { ArchivedRelease } from './archived-release.ts'
 import type { Destinations } from './destinations.ts'
-
-/** An order to take a release back. Its batches are by default those of that release. */
-export interface UndoOrder extends Pick<StepWishes, 'batch' | 'maxFailed'> {
-  /** The id of a delivery, or at least 8 digits of a content id; by default the last good release. */
-  toRelease?: string
-  /** The members, where several groups use the destination; by default those of the release. */
-  selector?: string
-  /** 0 is no limit. */
-  timeoutMs?: number
-}
+import type { UndoOrder } from '../order-requests.ts'
 
 export interface UndoParts {
   readonly calls: Calls

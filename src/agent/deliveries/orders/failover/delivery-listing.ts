@@ -11,7 +11,8 @@ import { validityOf } from '../order-words.ts'
 import { infoOf } from '../receivers.ts'
 import { DELIVERIES_INDEX, DELIVERIES_SHOW } from './failover-messages.ts'
 import type { Listed, Shown, ShowParams, ShowResult } from './failover-messages.ts'
-import { idOf, MAX_WARNINGS, ORDER_KEY, orderOf, shownOrder, subjectOf } from './order-records.ts'
+import { idOf, MAX_WARNINGS, ORDER_KEY, orderOf, subjectOf } from './order-records.ts'
+import { shownOrder } from '../ledger/order-fields.ts'
 
 interface Parts extends Pick<Node, 'calls' | 'records'> {
   readonly ledger: Ledger

@@ -1,12 +1,10 @@
 /** The calls by which any node shows and steers a delivery that another one drives (docs/specs/17-records.md §8). */
 import { z } from 'zod'
-import type { OrderValidity } from '../../../security/access/order-guard.ts'
-import { bytes, nodeName, nothing, time } from '../../../cluster/calls/call-fields.ts'
-import type { DeliveryMember } from '../delivery-info.ts'
-import { MEMBER_STATES } from '../delivery-info.ts'
-import { deliveryId, orderSignature, receipt } from '../delivery-messages.ts'
+import { bytes, nodeName, nothing, sentence, time } from '../../../cluster/calls/call-fields.ts'
+import { deliveryId, orderSignature } from '../delivery-messages.ts'
 import type { ShownOrder } from '../ledger/ledger-records.ts'
-import { shownOrder } from './order-records.ts'
+import { shownOrder } from '../ledger/order-fields.ts'
+import { deliveryMember } from '../receipt-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 
@@ -28,23 +26,16 @@ export type ShowParams = Inferred<typeof showParams>
 const showParams = z.object({ ids: z.array(deliveryId).max(1000), after: z.exactOptional(nodeName) })
 
 /** A delivery as one node knows it. */
-export interface Shown {
-  readonly order: Omit<ShownOrder, 'members'>
+export type Shown = Omit<Inferred<typeof shown>, 'order'> & { readonly order: Omit<ShownOrder, 'members'> }
+const shown = z.object({
+  order: shownOrder,
   /** Sorted by name. */
-  readonly members: readonly DeliveryMember[]
-  readonly sentBytes: number
-  readonly notice?: string
+  members: z.array(deliveryMember),
+  sentBytes: bytes,
+  notice: z.exactOptional(sentence),
   /** Earlier versions leave it out. */
-  readonly validity?: OrderValidity
-}
-const member: z.ZodType<DeliveryMember> = z.object({
-  name: nodeName,
-  state: z.enum(MEMBER_STATES),
-  haveBytes: bytes,
-  receipt: z.exactOptional(receipt),
+  validity: z.exactOptional(z.object({ validUntil: z.exactOptional(time), lapse: z.exactOptional(sentence) })),
 })
-const sentence = z.string().max(8192)
-const validity = z.object({ validUntil: z.exactOptional(time), lapse: z.exactOptional(sentence) })
 
 export interface ShowResult {
   /** One for each id that was looked at; null for an unknown one. */
@@ -52,20 +43,7 @@ export interface ShowResult {
   /** The last one has more members. */
   readonly isCut: boolean
 }
-const showResult: z.ZodType<ShowResult> = z.object({
-  shown: z.array(
-    z
-      .object({
-        order: shownOrder,
-        members: z.array(member),
-        sentBytes: bytes,
-        notice: z.exactOptional(sentence),
-        validity: z.exactOptional(validity),
-      })
-      .nullable(),
-  ),
-  isCut: z.boolean(),
-})
+const showResult: z.ZodType<ShowResult> = z.object({ shown: z.array(shown.nullable()), isCut: z.boolean() })
 
 /** `delivery.command`: an operator's command to the coordinator. With `mayTakeOver` a replica first makes itself the coordinator. */
 export type CommandParams = Inferred<typeof commandParams>

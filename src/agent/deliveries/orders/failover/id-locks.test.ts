@@ -5,7 +5,7 @@ import test from 'node:test'
 import type { TestContext } from 'node:test'
 import { isPolycastError } from '../../../base/errors.ts'
 import { pass } from '../../../base/testing/test-time.ts'
-import type { SendOrder } from '../sending/orders.ts'
+import type { SendOrder } from '../order-requests.ts'
 import { Bed, KIB } from '../testing/test-bed.ts'
 
 const SEEDS = ['seed1', 'seed2', 'seed3']

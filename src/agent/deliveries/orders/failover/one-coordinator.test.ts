@@ -10,7 +10,7 @@ import { MemoryDecisions } from '../../../cluster/etcd/testing/memory-decisions.
 import { pass, until } from '../../../base/testing/test-time.ts'
 import { identityOf } from '../../../base/certificates/peer-check.ts'
 import { Ledger } from '../ledger/ledger.ts'
-import type { SendOrder } from '../sending/orders.ts'
+import type { SendOrder } from '../order-requests.ts'
 import { failsWith } from '../testing/test-bed.ts'
 import type { Bed } from '../testing/test-bed.ts'
 import { ReleaseBed } from '../testing/release-bed.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { shownOrder } from './order-records.ts'
+import { shownOrder } from '../ledger/order-fields.ts'
 
 test('the copy of an order for S3 cannot be read again by a standby, whose store and keys may be others', () => {
   const lead = { origin: 'a', series: 's', number: 1, driver: 'a', term: 1, voters: ['a'] }

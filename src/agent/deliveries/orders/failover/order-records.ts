@@ -11,18 +11,16 @@
 import { z } from 'zod'
 import type { Lead } from '../../../../core/delivery/lead.ts'
 import type { EtcdEntry } from '../../../../core/delivery/leadership/leadership-types.ts'
-import { isAmount } from '../../../../core/lib/amount.ts'
-import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
-import { bytes, errorBody, hex, nodeName, rules, ticket, time } from '../../../cluster/calls/call-fields.ts'
+import { nodeName } from '../../../cluster/calls/call-fields.ts'
 import { OWNER_KEY } from '../../../cluster/records/record-kinds.ts'
 import { valueOf } from '../../../cluster/records/record.ts'
 import type { Subject } from '../../../cluster/records/record.ts'
 import type { Change } from '../../../cluster/records/records.ts'
-import { deliveryId, fileAttributes, isGuarded, orderSignature, placing, receipt, steps } from '../delivery-messages.ts'
+import { isGuarded } from '../delivery-messages.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
-import type { Rollout } from '../../../../core/delivery/order.ts'
-import { orderedImage } from '../image-kind.ts'
-import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
+import type { OrderRecord } from '../ledger/ledger-records.ts'
+import { copiedOrder, rollout } from '../ledger/order-fields.ts'
+import { receipt } from '../receipt-fields.ts'
 
 export const ORDER_KEY = 'order'
 export const CLAIM_KEY = 'claim'
@@ -30,92 +28,6 @@ const MEMBER_KEY = 'm/'
 
 /** An order that has copies. */
 export type LedOrder = OrderRecord & { lead: Lead }
-
-const optional = z.exactOptional
-const text = z.string().max(64 * 1024)
-const yes = optional(z.literal(true))
-const amount = z.string().refine(isAmount)
-
-const rollout: z.ZodType<Rollout> = z.object({
-  batches: z.array(amount).min(1),
-  maxFailed: amount,
-  begun: bytes,
-  turn: z.array(nodeName),
-  accepted: bytes,
-  pausedBy: optional(z.enum(['failures', 'operator'])),
-})
-
-const lead: z.ZodType<Lead> = z.object({
-  origin: nodeName,
-  series: z.string().min(1).max(64),
-  number: bytes,
-  driver: nodeName,
-  term: z.int().min(1),
-  voters: z.array(nodeName).min(1).max(16),
-  isInEtcd: yes,
-})
-
-const patterns = z.array(text).readonly()
-const hub = z.object({ endpoint: optional(text), include: optional(patterns), exclude: optional(patterns) })
-
-const shown = z.object({
-  id: deliveryId,
-  source: z.discriminatedUnion('kind', [
-    z.object({ kind: z.literal('path'), path: text }),
-    z
-      .object({ kind: z.literal('url'), url: text, hasHeaders: z.boolean(), key: optional(text), hub: optional(hub) })
-      // The store and the keys of S3 are those of the node that was asked. A standby must not use its own in their place.
-      .transform((source) => (kindOf(source.url).usesAgentKeys ? { ...source, hasHeaders: true } : source)),
-    z.object({ kind: z.literal('id'), id: text }),
-  ]),
-  name: text,
-  selector: text,
-  dest: text,
-  timeoutMs: time,
-  rateBytesPerSec: optional(time),
-  createdAt: time,
-  warnings: optional(z.array(text)),
-  orderedBy: optional(text),
-  leftOut: optional(nodeName),
-  departed: optional(z.array(nodeName)),
-  revoked: optional(z.array(nodeName)),
-  contentId: optional(hex),
-  totalBytes: optional(bytes),
-  expectedBytes: optional(bytes),
-  lead,
-  createDirectories: z.boolean().default(false),
-  isTree: optional(z.boolean()),
-  attributes: optional(fileAttributes),
-  placing: optional(placing),
-  steps: optional(steps),
-  returnsTo: optional(deliveryId),
-  rank: optional(time),
-  isRanked: yes,
-  unshared: optional(z.array(text)),
-  hasStoodWell: yes,
-  image: optional(orderedImage),
-  rollout: optional(rollout),
-  standing: optional(z.enum(['beginning', 'through'])),
-  ended: optional(z.object({ at: time, isCancelled: z.boolean(), sentBytes: bytes, error: optional(errorBody) })),
-})
-
-/** The part of an order that every member may see. Parsing drops the rest. */
-export const shownOrder: z.ZodType<Omit<ShownOrder, 'members'> & { lead: Lead }> = shown
-
-const copiedOrder: z.ZodType<Omit<LedOrder, 'members' | 'givenAt'> & { ageMs: number }> = shown.extend({
-  ageMs: time,
-  choice: optional(z.object({ rules: optional(rules), copiesLinks: yes, secretsIn: optional(text), allowsEmpty: yes })),
-  opening: optional(z.object({ isFresh: z.boolean(), mayBeStale: z.boolean(), isNamed: z.boolean() })),
-  ticket,
-  isTracker: z.boolean(),
-  attempt: bytes,
-  anewFrom: optional(bytes),
-  here: optional(z.boolean()),
-  namedContent: optional(hex),
-  signed: optional(orderSignature),
-  untold: optional(z.array(nodeName)),
-  replaces: optional(z.array(deliveryId)),
-})
 
 const anyCopy = z.union([
   copiedOrder,

@@ -8,8 +8,6 @@
 import { isAbsolute, resolve } from 'node:path'
 import { asPolycastError, deserialiseError, fail, serialiseError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
-import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
-import type { S3Access } from '../../../transfer/sources/s3/access.ts'
 import type { GetInfo } from '../delivery-info.ts'
 import { parseDigest } from '../../contents/digest.ts'
 import type { Digest } from '../../contents/digest.ts'
@@ -19,32 +17,7 @@ import type { GetParts } from './get-run.ts'
 import { newId } from '../ids.ts'
 import { parseGetSource, withoutHeaders } from '../../contents/source-name.ts'
 import type { SourceName } from '../../contents/source-name.ts'
-
-/** An order to bring a content here. */
-export interface GetOrder {
-  /** A URL or a content id, or a prefix of one. */
-  source: string
-  /** Absolute path to write it to. */
-  output?: string
-  /** Replace what is at the path: by default a file is replaced, a directory isn't. */
-  overwrite?: boolean
-  /** `sha256:…` or `blake3:…` of the bytes. */
-  digest?: string
-  /** Headers for the source. They go only to the seed that fetches. */
-  headers?: Record<string, string>
-  /** Read a URL whole, even where its source says that nothing has changed. */
-  fresh?: boolean
-  /** Where the source of a URL can't be reached, take the last content that it gave. */
-  staleIfError?: boolean
-  /** All URLs with the same key count as one source. The default is the URL without its signature. */
-  sourceKey?: string
-  /** The store of an `s3://` URL, and keys for it; these stay on this node. */
-  s3?: S3Access
-  /** The hub of an `hf://` URL, the caller's token, and the files to take. */
-  hub?: HubAccess
-  /** The same id again gives the same get. */
-  id?: string
-}
+import type { GetOrder } from '../order-requests.ts'
 
 /** Gets that may run at the same time. */
 const MAX_RUNNING = 512

@@ -6,7 +6,7 @@ import test, { type TestContext } from 'node:test'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import { tooLittleMemory } from '../../../base/directory-memory.ts'
 import { makeTreeSample } from '../../../transfer/store/testing/store-fixture.ts'
-import type { SendOrder } from '../sending/orders.ts'
+import type { SendOrder } from '../order-requests.ts'
 import { Bed, receiptOf } from '../testing/test-bed.ts'
 
 const TREE = makeTreeSample([{ kind: 'file', path: 'config', mode: 0o644, bytes: 0 }], { config: Buffer.from('v1') })

@@ -1,51 +1,61 @@
 /** The steps of an order: all that its receivers do beyond writing the content. docs/specs/18-releases.md §1. */
 import { posix } from 'node:path'
+import { z } from 'zod'
 import type { Rollout } from '../../../../core/delivery/order.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
 import { fail } from '../../../base/errors.ts'
-
-/** Receivers are told these, and in a secured cluster they are signed. */
-export interface Steps {
-  /** The destination holds a folder for each release, and the link `current`. */
-  readonly isRelease?: true
-  /** Releases that stay there. */
-  readonly keep?: number
-  /** The name of a command in the receiver's own configuration. */
-  readonly hook?: string
-  /** The hook that runs before the switch of a release. */
-  readonly before?: string
-  /** The paths in a release that are links to DEST/shared. A slash at the end marks a directory. */
-  readonly shared?: readonly string[]
-  /** A plain delivery may write to a destination of releases. */
-  readonly isForced?: true
-  /** The receiver fetches at once, and writes or switches only when it is its turn. */
-  readonly isBatched?: true
-  /** The release that is taken back, by the id of its delivery. */
-  readonly undoes?: string
-}
-
-/** The steps as a client requests them. */
-export interface StepWishes {
-  /** Each content gets a folder below `dest`/releases, and `dest`/current is switched to it. */
-  release?: boolean
-  /** Releases that stay on each member; 3 by default. */
-  keep?: number
-  /** A command of each member's own configuration, run once the content is in place. */
-  hook?: string
-  /** A command that runs in the folder of a release before the switch. If it fails, the member does not switch. */
-  before?: string
-  /** Paths in a release that become links to `dest`/shared. */
-  shared?: readonly string[]
-  /** Write a plain delivery even to a destination that holds releases. */
-  force?: boolean
-  /** Sizes of the batches in which members switch, such as `1,10%,100%`. */
-  batch?: string
-  /** With more failed members than this number or share, no further batch begins; 0 by default. */
-  maxFailed?: string
-}
+import type { Inferred } from '../../../base/inferred.ts'
 
 const MAX_BATCHES = 100
-export const MAX_SHARED = 256
+const MAX_SHARED = 256
+
+const optional = z.exactOptional
+const text = z.string()
+const yes = optional(z.literal(true))
+/** The name of a hook, or the id of a delivery. */
+const name = text.min(1).max(128)
+
+/** The steps as a client requests them. These are fields of its order. */
+export type StepWishes = Inferred<z.ZodObject<typeof stepWishes>>
+export const stepWishes = {
+  release: optional(
+    z.boolean().describe('each content gets a folder below `dest`/releases, and the link `dest`/current is switched to it'),
+  ),
+  keep: optional(z.int().min(2).max(1000).describe('releases that stay on each member; 3 by default')),
+  hook: optional(name.describe("the name of a command in each member's configuration, run once the content is in place")),
+  before: optional(name.describe('a hook that runs in the folder of a release before the switch; its failure prevents the switch')),
+  shared: optional(
+    z
+      .array(text.min(1).max(4096))
+      .max(1024)
+      .readonly()
+      .describe('paths in a release that become links to `dest`/shared; a slash at the end marks a directory'),
+  ),
+  force: optional(z.boolean().describe('write a plain delivery even to a destination that holds releases')),
+  batch: optional(text.max(1024).describe('sizes of the batches in which members switch, such as 1,10%,100%; the last one repeats')),
+  maxFailed: optional(text.max(16).describe('with more failed members than this number or share, no further batch begins; 0 by default')),
+}
+
+/** Receivers are told these, and in a secured cluster they are signed. */
+export type Steps = Inferred<typeof steps>
+export const steps = z.object({
+  /** The destination holds a folder for each release, and the link `current`. */
+  isRelease: yes,
+  /** Releases that stay there. */
+  keep: optional(z.int().min(1).max(1000)),
+  /** The name of a command in the receiver's own configuration. */
+  hook: optional(name),
+  /** The hook that runs before the switch of a release. */
+  before: optional(name),
+  /** The paths in a release that are links to DEST/shared. A slash at the end marks a directory. */
+  shared: optional(z.array(text.max(4096).refine(isSharedPath)).max(MAX_SHARED).readonly()),
+  /** A plain delivery may write to a destination of releases. */
+  isForced: yes,
+  /** The receiver fetches at once, and writes or switches only when it is its turn. */
+  isBatched: yes,
+  /** The release that is taken back, by the id of its delivery. */
+  undoes: optional(name),
+})
 
 /** Errors: usage. */
 export function stepsOf(wishes: StepWishes, undoes?: string): { steps?: Steps; rollout?: Rollout } {

@@ -5,16 +5,7 @@ import { anchored, checkedRules, rulesFor, type SourceChoice } from '../../../ba
 import type { RecordedSource, SourceName } from '../../contents/source-name.ts'
 import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
-
-/** The choice as a client requests it. */
-export interface ChoiceWishes {
-  /** Lines of a `.gitignore`. They follow those of the source's `.polycastignore`, and so win over them. */
-  exclude?: readonly string[]
-  /** Deliver the targets of symbolic links in place of the links. */
-  copyLinks?: boolean
-  /** Deliver a prefix without files, or a directory whose files are all excluded. */
-  allowEmpty?: boolean
-}
+import type { ChoiceWishes } from '../order-requests.ts'
 
 /**
  * Undefined if all of the source is delivered as it is. `secretsIn` is the data directory of a secured node.

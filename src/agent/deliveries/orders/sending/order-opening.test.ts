@@ -8,7 +8,7 @@ import { fail } from '../../../base/errors.ts'
 import { gate, pass, until } from '../../../base/testing/test-time.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
 import { Bed, failsWith, KIB, receiptOf, URL_A } from '../testing/test-bed.ts'
-import type { SendOrder } from './orders.ts'
+import type { SendOrder } from '../order-requests.ts'
 
 const ORDER = { source: URL_A, selector: 'role=web', id: 'd1' }
 const BYTES = randomBytes(4 * KIB)

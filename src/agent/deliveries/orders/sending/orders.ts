@@ -12,7 +12,7 @@ import { isOwn } from '../../../../core/delivery/lead.ts'
 import { refuseSecrets } from '../../../base/keys/own-secrets.ts'
 import { onAbort, within } from '../../../base/waiting.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
-import type { FileAttributes, Placing } from '../../../transfer/data-plane/output-request.ts'
+import type { Placing } from '../../../transfer/data-plane/output-request.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { orCancelled } from '../../contents/content-fetcher.ts'
 import type { ContentPublisher } from '../../contents/content-publisher.ts'
@@ -21,23 +21,19 @@ import type { DeliveryInfo } from '../delivery-info.ts'
 import { sourceText } from '../getting/get-run.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import { stepsOf } from '../rolling/steps.ts'
-import type { StepWishes } from '../rolling/steps.ts'
 import { isRelease } from '../destinations/archived-release.ts'
 import type { Destinations, NewRelease } from '../destinations/destinations.ts'
 import { prepareUndo } from '../destinations/undo.ts'
-import type { UndoOrder } from '../destinations/undo.ts'
+import type { UndoOrder, SendOrder } from '../order-requests.ts'
 import type { Ranks } from '../ranks.ts'
 import { isMadeId, newId } from '../ids.ts'
 import type { Outbound, OutboundParts } from './outbound.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
 import { isReceiver, namesOf, parseSelector, type Selector } from '../../../cluster/membership/selector.ts'
-import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
-import type { S3Access } from '../../../transfer/sources/s3/access.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import { choiceOf, isSameChoice, isSameHubChoice, sparing } from './order-choice.ts'
-import type { ChoiceWishes } from './order-choice.ts'
 import { expectedName } from './order-opening.ts'
 import { NO_SUPPLY, type Supply } from './ticket-supplier.ts'
 import type { Outbounds } from './outbounds.ts'
@@ -46,52 +42,6 @@ import type { Delivery } from './outbounds.ts'
 import { NO_TICKET } from '../delivery-messages.ts'
 import { absentOf } from './absent-members.ts'
 import { pinnedName } from '../image-kind.ts'
-
-/** An order to bring a content to the members of a selector. */
-export interface SendOrder extends StepWishes, ChoiceWishes {
-  /** An absolute path of this machine, a URL, or a content id. */
-  source: string
-  selector: string
-  /** Below a root that the receiver allows; the content's name if there is none. */
-  dest?: string
-  /** Create the directories of the destination that are missing. */
-  createDirectories?: boolean
-  /** 0 is no limit. */
-  timeoutMs?: number
-  /** No machine sends more for it than this, bytes per second; 0, the default, is no limit. */
-  rateBytesPerSec?: number
-  /** The name of the content, for people; by default its base name. */
-  name?: string
-  /** Headers for the source. They go only to the seed that fetches. */
-  headers?: Record<string, string>
-  /** Read the source whole, even where it seems unchanged. */
-  fresh?: boolean
-  /** When the caller saw that nobody writes to the path, ms since 1970. A later change is delivered only if it is finished. */
-  checkedAt?: number
-  /** If a URL can't be reached, deliver the last content that it gave. True by default, except with `fresh`. */
-  staleIfError?: boolean
-  /** All URLs with the same key count as one source. The default is the URL without its signature. */
-  sourceKey?: string
-  /** The store of an `s3://` URL, and keys for it; these stay on this node. */
-  s3?: S3Access
-  /** The hub of an `hf://` URL, the caller's token, and the files to take. */
-  hub?: HubAccess
-  /** Rights, owner, times, and the fate of files that the source lacks. */
-  placing?: OrderedPlacing
-  /** Makes this node a receiver if its tags match. Otherwise it is one only if the selector names it. */
-  here?: boolean
-  /** It goes on after the last receipt: members that come later get it, too. */
-  standing?: boolean
-  /** Members report what they would change, and change nothing. They do so at once, whatever `batch` and `standing` say. */
-  dryRun?: boolean
-  /** The source is the id of a content that the client has uploaded from a path with these attributes, and chosen by `exclude`. */
-  uploaded?: FileAttributes
-  /** The same id again gives the same delivery. */
-  id?: string
-}
-
-/** The part of a placing that a client chooses. The rest follows from other fields of its order. */
-export type OrderedPlacing = Omit<Placing, 'spare' | 'dryRun' | 'isUnprivileged'>
 
 interface Parts extends Pick<OutboundParts, 'ledger' | 'calls' | 'clock' | 'time' | 'guard' | 'dataPlane' | 'ticketSupplier' | 'closing'> {
   readonly publisher: Pick<ContentPublisher, 'ordered'>

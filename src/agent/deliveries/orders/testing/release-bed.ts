@@ -7,7 +7,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import type { Delivery } from '../sending/outbounds.ts'
-import type { SendOrder } from '../sending/orders.ts'
+import type { SendOrder } from '../order-requests.ts'
 import { Bed } from './test-bed.ts'
 
 export class ReleaseBed {

@@ -1,7 +1,8 @@
 /** The messages between nodes about orders that bring images to their stores (docs/specs/12-images.md §5). */
 import { z } from 'zod'
 import { errorBody, hex, nothing } from '../../../cluster/calls/call-fields.ts'
-import { cancelResult, orderSignature, receipt, toldLead } from '../../../deliveries/orders/delivery-messages.ts'
+import { cancelResult, orderSignature, toldLead } from '../../../deliveries/orders/delivery-messages.ts'
+import { receipt } from '../../../deliveries/orders/receipt-fields.ts'
 import { MAX_SHARED_CHARACTERS } from '../registry/registry-response.ts'
 import { isDigest, isRepositoryName, isTag, registryHost } from '../reference.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'

@@ -15,8 +15,7 @@ const STARVED = { cpu: { runMs: 500, queuedMs: 100, throttledMs: 9000 } }
 const BUSY = { cpu: { runMs: 500, queuedMs: 5000, throttledMs: 0 } }
 const CROWDED = { cpu: { runMs: 500, queuedMs: 8000, throttledMs: 0 } }
 const SLEEPLESS = { cpu: { runMs: 500, queuedMs: 9400, throttledMs: 0 } }
-const RUNNING = sampleDelivery({ state: 'running' })
-delete RUNNING.endedAt
+const { endedAt: _endedAt, ...RUNNING } = sampleDelivery({ state: 'running' })
 
 function withLinks(evidence: Evidence, change: (from: string, to: string) => Partial<LinkFacts> | false): Evidence {
   const witnesses = evidence.witnesses.map((one) => ({

@@ -1,0 +1,128 @@
+/** The fields of an order. The schemas check the copies that come from other nodes, and give the ledger's record its type. */
+import { z } from 'zod'
+import type { Lead } from '../../../../core/delivery/lead.ts'
+import type { Rollout } from '../../../../core/delivery/order.ts'
+import { isAmount } from '../../../../core/lib/amount.ts'
+import { bytes, errorBody, hex, nodeName, rules, ticket, time } from '../../../cluster/calls/call-fields.ts'
+import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
+import type { RecordedSource } from '../../contents/source-name.ts'
+import { deliveryId, fileAttributes, orderSignature, placing } from '../delivery-messages.ts'
+import { orderedImage } from '../image-kind.ts'
+import { steps } from '../rolling/steps.ts'
+
+const optional = z.exactOptional
+const text = z.string().max(64 * 1024)
+const yes = optional(z.literal(true))
+const amount = z.string().refine(isAmount)
+
+export const rollout: z.ZodType<Rollout> = z.object({
+  batches: z.array(amount).min(1),
+  maxFailed: amount,
+  begun: bytes,
+  turn: z.array(nodeName),
+  accepted: bytes,
+  pausedBy: optional(z.enum(['failures', 'operator'])),
+})
+
+const lead: z.ZodType<Lead> = z.object({
+  origin: nodeName,
+  series: z.string().min(1).max(64),
+  number: bytes,
+  driver: nodeName,
+  term: z.int().min(1),
+  voters: z.array(nodeName).min(1).max(16),
+  isInEtcd: yes,
+})
+
+const texts: z.ZodType<readonly string[]> = z.array(text)
+const hub = z.object({ endpoint: optional(text), include: optional(texts), exclude: optional(texts) })
+
+const source: z.ZodType<RecordedSource> = z.discriminatedUnion('kind', [
+  z.object({ kind: z.literal('path'), path: text }),
+  z
+    .object({ kind: z.literal('url'), url: text, hasHeaders: z.boolean(), key: optional(text), hub: optional(hub) })
+    // The store and the keys of S3 are those of the node that was asked. A standby must not use its own in their place.
+    .transform((source) => (kindOf(source.url).usesAgentKeys ? { ...source, hasHeaders: true } : source)),
+  z.object({ kind: z.literal('id'), id: text }),
+])
+
+/** The part of an order that every member may see. Parsing drops the rest. */
+export const shownOrder = z.object({
+  id: deliveryId,
+  source,
+  name: text,
+  selector: text,
+  dest: text,
+  /** 0 is no limit. */
+  timeoutMs: time,
+  /** The limit on each machine's sending rate; undefined for no limit. */
+  rateBytesPerSec: optional(time),
+  /** The time of the order, by the wall clock. */
+  createdAt: time,
+  /** The parts of the source that were left out, with the reasons. */
+  warnings: optional(texts),
+  /** The name of the token that gave the order. Absent if the node's operator did. */
+  orderedBy: optional(text),
+  /** The node that matches the selector but is not a receiver, because the order, or the release that it undoes, was given there. */
+  leftOut: optional(nodeName),
+  /** Some of the members that match the selector, but had left the cluster at the time of the order. */
+  departed: optional(z.array(nodeName)),
+  /** The same for revoked machines, which are not in `departed`. */
+  revoked: optional(z.array(nodeName)),
+  contentId: optional(hex),
+  totalBytes: optional(bytes),
+  /** The file's size at the time of the order. It is shown until the file has been read. */
+  expectedBytes: optional(bytes),
+  lead,
+  createDirectories: z.boolean().default(false),
+  /** Whether the content is a directory tree, where that is known before its manifest. */
+  isTree: optional(z.boolean()),
+  /** The attributes of the source, if it is on this machine. */
+  attributes: optional(fileAttributes),
+  placing: optional(placing),
+  steps: optional(steps),
+  /** For an undo: the id of the release that the members return to. Without it, each member goes back by its own history. */
+  returnsTo: optional(deliveryId),
+  /** Its position among all orders, and in the history of its destination. Dry runs and image pulls have none. */
+  rank: optional(time),
+  /** The rank is from an `OrderClock`. Older agents rank only releases, and by their wall clocks. */
+  isRanked: yes,
+  /** The paths that the release before this one had shared, and that this one does not. */
+  unshared: optional(texts),
+  /** The release had worked on the initial members of a standing order. */
+  hasStoodWell: yes,
+  /** Set if the order is an image pull. */
+  image: optional(orderedImage),
+  rollout: optional(rollout),
+  /** Set if the order also serves members that come later. `through` means that all initial members have a receipt. */
+  standing: optional(z.enum(['beginning', 'through'])),
+  /** `sentBytes` counts the bytes that this node itself had sent by the end. */
+  ended: optional(z.object({ at: time, isCancelled: z.boolean(), sentBytes: bytes, error: optional(errorBody) })),
+})
+
+/** An order without its members, as its standbys keep it. */
+export const copiedOrder = shownOrder.extend({
+  /** The time since the order was given, when the copy was written. */
+  ageMs: time,
+  /** Absent if all of the source is delivered as it is. */
+  choice: optional(z.object({ rules: optional(rules), copiesLinks: yes, secretsIn: optional(text), allowsEmpty: yes })),
+  /** Set until the source has answered. Meanwhile there is no ticket, and the name is a guess unless the order `isNamed`. */
+  opening: optional(z.object({ isFresh: z.boolean(), mayBeStale: z.boolean(), isNamed: z.boolean() })),
+  ticket,
+  /** Whether the ticket names this node as its tracker. */
+  isTracker: z.boolean(),
+  /** Raised with each new ticket, so that members can tell a new one from a repeated one. */
+  attempt: bytes,
+  /** The first attempt after the source was read again. Earlier attempts may have had another content. */
+  anewFrom: optional(bytes),
+  /** This node is a receiver, too. */
+  here: optional(z.boolean()),
+  /** The content that the order names by its id, where this node had it. */
+  namedContent: optional(hex),
+  /** The signature of a client that gave the order with its own token. Otherwise this node signs anew for each receiver. */
+  signed: optional(orderSignature),
+  /** Members that were not told of the end, and so may still carry the order out. */
+  untold: optional(z.array(nodeName)),
+  /** Older standing orders. They serve latecomers until this one is through, and end then. */
+  replaces: optional(z.array(deliveryId)),
+})

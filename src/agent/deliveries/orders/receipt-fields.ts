@@ -1,0 +1,74 @@
+/** A receipt and its parts. Calls between members, the ledger and the answers of the HTTP API all have them in this shape. */
+import { z } from 'zod'
+import type { Inferred } from '../../base/inferred.ts'
+import { byteCount, bytes, errorBody, hex, milliseconds, nodeName, time, unlisted } from '../../cluster/calls/call-fields.ts'
+import { hookResult } from '../releases/hook-result.ts'
+
+const optional = z.exactOptional
+const count = unlisted(bytes)
+const path = unlisted(z.string().max(4096))
+const member = unlisted(nodeName)
+const pathList = z.object({ count, paths: z.array(path).readonly().describe('only the first ones of a long list') })
+
+export const placedFiles = z.object({
+  written: count.describe('new ones, and those that were replaced'),
+  unchanged: count.describe('not touched, because they matched the source'),
+  removed: count.describe('not in the source any more'),
+  changedHere: count.describe('of those written: ones that somebody had changed on the machine since the last delivery'),
+  left: optional(pathList.describe('old files that could not be removed; the new version is in place all the same')),
+})
+
+export const preview = z.object({
+  written: pathList.describe('new ones'),
+  replaced: pathList,
+  adjusted: pathList.describe('they keep their bytes, and get other rights or another time'),
+  removed: pathList,
+  unchanged: count,
+  lackingBytes: bytes.describe('bytes that are not in their place yet; fewer may travel'),
+  left: optional(pathList.describe('old files that cannot be removed')),
+})
+
+/** How a delivery ended for one member. */
+export type Receipt = z.output<typeof receipt>
+export const receipt = z.object({
+  member,
+  /** `left`: it left the cluster before it had everything; `unreachable`: it died or never answered. */
+  status: z.enum(['done', 'failed', 'left', 'unreachable']),
+  /** Why it isn't done. */
+  error: optional(errorBody),
+  contentId: optional(unlisted(hex)),
+  path: optional(path.describe('where the member wrote it')),
+  totalBytes: byteCount,
+  /** Bytes that came to it over the network. */
+  receivedBytes: byteCount,
+  multicastBytes: optional(bytes.describe('of receivedBytes: by multicast')),
+  /** Bytes that it had already, in other contents. */
+  reusedBytes: byteCount,
+  /** Earlier versions leave it out. */
+  files: optional(placedFiles),
+  /** For a dry run. */
+  preview: optional(preview),
+  previousPath: optional(path.describe('of a release: the folder that was in use before')),
+  /** The command that ran once the content was in place. */
+  hook: optional(hookResult),
+  /** The hook's second run, after the first had failed and the member had switched back. */
+  rollbackHook: optional(hookResult),
+  /** The command that ran before the switch. */
+  beforeHook: optional(hookResult),
+  differingFiles: optional(count.describe('for an undo: the files of the earlier release that are missing or changed in its folder')),
+  otherPlatform: optional(
+    unlisted(z.string().max(200)).describe("for an image pull: the only platform of the image, if it is not the member's"),
+  ),
+  /** From the order's arrival at the member to its receipt. */
+  durationMs: milliseconds,
+  at: unlisted(time).describe('milliseconds since 1970'),
+})
+
+/** `waiting`: not reached yet. `receiving`: it took the order. `ended`: it has a receipt. */
+export const memberState = z
+  .enum(['waiting', 'receiving', 'ready', 'switching', 'ended'])
+  .describe('`ready` and `switching` only in a rolling delivery: it waits for its turn; it is its turn')
+
+/** The state of one member of a delivery. */
+export type DeliveryMember = Inferred<typeof deliveryMember>
+export const deliveryMember = z.object({ name: member, state: memberState, haveBytes: byteCount, receipt: optional(receipt) })
