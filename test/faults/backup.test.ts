@@ -11,11 +11,11 @@ import { restoreBackup } from '#src/agent/operations/backup/restore-backup.js'
 import { parseAddress } from '#src/agent/base/addresses.js'
 import { requestState } from '#src/agent/base/certificates/join-client.js'
 import { readMaterial } from '#src/agent/base/certificates/read-material.js'
-import type { NewToken } from '#src/agent/security/trust/trust-office.js'
 import { Cluster, hashOf, MAIN, MIB, nextAddress, receiptOf, runCli, sampleBytes, sha256, until, watchCli } from '../testing/cluster.ts'
 import type { Agent, CliResult } from '../testing/cluster.ts'
 import { NO_DISK, smallDisk } from './testing/small-disk.ts'
 import { messagesIn, publish, subscribe } from '../testing/topic-lines.ts'
+import type { NewToken } from '#src/agent/security/trust/trust-api.js'
 
 async function succeeded(command: Promise<CliResult>): Promise<string> {
   const { code, stdout, stderr } = await command

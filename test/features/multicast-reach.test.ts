@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import type { DoctorReport } from '#src/agent/cluster/gossip/examination/doctor-report.js'
 import { Cluster, freePort, until, type Agent } from '../testing/cluster.ts'
+import type { DoctorReport } from '#src/agent/cluster/gossip/examination/findings.js'
 
 /** The members that an agent's multicast reaches, and those that it hears. */
 async function neighboursOf(agent: Agent): Promise<{ readonly reached: string[]; readonly heard: string[] }> {

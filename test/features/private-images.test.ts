@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import type { AgentInfo } from '#src/agent/api/http/api.js'
 import { basic, digestOf, MockRegistry, refuse, sendBytes } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { Cluster, eventsOf, KIB, MIB, sampleBytes, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
+import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
 
 const ALICE = { user: 'alice', password: 'correct-horse-battery' }
 const AS_ALICE = { authorization: basic(ALICE) }

@@ -5,9 +5,8 @@ import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
-import type { RevokedList, TokenList } from '#src/agent/api/http/schemas/schemas-trust.js'
-import type { NewToken } from '#src/agent/security/trust/trust-office.js'
 import { Cluster, nextAddress, receiptOf, runCli, until, type Agent, type CliResult } from '../testing/cluster.ts'
+import type { NewToken, RevokedList, TokenList } from '#src/agent/security/trust/trust-api.js'
 
 async function succeeded(running: Promise<CliResult>): Promise<CliResult> {
   const result = await running

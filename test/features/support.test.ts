@@ -7,9 +7,9 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { test } from 'node:test'
-import type { NewToken } from '#src/agent/security/trust/trust-office.js'
 import { Cluster, MAIN, until, watchCli, type CliResult } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
+import type { NewToken } from '#src/agent/security/trust/trust-api.js'
 
 /** Each planted secret has this in it. No rule of the program knows its form. */
 const MARKER = 'zqplanted'

@@ -4,10 +4,8 @@ import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto'
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import type { TokenList } from '#src/agent/api/http/schemas/schemas-trust.js'
 import { issue } from '#src/agent/base/certificates/certificates.js'
 import { readJoinToken } from '#src/agent/base/certificates/join-token.js'
-import type { NewToken, Revoked } from '#src/agent/security/trust/trust-office.js'
 import {
   Cluster,
   hashOf,
@@ -21,6 +19,7 @@ import {
   type Agent,
   type CliResult,
 } from '../testing/cluster.ts'
+import type { NewToken, Revoked, TokenList } from '#src/agent/security/trust/trust-api.js'
 
 /** The value of `--token` in the last line of a command's output. */
 function tokenOf(stdout: string): string {

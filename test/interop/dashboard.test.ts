@@ -9,12 +9,12 @@ import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import type { Board } from '#src/agent/operations/board/board-data.js'
 import { SimulatedCluster } from '#src/agent/operations/board/testing/simulated-cluster.js'
 import { systemClock } from '#src/agent/base/time/clock.js'
-import type { AgentInfo } from '#src/agent/api/http/api.js'
 import { digestOf, MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { openBrowser } from './testing/chromium.ts'
 import { Cluster, KIB, MAIN, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { needs } from '../testing/shell.ts'
+import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
 
 const PAGE_FILES = ['/', '/dashboard/page.js', '/dashboard/page.css', '/dashboard/icon.svg']
 const MARKUP = '<img src=x onerror=alert(1)><b>'

@@ -6,10 +6,10 @@ import { get, type IncomingMessage } from 'node:http'
 import path from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { StreamList } from '#src/agent/live/streams/streams.js'
 import { Cluster, freePort, until, type Agent } from '../testing/cluster.ts'
 import { needs, outputOf, refusal, shell, startShell } from '../testing/shell.ts'
 import { makeVideo, picturesIn, sendForEver } from '../testing/video.ts'
+import type { StreamList } from '#src/agent/live/streams/stream-api.js'
 
 /** VLC refuses to run as root. */
 const VLC = `${process.getuid?.() === 0 ? 'setpriv --reuid=65534 --regid=65534 --clear-groups' : ''} cvlc -vv --vout vdummy --aout adummy --no-metadata-network-access`

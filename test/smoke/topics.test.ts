@@ -5,7 +5,6 @@ import { request, type IncomingMessage } from 'node:http'
 import path from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Ready } from '#src/agent/live/topics/topic-api.js'
 import { connect } from '#src/cli/topics/index.js'
 import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
@@ -20,6 +19,7 @@ import {
   publish,
   subscribe,
 } from '../testing/topic-lines.ts'
+import type { Ready } from '#src/agent/live/topics/topic-schemas.js'
 
 test('three agents and their topics', async (all) => {
   const cluster = await Cluster.open(all)

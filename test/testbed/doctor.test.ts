@@ -1,10 +1,10 @@
 /** Each fault of the network, made for real, and the doctor's finding for it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DoctorReport } from '#src/agent/cluster/gossip/examination/doctor-report.js'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 import { agentsOn, keyFlags, startOn } from './testing/host-agents.ts'
 import { Lan } from './testing/lan.ts'
+import type { DoctorReport } from '#src/agent/cluster/gossip/examination/findings.js'
 
 interface Answer {
   readonly code: number | null

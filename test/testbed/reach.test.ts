@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { MulticastReport, DoctorReport } from '#src/agent/cluster/gossip/examination/doctor-report.js'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 import { askDistantApi } from '../testing/distant-api.ts'
 import { keyFlags, startOn } from './testing/host-agents.ts'
 import { allAlive, membersOf } from './testing/host-api.ts'
 import { Lan, type Querier } from './testing/lan.ts'
+import type { MulticastReport, DoctorReport } from '#src/agent/cluster/gossip/examination/findings.js'
 
 /**
  * With a querier, the switch forwards only joined groups. With this one, entries live for 2 s instead of 260, and the queries that would

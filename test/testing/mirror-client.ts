@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { TestContext } from 'node:test'
-import type { AgentInfo } from '#src/agent/api/http/api.js'
 import { MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { Cluster, type Agent } from './cluster.ts'
+import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
 
 export interface Mirrors {
   readonly cluster: Cluster

@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
 import type { TestContext } from 'node:test'
-import type { MessageLine, Missed, Notice, Published, TopicList } from '#src/agent/live/topics/topic-api.js'
+import type { Missed, Published } from '#src/agent/live/topics/topic-api.js'
 import { until, type Agent } from './cluster.ts'
+import type { MessageLine, Notice, TopicList } from '#src/agent/live/topics/topic-schemas.js'
 
 export type Line = MessageLine | Notice
 

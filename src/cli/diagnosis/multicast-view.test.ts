@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { MulticastLinkReport } from '../../agent/cluster/gossip/examination/doctor-report.ts'
 import { multicastLines } from './multicast-view.ts'
+import type { MulticastLinkReport } from '../../agent/cluster/gossip/examination/findings.ts'
 
 const LINK: MulticastLinkReport = {
   interface: 'eth0',

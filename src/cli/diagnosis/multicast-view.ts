@@ -1,6 +1,6 @@
 /** Shows which nodes hear each other by multicast, as a table for a terminal. */
-import type { MulticastLinkReport, MulticastReport } from '../../agent/cluster/gossip/examination/doctor-report.ts'
 import { count, formatDuration, printable } from '../terminal/formatting.ts'
+import type { MulticastLinkReport, MulticastReport } from '../../agent/cluster/gossip/examination/findings.ts'
 
 /** Nodes up to which the table has a column for each. */
 const MAX_COLUMNS = 12

@@ -1,6 +1,6 @@
 /** The table that `topic ls` and `stream ls` print. */
-import type { ChainInfo } from '../../agent/live/chains/overview.ts'
 import { formatLinkRate, formatTable, printable } from '../terminal/formatting.ts'
+import type { ChainInfo } from '../../agent/live/chains/chain-info.ts'
 
 const NAMED_NODES = 4
 

@@ -1,13 +1,13 @@
 /** Sends an input to the agent, and goes on with a new request after a restart of the agent. */
 import { PassThrough, Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { SentStream } from '../../agent/live/streams/streams.ts'
 import type { Context } from '../client/context.ts'
 import { failure, hasCode } from '../client/failure.ts'
 import { atPlayingSpeed } from './packet-flow.ts'
 import type { StreamInput } from './stream-input.ts'
 import type { Request } from '../client/api-client.ts'
 import { Absence } from '../client/agent-absence.ts'
+import type { SentStream } from '../../agent/live/streams/stream-api.ts'
 
 /** After a break, the agent may hold the name for the lost connection until that counts as silent. */
 const RECLAIM_MS = 15_000

@@ -1,10 +1,10 @@
 /** `polycast topic ls|clear|rm|forget`. */
-import type { TopicList } from '../../agent/live/topics/topic-api.ts'
 import { covers } from '../../core/live/topic-names.ts'
 import { chainTable, someNodes } from './chain-table.ts'
 import type { Context } from '../client/context.ts'
 import { formatLines } from '../terminal/formatting.ts'
 import { topicPath } from '../topics/topic-path.ts'
+import type { TopicList } from '../../agent/live/topics/topic-schemas.ts'
 
 export async function listTopics(context: Context, pattern = '**'): Promise<void> {
   const list = await context.api.json('GET /v1/topics', { query: { pattern } })

@@ -7,12 +7,12 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
-import type { KeyReport } from '../../agent/cluster/gossip/gossip.ts'
 import type { KeyOrder } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { formatTable, printable } from '../terminal/formatting.ts'
 import { readInput } from '../arguments/payload-input.ts'
+import type { KeyReport } from '../../agent/cluster/gossip/gossip-schemas.ts'
 
 const KEY_BYTES = 32
 /** The exit code where some members did not do it. */

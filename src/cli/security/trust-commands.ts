@@ -1,6 +1,4 @@
 /** `polycast token`, `revoke` and `ca`: admit machines to a secured cluster, shut them out, and replace the authority. */
-import type { Lapses } from '../../agent/api/http/trust-api.ts'
-import type { TokenOrder } from '../../agent/security/trust/trust-office.ts'
 import type { ListedToken } from '../../agent/base/certificates/token-log.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
@@ -8,6 +6,7 @@ import { tagsOf } from '../arguments/tag-pairs.ts'
 import { failure } from '../client/failure.ts'
 import { RENEWAL } from '../deliveries/delivery-view.ts'
 import { formatTime, printable } from '../terminal/formatting.ts'
+import type { Rotated, TokenOrder } from '../../agent/security/trust/trust-api.ts'
 
 /** The exit code where some members were not told. */
 const SOME_MISSING = 3
@@ -76,7 +75,7 @@ export async function createToken(context: Context, options: TokenOptions): Prom
 /** Runs `token rm`. */
 export async function removeTokens(context: Context, ids: readonly string[]): Promise<number> {
   const missing = new Set<string>()
-  let lapsedOrders: Lapses['lapsedOrders']
+  let lapsedOrders: Rotated['lapsedOrders']
   for (const id of ids) {
     const told = await context.api.json('DELETE /v1/tokens/{id}', { path: { id } })
     for (const member of told.missing) missing.add(member)
@@ -140,7 +139,7 @@ function tokenLines(tokens: readonly ListedToken[]): string {
   return lines.map((line) => `  ${printable(line)}\n`).join('')
 }
 
-function tellLapses(context: Context, orders: Lapses['lapsedOrders'] = []): void {
+function tellLapses(context: Context, orders: Rotated['lapsedOrders'] = []): void {
   if (orders.length === 0) return
   const lines = orders.map(
     ({ id, name, selector, dest, lapse }) => `${id}: ${name} --to ${selector}${dest && ` --dest ${dest}`} (${lapse})`,

@@ -1,6 +1,6 @@
 /** Shows the outcome of an event or a query at each member: one line per kind of problem, with the members that had it. */
-import type { MemberOutcome } from '../../agent/cluster/gossip/events/roll-call.ts'
 import { count, printable } from './formatting.ts'
+import type { MemberOutcome } from '../../agent/cluster/gossip/gossip-schemas.ts'
 
 /** Names of members that a line holds. */
 const MAX_NAMES = 20

@@ -26,6 +26,7 @@ const REQUEST_BYTES = 2 * 1024 * 1024
 const MAX_WAITING_BYTES = 256 * 1024 * 1024
 const PLAIN: PublishOptions = {}
 
+/** @internal As `Subscriber.open`. */
 export class Publisher {
   readonly #api: ApiClient
   /** The last request of each topic that is not answered yet. */

@@ -72,7 +72,10 @@ export class Subscriber implements AsyncIterable<Message> {
     this.#inbox = new Inbox(options.slow ?? 'wait')
   }
 
-  /** Errors: api-unreachable, topic-invalid, and any other that the agent answers. */
+  /**
+   * Errors: api-unreachable, topic-invalid, and any other that the agent answers.
+   * @internal The library's declarations leave it out, because `ApiClient` needs the types of the whole agent.
+   */
   static async open(api: ApiClient, patterns: readonly string[], options: SubscribeOptions): Promise<Subscriber> {
     const subscriber = new Subscriber(api, patterns, options)
     void subscriber.#run()

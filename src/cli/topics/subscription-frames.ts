@@ -3,8 +3,8 @@
  *
  *     frame = u32 headBytes, u32 bodyBytes, head as JSON, records
  */
-import type { FrameHead } from '../../agent/live/topics/topic-api.ts'
 import { MAX_RECORD_BYTES } from '../../core/live/message-records.ts'
+import type { FrameHead } from '../../agent/live/topics/topic-schemas.ts'
 
 const LENGTHS_BYTES = 8
 

@@ -1,8 +1,8 @@
 /** Real download tools, cut off from this machine's settings and package indexes. `npm run test:all` installs hf, pip and uv. */
 import { existsSync, realpathSync } from 'node:fs'
 import path from 'node:path'
-import type { AgentInfo } from '#src/agent/api/http/api.js'
 import type { Agent } from '../../testing/cluster.ts'
+import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
 
 const OWN_FOLDERS = ['hf', 'uv'].map((name) => path.join(import.meta.dirname, '../../../../.work', name, 'bin'))
 const FOLDERS = [...OWN_FOLDERS, ...(process.env['PATH'] ?? '').split(':')]

@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
 import path from 'node:path'
-import type { AgentInfo } from '#src/agent/api/http/api.js'
 import type { ErrorBody } from '#src/agent/base/errors.js'
 import type { Agent } from '../../testing/cluster.ts'
 import type { Recorder } from '../recorder.ts'
 import { onJsonLines, startCommand, type Command } from './commands.ts'
+import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
 
 export interface Call<Line> {
   readonly body?: unknown

@@ -6,13 +6,13 @@ import { temporaryDirectory } from '../../../outputs/testing/sample-source.ts'
 import { fail } from '../../base/errors.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
 import { URL_A } from '../../deliveries/orders/testing/test-bed.ts'
-import type { TopicList } from '../../live/topics/topic-api.ts'
 import { AgentAccess } from '../../security/access/agent-access.ts'
 import { BroughtContents } from '../../security/access/brought-contents.ts'
 import { TrustFixture } from '../../security/access/testing/trust-fixture.ts'
 import type { Identity } from '../../base/certificates/material.ts'
 import type { ContentList, ErrorReply } from './schemas/schemas.ts'
 import { TestApi, type Answer } from './testing/test-api.ts'
+import type { TopicList } from '../../live/topics/topic-schemas.ts'
 
 type Owner = Omit<Identity, 'serial'>
 type Ask = (method: string, path: string, body?: unknown) => Promise<Answer>

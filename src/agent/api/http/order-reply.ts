@@ -4,27 +4,22 @@ import { onAbort } from '../../base/waiting.ts'
 import { deserialiseError, fail } from '../../base/errors.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
 import { isMadeId } from '../../deliveries/orders/ids.ts'
-import type { ReplyMode } from './api.ts'
 import { EventStream } from './event-stream.ts'
 import type { RouteReply, RouteRequest } from './route.ts'
 import { replacerFor } from './shown-sources.ts'
 
 /** The query of routes that order something. */
-export const replyQuery: z.ZodObject<{ reply: z.ZodDefault<z.ZodEnum<{ stream: 'stream'; end: 'end'; start: 'start' }>> }> = z.strictObject(
-  {
-    reply: z
-      .enum(['stream', 'end', 'start'])
-      .default('stream')
-      .describe(
-        'stream: JSON lines of events, to the end; end: one JSON document when it has ended; start: one JSON document once it runs without its client',
-      ),
-  },
-)
+export const replyQuery = z.strictObject({
+  reply: z
+    .enum(['stream', 'end', 'start'])
+    .default('stream')
+    .describe(
+      'stream: JSON lines of events, to the end; end: one JSON document when it has ended; start: one JSON document once it runs without its client',
+    ),
+})
 
 /** The query of such a route, checked. */
-export interface ReplyQuery {
-  reply: ReplyMode
-}
+export type ReplyQuery = z.output<typeof replyQuery>
 
 /** A running order of any kind. */
 export interface Following<Event extends { event: string }, Info> {

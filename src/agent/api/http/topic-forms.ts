@@ -6,7 +6,8 @@
 import { RECORDS_TYPE, type Records } from '../../../core/live/message-records.ts'
 import { messageLines } from '../../live/topics/message-lines.ts'
 import type { Progress } from '../../live/topics/subscription.ts'
-import type { FrameHead, Notice, Source } from '../../live/topics/topic-api.ts'
+import type { Source } from '../../live/topics/topic-api.ts'
+import type { FrameHead, Notice } from '../../live/topics/topic-schemas.ts'
 
 /** Several arrays go out one after the other. */
 export type Written = string | Uint8Array | Uint8Array[]

@@ -4,10 +4,11 @@ import type { Writable } from 'node:stream'
 import type { WebSocket, WebSocketServer } from 'ws'
 import { WORKER_RECORDS_TYPE, type Records } from '../../../core/live/message-records.ts'
 import type { Outlet, Progress } from '../../live/topics/subscription.ts'
-import type { Notice, Source } from '../../live/topics/topic-api.ts'
+import type { Source } from '../../live/topics/topic-api.ts'
 import { beginEndless, limitUnsent } from './endless-answer.ts'
 import { JSON_LINES, RECORD_FRAMES, SERVER_SENT_EVENTS, SHORT_RECORD_FRAMES, WEB_SOCKET, type Form, type Written } from './topic-forms.ts'
 import { wantsWebSocket } from './upgrade.ts'
+import type { Notice } from '../../live/topics/topic-schemas.ts'
 
 /** "Going away", RFC 6455 §7.4.1. */
 const GOING_AWAY = 1001

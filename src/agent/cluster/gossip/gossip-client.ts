@@ -23,9 +23,7 @@ import type {
   EventOptions,
   EventReport,
   Gossip,
-  GossipMember,
   IncomingQuery,
-  KeyReport,
   LostEvent,
   MemberEvent,
   QueryOptions,
@@ -44,6 +42,7 @@ import { ReportedEvents } from './events/reported-events.ts'
 import type { FormerMember, GossipOwner, GossipWorkerEvent, GossipWorkerOptions, JoinOutcome } from './gossip-protocol.ts'
 import { Queues } from '../../base/queues.ts'
 import { Forwarder } from '../../base/threads/forwarder.ts'
+import type { GossipMember, KeyReport } from './gossip-schemas.ts'
 
 const DECIDED_POLL_MS = 100
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { GossipMember } from './gossip.ts'
 import { asMember, MemberCopies, memberOf } from './gossip-member.ts'
 import { versionsWith } from './protocol-versions.ts'
+import type { GossipMember } from './gossip-schemas.ts'
 
 function member(name: string, tags: Record<string, string>): GossipMember {
   return {

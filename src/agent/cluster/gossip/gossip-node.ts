@@ -46,7 +46,7 @@ import { Outbox } from './outbox.ts'
 import { systemClock } from '../../base/time/clock.ts'
 import { SenderTable } from './examination/sender-table.ts'
 import { isOfCluster, nextGeneration, SnapshotFile, type ClusterMark } from './snapshot-file.ts'
-import { withMulticast, type DoctorReport } from './examination/doctor-report.ts'
+import { withMulticast } from './examination/doctor-report.ts'
 import { ReachService } from '../../transfer/multicast/reach/reach-service.ts'
 import type {
   FormerMember,
@@ -58,6 +58,7 @@ import type {
   OutgoingQuery,
 } from './gossip-protocol.ts'
 import type { EventReport } from './gossip.ts'
+import type { DoctorReport } from './examination/findings.ts'
 
 /** The start of 2025. A clock that shows less has not been set since boot, and is not used. */
 const EARLIEST_CLOCK_MS = 1_735_689_600_000

@@ -3,8 +3,9 @@ import type { LogEntry } from '../../base/coded-log.ts'
 import type { ProfileName } from '../../../core/gossip/swim/profile.ts'
 import type { ReachEntry } from '../../../core/multicast/reach/reach-types.ts'
 import type { DiscoverySettings } from '../../transfer/multicast/discovery/discovery.ts'
-import type { IncomingQuery, MemberEvent, GossipMember, StateChange, UserEventRecord } from './gossip.ts'
+import type { IncomingQuery, MemberEvent, StateChange, UserEventRecord } from './gossip.ts'
 import type { GossipInput } from '../../../core/gossip/gossip-machine.ts'
+import type { GossipMember } from './gossip-schemas.ts'
 
 /** The settings that the worker needs at its start. */
 export interface GossipWorkerOptions {

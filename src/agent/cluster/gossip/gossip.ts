@@ -11,31 +11,10 @@ import type { TagsChange } from '../membership/member.ts'
 import type { Membership } from '../membership/membership.ts'
 import type { Coordinate, QueryFilter } from '../../../core/gossip/codec/serf-messages.ts'
 import type { Verdict } from '../../../core/gossip/swim/verdict.ts'
-import type { DoctorReport } from './examination/doctor-report.ts'
 import type { HandlerOutcome } from './events/handler-outcome.ts'
-import type { MemberOutcome, QueryReply } from './events/roll-call.ts'
-
-/** A member as Serf describes it, plus the fields that only gossip knows. */
-export interface GossipMember {
-  readonly name: string
-  /** IP address, as text. */
-  readonly address: string
-  readonly port: number
-  /** Including the tags that Polycast sets itself. */
-  readonly tags: Readonly<Record<string, string>>
-  readonly status: 'alive' | 'leaving' | 'left' | 'failed'
-  readonly isSuspect: boolean
-  readonly incarnation: number
-  /** The lowest, highest and current version of memberlist's protocol, then of Serf's. */
-  readonly versions: readonly number[]
-  /** True for a Polycast node, false for a plain Serf agent. */
-  readonly isPolycast: boolean
-  /** Polycast's protocol number; 0 for a Serf agent, and for agents before 0.3.0. */
-  readonly protocol: number
-  /** When it changed last, ms since 1970. */
-  readonly changedAt: number
-  readonly lastRttMs: number | undefined
-}
+import type { QueryReply } from './events/roll-call.ts'
+import type { GossipMember, KeyReport, MemberOutcome } from './gossip-schemas.ts'
+import type { DoctorReport } from './examination/findings.ts'
 
 /** A change of a member. */
 export interface MemberEvent {
@@ -123,21 +102,6 @@ export interface StateChange {
   readonly value: Uint8Array | undefined
   readonly generation: number
   readonly version: number
-}
-
-/** The members' answers to a change or a listing of keys. */
-export interface KeyReport {
-  /** Members that were asked, that answered, and that answered with an error. */
-  readonly members: number
-  readonly responses: number
-  readonly errors: number
-  /** Members that are down and did not answer. They will come back with their old keys. */
-  readonly absent: readonly string[]
-  /** By member: its error message. */
-  readonly messages: Readonly<Record<string, string>>
-  /** By key, in base64: how many members have it, and how many use it as their primary key. */
-  readonly keys: Readonly<Record<string, number>>
-  readonly primaryKeys: Readonly<Record<string, number>>
 }
 
 /** One node's access to the cluster's gossip. */

@@ -4,7 +4,7 @@ import { isKey } from '../../../core/gossip/codec/keyring.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
 import { fail } from '../../base/errors.ts'
 import type { QueryReply } from './events/roll-call.ts'
-import type { GossipMember, KeyReport } from './gossip.ts'
+import type { GossipMember, KeyReport } from './gossip-schemas.ts'
 
 const QUERIES = { install: '_serf_install-key', use: '_serf_use-key', remove: '_serf_remove-key', list: '_serf_list-keys' } as const
 

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../base/testing/manual-clock.ts'
 import type { GossipWorkerEvent } from './gossip-protocol.ts'
-import type { GossipMember, MemberEvent } from './gossip.ts'
+import type { MemberEvent } from './gossip.ts'
 import { BATCH_INTERVAL_MS, BURST_BATCHES, MAX_WAITING_ITEMS, Outbox } from './outbox.ts'
 import { VERSION_KEY } from './published-values.ts'
+import type { GossipMember } from './gossip-schemas.ts'
 
 function open() {
   const clock = new ManualClock()

@@ -1,6 +1,6 @@
 /** Filters members for `serf members -status … -name … -tag …`. */
 import { compileExpression, type Expression } from '../../../core/gossip/serf/expression.ts'
-import type { GossipMember } from '../gossip/gossip.ts'
+import type { GossipMember } from '../gossip/gossip-schemas.ts'
 
 export interface MemberFilter {
   /** By tag: a regular expression for its value. A missing tag counts as an empty value. */

@@ -1,7 +1,7 @@
 /** Converts a member to the form that Serf's RPC sends. */
-import type { GossipMember } from '../gossip/gossip.ts'
 import { ipBytes } from '../../base/ip-bytes.ts'
 import type { MemberRecord } from './rpc-messages.ts'
+import type { GossipMember } from '../gossip/gossip-schemas.ts'
 
 export function memberRecord(member: GossipMember): MemberRecord {
   const [protocolMin = 0, protocolMax = 0, protocolCur = 0, delegateMin = 0, delegateMax = 0, delegateCur = 0] = member.versions

@@ -6,13 +6,13 @@ import { isWireError, type WireError } from '../../../core/wire/wire-error.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { isSameSecret } from '../../base/keys/same-secret.ts'
 import { parseEventFilter } from './stream-filter.ts'
-import type { KeyReport } from '../gossip/gossip.ts'
 import { filterMembers } from './member-filter.ts'
 import { memberRecord } from './member-record.ts'
 import { LONG_TEXT, MAX_MEMBERS, MAX_NAME_BYTES, MEMBER_LIST, PAYLOAD, TEXTS } from './rpc-messages.ts'
 import { bodyOf, decodeValue, encodeResponse, errorText, ERROR_TEXTS } from './rpc-protocol.ts'
 import type { Session } from './rpc-session.ts'
 import { stats } from './stats.ts'
+import type { KeyReport } from '../gossip/gossip-schemas.ts'
 
 /** The result of a command. If the response has a body and `reply` is missing, a zero value is sent: clients always wait for a body. */
 interface Outcome<Reply> {

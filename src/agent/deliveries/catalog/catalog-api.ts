@@ -3,9 +3,8 @@ import { z } from 'zod'
 import { answer, request } from '../../base/named-objects.ts'
 import type { Copies } from '../contents/content-pins.ts'
 import type { Inferred } from '../../base/inferred.ts'
+import { optional, text } from '../../base/api-fields.ts'
 
-const text = z.string()
-const optional = z.exactOptional
 const MAX_COPIES = 100
 
 export const nameCondition = text

@@ -1,35 +1,34 @@
-/** Orders to change images, and their receipts, for the agent and its clients. Plain data. */
-import type { ErrorBody } from '../../base/errors.ts'
+/** Orders to change images, and their receipts. Clients import only the types. */
+import { z } from 'zod'
+import { optional, text } from '../../base/api-fields.ts'
+import { answer, request } from '../../base/named-objects.ts'
+import type { Inferred } from '../../base/inferred.ts'
+import { errorBody } from '../../cluster/calls/call-fields.ts'
 
 export const IMAGE_ACTIONS = ['remove', 'pin', 'unpin'] as const
 export type ImageAction = (typeof IMAGE_ACTIONS)[number]
+const action = z.enum(IMAGE_ACTIONS)
 
-/** An order to remove, pin or unpin an image. */
-export interface ImageChangeOrder {
-  action: ImageAction
-  /** As docker takes it. */
-  image: string
-  /** Selects the members. The default is this node alone. */
-  selector?: string
-  /** Removes a pinned image too. */
-  force?: boolean
-}
+export type ImageChangeOrder = Inferred<typeof imageChangeOrder>
+export const imageChangeOrder = request('ImageChangeOrder', 'An order to remove, pin or unpin an image.', {
+  action,
+  image: text.min(1).max(1024).describe('as docker takes it; a digest alone means all its tags'),
+  selector: optional(text.min(1).max(65_536).describe('all, or tags and names; by default this node alone')),
+  force: optional(z.boolean().describe('remove it even if it is pinned')),
+})
 
-/** A member's answer to such an order. */
-export interface ImageReceipt {
-  name: string
-  /** `absent`: there was no such image to remove or unpin. */
-  status: 'done' | 'absent' | 'failed' | 'unreachable'
-  /** The digests of the images that the name stood for there. */
-  digests: readonly string[]
-  /** The bytes that were freed, pinned or unpinned. */
-  bytes: number
-  error?: ErrorBody
-}
+export type ImageReceipt = Inferred<typeof imageReceipt>
+const imageReceipt = answer('ImageReceipt', "A member's answer to an order to remove, pin or unpin an image.", {
+  name: text,
+  status: z.enum(['done', 'absent', 'failed', 'unreachable']).describe('absent: there was no such image to remove or unpin'),
+  digests: z.array(text).describe('of the images that the name stood for there'),
+  bytes: z.int().min(0).describe('freed, pinned or unpinned'),
+  error: optional(errorBody),
+})
 
-export interface ImageChange {
-  action: ImageAction
-  /** The full name. */
-  image: string
-  members: ImageReceipt[]
-}
+export type ImageChange = Inferred<typeof imageChange>
+export const imageChange = answer('ImageChange', 'The receipts for an order to remove, pin or unpin an image.', {
+  action,
+  image: text.describe('the full name'),
+  members: z.array(imageReceipt),
+})

@@ -2,12 +2,9 @@
 import { z } from 'zod'
 import { answer } from '../../base/named-objects.ts'
 import type { Inferred } from '../../base/inferred.ts'
+import { milliseconds, optional, text, time } from '../../base/api-fields.ts'
 
-const text = z.string()
 const bytes = z.int().min(0)
-const time = z.number().describe('milliseconds since 1970')
-const milliseconds = z.number().min(0).describe('milliseconds')
-const optional = z.exactOptional
 
 /** The bytes that engines got, or that an order brought here, by origin. Each byte counts once. */
 export type ImageOrigins = Inferred<typeof origins>

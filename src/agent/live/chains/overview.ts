@@ -2,27 +2,7 @@
 import { asPolycastError } from '../../base/errors.ts'
 import { CHAIN_FIGURES, type ChainFigures, type ChainKind } from './chain-messages.ts'
 import type { Chains } from './chains.ts'
-
-/** A node that listens. The figures are left out where it was not asked, or did not answer. */
-export interface ListenerInfo {
-  node: string
-  /** Subscribers or players there. */
-  readers?: number
-  delayMs?: number
-  skipped?: number
-  /** Why it cannot ask the publisher, which is up. */
-  trouble?: string
-}
-
-export interface ChainInfo {
-  name: string
-  publisher: string
-  epoch: string
-  state: 'quiet' | 'busy' | 'live' | 'silent' | 'standby' | 'ended' | 'down'
-  lastSeq?: number
-  bytesPerSec?: number
-  listeners: ListenerInfo[]
-}
+import type { ChainInfo } from './chain-info.ts'
 
 /** The most nodes that are asked for their figures, publishers first. */
 const MAX_ASKED = 256

@@ -4,24 +4,14 @@ import { pause } from '../../base/waiting.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'
 import type { Chains } from '../chains/chains.ts'
 import type { Listed } from '../chains/chain-directory.ts'
-import { overview, type ChainInfo } from '../chains/overview.ts'
+import { overview } from '../chains/overview.ts'
 import { fail } from '../../base/errors.ts'
 import { Playlists } from './playlists.ts'
 import { Recorder, type RecorderOptions } from './recorder.ts'
 import { isAwaited, SOURCE_MS } from './source-change.ts'
 import { Sources, type SourceOptions } from './stream-sources.ts'
 import { chainOfStream, Viewer, type Screen, type Watcher } from './viewer.ts'
-
-/** A stream whose source has ended. */
-export interface SentStream {
-  name: string
-  bytes: number
-  durationMs: number
-}
-
-export interface StreamList {
-  streams: ChainInfo[]
-}
+import type { SentStream, StreamList } from './stream-api.ts'
 
 /** A stream that has just begun elsewhere is known here within this time, ms. */
 const GOSSIP_MS = 2000

@@ -7,8 +7,8 @@ import { acknowledged, leavesRival, mayAcknowledge, mayResume, replaced, type Na
 import { fail, type PolycastError } from '../../base/errors.ts'
 import type { ChainHost } from '../chains/chain.ts'
 import { Endings } from './endings.ts'
-import type { TopicList } from './topic-api.ts'
 import { saveLater, type Sighting, type TopicTables } from './topic-tables.ts'
+import type { TopicList } from './topic-schemas.ts'
 
 /** A subscriber that asks for a name. */
 export interface Claim {

@@ -13,8 +13,9 @@ import type { Endings } from './endings.ts'
 import { LastStart, type Candidate } from './last-start.ts'
 import type { Chain } from '../chains/chain.ts'
 import { KeyedStart } from './keyed-start.ts'
-import type { Missed, Notice, SlowPolicy, Source } from './topic-api.ts'
+import type { Missed, SlowPolicy, Source } from './topic-api.ts'
 import { TopicReader, type ReaderOwner } from './topic-reader.ts'
+import type { Notice } from './topic-schemas.ts'
 
 /** The position of a subscriber, as an outlet writes it. */
 export interface Progress {

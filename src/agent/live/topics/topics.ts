@@ -13,8 +13,9 @@ import { NamedSubscriptions } from './named-subscriptions.ts'
 import type { Fate, RemovalPage } from './topic-calls.ts'
 import type { Table, TopicTables } from './topic-tables.ts'
 import { Subscription, type TopicCounters, type Wish } from './subscription.ts'
-import type { Cleared, Published, TopicList } from './topic-api.ts'
+import type { Cleared, Published } from './topic-api.ts'
 import type { Writer, Writers } from './writers.ts'
+import type { TopicList } from './topic-schemas.ts'
 
 export interface SubscribeOrder extends Omit<Wish, 'position' | 'isResumed' | 'worker' | 'mayRepeat'> {
   /** Begin with the messages since then, ms since 1970. */

@@ -3,11 +3,11 @@ import { z } from 'zod'
 import { bytes, nodeName, nothing } from '../../cluster/calls/call-fields.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
 import { deliveryId } from '../../deliveries/orders/delivery-messages.ts'
-import type { RegistryBytes } from './board-data.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
+import type { Inferred } from '../../base/inferred.ts'
 
 /** `board.swarm`: the called node's part in the swarm of a delivery, if it knows of one. */
-const swarmParams: z.ZodType<{ delivery: string }> = z.object({ delivery: deliveryId })
+const swarmParams = z.object({ delivery: deliveryId })
 const swarmResult: z.ZodType<{ swarm?: SwarmDetail }> = z.object({
   swarm: z.exactOptional(
     z.object({
@@ -22,11 +22,16 @@ const swarmResult: z.ZodType<{ swarm?: SwarmDetail }> = z.object({
   ),
 })
 
-/** `board.registry`: the called node's bytes of images, models and packages. */
-const registryResult: z.ZodType<RegistryBytes> = z.object({
+/** `board.registry`: the called node's bytes of images, models and packages since its start. */
+export type RegistryBytes = Inferred<typeof registryResult>
+const registryResult = z.object({
+  /** Given to container engines. */
   engineBytes: bytes,
+  /** Read from registries. */
   registryBytes: bytes,
+  /** Given to clients of the cache of models and packages. Older agents leave out both figures of the cache. */
   cacheBytes: z.exactOptional(bytes),
+  /** The part of them that came from other nodes or from the node's disk. */
   cacheSavedBytes: z.exactOptional(bytes),
 })
 

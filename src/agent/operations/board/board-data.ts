@@ -4,10 +4,11 @@
  * Viewers get the changes of this document as merge patches (core/lib/merge-patch.ts). So tables are objects by name, in which a row
  * can change alone. The two figures that change on every node in every second are packed tightly instead: `states` and `percents`.
  */
-import type { ChainInfo } from '../../live/chains/overview.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
 import type { DeliveryInfo, Receipt, RolloutInfo } from '../../deliveries/orders/delivery-info.ts'
 import type { MemberStatus } from '../../cluster/membership/member.ts'
+import type { RegistryBytes } from './board-calls.ts'
+import type { ChainInfo } from '../../live/chains/chain-info.ts'
 
 /** The delivery and the node that a viewer has chosen. Without a delivery it gets the newest one that runs, or else the newest one. */
 export interface BoardFocus {
@@ -118,18 +119,6 @@ export interface ShownNode {
   swarm?: SwarmDetail
   /** Why there is no `swarm`, or why it is out of date. */
   problem?: string
-}
-
-/** Bytes of images, models and packages since the start of an agent. */
-export interface RegistryBytes {
-  /** Given to container engines. */
-  engineBytes: number
-  /** Read from registries. */
-  registryBytes: number
-  /** Given to clients of the cache of models and packages. Older agents leave out both figures of the cache. */
-  cacheBytes?: number
-  /** The part of them that came from other nodes or from the node's disk. */
-  cacheSavedBytes?: number
 }
 
 export interface ChainTable {

@@ -4,9 +4,10 @@
  * The board itself is loaded when a viewer asks for it, and dropped when nobody has asked for a while. An agent that nobody looks at has
  * no timer and no data for it.
  */
-import type { BoardFocus, BoardUpdate, RegistryBytes } from './board-data.ts'
+import type { BoardFocus, BoardUpdate } from './board-data.ts'
 import type { BoardParts } from './board-sources.ts'
 import type { ClusterBoard } from './cluster-board.ts'
+import type { RegistryBytes } from './board-calls.ts'
 
 /** The board is dropped when no viewer has asked for so long. */
 const UNWATCHED_MS = 60_000

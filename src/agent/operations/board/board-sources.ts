@@ -1,5 +1,4 @@
 /** Everything that the board reads, as one interface, and how an agent provides it. Tests provide it for a simulated cluster. */
-import type { ChainInfo } from '../../live/chains/overview.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
@@ -9,8 +8,10 @@ import type { Member } from '../../cluster/membership/member.ts'
 import type { Streams } from '../../live/streams/streams.ts'
 import type { Topics } from '../../live/topics/topics.ts'
 import { BOARD_REGISTRY, BOARD_SWARM } from './board-calls.ts'
-import type { Board, RegistryBytes } from './board-data.ts'
+import type { Board } from './board-data.ts'
 import type { Node } from '../../cluster/node/node.ts'
+import type { RegistryBytes } from './board-calls.ts'
+import type { ChainInfo } from '../../live/chains/chain-info.ts'
 
 export interface BoardSources {
   readonly clock: Clock
@@ -26,7 +27,7 @@ export interface BoardSources {
   /** Gives a sentence where the node has nothing to tell. */
   swarm(node: string, delivery: string): Promise<SwarmDetail | string>
   registryBytes(node: string): Promise<RegistryBytes>
-  chains(): Promise<{ streams: ChainInfo[]; topics: ChainInfo[] }>
+  chains(): Promise<{ streams: readonly ChainInfo[]; topics: readonly ChainInfo[] }>
 }
 
 /** A delivery without its members, which make it expensive to read. */

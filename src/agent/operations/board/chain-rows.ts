@@ -1,6 +1,6 @@
 /** Condenses streams or topics for the board: one row each, with the sums of its listeners. */
-import type { ChainInfo } from '../../live/chains/overview.ts'
 import type { ChainRow, ChainTable } from './board-data.ts'
+import type { ChainInfo } from '../../live/chains/chain-info.ts'
 
 /** Rows of a table. Those in trouble come first, then the busiest. */
 const MAX_ROWS = 50

@@ -1,7 +1,8 @@
 /** Adds up the bytes of all live nodes' mirrors and caches. It asks a few in each round, so that a large cluster gets no burst of calls. */
 import { isLive } from '../../cluster/calls/member-calls.ts'
-import type { Board, RegistryBytes } from './board-data.ts'
+import type { Board } from './board-data.ts'
 import type { BoardSources } from './board-sources.ts'
+import type { RegistryBytes } from './board-calls.ts'
 
 const MAX_ASKED_IN_A_ROUND = 16
 /** A node is asked again after so long, or after so long for each node of the cluster if that is more. */

@@ -3,11 +3,11 @@ import test from 'node:test'
 import { fail } from '../../base/errors.ts'
 import type { LinkRate, PortAnswer } from '../../transfer/data-plane/data-plane.ts'
 import type { QueryReply } from '../../cluster/gossip/events/roll-call.ts'
-import type { DoctorReport } from '../../cluster/gossip/examination/doctor-report.ts'
 import type { IncomingQuery, QueryOptions } from '../../cluster/gossip/gossip.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { Doctor } from './doctor.ts'
 import { decodeReply, encodeQuestion, encodeReply } from './consultation.ts'
+import type { DoctorReport } from '../../cluster/gossip/examination/findings.ts'
 
 const ANSWERED: PortAnswer = { result: 'answered', reason: '' }
 const SILENT: PortAnswer = { result: 'silent', reason: 'no answer within 4000 ms' }

@@ -3,10 +3,10 @@
  * because that still answers a node which gossip and deliveries shut out.
  */
 import { formatAddress } from '../../base/addresses.ts'
-import type { DoctorReport } from '../../cluster/gossip/examination/doctor-report.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import type { Introduction, SwarmPlace } from '../../base/certificates/join-client.ts'
+import type { DoctorReport } from '../../cluster/gossip/examination/findings.ts'
 
 /** So many seeds, and so many other members, are asked whatever the target is. Their majority tells whose clock is wrong. */
 const MAX_WITNESSES = 3

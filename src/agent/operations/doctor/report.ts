@@ -1,51 +1,57 @@
-/** The doctor's report: the findings of gossip, plus the trials of ports and the speeds of links. */
-import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
-import type { Finding } from '../../cluster/gossip/examination/findings.ts'
-import type { DoctorReport, Examination } from '../../cluster/gossip/examination/doctor-report.ts'
+/** The doctor's report: the findings of gossip, plus the trials of ports and the speeds of links. Clients import only the types. */
+import { z } from 'zod'
+import { examination, finding, gossipReport, multicastReport } from '../../cluster/gossip/examination/findings.ts'
+import { milliseconds, optional, text } from '../../base/api-fields.ts'
+import { answer, register } from '../../base/named-objects.ts'
+import type { Inferred } from '../../base/inferred.ts'
 
-/** The results of new connections between this node and a member, to their ports for deliveries. */
-export interface PortTrial {
-  /** The member's port. */
-  readonly port: number
-  /** From this node to the member. */
-  readonly to: PortAnswer
-  /** From the member to this node; unknown if the member could not be asked to try. */
-  readonly from: PortAnswer | { readonly result: 'unknown'; readonly reason: string }
-}
+const PORT_RESULTS = ['answered', 'refused', 'unreachable', 'silent', 'closed'] as const
+
+export type PortTrial = Inferred<typeof portTrial>
+const portTrial = answer('PortTrial', 'New connections between this node and a member, to the TCP ports that deliveries go by.', {
+  port: z.int().describe('the port of the member'),
+  to: z
+    .object({ result: z.enum(PORT_RESULTS), reason: text })
+    .describe('from this node to the member; `silent`: no connection came about, `closed`: one did, and no agent of that name answered'),
+  from: z
+    .object({ result: z.enum([...PORT_RESULTS, 'unknown']), reason: text })
+    .describe('from the member to this node; `unknown`: it could not be asked to try'),
+})
+
+export type FullExamination = Inferred<typeof fullExamination>
+const fullExamination = answer('Examination', 'One node or address, and what is wrong with it.', {
+  ...examination.shape,
+  /** Absent for this node itself, and if gossip has already found why the member is unreachable. */
+  deliveries: optional(portTrial),
+})
+
+register(
+  'MulticastReport',
+  'Which nodes hear each other by multicast and broadcast, with findings, as this node sees it. Absent where multicast is off.',
+  multicastReport,
+)
+
+const whole = z.int().min(0)
 
 /** The speed of the last transfer from one member to another. */
-export interface LinkSpeed {
-  readonly from: string
-  readonly to: string
-  readonly bytesPerSec: number
-  readonly bytes: number
-  /** When its last byte arrived, ms since 1970. */
-  readonly at: number
-}
+export type LinkSpeed = Inferred<typeof linkSpeed>
+const linkSpeed = z.object({
+  from: text,
+  to: text,
+  bytesPerSec: whole,
+  bytes: whole,
+  at: milliseconds.describe('when the last of it arrived, ms since 1970'),
+})
 
-/** A machine's speed in its last transfers: that of its fastest link, or of all its links together if that is higher. */
-export interface MachineSpeed {
-  readonly name: string
-  readonly bytesPerSec: number
-  readonly bytes: number
-  /** The number of members at the other ends of these links. */
-  readonly members: number
-  readonly at: number
-}
+/** A machine's speed in its last transfers: that of its fastest link, or of its links to all `members` together if that is higher. */
+export type MachineSpeed = Inferred<typeof machineSpeed>
+const machineSpeed = z.object({ name: text, bytesPerSec: whole, bytes: whole, members: z.int().min(1), at: milliseconds })
 
-/** One member or address with all its findings. */
-export interface FullExamination extends Examination {
-  /** Absent for this node itself, and if gossip has already found why the member is unreachable. */
-  readonly deliveries?: PortTrial
-}
-
-/** The whole report. */
-export interface FullReport extends DoctorReport {
-  readonly examined: readonly FullExamination[]
-  /** The links of the last transfers, slowest first. If a target was named, only its links. */
-  readonly links: readonly LinkSpeed[]
-  /** The same figures per receiving machine, slowest first. They leave out multicast. */
-  readonly receivers: readonly MachineSpeed[]
-  /** Findings about a secured cluster as a whole. Absent if a target was named. */
-  readonly cluster?: readonly Finding[]
-}
+export type FullReport = Inferred<typeof doctorReport>
+export const doctorReport = answer('DoctorReport', 'The findings of an examination.', {
+  ...gossipReport.shape,
+  examined: z.array(fullExamination),
+  cluster: optional(z.array(finding).describe('findings about a secured cluster as a whole; absent if a target was named')),
+  links: z.array(linkSpeed).describe('the rates of the last transfers by link, the slowest first; with a target, only its links'),
+  receivers: z.array(machineSpeed).describe('the same by the machine that received, all its links together; multicast is not included'),
+})

@@ -14,7 +14,6 @@ import { readJoinToken } from '../../base/certificates/join-token.ts'
 import { SYSTEM_CONFIG, SYSTEM_DATA_DIRECTORY } from '../config/config-path.ts'
 import { apiOf } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
-import type { AgentInfo } from '../../api/http/api.ts'
 import { logFileIn, startInBackground } from './background-agent.ts'
 import { chooseCluster } from './cluster-choice.ts'
 import { checkPorts, findAgent, isReady, setTags, stopAgent, whileLocked, type LocalAgent } from './local-agent.ts'
@@ -24,6 +23,7 @@ import { checkReach } from './reach-check.ts'
 import { joinAnew, secureMachine, showToken, type Secured } from './secure-machine.ts'
 import { findStanding, type Standing } from './own-standing.ts'
 import { installService, startService } from './systemd-unit.ts'
+import type { AgentInfo } from '../../api/http/schemas/schemas.ts'
 
 const POLL_MS = 100
 /** A start reads the journal of the data directory, which takes long on a small machine with many contents. */

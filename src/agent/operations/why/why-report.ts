@@ -1,4 +1,8 @@
-/** The answer of `polycast why`, as the HTTP API has it. Plain data. docs/operating/troubleshooting.md explains each cause. */
+/** The answer of `polycast why`, as the HTTP API has it. All other code imports only the types. */
+import { z } from 'zod'
+import { optional, text } from '../../base/api-fields.ts'
+import { answer } from '../../base/named-objects.ts'
+import type { Inferred } from '../../base/inferred.ts'
 
 export const CAUSES = [
   'source',
@@ -31,68 +35,61 @@ export interface WhyQuestion {
   readonly kind?: (typeof SUBJECT_KINDS)[number] | undefined
 }
 
-export interface Verdict {
-  readonly cause: (typeof CAUSES)[number]
-  /** The member at which the cause lies. */
-  readonly member?: string
-  /** With the cause `path`: the other end. The cause lies at this member or at `member`. */
-  readonly sender?: string
-  /** With the cause `shared-link`: the members behind that link, as far as they were asked. */
-  readonly members?: readonly string[]
-  readonly sentence: string
-  readonly evidence: readonly string[]
-  /** The numbers of the evidence, by names that end in their unit. */
-  readonly figures: Readonly<Record<string, number>>
-  readonly advice: string
-}
+export type NetworkLimit = Inferred<typeof networkLimit>
+const networkLimit = z.object({
+  kind: z.enum(NETWORK_LIMIT_KINDS),
+  member: optional(text.describe('the member that has the link; a `downlink` without one stands for those of all members')),
+  members: optional(z.array(text).describe('with the kind `shared-link`: the members behind that link')),
+  bytesPerSec: z.number().describe('the rate while it was full'),
+})
+
+/** The limit of the network that bound a delivery, and how near the delivery came to it. */
+export type Bound = Inferred<typeof bound>
+const bound = z.object({
+  limits: z.array(networkLimit).describe('one limit, or two if the evidence cannot tell which of them was reached'),
+  leastMs: z.number().describe('the least time that the limit allows'),
+  tookMs: z.number().describe('the time of the delivery, or of the member that was asked about'),
+  ratio: z.number().describe('`tookMs` divided by `leastMs`'),
+  sentence: text,
+})
+
+export type WhyReport = Inferred<typeof whyReport>
+export const whyReport = answer(
+  'WhyReport',
+  'The cause that limited a delivery, with its evidence. docs/operating/troubleshooting.md#a-delivery-was-slow explains each cause.',
+  {
+    subject: z.object({
+      kind: z.enum(SUBJECT_KINDS),
+      name: text,
+      delivery: optional(text.describe('the id of the delivery that was judged')),
+    }),
+    isRunning: z.boolean(),
+    summary: text.describe('size, members and time, in words'),
+    cause: z.enum(CAUSES),
+    member: optional(text.describe('the member at which the cause lies')),
+    sender: optional(text.describe('with the cause `path`: the other end, at which the cause may lie instead')),
+    members: optional(z.array(text).describe('with the cause `shared-link`: the members behind that link')),
+    sentence: text,
+    evidence: z.array(text),
+    /** Each name ends in its unit. */
+    figures: z.record(text, z.number()).describe('the numbers of the evidence; their names depend on the cause'),
+    advice: text,
+    bound: optional(bound.describe('the limit of the network that bound the delivery; missing unless a link was shown to be full')),
+    gaps: z
+      .array(z.object({ member: text, reason: z.enum(['outdated', 'silent', 'no-record']) }))
+      .describe('members that gave no measurements'),
+    /** Sentences on failures, on the choice between swarm and multicast, and on the limits of the evidence. */
+    notes: z.array(text),
+  },
+)
+
+export type Verdict = Pick<WhyReport, 'cause' | 'member' | 'sender' | 'members' | 'sentence' | 'evidence' | 'figures' | 'advice'>
 
 /** The measurements of a verdict. */
 export type Facts = Pick<Verdict, 'evidence' | 'figures'>
 
-export interface NetworkLimit {
-  readonly kind: (typeof NETWORK_LIMIT_KINDS)[number]
-  /** The member that has the link. A `downlink` without one stands for those of all members. */
-  readonly member?: string
-  /** With the kind `shared-link`: the members behind that link, as far as they were asked. */
-  readonly members?: readonly string[]
-  /** The rate while it was full. */
-  readonly bytesPerSec: number
-}
-
-/** The limit of the network that bound a delivery, and how near the delivery came to it. */
-export interface Bound {
-  /** One limit, or two if the evidence cannot tell which of them was reached. */
-  readonly limits: readonly NetworkLimit[]
-  /** The least time that the limit allows. */
-  readonly leastMs: number
-  /** The time of the delivery, or of the member that was asked about. */
-  readonly tookMs: number
-  /** `tookMs / leastMs`. */
-  readonly ratio: number
-  readonly sentence: string
-}
-
-export interface Subject {
-  readonly kind: (typeof SUBJECT_KINDS)[number]
-  readonly name: string
-  /** The id of the delivery that was judged; missing for an image that engines have pulled. */
-  readonly delivery?: string
-}
+/** It has no `delivery` if it is an image that engines have pulled. */
+export type Subject = WhyReport['subject']
 
 /** A member that gave no measurements. `outdated`: its agent takes none; `silent`: it did not answer; `no-record`: it has none of this. */
-export interface Gap {
-  readonly member: string
-  readonly reason: 'outdated' | 'silent' | 'no-record'
-}
-
-export interface WhyReport extends Verdict {
-  readonly subject: Subject
-  readonly isRunning: boolean
-  /** One sentence on size, members and time. */
-  readonly summary: string
-  /** Missing unless a link was shown to be full, and to account for the time. */
-  readonly bound?: Bound
-  readonly gaps: readonly Gap[]
-  /** Sentences on failures, on the choice between swarm and multicast, and on the limits of the evidence. */
-  readonly notes: readonly string[]
-}
+export type Gap = WhyReport['gaps'][number]

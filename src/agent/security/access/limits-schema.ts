@@ -3,17 +3,15 @@ import { z } from 'zod'
 import type { TokenLimits } from '../../base/certificates/material.ts'
 
 const text = z.string().min(1).max(1024)
-const list = (description: string): z.ZodExactOptional<z.ZodType<string[]>> =>
-  z.exactOptional(z.array(text).min(1).max(16).describe(description))
+const list = (description: string) => z.exactOptional(z.array(text).min(1).max(16).describe(description))
 
-export const LIMIT_FIELDS: { readonly [Key in keyof TokenLimits]-?: z.ZodExactOptional<z.ZodType<Key extends 'to' ? string : string[]>> } =
-  {
-    to: z.exactOptional(text.describe('for the role deliver: only to members of this selector')),
-    destinations: list('for the role deliver: only below these directories'),
-    owners: list('with to or destinations: the users and groups that it may give files to'),
-    contents: list('with to or destinations: names of the catalog that it may deliver; a * at the end stands for any text'),
-    publish: list('for the role live: patterns of the topics that it may publish on'),
-    subscribe: list('for the role live: patterns of the topics that it may read'),
-    sendStreams: list('for the role live: the streams that it may send; a * at the end stands for any text'),
-    playStreams: list('for the role live: the streams that it may play; a * at the end stands for any text'),
-  }
+export const LIMIT_FIELDS = {
+  to: z.exactOptional(text.describe('for the role deliver: only to members of this selector')),
+  destinations: list('for the role deliver: only below these directories'),
+  owners: list('with to or destinations: the users and groups that it may give files to'),
+  contents: list('with to or destinations: names of the catalog that it may deliver; a * at the end stands for any text'),
+  publish: list('for the role live: patterns of the topics that it may publish on'),
+  subscribe: list('for the role live: patterns of the topics that it may read'),
+  sendStreams: list('for the role live: the streams that it may send; a * at the end stands for any text'),
+  playStreams: list('for the role live: the streams that it may play; a * at the end stands for any text'),
+} satisfies Record<keyof TokenLimits, z.ZodType>

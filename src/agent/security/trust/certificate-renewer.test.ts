@@ -6,7 +6,6 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import type { TestContext } from 'node:test'
 import { fail } from '../../base/errors.ts'
-import type { GossipMember } from '../../cluster/gossip/gossip.ts'
 import { ManualClock } from '../../base/testing/manual-clock.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { RecordBed } from '../../cluster/records/testing/record-bed.ts'
@@ -20,6 +19,7 @@ import { Tokens } from './tokens.ts'
 import { TrustFiles } from '../../base/certificates/trust-files.ts'
 import { CertificateRenewer } from './certificate-renewer.ts'
 import { TrustOffice } from './trust-office.ts'
+import type { GossipMember } from '../../cluster/gossip/gossip-schemas.ts'
 
 type Handler = (params: unknown) => Promise<unknown>
 

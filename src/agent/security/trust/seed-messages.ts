@@ -39,14 +39,11 @@ export const SEED_COPY = nodeCall('seed.copy', z.object({ to: z.string() }), z.b
 export const SEED_RESIGN = nodeCall('seed.resign', nothing, nothing)
 
 export type SeedChange = Inferred<typeof seedChange>
-const seedChange = z.object({
+export const seedChange = z.object({
   name: z.string(),
-  /** False if the machine had that role already. */
-  isChanged: z.boolean(),
-  /** The live seeds after the change. */
-  seeds: z.array(z.string()),
-  /** The machine has or once had an authority's key. */
-  hasHadKey: z.boolean(),
+  isChanged: z.boolean().describe('false if the machine had that role already'),
+  seeds: z.array(z.string()).describe('the live seeds after the change'),
+  hasHadKey: z.boolean().describe("the machine has or once had an authority's key"),
 })
 
 /** Passes an admin token's order from a plain member on to a seed. */

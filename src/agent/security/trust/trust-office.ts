@@ -11,7 +11,7 @@ import { adoptState } from '../../base/certificates/cluster-state.ts'
 import type { ClusterState } from '../../base/certificates/cluster-state.ts'
 import { checkName } from '../../base/certificates/issuer.ts'
 import { authorityHash } from '../../base/certificates/join-token.ts'
-import type { Identity, Role, TokenLimits } from '../../base/certificates/material.ts'
+import type { Identity, Role } from '../../base/certificates/material.ts'
 import { pemsOf } from '../../base/certificates/read-material.ts'
 import { revocation } from '../../base/certificates/revocations.ts'
 import { invite, joinLine, newGossipKey, TOKEN_LIFETIME_MS } from './secure-node.ts'
@@ -19,52 +19,7 @@ import type { ListedToken, MadeToken } from '../../base/certificates/token-log.t
 import type { Tokens } from './tokens.ts'
 import type { CertificateRenewer } from './certificate-renewer.ts'
 import type { Spread } from './trust-messages.ts'
-
-/** A token that is to be made. */
-export interface TokenOrder extends Wished<TokenLimits> {
-  role?: Role
-  /** The token's owner. A machine that joins with the token gets this name. */
-  name?: string
-  uses?: number
-  lifetimeMs?: number
-  /** For the roles node and seed: the group of its machines. An empty text stands for the group of all tokens with the same tags. */
-  group?: string
-  /** For a group: the tags that its machines get, and cannot change. */
-  tags?: Record<string, string>
-}
-
-type Wished<T> = { -readonly [Key in keyof T]?: NonNullable<T[Key]> extends string ? string : string[] }
-
-export interface NewToken {
-  id: string
-  token: string
-  expiresAt: number
-  /** The command that joins a machine; only for the roles node and seed. */
-  command?: string
-  /** The other seeds, if none of them could be told. Until one is back, only this seed has the token. */
-  missing?: string[]
-}
-
-export interface Revoked {
-  /** Members that have not been told. They learn of the revocation from a seed when they are back. */
-  missing: string[]
-  /** Serf agents among the members. They must be given the new key by hand. */
-  serf: string[]
-  /** The machine has had an authority's key, so a new authority is needed. */
-  wasSeed: boolean
-  /** False if no seed knows that name, and the revocation was forced. */
-  isKnown: boolean
-  /** The removed tokens: those of that name, and those that the machine knows. A seed of an earlier version leaves this out. */
-  removedTokens?: ListedToken[]
-  /** The tokens that are still valid. Seeds cannot tell whether one was stored on the machine. */
-  validTokens?: ListedToken[]
-}
-
-export interface Rotated {
-  missing: string[]
-  /** The valid tokens that have ended with the earlier authorities. */
-  endedTokens?: ListedToken[]
-}
+import type { NewToken, Revoked, Rotated, TokenOrder } from './trust-api.ts'
 
 type Keep = (made: MadeToken, secretHash?: string) => Promise<void>
 type Gossip = Pick<GossipClient, 'self' | 'members' | 'gossipMembers' | 'forget'>

@@ -4,11 +4,11 @@
  */
 import { basename, dirname, join, resolve } from 'node:path'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
-import type { AgentInfo } from '../../../agent/api/http/api.ts'
 import type { Member } from '../../../agent/cluster/membership/member.ts'
 import { isWithin } from '../../../outputs/disk/directory.ts'
 import { realPath } from '../../../outputs/native-path.ts'
 import { failure } from '../../client/failure.ts'
+import type { AgentInfo } from '../../../agent/api/http/schemas/schemas.ts'
 
 /** The order as it is, or without `here` where the destination on this machine is the source itself. Errors: usage, selector-invalid. */
 export async function sparingSource(order: SendOrder, agent: AgentInfo): Promise<SendOrder> {

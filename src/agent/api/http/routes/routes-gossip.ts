@@ -3,24 +3,25 @@ import { z } from 'zod'
 import { parseAddress } from '../../../base/addresses.ts'
 import { fail } from '../../../base/errors.ts'
 import { distance } from '../../../../core/gossip/serf/vivaldi.ts'
-import type { Gossip, GossipMember } from '../../../cluster/gossip/gossip.ts'
+import type { Gossip } from '../../../cluster/gossip/gossip.ts'
 import type { ListedMember, MemberVerdict } from '../schemas/schemas-gossip.ts'
 import { json, routesOf, DONE, ok } from '../route.ts'
 import { done } from '../schemas/schemas.ts'
 import {
   doctorOrder,
-  doctorReport,
   forgetOrder,
   joinOrder,
   joinResult,
   keyOrder,
-  keyReport,
   memberList,
   memberVerdict,
   rttEstimate,
   tagsChange,
   tagSet,
 } from '../schemas/schemas-gossip.ts'
+import type { GossipMember } from '../../../cluster/gossip/gossip-schemas.ts'
+import { keyReport } from '../../../cluster/gossip/gossip-schemas.ts'
+import { doctorReport } from '../../../operations/doctor/report.ts'
 
 const NAME_PARAM = { name: 'the name of a member' }
 /** The allowed lengths of a gossip key: those of AES-128, AES-192 and AES-256. */

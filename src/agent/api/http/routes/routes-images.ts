@@ -4,9 +4,11 @@ import { replyQuery, replyWith } from '../order-reply.ts'
 import { json, lines, routesOf, ok } from '../route.ts'
 import type { RouteRequest } from '../route.ts'
 import { imageDetail, imageList } from '../../../images/distribution/image-schemas.ts'
-import { imageChange, imageChangeOrder, notedRequests, pullList, pullOrder } from '../schemas/schemas-images.ts'
+import { pullOrder } from '../../../images/distribution/preheat/preheat-info.ts'
+import { notedRequests, pullList } from '../schemas/schemas-images.ts'
 import { deliveryEvent, deliveryInfo } from '../schemas/schemas.ts'
 import type { DeliveryInfo } from '../../../deliveries/orders/delivery-info.ts'
+import { imageChange, imageChangeOrder } from '../../../images/distribution/image-info.ts'
 
 const PULL_ID = { id: 'the id of an image pull, whichever node it was ordered at' }
 

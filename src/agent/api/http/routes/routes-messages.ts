@@ -8,7 +8,6 @@ import type { EventFilter } from '../../../cluster/gossip/handlers/event-filter.
 import type { QueryOptions } from '../../../cluster/gossip/gossip.ts'
 import { queryFilters } from '../../../cluster/gossip/events/query-filter.ts'
 import { RollCall, type QueryReply } from '../../../cluster/gossip/events/roll-call.ts'
-import type { MemberOutcome } from '../../../cluster/gossip/events/roll-call.ts'
 import { EventStream } from '../event-stream.ts'
 import type {
   ClusterEvent,
@@ -36,6 +35,7 @@ import {
   stateEvent,
   stateOrder,
 } from '../schemas/schemas-gossip.ts'
+import type { MemberOutcome } from '../../../cluster/gossip/gossip-schemas.ts'
 
 const limit = z
   .string()

@@ -1,6 +1,10 @@
 /** Routes that add and remove seeds, and the list of revoked machines. */
 import { json, routesOf, ok } from '../route.ts'
-import { revokedList, seedChange } from '../schemas/schemas-trust.ts'
+import { seedChange } from '../../../security/trust/seed-messages.ts'
+import { revokedList } from '../../../security/trust/trust-api.ts'
+import { register } from '../../../base/named-objects.ts'
+
+register('SeedChange', 'The result of adding or removing a seed.', seedChange)
 
 const route = routesOf('trust')
 const NAME_PARAM = { name: 'the name of a running member' }

@@ -3,8 +3,8 @@ import { request } from 'node:http'
 import test from 'node:test'
 import { sampleSound } from '../../../../core/live/testing/sample-sound.ts'
 import type { ErrorBody } from '../../../base/errors.ts'
-import type { StreamList } from '../../../live/streams/streams.ts'
 import { TestApi, type Answer } from '../testing/test-api.ts'
+import type { StreamList } from '../../../live/streams/stream-api.ts'
 
 /** The place of the track's type in the tables of `sampleSound`. */
 const TRACK_TYPE_AT = 188 + 17

@@ -12,8 +12,9 @@ import { beginEndless } from '../endless-answer.ts'
 import { isOpen, requireOpen } from '../play-listener.ts'
 import { json, routesOf, ok } from '../route.ts'
 import type { RouteRequest } from '../route.ts'
-import { agoOf, durationOf, sentStream, streamList } from '../schemas/schemas-live.ts'
 import { bodyPieces } from '../../../base/serving/request-body.ts'
+import { sentStream, streamList } from '../../../live/streams/stream-api.ts'
+import { agoOf, durationOf } from '../query-times.ts'
 
 const TRANSPORT_STREAM = 'video/mp2t'
 const MIN_KEEP_MS = 30_000

@@ -2,17 +2,18 @@
 import { z } from 'zod'
 import { RECORDS_TYPE, WORKER_RECORDS_TYPE } from '../../../../core/live/message-records.ts'
 import { fail } from '../../../base/errors.ts'
-import type { TopicList } from '../../../live/topics/topic-api.ts'
 import type { Writer } from '../../../live/topics/writers.ts'
 import type { ApiCaller } from '../../../security/access/api-access.ts'
 import { holderOf, mayDo, mustBeAllowed } from '../../../security/access/token-limits.ts'
 import { requireOpen } from '../play-listener.ts'
 import { json, lines, routesOf, DONE, ok } from '../route.ts'
 import type { RouteRequest } from '../route.ts'
-import { acknowledgement, agoOf, cleared, durationOf, published, topicLine, topicList } from '../schemas/schemas-live.ts'
 import { done } from '../schemas/schemas.ts'
 import { readRecords } from '../topic-body.ts'
 import { openOutlet } from '../topic-outlet.ts'
+import { agoOf, durationOf } from '../query-times.ts'
+import type { TopicList } from '../../../live/topics/topic-schemas.ts'
+import { acknowledgement, cleared, published, topicLine, topicList } from '../../../live/topics/topic-schemas.ts'
 
 const optional = z.exactOptional
 const digits = z.string().regex(/^\d{1,15}$/, 'it takes a whole number')

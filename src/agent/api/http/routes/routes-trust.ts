@@ -1,7 +1,7 @@
 /** Routes of a secured cluster's trust: tokens, revocations, and the authority. */
 import { json, routesOf, ok } from '../route.ts'
 import type { ApiParts, RouteReply } from '../route.ts'
-import { newToken, revoked, revokeOrder, rotated, rotateOrder, tokenList, tokenOrder } from '../schemas/schemas-trust.ts'
+import { newToken, revoked, revokeOrder, rotated, rotateOrder, tokenList, tokenOrder } from '../../../security/trust/trust-api.ts'
 
 const route = routesOf('trust')
 

@@ -1,29 +1,18 @@
-/** The shapes of the gossip routes, as zod schemas; see schemas.ts for how they are held to their types. */
+/** The shapes of the gossip routes. Those of gossip-schemas.ts get their names here, in the order of the document. */
 import { z } from 'zod'
-import type { Finding, FindingCode } from '../../../cluster/gossip/examination/findings.ts'
-import type { GossipMember, KeyReport } from '../../../cluster/gossip/gossip.ts'
-import type { FullExamination, FullReport, PortTrial } from '../../../operations/doctor/report.ts'
-import type { MatrixEntry } from '../../../../core/multicast/reach/reach-types.ts'
-import type { MulticastReport } from '../../../cluster/gossip/examination/doctor-report.ts'
 import type { Accusation, ProbeEvidence, ProbePath, Verdict } from '../../../../core/gossip/swim/verdict.ts'
-import type { MemberOutcome } from '../../../cluster/gossip/events/roll-call.ts'
 import type { TagsChange } from '../../../cluster/membership/member.ts'
 import { MAX_EVENT_BODY_BYTES } from '../../../base/serving/request-body.ts'
-import { errorBody } from './schemas.ts'
 import { answer, register, request } from '../../../base/named-objects.ts'
 import type { Inferred } from '../../../base/inferred.ts'
+import { maybe, milliseconds, optional, text, time } from '../../../base/api-fields.ts'
+import { gossipMember, keyReport, memberOutcome, protocol } from '../../../cluster/gossip/gossip-schemas.ts'
+import { errorBody } from '../../../cluster/calls/call-fields.ts'
 
-const text = z.string()
-const time = z.number().describe('milliseconds since 1970')
-const milliseconds = z.number().min(0).describe('milliseconds')
-const optional = z.exactOptional
-/** A key that the type always has, but that JSON omits when it is undefined. */
-const maybe = <T>(schema: z.ZodType<T>): z.ZodType<T | undefined> => optional(schema)
 /** Longer than anything that gossip takes, so that gossip refuses an overlong text with its own message. */
 const MAX_TEXT = 512 * 1024
 const tagMap = z.record(text.max(256), text.max(1024))
 const name = text.min(1).max(256)
-const protocol = z.int().describe("Polycast's protocol number; 0 for an agent of Serf, and for agents before 0.3.0")
 
 /** A member in the list: its membership record, plus details from gossip. */
 export type ListedMember = Inferred<typeof listedMember>
@@ -52,20 +41,7 @@ export const memberList = answer('MemberList', 'All members, this node included.
   members: z.array(listedMember),
 })
 
-const gossipMember: z.ZodType<GossipMember> = answer('GossipMember', 'A member as gossip tells it.', {
-  name: text,
-  address: text,
-  port: z.int(),
-  tags: z.record(text, text),
-  status: z.enum(['alive', 'leaving', 'left', 'failed']),
-  isSuspect: z.boolean(),
-  incarnation: z.int(),
-  versions: z.array(z.int()).describe("least, greatest and spoken version of memberlist's protocol, then of Serf's"),
-  isPolycast: z.boolean(),
-  protocol,
-  changedAt: time,
-  lastRttMs: maybe(milliseconds),
-})
+register('GossipMember', 'A member as gossip tells it.', gossipMember)
 
 const probePath: z.ZodType<ProbePath> = answer('ProbePath', 'One way by which a probe tried to reach its target.', {
   kind: z.enum(['direct', 'indirect', 'stream']),
@@ -142,17 +118,7 @@ const shown = {
   text: optional(text.describe('the same as text, where they are UTF-8')),
 }
 
-const memberOutcome: z.ZodType<MemberOutcome> = answer('MemberOutcome', 'The outcome of a query or an event at one member.', {
-  name: text,
-  outcome: z
-    .enum(['answered', 'done', 'received', 'no-handler', 'running', 'lost', 'failed', 'silent', 'no-answer', 'unable', 'dead', 'unknown'])
-    .describe(
-      'answered; done: its handlers ended well; received: it has it; no-handler: it has none for it; running: a handler had not ended in time; lost: the payload of the event did not come, or the answer to the question; failed; silent: it has it and cannot say more, as an agent of Serf or of an earlier version; no-answer; unable: events for some members alone are not known there; dead; unknown: no member has that name',
-    ),
-  reason: optional(text.describe('how it failed')),
-  exitCode: optional(z.int().describe('of the handler that failed')),
-  complaint: optional(text.describe('the first line that it wrote to its standard error')),
-})
+register('MemberOutcome', 'The outcome of a query or an event at one member.', memberOutcome)
 
 export const eventOrder = request('EventOrder', 'An event to send to all members, or to some.', {
   name,
@@ -285,15 +251,7 @@ export const keyOrder = request('KeyOrder', 'A change of the keys of gossip, on 
   key: z.base64().max(64).describe('16, 24 or 32 bytes, in base64'),
 })
 
-export const keyReport: z.ZodType<KeyReport> = answer('KeyReport', 'The answers of the members.', {
-  members: z.int(),
-  responses: z.int(),
-  errors: z.int(),
-  absent: z.array(text).describe('members that are down and did not answer: they come back with the keys that they had'),
-  messages: z.record(text, text).describe('the error message of each member that failed'),
-  keys: z.record(text, z.int()).describe('by key, in base64: how many members have it'),
-  primaryKeys: z.record(text, z.int()).describe('by key, in base64: on how many members it is the one that is sent with'),
-})
+register('KeyReport', 'The answers of the members.', keyReport)
 
 export const rttEstimate = answer('RttEstimate', 'The round-trip time between two members, estimated from where they are among all.', {
   from: text,
@@ -303,137 +261,4 @@ export const rttEstimate = answer('RttEstimate', 'The round-trip time between tw
 
 export const doctorOrder = request('DoctorOrder', 'The target of an examination. Without one, this node and all members are examined.', {
   target: optional(text.min(1).max(512).describe('the name of a member, or HOST:PORT')),
-})
-
-const FINDING_CODES: readonly [FindingCode, ...FindingCode[]] = [
-  'another-node',
-  'behind-nat',
-  'certificate-refused',
-  'clock-jumped',
-  'clock-wrong',
-  'deliveries-blocked-from',
-  'deliveries-blocked-to',
-  'encrypted-there',
-  'host-gone',
-  'inbound-blocked',
-  'large-packets-lost',
-  'link-slow',
-  'member-held-up',
-  'multicast-filtered',
-  'multicast-lossy',
-  'multicast-mtu-mismatch',
-  'multicast-no-querier',
-  'multicast-no-route',
-  'multicast-peers-deaf',
-  'multicast-small-buffer',
-  'multicast-stopped',
-  'multicast-unheard',
-  'multicast-unusable',
-  'multicast-wrong-interface',
-  'name-unknown',
-  'no-gossip',
-  'no-seed',
-  'node-held-up',
-  'node-slow',
-  'packets-lost',
-  'path-blocked',
-  'plain-there',
-  'process-gone',
-  'process-stalled',
-  'revoked',
-  'shared-link-slow',
-  'single-seed',
-  'tcp-blocked',
-  'thread-blocked',
-  'transfers-down',
-  'udp-blocked',
-  'udp-blocked-from',
-  'udp-blocked-to',
-  'unreadable-senders',
-  'wrong-key',
-  'wrong-label',
-]
-
-const finding: z.ZodType<Finding> = answer('Finding', 'One thing that is wrong, its cause and its remedy.', {
-  code: z.enum(FINDING_CODES),
-  severity: z.enum(['problem', 'warning']),
-  sentence: text,
-  evidence: z.array(text).describe('the observations'),
-  advice: text.describe('what to do'),
-})
-
-const PORT_RESULTS = ['answered', 'refused', 'unreachable', 'silent', 'closed'] as const
-
-const portTrial: z.ZodType<PortTrial> = answer(
-  'PortTrial',
-  'New connections between this node and a member, to the TCP ports that deliveries go by.',
-  {
-    port: z.int().describe('the port of the member'),
-    to: z
-      .object({ result: z.enum(PORT_RESULTS), reason: text })
-      .describe('from this node to the member; `silent`: no connection came about, `closed`: one did, and no agent of that name answered'),
-    from: z
-      .object({ result: z.enum([...PORT_RESULTS, 'unknown']), reason: text })
-      .describe('from the member to this node; `unknown`: it could not be asked to try'),
-  },
-)
-
-const examination: z.ZodType<FullExamination> = answer('Examination', 'One node or address, and what is wrong with it.', {
-  name: text,
-  address: text,
-  status: z.enum(['self', 'unknown', 'alive', 'leaving', 'left', 'failed']),
-  findings: z.array(finding).describe('the cause first; none where all is well'),
-  deliveries: optional(portTrial),
-})
-
-const matrixEntry: z.ZodType<MatrixEntry> = z.object({
-  by: text.describe('the node that hears'),
-  of: text.describe('the node that is heard'),
-  multicastBytes: z.int().min(0).describe('payload of the largest datagram to the group that arrives; 0 is none'),
-  broadcast: z.boolean().describe('whether broadcasts arrive'),
-  lossShare: z.number().describe('share of datagrams to the group that are lost, 0 to 1'),
-})
-
-const multicastReport: z.ZodType<MulticastReport> = answer(
-  'MulticastReport',
-  'Which nodes hear each other by multicast and broadcast, with findings, as this node sees it. Absent where multicast is off.',
-  {
-    port: z.int(),
-    links: z.array(
-      z.object({
-        interface: text,
-        family: z.int().describe('4 or 6'),
-        address: text,
-        group: text,
-        state: z.enum(['listening', 'open', 'rejoining', 'blocked']).describe('of the multicast that comes to this node'),
-        sinceMs: milliseconds,
-        isSending: z.boolean().describe('false for an interface that is only listened at'),
-        maxBytes: z.int().describe('payload of the largest datagram that is tried'),
-        matrix: z.array(matrixEntry),
-      }),
-    ),
-    findings: z.array(finding),
-  },
-)
-
-export const doctorReport: z.ZodType<FullReport> = answer('DoctorReport', 'The findings of an examination.', {
-  node: text.describe('the node that examined'),
-  examined: z.array(examination),
-  skipped: z.int().describe('members that were left out because there are so many'),
-  multicast: maybe(multicastReport),
-  cluster: optional(z.array(finding).describe('findings about a secured cluster as a whole; absent if a target was named')),
-  links: z
-    .array(
-      z.object({
-        from: text,
-        to: text,
-        bytesPerSec: z.int().min(0),
-        bytes: z.int().min(0),
-        at: milliseconds.describe('when the last of it arrived, ms since 1970'),
-      }),
-    )
-    .describe('the rates of the last transfers by link, the slowest first; with a target, only its links'),
-  receivers: z
-    .array(z.object({ name: text, bytesPerSec: z.int().min(0), bytes: z.int().min(0), members: z.int().min(1), at: milliseconds }))
-    .describe('the same by the machine that received, all its links together; multicast is not included'),
 })

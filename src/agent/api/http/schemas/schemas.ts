@@ -16,43 +16,36 @@ import type { ContentInfo } from '../../../transfer/store/content-info.ts'
 import type { PlacedFiles, Preview } from '../../../transfer/data-plane/output-request.ts'
 import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { S3Access, S3Credentials } from '../../../transfer/sources/s3/access.ts'
-import type { AgentInfo } from '../api.ts'
 import { answer, named, register, request } from '../../../base/named-objects.ts'
 import type { Inferred } from '../../../base/inferred.ts'
+import { maybe, optional, text, time } from '../../../base/api-fields.ts'
 
-const text = z.string()
 const bytes = fields.byteCount
-const time = z.number().describe('milliseconds since 1970')
-const optional = z.exactOptional
-/** A key that the type always has, but that JSON omits when it is undefined. */
-const maybeUndefined = optional(bytes) as unknown as z.ZodType<number | undefined>
 
-export const errorBody = register('Error', 'An operation that failed. The codes are in docs/reference/errors.md.', fields.errorBody)
+const errorBody = register('Error', 'An operation that failed. The codes are in docs/reference/errors.md.', fields.errorBody)
 
-export const agentInfo = named<AgentInfo>()(
-  'Agent',
-  'The node that answers.',
-  z.object({
-    name: text,
-    version: text,
-    nodeVersion: text,
-    pid: z.int(),
-    startedAt: time,
-    isSeed: z.boolean(),
-    tags: z.record(text, text),
-    addresses: z.object({
-      gossip: text,
-      swarm: text,
-      http: text,
-      mirror: optional(text.describe('of the mirror of images, where there is one')),
-      cache: optional(text.describe('of the cache of models and packages, where it is on')),
-      play: optional(text.describe('for players and browsers, where there is one')),
-    }),
-    cache: optional(z.record(text, text).describe('the upstreams of the cache by their names, where it is on')),
-    dataDirectory: text,
-    destRoots: z.array(text).describe('directories below which deliveries may be written here'),
+export type AgentInfo = Inferred<typeof agentInfo>
+export const agentInfo = answer('Agent', 'The node that answers.', {
+  name: text,
+  version: text,
+  nodeVersion: text,
+  pid: z.int(),
+  startedAt: time,
+  isSeed: z.boolean(),
+  tags: z.record(text, text),
+  /** `host:port` each. */
+  addresses: z.object({
+    gossip: text,
+    swarm: text,
+    http: text,
+    mirror: optional(text.describe('of the mirror of images, where there is one')),
+    cache: optional(text.describe('of the cache of models and packages, where it is on')),
+    play: optional(text.describe('for players and browsers, where there is one')),
   }),
-)
+  cache: optional(z.record(text, text).describe('the upstreams of the cache by their names, where it is on')),
+  dataDirectory: text,
+  destRoots: z.array(text).describe('directories below which deliveries may be written here'),
+})
 
 export const contentInfo = named<ContentInfo>()(
   'Content',
@@ -62,7 +55,7 @@ export const contentInfo = named<ContentInfo>()(
     state: z.enum(['complete', 'partial']),
     name: text,
     mediaType: text,
-    totalBytes: maybeUndefined,
+    totalBytes: maybe(bytes),
     haveBytes: bytes,
     chunkCount: z.int(),
     pinned: z.boolean(),

@@ -8,20 +8,7 @@ import { matches, namesOf } from '../../membership/selector.ts'
 import type { Selector } from '../../membership/selector.ts'
 import type { Member } from '../../membership/member.ts'
 import type { HandlerOutcome } from './handler-outcome.ts'
-
-/** The outcome at one member. */
-export interface MemberOutcome extends Omit<HandlerOutcome, 'result'> {
-  name: string
-  /**
-   * The result of its handlers, or one of these:
-   * - `silent`: it acknowledged but reported nothing. It is a Serf agent, or an earlier version.
-   * - `no-answer`: no reply came from it.
-   * - `unable`: it does not understand aimed events.
-   * - `dead`: it was down.
-   * - `unknown`: no member has that name.
-   */
-  outcome: HandlerOutcome['result'] | 'silent' | 'no-answer' | 'unable' | 'dead' | 'unknown'
-}
+import type { MemberOutcome } from '../gossip-schemas.ts'
 
 /** The replies of one member so far. */
 interface Entry {

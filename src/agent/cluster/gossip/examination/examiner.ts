@@ -21,12 +21,12 @@ import { diagnoseSelf, diagnoseTarget, INTEREST_MS, nameUnknown } from './diagno
 import type { GossipClock } from '../../../base/time/gossip-clock.ts'
 import type { GossipSockets, TransportInput } from '../gossip-sockets.ts'
 import { ipText } from '../../../base/ip-bytes.ts'
-import type { DoctorReport, Examination } from './doctor-report.ts'
 import type { HeldUp, PeerReport, TargetObservation } from './observations.ts'
 import type { SenderTable } from './sender-table.ts'
 import { Random } from '../../../../core/lib/random.ts'
 import { isRecord } from '../../../../core/lib/unknown-values.ts'
 import { textOf } from '../joining/joins.ts'
+import type { DoctorReport, Examination } from './findings.ts'
 
 /** The payload sizes of the pings. The last is the largest that gossip sends. */
 const SIZES: readonly number[] = [64, 576, 1200, 1400]

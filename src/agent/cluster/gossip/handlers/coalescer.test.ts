@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import { MAX_GATHERED, MemberCoalescer, UserEventCoalescer } from './coalescer.ts'
-import type { GossipMember, MemberEvent, UserEventRecord } from '../gossip.ts'
+import type { MemberEvent, UserEventRecord } from '../gossip.ts'
+import type { GossipMember } from '../gossip-schemas.ts'
 
 function member(name: string): GossipMember {
   const rest = { incarnation: 1, versions: [], isPolycast: true, protocol: 0, changedAt: 0, lastRttMs: undefined }

@@ -7,8 +7,9 @@
  */
 import type { Clock } from '../../../base/time/clock.ts'
 import { MEMBER_KINDS } from './event-filter.ts'
-import type { GossipMember, MemberEvent, UserEventRecord } from '../gossip.ts'
+import type { MemberEvent, UserEventRecord } from '../gossip.ts'
 import { QuietWindow } from './quiet-window.ts'
+import type { GossipMember } from '../gossip-schemas.ts'
 
 /** The members of one kind of event in a burst. */
 export interface MemberBurst {

@@ -1,9 +1,10 @@
 /** The environment and standard input of a handler. They are as in Serf, with a `POLYCAST_` variable for each `SERF_` one. */
 import type { EventKey } from './event-filter.ts'
 import type { MemberBurst } from './coalescer.ts'
-import type { GossipMember, IncomingQuery, UserEventRecord } from '../gossip.ts'
+import type { IncomingQuery, UserEventRecord } from '../gossip.ts'
 import type { Member } from '../../membership/member.ts'
 import { termOf } from './event-filter.ts'
+import type { GossipMember } from '../gossip-schemas.ts'
 
 /** Something that handlers are called for. */
 export type HandlerEvent =

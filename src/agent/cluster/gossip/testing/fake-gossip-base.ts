@@ -12,20 +12,19 @@ import { Listeners } from '../../../base/listeners.ts'
 import type { Member, TagsChange } from '../../membership/member.ts'
 import type { HandlerOutcome } from '../events/handler-outcome.ts'
 import type { QueryReply } from '../events/roll-call.ts'
-import type { DoctorReport } from '../examination/doctor-report.ts'
 import type {
   EventOptions,
   EventReport,
   Gossip,
-  GossipMember,
   IncomingQuery,
-  KeyReport,
   LostEvent,
   MemberEvent,
   QueryOptions,
   StateChange,
   UserEventRecord,
 } from '../gossip.ts'
+import type { GossipMember, KeyReport } from '../gossip-schemas.ts'
+import type { DoctorReport } from '../examination/findings.ts'
 
 /** The size limit for a value, and for an event's name plus payload. */
 export const MAX_BYTES = 512

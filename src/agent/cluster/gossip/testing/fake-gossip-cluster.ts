@@ -12,9 +12,10 @@ import { Listeners } from '../../../base/listeners.ts'
 import { onAbort } from '../../../base/waiting.ts'
 import { changedTags, tagsProblem, type Member, type TagsChange } from '../../membership/member.ts'
 import type { QueryReply } from '../events/roll-call.ts'
-import type { EventOptions, EventReport, GossipMember, KeyReport, MemberEvent, QueryOptions } from '../gossip.ts'
+import type { EventOptions, EventReport, MemberEvent, QueryOptions } from '../gossip.ts'
 import { asMember } from '../gossip-member.ts'
 import { FakeNodeGossip, MAX_BYTES, tooLong } from './fake-gossip-base.ts'
+import type { GossipMember, KeyReport } from '../gossip-schemas.ts'
 
 const MAX_QUERY_BYTES = 1024
 const DEFAULT_QUERY_MS = 200

@@ -4,16 +4,16 @@
  */
 import { PROTOCOL } from '../../membership/protocol.ts'
 import { onAbort } from '../../../base/waiting.ts'
-import type { Finding } from '../examination/findings.ts'
+import type { DoctorReport, Examination, Finding } from '../examination/findings.ts'
 import { fail } from '../../../base/errors.ts'
 import { matches } from '../../membership/selector.ts'
 import type { HandlerOutcome } from '../events/handler-outcome.ts'
-import type { MemberOutcome, QueryReply } from '../events/roll-call.ts'
-import type { DoctorReport, Examination } from '../examination/doctor-report.ts'
-import type { EventOptions, EventReport, GossipMember, KeyReport, MemberEvent, QueryOptions } from '../gossip.ts'
+import type { QueryReply } from '../events/roll-call.ts'
+import type { EventOptions, EventReport, MemberEvent, QueryOptions } from '../gossip.ts'
 import { changedTags, tagsProblem, type Member, type TagsChange } from '../../membership/member.ts'
 import type { Membership } from '../../membership/membership.ts'
 import { FakeNodeGossip, MAX_BYTES, tooLong } from './fake-gossip-base.ts'
+import type { GossipMember, KeyReport, MemberOutcome } from '../gossip-schemas.ts'
 
 export class FakeGossip extends FakeNodeGossip {
   /** By member: its answer to any query. */

@@ -4,7 +4,6 @@
  * Nodes are a script and no agents: each has a seeded speed and fate, and its state is a function of the time since the delivery began.
  */
 import { Random } from '../../../../core/lib/random.ts'
-import type { ChainInfo } from '../../../live/chains/overview.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import type { SwarmDetail } from '../../../transfer/data-plane/data-plane.ts'
 import type { DeliveryInfo, DeliveryMember, Receipt } from '../../../deliveries/orders/delivery-info.ts'
@@ -12,9 +11,11 @@ import { fail, serialiseError, type ErrorBody } from '../../../base/errors.ts'
 import { startHttpServer, type HttpServer } from '../../../api/http/api-server.ts'
 import type { ApiParts } from '../../../api/http/route.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
-import type { Board, RegistryBytes } from '../board-data.ts'
+import type { Board } from '../board-data.ts'
 import type { BoardSources, IndexedDelivery } from '../board-sources.ts'
 import { ClusterBoard } from '../cluster-board.ts'
+import type { RegistryBytes } from '../board-calls.ts'
+import type { ChainInfo } from '../../../live/chains/chain-info.ts'
 
 const MIB = 1024 ** 2
 const TOTAL_BYTES = 4096 * MIB

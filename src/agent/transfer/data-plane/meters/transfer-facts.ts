@@ -1,143 +1,165 @@
-/** The measurements of one node during one transfer, from which `polycast why` judges. Plain data; times are in ms. */
-import type { Choice } from '../../../../core/multicast/choice/way-choice.ts'
+/**
+ * The measurements of one node during one transfer, from which `polycast why` judges. Times are in ms. Unknown fields are dropped, so a
+ * newer agent may add some. The data plane's thread loads no zod, and imports only the types.
+ */
+import { z } from 'zod'
+import { CHOICE_REASONS, type Choice } from '../../../../core/multicast/choice/way-choice.ts'
+import type { Inferred } from '../../../base/inferred.ts'
+import { MAX_OUTPACED, RATE_LIMIT_KINDS } from './transfer-limits.ts'
 
-export const RATE_LIMIT_KINDS = ['delivery', 'upload', 'download', 'multicast'] as const
+const optional = z.exactOptional
+const amount = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
+const nodeName = z.string().min(1).max(255)
+const hex = z.string().regex(/^[0-9a-f]{64}$/)
 
 /** `failed`: the connections of lanes could not be made, or broke. `unsupported`: the node cannot hand a connection to a lane. */
-export const LANE_OBSTACLES = ['failed', 'unsupported'] as const
-export type LaneObstacle = (typeof LANE_OBSTACLES)[number]
+export type LaneObstacle = Inferred<typeof obstacle>
+const obstacle = z.enum(['failed', 'unsupported'])
 
 /** A rate limit that was set during a transfer. */
-export interface LimitFacts {
-  readonly kind: (typeof RATE_LIMIT_KINDS)[number]
-  readonly bytesPerSec: number
+export type LimitFacts = Inferred<typeof limit>
+const limit = z.object({
+  kind: z.enum(RATE_LIMIT_KINDS),
+  bytesPerSec: amount,
   /** The time that the bytes need at this rate. It is near the transfer's own time if the limit was reached. */
-  readonly ms: number
+  ms: amount,
   /** The limit was changed or lifted meanwhile. `bytesPerSec` is then its lowest rate. */
-  readonly isChanged?: boolean
-}
+  isChanged: optional(z.boolean()),
+})
 
 /** The kernel's figures for the sending side of a connection, or of a link together with the connections of its lanes. */
-export interface TcpFacts {
-  readonly packets: number
-  readonly resentPackets: number
+export type TcpFacts = Inferred<typeof tcp>
+const tcp = z.object({
+  packets: amount,
+  resentPackets: amount,
   /** The time during which the network had bytes to carry. It leaves out the waits for a peer that does not read. */
-  readonly busyMs: number
+  busyMs: amount,
   /** The shortest round trip, and the usual one. They differ by the time that packets wait in queues. */
-  readonly minRttMs: number
-  readonly rttMs: number
+  minRttMs: amount,
+  rttMs: amount,
   /** The time during which the sender's socket buffer was the limit, and the receiver's window. Agents without lanes omit both. */
-  readonly sendBufferMs?: number
-  readonly receiveWindowMs?: number
-}
+  sendBufferMs: optional(amount),
+  receiveWindowMs: optional(amount),
+})
 
 /** The connection to one peer. Its sending side counts all contents, because they share it. */
-export interface LinkFacts {
-  readonly peer: string
+export type LinkFacts = Inferred<typeof link>
+const link = z.object({
+  peer: nodeName,
   /** Bytes of this content that came from the peer. */
-  readonly receivedBytes: number
+  receivedBytes: amount,
   /** Bytes that the peer has acknowledged, and the time during which some were under way. */
-  readonly sentBytes: number
-  readonly busyMs: number
+  sentBytes: amount,
+  busyMs: amount,
   /** Missing where the system call is not available. */
-  readonly tcp?: TcpFacts
-}
+  tcp: optional(tcp),
+})
 
 /** The reading of a source. */
-export interface SourceFacts {
-  readonly bytes: number
+export type SourceFacts = Inferred<typeof source>
+const source = z.object({
+  bytes: amount,
   /** From the first request to the last byte. */
-  readonly readMs: number
+  readMs: amount,
   /** The part of `readMs` that passed before other nodes could join. */
-  readonly openMs: number
+  openMs: amount,
   /** The part of `readMs` that was spent waiting for the source. */
-  readonly waitMs: number
+  waitMs: amount,
   /** The part of `readMs` in which lanes read no further, because the peers had not taken the earlier bytes. */
-  readonly heldMs?: number
+  heldMs: optional(amount),
   /** The time that one lane needed for the content's digest. */
-  readonly digestMs?: number
+  digestMs: optional(amount),
   /** The data plane's thread read and cut all bytes. */
-  readonly isOneStream?: boolean
+  isOneStream: optional(z.boolean()),
   /** A URL was read over one connection, because its server gave no ranges. */
-  readonly isWithoutRanges?: boolean
+  isWithoutRanges: optional(z.boolean()),
   /** The option `source-connections`, if all of them were in use and nothing showed that fewer would do. */
-  readonly connectionLimit?: number
-}
+  connectionLimit: optional(amount),
+})
 
 /** One thread, over all contents. */
-export interface ThreadTimes {
-  readonly runMs: number
+export type ThreadTimes = Inferred<typeof threadTimes>
+const threadTimes = z.object({
+  runMs: amount,
   /** It was ready, and other threads had the processors. */
-  readonly queuedMs: number
-}
+  queuedMs: amount,
+})
 
-export interface LaneFacts {
+export type LaneFacts = Inferred<typeof lanes>
+const lanes = z.object({
   /** The option `threads`, and the cores that the process may use. */
-  readonly threads: number
-  readonly cores: number
+  threads: amount,
+  cores: amount,
   /** The lanes that worked for the content. */
-  readonly times: readonly ThreadTimes[]
+  times: z.array(threadTimes).max(256),
   /** The peers with which a large content could have no lanes, for a reason that this node knows. */
-  readonly obstacles: readonly { readonly peer: string; readonly reason: LaneObstacle }[]
-}
+  obstacles: z.array(z.object({ peer: nodeName, reason: obstacle })).max(256),
+})
 
 /** The data plane's thread. */
-export interface CpuFacts extends ThreadTimes {
+export type CpuFacts = Inferred<typeof cpu>
+const cpu = threadTimes.extend({
   /** The CPU quota of its control group was used up. */
-  readonly throttledMs: number
-}
+  throttledMs: amount,
+})
 
-/** The most receivers in `MulticastFacts.outpaced`. Later ones are left out. */
-export const MAX_OUTPACED = 64
-
-export interface MulticastFacts {
+const multicast = z.object({
   /** Packets with data, and packets that made up for lost ones. */
-  readonly packets: number
-  readonly repairPackets: number
+  packets: amount,
+  repairPackets: amount,
   /** The receivers that were expelled because they could not keep up with the others. Older agents omit it. */
-  readonly outpaced?: readonly string[]
-}
+  outpaced: optional(z.array(nodeName).max(MAX_OUTPACED)),
+})
 
-export interface TransferFacts {
-  readonly swarmId: string
+const choice: z.ZodType<Choice> = z.object({
+  way: z.enum(['swarm', 'multicast']),
+  reason: z.enum(CHOICE_REASONS),
+  swarmBytesPerSec: optional(amount),
+  originBytesPerSec: optional(amount),
+  sessionBytesPerSec: optional(amount),
+})
+
+export type TransferFacts = Inferred<typeof transferFacts>
+export const transferFacts = z.object({
+  swarmId: hex,
   /** Differs from `swarmId` once a growing content is sealed. */
-  readonly contentId: string
-  readonly isForImages: boolean
+  contentId: hex,
+  isForImages: z.boolean(),
   /** The node that plans the swarm; empty if this node never reached it. */
-  readonly origin: string
+  origin: z.string().max(255),
   /** The node's zone at that time. */
-  readonly zone: string
+  zone: z.string().max(512),
   /** Milliseconds since 1970, by this node's clock. */
-  readonly begunAt: number
+  begunAt: amount,
   /** From the beginning to the last byte that was received or sent. */
-  readonly activeMs: number
+  activeMs: amount,
   /** The part of `activeMs` until the content was whole and synced here. */
-  readonly receivingMs: number
+  receivingMs: amount,
   /** The part of `receivingMs` in which chunks were missing and none came for seconds, after the first had come. */
-  readonly pausedMs: number
+  pausedMs: amount,
   /** The part of `receivingMs` in which the thread did not run for seconds at a time. Older agents omit it. */
-  readonly frozenMs?: number
-  readonly isWhole: boolean
-  readonly receivedBytes: number
+  frozenMs: optional(amount),
+  isWhole: z.boolean(),
+  receivedBytes: amount,
   /** The part of `receivedBytes` that came by multicast. */
-  readonly multicastBytes: number
+  multicastBytes: amount,
   /** Bytes that were found on this disk, or rebuilt from an older layer. */
-  readonly reusedBytes: number
-  readonly sentBytes: number
+  reusedBytes: amount,
+  sentBytes: amount,
   /** The time during which the store's disk was far behind, or was syncing. */
-  readonly diskMs: number
+  diskMs: amount,
   /** The time for writing the destination, after `receivingMs`. */
-  readonly placingMs: number
-  readonly cpu: CpuFacts
+  placingMs: amount,
+  cpu: cpu,
   /** Missing if the agent is of a version without lanes. */
-  readonly lanes?: LaneFacts
-  readonly limits: readonly LimitFacts[]
+  lanes: optional(lanes),
+  limits: z.array(limit).max(RATE_LIMIT_KINDS.length),
   /** Of the node that read the source. */
-  readonly source?: SourceFacts
+  source: optional(source),
   /** Of a node that sent by multicast. */
-  readonly multicast?: MulticastFacts
+  multicast: optional(multicast),
   /** Of an origin that chose between swarm and multicast: its last choice. */
-  readonly choice?: Choice
+  choice: optional(choice),
   /** The links with the most bytes. */
-  readonly links: readonly LinkFacts[]
-}
+  links: z.array(link).max(256),
+})

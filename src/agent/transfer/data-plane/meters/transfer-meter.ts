@@ -10,7 +10,8 @@ import { LinkMeter } from './link-meter.ts'
 import { PauseMeter } from './pause-meter.ts'
 import type { Session } from '../sessions/session.ts'
 import type { SourceMeter } from './source-meter.ts'
-import { MAX_OUTPACED, RATE_LIMIT_KINDS, type CpuFacts, type LimitFacts, type TransferFacts } from './transfer-facts.ts'
+import type { CpuFacts, LimitFacts, TransferFacts } from './transfer-facts.ts'
+import { MAX_OUTPACED, RATE_LIMIT_KINDS } from './transfer-limits.ts'
 import type { NodeParts } from '../node-parts.ts'
 
 /** The parts of a node that all its transfers share. */

@@ -1,25 +1,21 @@
-/** The shapes of tokens, revocations and authorities, as zod schemas; see schemas.ts for how they are held to their types. */
+/** The shapes of tokens, revocations and authorities in the HTTP API. All other code imports only the types. */
 import { z } from 'zod'
-import { LIMIT_FIELDS } from '../../../security/access/limits-schema.ts'
-import { ROLES } from '../../../base/certificates/material.ts'
-import type { ListedToken } from '../../../base/certificates/token-log.ts'
-import type { SeedChange } from '../../../security/trust/seed-messages.ts'
-import type { NewToken, Revoked, Rotated, TokenOrder } from '../../../security/trust/trust-office.ts'
-import type { Lapses } from '../trust-api.ts'
-import { answer, request } from '../../../base/named-objects.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import { LIMIT_FIELDS } from '../access/limits-schema.ts'
+import { ROLES } from '../../base/certificates/material.ts'
+import type { ListedToken } from '../../base/certificates/token-log.ts'
+import { optional, text, time } from '../../base/api-fields.ts'
+import { answer, request } from '../../base/named-objects.ts'
+import type { Inferred } from '../../base/inferred.ts'
 
-const text = z.string()
 const name = text.regex(/^[A-Za-z0-9._-]{1,128}$/)
-const time = z.number().describe('milliseconds since 1970')
-const optional = z.exactOptional
 const role = z.enum(ROLES)
 const tags = z.record(text, text)
 const names = z.array(text)
 /** The longest lifetime of a token. Longer access needs a new token, so that a forgotten one does not work for ever. */
 const MAX_LIFETIME_MS = 366 * 86_400_000
 
-export const tokenOrder: z.ZodType<TokenOrder> = request('TokenOrder', 'A token that is to be made.', {
+export type TokenOrder = Inferred<typeof tokenOrder>
+export const tokenOrder = request('TokenOrder', 'A token that is to be made.', {
   role: optional(role.describe('node and seed let machines in; admin, deliver, read and live are for the API')),
   name: optional(name.describe('the name of the machine or the user that holds it')),
   uses: optional(z.int().min(1).max(100_000).describe('how many machines it lets in; any number by default')),
@@ -35,7 +31,8 @@ export const tokenOrder: z.ZodType<TokenOrder> = request('TokenOrder', 'A token 
   ...LIMIT_FIELDS,
 })
 
-export const newToken: z.ZodType<NewToken> = answer('NewToken', 'A token, which is shown this once.', {
+export type NewToken = Inferred<typeof newToken>
+export const newToken = answer('NewToken', 'A token, which is shown this once.', {
   id: text,
   token: text,
   expiresAt: time,
@@ -74,11 +71,13 @@ const lapsedOrders = optional(
     .describe('the standing orders that later members refuse now; left out if there are none'),
 )
 
-export const revoked: z.ZodType<Revoked & Lapses> = answer('Revoked', 'The result of a revocation.', {
+export type Revoked = Inferred<typeof revoked>
+export const revoked = answer('Revoked', 'The result of a revocation.', {
   lapsedOrders,
   missing: names.describe('members that have not been told; they learn it from a seed when they are back'),
   serf: names.describe('agents of Serf among the members, which need the new key of gossip by hand'),
   isKnown: z.boolean().describe('false where nobody has had that name, and the revocation was forced'),
+  /** A seed of an earlier version leaves this out. */
   removedTokens: optional(z.array(listedToken).describe('tokens that it has used or that were made for its name; they are removed')),
   validTokens: optional(z.array(listedToken).describe('tokens that are still valid; remove those that were stored on the machine')),
   wasSeed: z.boolean().describe('it has had the key of an authority, which is to be replaced'),
@@ -88,7 +87,8 @@ export const rotateOrder = request('RotateOrder', 'A change of the authority.', 
   forget: optional(z.boolean().describe('makes no new one, but ends the trust in all but the newest')),
 })
 
-export const rotated: z.ZodType<Rotated & Lapses> = answer('Rotated', 'The members that a change of the cluster has not reached.', {
+export type Rotated = Inferred<typeof rotated>
+export const rotated = answer('Rotated', 'The members that a change of the cluster has not reached.', {
   lapsedOrders,
   endedTokens: optional(z.array(listedToken).describe('with forget: the valid tokens that have ended with the earlier authorities')),
   missing: names.describe('members that have not been told; they learn it from a seed when they are back'),
@@ -104,11 +104,4 @@ export const revokedList = answer('RevokedList', 'The names that were revoked.',
       isMemberAgain: z.boolean().describe('a machine has joined under that name since, and is alive'),
     }),
   ),
-})
-
-export const seedChange: z.ZodType<SeedChange> = answer('SeedChange', 'The result of adding or removing a seed.', {
-  name: text,
-  isChanged: z.boolean().describe('false if the machine had that role already'),
-  seeds: names.describe('the live seeds after the change'),
-  hasHadKey: z.boolean().describe("the machine has or once had an authority's key"),
 })
