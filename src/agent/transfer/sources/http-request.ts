@@ -5,12 +5,11 @@
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { onAbort } from '../../base/waiting.ts'
 import { errnoOf } from '../../base/errno.ts'
-import { fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
-import { AddressRefusedError } from './address-filter.ts'
+import { fail, type PolycastError } from '../../base/errors.ts'
 import { cancelledBy } from './cancel.ts'
 import { wayThrough, type Connections } from './connections.ts'
 import { decodePercent, redirectTarget, showUrl } from './location.ts'
-import { explainFailure, toldFailure, TransientError } from './network-failure.ts'
+import { explainFailure, sourceFailure, TransientError } from './network-failure.ts'
 import type { Proxy } from './proxy.ts'
 
 /** The wait for the head of an answer is counted in steps. A pause of this process then takes one step, and is not blamed on the server. */
@@ -134,31 +133,28 @@ export class HttpAnswer {
  * Requests the client's URL, follows redirects, and resolves with the first answer that is not a redirect.
  * Throws TransientError, or a PolycastError if a retry is useless.
  */
-export async function get(
-  client: HttpClient,
-  headers: Readonly<Record<string, string>>,
-  method: 'GET' | 'HEAD' = 'GET',
-): Promise<HttpAnswer> {
-  let url = client.url
-  for (let redirects = 0; redirects <= client.maxRedirects; redirects++) {
-    const answer = await getOnce(client, method, url, { ...headersFor(client, url), ...headers })
-    const target = locationOf(answer)
-    if (target === undefined) return answer
-    answer.discard()
-    url = redirected(client, url, target)
-  }
-  throw refused(client, `it redirects more than ${client.maxRedirects} times`)
+export function get(client: HttpClient, headers: Readonly<Record<string, string>>, method: 'GET' | 'HEAD' = 'GET'): Promise<HttpAnswer> {
+  return follow(client, 'anywhere', (url) => getOnce(client, method, url, { ...headersFor(client, url), ...headers }))
 }
 
 /** Posts a form to the client's URL. A form may hold a credential, so it follows redirects only within the origin. Throws as `get`. */
-export async function post(client: HttpClient, form: URLSearchParams): Promise<HttpAnswer> {
+export function post(client: HttpClient, form: URLSearchParams): Promise<HttpAnswer> {
   const body = form.toString()
   const headers = { ...client.privateHeaders, 'content-type': 'application/x-www-form-urlencoded', 'content-length': String(body.length) }
+  return follow(client, 'within-origin', (url) => getOnce(client, 'POST', url, headers, body))
+}
+
+/** Makes a request for the client's URL and for each redirect. Resolves with the first answer that is not to be followed. */
+export async function follow(
+  client: HttpClient,
+  reach: 'anywhere' | 'within-origin',
+  request: (url: URL) => Promise<HttpAnswer>,
+): Promise<HttpAnswer> {
   let url = client.url
   for (let redirects = 0; redirects <= client.maxRedirects; redirects++) {
-    const answer = await getOnce(client, 'POST', url, headers, body)
+    const answer = await request(url)
     const target = locationOf(answer)
-    if (target === undefined || redirectTarget(target, url)?.origin !== client.url.origin) return answer
+    if (target === undefined || (reach === 'within-origin' && redirectTarget(target, url)?.origin !== client.url.origin)) return answer
     answer.discard()
     url = redirected(client, url, target)
   }
@@ -222,11 +218,8 @@ export async function getOnce(
     if (isLate) throw new TransientError(`${where}it did not answer for ${headTimeoutMs / 1000} s`)
     // A server may close an idle connection just as it is used again (RFC 9112, 9.3.1). That says nothing about the source.
     if (isReused && method !== 'POST' && ['ECONNRESET', 'EPIPE'].includes(errnoOf(error) ?? '')) return getOnce(client, method, url, own)
-    if (error instanceof AddressRefusedError) throw fail('source-refused', { url: showUrl(url), address: error.address }, error)
     // A failure from before the request was sent has been explained already, and has no code.
-    const told = toldFailure(error, (error as NodeJS.ErrnoException).code === undefined ? '' : where)
-    if (told instanceof TransientError || isPolycastError(told)) throw told
-    throw fail('source-failed', { url: showUrl(url), reason: told.message }, error)
+    throw sourceFailure(error, showUrl(url), (error as NodeJS.ErrnoException).code === undefined ? '' : where)
   } finally {
     clearInterval(timer)
     unlisten()

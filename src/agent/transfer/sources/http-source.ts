@@ -13,12 +13,10 @@
  * It is neither a cache nor a browser: it keeps no cookies, and stores a content coding without decoding it.
  */
 import { Blake3Hasher } from '../../base/blake-hash.ts'
-import { onAbort, pause } from '../../base/waiting.ts'
-import { awakeClock } from '../../base/time/clock.ts'
+import { onAbort } from '../../base/waiting.ts'
 import { fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { allowAllButMetadata, type AllowAddress } from './address-filter.ts'
 import { trustedAuthorities } from './authorities.ts'
-import { throwIfCancelled } from './cancel.ts'
 import { Connections, refusalOf } from './connections.ts'
 import { get, targetOf, type HttpAnswer, type HttpClient } from './http-request.ts'
 import {
@@ -39,7 +37,7 @@ import {
 import { AS_STORED, mediaTypeFrom, nameFromDisposition, nameFromUrl, showUrl } from './location.ts'
 import { isPassing, TransientError } from './network-failure.ts'
 import { NO_PROXIES, type ProxySettings } from './proxy.ts'
-import { Retries, retryAfter, type RetrySettings } from './retry-pause.ts'
+import { retryAfter, Retrying, type RetrySettings } from './retry-pause.ts'
 import type { Refusal } from './s3/refusal.ts'
 import type { SourceTls } from './source-tls.ts'
 import type { OpenOptions, PartOptions, Source, SourceStream } from './source.ts'
@@ -188,7 +186,7 @@ class HttpFetch {
   /** Hash of the bytes passed on, to tell whether a later answer is another version. Undefined for a resumed or proven fetch. */
   readonly #passedOn: Blake3Hasher | undefined
   #refusesRange = false
-  readonly #retries: Retries
+  readonly #retrying: Retrying
 
   constructor(client: HttpClient, settings: Settings, options: OpenOptions | ProvenPart, held?: Identity) {
     const { offset = 0 } = options
@@ -198,7 +196,8 @@ class HttpFetch {
     this.#client = client
     this.#held = held
     this.#settings = settings
-    this.#retries = new Retries(settings)
+    const state = () => ({ url: showUrl(this.#client.url), position: this.#position, totalBytes: this.#identity?.totalBytes })
+    this.#retrying = new Retrying(settings, { signal: options.signal, state })
     this.#startOffset = offset
     this.#position = offset
     this.#passedOn = offset === 0 && !this.#isProven ? new Blake3Hasher() : undefined
@@ -212,7 +211,7 @@ class HttpFetch {
   async start(): Promise<SourceStream | undefined> {
     const isNamed = this.#identity !== undefined && hasStrongValidator(this.#identity)
     if (this.#position > 0 && !isNamed && !this.#isProven) throw this.#rangeUnsupported()
-    const first = await this.#untilAnswered()
+    const first = await this.#retrying.result(() => this.#nextPart())
     const { headers } = first.answer
     // A server that ignores conditions sends the whole content. Its validators tell as much, so the body is not read.
     if (this.#isHeld(first.answer)) return undefined
@@ -231,20 +230,19 @@ class HttpFetch {
   }
 
   async *#chunks(first: Part): AsyncGenerator<Uint8Array, void> {
-    let part: Part | undefined = first
     try {
-      while (part !== undefined) {
-        try {
-          const before = this.#position
-          yield* this.#newBytes(part)
-          part = await this.#after(part.answer, this.#position > before)
-        } catch (error) {
-          await this.#pauseAfter(error)
-          part = await this.#untilAnswered()
-        }
-      }
+      yield* this.#retrying.stream((isFirst) => this.#rest(isFirst ? first : undefined))
     } finally {
       this.#client.close()
+    }
+  }
+
+  /** One try to read from the position to the end. */
+  async *#rest(first: Part | undefined): AsyncGenerator<Uint8Array, void> {
+    for (let part: Part | undefined = first ?? (await this.#nextPart()); part !== undefined;) {
+      const before = this.#position
+      yield* this.#newBytes(part)
+      part = await this.#after(part.answer, this.#position > before)
     }
   }
 
@@ -276,7 +274,7 @@ class HttpFetch {
     const total = this.#identity?.totalBytes
     if (this.#position === total || this.#position === this.#end) return undefined
     // A range may end before it was asked to (RFC 9110 §15.3.7).
-    if (answer.status === 206 && hasGrown) return total === undefined ? this.#askForMore(answer) : this.#untilAnswered()
+    if (answer.status === 206 && hasGrown) return total === undefined ? this.#askForMore(answer) : this.#nextPart()
     if (answer.status === 206 || total !== undefined)
       throw new TransientError('it ended before the length that it had announced', { isShort: true })
     return answer.endsWithConnection ? this.#askForMore(answer) : undefined
@@ -294,27 +292,22 @@ class HttpFetch {
       if (more.status === 416) return undefined
       if (isPassing(more.status)) throw this.#busy(more)
       // A range of unknown total length was followed by an unexpected answer. So the whole is read again and compared.
-      if (answer.status === 206) return this.#untilAnswered()
+      if (answer.status === 206) return this.#nextPart()
     }
     this.#settings.onDoubtfulEnd()
     return undefined
   }
 
-  async #untilAnswered(): Promise<Part> {
-    for (;;) {
-      try {
-        return await this.#ask().catch((error: unknown) => this.#askWithNewUrl(error))
-      } catch (error) {
-        await this.#pauseAfter(error)
-      }
+  /** Requests the bytes from the position on. A refused URL is renewed once. */
+  async #nextPart(): Promise<Part> {
+    try {
+      return await this.#ask()
+    } catch (error) {
+      const url = isPolycastError(error, 'source-forbidden') ? await this.#settings.renewUrl?.() : undefined
+      if (url === undefined) throw error
+      this.#client = { ...this.#client, url: new URL(url) }
+      return this.#ask()
     }
-  }
-
-  async #askWithNewUrl(error: unknown): Promise<Part> {
-    const url = isPolycastError(error, 'source-forbidden') ? await this.#settings.renewUrl?.() : undefined
-    if (url === undefined) throw error
-    this.#client = { ...this.#client, url: new URL(url) }
-    return this.#ask()
   }
 
   /**
@@ -432,16 +425,8 @@ class HttpFetch {
     throw this.#changed(`its first ${this.#position} bytes are not the same at the second reading`)
   }
 
-  /** Waits before the next try, or throws if there is to be none. */
-  async #pauseAfter(error: unknown): Promise<void> {
-    if (!(error instanceof TransientError)) throw isPolycastError(error) ? error : this.#error(String(error), error)
-    const fetch = { url: showUrl(this.#client.url), position: this.#position, totalBytes: this.#identity?.totalBytes }
-    await pause(awakeClock, this.#retries.pauseAfter(error, fetch, this.#position), this.#client.signal)
-    throwIfCancelled(this.#client.signal)
-  }
-
-  #error(reason: string, cause?: unknown): PolycastError {
-    return fail('source-failed', { url: showUrl(this.#client.url), reason }, cause)
+  #error(reason: string): PolycastError {
+    return fail('source-failed', { url: showUrl(this.#client.url), reason })
   }
 
   #changed(reason: string): PolycastError {

@@ -1,5 +1,5 @@
 /** Failures on the way to a source: which of them are worth a retry, and how they are worded. */
-import { isPolycastError } from '../../base/errors.ts'
+import { fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { explainErrno } from '../../base/errno.ts'
 import { AddressRefusedError } from './address-filter.ts'
 
@@ -36,6 +36,13 @@ export function toldFailure(error: unknown, where: string = ''): Error {
   return error instanceof TransientError || TRANSIENT.has(code)
     ? new TransientError(words, { cause: error })
     : new Error(words, { cause: error })
+}
+
+/** Judges a failure on the way to the source at `url`: a TransientError is worth a retry, and any other result is final. */
+export function sourceFailure(error: unknown, url: string, where: string = ''): TransientError | PolycastError {
+  if (error instanceof AddressRefusedError) return fail('source-refused', { url, address: error.address }, error)
+  const told = toldFailure(error, where)
+  return told instanceof TransientError || isPolycastError(told) ? told : fail('source-failed', { url, reason: told.message }, error)
 }
 
 const OF_PROXY = new WeakSet<Error>()

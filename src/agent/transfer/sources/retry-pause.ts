@@ -1,7 +1,10 @@
-/** The pause before a retry, and the point at which a fetch gives up. */
+/** The retries of every kind of source: the pause before each, and the point at which a fetch gives up. */
 import type { IncomingHttpHeaders } from 'node:http'
 import { fail } from '../../base/errors.ts'
-import type { TransientError } from './network-failure.ts'
+import { awakeClock, type Clock } from '../../base/time/clock.ts'
+import { pause } from '../../base/waiting.ts'
+import { throwIfCancelled } from './cancel.ts'
+import { sourceFailure, TransientError } from './network-failure.ts'
 
 export interface RetrySettings {
   /** How many retries may follow each other without a new byte. See the option source-retries. */
@@ -24,7 +27,59 @@ interface FailedFetch {
   readonly totalBytes: number | undefined
 }
 
-/** The retries of one fetch. */
+/** One fetch, whose tries share one budget of failures. */
+interface RetriedFetch {
+  readonly signal: AbortSignal
+  readonly state: () => FailedFetch
+  /** Called after each failed try, before the failure is judged. */
+  readonly onFailure?: (error: unknown) => void
+  readonly clock?: Pick<Clock, 'schedule'>
+}
+
+/** Repeats the tries of a fetch after transient failures. Its methods throw only PolycastErrors. */
+export class Retrying {
+  readonly #retries: Retries
+  readonly #fetch: RetriedFetch
+
+  constructor(settings: RetrySettings, fetch: RetriedFetch) {
+    this.#retries = new Retries(settings)
+    this.#fetch = fetch
+  }
+
+  async result<T>(attempt: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await attempt()
+      } catch (error) {
+        await this.#pauseAfter(error)
+      }
+    }
+  }
+
+  /** The bytes of all tries. Each try has to go on where the last one has stopped. */
+  async *stream(attempt: (isFirst: boolean) => AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+    for (let isFirst = true; ; isFirst = false) {
+      try {
+        return yield* attempt(isFirst)
+      } catch (error) {
+        await this.#pauseAfter(error)
+      }
+    }
+  }
+
+  async #pauseAfter(error: unknown): Promise<void> {
+    const { signal, state, onFailure, clock = awakeClock } = this.#fetch
+    onFailure?.(error)
+    throwIfCancelled(signal)
+    const fetch = state()
+    const failure = sourceFailure(error, fetch.url)
+    if (!(failure instanceof TransientError)) throw failure
+    await pause(clock, this.#retries.pauseAfter(failure, fetch, fetch.position), signal)
+    throwIfCancelled(signal)
+  }
+}
+
+/** Counts the failures of one fetch. A download in ranges uses it directly, because its tries run side by side. */
 export class Retries {
   readonly #settings: RetrySettings
   /** Failures since the last new byte. */

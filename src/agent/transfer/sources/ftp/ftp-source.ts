@@ -12,15 +12,14 @@
  */
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import { Blake3Hasher } from '../../../base/blake-hash.ts'
-import { fail, isPolycastError, type PolycastError } from '../../../base/errors.ts'
+import { fail, type PolycastError } from '../../../base/errors.ts'
 import { awakeClock, type Clock } from '../../../base/time/clock.ts'
 import { pause } from '../../../base/waiting.ts'
-import { AddressRefusedError } from '../address-filter.ts'
 import { throwIfCancelled } from '../cancel.ts'
 import { withDefaults, type HttpSourceOptions } from '../http-source.ts'
 import { DEFAULT_MEDIA_TYPE } from '../location.ts'
-import { toldFailure, TransientError } from '../network-failure.ts'
-import { Retries } from '../retry-pause.ts'
+import { TransientError } from '../network-failure.ts'
+import { Retrying } from '../retry-pause.ts'
 import type { OpenOptions, SourceStream, Validator, VersionedSource } from '../source.ts'
 import { parseFtpLocation, type FtpLocation } from './ftp-location.ts'
 import { FtpSession, RestartError, type FileFacts, type Transfer } from './ftp-session.ts'
@@ -53,7 +52,7 @@ class FtpFetch {
   readonly #settings: Required<HttpSourceOptions>
   readonly #clock: Timers
   readonly #signal: AbortSignal
-  readonly #retries: Retries
+  readonly #retrying: Retrying
   /** Hash of the bytes passed on. Undefined if the fetch has begun at an offset. */
   readonly #passedOn: Blake3Hasher | undefined
   #session: FtpSession | undefined
@@ -63,6 +62,8 @@ class FtpFetch {
   /** The bytes just before the position. */
   #lastBytes: Buffer
   #mayRestart = true
+  /** The server has confirmed the end of a transfer. Only the version remains to be checked. */
+  #isConfirmed = false
 
   constructor(location: FtpLocation, settings: Required<HttpSourceOptions>, clock: Timers, options: OpenOptions) {
     const { signal, offset = 0, lastBytes = NO_BYTES } = options
@@ -70,7 +71,15 @@ class FtpFetch {
     this.#settings = settings
     this.#clock = clock
     this.#signal = signal
-    this.#retries = new Retries(settings)
+    this.#retrying = new Retrying(settings, {
+      signal,
+      clock,
+      state: () => ({ url: location.shown, position: this.#position, totalBytes: this.#facts.totalBytes }),
+      onFailure: (error) => {
+        this.#session?.close()
+        if (error instanceof RestartError) this.#mayRestart = false
+      },
+    })
     this.#position = offset
     this.#lastBytes = lastBytesOf(NO_BYTES, lastBytes)
     this.#passedOn = offset === 0 ? new Blake3Hasher() : undefined
@@ -81,7 +90,8 @@ class FtpFetch {
     const given = wanted === undefined ? undefined : factsOf(wanted)
     if (given === undefined && (wanted !== undefined || this.#position > 0))
       throw fail('source-range-unsupported', { url: this.#location.shown, offset: this.#position })
-    const first = await this.#inNewSession(async (session) => {
+    const first = await this.#retrying.result(async () => {
+      const session = await this.#logIn()
       const found = await session.facts()
       if (held !== undefined && versionOf(found) === held) return undefined
       this.#facts = given ?? (await this.#settled(session, found))
@@ -98,25 +108,21 @@ class FtpFetch {
   }
 
   async *#chunks(first: Transfer): AsyncGenerator<Uint8Array, void> {
-    let transfer: Transfer | undefined = first
-    let isConfirmed = false
     try {
-      while (transfer !== undefined) {
-        try {
-          yield* this.#newBytes(transfer)
-          isConfirmed = true
-          return this.#requireSame(await this.#session!.facts(), isConfirmed)
-        } catch (error) {
-          await this.#pauseAfter(error)
-          transfer = await this.#inNewSession(async (session) => {
-            this.#requireSame(await session.facts(), isConfirmed)
-            return isConfirmed ? undefined : this.#retrieve(session)
-          })
-        }
-      }
+      yield* this.#retrying.stream((isFirst) => this.#rest(isFirst ? first : undefined))
     } finally {
       this.#session?.close()
     }
+  }
+
+  /** One try to read from the position to the end. Any but the first needs a new session. */
+  async *#rest(first: Transfer | undefined): AsyncGenerator<Uint8Array, void> {
+    const session = first === undefined ? await this.#logIn() : this.#session!
+    if (first === undefined) this.#requireSame(await session.facts())
+    if (this.#isConfirmed) return
+    yield* this.#newBytes(first ?? (await this.#retrieve(session)))
+    this.#isConfirmed = true
+    this.#requireSame(await session.facts())
   }
 
   /** The bytes of a transfer that have not been passed on yet. */
@@ -166,40 +172,20 @@ class FtpFetch {
     return facts
   }
 
-  /** Logs in and takes a step, until that succeeds or the retries are used up. After a failure no session is left open. */
-  async #inNewSession<T>(step: (session: FtpSession) => Promise<T>): Promise<T> {
-    for (;;) {
-      try {
-        throwIfCancelled(this.#signal)
-        this.#session = new FtpSession(this.#location, this.#settings, this.#signal)
-        await this.#session.logIn()
-        return await step(this.#session)
-      } catch (error) {
-        await this.#pauseAfter(error)
-      }
-    }
-  }
-
-  /** Ends the session and waits before the next try, or throws if there is to be none. */
-  async #pauseAfter(error: unknown): Promise<void> {
-    const { shown: url } = this.#location
-    this.#session?.close()
+  async #logIn(): Promise<FtpSession> {
     throwIfCancelled(this.#signal)
-    const told = toldFailure(error)
-    if (told instanceof AddressRefusedError) throw fail('source-refused', { url, address: told.address }, told)
-    if (!(told instanceof TransientError)) throw isPolycastError(told) ? told : fail('source-failed', { url, reason: told.message }, error)
-    if (told instanceof RestartError) this.#mayRestart = false
-    const fetch = { url, position: this.#position, totalBytes: this.#facts.totalBytes }
-    await pause(this.#clock, this.#retries.pauseAfter(told, fetch, this.#position), this.#signal)
+    this.#session = new FtpSession(this.#location, this.#settings, this.#signal)
+    await this.#session.logIn()
+    return this.#session
   }
 
   /**
    * Compares the facts that were known at the start. A server that stops telling one may have lost the file. That does not matter once it
    * has confirmed a transfer of the announced length: some servers hand a file out once, and then remove it.
    */
-  #requireSame(found: FileFacts, isConfirmed: boolean = false): void {
+  #requireSame(found: FileFacts): void {
     const { totalBytes, modified } = this.#facts
-    if (isConfirmed && totalBytes !== undefined && found.totalBytes === undefined && found.modified === undefined) return
+    if (this.#isConfirmed && totalBytes !== undefined && found.totalBytes === undefined && found.modified === undefined) return
     if (totalBytes !== undefined && found.totalBytes !== totalBytes)
       throw this.#changed(`it had ${totalBytes} bytes and has ${found.totalBytes ?? 'no known size'} now`)
     if (modified !== undefined && found.modified !== modified)

@@ -4,15 +4,12 @@
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { z } from 'zod'
-import { fail, isPolycastError } from '../../../base/errors.ts'
-import { awakeClock } from '../../../base/time/clock.ts'
-import { pause } from '../../../base/waiting.ts'
-import { throwIfCancelled } from '../cancel.ts'
-import { get, getOnce, locationOf, redirected, type HttpAnswer, type HttpClient } from '../http-request.ts'
+import { fail } from '../../../base/errors.ts'
+import { follow, get, getOnce, redirected, type HttpAnswer, type HttpClient } from '../http-request.ts'
 import { clientFor, withDefaults, type HttpSourceOptions } from '../http-source.ts'
 import { isPassing, TransientError } from '../network-failure.ts'
 import { readUpTo } from '../read-up-to.ts'
-import { Retries, retryAfter } from '../retry-pause.ts'
+import { retryAfter, Retrying } from '../retry-pause.ts'
 import { encodePath } from '../s3/signature.ts'
 import { showHubLocation, type HubSource } from './hub-url.ts'
 
@@ -112,7 +109,9 @@ export class HubApi {
 
   /** Throws unless the hub gives this caller the file. The CDN is not asked. */
   async requireFile(commit: string, path: string): Promise<void> {
-    const reply = await this.#ask(this.filesUrl(commit) + encodePath(path), (client) => headAtOrigin(client))
+    // A renamed repository redirects within the origin.
+    const head = (client: HttpClient) => follow(client, 'within-origin', (url) => getOnce(client, 'HEAD', url, client.privateHeaders))
+    const reply = await this.#ask(this.filesUrl(commit) + encodePath(path), head)
     if (reply.status >= 400) throw this.#refusal(reply)
   }
 
@@ -126,30 +125,19 @@ export class HubApi {
     return fail('source-failed', { url: showHubLocation(this.#source), reason })
   }
 
-  async #ask(url: string, request = (client: HttpClient): Promise<HttpAnswer> => get(client, {})): Promise<Reply> {
-    const retries = new Retries(withDefaults(this.#http))
-    const { signal } = this.#client
+  #ask(url: string, request = (client: HttpClient): Promise<HttpAnswer> => get(client, {})): Promise<Reply> {
     const target = new URL(url)
-    for (;;) {
-      try {
-        const answer = await request({
-          ...this.#client,
-          url: target,
-          ...(target.origin !== this.#client.url.origin && { privateHeaders: {} }),
-        })
-        const { status, headers } = answer
-        const tooLong = (): Error => this.failed('an answer of the hub is too long')
-        const body = await readUpTo(answer.body(tooLong), MAX_BODY_BYTES)
-        if (body.length > MAX_BODY_BYTES) throw tooLong()
-        if (!isPassing(status)) return { status, headers, body, origin: answer.url.origin }
-        throw new TransientError(`it answered with HTTP ${status}`, { retryAfterMs: retryAfter(headers) })
-      } catch (error) {
-        if (isPolycastError(error) || !(error instanceof TransientError)) throw error
-        const fetch = { url: `${showHubLocation(this.#source)} at ${this.#source.endpoint}`, position: 0, totalBytes: undefined }
-        await pause(awakeClock, retries.pauseAfter(error, fetch, 0), signal)
-        throwIfCancelled(signal)
-      }
-    }
+    const client = { ...this.#client, url: target, ...(target.origin !== this.#client.url.origin && { privateHeaders: {} }) }
+    const state = () => ({ url: `${showHubLocation(this.#source)} at ${this.#source.endpoint}`, position: 0, totalBytes: undefined })
+    return new Retrying(withDefaults(this.#http), { signal: client.signal, state }).result(async () => {
+      const answer = await request(client)
+      const { status, headers } = answer
+      const tooLong = (): Error => this.failed('an answer of the hub is too long')
+      const body = await readUpTo(answer.body(tooLong), MAX_BODY_BYTES)
+      if (body.length > MAX_BODY_BYTES) throw tooLong()
+      if (!isPassing(status)) return { status, headers, body, origin: answer.url.origin }
+      throw new TransientError(`it answered with HTTP ${status}`, { retryAfterMs: retryAfter(headers) })
+    })
   }
 
   #parsed<T>(reply: Reply, fields: z.ZodType<T>): T {
@@ -209,18 +197,4 @@ export function quoted(text: string): string {
 function nextLink({ link = '' }: IncomingHttpHeaders, base: string): URL | undefined {
   const target = /<([^<>]*)>[^<]*?;\s*rel="?next\b/i.exec(link.toString())?.[1]
   return target === undefined ? undefined : (URL.parse(target, base) ?? new URL(base))
-}
-
-/** Follows the redirects of a renamed repository, but none to another origin. */
-async function headAtOrigin(client: HttpClient): Promise<HttpAnswer> {
-  for (let { url } = client, redirects = 0; ; redirects++) {
-    const answer = await getOnce(client, 'HEAD', url, client.privateHeaders)
-    const target = locationOf(answer)
-    if (target === undefined) return answer
-    url = redirected(client, url, target)
-    if (url.origin !== client.url.origin) return answer
-    answer.discard()
-    if (redirects === client.maxRedirects)
-      throw fail('source-failed', { url: client.url.href, reason: `it redirects more than ${redirects} times` })
-  }
 }
