@@ -16,6 +16,7 @@ import { STEADY_MS } from '../../transfer/sources/source-file.ts'
 import { isReliable, stampOf } from './path-stamp.ts'
 import type { Unfinished } from './urls/source-records.ts'
 import type { Listings } from './listings.ts'
+import type { UrlSource } from './source-name.ts'
 
 /** The result of a publication. */
 export interface Sealed {
@@ -92,14 +93,8 @@ export class ContentPublisher {
    * Publishes the current content of a URL. Undefined if the source still has the version `held`. With `isFresh` no file of a hub comes
    * from an earlier version. Errors: source-…, hub-….
    */
-  async url(
-    url: string,
-    headers: Record<string, string>,
-    held?: string,
-    unfinished?: Unfinished,
-    isFresh = false,
-  ): Promise<Publication | undefined> {
-    const whole = await this.#parts.listings.inputOf(url, headers, held, isFresh)
+  async url(source: UrlSource, held?: string, unfinished?: Unfinished, isFresh = false): Promise<Publication | undefined> {
+    const whole = await this.#parts.listings.inputOf(source, held, isFresh)
     if (whole === undefined) return undefined
     const input = unfinished === undefined ? whole : { ...whole, parts: unfinished.parts, partsVersion: unfinished.version }
     return this.#publishIfChanged(input, held, {})

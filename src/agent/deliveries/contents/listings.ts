@@ -4,8 +4,10 @@ import { remember } from '../../base/remember.ts'
 import type { UrlInput } from '../../transfer/data-plane/data-plane.ts'
 import type { Lister, ListerHost } from '../../transfer/sources/kinds/listed-source.ts'
 import { kindOf, type SourceKind } from '../../transfer/sources/kinds/source-kinds.ts'
+import { AS_STORED } from '../../transfer/sources/location.ts'
 import type { LeftOut } from './known-contents.ts'
 import { unsignedUrl } from './source-key.ts'
+import { keyOf, type UrlSource } from './source-name.ts'
 
 /** Sources whose left-out objects are remembered. */
 const MAX_LEFT_OUT = 256
@@ -29,11 +31,14 @@ export class Listings {
   }
 
   /** The data plane's input for any URL. Undefined if a listing shows that the source still has the version `held`. */
-  async inputOf(url: string, headers: Record<string, string>, held: string | undefined, isFresh: boolean): Promise<UrlInput | undefined> {
+  async inputOf(source: UrlSource, held: string | undefined, isFresh: boolean): Promise<UrlInput | undefined> {
+    const { url, headers } = source
     const lister = await this.listerOf(url)
-    if (lister === undefined) return Object.keys(headers).length > 0 ? { url, headers } : { url }
+    // Under any other key, the last reading may have had a URL of its own that worked only once. The signatures of S3 last for a time.
+    const isReusable = keyOf(source) === url || url.endsWith(AS_STORED)
+    if (lister === undefined) return { url, isReusable, ...(Object.keys(headers).length > 0 && { headers }) }
     const key = unsignedUrl(url)
-    const { input, warnings, rules } = await this.#turns.run(key, () => lister.list({ url, headers }, held, isFresh))
+    const { input, warnings, rules } = await this.#turns.run(key, () => lister.list(source, held, isFresh))
     if (warnings.length + rules.length === 0) this.#leftOut.delete(key)
     else remember(this.#leftOut, key, { warnings, rules }, MAX_LEFT_OUT)
     return input

@@ -143,6 +143,8 @@ export interface UrlInput {
   readonly version?: string
   /** It is a file of the cache for models and packages, and not a blob of a registry. */
   readonly isForCache?: boolean
+  /** The URL works more than once, if the source has been read before. */
+  readonly isReusable?: boolean
   /** The expected length, if it is known together with the digest. */
   readonly bytes?: number
   /**

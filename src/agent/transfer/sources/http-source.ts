@@ -37,6 +37,7 @@ import {
 import { AS_STORED, mediaTypeFrom, nameFromDisposition, nameFromUrl, showUrl } from './location.ts'
 import { isPassing, TransientError } from './network-failure.ts'
 import { NO_PROXIES, type ProxySettings } from './proxy.ts'
+import { MIN_RANGED_BYTES } from './ranges/download-plan.ts'
 import { retryAfter, Retrying, type RetrySettings } from './retry-pause.ts'
 import type { Refusal } from './s3/refusal.ts'
 import type { SourceTls } from './source-tls.ts'
@@ -116,7 +117,7 @@ export function createHttpSource(url: URL, options: HttpSourceOptions = {}): Sou
   return {
     location: showUrl(url),
     open: async (options) => (await start(options))!,
-    openIfChanged: (held, { signal }) => start({ signal }, parseValidator(held)),
+    openIfChanged: (held, options) => start(options, parseValidator(held)),
     openPart: async (options) => (await start({ ...options, isProven: true }))!,
   }
 }
@@ -186,6 +187,8 @@ class HttpFetch {
   /** Hash of the bytes passed on, to tell whether a later answer is another version. Undefined for a resumed or proven fetch. */
   readonly #passedOn: Blake3Hasher | undefined
   #refusesRange = false
+  /** The request for the beginning asks for one byte. See `expectsRanges`. */
+  #isBounded: boolean
   readonly #retrying: Retrying
 
   constructor(client: HttpClient, settings: Settings, options: OpenOptions | ProvenPart, held?: Identity) {
@@ -193,6 +196,7 @@ class HttpFetch {
     const validator = 'validator' in options ? options.validator : undefined
     this.#isProven = 'isProven' in options
     this.#end = 'end' in options ? options.end : undefined
+    this.#isBounded = options.expectsRanges === true
     this.#client = client
     this.#held = held
     this.#settings = settings
@@ -224,7 +228,7 @@ class HttpFetch {
         return validator()
       },
       ignoresRanges: first.repeated > 0,
-      offersRanges: offersRanges(first.answer),
+      ranges: this.#isBounded && first.answer.status === 206 ? 'given' : offersRanges(first.answer) ? 'offered' : undefined,
       chunks: this.#chunks(first),
     }
   }
@@ -333,10 +337,15 @@ class HttpFetch {
     // A range cannot begin at the end. If all bytes are here already, the last one is requested again to check the version.
     const from = !isPartial ? 0 : this.#position === this.#identity?.totalBytes ? this.#position - 1 : this.#position
     const held = this.#identity === undefined ? this.#held : undefined
-    const condition = held === undefined ? {} : conditionOf(held)
+    const condition: Record<string, string> = { ...(this.#isBounded && !isPart && { range: 'bytes=0-0' }), ...(held && conditionOf(held)) }
     const range = { range: `bytes=${from}-${this.#end === undefined ? '' : this.#end - 1}` }
     const partial = this.#isProven || ifRange === undefined ? range : { ...range, 'if-range': ifRange }
     const answer = await this.#get(isPartial ? partial : condition)
+    if (this.#isBounded && !isPart && condition['if-range'] === undefined && !this.#isGoodStart(answer)) {
+      answer.discard()
+      this.#isBounded = false
+      return this.#ask()
+    }
     try {
       this.#requireSuccess(answer, await this.#refusalIn(answer))
       if (held !== undefined && this.#isHeld(answer)) return { answer, repeated: 0 }
@@ -353,14 +362,24 @@ class HttpFetch {
     }
   }
 
+  /** False if the answer to a request for one byte calls for a plain request: it refuses the range, or ranges are of no use. */
+  #isGoodStart({ status, headers }: HttpAnswer): boolean {
+    if (status !== 206) return ![400, 403, 405, 416].includes(status)
+    const found = identify(status, headers)
+    return (found.totalBytes ?? 0) >= MIN_RANGED_BYTES && (this.#isProven || hasStrongValidator(found))
+  }
+
   /** Whether the source still has the held version. Then the answer's body is not needed. */
   #isHeld({ status, headers }: HttpAnswer): boolean {
-    return status === 304 || (this.#held !== undefined && isVersion(this.#held, identify(status, headers), status === 206))
+    // Only an answer to If-Range may omit validators, and a held ETag is sent by If-None-Match.
+    const mayOmit = status === 206 && this.#held?.etag === undefined
+    return status === 304 || (this.#held !== undefined && isVersion(this.#held, identify(status, headers), mayOmit))
   }
 
   async #askForWhole(answer: HttpAnswer): Promise<Part> {
     answer.discard()
     this.#refusesRange = true
+    this.#isBounded = false
     this.#held = undefined
     return await this.#ask()
   }

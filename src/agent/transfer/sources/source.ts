@@ -11,20 +11,27 @@
  */
 export type Validator = string
 
-export interface OpenOptions {
+interface FetchOptions {
   /** Ends the fetch, and every connection or file that it holds, with `cancelled`. */
   readonly signal: AbortSignal
+  /**
+   * The caller expects a large content, which it will read in ranges. The source is then asked for one byte at first, so that none are
+   * sent in vain. That would use up a URL that works only once.
+   */
+  readonly expectsRanges?: boolean
+}
+
+export interface OpenOptions extends FetchOptions {
   /** The first byte wanted; 0 when left out. Above 0 it needs the validator of the bytes before it. */
   readonly offset?: number
   /** The version that must still be there; otherwise `source-changed`. */
-  readonly validator?: Validator
+  readonly validator?: Validator | undefined
   /** The bytes just before the offset, if the caller has them. A source that cannot prove where a transfer begins compares them. */
   readonly lastBytes?: Uint8Array | undefined
 }
 
 /** The wanted range of a content that the caller verifies as a whole by its digest. */
-export interface PartOptions {
-  readonly signal: AbortSignal
+export interface PartOptions extends FetchOptions {
   /** The first byte wanted. */
   readonly offset: number
   /** The byte before which it ends; the end of the content when left out. */
@@ -41,14 +48,15 @@ export interface VersionedSource {
    */
   open(options: OpenOptions): Promise<SourceStream>
   /** Like `open`, by one conditional request. Undefined if the source still has the version that the caller holds whole. */
-  openIfChanged(held: Validator, options: Pick<OpenOptions, 'signal'>): Promise<SourceStream | undefined>
+  openIfChanged(held: Validator, options: FetchOptions): Promise<SourceStream | undefined>
 }
 
 /** A source that can also give parts, as blobs need. */
 export interface Source extends VersionedSource {
   /**
    * Starts reading a part of any version. The digest of the whole tells whether the parts fit, so a fetch can resume even at servers that
-   * send no validators.   */
+   * send no validators.
+   */
   openPart(options: PartOptions): Promise<SourceStream>
 }
 
@@ -66,8 +74,8 @@ export interface SourceStream {
   readonly validator: Validator | undefined
   /** The source has begun before the offset: those bytes are read and dropped. */
   readonly ignoresRanges?: boolean
-  /** The source says that it gives ranges. */
-  readonly offersRanges?: boolean
+  /** The source says that it gives ranges, or has just given one. */
+  readonly ranges?: 'offered' | 'given' | undefined
   /**
    * The bytes from the offset on, in order, each exactly once. An array is valid until the next one is requested.
    * The iteration ends only when the content is whole, and otherwise throws a PolycastError. It can be read once. Leaving the loop early

@@ -191,9 +191,9 @@ export class UrlResolver {
   }
 
   /** Proves another URL of the same object at the source. The request is small if the source names versions; otherwise it is read again. */
-  async #proven({ url, headers }: UrlSource, key: string, shared: UrlContent): Promise<UrlContent> {
-    const changed = await this.#parts.publisher.url(url, headers, shared.version ?? this.#nameOf(key)?.version)
-    return this.#withLeftOut(changed ?? shared, url)
+  async #proven(source: UrlSource, key: string, shared: UrlContent): Promise<UrlContent> {
+    const changed = await this.#parts.publisher.url(source, shared.version ?? this.#nameOf(key)?.version)
+    return this.#withLeftOut(changed ?? shared, source.url)
   }
 
   #withLeftOut(content: UrlContent, url: string): UrlContent {
@@ -299,20 +299,20 @@ export class UrlResolver {
 
   /** Asks the source. The parts of an unfinished reading give way if there is no room for both them and the content. */
   async #open(
-    { source: { url, headers }, isFresh }: Question,
+    { source, isFresh }: Question,
     held: string | undefined,
     unfinished: Unfinished | undefined,
   ): Promise<Publication | undefined> {
     const isOutOfRoom = (error: unknown): boolean =>
       unfinished !== undefined && (isPolycastError(error, 'no-space') || isPolycastError(error, 'quota-exceeded'))
     try {
-      const publication = await this.#parts.publisher.url(url, headers, held, unfinished, isFresh)
+      const publication = await this.#parts.publisher.url(source, held, unfinished, isFresh)
       void publication?.sealed.catch((error: unknown) => (isOutOfRoom(error) ? this.#parts.urlParts?.discard(unfinished) : undefined))
       return publication
     } catch (error) {
       if (!isOutOfRoom(error)) throw error
       await this.#parts.urlParts?.discard(unfinished)
-      return this.#parts.publisher.url(url, headers, held)
+      return this.#parts.publisher.url(source, held)
     }
   }
 

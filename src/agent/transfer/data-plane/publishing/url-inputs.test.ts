@@ -51,13 +51,18 @@ async function serverOf(t: TestContext, handler: Handler): Promise<UnrulyServer>
 }
 
 /** Reads an input as the ingest does, and checks its bytes. */
-async function read(t: TestContext, input: UrlInput, maxConnections = 16): Promise<[way: 'ranges' | 'stream', receivedBytes: number]> {
+async function read(
+  t: TestContext,
+  input: UrlInput,
+  maxConnections = 16,
+  held?: string,
+): Promise<[way: 'ranges' | 'stream', receivedBytes: number]> {
   const settings = { ...SETTINGS, maxConnections, proxies: NO_PROXIES }
   const downloadLimit = new RateLimit(0, () => 0)
   const inputs = new UrlInputs({ settings, downloadLimit, store: () => store, bringing: () => undefined, signAgain, log: () => undefined })
   const { signal } = new AbortController()
   const { stream } = (await inputs.open(input, {
-    held: undefined,
+    held,
     isForImages: true,
     onOtherVersion: assert.fail,
     meter: new SourceMeter(),
@@ -127,6 +132,33 @@ test('a large file of the cache is read in ranges alone, or as one stream if its
     assert.ok(server.requests.every(({ headers }) => headers.range !== undefined))
     server.on('/a', serve({ ...SERVED, knowsRange: false, headers: {} }))
     assert.deepEqual(await read(t, input), ['stream', BYTES.length])
+  }
+})
+
+test('a large source that was read before is asked for one byte at first, unless its URL may work only once', async (t) => {
+  const older = VERSION.replace('1', '0')
+  const server = await serverOf(t, serve(SERVED))
+  const url = server.url('/a').href
+  assert.deepEqual(await read(t, { url, isReusable: true }, 16, older), ['ranges', BYTES.length])
+  const asked = server.requests.splice(0).map(({ headers }) => /^bytes=(\d+)-(\d+)$/.exec(headers.range ?? '')!)
+  assert.equal(asked[0]![0], 'bytes=0-0')
+  assert.ok(asked.every(Boolean))
+  server.on('/a', inTurn(serve(SERVED), answer(403)))
+  assert.deepEqual(await read(t, { url }, 16, older), ['stream', BYTES.length])
+})
+
+test('a source that was read in ranges before is read as one stream if it has none now, refuses them, or names no version', async (t) => {
+  const refusing: Handler = (request, ...rest) => (request.headers.range === undefined ? serve(SERVED) : answer(403))(request, ...rest)
+  const { etag: _etag, ...nameless } = SERVED
+  for (const [handler, requests] of [
+    [serve({ ...SERVED, knowsRange: false, headers: {} }), 1],
+    [refusing, 3],
+    [serve(nameless), 2],
+  ] as const) {
+    const server = await serverOf(t, handler)
+    const input = { url: server.url('/a').href, isReusable: true }
+    assert.deepEqual(await read(t, input, 16, VERSION.replace('1', '0')), ['stream', BYTES.length])
+    assert.equal(server.requests.length, requests)
   }
 })
 

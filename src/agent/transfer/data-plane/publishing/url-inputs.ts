@@ -1,5 +1,5 @@
 /**
- * Opens URLs for publishing: files of web and FTP servers, S3, commits of hubs, and blobs. It counts and limits their traffic.
+ * Opens URLs for publishing: single files and listings of any kind of source, and blobs. It counts and limits their traffic.
  *
  * A large source that gives ranges becomes a download, which the lanes write into the store side by side. Any other is one stream.
  */
@@ -8,7 +8,7 @@ import type { LogFunction } from '../../../base/coded-log.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { createSource, registryHeadTimeoutMs, withDefaults, type HttpSourceOptions } from '../../sources/http-source.ts'
-import { DEFAULT_MEDIA_TYPE, nameFromUrl } from '../../sources/location.ts'
+import { DEFAULT_MEDIA_TYPE, showUrl } from '../../sources/location.ts'
 import type { Listing } from '../../sources/kinds/listed-source.ts'
 import { MIN_RANGED_BYTES, type DownloadPlan, type RemoteObject } from '../../sources/ranges/download-plan.ts'
 import { lastRequestAt } from '../../sources/ranges/expiry.ts'
@@ -17,7 +17,7 @@ import { givesRanges, mayGiveWhole, rangeVersionOf, streamOfVersion } from '../.
 import { readUpTo } from '../../sources/read-up-to.ts'
 import { MAX_SHORT_BYTES, SharedConnections } from '../../sources/shared-connections.ts'
 import { kindOf } from '../../sources/kinds/source-kinds.ts'
-import type { Source, SourceStream, VersionedSource } from '../../sources/source.ts'
+import type { PartOptions, Source, SourceStream, VersionedSource } from '../../sources/source.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
 import type { DataNodeOwner, WorkerOptions } from '../data-plane-protocol.ts'
 import type { UrlInput } from '../data-plane.ts'
@@ -115,25 +115,16 @@ class UrlOpening {
   async open(shared: SharedConnections): Promise<OpenedInput | undefined> {
     const { url, listing, digest, bytes = Infinity } = this.#input
     if (listing !== undefined) return this.#openPrefix(listing)
-    if (digest === undefined && !/^http/i.test(url)) return this.#openFtp()
-    if (digest !== undefined && bytes <= MAX_SHORT_BYTES)
-      return shared.use(this.#http, (http) => this.#readShort(this.#sourceOf(url, http)))
-    const source = this.#sourceOf(url, this.#http)
-    const ranged = this.#input.isForCache === true ? await this.#openInRanges(source) : undefined
-    if (ranged !== undefined) return { stream: ranged, location: source.location }
-    return digest === undefined ? this.#openVersion(source) : { stream: await this.#openProven(source), location: source.location }
-  }
-
-  #sourceOf(url: string, http: HttpSourceOptions): Source {
-    const source = createSource(url, {
-      ...http,
-      onDoubtfulEnd: () =>
-        this.#host.log('warn', 'a source ended without saying where: whether all of it came can only be told by a digest', {
-          logCode: 'source-end-unknown',
-          source: source.location,
-        }),
-    })
-    return source
+    const onDoubtfulEnd = (): void =>
+      this.#host.log('warn', 'a source ended without saying where: whether all of it came can only be told by a digest', {
+        logCode: 'source-end-unknown',
+        source: showUrl(new URL(url)),
+      })
+    const options = { ...this.#http, onDoubtfulEnd }
+    if (digest === undefined) return this.#openVersion(await kindOf(url).open!(url, options))
+    if (bytes <= MAX_SHORT_BYTES) return shared.use(options, (http) => this.#readShort(createSource(url, http)))
+    const source = createSource(url, options)
+    return { stream: await this.#openProven(source), location: source.location }
   }
 
   /** Reads a short blob into memory, so that its connection is free for the next one. */
@@ -148,17 +139,21 @@ class UrlOpening {
 
   /** Opens the version that a source has now. */
   async #openVersion(source: VersionedSource): Promise<OpenedInput | undefined> {
-    const { held, onOtherVersion } = this.#order
+    const { held, onOtherVersion, meter } = this.#order
+    const { version: required, partsVersion } = this.#input
     const { location } = source
-    const signal = this.#firstSignal
-    const required = this.#input.version === undefined ? undefined : { validator: this.#input.version }
-    const opened = held === undefined ? await source.open({ signal, ...required }) : await source.openIfChanged(held, { signal })
-    if (opened === undefined) return undefined
+    const first = { signal: this.#firstSignal, expectsRanges: this.#expectsRanges() }
+    // A source without ranges can still give the rest of an unfinished reading, as one stream.
+    const begun = 'openPart' in source || partsVersion === undefined || partsVersion === held ? [] : await this.#heldParts()
+    const isResumable = begun[0]?.stored.info().totalBytes !== undefined
+    const known = isResumable ? partsVersion : held
+    const opened = known === undefined ? await source.open({ ...first, validator: required }) : await source.openIfChanged(known, first)
+    if (opened === undefined) return isResumable ? this.#resume(source, partsVersion!, begun) : undefined
     const { validator = '' } = opened
     const version = rangeVersionOf(validator)
-    const isContinued = version !== undefined && isDeepStrictEqual(version, rangeVersionOf(this.#input.partsVersion))
+    const isContinued = version !== undefined && isDeepStrictEqual(version, rangeVersionOf(partsVersion))
     const parts = isContinued ? await this.#heldParts() : []
-    if (version === undefined) this.#order.meter.gaveNoRanges()
+    if (version === undefined) meter.gaveNoRanges()
     if (version === undefined || !(await this.#turnsToRanges(opened, version, parts))) {
       const chunks = this.#metered(watched(opened, onOtherVersion))
       return { stream: { ...opened, chunks, treeBytes: 0 }, location, version: () => opened.validator }
@@ -174,24 +169,15 @@ class UrlOpening {
     return { stream: { ...opened, ...download, treeBytes: 0 }, location, version: () => last.validator }
   }
 
-  /** An FTP server gives one stream. After an unfinished reading of the same version, that stream begins where the held bytes end. */
-  async #openFtp(): Promise<OpenedInput | undefined> {
-    const { url, partsVersion: validator } = this.#input
-    const { held, signal, meter } = this.#order
-    const source = await kindOf(url).open!(url, this.#http)
-    const { location } = source
-    const parts = validator === held ? [] : await this.#heldParts()
-    const info = parts[0]?.stored.info()
-    if (validator === undefined || info?.totalBytes === undefined) return this.#openVersion(source)
+  /** The source still has the version of the parts. Its stream begins where the held bytes end. */
+  #resume(source: VersionedSource, validator: string, parts: readonly HeldPart[]): OpenedInput {
+    const { totalBytes, name, mediaType } = parts[0]!.stored.info()
+    const { signal, meter } = this.#order
     meter.gaveNoRanges()
-    const changed = await source.openIfChanged(validator, { signal })
-    if (changed !== undefined)
-      return { stream: { ...changed, chunks: this.#metered(changed.chunks), treeBytes: 0 }, location, version: () => changed.validator }
-    const { totalBytes, name, mediaType } = info
-    const chunks = heldThenRest(parts, totalBytes, async (offset, lastBytes) =>
+    const chunks = heldThenRest(parts, totalBytes!, async (offset, lastBytes) =>
       this.#metered((await source.open({ signal, validator, offset, lastBytes })).chunks),
     )
-    return { stream: { totalBytes, name, mediaType, chunks, treeBytes: 0 }, location, version: () => validator }
+    return { stream: { totalBytes, name, mediaType, chunks, treeBytes: 0 }, location: source.location, version: () => validator }
   }
 
   /** Objects that have not changed since the version that is held come from the store. */
@@ -231,14 +217,14 @@ class UrlOpening {
   /** Opens a source whose digest is known. Its version does not matter, and bytes that are here already are not read. */
   async #openProven(source: Source): Promise<IngestStream> {
     const { digest, bytes } = this.#input
-    const open = async (signal: AbortSignal, offset: number, end?: number): Promise<SourceStream> => {
-      const stream = await source.openPart({ signal, offset, end })
+    const open = async (options: PartOptions): Promise<SourceStream> => {
+      const stream = await source.openPart(options)
       if (bytes === undefined || stream.totalBytes === undefined || stream.totalBytes === bytes) return stream
       throw fail('source-failed', { url: source.location, reason: `it has ${stream.totalBytes} bytes there instead of ${bytes}` })
     }
     const stream: RemoteObject['stream'] = async (offset, signal) => {
       try {
-        return { offset, chunks: (await open(signal, offset)).chunks }
+        return { offset, chunks: (await open({ signal, offset })).chunks }
       } catch (error) {
         if (offset === 0 || !mayGiveWhole(error)) throw error
         return stream(0, signal)
@@ -249,7 +235,7 @@ class UrlOpening {
     const knownBytes = bytes ?? first?.stored.info().totalBytes
     if (first === undefined || knownBytes === undefined) {
       const askedAt = performance.now()
-      const opened = await open(this.#firstSignal, 0)
+      const opened = await open({ signal: this.#firstSignal, offset: 0, expectsRanges: this.#expectsRanges() })
       const isSlow = this.#order.isForImages && performance.now() - askedAt > SLOW_HEAD_MS
       const totalBytes = opened.totalBytes ?? bytes
       const isRanged = !isSlow && totalBytes !== undefined && (await this.#turnsToRanges(opened, { totalBytes }, []))
@@ -262,39 +248,30 @@ class UrlOpening {
       return { ...known, ...this.#downloadOfObject(source.location, { totalBytes: knownBytes }, stream, parts) }
     const { signal } = this.#order
     async function* part(offset: number, end: number): AsyncGenerator<Uint8Array, void> {
-      yield* (await open(signal, offset, end)).chunks
+      yield* (await open({ signal, offset, end })).chunks
     }
     return { ...known, chunks: continued({ parts, totalBytes: knownBytes, rest: (offset, end) => this.#metered(part(offset, end)) }) }
   }
 
-  /**
-   * Opens a large file of the cache without a first plain request, whose bytes would be dropped: the cache has asked for it already.
-   * Undefined if it has to be opened like any other.
-   */
-  async #openInRanges(source: Source): Promise<IngestStream | undefined> {
-    const { url, digest, version: validator, bytes: totalBytes = 0, parts = [] } = this.#input
-    const version = validator === undefined ? { totalBytes } : rangeVersionOf(validator)
-    if (version === undefined || totalBytes < MIN_RANGED_BYTES || parts.length > 0 || Date.now() >= this.#lastRequestAt()) return undefined
-    if (!(await givesRanges(url, version, this.#http, this.#order.signal))) return undefined
-    const stream: RemoteObject['stream'] = async (offset, signal) => {
-      const opened = await (validator === undefined ? source.openPart({ signal, offset }) : source.open({ signal, offset, validator }))
-      return { offset, chunks: opened.chunks }
-    }
-    const known = { totalBytes, name: nameFromUrl(new URL(url)), mediaType: DEFAULT_MEDIA_TYPE, treeBytes: 0, digest }
-    return { ...known, ...this.#downloadOfObject(source.location, version, stream, []) }
+  /** Whether the URL is known to be large and to work more than once: the cache has asked for it, or it was read before. */
+  #expectsRanges(): boolean {
+    const { isForCache, isReusable, bytes = 0, partsVersion } = this.#input
+    const lastBytes = rangeVersionOf(partsVersion ?? this.#order.held)?.totalBytes ?? 0
+    const knownBytes = isForCache === true ? bytes : isReusable === true ? lastBytes : 0
+    return knownBytes >= MIN_RANGED_BYTES && Date.now() < this.#lastRequestAt()
   }
 
   /** Whether the source is to be read in ranges. Its first answer has then been dropped. */
   async #turnsToRanges(first: SourceStream, version: RangeVersion, parts: readonly HeldPart[]): Promise<boolean> {
-    const isWorthwhile = parts.length > 0 || (first.offersRanges === true && Date.now() < this.#lastRequestAt())
+    const isWorthwhile = parts.length > 0 || (first.ranges !== undefined && Date.now() < this.#lastRequestAt())
     if (version.totalBytes < MIN_RANGED_BYTES) return false
     const { meter } = this.#order
     if (!isWorthwhile) {
-      if (first.offersRanges !== true) meter.gaveNoRanges()
+      if (first.ranges === undefined) meter.gaveNoRanges()
       else if (this.#host.settings.maxConnections === 1) meter.reached(1)
       return false
     }
-    const isGiven = await givesRanges(this.#input.url, version, this.#http, this.#order.signal)
+    const isGiven = first.ranges === 'given' || (await givesRanges(this.#input.url, version, this.#http, this.#order.signal))
     if (isGiven) this.#first.abort()
     else meter.gaveNoRanges()
     return isGiven

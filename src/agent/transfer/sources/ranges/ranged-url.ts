@@ -1,7 +1,7 @@
 /**
  * Decides whether a URL is read in ranges, and describes it for that.
  *
- * The first request for a URL is always a plain one. Its answer is dropped only after a second request, for one byte, has shown that the
+ * The first request for an unknown URL is a plain one. Its answer is dropped only after a second request, for one byte, has shown that the
  * source gives ranges of that version on a second connection. So a URL that works only once, and a server that takes only one connection,
  * are read by the first request.
  */
