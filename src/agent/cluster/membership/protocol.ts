@@ -3,11 +3,12 @@
  *
  * The number is part of a member's record, so it is known as soon as the member is. A caller chooses its calls and fields by it, and never
  * learns an ability by trying and failing. A new ability gets a row, with a higher number than any released agent announces.
+ * A new flag of an order is such an ability. Its row has the name of its field in `Steps` or `Placing`.
  */
 
 /** The protocol number that brought each ability. Agents before 0.3.0 announce none, which counts as 0. */
 const FEATURES = {
-  /** The agent announces its protocol number. */
+  /** The agent announces its protocol number, and reads `needs` in the offers and copies of orders. */
   'protocol-number': 1,
   /** It answers `orders.time`, and compares orders by their ranks. */
   'order-ranks': 1,
@@ -22,6 +23,11 @@ export type Feature = keyof typeof FEATURES
 
 /** The number that this agent announces. */
 export const PROTOCOL: number = Math.max(...Object.values(FEATURES))
+
+/** The lowest number that has all these abilities. */
+export function protocolFor(features: readonly Feature[]): number {
+  return Math.max(0, ...features.map((feature) => FEATURES[feature]))
+}
 
 /** Whether an agent of this protocol number has an ability. */
 export function hasFeature(protocol: number, feature: Feature): boolean {

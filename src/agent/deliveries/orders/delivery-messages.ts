@@ -11,7 +11,7 @@ import { bytes, errorBody, hex, nodeName, nothing, rules, ticket, time } from '.
 import { receipt } from './receipt-fields.ts'
 import type { ToldLead } from '../../../core/delivery/lead.ts'
 import { steps } from './rolling/steps.ts'
-import type { Steps } from './rolling/steps.ts'
+import { readingNeeds } from './order-needs.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
@@ -46,12 +46,6 @@ export const placing: z.ZodType<Placing> = z.object({
   dryRun: z.exactOptional(z.literal(true)),
 } satisfies Record<Exclude<keyof Placing, 'isUnprivileged'>, z.ZodType>)
 
-/** Whether an order has a part that version 0.2 would ignore. */
-export function isGuarded(order: { placing?: Placing; steps?: Steps }): boolean {
-  const { placing: { spare, maxDelete, dryRun } = {}, steps: { before, shared, isForced } = {} } = order
-  return [spare, maxDelete, dryRun, before, shared, isForced].some((part) => part !== undefined)
-}
-
 export const fileAttributes: z.ZodType<FileAttributes> = z.object({ mode: z.number().int().min(0).max(0o777), modifiedAtMs: time })
 
 export const toldLead: z.ZodType<ToldLead> = z.object({ origin: nodeName, term: z.int().min(1) })
@@ -82,9 +76,7 @@ const limitParams = z.object({
 
 /**
  * `delivery.offer`: orders the called node to receive a delivery. A repeated offer changes nothing and returns the state.
- * `delivery.place` is the same for an order with `placing`. Version 0.1 would ignore that field, but refuses this call.
- * `delivery.roll` is the same for an order with `steps`.
- * `delivery.guard` is the same for an order that `isGuarded`, with or without `steps`.
+ * The other `OFFER_CALLS` are the same.
  */
 export type OfferParams = Inferred<typeof offerParams>
 const offerParams = z.object({
@@ -194,10 +186,7 @@ const timeParams = z.object({ time: z.exactOptional(time) })
 export const ORDERS_TIME = nodeCall('orders.time', timeParams, timeParams)
 export const RELEASE_IN_USE = nodeCall('release.in-use', z.object({ dest: path }), releaseInUse)
 export const DELIVERY_NOTICE = nodeCall('delivery.notice', noticeParams, nothing)
-export const DELIVERY_OFFER = nodeCall('delivery.offer', offerParams, receiverStateResult)
-export const DELIVERY_PLACE = nodeCall('delivery.place', offerParams, receiverStateResult)
-export const DELIVERY_ROLL = nodeCall('delivery.roll', offerParams, receiverStateResult)
-export const DELIVERY_GUARD = nodeCall('delivery.guard', offerParams, receiverStateResult)
+export const DELIVERY_OFFER = nodeCall('delivery.offer', readingNeeds(offerParams), receiverStateResult)
 export const DELIVERY_ASK = nodeCall('delivery.ask', askParams, receiverStateResult)
 export const DELIVERY_CONFIRM = nodeCall('delivery.confirm', askParams, confirmResult)
 export const DELIVERY_READY = nodeCall('delivery.ready', readyParams, readyResult)

@@ -3,23 +3,22 @@
  *
  *     owner      the name of the origin
  *     claim      the last claim of a standby: only its ballot counts
- *     order      the order without its members; pinned until it has ended.
- *                It is wrapped as {guarded: ORDER} if a standby of version 0.2 would run it without its rules, limits or ticket
- *                An image pull is wrapped as {pull: ORDER}, which version 0.2 does not read
+ *     order      the order without its members; pinned until it has ended. `withNeeds` and `wrapped` keep it from older standbys
  *     m/NAME     the receipt of a member, or 0 while there is none
  */
 import { z } from 'zod'
 import type { Lead } from '../../../../core/delivery/lead.ts'
 import type { EtcdEntry } from '../../../../core/delivery/leadership/leadership-types.ts'
 import { nodeName } from '../../../cluster/calls/call-fields.ts'
+import { unwrapped, wrapped } from '../../../cluster/calls/compat/unnumbered-orders.ts'
 import { OWNER_KEY } from '../../../cluster/records/record-kinds.ts'
 import { valueOf } from '../../../cluster/records/record.ts'
 import type { Subject } from '../../../cluster/records/record.ts'
 import type { Change } from '../../../cluster/records/records.ts'
-import { isGuarded } from '../delivery-messages.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import { copiedOrder, rollout } from '../ledger/order-fields.ts'
+import { flagsOf, readingNeeds, withNeeds } from '../order-needs.ts'
 import { receipt } from '../receipt-fields.ts'
 
 export const ORDER_KEY = 'order'
@@ -29,12 +28,7 @@ const MEMBER_KEY = 'm/'
 /** An order that has copies. */
 export type LedOrder = OrderRecord & { lead: Lead }
 
-const anyCopy = z.union([
-  copiedOrder,
-  z.object({ guarded: copiedOrder }).transform(({ guarded }) => guarded),
-  z.object({ pull: copiedOrder }).transform(({ pull }) => pull),
-])
-
+const readableCopy = readingNeeds(copiedOrder)
 const etcdEntry: z.ZodType<EtcdEntry> = z.object({ term: z.int().min(1), driver: nodeName, rollout })
 
 /** The most warnings that a copy holds. A directory may have thousands. */
@@ -52,14 +46,7 @@ export function idOf(subject: string): string | undefined {
 export function orderChanges(order: LedOrder, now: number): Change[] {
   const { members: _members, givenAt: _givenAt, warnings = [], ...rest } = order
   const value = { ...rest, warnings: warnings.slice(0, MAX_WARNINGS), ageMs: Math.max(0, now - givenAtOf(order)) }
-  const isWrapped = [order.choice, order.opening, order.returnsTo].some((part) => part !== undefined) || isGuarded(order)
-  return [
-    {
-      key: ORDER_KEY,
-      value: order.image !== undefined ? { pull: value } : isWrapped ? { guarded: value } : value,
-      isPinned: order.ended === undefined,
-    },
-  ]
+  return [{ key: ORDER_KEY, value: wrapped(withNeeds(value), flagsOf(order)), isPinned: order.ended === undefined }]
 }
 
 export function ownerChange({ origin }: Lead): Change {
@@ -73,7 +60,7 @@ export function memberChange({ members }: OrderRecord, name: string): Change {
 /** The order in a subject, without its members; undefined where there is none that this version can read. */
 export function headOf(subject: Subject | undefined): Omit<LedOrder, 'members'> | undefined {
   const record = subject?.get(ORDER_KEY)
-  const copied = anyCopy.safeParse(valueOf(record)).data
+  const copied = readableCopy.safeParse(unwrapped(valueOf(record))).data
   if (record === undefined || copied === undefined || valueOf(subject?.get(OWNER_KEY)) !== copied.lead.origin) return undefined
   const { ageMs, ...order } = copied
   return { ...order, givenAt: record.at - ageMs }

@@ -11,6 +11,7 @@ import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import { MachineDriver } from '../../../base/time/machine-driver.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
+import { OFFER_CALLS } from '../../../cluster/calls/compat/unnumbered-orders.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Caller } from '../../../transfer/data-plane/data-plane.ts'
 import type { Releases } from '../../releases/releases.ts'
@@ -19,13 +20,10 @@ import {
   DELIVERY_ASK,
   DELIVERY_CANCEL,
   DELIVERY_CONFIRM,
-  DELIVERY_GUARD,
   DELIVERY_NOTICE,
   DELIVERY_OFFER,
-  DELIVERY_PLACE,
   DELIVERY_READY,
   DELIVERY_RECEIPT,
-  DELIVERY_ROLL,
   DELIVERY_WAIT,
   MAX_WAIT_LENGTH,
   RELEASE_IN_USE,
@@ -90,8 +88,7 @@ export class Inbounds {
       formatTime: (steadyMs) => new Date(time.clockAt(steadyMs)).toISOString(),
     })
     this.#driver = new MachineDriver(receiver, time, (output) => this.#carryOut(output), { timers: clock })
-    for (const call of [DELIVERY_OFFER, DELIVERY_PLACE, DELIVERY_ROLL, DELIVERY_GUARD])
-      calls.handle(call, (params, from) => this.offer(params, from))
+    for (const name of OFFER_CALLS) calls.handle({ ...DELIVERY_OFFER, name }, (params, from) => this.offer(params, from))
     calls.handle(DELIVERY_NOTICE, async (params) => this.#track(this.#lookAhead(params)))
     calls.handle(DELIVERY_ASK, (params, from) => this.#request((request) => ({ type: 'ask', request, from, ...params })))
     calls.handle(DELIVERY_WAIT, ({ id }, from) => this.#waitOf(id, from))

@@ -3,22 +3,15 @@ import type { Call, CallResult } from '../../../../core/delivery/coordinator/coo
 import { toldLead } from '../../../../core/delivery/lead.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
-import { serialiseError } from '../../../base/errors.ts'
+import { fail, serialiseError } from '../../../base/errors.ts'
+import { offerCallOf } from '../../../cluster/calls/compat/unnumbered-orders.ts'
 import { parseSelector } from '../../../cluster/membership/selector.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import {
-  DELIVERY_ASK,
-  DELIVERY_CANCEL,
-  DELIVERY_GUARD,
-  DELIVERY_NOTICE,
-  DELIVERY_OFFER,
-  DELIVERY_PLACE,
-  DELIVERY_ROLL,
-  isGuarded,
-} from '../delivery-messages.ts'
+import { DELIVERY_ASK, DELIVERY_CANCEL, DELIVERY_NOTICE, DELIVERY_OFFER } from '../delivery-messages.ts'
 import type { OfferParams } from '../delivery-messages.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
+import { featuresOf, flagsOf, withNeeds } from '../order-needs.ts'
 import { termsOf, wordsOf } from '../order-words.ts'
 import type { Ranks } from '../ranks.ts'
 import type { Supply } from './ticket-supplier.ts'
@@ -77,7 +70,9 @@ export async function callReceiver(parts: ReceiverCallParts, delivery: CallingDe
         // The member was selected by the tags that it announces. An offer holds the ticket, so its certificate has the last word.
         const options = { timeoutMs, signal, ...(parts.guard && { allowedTags: selectedTagsOf(order) }) }
         if (image !== undefined) return await (await images()).offer(callee, { ...offer, image }, options)
-        return await calls.call(callee, offerCallOf(order), offer, options)
+        const isOutdated = calls.isLive(call.member) && !featuresOf(order).every((feature) => calls.supports(call.member, feature))
+        if (isOutdated) throw fail('member-outdated', callee)
+        return await calls.call(callee, { ...DELIVERY_OFFER, name: offerCallOf(flagsOf(order)) }, withNeeds(offer), options)
       }
       case 'ask':
         return await calls.call(callee, DELIVERY_ASK, about, { timeoutMs, signal })
@@ -136,11 +131,4 @@ function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTrack
     progressMs: isTracker ? 0 : RECEIVER_PROGRESS_MS,
     ...(signed === undefined ? {} : { signed }),
   }
-}
-
-/** Chooses a call that older agents refuse if they would ignore a part of the order. Version 0.1 always replaces whole directories. */
-function offerCallOf({ steps, placing = {} }: OrderRecord): typeof DELIVERY_OFFER {
-  if (isGuarded({ placing, ...(steps && { steps }) })) return DELIVERY_GUARD
-  if (steps !== undefined) return DELIVERY_ROLL
-  return Object.keys(placing).some((option) => option !== 'replace') ? DELIVERY_PLACE : DELIVERY_OFFER
 }

@@ -1,0 +1,45 @@
+/**
+ * Keeps an order from agents that would ignore one of its flags (docs/specs/03-deliveries.md §2).
+ *
+ * An offer or a copy names the protocol number that its flags need, in the field `needs`. Its id moves into that field. So an agent
+ * that does not know the field finds no id and refuses the order, also if its sender has not yet heard that it was downgraded.
+ */
+import { z } from 'zod'
+import { isUnnumbered } from '../../cluster/calls/compat/unnumbered-orders.ts'
+import { PROTOCOL, protocolFor, type Feature } from '../../cluster/membership/protocol.ts'
+import type { Placing } from '../../transfer/data-plane/output-request.ts'
+import type { Steps } from './rolling/steps.ts'
+
+interface Flagged {
+  readonly placing?: Placing
+  readonly steps?: Steps
+}
+
+/** The fields that an order has in its `placing` and its `steps`. */
+export function flagsOf({ placing, steps }: Flagged) {
+  return Object.keys({ ...placing, ...steps }) as Exclude<keyof Placing | keyof Steps, 'isUnprivileged'>[]
+}
+
+/** The flags of an order that need a protocol number. This does not compile if a new flag has no row in protocol.ts. */
+export function featuresOf(order: Flagged): Feature[] {
+  return flagsOf(order).flatMap((flag) => (isUnnumbered(flag) ? [] : [flag]))
+}
+
+/** An offer or a copy as it travels. It keeps its type, because `readingNeeds` gives the id back. */
+export function withNeeds<Message extends Flagged & { readonly id: string }>(message: Message): Message {
+  const protocol = protocolFor(featuresOf(message))
+  if (protocol === 0) return message
+  const { id, ...rest } = message
+  return { ...rest, needs: { protocol, id } } as unknown as Message
+}
+
+/** Makes a schema read the messages of `withNeeds`. It refuses one that needs a higher number than this agent has. */
+export function readingNeeds<Schema extends z.ZodType>(schema: Schema) {
+  return z.preprocess((message, context) => {
+    const { needs } = Object(message) as { needs?: { protocol?: unknown; id?: unknown } | null }
+    if (needs === undefined) return message
+    const isMet = typeof needs?.protocol === 'number' && needs.protocol <= PROTOCOL
+    if (!isMet) context.addIssue({ code: 'custom', path: ['needs'], message: 'this agent is too old for a flag of the order' })
+    return { ...(message as object), id: needs?.id }
+  }, schema)
+}
