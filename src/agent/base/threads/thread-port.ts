@@ -5,6 +5,7 @@
  * Arguments and results are copied by `postMessage`, and errors arrive as PolycastErrors. Three kinds of argument are special:
  *
  * - A function is a callback. The other thread can call it until the call ends or is aborted. It returns nothing.
+ *   One that is marked by `lend` returns a promise of its result instead, which rejects with `cancelled` once the call has ended.
  * - An AbortSignal, one per call, aborts a signal in the other thread with `cancelled`. The method decides how the call then ends.
  * - A value marked by `handOver` moves its buffers to the other thread without a copy. Results and arguments of callbacks can, too.
  *
@@ -32,6 +33,8 @@ interface Target {
   readonly part: string | undefined
   readonly method: string
   readonly args: unknown[]
+  /** For a lent function: the call that it came with. `method` is then its position among the arguments. */
+  readonly lentBy?: number | undefined
 }
 
 interface CallMessage extends Target {
@@ -40,6 +43,7 @@ interface CallMessage extends Target {
   readonly id: number
   /** Positions of the arguments that stayed behind. `signalAt` is -1 without a signal. */
   readonly callbacksAt: readonly number[]
+  readonly lentAt: readonly number[]
   readonly signalAt: number
   readonly isAborted: boolean
 }
@@ -72,6 +76,14 @@ const handedOver = new WeakMap<object, readonly ArrayBufferLike[]>()
 export function handOver<T extends object>(value: T, buffers: readonly ArrayBufferLike[]): T {
   handedOver.set(value, buffers)
   return value
+}
+
+const lent = new WeakSet<object>()
+
+/** Marks a function so that the other thread gets its results. */
+export function lend<T extends (...args: never[]) => Promise<unknown>>(work: T): T {
+  lent.add(work)
+  return work
 }
 
 /** One end of the connection between two threads. */
@@ -110,17 +122,21 @@ export class ThreadPort {
     for (const id of this.#pending.keys()) this.#take(id)?.reject(error)
   }
 
-  #call({ part, method, args }: Target): Promise<never> {
+  #call({ part, method, args, lentBy }: Target): Promise<never> {
     if (this.#isEnded) return Promise.reject(fail('shutting-down', {}))
     const id = this.#nextId++
     const callbacksAt = args.flatMap((value, at) => (typeof value === 'function' ? at : []))
+    const lentAt = callbacksAt.filter((at) => lent.has(args[at] as Callable))
     const signalAt = args.findIndex((value) => value instanceof AbortSignal)
     const signal = args[signalAt] as AbortSignal | undefined
     const stays = (at: number): boolean => at === signalAt || callbacksAt.includes(at)
     const kept = args.map((value, at) => (stays(at) ? value : undefined))
     const sent = args.map((value, at) => (stays(at) ? undefined : value))
     try {
-      this.#post({ type: 'call', id, part, method, args: sent, callbacksAt, signalAt, isAborted: signal?.aborted === true }, sent)
+      this.#post(
+        { type: 'call', id, part, method, lentBy, args: sent, callbacksAt, lentAt, signalAt, isAborted: signal?.aborted === true },
+        sent,
+      )
     } catch (error) {
       return Promise.reject(asPolycastError(error))
     }
@@ -164,8 +180,10 @@ export class ThreadPort {
   }
 
   async #serve(call: CallMessage): Promise<void> {
-    const { id, args, callbacksAt, signalAt } = call
+    const { id, args, callbacksAt, lentAt, signalAt } = call
     for (const at of callbacksAt) args[at] = (...values: unknown[]) => this.#post({ type: 'callback', id, at, args: values }, values)
+    for (const at of lentAt)
+      args[at] = (...values: unknown[]) => this.#call({ part: undefined, method: String(at), args: values, lentBy: id })
     if (signalAt >= 0) {
       const abort = new AbortController()
       this.#aborts.set(id, abort)
@@ -186,8 +204,10 @@ export class ThreadPort {
     this.#aborts.get(id)?.abort(fail('cancelled', { reason: 'it is not wanted any more' }))
   }
 
-  #invoke({ part, method, args }: Target): unknown {
-    const target = part === undefined ? this.served : (this.served as Record<string, unknown>)[part]
+  #invoke({ part, method, args, lentBy }: Target): unknown {
+    const served = lentBy === undefined ? this.served : this.#pending.get(lentBy)?.kept
+    if (served === undefined) throw fail('cancelled', { reason: 'it has ended' })
+    const target = part === undefined ? served : (served as Record<string, unknown>)[part]
     return (target as Record<string, Callable>)[method]!(...args)
   }
 }

@@ -4,7 +4,7 @@ import { test, type TestContext } from 'node:test'
 import { Worker } from 'node:worker_threads'
 import { fail, type PolycastError } from '../errors.ts'
 import type { SampleOwner, SampleService, SampleSettings } from './testing/sample-service.ts'
-import { handOver } from './thread-port.ts'
+import { handOver, lend } from './thread-port.ts'
 import { WorkerThread } from './worker-thread.ts'
 import { Forwarder } from './forwarder.ts'
 
@@ -29,7 +29,14 @@ test('a running worker', async (t) => {
     assert.equal(await remote.call('greet'), 'hello owner')
   })
 
-  await t.test('lends its methods to a class that lacks them', async () => {
+  await t.test('gets the results and errors of a lent function, until its call ends', async () => {
+    const answer = lend(async (id: string) => (id === 'here' ? 'yes' : Promise.reject(fail('upload-not-found', { id }))))
+    assert.equal(await remote.call('ask', 'here', answer), 'yes')
+    await assert.rejects(remote.call('ask', 'gone', answer), { code: 'upload-not-found' })
+    await assert.rejects(remote.call('ask', 'here'), { code: 'cancelled' })
+  })
+
+  await t.test('gives its methods to a class that lacks them', async () => {
     class Client extends Forwarder<Omit<SampleService, 'threadId'>> {
       async threadId(): Promise<number> {
         return -1

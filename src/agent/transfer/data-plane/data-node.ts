@@ -41,7 +41,6 @@ import { SwarmPasses } from './links/swarm-passes.ts'
 import { SwarmSessions } from './sessions/swarm-sessions.ts'
 import type { DataNodeOwner, NodeSettings, WorkerLimits } from './data-plane-protocol.ts'
 import type { SwarmCalls, Unchecked } from './links/swarm-calls.ts'
-import { MAX_RATED_MEMBERS } from './links/link-rates.ts'
 import { INITIAL_STATE, type SavedState } from './rest/saved-state.ts'
 import { isSlowToOpen, recoverPartial } from './rest/reopening.ts'
 
@@ -107,15 +106,7 @@ export class DataNode {
     const trees = new TreeInputs({ ...node, threads: this.#fileThreads, maxFiles: options.maxDirectoryFiles })
     this.fetching = new Fetching({ ...node, trees, sessions })
     const parts = { ...node, trees, sessions, fetching: this.fetching }
-    this.publishing = new Publishing({
-      ...parts,
-      settings: options.source,
-      begin: (stored, swarmId, receivers) => sessions.open(stored, true, [], { swarmId, receivers }),
-      readsFrom: (session, source) => sessions.meters.readsFrom(session, source),
-      bringing: (stored) => sessions.bringing(stored),
-      signAgain: (signerId, keys) => owner.call('signAgain', signerId, keys),
-      nextPiece: (feedId) => owner.call('nextPiece', feedId),
-    })
+    this.publishing = new Publishing(parts)
     this.#waits = new TransferWaits(parts)
     this.contents = new StoreOperations({ ...parts, waits: this.#waits, lanes: this.#lanes.pool })
     this.supplying = new Supplying(parts)
@@ -240,15 +231,7 @@ export class DataNode {
   }
 
   linkRates(): LinkRate[] {
-    const wall = Date.now() - now()
-    const rates = this.#links.rates.list().map(({ member, carried: { bytes, busyMs, at } }) => ({
-      member,
-      bytesPerSec: Math.round((1000 * bytes) / Math.max(1, busyMs)),
-      bytes,
-      at: Math.round(wall + at),
-    }))
-    const members = new Set(rates.map(({ member }) => member))
-    return [...this.#node.earlier.linkRates.filter(({ member }) => !members.has(member)), ...rates].slice(-MAX_RATED_MEMBERS)
+    return this.#links.rates.list(Date.now() - now(), this.#node.earlier.linkRates)
   }
 
   stats(): DataPlaneStats {

@@ -1,15 +1,14 @@
 /**
- * The main thread's end of the data plane: turns the calls of its thread into the `DataPlane` interface.
+ * The main thread's end of the data plane: the calls that need more than forwarding to its thread.
  * `rest/` starts and ends the thread. Calls that a stuck thread has lost are repeated in the next one, where that is safe.
  */
 import { X509Certificate } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { Worker } from 'node:worker_threads'
-import type { LogFunction } from '../../base/coded-log.ts'
-import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
-import { handOver, type Remote } from '../../base/threads/thread-port.ts'
-import { systemClock, type Clock } from '../../base/time/clock.ts'
+import { asPolycastError, fail } from '../../base/errors.ts'
+import { handOver, lend, type Remote } from '../../base/threads/thread-port.ts'
+import { systemClock } from '../../base/time/clock.ts'
 import { unlessAborted, within } from '../../base/waiting.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import { identityOf } from '../../base/certificates/peer-check.ts'
@@ -17,7 +16,6 @@ import type {
   Caller,
   CallOptions,
   ContentSupply,
-  DataPlane,
   FetchOptions,
   LinkRate,
   PortAnswer,
@@ -28,27 +26,15 @@ import type {
   SwarmListener,
   Ticket,
   Transfer,
-} from './data-plane.ts'
+} from './plane-types.ts'
 import { noteRead, takeSpare } from './buffers/discard.ts'
 import { LivePlane } from './live/live-plane.ts'
 import { callerOf, makeCall, type CalledNode, type OutgoingCall } from './links/call-checks.ts'
-import { PlaneThread, repeatIfStuck } from './rest/plane-thread.ts'
-import type { SignObjects } from '../sources/kinds/listed-source.ts'
-import type { AnyInput, BegunContent } from './publishing/publishing.ts'
+import { PlaneThread, repeatIfStuck, type StartOptions } from './rest/plane-thread.ts'
+import type { BegunContent, NextPiece } from './publishing/publishing.ts'
 import type { UploadIntake } from './uploads/upload-intake.ts'
 import { ownPass } from './links/swarm-passes.ts'
-import type { DataNodeOwner, WorkerLimits, WorkerOptions } from './data-plane-protocol.ts'
-
-export interface StartOptions {
-  readonly worker: WorkerOptions
-  /** Half of the young generation of the worker's heap, bytes. */
-  readonly semiSpaceBytes: number
-  readonly log: LogFunction
-  /** Called if the worker ends by itself. The data plane is unusable afterwards. */
-  readonly onCrash: (error: PolycastError) => void
-  /** Times the thread's rest and its watch. */
-  readonly clock?: Clock
-}
+import type { WorkerLimits } from './data-plane-protocol.ts'
 
 /** For this long after the start, an incoming call waits for its method to be declared. */
 const START_MS = 5000
@@ -65,16 +51,12 @@ export async function startDataPlane(options: StartOptions): Promise<AgentDataPl
 }
 
 /** The data plane of a running agent. */
-export class AgentDataPlane extends PlaneThread implements DataPlane {
+export class AgentDataPlane extends PlaneThread {
   readonly live: LivePlane = new LivePlane(this.part('parts'), (ticket) => this.withPass(ticket))
   readonly intake: Pick<Remote<UploadIntake>, 'call'> = this.part('intake')
   readonly #handlers: Map<string, Handler> = new Map()
   /** Emits a method's name when it is declared. */
   readonly #declared: EventEmitter = new EventEmitter().setMaxListeners(0)
-  /** Those of the prefixes that are being published. A function cannot be sent to the worker, so it gets the key in this map. */
-  readonly #signers: Map<number, SignObjects> = new Map()
-  /** The same for the producers of `publishMade`. */
-  readonly #feeds: Map<number, AsyncIterator<Uint8Array>> = new Map()
   readonly #startedAt: number = performance.now()
   #nextId = 1
 
@@ -84,18 +66,10 @@ export class AgentDataPlane extends PlaneThread implements DataPlane {
         name: 'data',
         resourceLimits: { maxYoungGenerationSizeMb: Math.max(1, Math.round((3 * options.semiSpaceBytes) / 2 ** 20)) },
       })
-    const owner: DataNodeOwner = {
-      serve: (method, params, from) => this.#serve(method, params, from),
-      signAgain: (signerId, keys) => this.#signers.get(signerId)?.(keys) ?? Promise.reject(fail('cancelled', { reason: 'it has ended' })),
-      nextPiece: async (feedId) => {
-        const next = await this.#feeds.get(feedId)?.next()
-        return next?.done === true ? undefined : next?.value
-      },
-      log: options.log,
-    }
-    super({ settings: options.worker, spawn, owner, onCrash: options.onCrash, clock: options.clock ?? systemClock })
+    super({ ...options, clock: options.clock ?? systemClock, spawn, serve: (...call) => this.#serve(...call) })
   }
 
+  /** The TCP port that peers connect to. */
   get swarmPort(): number {
     return this.settings.swarmPort
   }
@@ -106,48 +80,47 @@ export class AgentDataPlane extends PlaneThread implements DataPlane {
     return noteRead(await repeatIfStuck(() => contents.call('read', contentId, offset, length, arriving, isEager, takeSpare(length))))
   }
 
+  /**
+   * Reads a path or URL into the store while others may fetch it. Every call reads its source. Orders for one URL share a reading
+   * one level up, in `UrlResolver`, which knows how fresh each order needs the content to be.
+   */
   async publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent> {
     return (await this.#publish(input, options))!
   }
 
+  /** Like `publish` for a URL or a directory, but returns undefined if that still has the version `held`. The source is asked only once. */
   publishIfChanged(input: PublishInput, held: string, options: PublishOptions = {}): Promise<PublishedContent | undefined> {
     return this.#publish(input, { ...options, held })
   }
 
+  /** Publishes bytes while this node produces them. An error of the producer ends the content. */
   async publishMade(pieces: AsyncIterable<Uint8Array>, options: PublishOptions): Promise<PublishedContent> {
-    const feedId = this.#nextId++
     const feed = pieces[Symbol.asyncIterator]()
-    this.#feeds.set(feedId, feed)
-    const published = this.#publish({ feedId }, options)
-    afterEnd(published, () => {
-      this.#feeds.delete(feedId)
-      return feed.return?.()
-    })
+    const next: NextPiece = lend(() => feed.next().then((piece) => (piece.done === true ? undefined : piece.value)))
+    const published = this.#publish(next, options)
+    // The caller gets the error.
+    published
+      .then((content) => content?.sealed)
+      .finally(() => feed.return?.())
+      .catch(() => undefined)
     return (await published)!
   }
 
-  #publish(input: AnyInput, options: PublishOptions & { readonly held?: string }): Promise<PublishedContent | undefined> {
-    if ('url' in input && input.signAgain !== undefined) {
-      const { signAgain, ...others } = input
-      const signerId = this.#nextId++
-      this.#signers.set(signerId, signAgain)
-      const published = this.#publish({ ...others, signerId }, options)
-      afterEnd(published, () => this.#signers.delete(signerId))
-      return published
-    }
+  #publish(input: PublishInput | NextPiece, options: PublishOptions & { readonly held?: string }): Promise<PublishedContent | undefined> {
     return new Promise((resolve, reject) => {
       let onOtherVersion = (): void => undefined
       const otherVersion = new Promise<void>((noted) => (onOtherVersion = noted))
       // Neither a producer's pieces nor the key of a content that has begun can be had again.
-      let mayRepeat = !('feedId' in input)
+      let mayRepeat = typeof input !== 'function'
       const onBegun = (begun: BegunContent): void => {
         mayRepeat = false
         resolve({ ...begun, ticket: this.withPass(begun.ticket), otherVersion, sealed: ended as PublishedContent['sealed'] })
       }
       // A function can go to the worker only as an argument of its own.
-      const [sent, onVerified] = 'url' in input ? [{ ...input, onVerified: undefined }, input.onVerified] : [input, undefined]
+      const { onVerified, signAgain } = 'url' in input ? input : {}
+      const sent = 'url' in input ? { ...input, onVerified: undefined, signAgain: undefined } : input
       const ended = repeatIfStuck(
-        () => this.part('publishing').call('publish', sent, options, onBegun, onOtherVersion, onVerified),
+        () => this.part('publishing').call('publish', sent, options, onBegun, onOtherVersion, onVerified, signAgain && lend(signAgain)),
         (tries) => mayRepeat && tries < 2,
       )
       // Once the content has begun, neither has an effect. A failure that nobody awaits then counts as handled.
@@ -155,11 +128,13 @@ export class AgentDataPlane extends PlaneThread implements DataPlane {
     })
   }
 
+  /** A ticket of this node as others need it: with a pass, in a secured cluster. Tickets of `publish` have theirs. */
   withPass(ticket: Ticket): Ticket {
     const { trust } = this.settings
     return trust === undefined ? ticket : { ...ticket, pass: ownPass(trust.key, ticket.swarmId) }
   }
 
+  /** Fetches a content through the swarm into the store. */
   fetch(ticket: Ticket, options: FetchOptions = {}): Transfer {
     const listeners = new Set<ProgressListener>()
     const onProgress: ProgressListener = (progress, isWaitingForDisk) => {
@@ -179,7 +154,10 @@ export class AgentDataPlane extends PlaneThread implements DataPlane {
     }
   }
 
-  /** A failure here only means that the bytes come from other nodes. */
+  /**
+   * Begins to supply bytes of a content that is being fetched. Until that ends, peers are asked only for skipped or wrong chunks.
+   * A failure here only means that the bytes come from other nodes.
+   */
   supply(swarmId: string): ContentSupply {
     const supplyId = this.#nextId++
     const supplying = this.part('supplying')
@@ -194,14 +172,22 @@ export class AgentDataPlane extends PlaneThread implements DataPlane {
     }
   }
 
+  /** Follows a swarm of which this node is the tracker. The store keeps its content until the returned function is called. */
   watchSwarm(swarmId: string, listener: SwarmListener): () => void {
     return untilStopped((signal) => this.part('sessions').call('watch', swarmId, listener, signal))
   }
 
+  /**
+   * Marks a delivery of a content as running until the returned function is called. The store keeps the content, and this node sends it at
+   * no more than the delivery's rate (0 for no limit). With several deliveries the highest rate counts.
+   */
   beginDelivery(swarmId: string, bytesPerSec: number): () => void {
     return untilStopped((signal) => this.part('sessions').call('deliver', swarmId, bytesPerSec, signal))
   }
 
+  /**
+   * Calls a method of the node at a swarm address; rejects with `member-unreachable`, or with the PolycastError that the other side raised.
+   */
   async call(address: string, method: string, params: unknown, { signal, ...options }: CallOptions): Promise<unknown> {
     signal?.throwIfAborted()
     const { self } = this
@@ -229,6 +215,7 @@ export class AgentDataPlane extends PlaneThread implements DataPlane {
     }
   }
 
+  /** Declares a method that other nodes may call. An error of the handler goes back to the caller. */
   onCall(method: string, handler: Handler): void {
     this.#handlers.set(method, handler)
     this.#declared.emit(method)
@@ -305,12 +292,4 @@ function untilStopped(call: (signal: AbortSignal) => Promise<unknown>): () => vo
     () => !abort.signal.aborted,
   ).catch(() => undefined)
   return () => abort.abort()
-}
-
-/** Calls back when a publication has ended, whether it has succeeded or not. Its caller gets the error. */
-function afterEnd(published: Promise<PublishedContent | undefined>, cleanUp: () => unknown): void {
-  published
-    .then((content) => content?.sealed)
-    .finally(cleanUp)
-    .catch(() => undefined)
 }

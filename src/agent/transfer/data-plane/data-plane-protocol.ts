@@ -1,7 +1,6 @@
 /** The settings of the data plane's thread, and the calls that it may make to the main thread. Its own calls are those of `DataNode`. */
 import type { LogFunction } from '../../base/coded-log.ts'
 import type { RateMode } from '../../../core/multicast/packets/session-types.ts'
-import type { Signatures } from '../sources/s3/signature.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import type { StoreLimits } from '../store/contract.ts'
 import type { RangeSettings } from '../sources/ranges/range-reader.ts'
@@ -75,9 +74,5 @@ export interface MulticastSettings {
 export interface DataNodeOwner {
   /** Answers a call of another node. */
   serve(method: string, params: unknown, from: Caller): Promise<unknown>
-  /** Calls `signAgain` of the prefix that is being published with this `signerId`. */
-  signAgain(signerId: number, keys: string[]): Promise<Signatures>
-  /** The next piece of the content that the main thread produces under this `feedId`; undefined at its end. */
-  nextPiece(feedId: number): Promise<Uint8Array | undefined>
   readonly log: LogFunction
 }

@@ -51,13 +51,10 @@ export interface TransferProgress {
 /** `isWaitingForDisk`: chunks have come that are not written or synced yet, so a pause is not the fault of other nodes. */
 export type ProgressListener = (progress: TransferProgress, isWaitingForDisk: boolean) => void
 
-/** The result of a transfer. The counts are those of `TransferProgress`. */
-export interface CompletedTransfer {
+/** The result of a transfer. */
+export interface CompletedTransfer extends Readonly<Pick<TransferProgress, 'receivedBytes' | 'multicastBytes' | 'reusedBytes'>> {
   readonly contentId: string
   readonly totalBytes: number
-  readonly receivedBytes: number
-  readonly multicastBytes: number
-  readonly reusedBytes: number
 }
 
 /** One content on its way into the store. */
@@ -159,9 +156,7 @@ export interface UrlInput {
   /** The objects of a URL whose kind is listed. */
   readonly listing?: Listing
   /** Signs objects of the listing whose signatures the store has refused. */
-  readonly signAgain?: SignObjects
-  /** Stands for `signAgain` inside the worker. */
-  readonly signerId?: number
+  readonly signAgain?: SignObjects | undefined
 }
 
 export interface PublishOptions {

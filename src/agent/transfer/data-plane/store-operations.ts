@@ -40,7 +40,8 @@ export class StoreOperations {
 
   /** The current transfers to or from other nodes. */
   async underWay(): Promise<SwarmUnderWay[]> {
-    return this.#host.sessions.underWay()
+    const { sessions, now } = this.#host
+    return sessions.all().flatMap((session) => sessions.underWay.of(session, now()) ?? [])
   }
 
   /** Completes the sentence "It waits for …" about a swarm on this node. Undefined if it moves, is whole, or is unknown. Never rejects. */
@@ -50,7 +51,7 @@ export class StoreOperations {
 
   /** This node's part in a swarm that runs, or in one of the last that have ended. */
   async swarmDetail(swarmId: string): Promise<SwarmDetail | undefined> {
-    return this.#host.sessions.detail(swarmId)
+    return this.#host.sessions.details.of(swarmId, this.#host.sessions.get(swarmId))
   }
 
   /** The measurements of the last transfers since this node started, and of the running ones. */

@@ -16,6 +16,7 @@ export class SampleService {
   readonly #settings: SampleSettings
   readonly #owner: Remote<SampleOwner>
   readonly #notes: Uint8Array[] = []
+  #answer: ((question: string) => Promise<string>) | undefined
 
   constructor(settings: SampleSettings, owner: Remote<SampleOwner>) {
     this.#settings = settings
@@ -34,6 +35,11 @@ export class SampleService {
 
   async greet(): Promise<string> {
     return `hello ${await this.#owner.call('name')}`
+  }
+
+  /** Asks the function of this call, or else that of the last one. */
+  ask(question: string, answer?: (question: string) => Promise<string>): Promise<string> {
+    return (this.#answer = answer ?? this.#answer)!(question)
   }
 
   note(bytes: Uint8Array): void {

@@ -13,31 +13,35 @@ const CLOSE_ON_EXEC = 0o2000000
 const BOTH_WAYS = 2
 /** libuv never closes the descriptors of the standard streams. */
 const LOWEST_DESCRIPTOR = 3
+/** MSG_PEEK | MSG_DONTWAIT of recv(2). */
+const PEEK_NOW = 0x42
+const MAX_PEEKED_BYTES = 2048
 
-export interface Descriptors {
-  /** A second descriptor of the same connection, for a new `Socket` to own; -1 if the process has none left. */
-  duplicate(fd: number): number
-  /** The same without a socket. It is open until `end`, or until the calling thread is ended. */
-  hold(fd: number): number
-  /** Closes a descriptor from `hold`, and ends its connection at once, even if a thread that hangs still has a copy. */
-  end(fd: number): void
-}
-
-export const descriptors: () => Descriptors | undefined = fromCLibrary((program) => {
+export const descriptors = fromCLibrary((program) => {
   const fcntl = program.func('fcntl', 'int', ['int', 'int', 'int'])
   const shutdown = program.func('shutdown', 'int', ['int', 'int'])
   const dup3 = program.func('dup3', 'int', ['int', 'int', 'int'])
+  const recv = program.func('recv', 'long', ['int', 'void *', 'size_t', 'int'])
   return {
-    duplicate: (fd) => fcntl(fd, DUPLICATE, LOWEST_DESCRIPTOR) as number,
-    hold: (fd) => {
+    /** A second descriptor of the same connection, for a new `Socket` to own; -1 if the process has none left. */
+    duplicate: (fd: number) => fcntl(fd, DUPLICATE, LOWEST_DESCRIPTOR) as number,
+    /** The same without a socket. It is open until `end`, or until the calling thread is ended. */
+    hold: (fd: number) => {
       const own = openPlaceholder()
       if (own < 0 || dup3(fd, own, CLOSE_ON_EXEC) === own) return own
       closeSync(own)
       return -1
     },
-    end: (fd) => {
+    /** Closes a descriptor from `hold`, and ends its connection at once, even if a thread that hangs still has a copy. */
+    end: (fd: number) => {
       shutdown(fd, BOTH_WAYS)
       closeSync(fd)
+    },
+    /** The bytes that wait, which stay unread: none if the connection has ended without any, and undefined if none can be had now. */
+    peek: (fd: number): Buffer | undefined => {
+      const bytes = Buffer.alloc(MAX_PEEKED_BYTES)
+      const count = Number(recv(fd, bytes, bytes.length, PEEK_NOW))
+      return count < 0 ? undefined : bytes.subarray(0, count)
     },
   }
 })

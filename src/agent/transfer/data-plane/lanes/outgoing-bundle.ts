@@ -5,7 +5,8 @@ import { asPolycastError } from '../../../base/errors.ts'
 import type { Link } from '../links/link.ts'
 import { newLaneId, type ContentLanes } from './content-lanes.ts'
 import { LaneBundle, TOKEN_BYTES, type BundleHost } from './lane-bundle.ts'
-import type { LocatedRun, UnreadListener } from './thread/run-sender.ts'
+import type { LocatedRun } from './thread/run-sender.ts'
+import type { Run } from './thread/run-records.ts'
 
 /** A bundle ends when it has had nothing to send for this long. */
 const IDLE_MS = 10_000
@@ -19,17 +20,20 @@ const STALLED_MS = 20_000
 const OPENING_BYTES = 8 * 1024 * 1024
 const OPENING_MS = 2000
 
-export interface OutgoingListener {
-  readonly onUnread: UnreadListener
-  /** `isAwaited` has become false. */
-  readonly onReady: () => void
-  /** The bundle has ended, and its connections are about to be closed. */
-  readonly onClosing: () => void
+/** The session whose runs a bundle sends. */
+export interface BundleSender {
+  readonly swarmId: string
+  /** The link may send again, after `isAwaited`. */
+  offer(link: Link): void
+  /** A lane could not read a run, so the link has to send it. */
+  readAndSend(link: Link, run: Run): Promise<void>
+  /** The connections beside a link are about to be closed, so their figures have to be read now. */
+  meterLink(link: Link): void
 }
 
 export class OutgoingBundle extends LaneBundle {
   readonly #lanes: ContentLanes
-  readonly #listener: OutgoingListener
+  readonly #session: BundleSender
   /** The link's count of sent bytes at which it begins to wait for the bundle; Infinity once that is over. */
   #awaitedFrom: number
   /** The runs that go to each lane after the current work, in one message. */
@@ -42,13 +46,13 @@ export class OutgoingBundle extends LaneBundle {
   #movedAt: number
 
   /** Begins to open. If the receiver declines or cannot be dialled, the bundle ends, and the link goes on alone. */
-  constructor(host: BundleHost, link: Link, swarmId: string, lanes: ContentLanes, listener: OutgoingListener) {
+  constructor(host: BundleHost, link: Link, lanes: ContentLanes, session: BundleSender) {
     super(host, link, randomBytes(TOKEN_BYTES).toString('hex'), lanes.hold())
     this.#lanes = lanes
-    this.#listener = listener
+    this.#session = session
     this.#awaitedFrom = link.sentBytes + OPENING_BYTES
     this.#movedAt = host.now()
-    void this.#open(swarmId)
+    void this.#open(session.swarmId)
   }
 
   get isOpen(): boolean {
@@ -84,7 +88,7 @@ export class OutgoingBundle extends LaneBundle {
   }
 
   protected onStopped(): void {
-    this.#listener.onClosing()
+    this.#session.meterLink(this.link)
     this.link.addLanes(-this.#senders.length)
     this.#senders = []
     this.#batches.clear()
@@ -99,7 +103,7 @@ export class OutgoingBundle extends LaneBundle {
   #stopAwaiting(): void {
     if (this.#awaitedFrom === Infinity) return
     this.#awaitedFrom = Infinity
-    this.#listener.onReady()
+    this.#session.offer(this.link)
   }
 
   async #open(swarmId: string): Promise<void> {
@@ -107,13 +111,14 @@ export class OutgoingBundle extends LaneBundle {
     // A receiver of an earlier version answers with an error.
     const isAccepted = await host.calls.ask(link, 'swarm.lanes', { swarmId, token }).catch(() => false)
     if (isAccepted !== true || this.isEnded) return this.end()
+    const onUnread = (run: Run): void => void this.#session.readAndSend(link, run)
     try {
       await held.ready
       const senders = await Promise.all(
         held.lanes.map(async ({ remote }) => {
           const connection = await host.dial(link, token)
           const id = newLaneId()
-          this.carry(connection, (signal) => remote.call('send', held.id, id, connection, this.#listener.onUnread, signal))
+          this.carry(connection, (signal) => remote.call('send', held.id, id, connection, onUnread, signal))
           return id
         }),
       )

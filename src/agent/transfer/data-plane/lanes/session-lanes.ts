@@ -12,25 +12,17 @@ import { ALWAYS_LANES_BYTES, ContentLanes, MIN_LANE_CONTENT_BYTES } from './cont
 import { descriptors } from './descriptors.ts'
 import { IncomingBundle } from './incoming-bundle.ts'
 import { QUICK_BYTES_PER_SEC, type BundleHost } from './lane-bundle.ts'
-import { OutgoingBundle } from './outgoing-bundle.ts'
+import { OutgoingBundle, type BundleSender } from './outgoing-bundle.ts'
 import { canEncryptRecords } from './record-cipher.ts'
 import type { TakenRun } from './thread/run-receiver.ts'
 import type { Run } from './thread/run-records.ts'
 
-/** The session's side. */
-export interface LanesOwner {
-  readonly swarmId: string
+/** `Session` documents these. */
+export interface LanesOwner extends BundleSender {
   readonly stored: StoredContent
   readonly isOrigin: boolean
-  /** The lowest of the limits on sending the content; Infinity for none. */
-  uploadBytesPerSec(): number
-  /** The link may send again, after `isAwaited`. */
-  offer(link: Link): void
-  received(link: Link, runs: readonly TakenRun[]): void
-  /** A lane could not read a run, so the link has to send it. */
-  unread(link: Link, run: Run): void
-  /** The connections beside a link are about to be closed, so their figures have to be read now. */
-  closing(link: Link): void
+  readonly uploadBytesPerSec: number
+  readonly intake: { fromLane(link: Link, runs: readonly TakenRun[]): void }
   fail(error: PolycastError): void
 }
 
@@ -142,7 +134,7 @@ export class SessionLanes {
         onReport: ({ runs, bytes, diskMs }, lane) => {
           if (diskMs > (QUICK_WRITE_MS * bytes) / 2 ** 20) this.#slowWritesMs += diskMs / this.#receivingLanes
           for (const { firstChunk } of runs) this.content.passed(firstChunk, lane)
-          this.#owner.received(link, runs)
+          this.#owner.intake.fromLane(link, runs)
         },
         onFault: (error) => this.#owner.fail(error),
       })
@@ -189,16 +181,11 @@ export class SessionLanes {
     const now = this.#host.now()
     if (route.bundle !== undefined) Object.assign(route, { bundle: undefined, notBefore: now + AGAIN_MS })
     if (bytes - route.bytes < SAMPLE_BYTES || now < route.notBefore) return undefined
-    const bytesPerSec = Math.min((1000 * (bytes - route.bytes)) / (busyMs - route.busyMs), this.#owner.uploadBytesPerSec())
+    const bytesPerSec = Math.min((1000 * (bytes - route.bytes)) / (busyMs - route.busyMs), this.#owner.uploadBytesPerSec)
     Object.assign(route, { bytes, busyMs })
     if (bytesPerSec < QUICK_BYTES_PER_SEC || !canHaveLanes(link) || this.#host.hasFailed(link) || !this.wouldPay) return undefined
-    const listener = {
-      onUnread: (run: Run) => this.#owner.unread(link, run),
-      onReady: () => this.#owner.offer(link),
-      onClosing: () => this.#owner.closing(link),
-    }
     try {
-      route.bundle = new OutgoingBundle(this.#host, link, this.#owner.swarmId, this.content, listener)
+      route.bundle = new OutgoingBundle(this.#host, link, this.content, this.#owner)
     } catch (error) {
       // The system has no thread to give, so the link goes on alone.
       this.#host.failed(link, asPolycastError(error).message)

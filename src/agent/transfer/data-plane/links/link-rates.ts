@@ -3,27 +3,20 @@
  * unacknowledged data counts, so a link that had little to carry does not look slow.
  */
 import { remember } from '../../../base/remember.ts'
+import type { LinkRate } from '../plane-types.ts'
 
 /** After this long without an acknowledgement, the next one begins a new transfer. */
 const PAUSE_MS = 10_000
 /** A smaller transfer is over too soon to show a rate. */
 const MIN_BYTES = 256 * 1024
 /** Beyond this number, only the members with the most recent transfers are kept. */
-export const MAX_RATED_MEMBERS = 1024
-
-/** One transfer over a link. */
-export interface Carried {
-  readonly bytes: number
-  /** The time during which some of the bytes were unacknowledged. */
-  readonly busyMs: number
-  /** When the last of them was acknowledged, ms. */
-  readonly at: number
-}
+const MAX_RATED_MEMBERS = 1024
 
 interface Entry {
+  /** `busyMs` is the time during which some of the bytes were unacknowledged, and `at` that of the last acknowledgement. */
   current: { bytes: number; busyMs: number; at: number }
   /** The last transfer that was long enough; the current one, once it is. */
-  last: Carried | undefined
+  last: Entry['current'] | undefined
 }
 
 export class LinkRates {
@@ -42,8 +35,13 @@ export class LinkRates {
     remember(this.#entries, member, entry, MAX_RATED_MEMBERS)
   }
 
-  /** The last transfer to each member. */
-  list(): { readonly member: string; readonly carried: Carried }[] {
-    return [...this.#entries].flatMap(([member, { last }]) => (last === undefined ? [] : [{ member, carried: { ...last } }]))
+  /** The last transfer to each member, or else its `earlier` rate. `wallMs` turns this thread's times into ms since 1970. */
+  list(wallMs = 0, earlier: readonly LinkRate[] = []): LinkRate[] {
+    const rates = [...this.#entries].flatMap(([member, { last }]) => {
+      if (last === undefined) return []
+      const { bytes, busyMs, at } = last
+      return { member, bytesPerSec: Math.round((1000 * bytes) / Math.max(1, busyMs)), bytes, at: Math.round(wallMs + at) }
+    })
+    return [...earlier.filter(({ member }) => this.#entries.get(member)?.last === undefined), ...rates].slice(-MAX_RATED_MEMBERS)
   }
 }

@@ -59,12 +59,10 @@ export class LinkSeal {
   #material: TrustMaterial
   /** By the name of the dialled member, or by the address if no name was given. */
   readonly #sessions: Map<string, Session> = new Map()
-  readonly #wallClock: () => number
 
-  constructor(material: TrustMaterial, wallClock: () => number = Date.now) {
+  constructor(material: TrustMaterial) {
     this.#check = new PeerCheck(material)
     this.#material = material
-    this.#wallClock = wallClock
   }
 
   /**
@@ -81,7 +79,7 @@ export class LinkSeal {
 
   /** Returns the owner of a certificate, or the reason why that owner gets no link. */
   examine(certificate: X509Certificate | undefined): Peer | string {
-    const identity = this.#check.examine(certificate, this.#wallClock())
+    const identity = this.#check.examine(certificate, Date.now())
     if (isPolycastError(identity)) return `${identity.message} ${identity.advice}`.replace(/\.$/, '')
     const { name, role } = identity
     if (role !== 'node' && role !== 'seed') return `the certificate of ${name} is for orders (role ${role}), and not one of a member`

@@ -35,16 +35,14 @@ export interface LinksOptions {
   /** Set on a secured node, whose links are all encrypted. */
   readonly trust?: TrustMaterial | undefined
   /** Takes an encrypted connection of somebody who wants to become a member. */
-  readonly onJoin?: (socket: TLSSocket) => void
+  readonly onJoin: (socket: TLSSocket) => void
   /** Called when a connection from this IP address was refused. */
-  readonly onRefused?: (address: string, reason: string) => void
+  readonly onRefused: (address: string, reason: string) => void
   readonly now: () => number
 }
 
 /** The callbacks of the code that has dialled or accepted a connection. */
 interface LinkEnds {
-  /** The reason for refusing the other side; undefined if it is the right node. */
-  readonly wrongAbout: (remote: Hello) => string | undefined
   readonly onHello: (link: Link) => void
   readonly onLane?: (link: Link) => void
   readonly onClose: (link: Link, reason: string) => void
@@ -257,7 +255,6 @@ export class Links {
         giveUp(`no answer within ${Math.round(limitMs)} ms`)
       }, limitMs)
       const ends: LinkEnds = {
-        wrongAbout: (remote) => this.#otherThan(name, remote),
         onLane: (which) => {
           clearTimeout(timer)
           which.detach(lane!.onDetached)
@@ -308,7 +305,6 @@ export class Links {
     // Before it has an address of its own, this node would tell a wrong one.
     if (this.#all.size >= MAX_LINKS || this.#options.self().address === '') return void socket.destroy()
     const ends: LinkEnds = {
-      wrongAbout: () => undefined,
       onHello: (which) => (which.lane === undefined ? this.#greeted(which, false) : this.#options.owner.onLane(which, which.lane)),
       onClose: () => undefined,
     }
@@ -326,10 +322,9 @@ export class Links {
     const visit = await seal.accept(socket)
     this.#visitors.delete(socket)
     if (visit === undefined) return
-    if (typeof visit === 'string') onRefused?.(from, visit)
+    if (typeof visit === 'string') onRefused(from, visit)
     else if (visit.type === 'link') this.#linkSealed(visit.socket, { peer: visit.peer }, ends)
-    else if (onJoin !== undefined) onJoin(visit.socket)
-    else refuse(visit.socket, 'this node does not admit machines: only seeds do')
+    else onJoin(visit.socket)
   }
 
   /** Ends links whose peer is no longer trusted, or whose keys have reached their limit. New links are dialled when needed. */
@@ -375,15 +370,20 @@ export class Links {
       onHello: (which) => {
         const remote = which.remote!
         const certified = which.peer?.identity.name ?? remote.name
-        const wrong = certified === remote.name ? ends.wrongAbout(remote) : `its certificate belongs to ${certified}, not to ${remote.name}`
+        const wrong =
+          certified === remote.name
+            ? this.#otherThan(other.meant, remote)
+            : `its certificate belongs to ${certified}, not to ${remote.name}`
         if (wrong !== undefined) return which.close(wrong)
         isRight = which.lane === undefined
         ends.onHello(which)
       },
       onClose: (which, reason) => {
         ends.onClose(which, reason)
+        this.#all.delete(which)
+        this.#endedSentBytes += which.sentBytes
+        this.#endedReceivedBytes += which.receivedBytes
         if (isRight) this.#gone(which, reason)
-        else this.#count(which)
       },
     })
     this.#all.add(link)
@@ -415,16 +415,9 @@ export class Links {
     else known.close('the node has restarted')
   }
 
-  #count(link: Link): void {
-    this.#all.delete(link)
-    this.#endedSentBytes += link.sentBytes
-    this.#endedReceivedBytes += link.receivedBytes
-  }
-
   #gone(link: Link, reason: string): void {
-    this.#count(link)
-    if (link.remote === undefined) return
-    if (this.#byAddress.get(link.remote.address) === link) this.#byAddress.delete(link.remote.address)
+    const { address } = link.remote!
+    if (this.#byAddress.get(address) === link) this.#byAddress.delete(address)
     if (this.#byName.get(link.name) === link) {
       this.#byName.delete(link.name)
       for (const other of this.#all) if (other.name === link.name && !other.isClosed) this.#byName.set(link.name, other)

@@ -12,26 +12,11 @@ const MAX_LISTED_LINKS = 32
 type MeasuredLink = Pick<Link, 'name' | 'socket' | 'acknowledgedBytes' | 'busyMs' | 'isSending'>
 type Connection = Pick<DetachedConnection, 'fd'>
 
-interface Totals {
-  readonly bytes: number
-  readonly busyMs: number
-}
-
-interface Sum {
-  sentBytes: number
-  busyMs: number
-  packets: number
-  resentPackets: number
-  tcpBusyMs: number
-  sendBufferMs: number
-  receiveWindowMs: number
-  minRttMs: number
-  /** Each reading of the round trip, times the packets since the reading before. */
-  weightedRttMs: number
-}
+/** `tcp.rttMs` adds up each reading of the round trip, times the packets since the reading before. */
+type Sum = { sentBytes: number; busyMs: number; readonly tcp: Record<keyof TcpFacts, number> }
 
 export class LinkMeter {
-  readonly #last: WeakMap<MeasuredLink, Totals> = new WeakMap()
+  readonly #last: WeakMap<MeasuredLink, { readonly bytes: number; readonly busyMs: number }> = new WeakMap()
   /** Not by descriptor, because a new connection may get the number of a closed one. */
   readonly #lastTcp: WeakMap<MeasuredLink | Connection, Required<TcpFacts>> = new WeakMap()
   readonly #sums: Map<string, Sum> = new Map()
@@ -54,26 +39,27 @@ export class LinkMeter {
     const busyMs = link.busyMs - last.busyMs
     sum.sentBytes += link.acknowledgedBytes - last.bytes
     sum.busyMs += busyMs
+    const { tcp } = sum
     for (const { packets, resentPackets, minRttMs, rttMs } of steps) {
-      sum.packets += packets
-      sum.resentPackets += resentPackets
-      sum.minRttMs = Math.min(sum.minRttMs, minRttMs)
-      sum.weightedRttMs += packets * rttMs
+      tcp.packets += packets
+      tcp.resentPackets += resentPackets
+      tcp.minRttMs = Math.min(tcp.minRttMs, minRttMs)
+      tcp.rttMs += packets * rttMs
     }
     // Connections are busy in turns or at the same time. So their times add up, but only to the time that the link had bytes under way.
     const longest = (key: keyof TcpFacts): number => Math.max(0, ...steps.map((step) => step[key]))
     const addedMs = steps.reduce((ms, step) => ms + step.busyMs, 0)
-    sum.tcpBusyMs += Math.max(longest('busyMs'), Math.min(addedMs, busyMs))
-    sum.sendBufferMs += longest('sendBufferMs')
-    sum.receiveWindowMs += longest('receiveWindowMs')
+    tcp.busyMs += Math.max(longest('busyMs'), Math.min(addedMs, busyMs))
+    tcp.sendBufferMs += longest('sendBufferMs')
+    tcp.receiveWindowMs += longest('receiveWindowMs')
   }
 
   /** `received` has the bytes that came from each peer. */
   facts(received: ReadonlyMap<string, { readonly receivedBytes: number }>): LinkFacts[] {
     const links = [...new Set([...received.keys(), ...this.#sums.keys()])].map((peer): LinkFacts => {
-      const { sentBytes, busyMs, packets, resentPackets, tcpBusyMs, weightedRttMs, ...rest } = this.#sums.get(peer) ?? emptySum()
-      const tcp = packets === 0 ? {} : { tcp: { packets, resentPackets, busyMs: tcpBusyMs, rttMs: weightedRttMs / packets, ...rest } }
-      return { peer, receivedBytes: received.get(peer)?.receivedBytes ?? 0, sentBytes, busyMs, ...tcp }
+      const { tcp, ...sent } = this.#sums.get(peer) ?? emptySum()
+      const kernel = tcp.packets === 0 ? {} : { tcp: { ...tcp, rttMs: tcp.rttMs / tcp.packets } }
+      return { peer, receivedBytes: received.get(peer)?.receivedBytes ?? 0, ...sent, ...kernel }
     })
     return links.toSorted((a, b) => b.sentBytes + b.receivedBytes - a.sentBytes - a.receivedBytes).slice(0, MAX_LISTED_LINKS)
   }
@@ -103,15 +89,6 @@ export class LinkMeter {
 }
 
 function emptySum(): Sum {
-  return {
-    sentBytes: 0,
-    busyMs: 0,
-    packets: 0,
-    resentPackets: 0,
-    tcpBusyMs: 0,
-    sendBufferMs: 0,
-    receiveWindowMs: 0,
-    minRttMs: Infinity,
-    weightedRttMs: 0,
-  }
+  const tcp = { packets: 0, resentPackets: 0, busyMs: 0, rttMs: 0, sendBufferMs: 0, receiveWindowMs: 0, minRttMs: Infinity }
+  return { sentBytes: 0, busyMs: 0, tcp }
 }

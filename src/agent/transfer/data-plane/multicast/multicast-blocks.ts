@@ -18,17 +18,8 @@ export interface NextBlock {
   readonly retryMs?: number
 }
 
-/** Blocks of a session for the receivers that have joined it. */
-export interface BlockSource {
-  /**
-   * Takes a receiver's list of the chunks that it has. A latecomer gets earlier chunks again only if `isSwarmSlow`, as it is
-   * on a lossy network. Otherwise the swarm brings them while the session brings the rest.
-   */
-  joined(name: string, app: Uint8Array, isSwarmSlow: boolean): void
-  left(name: string): void
-  /** One call at a time. */
-  next(): Promise<NextBlock>
-}
+/** The blocks of a session, for the receivers that have joined it. */
+export type BlockSource = Pick<ContentBlocks, 'joined' | 'left' | 'next'>
 
 /** The content from which blocks are made. */
 export interface BlockContent {
@@ -48,7 +39,7 @@ const MAX_RUN_CHUNKS = 1024
 /** The encoded list of a receiver that has no chunks. */
 const NOTHING = new Uint8Array([0, 0])
 
-export class ContentBlocks implements BlockSource {
+export class ContentBlocks {
   readonly #content: BlockContent
   readonly #builder: BlockBuilder
   readonly #blockBytes: number
@@ -58,7 +49,6 @@ export class ContentBlocks implements BlockSource {
   readonly #handedOut: (firstChunk: number, count: number) => void
   readonly #sent: Bitfield = new Bitfield(0)
   #manifestFrom = 0
-  #hasHead = true
   #hasSeal = false
   #waitsSince: number = Infinity
 
@@ -74,6 +64,10 @@ export class ContentBlocks implements BlockSource {
     this.#handedOut = options.handedOut
   }
 
+  /**
+   * Takes a receiver's list of the chunks that it has. A latecomer gets earlier chunks again only if `isSwarmSlow`, as it is
+   * on a lossy network. Otherwise the swarm brings them while the session brings the rest.
+   */
   joined(name: string, app: Uint8Array, isSwarmSlow: boolean): void {
     this.#look()
     if (!isSwarmSlow && this.#sent.count > 0) return void this.#plan.join(name, this.#withSent(app))
@@ -85,6 +79,7 @@ export class ContentBlocks implements BlockSource {
     this.#plan.leave(name)
   }
 
+  /** One call at a time. */
   async next(): Promise<NextBlock> {
     for (;;) {
       this.#addManifest()
@@ -149,9 +144,8 @@ export class ContentBlocks implements BlockSource {
 
   #addManifest(): void {
     for (;;) {
-      const { parts, next, hasHead, hasSeal } = this.#content.view.manifestParts(this.#manifestFrom, this.#hasHead, this.#hasSeal)
+      const { parts, next, hasSeal } = this.#content.view.manifestParts(this.#manifestFrom, true, this.#hasSeal)
       this.#manifestFrom = next
-      this.#hasHead = hasHead
       this.#hasSeal = hasSeal
       if (parts.length === 0) return
       for (const part of parts) this.#builder.addManifest(part)

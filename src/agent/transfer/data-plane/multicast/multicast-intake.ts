@@ -33,7 +33,8 @@ type Chunks = AssemblerOutput & { readonly type: 'chunks' }
 interface Joined {
   readonly sessionId: string
   readonly startedAt: number
-  readonly bytesBefore: number
+  /** Bytes of chunks that came. */
+  bytes: number
   /** The session repeats the chunks that were sent before this node joined. Otherwise they come by the swarm. */
   readonly isRepeating: boolean
   /** Earlier blocks were sent before this node joined. */
@@ -53,8 +54,6 @@ export class MulticastIntake {
   #waitAgainMs = 0
   #endLooking: (() => void) | undefined
   #progressAt = 0
-  /** Bytes of chunks that came. */
-  #bytes = 0
   #isEnded = false
 
   constructor(host: IntakeHost) {
@@ -100,7 +99,7 @@ export class MulticastIntake {
     const joined: Joined = {
       sessionId: invitation.sessionId,
       startedAt: host.now(),
-      bytesBefore: this.#bytes,
+      bytes: 0,
       isRepeating: invitation.app[0] === REPEATS_FOR_LATE,
       firstBlock: 0,
       firstChunk: 0,
@@ -225,7 +224,7 @@ export class MulticastIntake {
     const bytes = chunks.reduce((sum, run) => sum + run.bytes.length, 0)
     this.#progressAt = this.#host.now()
     this.#host.counts['multicast.receivedBytes'] += bytes
-    this.#bytes += bytes
+    joined.bytes += bytes
     // The session had stalled, and now brings chunks again.
     if (this.#heldFrom === Infinity && !this.#host.isDone()) this.#hold(joined.firstChunk)
     for (const runs of consecutive(chunks)) {
@@ -309,9 +308,14 @@ export class MulticastIntake {
     this.#joined = undefined
     this.#endLooking?.()
     if (reason !== 'complete') this.#host.decline()
-    const bytes = this.#bytes - joined.bytesBefore
     const durationMs = Math.round(this.#host.now() - joined.startedAt)
-    this.#host.log('info', 'a multicast session ended here', { session: joined.sessionId, reason, bytes, durationMs, ...fields })
+    this.#host.log('info', 'a multicast session ended here', {
+      session: joined.sessionId,
+      reason,
+      bytes: joined.bytes,
+      durationMs,
+      ...fields,
+    })
     this.#release()
   }
 

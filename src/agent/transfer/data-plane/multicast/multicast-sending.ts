@@ -71,12 +71,8 @@ export class Sending {
   #isFillDue = false
   #isEnding = false
   #isOver = false
-  #last: Pick<SenderStatus, 'sourcePackets' | 'proactivePackets' | 'repairPackets'> = {
-    sourcePackets: 0,
-    proactivePackets: 0,
-    repairPackets: 0,
-  }
-  #sentBytes = 0
+  /** The session's totals at its last report. */
+  readonly #last = { sentBytes: 0, sourcePackets: 0, proactivePackets: 0, repairPackets: 0 }
   /** This session's part of its content's limit. */
   #limitBytesPerSec = Infinity
   #endFlush: (() => void) | undefined
@@ -277,18 +273,16 @@ export class Sending {
   }
 
   #count(status: SenderStatus, sentBytes: number): void {
-    const { sourcePackets, proactivePackets, repairPackets, foundBytesPerSec } = status
-    const { counts, findings, shares } = this.#host
-    if (foundBytesPerSec !== undefined) findings.keep('rate', foundBytesPerSec, this.#heard)
-    const last = this.#last
-    counts['multicast.sourcePackets'] += sourcePackets - last.sourcePackets
-    counts['multicast.proactivePackets'] += proactivePackets - last.proactivePackets
-    counts['multicast.repairPackets'] += repairPackets - last.repairPackets
-    this.#last = { sourcePackets, proactivePackets, repairPackets }
-    counts['multicast.sentBytes'] += sentBytes - this.#sentBytes
-    this.#host.sent(sentBytes - this.#sentBytes)
-    shares.sent(this, sentBytes - this.#sentBytes, this.#host.now())
-    this.#sentBytes = sentBytes
+    const { counts, findings, shares, sent, now } = this.#host
+    if (status.foundBytesPerSec !== undefined) findings.keep('rate', status.foundBytesPerSec, this.#heard)
+    const newBytes = sentBytes - this.#last.sentBytes
+    for (const key of ['sentBytes', 'sourcePackets', 'proactivePackets', 'repairPackets'] as const) {
+      const total = key === 'sentBytes' ? sentBytes : status[key]
+      counts[`multicast.${key}`] += total - this.#last[key]
+      this.#last[key] = total
+    }
+    sent(newBytes)
+    shares.sent(this, newBytes, now())
   }
 
   #failed(error: PolycastError): void {
@@ -310,7 +304,7 @@ export class Sending {
       durationMs: Math.round(this.#host.now() - this.#startedAt),
       receivers: this.#joined.size + [...this.#left.values()].filter((why) => why === 'complete').length,
       ...(left.length === 0 ? {} : { leftToSwarm: left }),
-      sentBytes: this.#sentBytes,
+      sentBytes: this.#last.sentBytes,
       payloadBytes: status.payloadBytes,
       repairPackets: status.repairPackets,
       proactivePackets: status.proactivePackets,

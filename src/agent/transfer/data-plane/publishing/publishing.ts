@@ -7,48 +7,34 @@ import { rethrow } from '../../../base/errno.ts'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
-import type { StoredContent } from '../../store/contract.ts'
 import { openFileSource } from '../../sources/file-source.ts'
 import { DEFAULT_MEDIA_TYPE } from '../../sources/location.ts'
 import { headOf } from '../content-heads.ts'
-import type { PublishedContent, PublishInput, PublishOptions, Ticket, VerifiedContent } from '../plane-types.ts'
-import type { DataNodeOwner } from '../data-plane-protocol.ts'
+import type { PublishedContent, PublishInput, PublishOptions, Ticket, UrlInput } from '../plane-types.ts'
 import { ingest } from './ingest.ts'
-import type { Session } from '../sessions/session.ts'
 import { SourceMeter } from '../meters/source-meter.ts'
 import type { OpenedInput } from './opened-input.ts'
-import { UrlInputs, type SourceFigures, type UrlInputsHost, type UrlOrder } from './url-inputs.ts'
-import type { TreeInputs } from './tree-inputs.ts'
+import { UrlInputs, type SourceFigures, type UrlOrder } from './url-inputs.ts'
+import type { TransferParts } from '../sessions/fetching.ts'
 
-/** A path, a URL, or a content whose bytes the main thread produces. */
-export type AnyInput = PublishInput | { readonly feedId: number }
+/** Gives the next piece of a content that the main thread produces; undefined at its end. */
+export type NextPiece = () => Promise<Uint8Array | undefined>
 
 /** A content whose source is open and that others may fetch. */
 export type BegunContent = Omit<PublishedContent, 'sealed'>
-
-export interface PublishingHost extends UrlInputsHost {
-  readonly trees: TreeInputs
-  readonly nextPiece: DataNodeOwner['nextPiece']
-  /** Begins to give the content to others, about `receivers` of them. */
-  readonly begin: (stored: StoredContent, swarmId: string, receivers: number | undefined) => Session
-  /** Names the meter of the source that a session's content is read from. */
-  readonly readsFrom: (session: Session, source: SourceMeter) => void
-  /** Where others find this node. */
-  readonly address: () => string
-}
 
 /** How long a reading continues while nobody wants it. The node that ordered it may need time to connect. */
 const UNWANTED_MS = 10_000
 
 export class Publishing {
-  readonly #host: PublishingHost
+  readonly #host: TransferParts
   readonly #urls: UrlInputs
   /** By the id in the store. */
   readonly #running: Map<string, { readonly abort: AbortController; wantedAt: number }> = new Map()
 
-  constructor(host: PublishingHost) {
+  constructor(host: TransferParts) {
     this.#host = host
-    this.#urls = new UrlInputs(host)
+    this.#urls = new UrlInputs({ ...host, settings: host.options.source, bringing: (stored) => host.sessions.bringing(stored) })
   }
 
   get figures(): SourceFigures {
@@ -73,20 +59,27 @@ export class Publishing {
   /**
    * Calls `onBegun` once others may fetch the content, and resolves when the whole source was read.
    * If the source still has the version `held`, it resolves with undefined and never calls `onBegun`.
-   * For `onVerified` see `UrlInput`.
+   * For `onVerified` and `signAgain` see `UrlInput`.
    */
   async publish(
-    input: AnyInput,
+    input: PublishInput | NextPiece,
     { held, ...options }: PublishOptions & { readonly held?: string },
     onBegun: (content: BegunContent) => void,
     onOtherVersion: () => void = () => undefined,
-    onVerified?: (content: VerifiedContent) => void,
+    onVerified?: UrlInput['onVerified'],
+    signAgain?: UrlInput['signAgain'],
   ): Promise<Awaited<PublishedContent['sealed']> | undefined> {
     const abort = new AbortController()
     const meter = new SourceMeter()
     const isForImages = options.isForImages === true
     try {
-      const opened = await this.#open(input, { held, isForImages, onOtherVersion, meter, signal: abort.signal })
+      const opened = await this.#open('url' in input ? { ...input, signAgain } : input, {
+        held,
+        isForImages,
+        onOtherVersion,
+        meter,
+        signal: abort.signal,
+      })
       return opened && (await this.#read({ ...opened, stream: { ...opened.stream, onVerified } }, { ...options, meter, abort }, onBegun))
     } finally {
       // The source holds files or a connection until it is read, and lanes do not read its stream.
@@ -104,8 +97,8 @@ export class Publishing {
     const begun = version?.()
     const named = { ...stream, name: name ?? stream.name, isForImages, meter, signal: abort.signal }
     const { session, sealed } = await ingest(named, this.#host.store(), (stored, swarmId) => {
-      const giving = this.#host.begin(stored, swarmId, receivers)
-      this.#host.readsFrom(giving, meter)
+      const giving = this.#host.sessions.open(stored, true, [], { swarmId, receivers })
+      this.#host.sessions.meters.readsFrom(giving, meter)
       return giving
     })
     const { stored, swarmId } = session
@@ -127,17 +120,13 @@ export class Publishing {
     }
   }
 
-  async #open(input: AnyInput, order: UrlOrder): Promise<OpenedInput | undefined> {
+  async #open(input: PublishInput | NextPiece, order: UrlOrder): Promise<OpenedInput | undefined> {
     if ('url' in input) return this.#urls.open(input, order)
     const { held, signal } = order
     if ('path' in input) return this.#openPath(input, held, signal)
-    const chunks = this.#piecesOf(input.feedId, signal)
+    const chunks = piecesOf(input, signal)
     const stream = { totalBytes: undefined, treeBytes: 0, name: 'stream', mediaType: DEFAULT_MEDIA_TYPE, chunks, isCutByParts: true }
     return { stream, location: 'a content that this node produces' }
-  }
-
-  async *#piecesOf(feedId: number, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
-    for (let piece; (piece = await unlessAborted(this.#host.nextPiece(feedId), signal)) !== undefined;) yield piece
   }
 
   /** Undefined where a directory is as it was when it had the version that is held. */
@@ -154,4 +143,8 @@ export class Publishing {
     if (input.orderedAt !== undefined) await this.#host.trees.requireFinished(origin.files, input.orderedAt, signal)
     return { stream: { ...file, treeBytes: 0, diskBytes, origin }, location: resolve(input.path) }
   }
+}
+
+async function* piecesOf(next: NextPiece, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+  for (let piece; (piece = await unlessAborted(next(), signal)) !== undefined;) yield piece
 }

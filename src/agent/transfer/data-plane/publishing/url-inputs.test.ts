@@ -40,8 +40,7 @@ const part = {
 }
 const store = { find: () => part } as unknown as Store
 
-const signAgain = (_signerId: number, keys: string[]): Promise<Signatures> =>
-  Promise.resolve({ query: {}, signatures: keys.map(() => 'new') })
+const signAgain = (keys: string[]): Promise<Signatures> => Promise.resolve({ query: {}, signatures: keys.map(() => 'new') })
 
 async function serverOf(t: TestContext, handler: Handler): Promise<UnrulyServer> {
   const server = await UnrulyServer.start()
@@ -59,7 +58,7 @@ async function read(
 ): Promise<[way: 'ranges' | 'stream', receivedBytes: number]> {
   const settings = { ...SETTINGS, maxConnections, proxies: NO_PROXIES }
   const downloadLimit = new RateLimit(0, () => 0)
-  const inputs = new UrlInputs({ settings, downloadLimit, store: () => store, bringing: () => undefined, signAgain, log: () => undefined })
+  const inputs = new UrlInputs({ settings, downloadLimit, store: () => store, bringing: () => undefined, log: () => undefined })
   const { signal } = new AbortController()
   const { stream } = (await inputs.open(input, {
     held,
@@ -205,8 +204,8 @@ test('ranges whose signatures are refused go on with new ones', async (t) => {
   }
   server.on('/a?X-Amz-Signature=old', answer(403))
   server.on('/a?X-Amz-Signature=new', serve({ ...SERVED, bytes: BYTES.subarray(100) }))
-  assert.deepEqual(await read(t, { url, listing: large, signerId: 1 }), ['ranges', BYTES.length - 100])
+  assert.deepEqual(await read(t, { url, listing: large, signAgain }), ['ranges', BYTES.length - 100])
   assert.ok(server.requests.every(({ headers }) => headers.range !== undefined))
   server.on('/a?X-Amz-Signature=new', answer(403))
-  await assert.rejects(read(t, { url, listing: large, signerId: 1 }), { code: 'object-refused' })
+  await assert.rejects(read(t, { url, listing: large, signAgain }), { code: 'object-refused' })
 })

@@ -19,8 +19,8 @@ import { MAX_SHORT_BYTES, SharedConnections } from '../../sources/shared-connect
 import { kindOf } from '../../sources/kinds/source-kinds.ts'
 import type { PartOptions, Source, SourceStream, VersionedSource } from '../../sources/source.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
-import type { DataNodeOwner, WorkerOptions } from '../data-plane-protocol.ts'
-import type { UrlInput } from '../data-plane.ts'
+import type { WorkerOptions } from '../data-plane-protocol.ts'
+import type { UrlInput } from '../plane-types.ts'
 import type { SourceMeter } from '../meters/source-meter.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
 import type { Session } from '../sessions/session.ts'
@@ -35,7 +35,6 @@ export interface UrlInputsHost {
   readonly store: () => Store
   /** The session that brings a content here, where one does. */
   readonly bringing: (stored: StoredContent) => Session | undefined
-  readonly signAgain: DataNodeOwner['signAgain']
   readonly log: LogFunction
 }
 
@@ -186,10 +185,9 @@ class UrlOpening {
       import('./prefix-source.ts'),
       import('./former-prefixes.ts'),
     ])
-    const { url: location, partsVersion, signerId } = this.#input
+    const { url: location, partsVersion, signAgain } = this.#input
     const { held, signal } = this.#order
     const store = this.#host.store()
-    const signAgain = signerId === undefined ? undefined : (keys: string[]) => this.#host.signAgain(signerId, keys)
     const { hasDigests, hasFamily, files, tree, name } = listed
     const former = hasFamily === true ? familyOf(store, listed.version) : FormerPrefix.open(store, held ?? '')
     const reading = { openObjects: await kindOf(location).objects!(), http: this.#http, signAgain, former: await former }

@@ -21,12 +21,12 @@ import type { WorkerOptions } from '../data-plane-protocol.ts'
 import type { Ticket } from '../data-plane.ts'
 import { ClusterTrust } from '../testing/cluster-trust.ts'
 import { loopbackSettings } from '../testing/plane-settings.ts'
-import { PortListener } from './port-listener.ts'
+import { descriptors } from '../lanes/descriptors.ts'
 
 /** Unused sessions end after this real time, too. */
 const REST_MS = 200
 const CALL = { timeoutMs: 60_000 }
-const options = { skip: !PortListener.isPossible && 'the thread rests only where the C library can be called' }
+const options = { skip: descriptors() === undefined && 'the thread rests only where the C library can be called' }
 
 interface Node {
   readonly plane: AgentDataPlane

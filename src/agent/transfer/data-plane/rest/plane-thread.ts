@@ -32,16 +32,21 @@ import { INITIAL_STATE, type SavedState } from './saved-state.ts'
 import { WakeUps } from './wake-ups.ts'
 import { Forwarder } from '../../../base/threads/forwarder.ts'
 import type { StoreOperations } from '../store-operations.ts'
+import type { LogFunction } from '../../../base/coded-log.ts'
+import { descriptors } from '../lanes/descriptors.ts'
 
-export interface PlaneThreadOptions {
-  readonly settings: WorkerOptions
-  readonly spawn: () => Worker
-  readonly owner: DataNodeOwner
-  /** Called if the thread ends by itself, or another agent takes the data directory. */
+export interface StartOptions {
+  readonly worker: WorkerOptions
+  /** Half of the young generation of the worker's heap, bytes. */
+  readonly semiSpaceBytes: number
+  readonly log: LogFunction
+  /** Called if the thread ends by itself, or another agent takes the data directory. The data plane is unusable afterwards. */
   readonly onCrash: (error: PolycastError) => void
-  readonly clock: Clock
+  /** Times the thread's rest and its watch. */
+  readonly clock?: Clock
 }
 
+type PlaneThreadOptions = Required<StartOptions> & { readonly spawn: () => Worker; readonly serve: DataNodeOwner['serve'] }
 type Thread = WorkerThread<DataNode>
 
 /** A thread that was started only to maintain the store is asked to wind down after this time. */
@@ -64,7 +69,7 @@ const AT_REST: Partial<Record<keyof StoreOperations, (saved: SavedState, swarmId
 /** The thread, its settings, and the operations on its contents. */
 export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitOf'>> {
   readonly #options: PlaneThreadOptions
-  readonly #isHosted: boolean = PortListener.isPossible
+  readonly #isHosted: boolean = descriptors() !== undefined
   readonly #canRest: boolean
   readonly #resting: RestingThread<Thread>
   readonly #port: PortListener
@@ -95,7 +100,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
         ? repeatIfStuck(() => this.use(work))
         : this.peek(work, (saved) => atRest(saved, args[0] as string) as never)
     })
-    const { settings, clock } = options
+    const { worker: settings, clock } = options
     this.#options = options
     this.#settings = settings
     this.#spare = new SpareWorker(options.spawn)
@@ -115,8 +120,8 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
         this.#refuseIfBlocked()
         await this.#resting.pass((thread) => thread.remote.call('adopt', fd))
       },
-      askSelf: (method, params) => options.owner.serve(method, params, { ...this.self, hasSeedRole: true }),
-      log: options.owner.log,
+      askSelf: (method, params) => options.serve(method, params, { ...this.self, hasSeedRole: true }),
+      log: options.log,
     })
   }
 
@@ -169,13 +174,16 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
     return this.#resting.use(work)
   }
 
-  /** See `DataPlane.awake`. Rejects at once while the thread is blocked. */
+  /** Resolves once the thread runs, and rejects at once while it is blocked. A caller that notes the time of a call awaits this first. */
   async awake(): Promise<void> {
     this.#refuseIfBlocked()
     await this.use(() => Promise.resolve())
   }
 
-  /** See `DataPlane.expectCalls`. A secured node connects only to the addresses of members. */
+  /**
+   * A hint that these members will be called soon. If this node's thread has to start for that, theirs start at the same time.
+   * A secured node connects only to the addresses of members.
+   */
   expectCalls(members: readonly MemberPlace[]): void {
     if (!this.#isOpen || this.#resting.state === 'awake') return
     for (const { name, address } of members)
@@ -256,7 +264,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   /** The files belong to another agent now, so the thread ends without saving anything, and no other starts. */
   #lockLost(): void {
     const error = fail('data-dir-lost', { path: this.#settings.dataDirectory })
-    this.#options.owner.log('warn', 'store: lock-lost', { logCode: 'store-lock-lost' })
+    this.#options.log('warn', 'store: lock-lost', { logCode: 'store-lock-lost' })
     void this.#thread?.terminate(error)
     void this.#resting.close()
     this.#options.onCrash(error)
@@ -265,17 +273,17 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   // ---- the thread ----
 
   async #start(): Promise<Thread> {
-    const { owner, onCrash, clock } = this.#options
+    const { log, onCrash, clock } = this.#options
     this.#cancelLook?.()
     this.#cancelRetry?.()
-    owner.log('debug', 'the thread for transfers starts', {})
+    log('debug', 'the thread for transfers starts', {})
     try {
       if (this.#thread !== undefined) await this.#awaitExit(this.#thread)
       const settings: NodeSettings = { ...this.#settings, isClaimed: true, isHosted: this.#isHosted, saved: this.#saved }
       // A call of another node puts off the rest, because more are likely to follow.
-      const serve: DataNodeOwner['serve'] = (...call) => this.use(() => owner.serve(...call))
+      const serve: DataNodeOwner['serve'] = (...call) => this.use(() => this.#options.serve(...call))
       const watched = { watch: { stallTimeoutMs: settings.stallTimeoutMs, clock }, onStuck: () => this.#replace(), onCrash }
-      const thread: Thread = new WorkerThread(this.#spare.take(), { name: 'data', settings, owner: { ...owner, serve }, ...watched })
+      const thread: Thread = new WorkerThread(this.#spare.take(), { name: 'data', settings, owner: { log, serve }, ...watched })
       this.#thread = thread
       void thread.exited.then(() => (this.#thread = undefined))
       thread.remote.tell('setMulticast', ...this.#multicast)
@@ -285,7 +293,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
       )
       const { swarmPort } = await thread.ready
       this.#settings = { ...this.#settings, swarmPort }
-      if (this.#failure !== undefined) owner.log('info', 'the thread for transfers runs again', {})
+      if (this.#failure !== undefined) log('info', 'the thread for transfers runs again', {})
       this.#failure = undefined
       this.#isSavedOutdated = false
       return thread
@@ -317,11 +325,11 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
 
   /** Notes the failure, plans the next try, and returns the error for the work that has waited. */
   #startFailed(cause: PolycastError): PolycastError {
-    const { owner, clock } = this.#options
+    const { log, clock } = this.#options
     const error = cause.code === 'internal' ? fail('transfers-down', { reason: String(cause.params['reason']) }, cause) : cause
     const { code, message, advice } = error
     if (code !== this.#failure?.code)
-      owner.log('warn', 'the thread for transfers cannot start', { logCode: 'transfers-cannot-start', code, error: message, advice })
+      log('warn', 'the thread for transfers cannot start', { logCode: 'transfers-cannot-start', code, error: message, advice })
     this.#failure = error
     // A further failure comes here again.
     this.#cancelRetry = clock.schedule(RETRY_MS, () => void this.#maintainStore().catch(() => undefined))
@@ -329,7 +337,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   }
 
   async #retire(thread: Thread): Promise<void> {
-    this.#options.owner.log('debug', 'the thread for transfers ends', {})
+    this.#options.log('debug', 'the thread for transfers ends', {})
     try {
       this.#saved = await thread.remote.call('savedState')
       this.#lastStats = this.#saved.stats
@@ -342,12 +350,12 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
     }
     returnFreeMemory()
     this.#spare.prepare()
-    this.#options.owner.log('debug', 'the thread for transfers rests', {})
+    this.#options.log('debug', 'the thread for transfers rests', {})
     this.#watchDisk()
   }
 
   #tellFailure(doing: string, error: unknown): void {
-    this.#options.owner.log('warn', 'store: failed', { logCode: 'store-work-failed', doing, error: asPolycastError(error).message })
+    this.#options.log('warn', 'store: failed', { logCode: 'store-work-failed', doing, error: asPolycastError(error).message })
   }
 
   // ---- the store during a rest ----

@@ -16,7 +16,6 @@ import { Applicants, type AskSelf } from '../links/applicants.ts'
 import { openDataPort } from '../links/data-port.ts'
 import type { LinkSeal } from '../links/link-seal.ts'
 import { RefusalLog } from '../links/refusal-log.ts'
-import { peeking } from './peek.ts'
 
 export interface PortListenerHost {
   readonly settings: () => WorkerOptions
@@ -49,11 +48,6 @@ export class PortListener {
     this.#refusals = new RefusalLog(host.log)
   }
 
-  /** Whether this system lets one thread hand connections to another. */
-  static get isPossible(): boolean {
-    return descriptors() !== undefined && peeking() !== undefined
-  }
-
   /** Resolves with the port. Rejects with `address-in-use` or `address-unusable`. */
   async listen(): Promise<number> {
     const { bind, swarmPort } = this.#host.settings()
@@ -81,10 +75,10 @@ export class PortListener {
     this.#waiting--
   }
 
-  /** As `Peek`, after a short wait. Undefined too if the thread does not rest. */
+  /** As `peek` of `descriptors`, after a short wait. Undefined too if the thread does not rest. */
   async #firstBytesAtRest(socket: Socket): Promise<Buffer | undefined> {
     for (let pauseMs = 1; this.#host.isResting(); pauseMs *= 2) {
-      const first = peeking()!(descriptorOf(socket))
+      const first = descriptors()!.peek(descriptorOf(socket))
       if (first !== undefined || pauseMs > MAX_PAUSE_MS) return first
       await delay(pauseMs)
     }

@@ -124,7 +124,7 @@ export class Session implements SessionState {
       unsentBytes: () => this.peer.unsentChunks * stored.manifest.averageBytes,
       isRead: () => this.peer.isDone,
     })
-    this.lanes = this.#openLanes()
+    this.lanes = new SessionLanes(host.lanes, this)
     this.#releaseHold = stored.hold('a transfer', {
       isIdle: () => !this.isUsed(host.now()),
       isWaiting: () => this.isWanted || host.isWatched(swarmId),
@@ -351,23 +351,27 @@ export class Session implements SessionState {
     }
     const cached = kept ?? this.io.cached(firstChunk, count)
     if (cached !== undefined) link.sendData(this.swarmId, firstChunk, count, cached)
-    else void this.#readAndSend(link, run)
+    else void this.readAndSend(link, run)
     return run.bytes
   }
 
-  async #readAndSend(link: Link, { firstChunk, count, bytes }: Run): Promise<void> {
+  async readAndSend(link: Link, { firstChunk, count, bytes }: Run): Promise<void> {
     const payload = await this.io.read(link, firstChunk, count, bytes)
     if (payload !== undefined) link.sendData(this.swarmId, firstChunk, count, payload)
     // The peer is told, and asks another one.
     else link.send(this.swarmId, { type: 'lost', ranges: [firstChunk, count] })
     this.#isLossFelt ||= payload === undefined && this.hasLost
     this.checkSupply()
-    this.#offer(link)
+    this.offer(link)
     if (!link.isClosed) this.host.pump.fill(link)
   }
 
-  #offer(link: Link): void {
+  offer(link: Link): void {
     if (!this.isEnded && !link.isClosed) this.host.pump.offer(link, this)
+  }
+
+  meterLink(link: Link): void {
+    this.host.linkChanged(this, link)
   }
 
   // ---- the end ----
@@ -484,19 +488,6 @@ export class Session implements SessionState {
       default:
         return this.peers.carryOut(output)
     }
-  }
-
-  #openLanes(): SessionLanes {
-    const { swarmId, stored, isOrigin } = this
-    return new SessionLanes(this.host.lanes, {
-      ...{ swarmId, stored, isOrigin },
-      uploadBytesPerSec: () => this.uploadBytesPerSec,
-      offer: (link) => this.#offer(link),
-      received: (link, runs) => this.intake.fromLane(link, runs),
-      unread: (link, run) => void this.#readAndSend(link, run),
-      closing: (link) => this.host.linkChanged(this, link),
-      fail: (error) => this.fail(error),
-    })
   }
 
   #persistManifest(): void {

@@ -6,7 +6,7 @@ import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { whenAborted } from '../../../base/waiting.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'
-import type { Caller, SwarmDetail, SwarmListener, SwarmPeerProgress, SwarmUnderWay } from '../plane-types.ts'
+import type { Caller, SwarmListener, SwarmPeerProgress } from '../plane-types.ts'
 import { DeliveryRates } from '../rates/delivery-rates.ts'
 import type { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Link } from '../links/link.ts'
@@ -45,6 +45,7 @@ const now = (): number => performance.now()
 export class SwarmSessions {
   readonly pump: Pump
   readonly meters: TransferMeters
+  readonly underWay: UnderWay = new UnderWay()
   readonly details: SwarmDetails
   readonly #host: SessionHost<Session>
   readonly #sessions: Map<string, Session> = new Map()
@@ -52,7 +53,6 @@ export class SwarmSessions {
   readonly #opening: Map<string, { links: Set<Link>; early: { link: Link; message: SwarmMessage }[] }> = new Map()
   readonly #watches: Set<Watch> = new Set()
   readonly #rates: DeliveryRates = new DeliveryRates(now)
-  readonly #underWay: UnderWay = new UnderWay()
 
   constructor(node: NodeParts, lanes: BundleHost) {
     this.pump = new Pump(node.uploadLimit, now)
@@ -263,7 +263,7 @@ export class SwarmSessions {
   tick(): void {
     for (const watch of this.#watches) this.#report(watch)
     for (const session of this.all()) {
-      this.#underWay.note(session, now())
+      this.underWay.note(session, now())
       this.meters.tick(session)
       session.lanes.tick()
       session.checkSupply()
@@ -276,14 +276,6 @@ export class SwarmSessions {
   isWanted(id: string): boolean {
     const given = this.all().filter(({ stored }) => stored.id === id)
     return given.some((session) => this.#isWatched(session.swarmId) || session.trackedPeers().some(({ isComplete }) => !isComplete))
-  }
-
-  underWay(): SwarmUnderWay[] {
-    return this.all().flatMap((session) => this.#underWay.of(session, now()) ?? [])
-  }
-
-  detail(swarmId: string): SwarmDetail | undefined {
-    return this.details.of(swarmId, this.#sessions.get(swarmId))
   }
 
   /** Adds the figures of the running sessions. Those of ended ones are in the node's counts. */

@@ -19,18 +19,14 @@ import type { FileAttributes } from '../output-request.ts'
 import { streamChunker } from '../publishing/stream-ingest.ts'
 import { isGone } from '../publishing/tree-source-files.ts'
 import type { ListOptions } from '../publishing/tree-source-listing.ts'
-import { openTree } from '../publishing/tree-source.ts'
+import { openTree, type TreeStream } from '../publishing/tree-source.ts'
 
 /** Aborting the signal closes all files. */
 type SourceOptions = Pick<ListOptions, 'hasTimes' | 'choice' | 'signal'>
 
-interface Stream {
-  readonly totalBytes: number
+/** The tree of a file is empty. */
+interface Stream extends Pick<TreeStream, 'totalBytes' | 'tree' | 'files' | 'warnings'> {
   readonly mediaType: string
-  /** Empty for a file. */
-  readonly tree: Uint8Array
-  readonly files: FileList
-  readonly warnings: readonly string[]
   readonly chunks: AsyncIterable<Uint8Array>
 }
 
