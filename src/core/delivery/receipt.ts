@@ -1,4 +1,5 @@
 /** The receipt of a delivery, as far as the protocol reads it. The agent's receipts have more fields, which the machines pass on. */
+import { isFault } from './fault.ts'
 
 /** An error as it travels between nodes. */
 export interface Failure {
@@ -41,22 +42,9 @@ export function isLoss({ error }: Pick<MemberReceipt, 'error'>): boolean {
   return error?.code === 'delivered-files-missing'
 }
 
-/**
- * The failures of a receiver that a new ticket may fix. `path-changed`: the source is read again. `content-not-found`: the coordinator was
- * killed before the content was on its disk, and the receivers returned before it had read the source again. `source-forbidden` and
- * `source-not-found`: the source was read by another order's signed URL, which has expired.
- */
-const HELPED_BY_TICKET: ReadonlySet<string | undefined> = new Set([
-  'transfer-stalled',
-  'member-unreachable',
-  'path-changed',
-  'content-not-found',
-  'source-forbidden',
-  'source-not-found',
-])
-
+/** Whether a new ticket may fix the failure of a receiver. */
 export function isHelpedByTicket({ status, error }: Pick<MemberReceipt, 'status' | 'error'>): boolean {
-  return status === 'failed' && HELPED_BY_TICKET.has(error?.code)
+  return status === 'failed' && isFault(error, 'provider-gone', 'provider-empty', 'refusal')
 }
 
 /** The params of the error `delivery-partial`. */

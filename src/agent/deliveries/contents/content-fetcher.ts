@@ -2,19 +2,20 @@
  * Brings a content into this node's store. A content that is already here needs no call. Any other is fetched from its provider. If the
  * provider dies during the transfer, the next one is asked.
  */
+import { isFault } from '../../../core/delivery/fault.ts'
 import { onAbort, pause, unlessAborted } from '../../base/waiting.ts'
 import type { Ticket, TransferProgress } from '../../transfer/data-plane/data-plane.ts'
 import type { ContentInfo } from '../../transfer/store/content-info.ts'
-import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import type { Opened } from './content-locator.ts'
+import { ProviderFollower } from './provider-follower.ts'
 import { findProvider, type ProviderParts } from './providers.ts'
 import type { Publication, Sealed } from './content-publisher.ts'
 import type { SourceName } from './source-name.ts'
 import { kindOf } from '../../transfer/sources/kinds/source-kinds.ts'
 import { loggable } from './source-name.ts'
 import type { Transfers } from './transfers.ts'
-import { isRefusal } from './urls/url-resolver.ts'
 import type { UrlResolver } from './urls/url-resolver.ts'
 
 /** A content that is complete here now. */
@@ -42,8 +43,6 @@ export interface AcquireOptions {
   readonly onProgress: (progress: TransferProgress, swarmId: string) => void
 }
 
-/** Providers that may fail before the fetch does. */
-const MAX_ATTEMPTS = 8
 /** Readings of a URL that may end with a refusal or a cancel before the fetch fails. */
 const MAX_BROKEN = 3
 /** A publication of this node reports no progress, so the store is polled at this interval. */
@@ -77,16 +76,19 @@ export class ContentFetcher {
     })
   }
 
-  /** Fetches a content from the member that offered it, or else from any member that has it. Errors: as `acquire`. */
-  async opened(opened: Opened & { readonly known: Sealed }, options: AcquireOptions): Promise<Acquired> {
+  /**
+   * Fetches a content from the member that offered it, or else from any member that has it. With `isWatched` the others are asked as soon
+   * as gossip declares that member dead, before the transfer stalls. Errors: as `acquire`.
+   */
+  async opened(opened: Opened & { readonly known: Sealed }, options: AcquireOptions, isWatched = false): Promise<Acquired> {
     if (options.signal.aborted) throw cancelled()
     const { contentId } = opened.known
     try {
-      return await this.#fetch(opened, options)
+      return await this.#fetch(new ProviderFollower(this.#parts), opened, options, isWatched)
     } catch (error) {
-      if (options.signal.aborted || !(error instanceof ProviderFailed)) throw error
+      if (options.signal.aborted || opened.provider === undefined || !isProviderFault(error)) throw error
       this.#parts.log.debug(
-        { member: error.provider, content: contentId, reason: asPolycastError(error.cause).message },
+        { member: opened.provider.name, content: contentId, reason: asPolycastError(error).message },
         'a content did not come from the member that named it; asking others',
       )
       return this.acquire({ kind: 'id', id: contentId }, options)
@@ -94,73 +96,70 @@ export class ContentFetcher {
   }
 
   /** Tries one provider after the other, as long as the provider is at fault. */
-  async #fromProviders(source: SourceName, options: AcquireOptions): Promise<Acquired> {
+  #fromProviders(source: SourceName, options: AcquireOptions): Promise<Acquired> {
     const { mayBeStale = false, since = this.#parts.time.now(), signal } = options
-    const isFresh = options.isFresh && source.kind === 'url'
-    const [avoid, emptied] = [new Set<string>(), new Set<string>()]
-    for (let failed = 0, refused = 0; ;) {
+    const freshness = { isFresh: options.isFresh && source.kind === 'url', mayBeStale, since }
+    const [follower, avoid, emptied] = [new ProviderFollower(this.#parts), new Set<string>(), new Set<string>()]
+    let broken = 0
+    let letGo = (): void => undefined
+    return follower.follow(signal, {
       // A reading that others share may wait long for its source's first answer. It ends by itself if nobody wants it then.
-      const found = findProvider(this.#parts, source, { freshness: { isFresh, mayBeStale, since }, avoid, signal })
-      const opened = await orCancelled(found, signal)
-      const { publication, source: url, warnings = [] } = opened
-      const letGo = this.#keep(opened.ticket.swarmId, options)
-      try {
+      find: () => orCancelled(findProvider(this.#parts, source, { freshness, avoid, signal }), signal),
+      take: async (opened, attempt) => {
+        const { publication, source: url, warnings = [] } = opened
+        letGo = this.#keep(opened.ticket.swarmId, options)
         const acquired = await (publication === undefined
-          ? this.#fetch(opened, options, url !== undefined)
-          : this.#ownPublication(publication, options))
+          ? this.#fetch(follower, opened, options, url !== undefined)
+          : this.#ownPublication(publication, { ...options, signal: attempt }))
         if (source.kind !== 'url') return acquired
         await this.#parts.urlResolver.name(url!, acquired.info.id, opened.rules)
         // The store may know the same bytes by the name of another object.
         const info = kindOf(source.url).lister !== undefined ? { ...acquired.info, name: opened.ticket.name } : acquired.info
         return { ...acquired, info, ...(warnings.length === 0 ? {} : { warnings }) }
-      } catch (error) {
+      },
+      noteFailure: (raw, { ticket, provider }) => {
+        const error = asPolycastError(raw)
         letGo()
-        if (signal.aborted) throw cancelled(error)
-        // The reading used another order's URL, whose signature expired on the way. This order's signature may still be valid.
-        // Or its reader has cancelled it, because it heard of no node that wanted it.
-        if (source.kind === 'url' && (isRefusal(error) || isPolycastError(error, 'cancelled')) && ++refused < MAX_BROKEN) continue
-        if (!(error instanceof ProviderFailed)) throw asPolycastError(error)
-        const reason = asPolycastError(error.cause)
-        if (++failed === MAX_ATTEMPTS) throw reason
+        if (source.kind === 'url' && isFault(error, 'refusal', 'cancelled') && ++broken < MAX_BROKEN) return
+        if (provider === undefined || !isProviderFault(error)) throw error
         // A provider that has lost the content is asked once more. It may be the only node that can read the source again.
-        if (!isLoss(reason) || emptied.has(error.provider)) avoid.add(error.provider)
-        emptied.add(error.provider)
-        const what = source.kind === 'url' ? loggable(source.url) : opened.ticket.swarmId
+        if (!isFault(error, 'provider-empty') || emptied.has(provider.name)) avoid.add(provider.name)
+        emptied.add(provider.name)
+        const what = source.kind === 'url' ? loggable(source.url) : ticket.swarmId
         this.#parts.log.warn(
-          { logCode: 'giver-lost', member: error.provider, source: what, reason: reason.message },
+          { logCode: 'giver-lost', member: provider.name, source: what, reason: error.message },
           'a transfer stopped because its provider is gone or has lost the content; asking again',
         )
-      }
-    }
+      },
+    })
   }
 
   /** Fetches through the swarm. Ends early if the provider reports that the source failed, and with `isWatched` also if it is lost. */
-  async #fetch(opened: Opened, options: AcquireOptions, isWatched = false): Promise<Acquired> {
-    const { publisher, urlResolver, transfers, locator } = this.#parts
-    const here = opened.known && (await publisher.complete(opened.known.contentId))
+  async #fetch(follower: ProviderFollower, opened: Opened, options: AcquireOptions, isWatched: boolean): Promise<Acquired> {
+    const { publisher, urlResolver, locator } = this.#parts
+    const { ticket, known, provider } = opened
+    const here = known && (await publisher.complete(known.contentId))
     if (here !== undefined) return fromStore(here)
-    if (opened.isPrivate === true) await urlResolver.keepPrivate(opened.ticket.swarmId)
+    if (opened.isPrivate === true) await urlResolver.keepPrivate(ticket.swarmId)
     const ended = new AbortController()
     const signal = AbortSignal.any([ended.signal, options.signal])
-    const hold = transfers.join(opened.ticket, (progress) => options.onProgress(progress, opened.ticket.swarmId))
+    const hold = follower.join(ticket, {}, (progress) => options.onProgress(progress, ticket.swarmId))
     const sealed = locator.sealed(opened, signal)
     const lost = async (): Promise<never> => {
       await locator.lost(opened, sealed, signal)
-      throw fail('member-unreachable', { address: opened.provider?.name ?? '', reason: 'it was lost while it gave the content' })
+      throw fail('member-unreachable', { address: provider?.name ?? '', reason: 'it was lost while it gave the content' })
     }
     try {
       const watched = isWatched ? Promise.all([sealed, lost()]) : sealed
       const result = await orCancelled(Promise.race([hold.done, watched.then(() => hold.done)]), options.signal)
-      if (opened.known !== undefined && result.contentId !== opened.known.contentId) {
-        throw fail('content-damaged', { id: opened.known.contentId, reason: `the member that has it gave ${result.contentId} instead` })
-      }
+      if (known !== undefined && result.contentId !== known.contentId)
+        throw fail('content-damaged', { id: known.contentId, reason: `the member that has it gave ${result.contentId} instead` })
       if (opened.isPrivate === true) await urlResolver.keepPrivate(result.contentId)
       const info = await this.#mustHave(result.contentId)
       return { info, receivedBytes: result.receivedBytes, reusedBytes: result.reusedBytes, from: 'cluster' }
     } catch (error) {
       // An owner drops a content as soon as its source fails. The owner's own error gives the reason.
       if (isPolycastError(error, 'content-not-found')) await orCancelled(sealed, options.signal)
-      if (opened.provider !== undefined && isProviderFault(error)) throw new ProviderFailed(opened.provider.name, error)
       throw error
     } finally {
       hold.release()
@@ -171,21 +170,15 @@ export class ContentFetcher {
   /** Waits for a content that this node reads from a source. Cancelling does not stop the reading while other nodes fetch it. */
   async #ownPublication(publication: Publication, options: AcquireOptions): Promise<Acquired> {
     if (publication.known !== undefined) return fromStore(await this.#mustHave(publication.known.contentId))
-    const ended = new AbortController()
-    this.#reportOwn(publication.ticket, options, ended.signal).catch((error: unknown) => {
+    this.#reportOwn(publication.ticket, options).catch((error: unknown) => {
       this.#parts.log.debug({ reason: asPolycastError(error).message }, 'the progress of a publication is not known')
     })
-    const release = this.#parts.publisher.want(publication.ticket.swarmId)
-    try {
-      const sealed = await orCancelled(publication.sealed, options.signal)
-      return { info: await this.#mustHave(sealed.contentId), receivedBytes: sealed.totalBytes, reusedBytes: 0, from: 'source' }
-    } finally {
-      ended.abort()
-      release()
-    }
+    onAbort(options.signal, this.#parts.publisher.want(publication.ticket.swarmId))
+    const sealed = await orCancelled(publication.sealed, options.signal)
+    return { info: await this.#mustHave(sealed.contentId), receivedBytes: sealed.totalBytes, reusedBytes: 0, from: 'source' }
   }
 
-  async #reportOwn({ swarmId }: Ticket, { onProgress }: AcquireOptions, signal: AbortSignal): Promise<void> {
+  async #reportOwn({ swarmId }: Ticket, { onProgress, signal }: AcquireOptions): Promise<void> {
     const { dataPlane, clock } = this.#parts
     for (await pause(clock, FIRST_PROGRESS_MS, signal); !signal.aborted; await pause(clock, OWN_PROGRESS_MS, signal)) {
       const info = await dataPlane.content(swarmId)
@@ -210,24 +203,9 @@ export class ContentFetcher {
   }
 }
 
-/** The failure of a transfer, with the name of the member at fault. */
-class ProviderFailed extends Error {
-  readonly provider: string
-
-  constructor(provider: string, cause: unknown) {
-    super(`${provider} failed`, { cause })
-    this.provider = provider
-  }
-}
-
 /** Whether another member might succeed where this provider failed. */
 function isProviderFault(error: unknown): boolean {
-  return isPolycastError(error) && (isLoss(error) || ['transfer-stalled', 'member-unreachable', 'content-damaged'].includes(error.code))
-}
-
-/** Whether a provider says that the content was collected there, or that the file with its bytes has changed. */
-function isLoss({ code }: PolycastError): boolean {
-  return code === 'content-not-found' || code === 'path-changed'
+  return isFault(error, 'provider-gone', 'provider-empty', 'damaged')
 }
 
 function fromStore(info: ContentInfo): Acquired {
@@ -239,6 +217,6 @@ export function orCancelled<T>(promise: Promise<T>, signal: AbortSignal): Promis
   return unlessAborted(promise, signal, cancelled)
 }
 
-function cancelled(cause?: unknown): Error {
-  return isPolycastError(cause, 'cancelled') ? cause : fail('cancelled', { reason: 'the caller cancelled it' }, cause)
+function cancelled(): Error {
+  return fail('cancelled', { reason: 'the caller cancelled it' })
 }

@@ -7,7 +7,7 @@
  * For a content id all members are asked in parallel, seeds first, and the first that has it is taken. An owner that lacks the current
  * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
  */
-import { within } from '../../base/waiting.ts'
+import { pause, within } from '../../base/waiting.ts'
 import { isConnectionRefused } from '../../base/errno.ts'
 import type { Caller, Ticket } from '../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
@@ -62,6 +62,8 @@ const OPEN_URL_TIMEOUT_MS = 3_600_000
 const OPEN_ID_TIMEOUT_MS = 5_000
 /** After so many members have failed to give a URL's content to one order, the source is read again. */
 const MAX_FAILED_HOLDERS = 4
+/** Gossip's verdict takes about two seconds. A probe notices the end of an agent sooner. */
+const PROBE_EVERY_MS = 250
 const PROBE_TIMEOUT_MS = 5_000
 /** `content.sealed` answers after this time at the latest. */
 const SEALED_WAIT_MS = 12_000
@@ -143,8 +145,7 @@ export class ContentLocator {
     const members = (options.among ?? calls.live()).filter((member) => !options.avoid.has(member.name))
     const params: OpenParams = options.isForSource === true ? { id, isForSource: true } : { id }
     let ambiguous: unknown
-    const seedsFirst = members.toSorted((a, b) => Number(b.isSeed) - Number(a.isSeed))
-    const found = await firstAnswer(seedsFirst, options.signal, async (member, signal) => {
+    const found = await firstAnswer(members, options.signal, async (member, signal) => {
       try {
         const answer = await calls.call(member, CONTENT_OPEN, params, { timeoutMs: OPEN_ID_TIMEOUT_MS, signal })
         if (answer === null || !(answer.ticket.swarmId.startsWith(id) || answer.contentId?.startsWith(id) === true)) return undefined
@@ -191,23 +192,29 @@ export class ContentLocator {
   }
 
   /**
-   * Resolves when the provider of a URL's content is lost, so that the next owner can be asked long before a transfer stalls. The argument
-   * `sealed` is the result of the method `sealed`. Never settles once the signal has aborted.
+   * Resolves when a provider is lost, so that the next one can be asked long before a transfer stalls. It is lost if gossip declares it
+   * dead, or if it cannot tell how its reading ends (`sealed` is the result of that method). After the reading it is probed while
+   * `isProbed` holds, and is lost if its port refuses connections. Never settles once the signal has aborted.
    */
-  lost({ provider }: Opened, sealed: Promise<Sealed | undefined>, signal: AbortSignal): Promise<void> {
+  lost(opened: Opened, sealed: Promise<Sealed | undefined>, signal: AbortSignal, isProbed = (): boolean => false): Promise<void> {
+    const { calls, clock } = this.#parts
+    const { provider, ticket } = opened
+    const isLost = async (callee: Callee): Promise<boolean> => {
+      if ((await sealed) === undefined) return true
+      for (await pause(clock, PROBE_EVERY_MS, signal); !signal.aborted && isProbed(); await pause(clock, PROBE_EVERY_MS, signal)) {
+        const probe = calls.call(callee, CONTENT_SEALED, { swarmId: ticket.swarmId }, { timeoutMs: PROBE_TIMEOUT_MS, signal })
+        if (await probe.then(() => false, isConnectionRefused)) return true
+      }
+      return false
+    }
     return new Promise((resolve) => {
       if (provider === undefined) return
-      void untilDead(this.#parts.calls, provider.name, signal).then(resolve)
+      void untilDead(calls, provider.name, signal).then(resolve)
       // If the source fails, the transfer ends with that error.
-      sealed.then((end) => (end === undefined && !signal.aborted ? resolve() : undefined)).catch(() => undefined)
+      isLost(provider)
+        .then((isGone) => isGone && !signal.aborted && resolve())
+        .catch(() => undefined)
     })
-  }
-
-  /** Whether the provider's machine refuses connections, so that its agent has ended. A slow provider gives false. Never rejects. */
-  async isRefusing({ provider, ticket: { swarmId } }: Opened, signal: AbortSignal): Promise<boolean> {
-    if (provider === undefined) return false
-    const probe = this.#parts.calls.call(provider, CONTENT_SEALED, { swarmId }, { timeoutMs: PROBE_TIMEOUT_MS, signal })
-    return probe.then(() => false, isConnectionRefused)
   }
 
   /** Opens a URL at another node. Undefined if that owner is too old for it. */

@@ -139,27 +139,15 @@ export class Payloads {
     options: Parameters<ContentFetcher['opened']>[1],
   ): Promise<Acquired> {
     const { fetcher, calls } = this.#parts
-    const byId = (): Promise<Acquired> => fetcher.acquire({ kind: 'id', id: contentId }, options)
     const member = calls.member(node)
-    if (node === calls.selfName || (member !== undefined && !isLive(member))) return byId()
-    const gone = new AbortController()
-    const unwatch = calls.onChange((changed) => {
-      if (changed.name === node && !isLive(changed)) gone.abort()
-    })
+    if (node === calls.selfName || (member !== undefined && !isLive(member))) return fetcher.acquire({ kind: 'id', id: contentId }, options)
     const opened = {
       ticket: { swarmId: contentId, trackers: [...trackers], name: NAME, ...(pass === undefined ? {} : { pass }) },
       known: { contentId, totalBytes: bytes },
       provider: { name: node, address: trackers[0] ?? '' },
       publication: undefined,
     }
-    try {
-      return await fetcher.opened(opened, { ...options, signal: AbortSignal.any([options.signal, gone.signal]) })
-    } catch (error) {
-      if (!gone.signal.aborted || options.signal.aborted) throw error
-      return await byId()
-    } finally {
-      unwatch()
-    }
+    return fetcher.opened(opened, options, true)
   }
 
   /** Runs an operation on the directory, and converts its errors. */

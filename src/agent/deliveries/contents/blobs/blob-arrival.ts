@@ -5,22 +5,21 @@
  * goes on at the offset where the last content stopped, and bytes that are already on this disk are reused.
  */
 import { setMaxListeners } from 'node:events'
-import { retryDelayMs } from '../../../base/retry.ts'
-import { onAbort, pause } from '../../../base/waiting.ts'
-import type { TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
+import { isFault } from '../../../../core/delivery/fault.ts'
+import { onAbort, whenAborted } from '../../../base/waiting.ts'
 import { asPolycastError, deserialiseError, fail, isPolycastError, serialiseError } from '../../../base/errors.ts'
-import type { ErrorBody, PolycastError } from '../../../base/errors.ts'
+import type { PolycastError } from '../../../base/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { orCancelled } from '../content-fetcher.ts'
+import { ProviderFollower } from '../provider-follower.ts'
 import type { ChangeWaiters } from './change-waiters.ts'
 import { discard, keepAsBase, keepWhole, removeParts } from './blob-cleanup.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import { LockedOut, notShown, type BlobLocks } from './blob-locks.ts'
-import { STATUS_WAIT_MS } from './blob-messages.ts'
 import type { AskParams, AskResult, BlobOffer } from './blob-messages.ts'
-import { ProviderLost, untilProviderLost } from './blob-provider-watch.ts'
+import { untilProviderLost } from './blob-provider-watch.ts'
 import { KnownElsewhere } from './blob-readings.ts'
-import type { BlobReading, BlobReadings, SourcedOrder } from './blob-readings.ts'
+import type { BlobReading, BlobReadings, ReadOrder, SourcedOrder } from './blob-readings.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { ArrivingBlob, BlobOrder } from './blob-supply.ts'
 import type { KnownContents } from '../known-contents.ts'
@@ -51,14 +50,14 @@ interface Carrier {
   /** All bytes of a short blob that this node has read. Readers get them while the store still writes them. */
   readonly bytes: Uint8Array | undefined
   /** Aborts when another content takes over. */
-  readonly replaced: AbortController
+  readonly replaced: AbortSignal
 }
 
 type Report = Pick<AskParams, 'lost' | 'failed' | 'instead'>
 
-/** Attempts that may fail in a row without bringing a byte. */
-const MAX_IN_VAIN = 12
-const BACKOFF = { firstMs: 100, maxMs: 5_000 }
+/** A member's offer, a running reading of this node, or the order by which a reading is to begin. */
+type Way = BlobOffer | { readonly state: 'read'; readonly running: BlobReading } | ({ readonly state: 'begin' } & ReadOrder)
+
 /** Attempts to reach a provider that the coordinators can reach. After that this node reads the registry itself. */
 const MAX_LOST = 3
 
@@ -79,12 +78,14 @@ export class BlobArrival implements BlobBytes {
   /** Releases the hold that keeps the content in the store while it has readers. */
   #letGo: () => void = () => undefined
   #carrier: Carrier | undefined
+  /** Aborts when the next carrier comes. */
+  #replaced = new AbortController()
   readonly #older = new Set<string>()
   #rebuilding: Rebuilding | undefined
   #onRebuild: WantedBlob['onOutcome'] = () => undefined
-  /** A counter that rises whenever bytes arrive. */
-  #progress = 0
-  #isWaitingForDisk = false
+  readonly #follower: ProviderFollower
+  /** Goes to the coordinator with the next question. */
+  #report: Report = {}
   #users = 0
   #handedBytes = 0
   /** The reason why this node could not read the blob from a registry. */
@@ -100,6 +101,7 @@ export class BlobArrival implements BlobBytes {
   constructor(parts: ArrivalParts, digest: string) {
     this.#parts = parts
     this.digest = digest
+    this.#follower = new ProviderFollower(parts)
     setMaxListeners(0, this.#ended.signal)
     const unlisten = onAbort(parts.closing, () => this.#ended.abort())
     const settled = new Promise<Sealed>((resolve) => (this.#settle = resolve))
@@ -166,7 +168,7 @@ export class BlobArrival implements BlobBytes {
       try {
         const bytes =
           carrier.bytes?.slice(offset, offset + length) ??
-          (await this.#parts.dataPlane.read(carrier.id, offset, length, AbortSignal.any([signal, carrier.replaced.signal])))
+          (await this.#parts.dataPlane.read(carrier.id, offset, length, AbortSignal.any([signal, carrier.replaced])))
         this.#handedBytes += bytes.length
         return bytes
       } catch (error) {
@@ -181,7 +183,6 @@ export class BlobArrival implements BlobBytes {
 
   /** The current carrier. Waits for the first one, or for the one after `last`. Errors: those of the arrival, cancelled. */
   async #nextCarrier(signal: AbortSignal, last?: Carrier): Promise<Carrier> {
-    const { waiters } = this.#parts
     for (;;) {
       if (signal.aborted) throw cancelled()
       if (this.#carrier !== undefined && this.#carrier !== last) return this.#carrier
@@ -189,56 +190,49 @@ export class BlobArrival implements BlobBytes {
         await this.whole
         throw fail('content-incomplete', { id: this.digest, have: 'some', total: 'its bytes' })
       }
-      const wait = waiters.listen(this.#key, STATUS_WAIT_MS)
-      await wait.changed.finally(onAbort(signal, wait.end))
+      await whenAborted(AbortSignal.any([signal, this.#replaced.signal, this.#ended.signal]))
     }
-  }
-
-  get #key(): string {
-    return `arrival ${this.digest}`
   }
 
   async #bring(): Promise<Sealed> {
-    const { readings, clock, log, joined } = this.#parts
-    const { signal } = this.#ended
+    const { readings, joined } = this.#parts
     // The caller that started the arrival adds its order during this wait.
-    await orCancelled(joined, signal)
-    let report: Report = {}
-    for (let inVain = 0; ;) {
+    await orCancelled(joined, this.#ended.signal)
+    return this.#follower.follow(this.#ended.signal, {
+      find: () => this.#findWay(),
+      take: (way, signal) =>
+        way.state === 'come' ? this.#fetch(way, signal) : this.#follow(way.state === 'read' ? way.running : readings.begin(way)),
+      noteFailure: (error, way) => {
+        this.#report = this.#reportOf(error, way)
+        this.#parts.log.debug({ digest: this.digest, reason: String(error) }, 'the transfer of a blob failed; trying another way')
+      },
+    })
+  }
+
+  async #findWay(): Promise<Way> {
+    for (;;) {
       const source = [...this.#sources].at(-1)
-      const running = readings.find(this.digest)
+      const running = this.#parts.readings.find(this.digest)
       if (this.#isLockedOut && source === undefined) throw this.#sourceError ?? notShown(this.digest)
+      if (running !== undefined) return { state: 'read', running }
       const isAlone = (this.#isLockedOut || this.#lost.times >= MAX_LOST) && source !== undefined
-      const way: AskResult = running !== undefined || isAlone ? { state: 'read' } : await this.#ask(source !== undefined, report)
+      const answer: AskResult = isAlone ? { state: 'read' } : await this.#ask(source !== undefined)
+      if (answer.state === 'come') return answer
+      if (answer.state === 'read') return { state: 'begin', by: source!, size: this.totalBytes, gone: answer.gone, isAlone }
+      if (answer.state === 'none') throw this.#sourceError ?? (answer.error ? deserialiseError(answer.error) : notFound(this.digest))
       // The coordinator has heard the other fields, so they are not repeated.
-      report = report.lost === undefined ? {} : { lost: report.lost }
-      if (way.state === 'wait') continue
-      if (way.state === 'none') throw this.#sourceError ?? this.#notFound(way.error)
-      const before = this.#progress
-      try {
-        if (way.state === 'come') return await this.#fetch(way)
-        const { gone } = way
-        return await this.#follow(running ?? readings.begin({ by: source!, size: this.totalBytes, gone, isAlone }))
-      } catch (error) {
-        if (signal.aborted) throw cancelled()
-        report = this.#reportOf(error, way.state === 'read' && running === undefined ? source : undefined)
-        inVain = this.#progress > before ? 0 : inVain + 1
-        if (inVain > MAX_IN_VAIN) throw asPolycastError(error instanceof ProviderLost ? (error.cause ?? this.#notFound()) : error)
-        log.debug({ digest: this.digest, reason: String(error) }, 'the transfer of a blob failed; trying another way')
-        // The first retry has no pause, because a client may be waiting for the bytes.
-        if (inVain > 1) await pause(clock, retryDelayMs(BACKOFF, inVain - 1), signal)
-      }
+      this.#report = this.#report.lost === undefined ? {} : { lost: this.#report.lost }
     }
   }
 
-  async #ask(mayRead: boolean, report: Report): Promise<AskResult> {
+  async #ask(mayRead: boolean): Promise<AskResult> {
     const { signal } = this.#ended
     this.#asking = new AbortController()
     // The coordinator now knows of the failure, and may choose this node again.
     this.#parts.readings.forgetFailure(this.digest)
     const asking = mayRead ? signal : AbortSignal.any([signal, this.#asking.signal])
     try {
-      const answer = await this.#parts.blobCalls.ask({ digest: this.digest, mayRead, ...report }, asking)
+      const answer = await this.#parts.blobCalls.ask({ digest: this.digest, mayRead, ...this.#report }, asking)
       // A reader with a registry may have joined while the answer was on its way.
       return answer.state === 'none' && !mayRead && this.#sources.size > 0 ? { state: 'wait' } : answer
     } catch (error) {
@@ -248,17 +242,8 @@ export class BlobArrival implements BlobBytes {
   }
 
   /** Fetches the blob from other nodes. */
-  async #fetch(way: BlobOffer): Promise<Sealed> {
-    const followed = new AbortController()
-    try {
-      return await this.#transfer(way, AbortSignal.any([followed.signal, this.#ended.signal]))
-    } finally {
-      followed.abort()
-    }
-  }
-
-  async #transfer({ ticket: told, giver, contentId, totalBytes }: BlobOffer, signal: AbortSignal): Promise<Sealed> {
-    const { transfers, register, locks } = this.#parts
+  async #fetch({ ticket: told, giver, contentId, totalBytes }: BlobOffer, signal: AbortSignal): Promise<Sealed> {
+    const { blobCalls, register, locks } = this.#parts
     const { ticket, key } = (await locks?.unlock(told, this.#orders, signal)) ?? { ticket: told }
     this.totalBytes ??= totalBytes
     const isWhole = (this.isVerified = contentId !== undefined)
@@ -272,15 +257,7 @@ export class BlobArrival implements BlobBytes {
       this.#comeBy(here.contentId, 'disk')
       return this.#sealed(here)
     }
-    // Bytes that were here before the transfer do not count as progress.
-    let have = Infinity
-    this.#isWaitingForDisk = false
-    const noteProgress = ({ haveBytes }: TransferProgress, isWaitingForDisk: boolean): void => {
-      this.#isWaitingForDisk = isWaitingForDisk
-      if (haveBytes > have) this.#progress++
-      have = haveBytes
-    }
-    const hold = transfers.join(ticket, noteProgress, { isForImages: true })
+    const hold = this.#follower.join(ticket, { isForImages: true })
     const former = this.#holds.splice(0)
     this.#holds.push(() => hold.release())
     register.notePart(this.digest, ticket.swarmId)
@@ -294,17 +271,9 @@ export class BlobArrival implements BlobBytes {
       return this.#sealed(result)
     })
     done.then(this.#settle, () => undefined) // The race below reports the error.
-    const lost = { swarmId: ticket.swarmId, giver }
-    try {
-      const progress = (): number => this.#progress
-      const isBusyHere = (): boolean => this.#rebuilding?.isRunning === true || this.#isWaitingForDisk
-      const gone = untilProviderLost(this.#parts, { digest: this.digest, lost, isWhole, progress, isBusyHere }, signal)
-      return await orCancelled(Promise.race([done, gone]), this.#ended.signal)
-    } catch (error) {
-      // A stall while the provider still reads may only mean a slow registry, so the provider is not reported as lost.
-      if (error instanceof ProviderLost || isFinal(error) || (isPolycastError(error, 'transfer-stalled') && !isWhole)) throw error
-      throw new ProviderLost(lost, error)
-    }
+    const isRebuilding = (): boolean => this.#rebuilding?.isRunning === true
+    const lost = untilProviderLost(blobCalls, this.#follower, { digest: this.digest, provider: giver, isWhole, isRebuilding }, signal)
+    return orCancelled(Promise.race([done, lost.then(() => Promise.reject(notFound(this.digest)))]), signal)
   }
 
   /** Starts a rebuild from an older build, unless fetching the plain bytes is expected to be faster. */
@@ -346,15 +315,14 @@ export class BlobArrival implements BlobBytes {
   }
 
   #comeBy(id: string, from: Carrier['from'], bytes?: Uint8Array): void {
-    const { dataPlane, waiters } = this.#parts
-    const before = this.#carrier
-    this.#carrier = { id, from, bytes, replaced: new AbortController() }
+    const before = this.#replaced
+    this.#replaced = new AbortController()
+    this.#carrier = { id, from, bytes, replaced: this.#replaced.signal }
     this.totalBytes ??= bytes?.length
     const letGo = this.#letGo
-    this.#letGo = dataPlane.beginDelivery(id, 0)
+    this.#letGo = this.#parts.dataPlane.beginDelivery(id, 0)
     letGo()
-    before?.replaced.abort()
-    waiters.notify(this.#key)
+    before.abort()
   }
 
   async #sealed({ contentId, totalBytes }: Sealed): Promise<Sealed> {
@@ -366,7 +334,7 @@ export class BlobArrival implements BlobBytes {
   }
 
   /** Turns a failure into a report for the coordinator. Throws if no other way can help. */
-  #reportOf(error: unknown, source: SourcedOrder | undefined): Report {
+  #reportOf(error: unknown, way: Way): Report {
     if (error instanceof KnownElsewhere) return { instead: error.location }
     if (error instanceof LockedOut) {
       // A registry that refused the key would refuse the blob too.
@@ -374,30 +342,27 @@ export class BlobArrival implements BlobBytes {
       this.#isLockedOut = true
       return {}
     }
-    if (error instanceof ProviderLost) {
-      const { swarmId } = error.lost
-      this.#lost = { swarmId, times: this.#lost.swarmId === swarmId ? this.#lost.times + 1 : 1 }
-      return { lost: error.lost }
-    }
     const failed = asPolycastError(error)
-    if (isFinal(failed)) throw failed
-    if (source === undefined) return {}
+    if (isFault(failed, 'disk') || failed.code === 'digest-mismatch') throw failed
+    if (way.state === 'read') return {}
+    if (way.state === 'come') {
+      // A stall while the provider still reads may only mean a slow registry, so the provider is not reported as lost.
+      if (failed.code === 'transfer-stalled' && way.contentId === undefined) return {}
+      const { swarmId } = way.ticket
+      this.#lost = { swarmId, times: this.#lost.swarmId === swarmId ? this.#lost.times + 1 : 1 }
+      return { lost: { swarmId, giver: way.giver } }
+    }
     if (failed.code.startsWith('source-')) {
       // The source has used up its retries. Another node, or another order on this node, may still reach the registry or be let in.
-      this.#sources.delete(source)
+      this.#sources.delete(way.by)
       this.#sourceError = failed
     }
     return { failed: serialiseError(failed) }
   }
 
-  #notFound(error?: ErrorBody): PolycastError {
-    return error === undefined ? fail('content-not-found', { id: this.digest, where: 'on any live member' }) : deserialiseError(error)
-  }
-
   /** Releases the transfers and readings. Releases the content too, once it has no reader. */
   #close(): void {
     this.#ended.abort()
-    this.#parts.waiters.notify(this.#key)
     for (const release of this.#holds.splice(0)) release()
     if (this.#users > 0) return
     this.#letGo()
@@ -409,10 +374,8 @@ function hasSource(order: BlobOrder): order is SourcedOrder {
   return order.source !== undefined
 }
 
-/** Whether retrying is useless: the bytes are wrong, or this machine cannot store them. */
-function isFinal(error: unknown): boolean {
-  const codes = ['digest-mismatch', 'no-space', 'quota-exceeded', 'data-dir-unusable', 'data-dir-lost', 'too-many-open-files']
-  return isPolycastError(error) && codes.includes(error.code)
+function notFound(digest: string): PolycastError {
+  return fail('content-not-found', { id: digest, where: 'on any live member' })
 }
 
 function cancelled(): PolycastError {

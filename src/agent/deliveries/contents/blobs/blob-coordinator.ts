@@ -7,7 +7,7 @@ import { remember } from '../../../base/remember.ts'
 import { within } from '../../../base/waiting.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { Reads, type Lease, type ReadPolicy } from '../read-once/read-once.ts'
-import { isRefusal } from '../urls/url-resolver.ts'
+import { isFault } from '../../../../core/delivery/fault.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import type { BlobHolders } from './blob-holders.ts'
 import { ASK_WAIT_MS, BLOB_ASK, BLOB_BEGIN, STATUS_WAIT_MS } from './blob-messages.ts'
@@ -203,7 +203,7 @@ export class BlobCoordinator {
 
   /** Counts a failed read against the registry. A refusal concerns only that caller and a full disk only its machine, so neither counts. */
   #noteFailure(digest: string, name: string, error: PolycastError): void {
-    if (error.code !== 'digest-mismatch' && (!error.code.startsWith('source-') || isRefusal(error))) return
+    if (error.code !== 'digest-mismatch' && (!error.code.startsWith('source-') || isFault(error, 'refusal'))) return
     const asked = this.#of(digest)
     asked.failures = { names: new Set(asked.failures?.names).add(name), at: this.#parts.clock.now(), error }
   }

@@ -1,7 +1,7 @@
 /** Streams one blob to a client. If its supply fails or stalls, the stream opens the blob again and resumes at the same offset. */
+import { isFault } from '../../../../core/delivery/fault.ts'
 import { onAbort } from '../../../base/waiting.ts'
-import { asPolycastError, fail } from '../../../base/errors.ts'
-import type { ErrorCode } from '../../../base/error-table.ts'
+import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { ArrivingBlob } from './blob-supply.ts'
 
@@ -17,19 +17,9 @@ export interface ResumingOptions extends Pick<Node, 'log'> {
   readonly onBytes: (from: ArrivingBlob['from'], bytes: number) => void
 }
 
-/** The source refused, or gave wrong bytes. Another way would have the same result. */
-export const OF_THE_SOURCE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'source-not-found',
-  'source-forbidden',
-  'source-refused',
-  'source-changed',
-  'digest-mismatch',
-])
-
 /** Whether a retry would fail with the same error. A refusal is worth a retry: the token may have expired during a long blob. */
 export function isOfTheSource(error: unknown): boolean {
-  const { code } = asPolycastError(error)
-  return OF_THE_SOURCE.has(code) && code !== 'source-forbidden'
+  return isFault(error, 'source-wrong') || isPolycastError(error, 'source-not-found')
 }
 
 /** After this time without a byte in the middle of a body, the stream tries another way, ms. */

@@ -2,19 +2,20 @@
 import { setMaxListeners } from 'node:events'
 import type { Clock } from '../../../base/time/clock.ts'
 import { onAbort } from '../../../base/waiting.ts'
+import type { Member } from '../../../cluster/membership/member.ts'
 import { Reads } from './read-once.ts'
 
 /** Members that are asked at the same time. */
 const MAX_ASKED_AT_ONCE = 64
 
-/** Asks members in parallel, and returns the first answer that is not undefined. The other calls are aborted. `ask` must not reject. */
-export async function firstAnswer<Asked, T>(
-  members: readonly Asked[],
+/** Asks members in parallel, seeds first. Returns the first answer but undefined, and aborts the other calls. `ask` must not reject. */
+export async function firstAnswer<T>(
+  members: readonly Member[],
   signal: AbortSignal,
-  ask: (member: Asked, signal: AbortSignal) => Promise<T | undefined>,
+  ask: (member: Member, signal: AbortSignal) => Promise<T | undefined>,
 ): Promise<T | undefined> {
   const ended = new AbortController()
-  const waiting = members.values()
+  const waiting = members.toSorted((a, b) => Number(b.isSeed) - Number(a.isSeed)).values()
   let first: T | undefined
   const askNext = async (): Promise<void> => {
     for (const member of waiting) {

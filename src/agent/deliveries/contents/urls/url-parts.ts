@@ -13,6 +13,7 @@ import { bytes, hex, ticket } from '../../../cluster/calls/call-fields.ts'
 import type { Caller, Ticket } from '../../../transfer/data-plane/data-plane.ts'
 import { MIN_RANGED_BYTES } from '../../../transfer/sources/ranges/download-plan.ts'
 import type { Publication, ContentPublisher } from '../content-publisher.ts'
+import { firstAnswer } from '../read-once/member-search.ts'
 import type { SourceIdentity, SourceRecords, Unfinished } from './source-records.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Node } from '../../../cluster/node/node.ts'
@@ -26,7 +27,6 @@ interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log' | 'is
 const MAX_PARTS = 3
 /** Members hold about the same, so the search ends when this many have some. */
 const ENOUGH_HOLDERS = 8
-const MAX_ASKED_AT_ONCE = 64
 const CALL_TIMEOUT_MS = 2000
 const SEARCH_MS = 5000
 /** A part is taken as it is when no byte of it has come for this long. */
@@ -112,20 +112,15 @@ export class UrlParts {
   }
 
   async #fullestHolder(ids: readonly string[]): Promise<(PartResult & { readonly name: string }) | undefined> {
-    const { calls, clock } = this.#parts
-    const seedsFirst = calls.live().toSorted((a, b) => Number(b.isSeed) - Number(a.isSeed))
-    const asked = seedsFirst.values()
+    const { calls, clock, closing } = this.#parts
     const holders: (PartResult & { readonly name: string })[] = []
     const until = clock.now() + SEARCH_MS
-    const askInTurn = async (): Promise<void> => {
-      for (const { name } of asked) {
-        if (holders.length >= ENOUGH_HOLDERS || clock.now() > until) return
-        // A member may be gone, or of a version without this call.
-        const part = await this.#ask(name, { ids }).catch(() => null)
-        if (part !== null) holders.push({ ...part, name })
-      }
-    }
-    await Promise.all(Array.from({ length: MAX_ASKED_AT_ONCE }, askInTurn))
+    await firstAnswer(calls.live(), closing, async ({ name }) => {
+      // A member may be gone, or of a version without this call.
+      const part = await this.#ask(name, { ids }).catch(() => null)
+      if (part !== null) holders.push({ ...part, name })
+      return holders.length >= ENOUGH_HOLDERS || clock.now() > until ? 'enough' : undefined
+    })
     return holders.toSorted((a, b) => b.haveBytes - a.haveBytes)[0]
   }
 

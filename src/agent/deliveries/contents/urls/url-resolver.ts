@@ -16,6 +16,7 @@
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
+import { isFault } from '../../../../core/delivery/fault.ts'
 import { remember } from '../../../base/remember.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
@@ -182,7 +183,7 @@ export class UrlResolver {
           return shared && mustProve ? await this.#proven(source, key, shared) : shared
         } catch (error) {
           // Another URL of the same object may have another signature or token, which is still valid.
-          if (isSameAsker || !isRefusal(error)) throw error
+          if (isSameAsker || !isFault(error, 'refusal')) throw error
           return undefined
         }
       },
@@ -399,8 +400,3 @@ function wasOpen(record: SourceRecord): boolean {
 
 /** The prefix of the keys of sources with headers. No URL begins with it, and a key given by a user must not. */
 const PRIVATE = '\0'
-
-/** Whether the source refuses this particular URL, while it may serve others. */
-export function isRefusal(error: unknown): boolean {
-  return isPolycastError(error) && ['source-forbidden', 'source-not-found', 'hub-refused', 'hub-not-found'].includes(error.code)
-}

@@ -1,4 +1,5 @@
 /** The supply of one running delivery: the current ticket, its tracker's reports, and its reopening and renewal. */
+import { isFault } from '../../../../core/delivery/fault.ts'
 import { retryDelayMs } from '../../../base/retry.ts'
 import { pause } from '../../../base/waiting.ts'
 import type { SwarmPeerProgress } from '../../../transfer/data-plane/data-plane.ts'
@@ -14,7 +15,6 @@ import type { SourceName } from '../../contents/source-name.ts'
 import type { OpenSource } from './order-opening.ts'
 import type { TicketSupplier, Supply } from './ticket-supplier.ts'
 import type { SupplyRates } from './supply-rates.ts'
-import { isRefusal } from '../../contents/urls/url-resolver.ts'
 
 export interface SupplyLineParts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log'> {
   readonly ledger: Ledger
@@ -47,8 +47,6 @@ export interface SuppliedDelivery {
 
 /** The pauses before renewals. */
 const RENEW_BACKOFF = { firstMs: 200, maxMs: Infinity }
-/** The provider of a URL's content is asked this often whether it is still there. Gossip's verdict takes about two seconds. */
-const PROBE_EVERY_MS = 250
 /** Tickets that a delivery may have one after the other. */
 const MAX_ATTEMPTS = 6
 /** The most readings of a source that keeps changing. */
@@ -163,12 +161,10 @@ export class SupplyLine {
         delivery.progress(peers)
       })
     }
-    void supply.lost?.then(() => this.#lose(supply))
+    void supply.untilLost?.(() => this.#current === supply && delivery.isAwaited()).then(() => this.#lose(supply))
     supply.sealed.then(
       (sealed) => {
-        if (sealed === undefined || delivery.signal.aborted) return
-        delivery.sealed(sealed)
-        void this.#probe(supply)
+        if (sealed !== undefined && !delivery.signal.aborted) delivery.sealed(sealed)
       },
       (error: unknown) => {
         if (this.#current === supply && !delivery.signal.aborted) void this.#sourceFailed(asPolycastError(error))
@@ -216,35 +212,18 @@ export class SupplyLine {
     this.#endRate = undefined
   }
 
-  /**
-   * Watches a provider that has read all of its source, while members fetch from it. Until then, the call that waits for the end watches
-   * it.
-   */
-  async #probe(supply: Supply): Promise<void> {
-    const delivery = this.#delivery
-    while (supply.isRefusing !== undefined) {
-      await pause(this.#parts.clock, PROBE_EVERY_MS, delivery.signal)
-      if (delivery.signal.aborted || this.#current !== supply || !delivery.isAwaited()) return
-      if (!(await supply.isRefusing())) continue
-      this.#parts.log.info({ delivery: delivery.order.id }, 'the provider of a delivery is gone; looking for another')
-      return this.#lose(supply)
-    }
-  }
-
   #lose(supply: Supply): void {
     this.#lost = supply
-    if (this.#current === supply) this.#delivery.lost()
+    if (this.#current !== supply) return
+    this.#parts.log.info({ delivery: this.#delivery.order.id }, 'the provider of a delivery is gone; looking for another')
+    this.#delivery.lost()
   }
 
-  /**
-   * Reads the source again. A path that changed is read once its new version is finished. A URL is retried once after a refusal, because
-   * the shared reading may have used another order's expired URL. A cancelled reading is repeated too: a reader stops when a
-   * partition hides all receivers.
-   */
+  /** Reads the source again: once after a refusal, and more often after a cancel or a path's change, once its new version is finished. */
   async #sourceFailed(error: PolycastError): Promise<void> {
     const { order, signal } = this.#delivery
     let failed = error
-    while (++this.#readings <= (failed.code === 'path-changed' || failed.code === 'cancelled' ? MAX_READINGS : isRefusal(failed) ? 2 : 0)) {
+    while (++this.#readings <= maxReadingsAfter(failed)) {
       this.#parts.log.info({ delivery: order.id, reason: failed.message }, 'reading the source of a delivery again')
       try {
         await this.renew()
@@ -310,4 +289,8 @@ export class SupplyLine {
       terms && ledger.record({ t: 'order-opened', id, terms }),
     ])
   }
+}
+
+function maxReadingsAfter(error: PolycastError): number {
+  return error.code === 'path-changed' || isFault(error, 'cancelled') ? MAX_READINGS : isFault(error, 'refusal') ? 2 : 0
 }

@@ -30,10 +30,8 @@ export interface Supply {
   readonly terms?: OpenedTerms
   /** Resolves with undefined if no reachable node knows the content's id; the receipts will then tell it. Rejects if the source fails. */
   readonly sealed: Promise<Sealed | undefined>
-  /** Resolves when the member that gives a URL's content is lost. */
-  readonly lost?: Promise<void>
-  /** Asks that member. True if its port refuses connections. */
-  readonly isRefusing?: () => Promise<boolean>
+  /** Watches the member that gives a URL's content. See `ContentLocator.lost`. */
+  readonly untilLost?: (isProbed: () => boolean) => Promise<void>
 }
 
 /** The supply of an order that has nothing to fetch. */
@@ -58,9 +56,10 @@ export class TicketSupplier {
     const opened = await findProvider(this.#parts, source, options)
     const { ticket, warnings, rules, publication } = opened
     const sealed = publication?.sealed ?? locator.sealed(opened, signal)
+    sealed.catch(() => undefined) // The source may fail before the supply is used, and some supplies never are.
     const supply = { ticket, warnings, rules, isTracker: publication !== undefined, sealed }
     if (supply.isTracker || source.kind !== 'url') return supply
-    return { ...supply, lost: locator.lost(opened, sealed, signal), isRefusing: () => locator.isRefusing(opened, signal) }
+    return { ...supply, untilLost: (isProbed) => locator.lost(opened, sealed, signal, isProbed) }
   }
 
   /**

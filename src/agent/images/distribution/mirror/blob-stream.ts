@@ -2,10 +2,11 @@
  * Opens one blob for a client of the mirror. If this node cannot store the blob, or the cluster cannot bring it, the bytes come straight
  * from the registry, past the store. So a client that got a manifest also gets its blobs.
  */
+import { isFault } from '../../../../core/delivery/fault.ts'
 import { pause } from '../../../base/waiting.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { openPassingBlob } from '../../../deliveries/contents/blobs/passing-blob.ts'
-import { OF_THE_SOURCE, type ReadableBlob, type ResumingOptions } from '../../../deliveries/contents/blobs/resuming-blob.ts'
+import type { ReadableBlob, ResumingOptions } from '../../../deliveries/contents/blobs/resuming-blob.ts'
 import type { HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { isPassing } from '../registry/registry-queries.ts'
@@ -78,7 +79,7 @@ async function openBlob(options: BlobStreamOptions, signal: AbortSignal, shouldB
     if (!shouldBypassStore) return await orders.open(request, signal)
   } catch (raw) {
     const error = asPolycastError(raw)
-    if (signal.aborted || OF_THE_SOURCE.has(error.code) || error.code === 'registry-failed') throw error
+    if (signal.aborted || isFault(error, 'refusal', 'source-wrong') || error.code === 'registry-failed') throw error
     log.warn(
       { logCode: 'blob-passed-through', blob: request.digest, code: error.code, reason: error.message },
       'a blob goes from its registry to the client, past the store',
