@@ -6,4 +6,4 @@ export type Inferred<Schema extends z.ZodType> =
   z.ZodType<z.output<Schema>> extends Schema ? z.output<Schema> : DeepReadonly<z.output<Schema>>
 
 /** For plain data, such as JSON. */
-type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T
+export type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T

@@ -6,6 +6,7 @@ import { createRequire } from 'node:module'
 import type { ZodType } from 'zod'
 import type * as Parts from './schema-parts.ts'
 import { parseJson } from '../../core/lib/unknown-values.ts'
+import type { DeepReadonly } from './inferred.ts'
 
 export type SchemaParts = typeof Parts
 
@@ -15,6 +16,9 @@ export interface LazySchema<T> {
   /** Like `accept`, for JSON in UTF-8. Returns undefined also for malformed JSON. */
   acceptJson(bytes: Uint8Array): T | undefined
 }
+
+/** The type of a lazy schema's values. */
+export type Accepted<Schema> = Schema extends LazySchema<infer T> ? DeepReadonly<T> : never
 
 export function lazySchema<T>(make: (z: SchemaParts) => ZodType<T>): LazySchema<T> {
   let schema: ZodType<T> | undefined

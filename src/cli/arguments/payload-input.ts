@@ -1,8 +1,8 @@
 /** Bytes for the cluster: from an argument, or from standard input. */
 import { createReadStream, fstatSync } from 'node:fs'
 import type { Readable } from 'node:stream'
-import type { GivenBytes } from '../../agent/api/http/gossip-api.ts'
 import { failure } from '../client/failure.ts'
+import type { GivenBytes } from '../../agent/api/http/schemas/schemas-gossip.ts'
 
 /** The most that is read from standard input. Gossip has far lower limits, and reports them itself. */
 const MAX_INPUT_BYTES = 256 * 1024

@@ -1,6 +1,5 @@
 /** `polycast event`, `query`, `monitor`: the messages between members. */
-import type { ShownBytes } from '../../agent/api/http/gossip-api.ts'
-import type { ClusterEvent, EventSent, QueryEvent } from '../../agent/api/http/schemas/schemas-gossip.ts'
+import type { ClusterEvent, EventSent, QueryEvent, ShownBytes } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { Failure, failure, INTERRUPTED } from '../client/failure.ts'

@@ -1,7 +1,7 @@
 /** Bytes in JSON: in base64 both ways, and as text where people write or read them. */
 import { isUtf8 } from 'node:buffer'
 import { fail } from '../../base/errors.ts'
-import type { GivenBytes, ShownBytes } from './gossip-api.ts'
+import type { GivenBytes, ShownBytes } from './schemas/schemas-gossip.ts'
 
 /** The bytes that a request gives. Errors: bad-request (both forms at once). */
 export function bytesOf({ payload, text }: GivenBytes): Uint8Array {

@@ -3,45 +3,31 @@
  * All of these come from other nodes, so they are checked.
  */
 import { z } from 'zod'
-import { decodeBatch, encodeBatch, type Batch, type Tip } from '../../../core/live/batch.ts'
+import { decodeBatch, encodeBatch, type Batch } from '../../../core/live/batch.ts'
 import type { Clear } from '../../../core/live/clears.ts'
-import type { Numbering } from '../../../core/live/segmenter.ts'
 import { streamProblem, topicProblem } from '../../../core/live/topic-names.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
 import { bytes as whole, nothing, ticket } from '../../cluster/calls/call-fields.ts'
-import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
-import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
+import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
 export type ChainKind = 'topic' | 'stream'
-
-/** A part that its swarm hands out. The next part is named before it has a first batch. */
-export interface SharedPart {
-  readonly ticket: Ticket
-  readonly firstBatch?: number
-}
-
-/** Where a reader begins: at a message, at the newest start, or with the `last` messages and all that are younger than `ageMs`. */
-export type Where = { readonly seq: number } | { readonly isNewestStart: true } | { readonly last: number; readonly ageMs: number }
-
-/** The batch to read on from, and the first message that is wanted. That message may be gone. */
-export interface Place {
-  readonly number: number
-  readonly seq: number
-}
-
-/** How far a chain is, the publisher's time as the sender knows it, and batches in base64. */
-export interface Progress {
-  readonly tip: Tip
-  readonly now: number
-  readonly batches: readonly string[]
-}
 
 const optional = z.exactOptional
 export const epoch = z.string().regex(/^[0-9a-f]{20}$/)
 const tip = z.object({ number: whole, seq: whole, start: whole, time: whole })
 const numbering = z.object({ number: whole, breaks: whole, targetSeconds: whole })
+
+/** A part that its swarm hands out. The next part is named before it has a first batch. */
+export type SharedPart = Inferred<typeof parts>[number]
 const parts = z.array(z.object({ ticket, firstBatch: optional(whole) })).max(4)
+
+/** The batch to read on from, and the first message that is wanted. That message may be gone. */
+export type Place = Inferred<typeof place>
+const place = z.object({ number: whole, seq: whole })
+
+/** How far a chain is, the publisher's time as the sender knows it, and batches in base64. */
+export type Progress = Inferred<z.ZodObject<typeof progress>>
 const progress = { tip, now: z.number(), batches: z.array(z.string()) }
 
 /** All that a publisher says about one of its chains. */
@@ -76,6 +62,9 @@ export const head = z
 /** The patterns that a node listens to. */
 export const patterns: z.ZodType<string[]> = z.array(z.string().max(200))
 
+/** Where a reader begins: at a message, at the newest start, or with the `last` messages and all that are younger than `ageMs`. */
+export type Where = Exclude<ReadParams['where'], { count: number }>
+
 /** `chain.read`: finds a place, or gives up to `count` batches from a number on. */
 export type ReadParams = Inferred<typeof readParams>
 const readParams = z.object({
@@ -92,7 +81,7 @@ export type ReadResult = NonNullable<Inferred<typeof readResult>>
 const readResult = z.nullable(
   z.object({
     ...progress,
-    place: optional(z.object({ number: whole, seq: whole })),
+    place: optional(place),
     /** With a place from the publisher: the parts of its head, which gossip may bring only later. */
     open: optional(parts),
     /** The part that the batches are from, if enough of it is left that its swarm is worth joining. */
@@ -187,9 +176,5 @@ export const CHAIN_VALUES = nodeCall('chain.values', valuesParams, valuesResult)
 export const CHAIN_CLEAR = nodeCall('chain.clear', clearParams, nothing)
 export const CHAIN_READ = nodeCall('chain.read', readParams, readResult)
 export const CHAIN_PUSH = nodeCall('chain.push', pushParams, nothing)
-export const CHAIN_SEGMENTS: NodeCall<{ epoch: string }, Numbering | null> = nodeCall(
-  'chain.segments',
-  z.object({ epoch }),
-  numbering.nullable(),
-)
+export const CHAIN_SEGMENTS = nodeCall('chain.segments', z.object({ epoch }), numbering.nullable())
 export const CHAIN_FIGURES = nodeCall('chain.figures', nothing, figuresResult)

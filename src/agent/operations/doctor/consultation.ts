@@ -3,31 +3,8 @@
  * query. They come from other nodes, so unreadable ones are ignored.
  */
 import { utf8Encode } from '../../../core/lib/bytes.ts'
-import type { LinkRate, PortAnswer } from '../../transfer/data-plane/data-plane.ts'
-import { lazySchema, type LazySchema } from '../../base/lazy-schema.ts'
-
-/** The payload of the query. */
-export interface Question {
-  /** Asks the member to connect to the asker's port for deliveries. */
-  readonly port?: boolean
-  /** Asks how fast the member's links carried its last transfers: all (`true`), or only if one leads to the named member. */
-  readonly links?: string | true
-}
-
-/** The rate of a link's last transfer, and how long ago that was. */
-export interface ToldRate extends Omit<LinkRate, 'at'> {
-  readonly agoMs: number
-}
-
-/** The payload of a response. */
-export interface Reply {
-  readonly port?: PortAnswer
-  readonly links?: readonly ToldRate[]
-  /** The receivers that could not keep up with the member's last multicast. */
-  readonly outpaced?: readonly string[]
-  /** The reason why the member's thread for transfers cannot start. It comes in the place of `port`. */
-  readonly down?: string
-}
+import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
+import { lazySchema, type Accepted } from '../../base/lazy-schema.ts'
 
 /** A Serf response has room for 1024 bytes with all its fields. A reply and the reason in it are cut to these limits. */
 const MAX_REPLY_BYTES = 640
@@ -35,14 +12,23 @@ const MAX_REASON = 200
 /** A third of a reply may be names of outpaced receivers. */
 const MAX_OUTPACED_BYTES = 200
 
-const question: LazySchema<Question> = lazySchema((z) =>
+/** The payload of the query. */
+export type Question = Accepted<typeof question>
+const question = lazySchema((z) =>
   z.object({
+    /** Asks the member to connect to the asker's port for deliveries. */
     port: z.exactOptional(z.boolean()),
+    /** Asks how fast the member's links carried its last transfers: all (`true`), or only if one leads to the named member. */
     links: z.exactOptional(z.union([z.literal(true), z.string().max(255)])),
   }),
 )
 
-const reply: LazySchema<Reply> = lazySchema((z) => {
+/** The rate of a link's last transfer, and how long ago that was. */
+export type ToldRate = NonNullable<Reply['links']>[number]
+
+/** The payload of a response. */
+export type Reply = Accepted<typeof reply>
+const reply = lazySchema((z) => {
   const amount = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
   return z.object({
     port: z.exactOptional(
@@ -51,7 +37,9 @@ const reply: LazySchema<Reply> = lazySchema((z) => {
     links: z.exactOptional(
       z.array(z.object({ member: z.string().min(1).max(255), bytesPerSec: amount, bytes: amount, agoMs: amount })).max(MAX_REPLY_BYTES),
     ),
+    /** The receivers that could not keep up with the member's last multicast. */
     outpaced: z.exactOptional(z.array(z.string().min(1).max(255)).max(MAX_OUTPACED_BYTES)),
+    /** The reason why the member's thread for transfers cannot start. It comes in the place of `port`. */
     down: z.exactOptional(z.string().max(MAX_REASON)),
   })
 })

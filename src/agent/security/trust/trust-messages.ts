@@ -1,27 +1,24 @@
 /** The calls of a secured cluster's trust, with their params and results (docs/specs/15-trust.md). */
 import { z } from 'zod'
 import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
-import type { SignedState } from '../../base/certificates/cluster-state.ts'
 import type { Admission, Application } from '../../base/certificates/issuer.ts'
 import { ADMIT, TRY_REACH, type ReachQuestion, type ReachTrial } from '../../base/certificates/join-protocol.ts'
 import { ROLES } from '../../base/certificates/material.ts'
-
-/** The result of spreading a change to the members. */
-export interface Spread {
-  /** The members that did not get the change. */
-  readonly missing: readonly string[]
-  /** The members whose certificate is not from the newest authority. */
-  readonly behind: readonly string[]
-}
+import type { Inferred } from '../../base/inferred.ts'
 
 const names = z.array(z.string())
 
+/** The result of spreading a change to the members. */
+export type Spread = Inferred<typeof spread>
+const spread = z.object({
+  /** The members that did not get the change. */
+  missing: names,
+  /** The members whose certificate is not from the newest authority. */
+  behind: names,
+})
+
 /** Passes a change on. It carries the signed state and the names of the members still to be told. */
-export const TRUST_TELL: NodeCall<{ state: SignedState; names: readonly string[] }, Spread> = nodeCall(
-  'trust.tell',
-  z.object({ state: z.object({ state: z.string(), signature: z.string() }), names }),
-  z.object({ missing: names, behind: names }),
-)
+export const TRUST_TELL = nodeCall('trust.tell', z.object({ state: z.object({ state: z.string(), signature: z.string() }), names }), spread)
 
 export const TRUST_ADMIT: NodeCall<Application, Admission> = nodeCall(
   ADMIT,

@@ -112,7 +112,11 @@ const givenUpTo = (most: number) => ({
   payload: optional(z.base64().max(most).describe('bytes, in base64')),
   text: optional(text.max(most).describe('or a text, which is sent as UTF-8')),
 })
+/** Bytes to send. Neither field means an empty payload. */
+export type GivenBytes = Inferred<z.ZodObject<typeof given>>
 const given = givenUpTo(MAX_TEXT)
+/** Bytes that came. */
+export type ShownBytes = Inferred<z.ZodObject<typeof shown>>
 const shown = {
   payload: z.base64().describe('the bytes, in base64'),
   text: optional(text.describe('the same as text, where they are UTF-8')),

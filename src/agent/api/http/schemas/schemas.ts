@@ -103,11 +103,9 @@ export const deliveryList = answer('DeliveryList', 'Deliveries, oldest first, an
   transfers: z.array(info.transferInfo),
 })
 
-export const deliveryApis = named<{ apis: string[] }>()(
-  'DeliveryApis',
-  'Other agents that know a delivery.',
-  z.object({ apis: z.array(text.describe('such as http://127.0.0.2:7948')) }),
-)
+export const deliveryApis = answer('DeliveryApis', 'Other agents that know a delivery.', {
+  apis: z.array(text.describe('such as http://127.0.0.2:7948')),
+})
 
 export const deliveryEvent = register(
   'DeliveryEvent',

@@ -5,26 +5,7 @@
  */
 import { within } from '../../../base/waiting.ts'
 import type { Clock } from '../../../base/time/clock.ts'
-import { lazySchema, type LazySchema } from '../../../base/lazy-schema.ts'
-
-/** How the handlers of one member ended. */
-export interface HandlerOutcome {
-  /**
-   * - `answered`: a handler sent an answer, and none failed.
-   * - `done`: all handlers succeeded, without an answer.
-   * - `received`: the event arrived, and no more was asked.
-   * - `no-handler`: no handler matches it.
-   * - `running`: a handler was still running at the deadline.
-   * - `lost`: an event's payload could not be fetched, so it was not delivered; or a query's answer did not arrive.
-   */
-  readonly result: 'answered' | 'done' | 'received' | 'no-handler' | 'running' | 'lost' | 'failed'
-  /** The reason for a failure, in words. */
-  readonly reason?: string
-  /** Set if the command ended by itself. */
-  readonly exitCode?: number
-  /** The first line that the command wrote to its standard error. */
-  readonly complaint?: string
-}
+import { lazySchema, type Accepted } from '../../../base/lazy-schema.ts'
 
 /** The limit for each text, in UTF-8. */
 export const MAX_TEXT_BYTES: number = 200
@@ -33,12 +14,25 @@ const SAY_BEFORE_MS = 500
 /** The limit for the whole JSON, in which quotes take double room. A response has 1024 bytes, including its member's name. */
 const MAX_OUTCOME_BYTES = 640
 
-const outcome: LazySchema<HandlerOutcome> = lazySchema((z) => {
+/** How the handlers of one member ended. */
+export type HandlerOutcome = Accepted<typeof outcome>
+const outcome = lazySchema((z) => {
   const text = z.string().max(MAX_TEXT_BYTES).transform(plainLine)
   return z.object({
+    /**
+     * - `answered`: a handler sent an answer, and none failed.
+     * - `done`: all handlers succeeded, without an answer.
+     * - `received`: the event arrived, and no more was asked.
+     * - `no-handler`: no handler matches it.
+     * - `running`: a handler was still running at the deadline.
+     * - `lost`: an event's payload could not be fetched, so it was not delivered; or a query's answer did not arrive.
+     */
     result: z.enum(['answered', 'done', 'received', 'no-handler', 'running', 'lost', 'failed']),
+    /** The reason for a failure, in words. */
     reason: z.exactOptional(text),
+    /** Set if the command ended by itself. */
     exitCode: z.exactOptional(z.int().min(0).max(255)),
+    /** The first line that the command wrote to its standard error. */
     complaint: z.exactOptional(text),
   })
 })

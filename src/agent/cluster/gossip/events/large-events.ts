@@ -8,14 +8,14 @@
  *
  * The delivery service moves the payloads, behind `PayloadCarrier`.
  */
-import type { z as Zod } from 'zod'
 import { randomBytes } from 'node:crypto'
 import type { LogFunction } from '../../../base/coded-log.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
-import { lazySchema, type LazySchema, type SchemaParts } from '../../../base/lazy-schema.ts'
+import { lazySchema, type Accepted, type SchemaParts } from '../../../base/lazy-schema.ts'
 import type { EventOptions, EventReport, LostEvent, UserEventRecord } from '../gossip.ts'
 import { PayloadReports } from './payload-reports.ts'
+import type { Inferred } from '../../../base/inferred.ts'
 
 /** Event names with this prefix are reserved for Polycast. */
 export const RESERVED_PREFIX = '_polycast_'
@@ -26,18 +26,6 @@ const MAX_SHARING = 4
 const MAX_FETCHING = 4
 /** The most events that wait to be fetched. A further one is lost. */
 const MAX_WAITING = 256
-
-/** All that a node needs in order to fetch a payload. */
-export interface PayloadReference {
-  /** Hex. */
-  readonly contentId: string
-  readonly bytes: number
-  /** The node that shared it, and its swarm addresses. */
-  readonly node: string
-  readonly trackers: readonly string[]
-  /** The pass for its swarm, in a secured cluster. */
-  readonly pass?: string
-}
 
 /** A receiver's receipt to the node that shared a payload. */
 export interface PayloadReceipt {
@@ -75,22 +63,22 @@ export interface LargeEventsOptions {
   readonly log: LogFunction
 }
 
-interface Announced extends PayloadReference {
-  readonly name: string
-  readonly report?: string
-}
-
 /** The content of a payload event, as JSON; unknown keys are dropped, so that a later version may add some. */
-const announced: LazySchema<Announced> = lazySchema((z) =>
+type Announced = Accepted<typeof announced>
+const announced = lazySchema((z) =>
   z.intersection(payloadReference(z), z.object({ name: z.string().max(4096), report: z.exactOptional(z.string().max(64)) })),
 )
 
-export function payloadReference(z: SchemaParts): Zod.ZodType<PayloadReference> {
+/** All that a node needs in order to fetch a payload. */
+export type PayloadReference = Inferred<ReturnType<typeof payloadReference>>
+export function payloadReference(z: SchemaParts) {
   return z.object({
     contentId: z.string().regex(/^[0-9a-f]{64}$/),
     bytes: z.int().min(0),
+    /** The node that shared it, and its swarm addresses. */
     node: z.string().min(1).max(255),
     trackers: z.array(z.string().min(1).max(300)).min(1).max(16),
+    /** The pass for its swarm, in a secured cluster. */
     pass: z.exactOptional(z.string().max(64)),
   })
 }

@@ -16,14 +16,14 @@ import type { Clock } from '../../../base/time/clock.ts'
 import { parseSelector } from '../../membership/selector.ts'
 import type { Selector } from '../../membership/selector.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
-import { lazySchema, type LazySchema } from '../../../base/lazy-schema.ts'
+import { lazySchema, type Accepted, type LazySchema } from '../../../base/lazy-schema.ts'
 import { askMembers } from './ask-members.ts'
 import { EventOutcomes } from './event-outcomes.ts'
 import type { EventId } from './event-outcomes.ts'
 import type { EventOptions, EventReport, Gossip, IncomingQuery, UserEventRecord } from '../gossip.ts'
 import { inTime } from './handler-outcome.ts'
 import type { HandlerOutcome } from './handler-outcome.ts'
-import type { PayloadCarrier, PayloadReference } from './large-events.ts'
+import type { PayloadCarrier } from './large-events.ts'
 import { queryFilters } from './query-filter.ts'
 import { RollCall } from './roll-call.ts'
 import { payloadReference } from './large-events.ts'
@@ -40,22 +40,15 @@ const CARRIED_REPORT_MS = 30_000
 /** Payloads up to this size travel in the query, and larger ones as a content. */
 const MAX_INLINE_BYTES = 400
 
-interface AimedEvent {
-  readonly name: string
-  readonly payload?: string
-  readonly content?: PayloadReference
-  readonly canCoalesce?: boolean | undefined
-  readonly wantsReport?: boolean | undefined
-}
-
 /** The payload of an aimed query, as JSON; unknown keys are dropped, so that a later version may add some. */
-const aimedEvent: LazySchema<AimedEvent> = lazySchema((z) =>
+type AimedEvent = Accepted<typeof aimedEvent>
+const aimedEvent = lazySchema((z) =>
   z.object({
     name: z.string().max(4096),
     payload: z.exactOptional(z.string()).describe('in base64'),
     content: z.exactOptional(payloadReference(z)),
-    canCoalesce: z.exactOptional(z.boolean()),
-    wantsReport: z.exactOptional(z.boolean()),
+    canCoalesce: z.boolean().optional(),
+    wantsReport: z.boolean().optional(),
   }),
 )
 

@@ -6,25 +6,7 @@ import { receipt } from '../../../deliveries/orders/receipt-fields.ts'
 import { MAX_SHARED_CHARACTERS } from '../registry/registry-response.ts'
 import { isDigest, isRepositoryName, isTag, registryHost } from '../reference.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
-import type { ToldLogin } from '../resolving/known-logins.ts'
-import type { EncodedManifest } from '../metadata/image-knowledge.ts'
 import type { Inferred } from '../../../base/inferred.ts'
-
-/** The parts of an image that a coordinator gives to its receivers. */
-export interface OfferedMetadata {
-  /** The id of the route by which the origin has resolved the image. A coordinator that sends it reads the parts that members lack. */
-  readonly route?: string
-  /** The manifests that the coordinator has read, for nodes that lack them. */
-  readonly manifests: readonly EncodedManifest[]
-  /** In a secured cluster: the keys of the private blobs that members have lacked, by digest. */
-  readonly keys?: Readonly<Record<string, string>>
-  /** The blobs that members have lacked, and that exist only within their manifests. */
-  readonly inline?: readonly string[]
-  /** The coordinator has a login, and so supplies the parts of a public image too. */
-  readonly hasLogin?: boolean
-  /** For a private image: lets members recognise the order's login while the registry is down. */
-  readonly login?: ToldLogin
-}
 
 /** The most missing digests in one message. A node asks for only a few at once. */
 export const MAX_LACKS = 64
@@ -48,17 +30,26 @@ const bringParams = z.object({
   ageMs: milliseconds,
   platforms: z.array(z.string().min(1).max(200)).max(64),
   progressMs: milliseconds,
+  /** The manifests that the coordinator has read, for nodes that lack them. */
   manifests: z.array(z.object({ digest, mediaType: text, base64: z.base64().max(MAX_SHARED_CHARACTERS) })).max(MAX_LACKS),
+  /** The id of the route by which the origin has resolved the image. A coordinator that sends it reads the parts that members lack. */
   route: z.exactOptional(z.string().max(64)),
+  /** In a secured cluster: the keys of the private blobs that members have lacked, by digest. */
   keys: z.exactOptional(z.record(digest, hex)),
+  /** The blobs that members have lacked, and that exist only within their manifests. */
   inline: z.exactOptional(z.array(digest)),
+  /** The coordinator has a login, and so supplies the parts of a public image too. */
   hasLogin: z.exactOptional(z.boolean()),
+  /** For a private image: lets members recognise the order's login while the registry is down. */
   login: z.exactOptional(z.object({ hash: z.string().regex(/^[0-9a-f]{64}$/), ageMs: milliseconds })),
   lead: z.exactOptional(toldLead),
   attempt: z.exactOptional(bytes),
   remainingMs: z.exactOptional(milliseconds),
   signed: z.exactOptional(orderSignature),
 })
+
+/** The parts of an image that a coordinator gives to its receivers. */
+export type OfferedMetadata = Pick<BringParams, 'route' | 'manifests' | 'keys' | 'inline' | 'hasLogin' | 'login'>
 
 /** A node's progress with such an order: the answer to `images.bring`, and the content of `images.standing`. */
 export type Standing = Inferred<typeof standing>
