@@ -1,4 +1,4 @@
-/** Gives a class the methods of an object in another thread, so that each method is written and documented only in the served class. */
+/** Gives a class the methods of another object, usually one in another thread. Each method is then written and documented only once. */
 import type { ArgumentsOf, MethodName, Remote, ResultOf } from './thread-port.ts'
 
 /** The methods of `T` as another thread sees them: each returns a promise. */

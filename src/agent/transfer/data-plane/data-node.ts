@@ -16,20 +16,19 @@ import { blake3 } from './blake3.ts'
 import type { NodeParts } from './node-parts.ts'
 import { Findings } from './multicast/network-findings.ts'
 import { LimitShares } from './multicast/limit-shares.ts'
-import type { Caller, LinkRate, PortAnswer, ReachedNode } from './plane-types.ts'
+import type { Caller, LinkRate, ReachedNode } from './plane-types.ts'
 import { Fetching } from './sessions/fetching.ts'
 import { verifySignature } from './content-heads.ts'
 import { FileThreads } from './lanes/file-threads.ts'
 import { TreeInputs } from './publishing/tree-inputs.ts'
 import { descriptors } from './lanes/descriptors.ts'
 import { NodeLanes } from './lanes/node-lanes.ts'
-import { Applicants } from './links/applicants.ts'
-import { RefusalLog } from './links/refusal-log.ts'
+import { Strangers, type AskSelf } from './links/strangers.ts'
 import type { Link } from './links/link.ts'
 import { Links } from './links/links.ts'
 import { TransferWaits } from './meters/transfer-waits.ts'
 import { LiveParts } from './live/live-parts.ts'
-import { MemberPlaces, type MemberPlace } from './links/member-places.ts'
+import { MemberPlaces } from './links/member-places.ts'
 import { makeCall, type CalledNode, type OutgoingCall } from './links/call-checks.ts'
 import { LinkCalls } from './links/link-calls.ts'
 import { Publishing } from './publishing/publishing.ts'
@@ -70,36 +69,28 @@ export class DataNode {
   readonly supplying: Supplying
   readonly intake: UploadIntake
   readonly parts: LiveParts
-  readonly #options: NodeSettings
+  readonly links: Links
+  readonly places: MemberPlaces
+  readonly #options: NodeSettings & { advertise: string; swarmPort: number; zone: string }
   readonly #node: NodeParts
   readonly #owner: Remote<DataNodeOwner>
-  readonly #links: Links
   readonly #lanes: NodeLanes
   readonly #fileThreads: FileThreads
   readonly #waits: TransferWaits
-  readonly #places: MemberPlaces
-  readonly #applicants: Applicants
-  readonly #refusals: RefusalLog
+  readonly #strangers: Strangers
   readonly #progress: BusyInterval = new BusyInterval(() => this.#tick(), {
     everyMs: PROGRESS_MS,
     isBusy: () => this.fetching.isBusy || this.sessions.isBusy,
   })
   #openStore: Store | undefined
-  #swarmPort = 0
-  #advertise: string
-  #zone: string
 
   constructor(options: NodeSettings, owner: Remote<DataNodeOwner>) {
-    this.#options = options
+    this.#options = { ...options }
     this.#owner = owner
-    this.#advertise = options.advertise
-    this.#zone = options.zone
-    this.#places = new MemberPlaces(options.trust !== undefined)
-    this.#applicants = new Applicants(options.dataDirectory, (method, params) =>
-      owner.call('serve', method, params, { name: options.name, address: node.address(), hasSeedRole: true }),
-    )
+    this.places = new MemberPlaces(options.trust !== undefined)
     const node = (this.#node = this.#makeParts())
-    this.#refusals = new RefusalLog(node.log)
+    const askSelf: AskSelf = (...call) => owner.call('serve', ...call, { name: options.name, address: node.address(), hasSeedRole: true })
+    this.#strangers = new Strangers(options.dataDirectory, askSelf, node.log)
     this.#lanes = this.#makeLanes()
     const sessions = (this.sessions = new SwarmSessions(node, this.#lanes))
     this.#fileThreads = new FileThreads({ stallTimeoutMs: options.stallTimeoutMs, now })
@@ -112,7 +103,7 @@ export class DataNode {
     this.supplying = new Supplying(parts)
     this.intake = new UploadIntake(node)
     this.parts = new LiveParts(parts)
-    this.#links = this.#makeLinks()
+    this.links = this.#makeLinks()
   }
 
   /** Opens the store, and the port unless the main thread holds it. */
@@ -131,19 +122,19 @@ export class DataNode {
     })
     if (saved !== undefined) await recoverPartial(this.#openStore)
     try {
-      this.#swarmPort = isHosted ? swarmPort : await this.#links.listen(bind, swarmPort)
+      if (!isHosted) this.#options.swarmPort = await this.links.listen(bind, swarmPort)
     } catch (error) {
       await this.#openStore.close()
       throw error
     }
-    return { swarmPort: this.#swarmPort }
+    return { swarmPort: this.#options.swarmPort }
   }
 
   async close(): Promise<void> {
     this.#progress.stop()
     this.publishing.stop()
     this.sessions.close()
-    this.#links.close()
+    this.links.close()
     await Promise.all([this.#lanes.pool.close(), this.#fileThreads.pool.close()])
     await this.#node.multicast?.sessions.close()
     await this.#openStore?.close()
@@ -165,13 +156,13 @@ export class DataNode {
   /** Takes over a connection that the main thread has accepted, by a copy of its descriptor. */
   adopt(fd: number): void {
     const own = descriptors()!.duplicate(fd)
-    if (own >= 0) this.#links.adopt(own)
+    if (own >= 0) this.links.adopt(own)
   }
 
   /** Gives up the links if nothing is going on. After the result true, only the main thread can give this thread work. */
   async windDown(): Promise<boolean> {
     if (this.#isBusy || isSlowToOpen(this.#store)) return false
-    const areClosed = await this.#links.requestClose((link, frames) => this.#node.calls.ask(link, 'swarm.close', { frames }))
+    const areClosed = await this.links.requestClose((link, frames) => this.#node.calls.ask(link, 'swarm.close', { frames }))
     return areClosed && !this.#isBusy
   }
 
@@ -191,20 +182,20 @@ export class DataNode {
 
   /** Whether there is work besides the running calls of the main thread. */
   get #isBusy(): boolean {
-    const parts = [this.sessions, this.#node.calls, this.intake, this.parts, this.#store, this.#applicants, this.#refusals]
+    const parts = [this.sessions, this.#node.calls, this.intake, this.parts, this.#store, this.#strangers]
     return [...parts, this.#lanes.pool, this.#fileThreads.pool].some(({ isBusy }) => isBusy)
   }
 
   // ---- settings and figures; `AgentDataPlane` documents them ----
 
   setAddress(address: string): void {
-    if (address === this.#advertise) return
-    this.#advertise = address
-    void this.#links.moved()
+    if (address === this.#options.advertise) return
+    this.#options.advertise = address
+    void this.links.moved()
   }
 
   async setLimits({ zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast }: WorkerLimits): Promise<void> {
-    this.#zone = zone
+    this.#options.zone = zone
     this.#node.uploadLimit.set(uploadRateBytesPerSec)
     this.#node.downloadLimit.set(downloadRateBytesPerSec)
     if (this.#node.multicast !== undefined) this.#node.multicast.settings = multicast
@@ -213,12 +204,8 @@ export class DataNode {
   }
 
   setTrust(trust: TrustMaterial): void {
-    this.#links.setTrust(trust)
+    this.links.setTrust(trust)
     if (this.#node.passes !== undefined) this.#node.passes.nodeKey = trust.key
-  }
-
-  noteMembers(members: readonly MemberPlace[]): void {
-    this.#places.note(members)
   }
 
   setMulticast(reached: readonly ReachedNode[], keys: readonly Uint8Array[]): void {
@@ -226,19 +213,15 @@ export class DataNode {
     for (const session of this.sessions.all()) session.multicast?.origin?.changed()
   }
 
-  tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
-    return this.#links.tryPort(address, name, timeoutMs)
-  }
-
   linkRates(): LinkRate[] {
-    return this.#links.rates.list(Date.now() - now(), this.#node.earlier.linkRates)
+    return this.links.rates.list(Date.now() - now(), this.#node.earlier.linkRates)
   }
 
   stats(): DataPlaneStats {
     const store = this.#store
     const stats: DataPlaneStats = {
       ...this.#node.counts,
-      'swarm.connections': this.#links.count,
+      'swarm.connections': this.links.count,
       'swarm.lanes': this.#lanes.pool.count,
       'swarm.neighbours': 0,
       'swarm.active': this.sessions.all().length,
@@ -248,9 +231,7 @@ export class DataNode {
       'store.quotaBytes': Number.isFinite(store.quotaBytes()) ? store.quotaBytes() : 0,
     }
     this.sessions.addRunning(stats)
-    const [links, sources] = [this.#links.totals(), this.publishing.figures]
-    for (const key of ['sentBytes', 'receivedBytes'] as const) stats[`link.${key}`] += links[key]
-    for (const key of ['fetches', 'receivedBytes', 'registryBytes', 'retries'] as const) stats[`source.${key}`] += sources[key]
+    this.links.addBytes(stats)
     return stats
   }
 
@@ -269,12 +250,11 @@ export class DataNode {
       passes: trust && new SwarmPasses(name, trust.key, earlier.passes),
       calls: new LinkCalls(name, (...call) => this.#serve(...call)),
       store: () => this.#store,
-      address: () => (this.#advertise === '' ? '' : formatAddress(this.#advertise, this.#swarmPort)),
-      zone: () => this.#zone,
+      address: () => (options.advertise === '' ? '' : formatAddress(options.advertise, options.swarmPort)),
       linkRates: () => this.linkRates(),
-      linkTo: (peer) => this.#links.byName(peer),
+      linkTo: (peer) => this.links.byName(peer),
       // Other members supply the addresses, so `MemberPlaces` checks each one first.
-      dial: (address, peer) => this.#places.known(address).then(() => this.#links.dial(address, peer)),
+      dial: (address, peer) => this.places.known(address).then(() => this.links.dial(address, peer)),
       wake: () => this.#progress.wake(),
       log: (...entry) => this.#owner.tell('log', ...entry),
     }
@@ -285,8 +265,8 @@ export class DataNode {
       ...this.#node,
       lanesFor: (swarmId, peer) => this.sessions.lanesFor(swarmId, peer),
       dial: async ({ name, remote }, token) => {
-        await this.#places.known(remote!.address)
-        return this.#links.dialLane(remote!.address, name, token)
+        await this.places.known(remote!.address)
+        return this.links.dialLane(remote!.address, name, token)
       },
     })
   }
@@ -294,18 +274,16 @@ export class DataNode {
   #makeLinks(): Links {
     const { name, uploadWindowBytes, dialTimeoutMs, trust } = this.#options
     const { sessions } = this
-    const { calls, passes, address, downloadLimit } = this.#node
+    const { calls, passes, address } = this.#node
     const instance = randomBytes(16)
     return new Links({
+      ...this.#node,
       self: () => ({ name, address: address(), instance }),
       minWindowBytes: Math.min(256 * 1024, uploadWindowBytes),
       maxWindowBytes: uploadWindowBytes,
       dialTimeoutMs,
-      downloadLimit,
       trust,
-      onJoin: (socket) => void this.#applicants.serve(socket),
-      onRefused: (from, reason) => this.#refusals.note(from, reason),
-      now,
+      strangers: this.#strangers,
       owner: {
         guard: passes && { passes, onUnproved: (link, swarmId) => sessions.turnAway(link, swarmId) },
         onHello: (link) => sessions.linkOpened(link),
@@ -327,7 +305,7 @@ export class DataNode {
     const asked = Object(params) as object
     if (isCall('swarm.lanes')) return this.#lanes.serveOpen(asked, link)
     if (isCall('swarm.lanes-end')) return this.#lanes.serveEnd(asked, link)
-    if (isCall('swarm.close')) return this.#links.serveClose(link, (asked as Unchecked<'swarm.close'>).frames)
+    if (isCall('swarm.close')) return this.links.serveClose(link, (asked as Unchecked<'swarm.close'>).frames)
     if (isCall('swarm.head')) return this.fetching.serveHead(asked, from)
     if (isCall('swarm.accuse')) return this.sessions.serveAccusation(asked, from)
     if (isCall('swarm.probe')) return this.#node.downloadLimit.bytesPerSec === Infinity

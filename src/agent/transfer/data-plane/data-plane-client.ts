@@ -52,7 +52,7 @@ export async function startDataPlane(options: StartOptions): Promise<AgentDataPl
 
 /** The data plane of a running agent. */
 export class AgentDataPlane extends PlaneThread {
-  readonly live: LivePlane = new LivePlane(this.part('parts'), (ticket) => this.withPass(ticket))
+  readonly live: LivePlane = new LivePlane(this.part('parts'))
   readonly intake: Pick<Remote<UploadIntake>, 'call'> = this.part('intake')
   readonly #handlers: Map<string, Handler> = new Map()
   /** Emits a method's name when it is declared. */
@@ -223,7 +223,7 @@ export class AgentDataPlane extends PlaneThread {
 
   /** Tries the port for deliveries of a member by a new connection. */
   tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
-    return repeatIfStuck(() => this.use((thread) => thread.remote.call('tryPort', address, name, timeoutMs)))
+    return repeatIfStuck(() => this.part('links').call('tryPort', address, name, timeoutMs))
   }
 
   // ---- questions and settings that do not start the thread ----

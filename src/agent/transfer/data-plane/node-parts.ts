@@ -12,7 +12,7 @@ import type { RateLimit } from './rates/rate-limit.ts'
 import type { SavedState } from './rest/saved-state.ts'
 
 export interface NodeParts {
-  /** The settings at the start of the thread. */
+  /** The settings at the start of the thread. Address, port and zone follow their changes. */
   readonly options: WorkerOptions
   /** Left by the last thread. */
   readonly earlier: SavedState
@@ -29,7 +29,6 @@ export interface NodeParts {
   readonly store: () => Store
   /** The address at which others reach this node; empty while it has none. */
   readonly address: () => string
-  readonly zone: () => string
   readonly linkRates: () => readonly LinkRate[]
   readonly linkTo: (name: string) => Link | undefined
   readonly dial: (address: string, name?: string) => Promise<Link>

@@ -15,22 +15,23 @@ import { pieceEnds, readPiece, type PieceRequest } from './piece-reading.ts'
 import { collectLists } from './publishing/list-garbage.ts'
 import type { TransferWaits } from './meters/transfer-waits.ts'
 import type { TransferFacts } from './meters/transfer-facts.ts'
+import { Forwarder } from '../../base/threads/forwarder.ts'
 
 type StoreOperationsHost = TransferParts & { readonly waits: TransferWaits; readonly lanes: LanePool }
 
 /** While a content is read, the machine's files that hold it are checked for changes this often. */
 const RECHECK_MS = 1000
 
-export class StoreOperations {
+/** The operations that the store does alone. */
+type OfStore = Pick<Store, 'contents' | 'pin' | 'unpin' | 'setImageBase' | 'remove' | 'gc' | 'verify'>
+
+export class StoreOperations extends Forwarder<OfStore> {
   readonly #host: StoreOperationsHost
   readonly #checkedAt: WeakMap<StoredContent, number> = new WeakMap()
 
   constructor(host: StoreOperationsHost) {
+    super(async (method, ...args) => Reflect.apply(host.store()[method], host.store(), args))
     this.#host = host
-  }
-
-  async contents(): Promise<ContentInfo[]> {
-    return this.#store.contents()
   }
 
   /** Finds by content id, growing id, or a unique prefix of at least 8 hex digits. */
@@ -68,19 +69,6 @@ export class StoreOperations {
     session.peers.becomeTracker()
     // A use keeps a session whose transfer was cancelled from ending.
     session.use()()
-  }
-
-  pin(id: string): Promise<void> {
-    return this.#store.pin(id)
-  }
-
-  unpin(id: string): Promise<void> {
-    return this.#store.unpin(id)
-  }
-
-  /** Whether layers of images are made from this one, so that it is to stay longer than others. */
-  setImageBase(id: string, isBase: boolean): Promise<void> {
-    return this.#store.setImageBase(id, isBase)
   }
 
   /**
@@ -176,18 +164,6 @@ export class StoreOperations {
     })
     this.#host.sessions.meters.placed(stored.id, performance.now() - begunAt)
     return result
-  }
-
-  async remove(id: string, options: { force?: boolean } = {}): Promise<void> {
-    return this.#store.remove(id, options)
-  }
-
-  async gc(needed: readonly string[]): Promise<{ removed: number; bytes: number }> {
-    return this.#store.gc(needed)
-  }
-
-  async verify(id: string): Promise<{ chunks: number; bad: number[] }> {
-    return this.#store.verify(id)
   }
 
   get #store(): Store {

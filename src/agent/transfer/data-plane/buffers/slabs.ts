@@ -12,7 +12,7 @@ import { SlabPool } from './slab-pool.ts'
 /** The size of a slab that sockets read into. */
 export const SLAB_BYTES: number = 256 * 1024
 /** Longer data (a multicast block, a large frame) gets a slab of two, four or eight times that size. Still larger slabs are not pooled. */
-const LARGEST_SLAB_BYTES = 8 * SLAB_BYTES
+export const LARGEST_SLAB_BYTES = 8 * SLAB_BYTES
 /**
  * The size of the pool: as much as a transfer uses at its peak. With less, four fast transfers allocated half of their slabs anew. Every
  * few allocations triggered a collection of the whole heap, which took a quarter of the CPU.

@@ -164,7 +164,7 @@ test('in a secured cluster receivers relay in lanes, and a stranger to the bundl
     bed.node('b', { trust: trust.material('b') }),
   ])
   for (const { node } of [origin, a, b])
-    node.noteMembers(Object.entries({ origin, a, b }).map(([name, { address }]) => ({ name, address })))
+    node.places.note(Object.entries({ origin, a, b }).map(([name, { address }]) => ({ name, address })))
   const published = await bed.publish(origin)
   const ticket = { ...published.ticket, pass: ownPass(material.key, published.ticket.swarmId) }
   let stranger: Promise<unknown> | undefined

@@ -89,7 +89,7 @@ export class OutgoingBundle extends LaneBundle {
 
   protected onStopped(): void {
     this.#session.meterLink(this.link)
-    this.link.addLanes(-this.#senders.length)
+    this.link.window.lanes -= this.#senders.length
     this.#senders = []
     this.#batches.clear()
     this.#stopAwaiting()
@@ -125,7 +125,7 @@ export class OutgoingBundle extends LaneBundle {
       if (this.isEnded) return
       this.#senders = senders
       this.#movedAt = host.now()
-      link.addLanes(senders.length)
+      link.window.lanes += senders.length
       this.#stopAwaiting()
     } catch (error) {
       if (!this.isEnded && !link.isClosed) host.failed(link, asPolycastError(error).message)

@@ -105,6 +105,8 @@ export interface LinkOptions extends LinkIdentity {
 export class Link implements LinkOutlet {
   readonly socket: Socket
   readonly peer: Peer | undefined
+  /** The chunks under way, of all contents, on this connection and on those of its lanes. */
+  readonly window: LinkMachine['window']
   remote: Hello | undefined
   /** The other side's name; empty before its hello. */
   name = ''
@@ -151,6 +153,7 @@ export class Link implements LinkOutlet {
     this.#options = options
     this.heardAt = options.now()
     this.#machine = options.links.open(options, this, this.heardAt)
+    this.window = this.#machine.window
     this.#reader = new FrameReader((frameType, channel, body, slab) => this.#frame(frameType, channel, body, slab))
     this.#wake = new WakeThreshold(socket)
     socket.setNoDelay(true)
@@ -201,11 +204,6 @@ export class Link implements LinkOutlet {
     this.#isDetached = true
     onDetached({ fd, key })
     this.close('a lane has the connection')
-  }
-
-  /** So many more lanes send beside this link, or fewer. The window makes room for them. */
-  addLanes(count: number): void {
-    this.#machine.window.lanes += count
   }
 
   /** A lane sends chunks, which count against the window. They have arrived when `acknowledgedBytes` reaches the returned total. */
@@ -345,7 +343,7 @@ export class Link implements LinkOutlet {
 
   /** Chunks were sent that are not acknowledged yet. */
   get isSending(): boolean {
-    return !this.#machine.window.isEmpty
+    return !this.window.isEmpty
   }
 
   /** A mesh is about to send. Returns the load of this node's uplink. */
@@ -353,28 +351,17 @@ export class Link implements LinkOutlet {
     return this.#options.links.uplink.meshLoad(now)
   }
 
-  /** Bytes of chunks, of all contents, that are being read for the link or are not acknowledged yet. */
-  get underWayBytes(): number {
-    return this.#machine.window.underWayBytes
-  }
-
-  /** The most bytes of chunks that may be under way. */
-  get windowBytes(): number {
-    return this.#machine.window.sizeBytes
-  }
-
   /** Whether more data may be sent now; if not, `onRoom` follows. */
   hasRoom(): boolean {
-    if (this.isClosed || !this.#machine.window.hasRoom(this.#options.now())) return false
+    if (this.isClosed || !this.window.hasRoom(this.#options.now())) return false
     this.#isQueueFull = this.#queuedBytes >= MAX_HELD_BYTES
     return !this.#isQueueFull
   }
 
   /** Reserves room in the window for data that is still being read from the disk. The returned function releases it. */
   reserve(bytes: number): () => void {
-    const { window } = this.#machine
-    window.reserve(bytes, this.#options.now())
-    return () => window.reserve(-bytes, this.#options.now())
+    this.window.reserve(bytes, this.#options.now())
+    return () => this.window.reserve(-bytes, this.#options.now())
   }
 
   /** Says something about a content; names the channel first where that is new. */

@@ -24,6 +24,8 @@ import { LinkRates } from './link-rates.ts'
 import { explainSealed, LinkSeal, refuse } from './link-seal.ts'
 import { acceptInto, dialInto, sealedInto, type Intake } from './link-sockets.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
+import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
+import type { Strangers } from './strangers.ts'
 
 export interface LinksOptions {
   readonly self: () => Hello
@@ -32,12 +34,12 @@ export interface LinksOptions {
   readonly maxWindowBytes: number
   readonly dialTimeoutMs: number
   readonly downloadLimit: RateLimit
+  /** Gets the bytes of connections that are gone. */
+  readonly counts: DataPlaneStats
   /** Set on a secured node, whose links are all encrypted. */
   readonly trust?: TrustMaterial | undefined
-  /** Takes an encrypted connection of somebody who wants to become a member. */
-  readonly onJoin: (socket: TLSSocket) => void
-  /** Called when a connection from this IP address was refused. */
-  readonly onRefused: (address: string, reason: string) => void
+  /** Takes the encrypted connections that become no link. */
+  readonly strangers: Pick<Strangers, 'serve' | 'noteRefused'>
   readonly now: () => number
 }
 
@@ -84,9 +86,6 @@ export class Links {
   #server: Server | undefined
   /** Wakes the machine. */
   readonly #timer: DeadlineTimer
-  /** Bytes of connections that are gone. */
-  #endedSentBytes = 0
-  #endedReceivedBytes = 0
 
   constructor(options: LinksOptions) {
     this.#options = options
@@ -219,14 +218,12 @@ export class Links {
     }
   }
 
-  totals(): { sentBytes: number; receivedBytes: number } {
-    let sentBytes = this.#endedSentBytes
-    let receivedBytes = this.#endedReceivedBytes
-    for (const link of this.#all) {
-      sentBytes += link.sentBytes
-      receivedBytes += link.receivedBytes
+  /** Adds the bytes of the open connections, or of the given ones. */
+  addBytes(stats: DataPlaneStats, links: Iterable<Link> = this.#all): void {
+    for (const { sentBytes, receivedBytes } of links) {
+      stats['link.sentBytes'] += sentBytes
+      stats['link.receivedBytes'] += receivedBytes
     }
-    return { sentBytes, receivedBytes }
   }
 
   close(): void {
@@ -314,7 +311,7 @@ export class Links {
   }
 
   async #receive(socket: Socket, seal: LinkSeal, ends: LinkEnds): Promise<void> {
-    const { onJoin, onRefused } = this.#options
+    const { strangers } = this.#options
     const from = socket.remoteAddress ?? 'an unknown address'
     const [oldest] = this.#visitors
     if (this.#visitors.size >= MAX_VISITORS) oldest?.destroy()
@@ -322,9 +319,9 @@ export class Links {
     const visit = await seal.accept(socket)
     this.#visitors.delete(socket)
     if (visit === undefined) return
-    if (typeof visit === 'string') onRefused(from, visit)
+    if (typeof visit === 'string') strangers.noteRefused(from, visit)
     else if (visit.type === 'link') this.#linkSealed(visit.socket, { peer: visit.peer }, ends)
-    else onJoin(visit.socket)
+    else void strangers.serve(visit.socket)
   }
 
   /** Ends links whose peer is no longer trusted, or whose keys have reached their limit. New links are dialled when needed. */
@@ -381,8 +378,7 @@ export class Links {
       onClose: (which, reason) => {
         ends.onClose(which, reason)
         this.#all.delete(which)
-        this.#endedSentBytes += which.sentBytes
-        this.#endedReceivedBytes += which.receivedBytes
+        this.addBytes(this.#options.counts, [which])
         if (isRight) this.#gone(which, reason)
       },
     })

@@ -20,23 +20,19 @@ export function ownPass(nodeKey: string, swarmId: string): string {
 export class SwarmPasses {
   /** It changes if the node joins another cluster. */
   nodeKey: string
+  /** The passes of tickets, by swarm id. */
+  readonly given: Map<string, readonly string[]>
   readonly #self: string
-  readonly #given: Map<string, readonly string[]>
 
   /** `given` is that of an earlier thread. */
   constructor(self: string, nodeKey: string, given: Iterable<[string, readonly string[]]> = []) {
-    this.#given = new Map(given)
+    this.given = new Map(given)
     this.#self = self
     this.nodeKey = nodeKey
   }
 
-  /** The passes of tickets, by swarm id. */
-  get given(): ReadonlyMap<string, readonly string[]> {
-    return this.#given
-  }
-
   has(swarmId: string, pass: string): boolean {
-    return pass === ownPass(this.nodeKey, swarmId) || this.#given.get(swarmId)?.includes(pass) === true
+    return pass === ownPass(this.nodeKey, swarmId) || this.given.get(swarmId)?.includes(pass) === true
   }
 
   /**
@@ -44,8 +40,8 @@ export class SwarmPasses {
    * content first: anybody can make up a pass for an id, and would then be served by it.
    */
   add(swarmId: string, pass: string): void {
-    const others = (this.#given.get(swarmId) ?? []).filter((one) => one !== pass)
-    remember(this.#given, swarmId, [pass, ...others].slice(0, MAX_PROOFS - 1), MAX_SWARMS)
+    const others = (this.given.get(swarmId) ?? []).filter((one) => one !== pass)
+    remember(this.given, swarmId, [pass, ...others].slice(0, MAX_PROOFS - 1), MAX_SWARMS)
   }
 
   /** One proof for each pass, for one peer; with `only`, the proof of that pass alone. */
@@ -62,8 +58,8 @@ export class SwarmPasses {
   }
 
   #proofs(swarmId: string, from: string, to: string): Buffer[] {
-    const given = this.#given.get(swarmId) ?? []
-    if (given.length > 0) remember(this.#given, swarmId, given, MAX_SWARMS)
+    const given = this.given.get(swarmId) ?? []
+    if (given.length > 0) remember(this.given, swarmId, given, MAX_SWARMS)
     return [ownPass(this.nodeKey, swarmId), ...given].map((pass) => keyedHash(pass, [swarmId, from, to]))
   }
 }

@@ -13,6 +13,7 @@ import { discard } from '../buffers/discard.ts'
 import { newAuthor } from '../content-heads.ts'
 import type { Session } from '../sessions/session.ts'
 import type { TransferParts } from '../sessions/fetching.ts'
+import { ownPass } from '../links/swarm-passes.ts'
 
 interface OpenPart {
   readonly author: ManifestAuthor
@@ -78,6 +79,7 @@ export class LiveParts {
     }
   }
 
+  /** Begins the swarm of a part that is open or sealed here; undefined for any other. */
   share(id: string): Ticket | undefined {
     const part = this.#open.get(id)
     const stored = this.#host.store().find(id)
@@ -88,7 +90,8 @@ export class LiveParts {
       part.stopUsing = session.use()
     }
     const header = Buffer.from(stored.manifest.headerBytes!).toString('base64')
-    return { swarmId: id, trackers: [this.#host.address()], name: stored.info().name, header }
+    const { address, passes } = this.#host
+    return { swarmId: id, trackers: [address()], name: stored.info().name, header, ...(passes && { pass: ownPass(passes.nodeKey, id) }) }
   }
 
   async follow(followId: number, ticket: Ticket, fromChunk: number, onChunk: (chunk: number, bytes: Uint8Array) => void): Promise<void> {

@@ -18,15 +18,13 @@ export interface FollowedPart {
 
 type ChunkListener = (chunk: number, bytes: Uint8Array) => void
 
-export class LivePlane extends Forwarder<Omit<LiveParts, 'append' | 'share' | 'follow' | 'move'>> {
+export class LivePlane extends Forwarder<Omit<LiveParts, 'append' | 'follow' | 'move'>> {
   readonly #parts: Pick<Remote<LiveParts>, 'call'>
-  readonly #withPass: (ticket: Ticket) => Ticket
   #nextId = 1
 
-  constructor(parts: Pick<Remote<LiveParts>, 'call'>, withPass: (ticket: Ticket) => Ticket) {
+  constructor(parts: Pick<Remote<LiveParts>, 'call'>) {
     super((method, ...args) => parts.call(method, ...args))
     this.#parts = parts
-    this.#withPass = withPass
   }
 
   /**
@@ -36,12 +34,6 @@ export class LivePlane extends Forwarder<Omit<LiveParts, 'append' | 'share' | 'f
   append(id: string, chunks: readonly Uint8Array[]): Promise<void> {
     const buffers = chunks.map(({ buffer }) => buffer)
     return this.#parts.call('append', id, handOver(chunks, buffers))
-  }
-
-  /** Begins the swarm of a part that is open or sealed here; undefined for any other. */
-  async share(id: string): Promise<Ticket | undefined> {
-    const ticket = await this.#parts.call('share', id)
-    return ticket && this.#withPass(ticket)
   }
 
   /** Joins the swarm of a part. Each chunk from `fromChunk` on is told once it is verified, in any order. */

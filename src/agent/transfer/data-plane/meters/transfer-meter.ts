@@ -119,7 +119,7 @@ export class TransferMeter {
     const { id, isForImages = false } = session.stored.info()
     const grown = (key: keyof Totals): number => Math.max(0, this.#last[key] - this.#first[key])
     const outpaced = [...(session.multicast?.origin?.outpaced ?? [])].slice(0, MAX_OUTPACED)
-    const choice = session.multicast?.origin?.choice
+    const choice = session.multicast?.origin?.chooser?.choice
     return {
       swarmId: session.swarmId,
       contentId: id,

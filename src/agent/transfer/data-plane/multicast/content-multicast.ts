@@ -146,7 +146,7 @@ export class ContentMulticast {
   #heardReceiver(name: string, body: Uint8Array): void {
     if (body.length === 1) return this.#noteAbstaining(name, body[0] === DO_NOT_INVITE)
     const report = decodeProgressReport(body)
-    if (!isWireError(report)) this.origin?.reported(name, report)
+    if (!isWireError(report)) this.origin?.chooser?.reported(name, report)
   }
 
   #noteAbstaining(name: string, isAbstaining: boolean): void {

@@ -30,11 +30,9 @@ function bed(have: Bitfield = Bitfield.full(LENGTHS.length)): { blocks: ContentB
       have: () => have,
       isDone: () => have.count === LENGTHS.length,
       readBytes: (offset, length) => Promise.resolve(CONTENT.subarray(offset, offset + length)),
-    },
-    {
-      blockBytes: BLOCK_BYTES,
       handedOut: (first, count) => handedOut.push(...Array.from({ length: count }, (_, i) => first + i)),
     },
+    BLOCK_BYTES,
   )
   return { blocks, handedOut, manifest }
 }

@@ -30,6 +30,8 @@ export interface BlockContent {
   isDone(): boolean
   /** Bytes of the content, of chunks that are here. */
   readBytes(offset: number, length: number): Promise<Uint8Array>
+  /** These chunks are on their way. */
+  handedOut(firstChunk: number, count: number): void
 }
 
 /** How long a partly filled block waits for more from a slow source. */
@@ -43,25 +45,18 @@ export class ContentBlocks {
   readonly #content: BlockContent
   readonly #builder: BlockBuilder
   readonly #blockBytes: number
-  readonly #plan: SendPlan
+  readonly #plan: SendPlan = new SendPlan({ minLateReceivers: 1 })
   /** Chunks below this are available. */
   #availableTo = 0
-  readonly #handedOut: (firstChunk: number, count: number) => void
   readonly #sent: Bitfield = new Bitfield(0)
   #manifestFrom = 0
   #hasSeal = false
   #waitsSince: number = Infinity
 
-  /** @param handedOut chunks are on their way */
-  constructor(
-    content: BlockContent,
-    options: { readonly blockBytes: number; readonly handedOut: (firstChunk: number, count: number) => void },
-  ) {
+  constructor(content: BlockContent, blockBytes: number) {
     this.#content = content
-    this.#blockBytes = options.blockBytes
-    this.#builder = new BlockBuilder(options.blockBytes)
-    this.#plan = new SendPlan({ minLateReceivers: 1 })
-    this.#handedOut = options.handedOut
+    this.#blockBytes = blockBytes
+    this.#builder = new BlockBuilder(blockBytes)
   }
 
   /**
@@ -100,7 +95,7 @@ export class ContentBlocks {
       const bytes = await this.#content.readBytes(view.manifest.chunkOffset(firstChunk), view.rangeBytes(firstChunk, count))
       const lengths = Array.from({ length: count }, (_, i) => view.manifest.chunkBytes(firstChunk + i))
       this.#builder.addChunks(firstChunk, lengths, bytes)
-      this.#handedOut(firstChunk, count)
+      this.#content.handedOut(firstChunk, count)
       if (firstChunk + count > this.#sent.length) this.#sent.grow(firstChunk + count)
       this.#sent.setRange(firstChunk, count)
     }

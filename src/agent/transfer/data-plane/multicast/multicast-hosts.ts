@@ -19,7 +19,7 @@ import type { ContentIo } from '../sessions/content-io.ts'
 import type { ManifestView } from '../sessions/manifest-view.ts'
 import type { TrackerContact } from '../sessions/tracker-contact.ts'
 import type { LimitShares } from './limit-shares.ts'
-import { ContentBlocks, type BlockSource } from './multicast-blocks.ts'
+import { ContentBlocks, type BlockContent, type BlockSource } from './multicast-blocks.ts'
 import type { Findings } from './network-findings.ts'
 
 /** The multicast state that all contents of a node share. Settings, reach and keys are replaced when they change. */
@@ -120,6 +120,13 @@ export function originHostOf(
 ) {
   const { settings, findings, shares } = part
   const { host, stored, view, peer, peers } = session
+  const content: BlockContent = {
+    view,
+    have: () => stored.have,
+    isDone: () => peer.isDone,
+    readBytes: (offset, length) => stored.readBytes(offset, length),
+    handedOut: (firstChunk, count) => session.handle({ type: 'handed-out', firstChunk, count }),
+  }
   let multicastBytes = 0
   return {
     ...commonOf(part, session, after),
@@ -130,7 +137,7 @@ export function originHostOf(
     swarmSample: () => {
       const sentBytes = session.sentBytes - multicastBytes
       let acknowledgedBytes = sentBytes
-      for (const link of peers.links) acknowledgedBytes -= link.underWayBytes
+      for (const link of peers.links) acknowledgedBytes -= link.window.underWayBytes
       const runBytes = view.runChunks * view.manifest.averageBytes
       return { sentBytes, acknowledgedBytes, runBytes, readableBytes: peer.status().haveBytes, isOriginBusy: busy.isBusy(host.now()) }
     },
@@ -144,11 +151,7 @@ export function originHostOf(
     candidates: (): Iterable<Candidate> => (peers.tracker?.peers() ?? []).filter(({ id }) => !abstaining.has(id)),
     totalBytes: () => view.manifest.expectedBytes,
     /** Creates the source of one session's blocks. */
-    blocks: (blockBytes: number): BlockSource =>
-      new ContentBlocks(
-        { view, have: () => stored.have, isDone: () => peer.isDone, readBytes: (offset, length) => stored.readBytes(offset, length) },
-        { blockBytes, handedOut: (firstChunk, count) => session.handle({ type: 'handed-out', firstChunk, count }) },
-      ),
+    blocks: (blockBytes: number): BlockSource => new ContentBlocks(content, blockBytes),
     /** Reports the receivers that currently get the content by multicast. */
     covered: (ids: ReadonlySet<string>) => {
       peers.tracker?.handle({ type: 'covered', ids }, host.now())

@@ -21,12 +21,11 @@ import type { ReceiverHandle } from '../../multicast/session/session-client.ts'
 import { isSessionGroup } from '../../multicast/session/groups.ts'
 import type { ReceiverEvent, SessionBlock } from '../../multicast/session/session-protocol.ts'
 import type { IntakeHost } from './multicast-hosts.ts'
+import { LARGEST_SLAB_BYTES } from '../buffers/slabs.ts'
 
 /** If known chunks are missing and none comes for this long, the swarm takes over, although the session is alive. */
 const STALLED_MS = 2500
 const LOOK_MS = 500
-/** The most bytes that are passed on at once: the size of the largest pooled slab. */
-const MAX_BROUGHT_BYTES = 2 * 1024 * 1024
 
 type Chunks = AssemblerOutput & { readonly type: 'chunks' }
 
@@ -328,7 +327,7 @@ export class MulticastIntake {
   }
 }
 
-/** Groups consecutive chunks, up to `MAX_BROUGHT_BYTES` in each group. */
+/** Groups consecutive chunks, up to `LARGEST_SLAB_BYTES` in each group. */
 function consecutive(chunks: readonly Chunks[]): [Chunks, ...Chunks[]][] {
   const groups: [Chunks, ...Chunks[]][] = []
   let next = -1
@@ -336,7 +335,7 @@ function consecutive(chunks: readonly Chunks[]): [Chunks, ...Chunks[]][] {
   for (const run of chunks.toSorted((a, b) => a.firstChunk - b.firstChunk)) {
     bytes += run.bytes.length
     const group = groups.at(-1)
-    if (group !== undefined && run.firstChunk === next && bytes <= MAX_BROUGHT_BYTES) group.push(run)
+    if (group !== undefined && run.firstChunk === next && bytes <= LARGEST_SLAB_BYTES) group.push(run)
     else {
       groups.push([run])
       bytes = run.bytes.length

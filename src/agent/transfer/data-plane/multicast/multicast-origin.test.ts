@@ -392,7 +392,8 @@ test('a session keeps away from the groups of those that run', () => {
 function swarmFor(bed: Bed, ms: number, megabytesPerSec: number): void {
   for (let passed = 0; passed < ms; passed += 50) {
     bed.swarmBytes += 300_000
-    for (const name of bed.asked.splice(0)) bed.origin.reported(name, { haveBytes: megabytesPerSec * 1000 * bed.time.now(), isBusy: false })
+    for (const name of bed.asked.splice(0))
+      bed.origin.chooser?.reported(name, { haveBytes: megabytesPerSec * 1000 * bed.time.now(), isBusy: false })
     bed.time.advance(50)
   }
 }
@@ -411,7 +412,7 @@ test('a swarm that keeps up with the origin starts neither a session nor its thr
   const bed = new Bed(64 * MIB, { isChoosing: true })
   bed.arrive('a', 'b', 'c')
   swarmFor(bed, 4000, 6)
-  assert.deepEqual([bed.sessions.senders.length, bed.sessions.prepared, bed.origin.choice?.way], [0, 0, 'swarm'])
+  assert.deepEqual([bed.sessions.senders.length, bed.sessions.prepared, bed.origin.chooser?.choice?.way], [0, 0, 'swarm'])
 })
 
 test('a swarm that falls behind gets a session, and so does the next content to these receivers, but not one to others', async () => {

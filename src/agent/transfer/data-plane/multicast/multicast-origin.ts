@@ -7,8 +7,6 @@
  * that multicast does reach. docs/specs/11-multicast-transfer.md.
  */
 import { appendTo } from '../../../../core/lib/multimaps.ts'
-import type { ProgressReport } from '../../../../core/multicast/choice/progress-report.ts'
-import type { Choice } from '../../../../core/multicast/choice/way-choice.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
 import type { ReachedNode } from '../plane-types.ts'
 import { Sending } from './multicast-sending.ts'
@@ -34,6 +32,8 @@ interface Dropped {
 export class MulticastOrigin {
   /** The receivers that a session has expelled because they could not keep up with the others. */
   readonly outpaced: Set<string> = new Set()
+  /** Undefined if multicast is always used. */
+  readonly chooser: WayChooser | undefined
   readonly #host: OriginHost
   /** By interface and family. */
   readonly #running: Map<string, Sending> = new Map()
@@ -42,7 +42,6 @@ export class MulticastOrigin {
   readonly #lossy: Set<string> = new Set()
   readonly #looks: Throttle
   readonly #tells: Throttle
-  readonly #chooser: WayChooser | undefined
   /** The bytes of blocks that the sessions have taken. Sessions that run side by side count with their average. */
   #sessionBytes = 0
   #isEnded = false
@@ -52,22 +51,12 @@ export class MulticastOrigin {
     const clock = { schedule: host.after }
     this.#looks = new Throttle(clock, LOOK_MS, () => this.#look())
     this.#tells = new Throttle(clock, LOOK_MS, () => this.#tellCovered())
-    if (host.isChoosing) this.#chooser = this.#makeChooser()
+    if (host.isChoosing) this.chooser = this.#makeChooser()
     else if (this.#isWorthIt(host.totalBytes()) && host.reached().length >= host.settings.minReceivers) host.sessions.prepare()
   }
 
   get isActive(): boolean {
     return this.#running.size > 0
-  }
-
-  /** Undefined if nothing was chosen: multicast is always used, or could not serve enough receivers. */
-  get choice(): Choice | undefined {
-    return this.#chooser?.choice
-  }
-
-  /** A receiver has answered the question about its progress. */
-  reported(name: string, report: ProgressReport): void {
-    this.#chooser?.reported(name, report)
   }
 
   /** Called when a receiver has reported its progress, or the reach has changed. */
@@ -95,7 +84,7 @@ export class MulticastOrigin {
     this.#isEnded = true
     this.#looks.close()
     this.#tells.close()
-    this.#chooser?.end()
+    this.chooser?.end()
     for (const sending of this.#running.values()) sending.stop()
     this.#running.clear()
   }
@@ -115,7 +104,7 @@ export class MulticastOrigin {
         limitBytesPerSec: Math.min(host.uploadBytesPerSec(), host.settings.rateBytesPerSec || Infinity),
       }),
       switched: () => {
-        if (this.choice?.way === 'multicast') this.changed()
+        if (this.chooser?.choice?.way === 'multicast') this.changed()
         else for (const sending of this.#running.values()) sending.withdraw()
       },
     })
@@ -134,8 +123,8 @@ export class MulticastOrigin {
     const { settings } = this.#host
     const reached = this.#host.reached()
     if (reached.length === 0 || !this.#isWorthIt(this.#host.totalBytes())) return
-    this.#chooser?.wake()
-    if (this.#chooser !== undefined && this.#chooser.choice?.way !== 'multicast') return
+    this.chooser?.wake()
+    if (this.chooser !== undefined && this.chooser.choice?.way !== 'multicast') return
     const ways = new Map<string, ReachedNode[]>()
     for (const node of this.#wanting(reached)) appendTo(ways, `${node.interface} ${node.family}`, node)
     // The interface that reaches the most goes first, so a node that several reach joins the largest session.
@@ -175,9 +164,9 @@ export class MulticastOrigin {
 
   #begin(way: string, nodes: readonly ReachedNode[]): void {
     // The receivers start their threads while this node starts its own, and their uplinks drain for the joins.
-    if (this.#chooser !== undefined) for (const { name } of nodes) this.#host.announce(name)
+    if (this.chooser !== undefined) for (const { name } of nodes) this.#host.announce(name)
     const sending = new Sending(this.#host, nodes, {
-      isSwarmSlow: this.#chooser !== undefined,
+      isSwarmSlow: this.chooser !== undefined,
       took: (bytes) => (this.#sessionBytes += bytes / Math.max(1, this.#running.size)),
       dropped: (name) => this.#drop(name),
       outpaced: (name) => this.outpaced.add(name),

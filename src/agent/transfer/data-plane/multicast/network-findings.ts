@@ -26,26 +26,22 @@ interface Kept<Kind extends keyof Kinds> {
 export type KeptFindings = readonly Kept<keyof Kinds>[]
 
 export class Findings {
-  #kept: KeptFindings
+  kept: KeptFindings
 
   /** `kept` is that of an earlier thread. */
   constructor(kept: KeptFindings = []) {
-    this.#kept = kept
-  }
-
-  get kept(): KeptFindings {
-    return this.#kept
+    this.kept = kept
   }
 
   /** The newest measurement in which most of these receivers took part. */
   about<Kind extends keyof Kinds>(kind: Kind, names: readonly string[]): Kinds[Kind] | undefined {
-    return this.#kept.findLast((kept): kept is Kept<Kind> => kept.kind === kind && isMostOf(kept.names, names))?.value
+    return this.kept.findLast((kept): kept is Kept<Kind> => kept.kind === kind && isMostOf(kept.names, names))?.value
   }
 
   /** Replaces the measurements of the same receivers. */
   keep<Kind extends keyof Kinds>(kind: Kind, value: Kinds[Kind], names: ReadonlySet<string>): void {
-    const others = this.#kept.filter((kept) => kept.kind === kind && kept.names !== names && !isMostOf(names, [...kept.names]))
-    this.#kept = [...this.#kept.filter((kept) => kept.kind !== kind), ...others.slice(1 - MAX_KEPT), { kind, value, names }]
+    const others = this.kept.filter((kept) => kept.kind === kind && kept.names !== names && !isMostOf(names, [...kept.names]))
+    this.kept = [...this.kept.filter((kept) => kept.kind !== kind), ...others.slice(1 - MAX_KEPT), { kind, value, names }]
   }
 }
 

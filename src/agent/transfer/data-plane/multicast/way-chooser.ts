@@ -60,6 +60,7 @@ export class WayChooser {
     this.#sample()
   }
 
+  /** A receiver has answered the question about its progress. */
   reported(name: string, report: ProgressReport): void {
     if (this.#panel.has(name)) this.#panel.set(name, report)
   }

@@ -14,7 +14,7 @@ import type { PublishedContent, PublishInput, PublishOptions, Ticket, UrlInput }
 import { ingest } from './ingest.ts'
 import { SourceMeter } from '../meters/source-meter.ts'
 import type { OpenedInput } from './opened-input.ts'
-import { UrlInputs, type SourceFigures, type UrlOrder } from './url-inputs.ts'
+import { UrlInputs, type UrlOrder } from './url-inputs.ts'
 import type { TransferParts } from '../sessions/fetching.ts'
 
 /** Gives the next piece of a content that the main thread produces; undefined at its end. */
@@ -35,10 +35,6 @@ export class Publishing {
   constructor(host: TransferParts) {
     this.#host = host
     this.#urls = new UrlInputs({ ...host, settings: host.options.source, bringing: (stored) => host.sessions.bringing(stored) })
-  }
-
-  get figures(): SourceFigures {
-    return this.#urls.figures
   }
 
   /** Stops the readings that no node has wanted for a while, because a source may be endless. */

@@ -14,6 +14,7 @@ import type { UrlInput } from '../data-plane.ts'
 import { SourceMeter } from '../meters/source-meter.ts'
 import { RateLimit } from '../rates/rate-limit.ts'
 import { UrlInputs } from './url-inputs.ts'
+import { INITIAL_STATE } from '../rest/saved-state.ts'
 
 const MIB = 1024 * 1024
 const BYTES = Buffer.from(randomBytes('a large source', 17 * MIB))
@@ -58,7 +59,8 @@ async function read(
 ): Promise<[way: 'ranges' | 'stream', receivedBytes: number]> {
   const settings = { ...SETTINGS, maxConnections, proxies: NO_PROXIES }
   const downloadLimit = new RateLimit(0, () => 0)
-  const inputs = new UrlInputs({ settings, downloadLimit, store: () => store, bringing: () => undefined, log: () => undefined })
+  const counts = { ...INITIAL_STATE.stats }
+  const inputs = new UrlInputs({ settings, counts, downloadLimit, store: () => store, bringing: () => undefined, log: () => undefined })
   const { signal } = new AbortController()
   const { stream } = (await inputs.open(input, {
     held,
@@ -70,8 +72,8 @@ async function read(
   const bed = await downloadBed(t, BYTES.length)
   await stream.download?.(bed)
   assert.ok((await (stream.download === undefined ? buffer(stream.chunks) : bed.written())).equals(BYTES))
-  assert.equal(inputs.figures.registryBytes, input.isForCache === true ? 0 : inputs.figures.receivedBytes)
-  return [stream.download === undefined ? 'stream' : 'ranges', inputs.figures.receivedBytes]
+  assert.equal(counts['source.registryBytes'], input.isForCache === true ? 0 : counts['source.receivedBytes'])
+  return [stream.download === undefined ? 'stream' : 'ranges', counts['source.receivedBytes']]
 }
 
 test('a large source that offers ranges is read in ranges, with an ETag, a date or a digest', async (t) => {

@@ -4,7 +4,6 @@
  * A large source that gives ranges becomes a download, which the lanes write into the store side by side. Any other is one stream.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { LogFunction } from '../../../base/coded-log.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { createSource, registryHeadTimeoutMs, withDefaults, type HttpSourceOptions } from '../../sources/http-source.ts'
@@ -18,33 +17,21 @@ import { readUpTo } from '../../sources/read-up-to.ts'
 import { MAX_SHORT_BYTES, SharedConnections } from '../../sources/shared-connections.ts'
 import { kindOf } from '../../sources/kinds/source-kinds.ts'
 import type { PartOptions, Source, SourceStream, VersionedSource } from '../../sources/source.ts'
-import type { Store, StoredContent } from '../../store/contract.ts'
+import type { StoredContent } from '../../store/contract.ts'
 import type { WorkerOptions } from '../data-plane-protocol.ts'
 import type { UrlInput } from '../plane-types.ts'
 import type { SourceMeter } from '../meters/source-meter.ts'
-import type { RateLimit } from '../rates/rate-limit.ts'
 import type { Session } from '../sessions/session.ts'
 import { continued, heldOrMissing, heldThenRest, type HeldPart } from './held-parts.ts'
 import type { IngestStream } from './ingest-stream.ts'
 import type { OpenedInput } from './opened-input.ts'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
+import type { NodeParts } from '../node-parts.ts'
 
-export interface UrlInputsHost {
+export interface UrlInputsHost extends Pick<NodeParts, 'counts' | 'downloadLimit' | 'store' | 'log'> {
   readonly settings: WorkerOptions['source']
-  readonly downloadLimit: RateLimit
-  readonly store: () => Store
   /** The session that brings a content here, where one does. */
   readonly bringing: (stored: StoredContent) => Session | undefined
-  readonly log: LogFunction
-}
-
-/** Counters of the traffic from sources since the start. */
-export interface SourceFigures {
-  fetches: number
-  receivedBytes: number
-  /** Of these, the bytes of images. */
-  registryBytes: number
-  retries: number
 }
 
 /** The publication that a URL is opened for. */
@@ -67,7 +54,6 @@ const MIN_RANGED_OBJECT_BYTES = 1024 * 1024
 const NO_CHUNKS: AsyncIterable<Uint8Array> = { async *[Symbol.asyncIterator]() {} }
 
 export class UrlInputs {
-  readonly figures: SourceFigures = { fetches: 0, receivedBytes: 0, registryBytes: 0, retries: 0 }
   readonly #host: UrlInputsHost
   readonly #shared = new SharedConnections(awakeClock)
 
@@ -82,8 +68,8 @@ export class UrlInputs {
 
   /** Undefined where the source still has the version that is held. */
   open(input: UrlInput, order: UrlOrder): Promise<OpenedInput | undefined> {
-    this.figures.fetches++
-    return new UrlOpening(this.#host, this.figures, input, order).open(this.#shared)
+    this.#host.counts['source.fetches']++
+    return new UrlOpening(this.#host, input, order).open(this.#shared)
   }
 }
 
@@ -93,7 +79,6 @@ const SLOW_HEAD_MS = 5000
 /** The opening of one URL. */
 class UrlOpening {
   readonly #host: UrlInputsHost
-  readonly #figures: SourceFigures
   readonly #input: UrlInput
   readonly #order: UrlOrder
   readonly #http: HttpSourceOptions
@@ -101,13 +86,18 @@ class UrlOpening {
   readonly #first = new AbortController()
   readonly #firstSignal: AbortSignal
 
-  constructor(host: UrlInputsHost, figures: SourceFigures, input: UrlInput, order: UrlOrder) {
+  constructor(host: UrlInputsHost, input: UrlInput, order: UrlOrder) {
     this.#host = host
-    this.#figures = figures
     this.#input = input
     this.#order = order
     const headTimeoutMs = order.isForImages ? registryHeadTimeoutMs(host.settings) : undefined
-    this.#http = { ...host.settings, headTimeoutMs, onRetry: () => figures.retries++, headers: input.headers ?? {}, tls: input.tls }
+    this.#http = {
+      ...host.settings,
+      headTimeoutMs,
+      onRetry: () => host.counts['source.retries']++,
+      headers: input.headers ?? {},
+      tls: input.tls,
+    }
     this.#firstSignal = AbortSignal.any([order.signal, this.#first.signal])
   }
 
@@ -345,8 +335,8 @@ class UrlOpening {
   }
 
   #count(bytes: number): void {
-    this.#figures.receivedBytes += bytes
-    if (this.#order.isForImages && this.#input.isForCache !== true) this.#figures.registryBytes += bytes
+    this.#host.counts['source.receivedBytes'] += bytes
+    if (this.#order.isForImages && this.#input.isForCache !== true) this.#host.counts['source.registryBytes'] += bytes
   }
 }
 

@@ -235,7 +235,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   noteMembers(members: readonly MemberPlace[]): void {
     const changed = members.filter(({ name, address }) => this.#places.get(name) !== address)
     for (const { name, address } of changed) this.#places.set(name, address)
-    if (changed.length > 0) this.#thread?.remote.tell('noteMembers', changed)
+    if (changed.length > 0) this.#thread?.part('places').tell('note', changed)
   }
 
   /** Sets the nodes that multicast reaches, and the group's keys with the primary one first. Without encrypted gossip there are no keys. */
@@ -287,10 +287,8 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
       this.#thread = thread
       void thread.exited.then(() => (this.#thread = undefined))
       thread.remote.tell('setMulticast', ...this.#multicast)
-      thread.remote.tell(
-        'noteMembers',
-        Array.from(this.#places, ([name, address]) => ({ name, address })),
-      )
+      const places = Array.from(this.#places, ([name, address]) => ({ name, address }))
+      thread.part('places').tell('note', places)
       const { swarmPort } = await thread.ready
       this.#settings = { ...this.#settings, swarmPort }
       if (this.#failure !== undefined) log('info', 'the thread for transfers runs again', {})

@@ -12,10 +12,9 @@ import { JOIN_PROTOCOL } from '../../../base/certificates/join-protocol.ts'
 import type { TrustMaterial } from '../../../base/certificates/material.ts'
 import type { WorkerOptions } from '../data-plane-protocol.ts'
 import { descriptors } from '../lanes/descriptors.ts'
-import { Applicants, type AskSelf } from '../links/applicants.ts'
+import { Strangers, type AskSelf } from '../links/strangers.ts'
 import { openDataPort } from '../links/data-port.ts'
 import type { LinkSeal } from '../links/link-seal.ts'
-import { RefusalLog } from '../links/refusal-log.ts'
 
 export interface PortListenerHost {
   readonly settings: () => WorkerOptions
@@ -35,8 +34,7 @@ const MAX_PAUSE_MS = 16
 
 export class PortListener {
   readonly #host: PortListenerHost
-  readonly #applicants: Applicants
-  readonly #refusals: RefusalLog
+  readonly #strangers: Strangers
   readonly #served: Set<Socket> = new Set()
   #seal: { readonly trust: TrustMaterial; readonly made: Promise<LinkSeal> } | undefined
   #server: Server | undefined
@@ -44,8 +42,7 @@ export class PortListener {
 
   constructor(host: PortListenerHost) {
     this.#host = host
-    this.#applicants = new Applicants(host.settings().dataDirectory, host.askSelf)
-    this.#refusals = new RefusalLog(host.log)
+    this.#strangers = new Strangers(host.settings().dataDirectory, host.askSelf, host.log)
   }
 
   /** Resolves with the port. Rejects with `address-in-use` or `address-unusable`. */
@@ -100,8 +97,8 @@ export class PortListener {
     const seal = await this.#seal.made
     if (socket.destroyed) return
     const visit = await seal.accept(socket)
-    if (typeof visit === 'string') this.#refusals.note(from, visit)
-    else if (visit?.type === 'join') await this.#applicants.serve(visit.socket)
+    if (typeof visit === 'string') this.#strangers.noteRefused(from, visit)
+    else if (visit?.type === 'join') await this.#strangers.serve(visit.socket)
     else socket.destroy()
   }
 }

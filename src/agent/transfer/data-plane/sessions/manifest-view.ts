@@ -22,20 +22,13 @@ export interface ExpectedSwarm {
 /** With so few peers, long runs cost little on slow links too. So links without a measured rate count as 200 Mbit/s. */
 const MAX_UNMEASURED_PEERS = 4
 const UNMEASURED_BYTES_PER_SEC = 25_000_000
-/** See `usualRate`. */
+/** The rates of shorter transfers are left out, because they end before a link has reached its rate. */
 const MIN_RATED_BYTES = 4 * 1024 * 1024
 
 export function expectSwarm(peers: number, rates: readonly LinkRate[], limitBytesPerSec: number): ExpectedSwarm {
-  return {
-    peers,
-    bytesPerSec: Math.min(limitBytesPerSec, usualRate(rates) ?? (peers <= MAX_UNMEASURED_PEERS ? UNMEASURED_BYTES_PER_SEC : 0)),
-  }
-}
-
-/** The median rate. Short transfers are left out, because they end before a link has reached its rate. */
-function usualRate(rates: readonly LinkRate[]): number | undefined {
   const rated = rates.flatMap(({ bytes, bytesPerSec }) => (bytes < MIN_RATED_BYTES ? [] : [bytesPerSec]))
-  return rated.length === 0 ? undefined : lowerMedian(rated)
+  const usualBytesPerSec = rated.length > 0 ? lowerMedian(rated) : peers <= MAX_UNMEASURED_PEERS ? UNMEASURED_BYTES_PER_SEC : 0
+  return { peers, bytesPerSec: Math.min(limitBytesPerSec, usualBytesPerSec) }
 }
 
 export class ManifestView implements ContentView {

@@ -8,7 +8,6 @@ import { discard } from '../buffers/discard.ts'
 import { Payload, Slab } from '../buffers/slabs.ts'
 import type { TakenRun } from '../lanes/thread/run-receiver.ts'
 import type { Link } from '../links/link.ts'
-import type { PeerBytes } from '../meters/peer-bytes.ts'
 import { SuppliedBytes } from './supplied-bytes.ts'
 import type { SessionState } from './swarm-session-host.ts'
 
@@ -20,7 +19,6 @@ export class SessionIntake {
   /** Called with each arriving chunk of a link or of multicast, as a view that is valid during the call. */
   onChunk: ((chunk: number, bytes: Uint8Array) => void) | undefined
   readonly #session: SessionState
-  readonly #peerBytes: PeerBytes
   /** The bytes that the machine is looking at. */
   #payload: Payload | undefined
   #supplied: SuppliedBytes | undefined
@@ -31,8 +29,7 @@ export class SessionIntake {
   /** Chunks that are still to be looked for there. */
   #unsearched: { readonly from: number; readonly upTo: number } | undefined
 
-  constructor(session: SessionState, peerBytes: PeerBytes) {
-    this.#peerBytes = peerBytes
+  constructor(session: SessionState) {
     this.#session = session
   }
 
@@ -47,7 +44,7 @@ export class SessionIntake {
   }
 
   fromLink(link: Link, message: Extract<SwarmMessage, { type: 'data' }>, slab: Slab): void {
-    this.#peerBytes.add(link.name, 'receivedBytes', message.payload.length)
+    this.#session.peerBytes.add(link.name, 'receivedBytes', message.payload.length)
     slab.retain()
     this.#show({ type: 'message', from: link.name, message }, new Payload(message.payload, slab))
     this.#session.io.slowDown(link)
@@ -58,7 +55,7 @@ export class SessionIntake {
     const session = this.#session
     const now = session.host.now()
     for (const { firstChunk, count, bytes, wrongChunk } of runs) {
-      this.#peerBytes.add(name, 'receivedBytes', bytes)
+      session.peerBytes.add(name, 'receivedBytes', bytes)
       try {
         if (wrongChunk < 0) session.stored.noteWritten(firstChunk, count)
       } catch (error) {

@@ -71,7 +71,7 @@ export class Session implements SessionState {
   readonly peer: SwarmPeer
   readonly peers: SessionPeers
   readonly peerBytes: PeerBytes = new PeerBytes()
-  readonly intake: SessionIntake = new SessionIntake(this, this.peerBytes)
+  readonly intake: SessionIntake = new SessionIntake(this)
   readonly io: ContentIo
   readonly readAhead: ReadAhead
   readonly lanes: SessionLanes
@@ -142,7 +142,7 @@ export class Session implements SessionState {
       {
         id: name,
         address: host.address(),
-        zone: host.zone(),
+        zone: host.options.zone,
         content: view,
         isOrigin,
         canReuse: (host.store().count > 1 || stored.present !== undefined) && !isOrigin && !view.isLive,
@@ -335,7 +335,7 @@ export class Session implements SessionState {
   /** Sends the next range on a link with room, or in its lanes. Returns its length in bytes, or 0 if there is none. */
   sendNext(link: Link, now: number): number {
     if (this.io.isBusy(link) || this.lanes.isAwaited(link)) return 0
-    const partBytes = Math.max(MIN_PART_BYTES, Math.min(link.windowBytes, this.uploadBytesPerSec))
+    const partBytes = Math.max(MIN_PART_BYTES, Math.min(link.window.sizeBytes, this.uploadBytesPerSec))
     const mostChunks = Math.ceil(partBytes / this.view.manifest.averageBytes)
     const range = this.peer.nextUpload(link.name, now, this.peer.isMesh ? link.meshLoad(now) : undefined, mostChunks)
     if (range === undefined) return 0

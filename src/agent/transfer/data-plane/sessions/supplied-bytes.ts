@@ -5,6 +5,7 @@
  * The bytes are not trusted: the peer machine verifies each chunk like those of a neighbour.
  */
 import type { Manifest } from '../../../../core/content/index.ts'
+import { LARGEST_SLAB_BYTES } from '../buffers/slabs.ts'
 
 /** The content's session, as the supply sees it. */
 export interface SuppliedHost {
@@ -20,8 +21,6 @@ export interface SuppliedHost {
   spent(bytes: Uint8Array): void
 }
 
-/** The most bytes that are passed on at once: the size of the largest pooled slab. */
-const MAX_BROUGHT_BYTES = 2 * 1024 * 1024
 /** Bytes that may wait for their entries in the manifest before no more are taken. */
 const MAX_WAITING_BYTES = 8 * 1024 * 1024
 
@@ -115,7 +114,7 @@ export class SuppliedBytes {
     for (let end = 0; this.#from + end < manifest.knownBytes;) {
       const length = manifest.chunkBytes(first + lengths.length)
       end += length
-      if (end > this.#length || (end > MAX_BROUGHT_BYTES && lengths.length > 0)) break
+      if (end > this.#length || (end > LARGEST_SLAB_BYTES && lengths.length > 0)) break
       lengths.push(length)
     }
     return lengths

@@ -1,18 +1,15 @@
 /** The node as its sessions see it, which `swarm-sessions.ts` implements, and a session as its parts see it. */
-import type { PeerInput } from '../../../../core/swarm/peer-types.ts'
-import type { SwarmPeer } from '../../../../core/swarm/peer.ts'
-import type { StoredContent } from '../../store/contract.ts'
 import type { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Link } from '../links/link.ts'
 import type { ContentMulticast } from '../multicast/content-multicast.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
 import type { BundleHost } from '../lanes/lane-bundle.ts'
-import type { ManifestView } from './manifest-view.ts'
-import type { ContentIo } from './content-io.ts'
 import type { ReadAhead } from './read-ahead.ts'
 import type { Arrivals } from './arrivals.ts'
 import type { NodeParts } from '../node-parts.ts'
 import type { Pump, PumpedSession } from '../rates/pump.ts'
+import type { PeerBytes } from '../meters/peer-bytes.ts'
+import type { MulticastSession } from '../multicast/multicast-hosts.ts'
 
 export interface SessionHost<Session> extends NodeParts {
   readonly lanes: BundleHost
@@ -27,21 +24,14 @@ export interface SessionHost<Session> extends NodeParts {
 }
 
 /** `session.ts` implements and documents it. */
-export interface SessionState extends PumpedSession {
+export interface SessionState extends Omit<MulticastSession, 'host' | 'peers' | 'intake'>, Pick<PumpedSession, 'sendNext'> {
   readonly host: SessionHost<this>
-  readonly swarmId: string
-  readonly stored: StoredContent
-  readonly view: ManifestView
-  readonly peer: SwarmPeer
-  readonly io: ContentIo
+  readonly peerBytes: PeerBytes
   readonly readAhead: ReadAhead
   readonly lanes: SessionLanes
   readonly multicast: ContentMulticast | undefined
   readonly arrivals: Arrivals
-  readonly sentBytes: number
-  readonly uploadBytesPerSec: number
   readonly isEnded: boolean
   readonly isFinished: boolean
-  handle(input: PeerInput): void
   fail(error: unknown): void
 }

@@ -40,8 +40,6 @@ const MAX_EARLY_MESSAGES = 64
 /** For messages without a payload. */
 const NO_SLAB = { retain: () => undefined, release: () => undefined } as unknown as Slab
 
-const now = (): number => performance.now()
-
 export class SwarmSessions {
   readonly pump: Pump
   readonly meters: TransferMeters
@@ -52,10 +50,11 @@ export class SwarmSessions {
   /** Contents that a peer has opened and that are being looked up, with the peers and messages that came meanwhile. */
   readonly #opening: Map<string, { links: Set<Link>; early: { link: Link; message: SwarmMessage }[] }> = new Map()
   readonly #watches: Set<Watch> = new Set()
-  readonly #rates: DeliveryRates = new DeliveryRates(now)
+  readonly #rates: DeliveryRates
 
   constructor(node: NodeParts, lanes: BundleHost) {
-    this.pump = new Pump(node.uploadLimit, now)
+    this.pump = new Pump(node.uploadLimit, node.now)
+    this.#rates = new DeliveryRates(node.now)
     this.meters = new TransferMeters(node, lanes.pool)
     this.details = new SwarmDetails(node.earlier.details)
     this.#host = {
@@ -261,6 +260,7 @@ export class SwarmSessions {
 
   /** Reports to the watches, and ends the sessions that nobody needs. */
   tick(): void {
+    const { now } = this.#host
     for (const watch of this.#watches) this.#report(watch)
     for (const session of this.all()) {
       this.underWay.note(session, now())

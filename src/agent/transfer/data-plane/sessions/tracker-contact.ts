@@ -17,23 +17,19 @@ export interface TrackerContactOptions {
 
 /** The link to the tracker of one swarm. */
 export class TrackerContact {
+  /** The tracker's link while there is one. */
+  link: Link | undefined
   /** The address of the tracker that was last reached. */
   address: string | undefined
   /** The address that was last tried. */
   dialled: string | undefined
   readonly #options: TrackerContactOptions
   readonly #dials: TrackerDials
-  #link: Link | undefined
   readonly #timer: DeadlineTimer = new DeadlineTimer(() => void this.#dial(this.#dials.nextDeadline()), { clock: performance })
 
   constructor(options: TrackerContactOptions) {
     this.#options = options
     this.#dials = new TrackerDials(options.addresses, options.random, performance.now())
-  }
-
-  /** The tracker's link while there is one. */
-  get link(): Link | undefined {
-    return this.#link
   }
 
   /** Dials, where it is time; never rejects. */
@@ -56,7 +52,7 @@ export class TrackerContact {
 
   /** The link is gone, or the tracker doesn't want it. */
   lost(): void {
-    this.#link = undefined
+    this.link = undefined
     if (this.#dials.isOver) return
     this.#dials.lost(performance.now())
     this.#timer.arm(this.#dials.nextDeadline())
@@ -77,7 +73,7 @@ export class TrackerContact {
     try {
       const link = await this.#options.dial(address)
       if (this.#dials.isOver) return
-      this.#link = link
+      this.link = link
       this.address = address
       this.#dials.reached()
       this.#options.onUp(link)

@@ -10,6 +10,7 @@ import type { TrustMaterial } from '../../../base/certificates/material.ts'
 import type { Link } from '../links/link.ts'
 import { Links } from '../links/links.ts'
 import { RateLimit } from '../rates/rate-limit.ts'
+import { INITIAL_STATE } from '../rest/saved-state.ts'
 
 /** The upper end of each link's window, bytes. */
 export const WINDOW_BYTES: number = 256 * 1024
@@ -35,11 +36,11 @@ export class LinksNode {
       minWindowBytes: 64 * 1024,
       maxWindowBytes: WINDOW_BYTES,
       dialTimeoutMs,
+      counts: { ...INITIAL_STATE.stats },
       downloadLimit: this.downloadLimit,
       now,
       trust,
-      onJoin: (socket) => this.joiners.push(socket),
-      onRefused: (_address, reason) => this.refused.push(reason),
+      strangers: { serve: async (socket) => void this.joiners.push(socket), noteRefused: (_address, reason) => this.refused.push(reason) },
       owner: {
         onLane: (connection) => connection.close('this node has no lanes'),
         onHello: (link) => (this.last = link),

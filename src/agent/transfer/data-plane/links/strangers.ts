@@ -1,0 +1,64 @@
+/**
+ * Takes the connections to the port for deliveries that become no link. It serves machines that ask for a certificate, and logs refusals.
+ * Anybody can connect, so both have limits. Few nodes are ever asked for certificates, so those modules are loaded only then.
+ */
+import type { TLSSocket } from 'node:tls'
+import type { Admission, Issuer } from '../../../base/certificates/issuer.ts'
+import type { ReachTrial } from '../../../base/certificates/join-protocol.ts'
+import type { LogFunction } from '../../../base/coded-log.ts'
+import { systemClock } from '../../../base/time/clock.ts'
+import { Throttle } from '../../../base/time/throttle.ts'
+
+/** Machines that may ask at the same time. */
+const MAX_APPLICANTS = 512
+/** At most one line about refusals is logged in this time. */
+const REFUSALS_MS = 10_000
+
+/** Makes a call to this node itself, with the rights of a seed. */
+export type AskSelf = (method: string, params: unknown) => Promise<unknown>
+
+export class Strangers {
+  readonly #dataDirectory: string
+  readonly #ask: AskSelf
+  #issuer: Issuer | undefined
+  #count = 0
+  readonly #lines: Throttle
+  /** The number of refused connections since the last line, and the last of them. */
+  #refused = { connections: 0, from: '', reason: '' }
+
+  constructor(dataDirectory: string, ask: AskSelf, log: LogFunction) {
+    this.#dataDirectory = dataDirectory
+    this.#ask = ask
+    this.#lines = new Throttle(systemClock, REFUSALS_MS, () => {
+      log('warn', 'connections to the port for deliveries were refused', { logCode: 'connections-refused', ...this.#refused })
+      this.#refused = { connections: 0, from: '', reason: '' }
+    })
+  }
+
+  /** Whether a machine is being served, or a line is still to be logged. */
+  get isBusy(): boolean {
+    return this.#count + this.#refused.connections > 0
+  }
+
+  noteRefused(from: string, reason: string): void {
+    this.#refused = { connections: this.#refused.connections + 1, from, reason }
+    this.#lines.poke()
+  }
+
+  /** Takes a connection that was accepted for `JOIN_PROTOCOL`. */
+  async serve(socket: TLSSocket): Promise<void> {
+    if (this.#count >= MAX_APPLICANTS) return void socket.destroy()
+    this.#count++
+    socket.once('close', () => this.#count--)
+    const [{ serveJoin }, { Issuer }, { ADMIT, TRY_REACH }] = await Promise.all([
+      import('../../../base/certificates/join-server.ts'),
+      import('../../../base/certificates/issuer.ts'),
+      import('../../../base/certificates/join-protocol.ts'),
+    ])
+    this.#issuer ??= new Issuer(this.#dataDirectory)
+    await serveJoin(socket, this.#issuer, {
+      admit: (application) => this.#ask(ADMIT, application) as Promise<Admission>,
+      tryReach: (question) => this.#ask(TRY_REACH, question) as Promise<ReachTrial>,
+    })
+  }
+}
