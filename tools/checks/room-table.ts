@@ -283,8 +283,8 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'http',
     'the HTTP API and its OpenAPI document; the read-only address for players and browsers',
-    'threads serving membership certificates sources store multicast gossip data-plane doctor access contents releases orders catalog ' +
-      'config trust distribution chains topics streams loading board why',
+    'threads serving membership certificates sources store multicast gossip data-plane calls doctor access contents releases orders ' +
+      'catalog config trust distribution chains topics streams loading board why',
   ),
   agentRoom(
     'setup',

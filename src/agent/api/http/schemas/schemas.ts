@@ -89,7 +89,7 @@ register(
 
 register('Rollout', 'How far a rolling delivery has come.', info.rolloutInfo)
 
-export const receipt = register('Receipt', 'How a delivery ended for one member.', receipts.receipt)
+register('Receipt', 'How a delivery ended for one member.', receipts.receipt)
 
 register('DeliveryMember', 'The state of one member of a delivery.', receipts.deliveryMember)
 
