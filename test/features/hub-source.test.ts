@@ -34,7 +34,7 @@ test('a repository of the hub is a source', async (t) => {
   // The agents inherit these. Their own token must open nothing.
   Object.assign(process.env, { HF_ENDPOINT: hub.endpoint, HF_TOKEN: 'hf_of_ann', HF_TOKEN_PATH: path.join(cluster.directory, 'none') })
   const flags = ['--log-level', 'debug', '--source-retries', '1']
-  const s = await cluster.start('s', { flags: [...flags, '--seed'] })
+  const s = await cluster.start('s', { flags: [...flags, '--seed', '--cache', `hf=${hub.endpoint}`, '--cache-bind', '127.0.0.1:0'] })
   const [a, b] = (await cluster.startAll(['a', 'b'], () => ({ join: [s], flags }))) as [Agent, Agent]
   await cluster.joined(s, a, b)
   const cli = (agent: Agent, token: string, ...args: string[]): Promise<CliResult> => {
@@ -117,6 +117,24 @@ test('a repository of the hub is a source', async (t) => {
     assert.deepEqual(sentFiles(), { 'a.bin': MIB })
     await ended(cli(a, 'hf_of_eve', 'get', 'hf://o/gated'), 1, /Accept its terms/)
     assert.equal((await s.get('hf://o/gated')).error?.code, 'hub-refused')
+  })
+
+  await t.test('the cache and a delivery take large files from each other, and read only their keys from the hub', async () => {
+    const { addresses } = (await (await fetch(`http://${s.http}/v1/agent`)).json()) as { addresses: { cache: string } }
+    const download = async (name: string): Promise<string> =>
+      sha256(Buffer.from(await (await fetch(`http://${addresses.cache}/hf/o/both/resolve/main/${name}`)).arrayBuffer()))
+    const files = { 'cached.bin': sampleBytes('cached', 2 * MIB), 'sent.bin': sampleBytes('sent', 2 * MIB) }
+    const keyBytes = 32 * 1024
+    hub.fault = () => undefined
+    hub.commit('o/both', files)
+    // The second download waits until the store has the file.
+    for (let count = 0; count < 2; count++) assert.equal(await download('cached.bin'), sha256(files['cached.bin']))
+    sentFiles()
+    await ended(cli(a, '', 'get', 'hf://o/both', '-o', output('both')))
+    assertHas(output('both'), files)
+    assert.deepEqual(sentFiles(), { 'cached.bin': keyBytes, 'sent.bin': 2 * MIB })
+    assert.equal(await download('sent.bin'), sha256(files['sent.bin']))
+    assert.deepEqual(sentFiles(), { 'sent.bin': keyBytes })
   })
 
   await t.test('while the hub is down only a public model has a last content', async () => {

@@ -39,7 +39,7 @@ export class Contents {
   private constructor(node: Node, { known, mayHave, s3: settings }: ContentsOptions, register: BlobRegister) {
     const transfers = (this.transfers = new Transfers(node.dataPlane))
     const s3 = (this.s3 = new S3Sources({ ...node, settings }))
-    const listings = (this.listings = new Listings({ ...node, http: settings?.http ?? {}, s3: () => s3.lister() }))
+    const listings = (this.listings = new Listings({ ...node, known, http: settings?.http ?? {}, s3: () => s3.lister() }))
     const publisher = (this.publisher = new ContentPublisher({ ...node, known, listings }))
     const sources = new SourceRecords(node)
     const urlParts = new UrlParts({ ...node, publisher, records: sources })

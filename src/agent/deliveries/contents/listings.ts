@@ -5,6 +5,7 @@ import type { UrlInput } from '../../transfer/data-plane/data-plane.ts'
 import type { Lister, ListerHost } from '../../transfer/sources/kinds/listed-source.ts'
 import { kindOf, type SourceKind } from '../../transfer/sources/kinds/source-kinds.ts'
 import { AS_STORED } from '../../transfer/sources/location.ts'
+import type { ListedBlobsParts } from './blobs/listed-blobs.ts'
 import type { LeftOut } from './known-contents.ts'
 import { unsignedUrl } from './source-key.ts'
 import { keyOf, type UrlSource } from './source-name.ts'
@@ -13,13 +14,13 @@ import { keyOf, type UrlSource } from './source-name.ts'
 const MAX_LEFT_OUT = 256
 
 export class Listings {
-  readonly #host: ListerHost
+  readonly #host: ListerHost & ListedBlobsParts
   readonly #listers = new Map<SourceKind, Promise<Lister> | undefined>()
   /** Listings of one source take turns, since each is kept in memory. */
   readonly #turns = new Queues()
   readonly #leftOut = new Map<string, LeftOut>()
 
-  constructor(host: ListerHost) {
+  constructor(host: ListerHost & ListedBlobsParts) {
     this.#host = host
   }
 
@@ -41,7 +42,9 @@ export class Listings {
     const { input, warnings, rules } = await this.#turns.run(key, () => lister.list(source, held, isFresh))
     if (warnings.length + rules.length === 0) this.#leftOut.delete(key)
     else remember(this.#leftOut, key, { warnings, rules }, MAX_LEFT_OUT)
-    return input
+    if (input?.listing.hasDigests !== true || isFresh) return input
+    const { listedBlobs } = await import('./blobs/listed-blobs.ts')
+    return { ...input, listing: { ...input.listing, blobs: await listedBlobs(this.#host, input, input.listing) } }
   }
 
   /** The objects that the last listing of a URL left out, and why. */

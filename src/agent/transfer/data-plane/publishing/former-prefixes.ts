@@ -38,7 +38,7 @@ const PIECE_BYTES = 1024 * 1024
 export type FormerFiles = Pick<FormerPrefix, 'read'>
 
 /** The objects of the newest versions of this version's family. Those begin with the same `FAMILY_DIGITS` digits. */
-export async function familyOf(store: Store, version: string): Promise<FormerFiles> {
+export async function familyOf(store: Store, { version, files, blobs = new Map() }: Listing): Promise<FormerFiles> {
   const folder = join(store.directory, FOLDER)
   const members: FormerPrefix[] = []
   // Without the folder, or with a file that is removed meanwhile, the objects are read from their source.
@@ -46,9 +46,11 @@ export async function familyOf(store: Store, version: string): Promise<FormerFil
     const member = await FormerPrefix.open(store, name)
     if (member !== undefined && members.push(member) === MAX_FAMILY) break
   }
+  const blobIds = new Map([...blobs].map(([index, id]) => [files[index]!.key, id]))
   return {
     async *read(object, from, to) {
-      for (const member of members)
+      const blob = FormerPrefix.ofBlob(store, object, blobIds.get(object.key))
+      for (const member of blob === undefined ? members : [...members, blob])
         for await (const part of member.read(object, from, to)) {
           from += part.length
           yield part
@@ -74,6 +76,13 @@ export class FormerPrefix {
     const note = await readNote(store.directory, version)
     const stored = note === undefined ? undefined : store.find(note.contentId)
     return stored === undefined ? undefined : new FormerPrefix(stored, note!)
+  }
+
+  /** A content that is one object alone. */
+  static ofBlob(store: Store, object: ListedObject, contentId: string | undefined): FormerPrefix | undefined {
+    const stored = contentId === undefined ? undefined : store.find(contentId)
+    const offsets = new Map([[markOf(object).toString('latin1'), 0]])
+    return stored && new FormerPrefix(stored, { contentId: stored.id, offsets, totalBytes: object.bytes })
   }
 
   /** The bytes of an object from `from` to before `to`, verified. They end early, or at once, where they are not here. */

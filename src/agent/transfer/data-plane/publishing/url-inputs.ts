@@ -179,7 +179,7 @@ class UrlOpening {
     const { held, signal } = this.#order
     const store = this.#host.store()
     const { hasDigests, hasFamily, files, tree, name } = listed
-    const former = hasFamily === true ? familyOf(store, listed.version) : FormerPrefix.open(store, held ?? '')
+    const former = hasFamily === true ? familyOf(store, listed) : FormerPrefix.open(store, held ?? '')
     const reading = { openObjects: await kindOf(location).objects!(), http: this.#http, signAgain, former: await former }
     const parts = partsVersion === listed.version ? await this.#heldParts() : []
     const totalBytes = lengthOf(listed)

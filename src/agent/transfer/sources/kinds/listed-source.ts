@@ -25,6 +25,8 @@ export interface Listing extends Pick<PrefixTree, 'tree' | 'files'> {
   readonly hasDigests?: boolean
   /** Objects may come from any stored version that begins with the same `FAMILY_DIGITS` digits, and not only from the held one. */
   readonly hasFamily?: boolean
+  /** The ids of local contents that are files of the listing, by the file's index. They count as members of the family. */
+  readonly blobs?: ReadonlyMap<number, string>
 }
 
 export const FAMILY_DIGITS = 32
