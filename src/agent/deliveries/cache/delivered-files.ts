@@ -12,11 +12,12 @@ import { remember } from '../../base/remember.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { within } from '../../base/waiting.ts'
 import type { DataPlane } from '../../transfer/data-plane/data-plane.ts'
-import type { ContentInfo } from '../../transfer/store/content-info.ts'
 import { keyOfBytes } from '../contents/blobs/blob-key.ts'
 import type { ReadableBlob } from '../contents/blobs/resuming-blob.ts'
 import { piecesOf, type ReadPiece } from '../contents/pieces.ts'
 import { MAX_SMALL_BYTES, type NamedFile } from './file-naming.ts'
+
+type ContentInfo = Awaited<ReturnType<DataPlane['contents']>>[number]
 
 /** The most contents that are searched, the most recently used first, and the most files that are compared for one request. */
 const MAX_CONTENTS = 256
