@@ -2,7 +2,7 @@
 import type { z } from 'zod'
 import type { Lead } from '../../../../core/delivery/lead.ts'
 import type { OrderTime } from '../../../../core/delivery/order-clock.ts'
-import type { Rollout } from '../../../../core/delivery/order.ts'
+import type { OrderChange } from '../../../../core/delivery/order.ts'
 import type { Inbound, ReceiverEntry } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 import type { ErrorBody } from '../../../base/errors.ts'
 import type { TimeMark } from '../../../base/time/steady-time.ts'
@@ -68,15 +68,8 @@ export type LedgerRecord =
   | { t: 'order'; order: OrderRecord }
   | { t: 'order-ticket'; id: string; ticket: Ticket; isTracker: boolean; warnings?: readonly string[]; attempt: number; isAnew?: true }
   | { t: 'order-opened'; id: string; terms: OpenedTerms }
-  | { t: 'order-sealed'; id: string; contentId?: string; totalBytes: number }
-  | { t: 'order-member'; id: string; member: string }
+  | Exclude<OrderChange, { t: 'order-receipt' }>
   | { t: 'order-receipt'; id: string; receipt: Receipt }
-  | { t: 'order-again'; id: string; member: string }
-  | { t: 'order-ended'; id: string; at: number; isCancelled: boolean; sentBytes: number; error?: ErrorBody; untold?: string[] }
-  | { t: 'order-told'; id: string; member: string }
-  | { t: 'order-member-gone'; id: string; member: string }
-  | { t: 'order-rollout'; id: string; rollout: Rollout }
-  | { t: 'order-through'; id: string; hasStoodWell?: true }
   | { t: 'order-moved'; id: string }
   | ReceiverEntry<InboundTerms, Receipt>
   | { t: 'get'; get: GetRecord }
