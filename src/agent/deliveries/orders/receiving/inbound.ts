@@ -11,6 +11,7 @@ import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import { MachineDriver } from '../../../base/time/machine-driver.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
+import { ifTooOld } from '../../../cluster/calls/compat/unknown-calls.ts'
 import { OFFER_CALLS } from '../../../cluster/calls/compat/unnumbered-orders.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Caller } from '../../../transfer/data-plane/data-plane.ts'
@@ -300,12 +301,12 @@ export class Inbounds {
       case 'ready':
         return calls.call(to, DELIVERY_READY, params, options)
       case 'confirm':
-        return calls.call(to, DELIVERY_CONFIRM, params, options).catch(async (error: unknown) => {
-          if (!isPolycastError(error, 'bad-request')) throw error
-          // Version 0.1 knows only `delivery.ask`. An agent that has just started knows neither call.
-          await calls.call(to, DELIVERY_ASK, params, options)
-          return { state: 'standing' } as const
-        })
+        // Version 0.1 knows only `delivery.ask`. An agent that has just started knows neither call.
+        return calls
+          .call(to, DELIVERY_CONFIRM, params, options)
+          .catch(
+            ifTooOld(DELIVERY_CONFIRM, () => calls.call(to, DELIVERY_ASK, params, options).then(() => ({ state: 'standing' }) as const)),
+          )
     }
   }
 }
