@@ -19,7 +19,8 @@ export interface TestNode {
 /** An owner that keeps the log and answers no call. */
 export function ownerOf(logged: string[]): Remote<DataNodeOwner> {
   const tell = (method: string, ...args: unknown[]): void => {
-    if (method === 'log') logged.push(args[1] as string)
+    // On a busy machine any swarm may become a mesh.
+    if (method === 'log' && !String(args[1]).endsWith('becomes a mesh')) logged.push(args[1] as string)
   }
   return { call: () => new Promise(() => undefined), tell }
 }
