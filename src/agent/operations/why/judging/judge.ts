@@ -34,7 +34,7 @@ const NETWORK_LIMITS = [loss, wrongZone, socketBuffers, sharedLink, slowEnd]
 const GAP_WORDS: Readonly<Record<Gap['reason'], string>> = {
   outdated: 'the agent is of an older version, which measures nothing',
   silent: 'no answer',
-  'no-record': 'the agent has restarted since, or has had many other transfers',
+  'no-record': 'the agent moved no bytes for it, has restarted since, or has had many other transfers',
 }
 
 export function judge(evidence: Evidence): WhyReport {
