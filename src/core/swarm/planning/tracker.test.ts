@@ -364,7 +364,6 @@ test('while the origin is short of CPU, a fast transfer keeps its trees until a 
   }
   assert.equal(lastStep(15, 1), lastStep(1, 1) + 9)
   assert.equal(lastStep(15, 0.1), lastStep(1, 0.1), 'a slow transfer is not the cause of the shortage')
-  assert.ok(lastStep(40, 0.3) > lastStep(15, 0.3), 'on a crowded machine a slow transfer keeps its trees longer too')
   assert.equal(lastStep(200, 0.1), 100, 'on an overloaded machine the trees stay')
 })
 

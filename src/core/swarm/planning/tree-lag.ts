@@ -25,9 +25,8 @@ const MAX_PERIOD_MS = 3000
 const LONG_PERIOD_MS = 1500
 /** Below this rate a transfer takes little CPU, bytes per ms. */
 const FAST_RATE = 6000
-/** Timers run about 1 ms late on a machine with free cores. Above these delays it is short of CPU, crowded, or starved. */
+/** Timers run about 1 ms late on a machine with free cores. Above these delays it is short of CPU, or starved of it. */
 const SHORT_WAIT_MS = 4
-const CROWDED_WAIT_MS = 20
 const STARVED_WAIT_MS = 100
 /** A shortage counts for this long, because the origin has nothing left to send before the last peers have it all. */
 const SHORTAGE_MS = 5000
@@ -57,9 +56,8 @@ export class TreeLag {
   #originBytes = 0
   /** The origin's sent bytes. A peer that has more has found them on its own disk, and they do not count for the lead. */
   #sentBytes = Infinity
-  /** When the origin was last short of CPU, crowded, and starved, ms. */
+  /** When the origin was last short of CPU, and when it was last starved of it, ms. */
   #shortAt = -Infinity
-  #crowdedAt = -Infinity
   #starvedAt = -Infinity
   /** The end of the first peer. From then on the leader is taken to go on at that peer's average rate. */
   #end: { readonly at: number; readonly bytes: number } | undefined
@@ -130,12 +128,11 @@ export class TreeLag {
 
   /**
    * Whether peers may seem overloaded or late although their links are equal. On long paths the windows take many seconds to grow. In a
-   * fast transfer on busy cores the peers fall behind in turns, and a mesh would take even more CPU. On crowded cores they do so at any
-   * rate.
+   * fast transfer on busy cores the peers fall behind in turns, and a mesh would take even more CPU.
    */
   isUnsteady(now: number): boolean {
     const isFast = this.#leaderBytes > FAST_RATE * (now - this.#firstAt)
-    return this.#periodMs > LONG_PERIOD_MS || now - (isFast ? this.#shortAt : this.#crowdedAt) < SHORTAGE_MS
+    return this.#periodMs > LONG_PERIOD_MS || (isFast && now - this.#shortAt < SHORTAGE_MS)
   }
 
   /** Whether the origin's machine is so overloaded that no measurement says anything about the links. */
@@ -147,8 +144,6 @@ export class TreeLag {
     this.#originBytes = haveBytes
     this.#sentBytes = sentBytes
     if (cpuWaitMs > SHORT_WAIT_MS) this.#shortAt = now
-    // The start of a transfer loads code, which delays timers on any machine.
-    if (cpuWaitMs > CROWDED_WAIT_MS && this.#leaderBytes > 0) this.#crowdedAt = now
     if (cpuWaitMs > STARVED_WAIT_MS) this.#starvedAt = now
   }
 
