@@ -253,6 +253,8 @@ export class BlobArrival implements BlobBytes {
     const isVersion = [...this.#orders].some(({ version }) => version !== undefined)
     // Nothing is awaited between the claim and the join: another blob could claim the same content.
     const here = await locks?.claim(this.digest, { ticket, key }, signal, isVersion)
+    // The arrival may have ended during these waits, and nobody would release a hold that is taken now.
+    signal.throwIfAborted()
     if (here !== undefined) {
       this.#comeBy(here.contentId, 'disk')
       return this.#sealed(here)
