@@ -39,6 +39,13 @@ describe('destinations', () => {
     sightings: [seen('meanwhile', 100.5, {})],
   })
   fires('done', 'an edit outlasts the next delivery', { orders, sightings: [seen('receipt', 111, EDITED)], ...edit(105) }, edit(110.5))
+  const repeated = (id: string): Entries => ({ orders: [v2, done('v2', 110.8, 111, { id })] })
+  fires(
+    'done',
+    'an edit outlasts a second order, unless that repeats the id of the first',
+    { ...repeated('other'), sightings: [seen('receipt', 111, EDITED)], ...edit(110.5) },
+    repeated(v2.id),
+  )
   fires(
     'whole',
     'the edit of another file excuses nothing',

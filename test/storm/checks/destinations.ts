@@ -34,6 +34,8 @@ function complaintAbout(history: History, orders: readonly Order[], sighting: Si
     .filter((order) => !(occasion === 'end' && isCalledOff(history, order, member)))
     .flatMap(({ source }) => source.versions)
   const edits = history.edits.filter((edit) => edit.place === sighting.place && edit.member === member && edit.at <= at)
+  // An order that repeats an id joins that delivery, and gets the receipts that it has already.
+  const startOf = ({ id }: Order): number => Math.min(...orders.filter((order) => order.id === id).map(({ from }) => from))
   const describe = (path: string): string => `${describeFile(orders, path, files[path])} at '${path}'`
 
   const isRight = (path: string): boolean => {
@@ -42,7 +44,7 @@ function complaintAbout(history: History, orders: readonly Order[], sighting: Si
     if (files[path] !== undefined && files[path] !== EDITED) return false
     // The next delivery restores a file of its source, and leaves an edited file that the source has dropped.
     const isDropped = due.some(({ hashes }) => !(path in hashes))
-    return edits.some((edit) => edit.path === path && (isDropped || done.every(({ from }) => from <= edit.at)))
+    return edits.some((edit) => edit.path === path && (isDropped || done.every((order) => startOf(order) <= edit.at)))
   }
   const wrong = Object.keys(Object.assign({}, files, ...due.map(({ hashes }) => hashes)) as Hashes).find((path) => !isRight(path))
   if (wrong !== undefined) return `${describe(wrong)}; ${due.map(({ name }) => name).join(' or ') || 'nothing'} is due`
