@@ -163,8 +163,6 @@ export interface StoredContent {
    * Throws the same errors as `write`.
    */
   writeNow(firstChunk: number, count: number, parts: readonly Uint8Array[]): boolean
-  /** Records verified consecutive chunks that were read from the content's source and stay there. */
-  refer(firstChunk: number, count: number, part: Uint8Array): Promise<void>
   /** Writes the encoded tree that a directory's content begins with. It stays in the store when the files' bytes do not. */
   writeTree(tree: Uint8Array): Promise<void>
   /**

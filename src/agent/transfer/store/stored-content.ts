@@ -370,16 +370,6 @@ export class Content implements StoredContent, ContentCore {
     this.#output.early?.source.arrived()
   }
 
-  async refer(firstChunk: number, count: number, part: Uint8Array): Promise<void> {
-    this.checkUsable()
-    const files = this.load()
-    const position = files.manifest.chunkOffset(firstChunk)
-    const ownBytes = (files.placements[0]?.start ?? Infinity) - position
-    if (ownBytes > 0)
-      await this.#writes.write(position, Math.min(ownBytes, part.length), [part.subarray(0, ownBytes)]).catch(this.onDiskError)
-    this.#wrote(firstChunk, count)
-  }
-
   async writeTree(tree: Uint8Array): Promise<void> {
     this.checkUsable()
     await this.data.write([tree], 0).catch(this.onDiskError)

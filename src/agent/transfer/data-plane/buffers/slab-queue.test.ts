@@ -19,6 +19,9 @@ test('pushed bytes come out in order, however they are split', () => {
         part.fill(255)
         pushed += length
         if (want > queue.bytes) continue
+        const last = new Uint8Array(want)
+        queue.peek(last, queue.bytes - want)
+        assert.ok(last.every((byte, i) => byte === (pushed - want + i) % 251))
         const payload = queue.shift(want)
         assert.equal(payload.bytes.length, want)
         assert.ok(payload.bytes.every((byte, i) => byte === (taken + i) % 251))
@@ -45,7 +48,7 @@ test('a payload stays as it is while more is pushed and other payloads are relea
 test('abandoned bytes leave the queue', () => {
   const queue = new SlabQueue()
   queue.push(new Uint8Array(SLAB_BYTES + 1))
-  queue.clear()
+  queue.skip(queue.bytes)
   assert.equal(queue.bytes, 0)
   assert.throws(() => queue.shift(1))
 })

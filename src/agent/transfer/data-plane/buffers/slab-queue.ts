@@ -45,20 +45,29 @@ export class SlabQueue {
       return new Payload(bytes, head.slab)
     }
     const joined = Slab.take(count)
-    for (let filled = 0; filled < count;) {
-      const part = this.#parts[0]!
-      const taken = Math.min(part.end - part.start, count - filled)
-      joined.buffer.set(part.slab.buffer.subarray(part.start, part.start + taken), filled)
-      filled += taken
-      this.#drop(part, taken)
-    }
-    return new Payload(joined.buffer.subarray(0, count), joined)
+    const bytes = joined.buffer.subarray(0, count)
+    this.peek(bytes, 0)
+    this.skip(count)
+    return new Payload(bytes, joined)
   }
 
-  /** Drops all queued bytes. */
-  clear(): void {
-    for (const part of this.#parts.splice(0)) part.slab.release()
-    this.#bytes = 0
+  /** Fills a buffer with the bytes after the first `skipBytes`. They stay in the queue. */
+  peek(buffer: Uint8Array, skipBytes: number): void {
+    assert(skipBytes >= 0 && skipBytes + buffer.length <= this.#bytes, 'bytes that are queued')
+    let at = -skipBytes
+    for (const { slab, start, end } of this.#parts) {
+      const [from, to] = [start + Math.max(0, -at), Math.min(end, start + buffer.length - at)]
+      if (from < to) buffer.set(slab.buffer.subarray(from, to), Math.max(0, at))
+      at += end - start
+    }
+  }
+
+  /** Drops the next `count` bytes. */
+  skip(count: number): void {
+    for (const left = this.#bytes - count; this.#bytes > left;) {
+      const part = this.#parts[0]!
+      this.#drop(part, Math.min(part.end - part.start, this.#bytes - left))
+    }
   }
 
   /** The last slab, with room. */

@@ -33,7 +33,7 @@ function blocksOf(path: string, plan: CutPlan, shapes: readonly { bytes: number;
     const end = Math.min(BYTES.length, offset + bytes)
     const rangesFrom = Math.max(0, offset - leadBytes(plan))
     const ranges = [{ path, position: rangesFrom, bytes: end - rangesFrom }]
-    const endsWith = end === BYTES.length ? 'content' : isShort ? 'chunk' : 'run'
+    const endsWith = end === BYTES.length ? 'byte' : isShort ? 'chunk' : 'run'
     blocks.push({ number: blocks.length, offset, bytes: end - offset, ranges, rangesFrom, endsWith })
   }
   return blocks

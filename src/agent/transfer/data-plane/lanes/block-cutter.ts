@@ -27,12 +27,13 @@ export interface CutterTools {
 /** A block is scanned in pieces that fit the processor's cache. Shorter ones cost more in calls than they save. */
 const PIECE_BYTES = 1024 * 1024
 
+/** This thread's areas that hold no run any more. The next block takes one, of whatever content, unless the collector has come first. */
+const free: WeakRef<ScanArea>[] = []
+
 export class BlockCutter {
   readonly #tools: CutterTools
   readonly #plan: CutPlan
   readonly #order: CutOrder
-  /** Areas that hold no run any more. */
-  readonly #free: ScanArea[] = []
 
   constructor(plan: CutPlan, tools: CutterTools) {
     this.#tools = tools
@@ -43,8 +44,8 @@ export class BlockCutter {
   /** Errors: those of reading the source and of writing the copy, and `cancelled` if the order was stopped. */
   async cut(block: Block): Promise<CutBlock> {
     const lead = leadBytes(this.#plan)
-    const area = this.#free.pop() ?? scanArea(lead + this.#plan.blockBytes)
-    const memory = new Payload(area.bytes, new Slab(Buffer.from(area.bytes.buffer), () => this.#free.push(area)))
+    const area = takeArea(lead + this.#plan.blockBytes)
+    const memory = new Payload(area.bytes, new Slab(Buffer.from(area.bytes.buffer), () => free.push(new WeakRef(area))))
     try {
       const bytes = area.bytes.subarray(lead, lead + block.bytes)
       const { ahead, readMs } = await this.#scan(block, bytes, area)
@@ -53,7 +54,16 @@ export class BlockCutter {
       const lengths = this.#takeTurn(block, bytes, ahead, before)
       const start = lead - (block.offset - before.offset)
       if (lengths.length > 0) await this.#tools.read(block.ranges, area.bytes.subarray(start, lead), before.offset - block.rangesFrom)
-      return { lengths, hashes: await this.#hash(before, lengths, memory, start), readMs }
+      const { copy } = this.#plan
+      const cut = area.bytes.subarray(
+        start,
+        lengths.reduce((end, length) => end + length, start),
+      )
+      // Where the write does not block, the disk works while this thread hashes.
+      const written = copy && this.#tools.write(copy, cut, before.offset)
+      const hashes = this.#hash(before.firstChunk, lengths, memory, start)
+      await written
+      return { lengths, hashes, readMs }
     } finally {
       memory.release()
     }
@@ -75,7 +85,7 @@ export class BlockCutter {
   /** Cuts the block and passes the turn on. Returns the lengths of the chunks that this thread hashes. */
   #takeTurn(block: Block, bytes: Uint8Array, ahead: ScanAhead, before: CutState): number[] {
     const chunker = new Chunker(this.#plan.averageBytes, ahead.scan, before)
-    const lengths = [...before.lengths, ...chunker.push(bytes), ...(block.endsWith === 'content' ? chunker.finish() : [])]
+    const lengths = [...before.lengths, ...chunker.push(bytes), ...(block.endsWith === 'byte' ? chunker.finish() : [])]
     const unfinished = block.endsWith === 'run' ? (before.firstChunk + lengths.length) % this.#plan.runChunks : 0
     const waiting = lengths.splice(Math.max(0, lengths.length - unfinished))
     this.#order.pass(block.number, {
@@ -88,20 +98,26 @@ export class BlockCutter {
     return lengths
   }
 
-  /** Hashes the chunks that lie in `memory` from `start` on, and copies and keeps each run. */
-  async #hash({ firstChunk, offset }: CutState, lengths: readonly number[], memory: Payload, start: number): Promise<Uint8Array> {
-    const { runChunks, copy } = this.#plan
+  /** Hashes the chunks that lie in `memory` from `start` on, and keeps each run. */
+  #hash(firstChunk: number, lengths: readonly number[], memory: Payload, start: number): Uint8Array {
+    const { runChunks } = this.#plan
     const hashes = new Uint8Array(lengths.length * HASH_BYTES)
     let run = { index: 0, at: start }
     let at = start
     for (const [index, length] of lengths.entries()) {
       hashes.set(blake3(memory.bytes.subarray(at, (at += length))), index * HASH_BYTES)
       if ((firstChunk + index + 1) % runChunks !== 0 && index + 1 < lengths.length) continue
-      const bytes = memory.bytes.subarray(run.at, at)
-      if (copy !== undefined) await this.#tools.write(copy, bytes, offset + run.at - start)
-      this.#tools.keep(firstChunk + run.index, index + 1 - run.index, memory.holding(bytes))
+      this.#tools.keep(firstChunk + run.index, index + 1 - run.index, memory.holding(memory.bytes.subarray(run.at, at)))
       run = { index: index + 1, at }
     }
     return hashes
   }
+}
+
+function takeArea(bytes: number): ScanArea {
+  for (let next; (next = free.pop()) !== undefined;) {
+    const area = next.deref()
+    if (area !== undefined && area.bytes.length >= bytes) return area
+  }
+  return scanArea(bytes)
 }

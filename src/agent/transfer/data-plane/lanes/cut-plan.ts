@@ -20,8 +20,8 @@ export interface Block {
   /** The source from `rangesFrom` to the block's end. That includes the `leadBytes` before the block. */
   readonly ranges: readonly FileRange[]
   readonly rangesFrom: number
-  /** `run`: an unfinished run waits for the next block. `chunk`: only an unfinished chunk does. `content`: the block is the last. */
-  readonly endsWith: 'run' | 'chunk' | 'content'
+  /** `run`: an unfinished run waits for the next block. `chunk`: only an unfinished chunk does. `byte`: nothing waits, as after the last block. */
+  readonly endsWith: 'run' | 'chunk' | 'byte'
 }
 
 /** The entries of the chunks that a lane has hashed. */

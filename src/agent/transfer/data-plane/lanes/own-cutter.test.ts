@@ -14,7 +14,7 @@ function cut(range: { path: string; fd?: number; position: number }, stallTimeou
   const plan = { order: new CutOrder().memory, averageBytes: 256, runChunks: 4, blockBytes: BYTES.length, copy: undefined }
   const cutter = ownCutter(plan, { keep: (_first, _count, run) => run.release(), stallTimeoutMs, signal: new AbortController().signal })
   const ranges = [{ ...range, bytes: BYTES.length }]
-  return cutter.cut({ number: 0, offset: 0, bytes: BYTES.length, ranges, rangesFrom: 0, endsWith: 'content' })
+  return cutter.cut({ number: 0, offset: 0, bytes: BYTES.length, ranges, rangesFrom: 0, endsWith: 'byte' })
 }
 
 test('a file is cut as by the reference, and one that has become shorter or is gone says so', async (t) => {

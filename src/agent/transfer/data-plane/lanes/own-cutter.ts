@@ -15,20 +15,26 @@ import { BlockCutter, type CutterTools } from './block-cutter.ts'
 import { rangesWithin, type CutPlan } from './cut-plan.ts'
 import { diskStalled } from './lane-pool.ts'
 
+/** Fills a buffer with the bytes of a stream, from a position on. */
+export type ReadMemory = (buffer: Uint8Array, position: number) => void
+
 export interface OwnCutterOptions extends Pick<CutterTools, 'keep'> {
   /** A read that takes longer fails with `disk-stalled`. */
   readonly stallTimeoutMs: number
   /** After its abort no file is read, because the descriptors may be closed. */
   readonly signal: AbortSignal
+  /** Takes the place of the ranges' files. */
+  readonly readMemory?: ReadMemory | undefined
 }
 
 const readAt = promisify(fs.read)
 
-export function ownCutter(plan: CutPlan, { keep, stallTimeoutMs, signal }: OwnCutterOptions): BlockCutter {
+export function ownCutter(plan: CutPlan, { keep, stallTimeoutMs, signal, readMemory }: OwnCutterOptions): BlockCutter {
   const read: CutterTools['read'] = async (ranges, buffer, skipBytes) => {
     let done = 0
     for (const range of rangesWithin(ranges, skipBytes, buffer.length)) {
       signal.throwIfAborted()
+      if (readMemory !== undefined) return readMemory(buffer, range.position)
       const reading = readRange(range, buffer.subarray(done, (done += range.bytes))).catch(rethrow('read-path', range.path))
       const isWhole = await within(systemClock, stallTimeoutMs, reading)
       if (isWhole === undefined) throw diskStalled({ path: range.path, ms: stallTimeoutMs })

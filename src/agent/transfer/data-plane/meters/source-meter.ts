@@ -73,6 +73,7 @@ export class SourceMeter {
   /** Passes the parts of the source on. */
   async *measure(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     this.#more.isOneStream = true
+    this.#waiting.start()
     try {
       for await (const part of parts) {
         this.#waiting.stop()

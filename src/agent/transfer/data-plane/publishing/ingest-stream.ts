@@ -16,8 +16,8 @@ export interface IngestStream {
   readonly chunks: AsyncIterable<Uint8Array>
   /** If it is set, `totalBytes` is known and `chunks` is not read. */
   readonly download?: Download | undefined
-  /** Each part ends a chunk, so that receivers get it without waiting for the next part. */
-  readonly isCutByParts?: boolean
+  /** A pause of the source ends a chunk, so that receivers get all bytes without waiting for the next ones. */
+  readonly isUrgent?: boolean
   /** The disk space that it takes, if it is sparse. */
   readonly diskBytes?: number | undefined
   /** The parts of the source that were left out, with the reasons. */

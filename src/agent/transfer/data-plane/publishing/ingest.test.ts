@@ -23,7 +23,10 @@ async function read(t: TestContext, chunks: AsyncIterable<Uint8Array>, onBatch: 
     peer: { runChunks: 4 },
     use: () => () => undefined,
     manifestGrew: onBatch,
-    ingested: async (_first: number, _count: number, payload: Payload) => payload.release(),
+    appended: () => undefined,
+    host: { options: { stallTimeoutMs: 60_000 } },
+    lanes: { content: { passed: () => undefined } },
+    readAhead: { keep: (_first: number, _count: number, run: Payload) => run.release() },
     completed: () => Promise.resolve(),
     fail: () => undefined,
   } as unknown as Session

@@ -4,7 +4,7 @@
  *
  * A source that announces little is read whole first: its content is known by its content id from the start, and a receiver
  * that has it already needs nothing. All others begin as growing contents, whose pages this node signs with a key made for them.
- * Files and large downloads are cut in blocks (`lane-ingest.ts`), and all other sources as one stream (`stream-ingest.ts`).
+ * Those are cut in blocks (`block-ingest.ts`).
  */
 import { averageChunkBytes, buildSealed, type Manifest, type ManifestAuthor } from '../../../../core/content/index.ts'
 import { toHex } from '../../../../core/lib/bytes.ts'
@@ -18,8 +18,8 @@ import type { Session } from '../sessions/session.ts'
 import { isWhole } from '../sessions/swarm-sessions.ts'
 import { DigestCheck } from './digest-check.ts'
 import type { IngestStream, Reading } from './ingest-stream.ts'
-import { ingestDownload, ingestFiles, suitsBlocks } from './lane-inputs.ts'
-import { streamChunker, StreamIngest } from './stream-ingest.ts'
+import { ingestDownload, ingestFiles, ingestStream, suitsFiles } from './block-inputs.ts'
+import { streamChunker } from './stream-chunker.ts'
 
 export interface Ingested {
   readonly session: Session
@@ -102,8 +102,8 @@ async function completeAtOnce(stored: StoredContent, manifest: Manifest, begin: 
 async function ingestGrowing(stream: Reading, store: Store, begin: Begin): Promise<Ingested> {
   const { totalBytes, mediaType, treeBytes, origin, download } = stream
   const author = newAuthor({ averageBytes: averageChunkBytes(totalBytes), mediaType, treeBytes, expectedBytes: totalBytes })
-  const isInBlocks = origin !== undefined && suitsBlocks(totalBytes, origin)
-  const opened = origin !== undefined && (isInBlocks || !origin.isKept) ? await openSource(origin.path, origin.files) : undefined
+  const isInFiles = origin !== undefined && suitsFiles(totalBytes, origin)
+  const opened = origin !== undefined && (isInFiles || !origin.isKept) ? await openSource(origin.path, origin.files) : undefined
   const source = origin?.isKept === true ? undefined : opened
   // The store closes the files that a content is placed in.
   const close = (): void => (source === undefined ? opened?.placement.letGo() : undefined)
@@ -117,9 +117,9 @@ async function ingestGrowing(stream: Reading, store: Store, begin: Begin): Promi
   const stopUsing = session.use()
   const read = (): Promise<void> => {
     if (download !== undefined) return ingestDownload(stream, download, author, session)
-    return isInBlocks && opened !== undefined
+    return isInFiles && opened !== undefined
       ? ingestFiles(stream, opened.placement, author, session)
-      : new StreamIngest(stream, author, session).run()
+      : ingestStream(stream, author, session)
   }
   const sealed = seal(read().finally(close), author, session)
     .then((end) => {

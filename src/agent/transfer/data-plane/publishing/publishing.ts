@@ -121,7 +121,7 @@ export class Publishing {
     const { held, signal } = order
     if ('path' in input) return this.#openPath(input, held, signal)
     const chunks = piecesOf(input, signal)
-    const stream = { totalBytes: undefined, treeBytes: 0, name: 'stream', mediaType: DEFAULT_MEDIA_TYPE, chunks, isCutByParts: true }
+    const stream = { totalBytes: undefined, treeBytes: 0, name: 'stream', mediaType: DEFAULT_MEDIA_TYPE, chunks, isUrgent: true }
     return { stream, location: 'a content that this node produces' }
   }
 

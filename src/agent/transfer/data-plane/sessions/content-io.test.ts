@@ -12,6 +12,7 @@ test('chunks that a slow disk has not taken yet are read for a neighbour once it
   const takes: (() => void)[] = []
   const stored = {
     have,
+    writeNow: () => false,
     write: async (chunk: number, _count: number, [bytes]: readonly Uint8Array[]) => {
       await new Promise<void>((resolve) => takes.push(resolve))
       disk.set(bytes!, chunk)
@@ -28,12 +29,11 @@ test('chunks that a slow disk has not taken yet are read for a neighbour once it
     (error) => assert.fail(String(error)),
     () => undefined,
   )
-  const writes = [7, 8].map((byte, chunk) => io.ingest(chunk, 1, new Payload(Uint8Array.of(byte))))
+  for (const [chunk, byte] of [7, 8].entries()) io.write(chunk, 1, new Payload(Uint8Array.of(byte)))
   assert.equal(io.cached(0, 2), undefined, 'they came in two pieces')
   const reading = io.read(link, 0, 2, 2)
   for (const take of takes) take()
   const payload = await reading
   assert.deepEqual([...(payload?.bytes ?? [])], [7, 8])
   payload?.release()
-  await Promise.all(writes)
 })

@@ -53,23 +53,6 @@ export class ContentIo {
 
   // ---- in ----
 
-  /** The author's own chunks; takes over one use of the payload, and settles with the write. */
-  async ingest(firstChunk: number, count: number, payload: Payload): Promise<void> {
-    this.#cache.add(firstChunk, count, payload.retain())
-    try {
-      const { placedAt } = this.#stored
-      await this.#writing(
-        placedAt === undefined
-          ? this.#stored.write(firstChunk, count, [payload.bytes])
-          : this.#stored.refer(firstChunk, count, payload.bytes),
-      )
-      this.#cache.written(firstChunk)
-      this.#written()
-    } finally {
-      payload.release()
-    }
-  }
-
   /** Chunks that a peer sent; takes over one use of the payload. */
   write(firstChunk: number, count: number, payload: Payload): void {
     this.#cache.add(firstChunk, count, payload.retain())

@@ -17,7 +17,7 @@ import { asPolycastError, fail, serialiseError, type PolycastError } from '../..
 import { MachineDriver, type DrivenMachine } from '../../../base/time/machine-driver.ts'
 import { unlessAborted, whenAborted } from '../../../base/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
-import type { Payload, Slab } from '../buffers/slabs.ts'
+import type { Slab } from '../buffers/slabs.ts'
 import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 import { diskStalled } from '../lanes/lane-pool.ts'
 import { SessionLanes } from '../lanes/session-lanes.ts'
@@ -279,14 +279,6 @@ export class Session implements SessionState {
     this.handle({ type: 'stored', firstChunk, count })
     this.multicast?.grew()
     this.arrivals.look()
-  }
-
-  /** The author's side: these chunks were read from the source and are in the manifest. `payload` has their bytes. */
-  async ingested(firstChunk: number, count: number, payload: Payload): Promise<void> {
-    const writing = this.io.ingest(firstChunk, count, payload)
-    this.handle({ type: 'stored', firstChunk, count })
-    await writing
-    this.multicast?.grew()
   }
 
   manifestGrew(): void {

@@ -1,7 +1,6 @@
 /**
- * Ingests a content whose bytes lie in files: those of the sender, or the store's own while a download fills it. It deals blocks to the
- * cutters (`lanes/block-cutter.ts`), and signs their entries in order. A large content has a cutter in each lane. This thread cuts a short
- * one, and a large one as long as its own links send the runs.
+ * Ingests a growing content. It deals blocks to the cutters (`lanes/block-cutter.ts`), and signs their entries in order. A large content in
+ * files has a cutter in each lane. This thread cuts streams, short contents, and large ones as long as its own links send the runs.
  */
 import { HASH_BYTES, type ManifestAuthor } from '../../../../core/content/index.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
@@ -13,14 +12,17 @@ import { ALWAYS_LANES_BYTES, MIN_LANE_CONTENT_BYTES, type HeldLanes } from '../l
 import { CutOrder } from '../lanes/cut-order.ts'
 import { laneFailure } from '../lanes/lane-pool.ts'
 import { leadBytes, type Block, type CutBlock, type CutPlan } from '../lanes/cut-plan.ts'
-import { ownCutter } from '../lanes/own-cutter.ts'
+import { ownCutter, type ReadMemory } from '../lanes/own-cutter.ts'
 import type { SourceMeter } from '../meters/source-meter.ts'
 import type { Session } from '../sessions/session.ts'
 import type { Digests } from './digest-check.ts'
 
-export interface LaneInput {
+export interface BlockInput {
   readonly name: string
+  /** Infinity if it is not known. */
   readonly totalBytes: number
+  /** Set for a stream, whose bytes are in this thread's memory. It ends with `end`, and counts its bytes and waits itself. */
+  readonly stream?: { readonly read: ReadMemory; readonly isUrgent: boolean }
   /** Lanes download the bytes, so they cut them too. Only then is there a digest. */
   readonly isDownload: boolean
   readonly digest: Digests | undefined
@@ -45,19 +47,24 @@ const MAX_BLOCK_BYTES = Math.max(MIN_BLOCK_BYTES, affordable(8 * 1024 * 1024))
 const OWN_BLOCK_BYTES = Math.max(MIN_BLOCK_BYTES, affordable(4 * 1024 * 1024))
 /** Blocks are signed together, one from each lane up to this number. Each signature costs every receiver several wake-ups. */
 const MAX_SIGNED_BLOCKS = 4
-/** The bytes of a slow source are cut after this time, although they fill no block. Cut ones are signed after this time. */
+/**
+ * The bytes of a slow source are cut although they fill no block: the first ones at once, and later ones after a wait that grows with the
+ * ingest's age. Cut ones are signed after `SLOW_MS`.
+ */
+const MIN_SLOW_MS = 20
+const SLOW_SHARE = 1 / 16
 const SLOW_MS = 100
 /** With more lanes than this, the one that computes the digest cuts nothing. */
 const FEW_LANES = 2
 
-export class LaneIngest {
-  readonly #input: LaneInput
+export class BlockIngest {
+  readonly #input: BlockInput
   readonly #author: ManifestAuthor
   readonly #session: Session
   /** Undefined while this thread cuts. */
   #held: HeldLanes | undefined
   #own: BlockCutter | undefined
-  #isAlone = false
+  #isAlone: boolean
   readonly #over: AbortController = new AbortController()
   readonly #order: CutOrder = new CutOrder()
   readonly #plan: CutPlan
@@ -65,8 +72,15 @@ export class LaneIngest {
   #idle: number[] = [0]
   /** Blocks that were cut before an earlier one, by number. */
   readonly #early: Map<number, CutBlock & { readonly lane: number }> = new Map()
+  readonly #begunAt: number = performance.now()
+  /** Infinity until a stream has ended. */
+  #totalBytes: number
   #readableBytes = 0
   #dealtBytes = 0
+  #isAllDealt = false
+  /** The last block may have left an unfinished run. If the source pauses, an empty block hands its chunks on. */
+  #isRunOpen = false
+  #onDealt: (() => void) | undefined
   #dealtBlocks = 0
   #appendedBlocks = 0
   /** The blocks whose entries the author has and has not signed, and when the first of them came. */
@@ -78,19 +92,33 @@ export class LaneIngest {
   readonly #timer: DeadlineTimer = new DeadlineTimer(() => this.#advance(), { clock: performance, isLazy: true })
   #onDone: (() => void) | undefined
 
-  constructor(input: LaneInput, author: ManifestAuthor, session: Session) {
+  constructor(input: BlockInput, author: ManifestAuthor, session: Session) {
     const { averageBytes } = author.manifest
     const laneBlockBytes = Math.min(MAX_BLOCK_BYTES, Math.max(MIN_BLOCK_BYTES, Math.ceil(input.totalBytes * BLOCK_SHARE)))
     this.#input = input
     this.#author = author
     this.#session = session
-    const blockBytes = this.#needsLanes ? laneBlockBytes : Math.min(input.totalBytes, OWN_BLOCK_BYTES)
+    this.#isAlone = input.stream !== undefined
+    this.#totalBytes = this.#isAlone ? Infinity : input.totalBytes
+    const blockBytes = this.#needsLanes ? laneBlockBytes : Math.min(Math.max(1, input.totalBytes), OWN_BLOCK_BYTES)
     this.#plan = { order: this.#order.memory, averageBytes, runChunks: session.peer.runChunks, blockBytes, copy: input.copy }
   }
 
   /** The content's first `bytes` can be read now. */
   readable(bytes: number): void {
     this.#readableBytes = bytes
+    this.#advance()
+  }
+
+  /** Resolves when less than a block waits for a cutter, so that a stream may give more. */
+  async wanted(): Promise<void> {
+    while (this.#readableBytes - this.#dealtBytes >= this.#plan.blockBytes)
+      await unlessAborted(new Promise<void>((resolve) => (this.#onDealt = resolve)), this.#input.abort.signal)
+  }
+
+  /** A stream has no more bytes. */
+  end(): void {
+    this.#totalBytes = this.#readableBytes
     this.#advance()
   }
 
@@ -111,17 +139,21 @@ export class LaneIngest {
 
   /** Starts all work that can start now. It is called after every event. */
   #advance(): void {
-    const { totalBytes, digest, abort } = this.#input
+    const { digest, abort } = this.#input
     if (this.#onDone === undefined || abort.signal.aborted) return
     const now = performance.now()
     if (this.#signAt <= now) this.#sign()
     if (abort.signal.aborted) return
-    if (this.#held === undefined && this.#idle.length > 0 && this.#dealtBytes < totalBytes && this.#needsLanes) this.#moveToLanes()
+    if (this.#held === undefined && this.#idle.length > 0 && !this.#isAllDealt && this.#needsLanes) this.#moveToLanes()
     while (this.#dealAt(now) <= now) this.#watch(this.#cut(this.#idle.shift()!))
     this.#timer.arm(Math.min(this.#signAt, this.#dealAt(now)))
     if (digest !== undefined && !this.#isDigesting && this.#digestedBytes < this.#readableBytes) this.#watch(this.#digest())
-    const isDigested = digest === undefined || this.#digestedBytes === totalBytes
-    if (this.#author.manifest.knownBytes === totalBytes && isDigested) this.#onDone()
+    const isDigested = digest === undefined || this.#digestedBytes === this.#totalBytes
+    if (this.#isAllAppended && this.#unsigned.blocks === 0 && isDigested) this.#onDone()
+  }
+
+  get #isAllAppended(): boolean {
+    return this.#isAllDealt && this.#appendedBlocks === this.#dealtBlocks
   }
 
   /** Runs are best cut by the thread that sends them. Only the files of the machine are read at the pace of the sending. */
@@ -156,12 +188,12 @@ export class LaneIngest {
 
   /** When the next block is due; Infinity if that needs an event. */
   #dealAt(now: number): number {
-    if (this.#idle.length === 0 || this.#dealtBytes === this.#input.totalBytes) return Infinity
-    if (this.#readableBytes < this.#blockEnd) {
-      this.#starvedSince ??= now
-      return this.#readableBytes > this.#dealtBytes ? this.#starvedSince + SLOW_MS : Infinity
-    }
-    return now
+    if (this.#idle.length === 0 || this.#isAllDealt) return Infinity
+    if (this.#readableBytes >= this.#blockEnd) return now
+    this.#starvedSince ??= now
+    if (this.#readableBytes === this.#dealtBytes && !this.#isRunOpen) return Infinity
+    if (this.#dealtBlocks === 0) return now
+    return this.#starvedSince + Math.min(SLOW_MS, Math.max(MIN_SLOW_MS, (this.#starvedSince - this.#begunAt) * SLOW_SHARE))
   }
 
   /** When the appended blocks are to be signed. The first and the last of the content do not wait for others. */
@@ -169,28 +201,32 @@ export class LaneIngest {
     const { blocks, since } = this.#unsigned
     if (blocks === 0) return Infinity
     const isFirst = this.#appendedBlocks === blocks
-    const isLast = this.#dealtBytes === this.#input.totalBytes && this.#appendedBlocks === this.#dealtBlocks
-    return isFirst || isLast || blocks >= Math.min(MAX_SIGNED_BLOCKS, this.#threads) ? since : since + SLOW_MS
+    return isFirst || this.#isAllAppended || blocks >= Math.min(MAX_SIGNED_BLOCKS, this.#threads) ? since : since + SLOW_MS
   }
 
   /** The end of the next block, if the source keeps up. */
   get #blockEnd(): number {
-    return Math.min(this.#input.totalBytes, this.#dealtBytes + this.#plan.blockBytes)
+    return Math.min(this.#totalBytes, this.#dealtBytes + this.#plan.blockBytes)
   }
 
   async #cut(lane: number): Promise<void> {
-    const { totalBytes, meter, rangesOf, abort } = this.#input
+    const { stream, meter, rangesOf, abort } = this.#input
+    const { blockBytes, runChunks, averageBytes } = this.#plan
     const offset = this.#dealtBytes
     const end = Math.min(this.#blockEnd, this.#readableBytes)
-    const endsWith = end === totalBytes ? 'content' : end === this.#blockEnd ? 'run' : 'chunk'
+    this.#isAllDealt = end === this.#totalBytes
+    const isFlushed = this.#isAllDealt || (stream?.isUrgent === true && end === this.#readableBytes)
+    this.#isRunOpen = !isFlushed && end - offset >= Math.min(blockBytes, runChunks * averageBytes)
+    const endsWith = isFlushed ? 'byte' : this.#isRunOpen ? 'run' : 'chunk'
     const rangesFrom = Math.max(0, offset - leadBytes(this.#plan))
     const ranges = rangesOf(rangesFrom, end - rangesFrom)
     const block: Block = { number: this.#dealtBlocks++, offset, bytes: end - offset, ranges, rangesFrom, endsWith }
-    meter.took(block.bytes, this.#starvedSince === undefined ? 0 : performance.now() - this.#starvedSince)
+    if (stream === undefined) meter.took(block.bytes, this.#starvedSince === undefined ? 0 : performance.now() - this.#starvedSince)
     this.#dealtBytes = end
     this.#starvedSince = undefined
+    this.#onDealt?.()
 
-    if (this.#session.stored.placedAt !== undefined) await meter.held(this.#session.readAhead.turn(this.#plan.blockBytes), this.#threads)
+    if (this.#session.stored.placedAt !== undefined) await meter.held(this.#session.readAhead.turn(blockBytes), this.#threads)
     if (abort.signal.aborted) return
     const cut = await (this.#held?.lanes[lane]!.remote.call('cut', this.#held.id, block) ?? this.#cutHere(block))
     if (abort.signal.aborted) return
@@ -203,8 +239,10 @@ export class LaneIngest {
 
   #cutHere(block: Block): Promise<CutBlock> {
     const { readAhead, host } = this.#session
-    const { signal } = this.#input.abort
-    this.#own ??= ownCutter(this.#plan, { keep: readAhead.keep.bind(readAhead), stallTimeoutMs: host.options.stallTimeoutMs, signal })
+    const { abort, stream } = this.#input
+    const { stallTimeoutMs } = host.options
+    const keep = readAhead.keep.bind(readAhead)
+    this.#own ??= ownCutter(this.#plan, { keep, stallTimeoutMs, signal: abort.signal, readMemory: stream?.read })
     const cut = this.#own.cut(block)
     this.#input.holdUntil(cut)
     return cut

@@ -1,4 +1,4 @@
-/** The two kinds of source that are cut in blocks: files of this machine, and downloads into the store's file. */
+/** The three places from which an ingest takes its blocks: files of this machine, a download in the store's file, and a stream's memory. */
 import type { ManifestAuthor } from '../../../../core/content/index.ts'
 import { fail } from '../../../base/errors.ts'
 import { rethrow } from '../../../base/errno.ts'
@@ -10,20 +10,22 @@ import type { WritableFile } from '../../store/disk/file-ranges.ts'
 import { readableFile } from '../../store/disk/files.ts'
 import { placedBytes, placedRanges, type Placement } from '../../store/placed/placement.ts'
 import { checkChunks, chunksOf, type ByteSource } from '../../store/verification.ts'
+import { SlabQueue } from '../buffers/slab-queue.ts'
 import { MIN_LANE_CONTENT_BYTES, type HeldLanes } from '../lanes/content-lanes.ts'
 import { laneFailure } from '../lanes/lane-pool.ts'
 import type { Session } from '../sessions/session.ts'
+import { DigestCheck } from './digest-check.ts'
 import type { Origin, Reading } from './ingest-stream.ts'
-import { LaneIngest, type LaneInput } from './lane-ingest.ts'
+import { BlockIngest, type BlockInput } from './block-ingest.ts'
 
 /** A directory with shorter files on average is read as one stream, because its listing has read most of them already. */
 const MIN_AVERAGE_FILE_BYTES = 1024 * 1024
 
 /**
- * Whether a content should be cut in blocks. A short directory is not: as a stream its small files come from the listing, so they may
+ * Whether the cutters should read a content's files themselves. Not those of a short directory: as a stream its small files come from the listing, so they may
  * change while the large ones are read.
  */
-export function suitsBlocks(totalBytes: number | undefined, { files, tree }: Origin): boolean {
+export function suitsFiles(totalBytes: number | undefined, { files, tree }: Origin): boolean {
   if (totalBytes === undefined || files.count === 0) return false
   return tree === undefined || totalBytes >= Math.max(MIN_LANE_CONTENT_BYTES, files.count * MIN_AVERAGE_FILE_BYTES)
 }
@@ -34,8 +36,8 @@ export function ingestFiles(reading: Reading, placement: Placement, author: Mani
   const { tree = new Uint8Array(0) } = reading.origin!
   return holding(reading, session, stored.placedAt === undefined, async (input, copy) => {
     await stored.writeTree(tree)
-    const rangesOf: LaneInput['rangesOf'] = (offset, bytes) => placedRanges(stored.path, placement, offset, bytes)
-    const ingest = new LaneIngest({ ...input, isDownload: false, rangesOf, copy }, author, session)
+    const rangesOf: BlockInput['rangesOf'] = (offset, bytes) => placedRanges(stored.path, placement, offset, bytes)
+    const ingest = new BlockIngest({ ...input, isDownload: false, rangesOf, copy }, author, session)
     ingest.readable(input.totalBytes)
     await ingest.run()
     await requireUnchanged(reading.origin!, placedBytes(inMemory(tree), placement), placement, author, input.abort.signal)
@@ -47,8 +49,8 @@ export function ingestDownload(reading: Reading, download: Download, author: Man
   return holding(reading, session, true, async (input, file) => {
     const held = input.holdLanes()
     const { fd, path } = file!
-    const rangesOf: LaneInput['rangesOf'] = (position, bytes) => [{ path, fd, position, bytes }]
-    const ingest = new LaneIngest({ ...input, isDownload: true, rangesOf, copy: undefined }, author, session)
+    const rangesOf: BlockInput['rangesOf'] = (position, bytes) => [{ path, fd, position, bytes }]
+    const ingest = new BlockIngest({ ...input, isDownload: true, rangesOf, copy: undefined }, author, session)
     await Promise.all(held.lanes.map(({ remote }) => remote.call('loadRanges')))
     const readers = held.lanes.map((lane) => lane.part('ranges'))
     const downloaded = download({ fd, path, readers, onPrefix: (bytes) => ingest.readable(bytes), signal: input.abort.signal }).then(
@@ -62,11 +64,44 @@ export function ingestDownload(reading: Reading, download: Download, author: Man
   })
 }
 
-type CommonInput = Omit<LaneInput, 'isDownload' | 'rangesOf' | 'copy'>
+/** Ingests a source that comes in order. Its bytes stay in memory until their chunks are in the manifest. */
+export function ingestStream(reading: Reading, author: ManifestAuthor, session: Session): Promise<void> {
+  const { stored } = session
+  const isPlaced = stored.placedAt !== undefined
+  return holding(reading, session, !isPlaced, async (input, copy) => {
+    const { signal } = input.abort
+    const queue = new SlabQueue()
+    let readBytes = 0
+    const stream: BlockInput['stream'] = {
+      read: (buffer, position) => queue.peek(buffer, position - readBytes + queue.bytes),
+      isUrgent: reading.isUrgent === true,
+    }
+    const rangesOf: BlockInput['rangesOf'] = (position, bytes) => [{ path: input.name, position, bytes }]
+    const ingest = new BlockIngest({ ...input, stream, isDownload: false, digest: undefined, rangesOf, copy }, author, session)
+    const feed = async (): Promise<void> => {
+      const digest = DigestCheck.of(reading)
+      for await (const part of input.meter.measure(reading.chunks)) {
+        signal.throwIfAborted()
+        digest?.update(part)
+        queue.skip(author.manifest.knownBytes - readBytes + queue.bytes)
+        queue.push(part)
+        ingest.readable((readBytes += part.length))
+        await ingest.wanted()
+      }
+      digest?.require()
+      ingest.end()
+    }
+    if (isPlaced) await stored.writeTree(reading.origin!.tree ?? new Uint8Array(0))
+    feed().catch((error: unknown) => input.abort.abort(error))
+    await ingest.run().finally(() => queue.skip(queue.bytes))
+  })
+}
+
+type CommonInput = Omit<BlockInput, 'isDownload' | 'rangesOf' | 'copy'>
 
 /** Holds the store's file and the lanes, if needed, while `work` runs. Its signal aborts with the reading or the session. */
 async function holding(
-  { name, totalBytes, digest, meter, signal }: Reading,
+  { name, totalBytes = Infinity, digest, meter, signal }: Reading,
   session: Session,
   isWriting: boolean,
   work: (input: CommonInput, file: WritableFile | undefined) => Promise<void>,
@@ -81,7 +116,7 @@ async function holding(
     if (isWriting && writing === undefined) throw fail('cancelled', { reason: 'the content was removed' })
     const holdLanes = (): HeldLanes => (held ??= session.lanes.content.hold())
     const holdUntil = (writer: Promise<unknown>): void => void writers.push(writer)
-    await work({ name, totalBytes: totalBytes!, digest, meter, abort, holdLanes, holdUntil }, writing?.file)
+    await work({ name, totalBytes, digest, meter, abort, holdLanes, holdUntil }, writing?.file)
   } catch (error) {
     abort.abort(laneFailure(error))
     throw abort.signal.reason
