@@ -89,20 +89,19 @@ export class LargeFiles {
     if (!download.mayStore)
       this.#passes(exchange, { code: 'no-space', message: "the disk has no room for both the agent's copy and the client's" })
     let isPassed = false
-    const reopen = async (shouldBypassStore: boolean): Promise<ReadableBlob> => {
-      const open = start > MAX_NEAR_BYTES ? () => this.#openIfArrived(exchange, file, start) : () => this.#openInCluster(exchange, file)
-      const blob = shouldBypassStore || !download.mayStore ? undefined : await open()
-      isPassed = blob === undefined
-      return blob ?? direct
+    const bypass = (): Promise<ReadableBlob> => {
+      isPassed = true
+      return Promise.resolve(direct)
     }
+    const open = start > MAX_NEAR_BYTES ? () => this.#openIfArrived(exchange, file, start) : () => this.#openInCluster(exchange, file)
     const onBytes = (from: ArrivingBlob['from'], bytes: number): void => {
       download.gave(bytes)
       gave(isPassed ? 'passed' : from === 'registry' ? 'upstream' : from === 'disk' ? 'disk' : 'peers', bytes)
     }
     try {
-      const first = delivered ?? (await reopen(false))
+      const first = delivered ?? (download.mayStore ? await open() : undefined) ?? (await bypass())
       const isToCheck = file.version === undefined && first.isVerified !== true
-      const answer = { name, reopen, onBytes, log: this.#parts.log, plan, headers: headersOf(file), digest: isToCheck ? digest : undefined }
+      const answer = { name, bypass, onBytes, log: this.#parts.log, plan, headers: headersOf(file), digest: isToCheck ? digest : undefined }
       await serveBlob(response, first, answer, left)
     } catch (error) {
       if (isPolycastError(error, 'digest-mismatch')) remember(this.#spoilt, digest, true, MAX_SPOILT)

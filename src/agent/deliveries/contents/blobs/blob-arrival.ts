@@ -26,6 +26,7 @@ import type { KnownContents } from '../known-contents.ts'
 import type { BlobBytes, BlobHold } from './opened-blob.ts'
 import type { ContentPublisher, Sealed } from '../content-publisher.ts'
 import { Rebuilding, type RebuildingParts, type WantedBlob } from './rebuilding.ts'
+import { isOfTheSource } from './resuming-blob.ts'
 import type { TransferResult, Transfers } from '../transfers.ts'
 
 export interface ArrivalParts extends Pick<Node, 'dataPlane' | 'clock' | 'log' | 'joined' | 'closing'> {
@@ -60,6 +61,8 @@ type Way = BlobOffer | { readonly state: 'read'; readonly running: BlobReading }
 
 /** Attempts to reach a provider that the coordinators can reach. After that this node reads the registry itself. */
 const MAX_LOST = 3
+/** Readings of this node that may break off before their source is given up. */
+const MAX_BROKEN = 3
 
 export class BlobArrival implements BlobBytes {
   readonly digest: string
@@ -90,6 +93,9 @@ export class BlobArrival implements BlobBytes {
   #handedBytes = 0
   /** The reason why this node could not read the blob from a registry. */
   #sourceError: PolycastError | undefined
+  /** The readings that have broken off. */
+  readonly #broken: PolycastError[] = []
+  #reading: BlobReading | undefined
   /** The swarm that was lost last, and how many times in a row. */
   #lost = { swarmId: '', times: 0 }
   /** Other members have the blob, but this node cannot use their ticket. */
@@ -218,7 +224,8 @@ export class BlobArrival implements BlobBytes {
       const isAlone = (this.#isLockedOut || this.#lost.times >= MAX_LOST) && source !== undefined
       const answer: AskResult = isAlone ? { state: 'read' } : await this.#ask(source !== undefined)
       if (answer.state === 'come') return answer
-      if (answer.state === 'read') return { state: 'begin', by: source!, size: this.totalBytes, gone: answer.gone, isAlone }
+      if (answer.state === 'read')
+        return { state: 'begin', by: source!, size: this.totalBytes, gone: answer.gone, broken: this.#broken.at(-1), isAlone }
       if (answer.state === 'none') throw this.#sourceError ?? (answer.error ? deserialiseError(answer.error) : notFound(this.digest))
       // The coordinator has heard the other fields, so they are not repeated.
       this.#report = this.#report.lost === undefined ? {} : { lost: this.#report.lost }
@@ -303,6 +310,7 @@ export class BlobArrival implements BlobBytes {
     const { publisher } = this.#parts
     const { signal } = this.#ended
     this.isVerified = false
+    this.#reading = reading
     void reading.verified.then(({ contentId, bytes }) => {
       if (!signal.aborted) this.#comeBy(contentId, 'registry', bytes)
     })
@@ -355,9 +363,10 @@ export class BlobArrival implements BlobBytes {
       return { lost: { swarmId, giver: way.giver } }
     }
     if (failed.code.startsWith('source-')) {
-      // The source has used up its retries. Another node, or another order on this node, may still reach the registry or be let in.
-      this.#sources.delete(way.by)
       this.#sourceError = failed
+      const hasBrokenOff = this.#reading?.ticket !== undefined && !isOfTheSource(failed)
+      // Another node, or another order on this node, may still reach the registry or be let in.
+      if (!hasBrokenOff || this.#broken.push(failed) > MAX_BROKEN) this.#sources.delete(way.by)
     }
     return { failed: serialiseError(failed) }
   }

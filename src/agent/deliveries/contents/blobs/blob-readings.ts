@@ -32,6 +32,8 @@ export interface ReadOrder {
   readonly size?: number | undefined
   /** A content that had these bytes, and that nobody has any more. */
   readonly gone?: string | undefined
+  /** See `BlobSource.locate`. */
+  readonly broken?: PolycastError | undefined
   /** Do not tell the coordinators, because they cannot help this node. */
   readonly isAlone: boolean
 }
@@ -140,14 +142,15 @@ export class BlobReadings {
     return reading
   }
 
-  async #begin({ by, size, gone, isAlone }: ReadOrder, progress: Progress, give: (content: VerifiedContent) => void): Promise<Publication> {
+  async #begin(order: ReadOrder, progress: Progress, give: (content: VerifiedContent) => void): Promise<Publication> {
+    const { by, size, gone, broken, isAlone } = order
     const { digest, version, source, isForCache = false } = by
     const { blobCalls, publisher, register, locks, waiters, log, dataPlane, closing } = this.#parts
     const elsewhere = isAlone ? undefined : await blobCalls.begin({ digest, gone }, closing)
     if (elsewhere !== undefined && !(elsewhere.at === 'whole' && elsewhere.contentId === gone)) throw new KnownElsewhere(elsewhere)
     progress.isOpening = true
     waiters.notify(digest)
-    const { url, headers, tls } = (await source.locate?.()) ?? source
+    const { url, headers, tls } = (await source.locate?.(broken)) ?? source
     const key = await locks?.keyToRead(by)
     const parts = register.parts(digest).filter((part) => locks?.mayReuse(part, key) ?? true)
     log.info({ source: loggable(url), digest, parts: parts.length }, 'reading a blob from its registry')

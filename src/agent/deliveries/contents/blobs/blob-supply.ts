@@ -2,6 +2,7 @@
  * Blobs by the digest of their bytes, as container registries name them. A client opens a blob here and reads it while it still arrives.
  * The bytes come from this node's disk, from other members, or from the registry, which one node reads for the whole cluster.
  */
+import type { PolycastError } from '../../../base/errors.ts'
 import type { Validator } from '../../../transfer/sources/source.ts'
 import type { SourceTls } from '../../../transfer/sources/source-tls.ts'
 
@@ -16,8 +17,11 @@ export interface BlobPlace {
 }
 
 export interface BlobSource extends BlobPlace {
-  /** Finds the real place, if that takes requests. It is called only when the blob is to be read here. Errors: source-…. */
-  readonly locate?: () => Promise<BlobPlace>
+  /**
+   * Finds the real place, if that takes requests. It is called only when the blob is to be read here. `broken` is the error with which the
+   * last reading broke off, perhaps because its token had expired. Errors: source-….
+   */
+  readonly locate?: (broken?: PolycastError) => Promise<BlobPlace>
 }
 
 /** A request for a blob. */

@@ -6,7 +6,7 @@ import test from 'node:test'
 import { fail, isPolycastError } from '../../../base/errors.ts'
 import { gate, pass, until } from '../../../base/testing/test-time.ts'
 import { BlobBed, readAll } from '../testing/blob-bed.ts'
-import type { ArrivingBlob, BlobOrder } from './blob-supply.ts'
+import type { ArrivingBlob, BlobOrder, BlobSource } from './blob-supply.ts'
 
 const KIB = 1024
 const NODES = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6']
@@ -332,6 +332,24 @@ test('a registry that fails is asked by three nodes one after the other, and all
   for (const name of bed.names) if (name !== 'n1') bed.crash(name, true)
   for (const name of ['x1', 'x2', 'x3', 'x4']) await bed.start(name)
   assert.ok((await bed.during(get(bed, 'x1', order))).equals(source.bytes))
+})
+
+test('a reading that breaks off goes on with a renewed place, and is given up at the fourth break', async (t) => {
+  const bed = await BlobBed.open(t, ['n1', 'n2'])
+  for (const breaks of [3, 4]) {
+    const { source, order } = bed.blob(randomBytes(10 * KIB))
+    const causes: (string | undefined)[] = []
+    const locate: BlobSource['locate'] = (broken) => {
+      const expired = (): Promise<void> => Promise.reject(fail('source-forbidden', { url: order.source.url, status: 401 }))
+      source.gate = causes.push(broken?.code) > breaks ? Promise.resolve() : new Promise(setImmediate).then(expired)
+      source.gate.catch(() => undefined)
+      return Promise.resolve(order.source)
+    }
+    const getting = bed.during(get(bed, 'n1', { ...order, source: { ...order.source, locate } }))
+    if (breaks === 3) assert.ok((await getting).equals(source.bytes))
+    else await assert.rejects(getting, failsWith('source-forbidden'))
+    assert.deepEqual(causes, [undefined, 'source-forbidden', 'source-forbidden', 'source-forbidden'])
+  }
 })
 
 test('without a registry only the cluster is asked', async (t) => {

@@ -1,22 +1,23 @@
 /** Reads a blob from its source for one client, without storing it. This serves a node whose disk is full, or whose cluster fails. */
 import type { BlobOrder } from './blob-supply.ts'
 import type { ReadableBlob } from './resuming-blob.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail, type PolycastError } from '../../../base/errors.ts'
 import { DigestCheck } from '../../../transfer/data-plane/publishing/digest-check.ts'
 import type { Source } from '../../../transfer/sources/source.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 
 /**
  * Resolves once the registry has answered. A range that reaches the end is read from the beginning, so that its digest is checked.
- * Errors: source-…, content-not-found if the order names no source.
+ * For `broken` see `BlobSource.locate`. Errors: source-…, content-not-found if the order names no source.
  */
 export async function openPassingBlob(
   { digest, size, source: ordered }: BlobOrder,
   options: HttpSourceOptions,
   signal: AbortSignal,
+  broken?: PolycastError,
 ): Promise<ReadableBlob> {
   if (ordered === undefined) throw fail('content-not-found', { id: digest, where: 'on any live member' })
-  const { url, headers, tls } = (await ordered.locate?.()) ?? ordered
+  const { url, headers, tls } = (await ordered.locate?.(broken)) ?? ordered
   const source = createHttpSource(new URL(url), { ...options, headers, tls })
   const left = new AbortController()
   const either = AbortSignal.any([signal, left.signal])

@@ -1,7 +1,10 @@
-/** Streams one blob to a client. If its supply fails or stalls, the stream opens the blob again and resumes at the same offset. */
+/**
+ * Streams one blob to a client. If the cluster gives up or stalls, the stream resumes at the source, past the store. It never returns to
+ * the cluster, whose own retries are used up by then.
+ */
 import { isFault } from '../../../../core/delivery/fault.ts'
 import { onAbort } from '../../../base/waiting.ts'
-import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../../base/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { ArrivingBlob } from './blob-supply.ts'
 
@@ -11,8 +14,8 @@ export type ReadableBlob = Pick<ArrivingBlob, 'totalBytes' | 'from' | 'isVerifie
 export interface ResumingOptions extends Pick<Node, 'log'> {
   /** The blob's name, for errors. */
   readonly name: string
-  /** Opens the blob again. With `shouldBypassStore` this is the last try, which reads the source without the store. */
-  readonly reopen: (shouldBypassStore: boolean) => Promise<ReadableBlob>
+  /** Opens the blob at its source, after the last way has failed with this error. */
+  readonly bypass: (broken: PolycastError) => Promise<ReadableBlob>
   /** Called for the bytes that are handed to the client. */
   readonly onBytes: (from: ArrivingBlob['from'], bytes: number) => void
 }
@@ -22,16 +25,15 @@ export function isOfTheSource(error: unknown): boolean {
   return isFault(error, 'source-wrong') || isPolycastError(error, 'source-not-found')
 }
 
-/** After this time without a byte in the middle of a body, the stream tries another way, ms. */
-const STALL_MS = 60_000
-/** Tries without a new byte; the last one goes past the store. */
-const MAX_FAILURES = 3
+/** After this time without a byte in the middle of a body, the stream gives its way up, ms. */
+const STALL_MS = 120_000
 
 export class ResumingBlob {
   readonly #options: ResumingOptions
   readonly #signal: AbortSignal
   #blob: ReadableBlob
-  #failures = 0
+  /** The source was opened, and has given no byte yet. */
+  #isLastTry = false
 
   constructor(blob: ReadableBlob, options: ResumingOptions, signal: AbortSignal) {
     this.#options = options
@@ -55,17 +57,18 @@ export class ResumingBlob {
         for await (const piece of this.#unstalled(at, end)) {
           const wanted = piece.subarray(0, end - at)
           at += wanted.length
-          this.#failures = 0
+          this.#isLastTry = false
           this.#options.onBytes(this.#blob.from, wanted.length)
           yield wanted
         }
         if (at >= end || end === Infinity) return
         throw fail('source-failed', { url: this.#options.name, reason: `it ended after ${at} of ${end} bytes` })
       } catch (error) {
-        if (this.#signal.aborted || ++this.#failures >= MAX_FAILURES || isOfTheSource(error)) throw error
-        this.#options.log.debug({ at, reason: asPolycastError(error).message }, 'the transfer of a blob stopped; opening it again')
+        if (this.#signal.aborted || this.#isLastTry || isOfTheSource(error)) throw error
+        this.#options.log.debug({ at, reason: asPolycastError(error).message }, 'the transfer of a blob stopped; reading its source')
         this.#blob.release()
-        this.#blob = await this.#options.reopen(this.#failures === MAX_FAILURES - 1)
+        this.#isLastTry = true
+        this.#blob = await this.#options.bypass(asPolycastError(error))
       }
     }
   }

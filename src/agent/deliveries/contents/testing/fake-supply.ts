@@ -32,8 +32,7 @@ export class FakeSupply implements BlobSupply {
     const bytes = held ?? (await read(order, signal))
     this.blobs.set(order.digest, bytes)
     this.readers++
-    const isRefused = this.cuts.length > 0 && this.cause?.code === 'source-forbidden'
-    const whole = isRefused ? Promise.reject(this.cause!) : Promise.resolve({ contentId: order.digest.slice(7), totalBytes: bytes.length })
+    const whole = Promise.resolve({ contentId: order.digest.slice(7), totalBytes: bytes.length })
     const from = held === undefined ? 'registry' : 'disk'
     const release = (): void => void this.readers--
     return {

@@ -4,7 +4,7 @@
  */
 import { isFault } from '../../../../core/delivery/fault.ts'
 import { pause } from '../../../base/waiting.ts'
-import { asPolycastError, fail } from '../../../base/errors.ts'
+import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
 import { openPassingBlob } from '../../../deliveries/contents/blobs/passing-blob.ts'
 import type { ReadableBlob, ResumingOptions } from '../../../deliveries/contents/blobs/resuming-blob.ts'
 import type { HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
@@ -26,7 +26,7 @@ interface BlobStreamOptions extends BlobStreamParts {
 }
 
 /** A blob that has a supplier, and the way to another one. */
-type BlobStream = Pick<ResumingOptions, 'name' | 'reopen'> & { readonly first: ReadableBlob }
+type BlobStream = Pick<ResumingOptions, 'name' | 'bypass'> & { readonly first: ReadableBlob }
 
 /** After this time without a first byte, the registry is asked whether it gives the blob at all, ms. */
 const PATIENCE_MS = 30_000
@@ -36,12 +36,7 @@ export async function openBlobStream(options: BlobStreamOptions, signal: AbortSi
   const first = await openPatiently(options, signal)
   if ('refusal' in first) return first
   const name = formatImage({ ...options.request.repository, digest: options.request.digest })
-  const reopen = async (shouldBypassStore: boolean): Promise<ReadableBlob> => {
-    const blob = await openBlob(options, signal, shouldBypassStore)
-    if ('refusal' in blob) throw fail('source-forbidden', { url: name, status: blob.refusal.status })
-    return blob
-  }
-  return { first, name, reopen }
+  return { first, name, bypass: (broken) => openPastStore(options, signal, broken) }
 }
 
 /**
@@ -51,7 +46,7 @@ export async function openBlobStream(options: BlobStreamOptions, signal: AbortSi
 async function openPatiently(options: BlobStreamOptions, signal: AbortSignal): Promise<ReadableBlob | Refusal> {
   const { repository, digest, credential } = options.request
   const given = new AbortController()
-  const opening = openBlob(options, AbortSignal.any([signal, given.signal]), false)
+  const opening = openBlob(options, AbortSignal.any([signal, given.signal]))
   const settled = new AbortController()
   const settle = (): undefined => {
     settled.abort()
@@ -73,10 +68,10 @@ async function openPatiently(options: BlobStreamOptions, signal: AbortSignal): P
   }
 }
 
-async function openBlob(options: BlobStreamOptions, signal: AbortSignal, shouldBypassStore: boolean): Promise<ReadableBlob | Refusal> {
-  const { orders, request, source, log } = options
+async function openBlob(options: BlobStreamOptions, signal: AbortSignal): Promise<ReadableBlob | Refusal> {
+  const { orders, request, log } = options
   try {
-    if (!shouldBypassStore) return await orders.open(request, signal)
+    return await orders.open(request, signal)
   } catch (raw) {
     const error = asPolycastError(raw)
     if (signal.aborted || isFault(error, 'refusal', 'source-wrong') || error.code === 'registry-failed') throw error
@@ -84,8 +79,13 @@ async function openBlob(options: BlobStreamOptions, signal: AbortSignal, shouldB
       { logCode: 'blob-passed-through', blob: request.digest, code: error.code, reason: error.message },
       'a blob goes from its registry to the client, past the store',
     )
+    return openPastStore(options, signal)
   }
+}
+
+async function openPastStore(options: BlobStreamOptions, signal: AbortSignal, broken?: PolycastError): Promise<ReadableBlob> {
+  const { orders, request, source } = options
   const order = await orders.order(request)
   if (order.failure !== undefined) throw order.failure
-  return openPassingBlob(order, source, signal)
+  return openPassingBlob(order, source, signal, broken)
 }

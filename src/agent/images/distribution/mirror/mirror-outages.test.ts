@@ -224,7 +224,8 @@ test('a token that is refused in the middle of a blob is renewed', async (t) => 
     refuse(response, 401, 'UNAUTHORIZED')
   })
   assert.deepEqual((await node.ask(BLOB)).body, LAYER)
-  const tokens = node.supply.orders.map(({ source }) => source?.headers['authorization'])
+  const source = node.supply.orders[0]!.source!
+  const tokens = [source, await source.locate!(node.supply.cause)].map(({ headers }) => headers['authorization'])
   assert.deepEqual(tokens, ['Bearer team/app~1', 'Bearer team/app~2'])
 })
 

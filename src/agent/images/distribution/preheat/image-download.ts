@@ -208,13 +208,14 @@ export class ImageDownload {
     const begunAt = performance.now()
     let firstMs = 0
     let from: ArrivingBlob['from'] | undefined
-    const begun = (opened: ArrivingBlob): void => {
+    const finish = (opened: ArrivingBlob): Promise<ArrivingBlob> => {
       this.#arriving.set(digest, opened)
       if (from === undefined) firstMs = performance.now() - begunAt
       from ??= opened.from
+      return wholeBlob(opened, signal)
     }
     try {
-      const blob = await wholeBlob(() => this.#open(listed), signal, begun)
+      const blob = await this.#findWay(listed, finish)
       // A rebuild begins only after the blob was opened.
       if (blob?.from === 'difference') from = blob.from
       if (signal.aborted) blob?.release()
@@ -230,8 +231,8 @@ export class ImageDownload {
     }
   }
 
-  /** Undefined for a blob that exists only within its manifest. */
-  async #open(listed: Descriptor): Promise<ArrivingBlob | undefined> {
+  /** Opens a blob in the first way that works, and has `finish` wait for it. Undefined for one that exists only within its manifest. */
+  async #findWay(listed: Descriptor, finish: (opened: ArrivingBlob) => Promise<ArrivingBlob>): Promise<ArrivingBlob | undefined> {
     const { supply, orders } = this.#parts
     const { repository, isPublic } = this.#pull.image
     const { digest, size } = listed
@@ -241,7 +242,7 @@ export class ImageDownload {
     for (let isFirst = true; ; isFirst = false) {
       if (this.#onlyInline.includes(digest) && inlineBytes(listed) !== undefined) return undefined
       if (isPublic && (isFirst || !this.#isHelped)) {
-        const opened = await this.#anonymously(() => openListed(this.#parts, request, signal))
+        const opened = await this.#anonymously(() => openListed(this.#parts, request, signal).then(finish))
         if (opened !== undefined) return opened
       }
       const key = this.#keys.get(digest)
@@ -249,7 +250,7 @@ export class ImageDownload {
         const blob = await supply.open({ digest, size, ...(key === undefined ? {} : { key: () => Promise.resolve(key) }) }, signal)
         // With the key, local engines get the blob even while the registry is down.
         if (key !== undefined) orders.learnKey({ repository, digest }, key)
-        return blob
+        return await finish(blob)
       } catch (error) {
         // For some seconds the cluster answers with the error of the last member that has tried the registry.
         const isLacking = isPolycastError(error, 'content-not-found') || (this.#isHelped && isPolycastError(error, 'source-failed'))

@@ -128,9 +128,11 @@ export class ImageProvider {
 
   async #read(request: ListedBlob, begun: () => void): Promise<void> {
     const { signal } = this.#abort
-    const blob = await wholeBlob(() => openListed(this.#parts, request, signal), signal, begun)
-    if (signal.aborted) blob?.release()
-    else if (blob !== undefined) this.#held.push(blob)
+    const blob = await openListed(this.#parts, request, signal)
+    begun()
+    await wholeBlob(blob, signal)
+    if (signal.aborted) blob.release()
+    else this.#held.push(blob)
   }
 
   #failed(error: unknown): void {

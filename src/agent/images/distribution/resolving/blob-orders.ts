@@ -5,9 +5,8 @@
  * Keys are kept, so a registry is asked for each key once. A cached key serves only clients whose credential the registry has accepted at
  * this node.
  */
-import type { ArrivingBlob, BlobOrder, BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
+import type { ArrivingBlob, BlobOrder, BlobSource, BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import { fail, isPolycastError, type PolycastError } from '../../../base/errors.ts'
-import { remember } from '../../../base/remember.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import { MAX_SHORT_BYTES, type SharedConnections } from '../../../transfer/sources/shared-connections.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
@@ -48,24 +47,17 @@ export interface Order extends BlobOrder {
   readonly failure?: PolycastError
 }
 
-const MAX_REFUSED = 1024
-
 export class BlobOrders {
   readonly #parts: BlobOrdersParts
-  /** The blobs whose last try the registry refused after it had begun, by repository and digest. */
-  readonly #refused: Map<string, true> = new Map()
 
   constructor(parts: BlobOrdersParts) {
     this.#parts = parts
   }
 
-  /**
-   * Opens a blob through the store. If the registry refuses, now or in the middle of the last try, it is asked once more: the token may
-   * have ended early, or none was fetched.
-   */
+  /** Opens a blob through the store. If the registry refuses, it is asked once more: the token may have ended early, or none was fetched. */
   async open(blob: BlobRequest, signal: AbortSignal): Promise<ArrivingBlob | Refusal> {
     try {
-      if (!this.#refused.delete(nameOf(blob))) return await this.#open(blob, signal)
+      return await this.#open(blob, signal)
     } catch (error) {
       if (signal.aborted || !isPolycastError(error, 'source-forbidden')) throw error
     }
@@ -76,26 +68,22 @@ export class BlobOrders {
   async #open(blob: BlobRequest, signal: AbortSignal): Promise<ArrivingBlob> {
     const order = await this.order(blob)
     const { supply, routes, relay } = this.#parts
-    const opened = await supply.open(order, signal).catch(async (error: unknown) => {
+    return supply.open(order, signal).catch(async (error: unknown) => {
       if (!isPolycastError(error, 'content-not-found')) throw error
       const route = routes.of(blob.repository)
       if (!relay.isNeeded(route)) throw order.failure ?? error
       await relay.fetch({ ...blob, isForKey: false }, route, signal)
       return supply.open(order, signal)
     })
-    opened.whole.catch((error: unknown) => {
-      if (isPolycastError(error, 'source-forbidden')) remember(this.#refused, nameOf(blob), true, MAX_REFUSED)
-    })
-    return opened
   }
 
-  /** Each try needs a new order, because tokens last only minutes. */
+  /** An order is for use at once, because tokens last only minutes. */
   async order(blob: BlobRequest): Promise<Order> {
     const { access, registry, isSecured } = this.#parts
     const { repository, digest, size, credential } = blob
     const { shown, isPublic, isLetIn } = access.rightOf(repository, credential, digest)
     const way: Pick<Order, 'source' | 'failure'> = await registry.blobSource(repository, digest, shown).then(
-      (source) => ({ source }),
+      (source) => ({ source: this.#renewing(blob, shown, source) }),
       (error: unknown) => {
         if (isPolycastError(error, 'registry-failed')) return { failure: error }
         throw error
@@ -109,6 +97,21 @@ export class BlobOrders {
       return known
     }
     return { ...order, isPublic, key }
+  }
+
+  /** A reading that has broken off goes on with the present token, or with a new one if the registry has refused that. */
+  #renewing({ repository, digest, credential }: BlobRequest, shown: Credential, first: BlobSource): BlobSource {
+    const { access, registry } = this.#parts
+    const renew = async ({ code }: PolycastError): Promise<BlobSource> => {
+      if (code === 'source-forbidden') await access.renewToken(repository, digest, credential)
+      return registry.blobSource(repository, digest, shown)
+    }
+    const locate: BlobSource['locate'] = async (broken) => {
+      // Without a new token the reading tries the old one, and reports the registry's fault.
+      const source = broken === undefined ? first : await renew(broken).catch(() => first)
+      return source.locate?.() ?? source
+    }
+    return { ...first, locate }
   }
 
   /** The cached key of a blob. */
