@@ -55,6 +55,9 @@ async function inTurns({ n, size, turns }, { directory, processes }) {
     // The second of two runs may find the machine warmer, so they swap places.
     for (const { program, runs } of turn % 2 === 0 ? contenders : contenders.toReversed())
       runs.push({ seconds: await deliver({ program, n, source, size, directory: join(directory, 'agents'), agents: processes }) })
+    // After more than half of the turns, each median lies between the times that are known.
+    const [ours, theirs] = contenders.map(({ runs }) => runs.map(({ seconds }) => seconds))
+    if (turn + 1 > turns / 2 && Math.max(...ours) <= MAX_RATIO * Math.min(...theirs)) break
   }
   return contenders.map(({ runs }) => runs)
 }
