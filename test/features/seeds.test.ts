@@ -117,6 +117,16 @@ test('the role of a seed passes from one running machine to the next', async (t)
     assert.match(listed.stdout, new RegExp(`^${idOf(sent)} +lapsed `, 'm'))
   })
 
+  await t.test("a token with the same name and limits cancels its predecessor's order, and no other token does", async () => {
+    const tokenFile = async (file: string, name: string): Promise<string> =>
+      cluster.file(file, Buffer.from((await a.api<NewToken>('POST', '/v1/tokens', { role: 'deliver', name })).token))
+    const [first, renewed, other] = [await tokenFile('t1', 'deploy'), await tokenFile('t2', 'deploy'), await tokenFile('t3', 'other')]
+    const order = ['--to', 'name=b', '--dest', 'g', '--standing', '--verbose', '--token-file', first]
+    const sent = idOf(await succeeded(a.cli('send', await cluster.file('g', Buffer.from('g')), ...order)))
+    assert.match((await a.cli('deliveries', 'cancel', sent, '--token-file', other)).stderr, /this needs the role admin/)
+    await succeeded(a.cli('deliveries', 'cancel', sent, '--token-file', renewed))
+  })
+
   await t.test('a revoked machine is left out of the next delivery, and members lists it', async () => {
     const file = await cluster.file('next', Buffer.from('next'))
     await a.api('POST', '/v1/revocations', { name: 'b' })

@@ -80,7 +80,7 @@ const CASES: Readonly<Record<string, readonly [fires: Series, staysQuiet: Series
   NoSeedAlive: [NO_SEED, { [SEEDS]: 0, 'polycast_seeds{status="dead"}': fault(1, 0, 1) }],
   CertificatesExpiring: [{ [EXPIRY]: 2 * DAY }, { [EXPIRY]: 0 }],
   DeliveriesFailing: [FAILING, { [DONE]: growing(1, 5000), [FAILED]: growing(1, 20) }],
-  DeliveryStuck: [held('no-driver'), held('unconfirmed', 5)],
+  DeliveryStuck: [held('lapsed'), held('unconfirmed', 5)],
   ImagePullsFailing: [
     { ...pulls('502'), ...registry('none') },
     { ...pulls('502', 2), ...pulls('404') },

@@ -27,6 +27,7 @@ test('three seeds and three members', async (t) => {
       const undone = await w3.cli('undo', 'app')
       assert.equal(undone.code, 0, undone.stderr)
       assert.match(undone.stdout, /^w1: done {2}switched back/m)
+      assert.match(undone.stdout, /^v2 is rolled back on .*; the release is v1 /m)
       assert.equal(site.versions, 'v1 v1 v1')
     },
   )
@@ -53,6 +54,8 @@ test('three seeds and three members', async (t) => {
       (await s1.cli(...again, '--release', '--shared', 'storage')).stdout,
       /^w1: done .* 1 file of the running release repaired$/m,
     )
+    const dryRun = await s1.cli(...again, '--release', '--shared', 'storage', '--dry-run')
+    assert.deepEqual([dryRun.code, /storage/.exec(dryRun.stdout)], [0, null], dryRun.stdout)
     assert.match((await s1.cli(...again, '--release')).stderr, /release before had --shared storage, and this one does not/)
     for (const dest of [[], ['--dest', 'srv/releases', '--delete']]) {
       const plain = await s1.cli(...again, ...dest)
@@ -71,6 +74,13 @@ test('three seeds and three members', async (t) => {
       (await (await site.release(s1, 'shop', '--shared', 'storage', '--before', 'restart-app')).result).stderr,
       /has been undone/,
     )
+  })
+
+  await t.test('after a cancel, the summary says who runs what', async () => {
+    await site.cluster.file('halted/app/broken-on-w2', Buffer.alloc(0))
+    assert.equal((await (await site.release(s1, 'halted', '--batch', '1')).result).code, 3)
+    const { stdout } = await s2.cli('deliveries', 'cancel', 'halted')
+    assert.match(stdout, /^now in use:\n {2}app \(halted\) on w1\n {2}app \(v3\) on w2, w3$/m)
   })
 
   await t.test('after a restart a standing order restores a missing file, and leaves the edited and the new ones', async () => {

@@ -15,6 +15,7 @@ import { playStorm } from './play/actors.ts'
 import { sendAfterwards, takeStock, warmUp } from './play/calm.ts'
 import { recordStalls, reviveCrashed } from './play/faults.ts'
 import { Messaging } from './play/messaging.ts'
+import { replaceSeeds } from './play/new-seeds.ts'
 import { sabotage } from './play/sabotage.ts'
 import { Recorder } from './recorder.ts'
 import { HISTORY_FILE, type StormRequest } from './storm-options.ts'
@@ -52,6 +53,7 @@ async function storm(): Promise<void> {
   const random = new Random(request.seed)
   if (request.isBusy) Array.from({ length: availableParallelism() }, () => new Worker('for (;;);', { eval: true }))
   await phase('start', () => fleet.start())
+  if (!request.isSabotaged) await phase('new seeds', () => replaceSeeds(world, random.fork('seeds')))
   const usage = await phase('warm-up', () => warmUp(world, random.fork('before')))
   const messaging = new Messaging(world, random.pick(fleet.members))
   await phase('storm', () => playStorm(world, messaging, request, random, () => over.abort()))

@@ -249,8 +249,8 @@ export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
   const untidy = members.filter(({ receipt }) => receipt?.files?.left !== undefined).map(({ name }) => name)
   const notes = (untidy.length === 0 ? '' : `old files could not be removed on ${namesText(untidy)}\n`) + standingLines(delivery)
   if (delivery.undoes !== undefined) {
-    const target = delivery.returnsTo === undefined ? '' : `; the release is ${printable(delivery.returnsTo)}`
-    return `${printable(delivery.name)} is rolled back on ${done} of ${count(members.length, 'member')}${time}${target}\n${notes}${ids}`
+    const target = delivery.returnsTo === undefined ? '' : `; the release is ${printable(`${delivery.returnsTo} (${delivery.name})`)}`
+    return `${printable(delivery.undoes)} is rolled back on ${done} of ${count(members.length, 'member')}${time}${target}\n${notes}${ids}`
   }
   return `${here}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${formatBytes(totalBytes)}${time}${sent}\n${notes}${ids}`
 }

@@ -2,10 +2,33 @@
 import type { DestinationInfo, MemberRelease, ReleaseInfo } from '../../agent/deliveries/orders/destinations/destination-info.ts'
 import type { Context } from '../client/context.ts'
 import { count, formatTable, formatTime, printable, shortId } from '../terminal/formatting.ts'
+import type { DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
+import { namesText } from '../terminal/outcome-view.ts'
+
+/** A member that is silent is waited for 5 s. */
+const ASKING_MS = 7_000
 
 export async function showReleases(context: Context, dest: string | undefined): Promise<void> {
   const list = await context.api.json('GET /v1/releases', { query: { dest } })
   context.report(list, () => (dest === undefined ? overview(list.destinations) : list.destinations.map(details).join('\n')))
+}
+
+/** After a cancel, the receipts do not tell which release a member runs. So the members are asked. Never rejects. */
+export async function tellWhoRunsWhat(context: Context, { id, state, isRelease, isDryRun, members }: DeliveryInfo): Promise<void> {
+  if (context.isJson || state !== 'cancelled' || isRelease !== true || isDryRun === true) return
+  const asking = context.api.json('GET /v1/releases', { query: { dest: id }, signal: AbortSignal.timeout(ASKING_MS) })
+  const list = await asking.catch(() => undefined)
+  const { releases, members: asked = [] } = list?.destinations[0] ?? { releases: [] }
+  const selected = new Set(members.map(({ name }) => name))
+  const groups = new Map<string, string[]>()
+  for (const { name, state, contentId, path } of asked.filter((member) => selected.has(member.name))) {
+    const release = releases.findLast((one) => contentId !== undefined && one.contentId === contentId)
+    const what = state === 'unknown' ? 'no answer' : state === 'none' ? 'no release' : release ? `${release.name} (${release.id})` : path!
+    if (!groups.has(what)) groups.set(what, [])
+    groups.get(what)!.push(name)
+  }
+  if (groups.size === 0) return context.note(`polycast: to see which release each member runs: polycast releases ${printable(id)}\n`)
+  context.print(`now in use:\n${[...groups].map(([what, names]) => `  ${printable(what)} on ${namesText(names)}\n`).join('')}`)
 }
 
 function overview(destinations: readonly DestinationInfo[]): string {
@@ -18,8 +41,8 @@ function overview(destinations: readonly DestinationInfo[]): string {
 
 const RELEASE_COLUMNS = ['RELEASE', 'CONTENT', 'STATE', 'ORDERED', 'TO']
 
-function releaseRow({ id, contentId, state, isDesired, isStanding, createdAt, selector }: ReleaseInfo): string[] {
-  const marks = [state, ...(isDesired ? ['desired'] : []), ...(isStanding ? ['standing'] : [])]
+function releaseRow({ id, contentId, state, isDesired, isStanding, lapse, createdAt, selector }: ReleaseInfo): string[] {
+  const marks = [state, ...(isDesired ? ['desired'] : []), ...(isStanding ? [lapse === undefined ? 'standing' : 'lapsed'] : [])]
   return [id, contentId === undefined ? '' : shortId(contentId), marks.join(', '), formatTime(createdAt), selector]
 }
 
@@ -36,8 +59,11 @@ function details({ dest, releases, members = [] }: DestinationInfo): string {
     stateOf(member),
   ])
   const there = members.filter(({ state }) => state === 'desired').length
+  const lapses = releases.flatMap(({ id, lapse }) =>
+    lapse === undefined ? [] : `members that join later do not get ${printable(`${id}: ${lapse}`)}\n`,
+  )
   return [
-    `${printable(dest)}\n${formatTable(RELEASE_COLUMNS, releases.toReversed().map(releaseRow))}`,
+    `${printable(dest)}\n${formatTable(RELEASE_COLUMNS, releases.toReversed().map(releaseRow))}${lapses.join('')}`,
     `${formatTable(['MEMBER', 'RELEASE', 'CONTENT', 'STATE'], rows)}${there} of ${count(members.length, 'member')} on the desired release\n`,
   ].join('\n')
 }

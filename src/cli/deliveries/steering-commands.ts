@@ -5,6 +5,7 @@ import { noticeLine, summary } from './delivery-view.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { withNamed } from '../client/find-by-name.ts'
 import { follow } from '../send/send.ts'
+import { tellWhoRunsWhat } from './release-commands.ts'
 
 interface ResumeOptions {
   readonly force?: boolean
@@ -22,7 +23,9 @@ interface UndoOptions {
 
 /** `deliveries cancel`. */
 export async function cancelDelivery(context: Context, given: string): Promise<void> {
-  tell(context, await withNamed(context, given, (id) => context.api.json('DELETE /v1/deliveries/{id}', { path: { id } })))
+  const delivery = await withNamed(context, given, (id) => context.api.json('DELETE /v1/deliveries/{id}', { path: { id } }))
+  tell(context, delivery)
+  await tellWhoRunsWhat(context, delivery)
 }
 
 /** `deliveries pause`. */

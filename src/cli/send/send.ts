@@ -1,7 +1,7 @@
 /** `polycast send`: a delivery with a receipt from each member. */
 import { isAbsolute } from 'node:path'
 import { onAbort } from '../../agent/base/waiting.ts'
-import type { DeliveryEvent } from '../../agent/deliveries/orders/delivery-info.ts'
+import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import type { PullOrder } from '../../agent/images/distribution/preheat/preheat-info.ts'
 import type { Placing } from '../../outputs/placing.ts'
@@ -177,7 +177,9 @@ export async function follow(
     const unlisten = onAbort(interrupted, () => void stop().then(settle, reject))
     onAbort(signal, unlisten)
   })
+  let ended: DeliveryInfo | undefined
   const hear = (event: DeliveryEvent): void => {
+    if (event.event === 'error') ended = event.delivery
     begin()
     observe?.(event)
   }
@@ -186,6 +188,8 @@ export async function follow(
   } finally {
     watching.abort()
     context.live.clear()
+    if (ended?.state === 'cancelled' && observe === undefined)
+      await (await import('../deliveries/release-commands.ts')).tellWhoRunsWhat(context, ended)
   }
 }
 

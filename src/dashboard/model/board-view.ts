@@ -66,7 +66,7 @@ export function viewOf(board: Board): BoardView {
   return {
     agent: `${agent.name}, version ${agent.version}`,
     census: `${numberText(members.filter(({ status }) => status === 'alive').length)} of ${countText(members.length, 'node')} alive`,
-    problems: board.problems,
+    problems: [...board.problems, ...lapseLines(board)],
     delivery: shown && deliveryViewOf(shown, squares, at),
     emptyText: emptyTextOf(board),
     silent: silentOf(board, squares),
@@ -81,6 +81,12 @@ export function viewOf(board: Board): BoardView {
       chainsViewOf('Topics', ['Topic', 'Publisher', 'State', 'Rate', 'Nodes', 'Subscribers', 'Delay', 'Missed'], board.topics),
     ],
   }
+}
+
+function lapseLines({ deliveries }: Board): string[] {
+  return Object.entries(deliveries).flatMap(([id, { name, lapse }]) =>
+    lapse === undefined ? [] : `Members that join later do not get the standing order ${id} (${name}): ${lapse}.`,
+  )
 }
 
 function emptyTextOf({ isLoading, problems, deliveries }: Board): string {

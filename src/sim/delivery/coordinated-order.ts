@@ -141,6 +141,7 @@ export class CoordinatedOrder {
       ...(call.method === 'offer' && { retryOf: call.retryOf }),
       terms: {
         ...{ name: 'app', dest: DEST, ...(steps && { steps }), ...(standing !== undefined && { isStanding: true }) },
+        ...(standing === 'through' && { isThrough: true }),
         ...rankOf(order),
         ...(!goesBackAlone(order) && { contentId: contentOf(order) }),
       },

@@ -91,6 +91,46 @@ export const DELIVERY_SCENARIOS: readonly DeliveryScenario[] = [
     },
   },
   {
+    name: 'seeds-replaced',
+    what: 'a standing release outlives its origin and all seeds of its time, which are replaced one by one; then a member joins',
+    stage(world) {
+      const { cluster } = world
+      found(world, 0)
+      world.give(cluster.random.pick([ORIGIN, 'seed1']), 'd1', { ...cluster.random.pick([STANDING, ROLLING]), standing: 'beginning' })
+      cluster.hazards = { lossShare: cluster.random.pick([0, 0.02]), crashShare: 0 }
+      let atMs = STORM_MS
+      for (const [index, old] of cluster.random.shuffle([ORIGIN, ...SEEDS]).entries()) {
+        cluster.after((atMs += cluster.between(0, 10_000)), () => join(world, `seed${SEEDS.length + index + 1}`))
+        cluster.after((atMs += cluster.between(20_000, 30_000)), () => world.retire(old))
+      }
+      cluster.after(atMs + cluster.between(0, 20_000), () => join(world, 'web-late'))
+      cluster.after(atMs + STORM_MS, () => world.calm())
+      if (cluster.happens(0.3)) cluster.after(atMs + STORM_MS, () => world.command('web1', 'd1', 'cancel'))
+    },
+  },
+  {
+    name: 'paused',
+    what: 'a member joins while a broken release is paused, and gets the one that stands',
+    stage(world) {
+      const { cluster, checks } = world
+      const rollout = { ...ROLLING.rollout!, maxFailed: '0' }
+      found(world, 0)
+      checks.releases.broken.add('d2')
+      world.give(ORIGIN, 'd1', { ...cluster.random.pick([STANDING, ROLLING]), standing: 'beginning' })
+      cluster.after(SLOW_FETCH_MS, () =>
+        world.give('seed1', 'd2', { ...ROLLING, rollout, ...(cluster.happens(0.5) && { standing: 'beginning' }) }),
+      )
+      if (cluster.happens(0.5)) cluster.after(SLOW_FETCH_MS + cluster.between(0, STORM_MS), () => cluster.crash(ORIGIN))
+      cluster.after(SLOW_FETCH_MS + cluster.between(0, STORM_MS), () => join(world, 'web-late'))
+      cluster.after(SLOW_FETCH_MS + 2 * STORM_MS, () => {
+        const { id = 'nothing' } = checks.releases.destinationOf('web-late').inUse ?? {}
+        if (id !== 'd1') checks.fail(`web-late runs ${id} while d2 is paused`)
+        world.command('seed1', 'd2', 'cancel')
+        world.calm()
+      })
+    },
+  },
+  {
     name: 'undo',
     what: 'a release that is cancelled and taken back, in a storm',
     stage(world) {

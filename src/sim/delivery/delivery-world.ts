@@ -54,6 +54,7 @@ export class DeliveryWorld {
   /** How wrong the wall clocks are, by host. Only a cluster with wrong clocks asks for the time, so the others rank by the true time. */
   readonly wallErrorsMs: Map<string, number> = new Map()
   readonly #disks = new Map<string, Disk>()
+  readonly #retired = new Set<string>()
   #options!: WorldOptions
 
   constructor(seed: string) {
@@ -115,11 +116,17 @@ export class DeliveryWorld {
     this.cluster.after(this.cluster.between(10, 5_000), () => this.cluster.start(name))
   }
 
+  /** Stops a host for good. */
+  retire(name: string): void {
+    this.#retired.add(name)
+    this.cluster.crash(name)
+  }
+
   /** Ends all faults, and starts the hosts that are down. */
   calm(): void {
     this.cluster.hazards = NO_HAZARDS
     this.cluster.partition([])
-    for (const name of this.names) this.cluster.start(name)
+    for (const name of this.names) if (!this.#retired.has(name)) this.cluster.start(name)
     this.checks.calmAt = this.cluster.now
   }
 
@@ -142,7 +149,7 @@ export class DeliveryWorld {
   }
 
   get #isRetrying(): boolean {
-    return this.ordersAt(ORIGIN).some(({ standing, members }) => standing === 'through' && Object.values(members).includes(null))
+    return this.ordersAt('web1').some(({ standing, members }) => standing === 'through' && Object.values(members).includes(null))
   }
 
   #agentAt(name: string): Agent | undefined {

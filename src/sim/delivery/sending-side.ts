@@ -41,6 +41,7 @@ export class SendingSide {
         writtenAt: (id) => replicas.writtenAt(id),
         replicaNodes: () => replicas.nodes().map((name) => ({ name, isSeed: isSeed(name) })),
         status: (name) => life.status(name),
+        mayStandBy: () => true,
         isOldAgent: () => false,
         coordinator: (id) => this.#running(id) && (this.#running(id)!.machine.isHeldUp ? 'held-up' : 'running'),
       },

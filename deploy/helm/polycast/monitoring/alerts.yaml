@@ -95,7 +95,7 @@ groups:
       - record: instance:polycast_problem:present
         labels: { problem: delivery-stuck }
         expr: |
-          group by (job, instance) (polycast_deliveries_held{reason=~"no-driver|unconfirmed"} > 0)
+          group by (job, instance) (polycast_deliveries_held{reason=~"no-driver|unconfirmed|lapsed"} > 0)
 
       - record: instance:polycast_problem:present
         labels: { problem: missed-messages }
@@ -189,7 +189,7 @@ groups:
         for: 15m
         labels: { severity: critical }
         annotations:
-          summary: 'A delivery in {{ $labels.job }} waits for lost nodes or for a person.'
+          summary: 'A delivery in {{ $labels.job }} waits for lost nodes or for a person, or a standing order has lapsed.'
           nodes: *nodes
           runbook: docs/operating/alerts.md#polycastdeliverystuck
 

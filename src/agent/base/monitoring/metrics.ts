@@ -250,7 +250,7 @@ export const METRICS = {
   polycast_deliveries_running: { help: 'Deliveries ordered at this node that are running.' },
   polycast_deliveries_held: {
     labels: ['reason'],
-    help: 'Deliveries that are held up, by reason: paused for failures or by an operator, a step is unconfirmed, or no-driver. Each standby counts a delivery that has no coordinator.',
+    help: 'Deliveries that are held up, by reason: paused for failures or by an operator, a step is unconfirmed, no-driver, or a standing order has lapsed. Each standby counts a delivery that has no coordinator.',
   },
   polycast_delivery_duration_seconds: { buckets: 'long', help: 'Time from the order of a delivery to its last receipt.' },
   polycast_receipts_total: {

@@ -145,6 +145,7 @@ export class Deliveries {
     this.destinations = new Destinations({
       ...{ ...node, ledger, destRoot, archive: this.#archive },
       orders: () => this.cluster.orders(),
+      lapsed: () => this.cluster.lapsed(),
       inUseHere: (params) => this.inbounds.releaseInUse(params),
     })
     this.orders = new Orders({ ...common, publisher, outbounds, destinations: this.destinations, dataDirectory, timeoutMs })

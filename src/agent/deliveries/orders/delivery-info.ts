@@ -48,7 +48,7 @@ export const deliveryInfo = z.object({
   rollout: optional(rolloutInfo),
   isStanding: optional(z.boolean()),
   validUntil: optional(time.describe('for a standing order whose signature nobody renews: later members accept it until then')),
-  lapse: optional(text.describe('for a standing order: why later members refuse it')),
+  lapse: optional(text.describe('for a standing order: why later members do not get it')),
   /** As it was ordered: a path, a URL or a content id. */
   source: text,
   name: text,

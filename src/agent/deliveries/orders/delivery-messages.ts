@@ -106,6 +106,8 @@ const offerParams = z.object({
   orderTime: z.exactOptional(time),
   /** The order stays in force. */
   isStanding: z.exactOptional(z.literal(true)),
+  /** The standing order has served its first members. */
+  isThrough: z.exactOptional(z.literal(true)),
   /** The time of the member's failed receipt, if the order tries it again. */
   retryOf: z.exactOptional(time),
   /** The time left for the delivery; absent for no limit. */

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
 import type { DeliveryInfo } from './delivery-info.ts'
 import { passUntil, until } from '../../base/testing/test-time.ts'
+import { headOf, subjectOf } from './failover/order-records.ts'
 import { Bed, failsWith } from './testing/test-bed.ts'
 import { ReleaseBed } from './testing/release-bed.ts'
 
@@ -176,4 +177,44 @@ test('a member that has lost its release gets it again after its start, and the 
   for (const name of site.webs) await site.startWeb(name)
   await bed.shown('ci', id, (info) => site.runs.length > 2 && has('web1,web2')(info))
   assert.deepEqual([site.versions, site.runs.slice(2)], ['v1 v1', ['web2 v1']])
+})
+
+test('a machine that joins while a newer release is paused gets the one that stands', async (t) => {
+  const site = await ReleaseBed.open(t, ['ci'], 2)
+  const { bed } = site
+  const good = await site.release('ci', 'v1', { standing: true, batch: '1' })
+  await bed.shown('ci', good.id, has('web1,web2'))
+  await site.fails('web1', 'v2')
+  const broken = await site.release('ci', 'v2', { standing: true, batch: '1' })
+  await bed.shown('ci', broken.id, ({ state }) => state === 'paused')
+  await site.startWeb('web3')
+  await bed.shown('ci', good.id, has('web1,web2,web3'))
+  assert.equal(site.runs.at(-1), 'web3 v1')
+})
+
+test('a standing order passes to seeds that came after it', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'web1'])
+  const { id } = await bed.of('seed1').send({ source: await bed.file('f', Buffer.from('v1')), selector: 'role=web', standing: true })
+  await bed.shown('seed1', id, has('web1'))
+  await bed.start('seed2', { role: 'seed' })
+  await passUntil(bed.clock, () => headOf(bed.of('seed2').records.held(subjectOf(id)))?.lead.voters.includes('seed2') === true)
+  bed.kill('seed1')
+  await bed.start('web2', { role: 'web' })
+  await bed.shown('seed2', id, has('web1,web2'))
+})
+
+test('a standing release whose content is lost is listed as lapsed, and counted for the alert', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'web1'])
+  const source = await bed.file('f', Buffer.from('v1'))
+  const { id } = await bed.of('seed1').send({ source, selector: 'role=web', standing: true, release: true, dest: 'app' })
+  await bed.shown('seed1', id, has('web1'))
+  for (const name of ['seed1', 'web1']) bed.kill(name)
+  bed.cluster.disks.get('seed1')?.contents.clear()
+  await rm(source)
+  await bed.start('seed1', { role: 'seed' })
+  await bed.start('web2', { role: 'web' })
+  const { lapse } = await bed.shown('web2', id, (info) => info.lapse !== undefined)
+  const [destination] = await bed.awaited(bed.of('seed1').destinations.list())
+  assert.match(lapse!, /no node can give its content/)
+  assert.deepEqual([destination!.releases[0]!.lapse, bed.of('seed1').held().lapsed], [lapse, 1])
 })

@@ -55,7 +55,7 @@ export interface BoardNode {
   goneAt?: number
 }
 
-export interface DeliveryRow extends Pick<DeliveryInfo, 'name' | 'state' | 'createdAt' | 'undoes' | 'orderedBy'> {
+export interface DeliveryRow extends Pick<DeliveryInfo, 'name' | 'state' | 'createdAt' | 'undoes' | 'orderedBy' | 'lapse'> {
   memberCount: number
   doneCount: number
   failedCount: number

@@ -45,7 +45,7 @@ export class RecentDeliveries {
   }
 }
 
-export function rowOf({ name, state, createdAt, undoes, orderedBy, members }: DeliveryInfo): DeliveryRow {
+export function rowOf({ name, state, createdAt, undoes, orderedBy, lapse, members }: DeliveryInfo): DeliveryRow {
   const doneCount = members.filter(({ receipt }) => receipt?.status === 'done').length
   const failedCount = members.filter(({ receipt }) => receipt !== undefined).length - doneCount
   return {
@@ -57,6 +57,7 @@ export function rowOf({ name, state, createdAt, undoes, orderedBy, members }: De
     failedCount,
     ...(undoes === undefined ? {} : { undoes }),
     ...(orderedBy === undefined ? {} : { orderedBy }),
+    ...(lapse === undefined ? {} : { lapse }),
   }
 }
 

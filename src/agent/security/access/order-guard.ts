@@ -17,7 +17,7 @@ import type { Credential } from './access-token.ts'
 import type { OrderSigner } from './api-access.ts'
 import { bridgesOf, identityIn, signerOf, signOrder } from './signed-order.ts'
 import type { OrderSignature, OrderTerms, OrderWords } from './signed-order.ts'
-import { forbiddenRights } from './token-limits.ts'
+import { forbiddenRights, isSameHolder } from './token-limits.ts'
 
 export interface OrderGuardOptions {
   readonly now: () => number
@@ -156,7 +156,7 @@ export class OrderGuard {
 
   /**
    * Refuses a command, such as a cancel, whose signer may not control that order. Seeds and the role admin may control every order. A token
-   * may control the orders given with it. A member may control the orders that were given at it or that it drives. Errors: order-refused.
+   * may control those of its holder. A member may control the orders that were given at it or that it drives. Errors: order-refused.
    */
   checkCommand(
     words: OrderWords,
@@ -171,8 +171,12 @@ export class OrderGuard {
     const { name, role } = identity
     if (role === 'node' || role === 'seed') {
       if (name !== order.origin || name !== words.origin) this.#checkMember(identity, words.origin, self)
-    } else if (role !== 'admin' && signature.certificate !== order.signed?.certificate)
-      throw refusal(self, `${name} has not ordered this delivery`, 'Take the token that has, or one with the role admin.')
+    } else if (role !== 'admin' && !isSameHolder(identity, identityIn(order.signed)))
+      throw refusal(
+        self,
+        `${name} has not ordered this delivery`,
+        'Take a token with the name and limits of the one that has, or one with the role admin.',
+      )
   }
 
   #signer(words: OrderWords, signature: OrderSignature, self: Member): Identity {

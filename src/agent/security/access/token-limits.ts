@@ -31,6 +31,10 @@ export function holderOf({ name, to, destinations, subscribe }: Identity): strin
   return hash('sha256', JSON.stringify([name, to, destinations?.toSorted(), subscribe?.toSorted()])).slice(0, 32)
 }
 
+export function isSameHolder(one: Identity, other: Identity | undefined): boolean {
+  return one.role === other?.role && holderOf(one) === holderOf(other)
+}
+
 /** The limits among the fields of an order for a token, or of an identity. */
 export function limitsIn(fields: TokenLimits): TokenLimits {
   const keys = [...LIMITS_OF_ROLE.deliver, ...LIMITS_OF_ROLE.live]

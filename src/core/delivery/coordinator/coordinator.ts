@@ -23,7 +23,7 @@ import type {
 import { Recalls, whyOver } from './recalls.ts'
 import type { Recipient, Roster } from './roster.ts'
 import { RunningDelivery } from './running-delivery.ts'
-import { failedReceipt, strayReceipt, timeoutReceipt } from './written-receipts.ts'
+import { failedReceipt, strayReceipt, timeoutReceipt, unconfirmedReceipt } from './written-receipts.ts'
 
 type Phase<Request> = Unended<Request> | Ended<Request> | { readonly is: 'closed' }
 
@@ -46,6 +46,8 @@ interface Stop {
   readonly roster: Roster
   /** The members that had no receipt. */
   readonly stopped: readonly Recipient[]
+  /** Those of them that may have begun a switch or a hook, which a recall does not stop. */
+  readonly inTurn: readonly Recipient[]
   readonly isCancelled: boolean
   readonly error: Failure | undefined
 }
@@ -259,8 +261,10 @@ export class Coordinator<Request> {
   #stop(run: RunningDelivery<Request>, receiptFor: (recipient: Recipient) => MemberReceipt, isCancelled: boolean, error?: Failure): void {
     const { roster } = run
     const stopped = [...roster.open]
+    const hasSteps = this.#context.options.order.steps !== undefined
+    const inTurn = stopped.filter(({ name, mayRun }) => hasSteps && mayRun && run.policy.isTurnOf(name))
     for (const recipient of stopped) run.write(recipient, receiptFor(recipient))
-    this.#phase = { is: 'stopping', stop: { roster, stopped, isCancelled, error }, recalls: this.#end(run, isCancelled, error) }
+    this.#phase = { is: 'stopping', stop: { roster, stopped, inTurn, isCancelled, error }, recalls: this.#end(run, isCancelled, error) }
   }
 
   #end(run: RunningDelivery<Request>, isCancelled: boolean, error: Failure | undefined): Recalls<Request> {
@@ -300,6 +304,12 @@ export class Coordinator<Request> {
   #conclude(stop: Stop, recalls: Recalls<Request>): void {
     const { roster, stopped, isCancelled, error } = stop
     const isStanding = this.#context.options.order.standing !== undefined
+    const untold = new Set(recalls.untold)
+    for (const recipient of stop.inTurn.filter(({ name, receipt }) => untold.has(name) && !wasTooLate(receipt!))) {
+      const receipt = unconfirmedReceipt(recipient.receipt!)
+      roster.end(recipient, receipt)
+      this.#context.record({ t: 'order-receipt', receipt })
+    }
     if (!stopped.some(({ receipt }) => receipt?.status === 'done') || (isCancelled && isStanding)) return this.#announce(stop, recalls)
     const rest = this.#partialError(roster)
     this.#recordEnd(isCancelled && rest !== undefined, rest && (error ?? rest), recalls.untold)

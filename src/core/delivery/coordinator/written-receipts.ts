@@ -41,6 +41,13 @@ export function stalledReceipt(moment: Moment, recipient: Recipient, own: Member
   return { ...own, error: { ...own.error, message: `${own.error.message} ${why.message}` } }
 }
 
+/** For a member that had its turn, and has not answered the recall. */
+export function unconfirmedReceipt(receipt: MemberReceipt): MemberReceipt {
+  const { error } = receipt
+  const doubt = 'The member had its turn and has not answered since, so it may have switched.'
+  return error === undefined ? receipt : { ...receipt, error: { ...error, message: `${error.message} ${doubt}` } }
+}
+
 export function timeoutReceipt(moment: Moment, recipient: Recipient): MemberReceipt {
   if (!recipient.isLive) return absentReceipt(moment, recipient)
   const { order, describe } = moment.options

@@ -106,7 +106,9 @@ function fence(bid: Bid): Next {
 function adopt(context: Context, { head, warrant, term, rollout }: Bid, replica: Led): Next {
   const { id } = head
   const { isInEtcd: _isInEtcd, ...before } = head.lead
-  const voters = warrant === 'force' ? chooseVoters(context, replica) : replica.lead.voters
+  // A coordinator of a standing order is always a voter, so that it hears of the next claim although it has nothing to write.
+  const isChosenAnew = warrant === 'force' || (warrant !== 'cancel' && replica.standing === 'through' && replica.ended === undefined)
+  const voters = isChosenAnew ? chooseVoters(context, replica) : replica.lead.voters
   const lead: Lead = { ...before, driver: context.self, term, voters }
   const won: Led = rollout === undefined ? { ...replica, lead } : { ...replica, lead: { ...lead, isInEtcd: true }, rollout }
   const order = inherit(won, context.view.own(id), context.now)

@@ -28,6 +28,8 @@ export interface LeadershipView<Order = ReplicatedOrder> {
   replicaNodes(id: string): readonly { readonly name: string; readonly isSeed: boolean }[]
   /** This node is live, too. */
   status(name: string): 'live' | 'left' | 'dead' | 'unknown'
+  /** Whether receivers follow a member that speaks for another origin. In a secured cluster only a seed may. */
+  mayStandBy(name: string): boolean
   /** Whether a member runs version 0.1, which reports only to the origin. */
   isOldAgent(name: string): boolean
   /** The order's coordinator on this node. It is `held-up` while its next step waits for voters that do not answer. */
@@ -45,7 +47,7 @@ export interface LeadershipOptions {
 
 export type Command = 'cancel' | 'pause' | 'resume' | 'force'
 
-/** The authority for a claim: the node's own decision, an operator's command or cancel, or an operator's word that the voters are gone. */
+/** The authority for a claim: the node's own decision, an operator's command or cancel, or the word that the voters are to be replaced. */
 export type Warrant = 'own' | 'person' | 'cancel' | 'force'
 
 /** An error of the agent's table. */

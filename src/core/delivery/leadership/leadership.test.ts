@@ -39,6 +39,7 @@ class Script {
         writtenAt: () => 0,
         replicaNodes: () => VOTERS.map((name) => ({ name, isSeed: true })),
         status: (name) => (name === 'a' ? 'dead' : 'live'),
+        mayStandBy: () => true,
         isOldAgent: () => false,
         coordinator: () => (this.isRunning ? 'running' : undefined),
       },

@@ -16,6 +16,7 @@ import { DONE, failed, isCoordinator } from './procedure.ts'
 import type { AnyJob, Context, Step } from './procedure.ts'
 import { advanceReplication, beginCommit, beginLeading, beginRelease, beginWrite, orderChanged } from './replication.ts'
 import { advanceStandby, beginCheck, beginRefresh, beginResume, replicaChanged } from './standby.ts'
+import { reviewVoters } from './voters.ts'
 import { advanceSteering, beginCommand, beginObeying } from './command-steering.ts'
 
 interface Task {
@@ -40,7 +41,7 @@ export class Leadership<Order extends ReplicatedOrder> {
   constructor(options: LeadershipOptions, view: LeadershipView<Order>, random: Random) {
     this.#context = {
       ...{ ...options, view, random, now: 0, startedAt: Infinity, isStopped: false },
-      ...{ watches: new Map(), checkTimers: new Timers(), due: new Map(), writeTimers: new Timers() },
+      ...{ watches: new Map(), checkTimers: new Timers(), due: new Map(), writeTimers: new Timers(), standing: new Set() },
       emit: (output) => this.#outputs.push(output),
       spawn: (id, job) => this.#add({ id, job }),
     }
@@ -70,7 +71,7 @@ export class Leadership<Order extends ReplicatedOrder> {
       case 'member-changed':
         for (const [id, { coordinator, obstacle }] of [...context.watches])
           if (coordinator === input.name || obstacle !== undefined) context.spawn(id, { type: 'check' })
-        return
+        return reviewVoters(context)
       case 'replica-changed':
         return context.startedAt === Infinity ? undefined : replicaChanged(context, input.id)
       case 'order-changed':

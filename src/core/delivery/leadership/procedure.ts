@@ -40,6 +40,8 @@ export interface Context extends LeadershipOptions {
   readonly checkTimers: Timers<string>
   readonly due: Map<string, Due>
   readonly writeTimers: Timers<string>
+  /** The standing orders that this node coordinates. */
+  readonly standing: Set<string>
   now: number
   /** Infinity until the members are known. */
   startedAt: number

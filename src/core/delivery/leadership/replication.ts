@@ -11,7 +11,7 @@ import { givenAtOf } from '../order.ts'
 import type { EtcdEntry, Led, ReplicatedOrder, Result } from './leadership-types.ts'
 import { DONE, moved, resultOf } from './procedure.ts'
 import type { Context, Due, Step } from './procedure.ts'
-import { chooseVoters, hasHalf, hasMajority, lacksEtcd, undecided } from './voters.ts'
+import { chooseVoters, hasHalf, hasMajority, lacksEtcd, reviewVoters, undecided } from './voters.ts'
 
 export type ReplicationPhase =
   /** etcd takes the first step of a new order, a later step, or the end. */
@@ -55,6 +55,10 @@ export function beginWrite(context: Context, id: string, job: 'replicate' | 'flu
   context.due.delete(id)
   context.writeTimers.delete(id)
   if (order === undefined) return NOT_WRITTEN
+  if (order.standing !== undefined) {
+    context.standing.add(id)
+    reviewVoters(context)
+  }
   due.hasOrder ||= job !== 'write-due'
   if (job === 'replicate') for (const name of Object.keys(order.members)) due.members.add(name)
   const isCommit = job === 'commit'

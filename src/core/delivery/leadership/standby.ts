@@ -8,7 +8,7 @@ import { isWorthTakingBack } from './inherit.ts'
 import type { Failure, Led, Obstacle, OrderHead, Result } from './leadership-types.ts'
 import { DONE, isCoordinator, resultOf, unwatch } from './procedure.ts'
 import type { Context, Step, Watch } from './procedure.ts'
-import { hasHalf } from './voters.ts'
+import { hasHalf, needsNewVoters } from './voters.ts'
 
 export type StandbyPhase =
   /** After a restart: the replica here is restored if it is missing, and a read shows whether the order has moved. */
@@ -68,6 +68,7 @@ export function beginCheck(context: Context, id: string): Next {
   const hasSteppedDown = own.ended === undefined && view.coordinator(id) === undefined
   if (own.lead === undefined || (isCoordinator(context, id) && !hasSteppedDown)) {
     unwatch(context, id)
+    if (own.lead !== undefined && needsNewVoters(context, own as Led)) return { phase: FINISHING, job: { type: 'claim', warrant: 'force' } }
     // The process may have ended between the ledger and the replicas.
     return own.ended !== undefined && view.isPinned(id) ? { phase: FINISHING, job: { type: 'replicate' } } : DONE
   }
@@ -144,6 +145,8 @@ function standBy(context: Context, id: string): Next {
   const watch = watchFor(context, id, PROBE_EVERY_MS)
   if (watch.coordinator === self) return CLAIM
   const status = view.status(watch.coordinator)
+  if (status === 'live' && watch.coordinator !== head.lead.origin && !view.mayStandBy(watch.coordinator))
+    return failOver(context, head, watch)
   if (status === 'live') return { phase: { name: 'probing', head, watch }, request: { type: 'probe', to: watch.coordinator } }
   const graceLeftMs = context.startedAt + context.graceMs - now
   if (status !== 'unknown' || graceLeftMs <= 0) return failOver(context, head, watch)

@@ -1,9 +1,10 @@
 /** The voters of a delivery, and their quorums. Any half and any majority of them share a node. docs/specs/17-records.md §8. */
-import type { OrderHead, ReplicatedOrder, Result } from './leadership-types.ts'
+import type { Led, OrderHead, ReplicatedOrder, Result } from './leadership-types.ts'
 import { failed } from './procedure.ts'
 import type { Context } from './procedure.ts'
 
 const MAX_VOTERS = 3
+const REVIEW_MS = 200
 
 /**
  * This node and the next two replica nodes. Stand-ins have no vote on a rolling delivery where there are two seeds: the operator has chosen
@@ -14,6 +15,26 @@ export function chooseVoters({ view, self }: Context, { id, rollout }: Replicate
   const seeds = all.filter(({ isSeed }) => isSeed)
   const others = (rollout !== undefined && seeds.length >= 2 ? seeds : all).map(({ name }) => name).filter((name) => name !== self)
   return [self, ...others].slice(0, MAX_VOTERS)
+}
+
+/**
+ * Whether a standing order lacks one of the present seeds among its voters, and its coordinator may choose them anew. It may if no step is
+ * left that they would decide, or if it is the only voter.
+ */
+export function needsNewVoters(context: Context, order: Led): boolean {
+  const { id, standing, ended, lead } = order
+  if (standing === undefined || ended !== undefined || lead.isInEtcd === true || (standing !== 'through' && lead.voters.length > 1))
+    return false
+  const chosen = chooseVoters(context, order)
+  return context.view.replicaNodes(id).some(({ name, isSeed }) => isSeed && chosen.includes(name) && !lead.voters.includes(name))
+}
+
+/** The seeds may have changed, or a standing order has come through. The check is delayed, because members change by the thousand. */
+export function reviewVoters({ view, standing, checkTimers, now }: Context): void {
+  for (const id of standing) {
+    if (view.coordinator(id) === undefined) standing.delete(id)
+    else if (!checkTimers.has(id)) checkTimers.set(id, now + REVIEW_MS)
+  }
 }
 
 export function hasHalf(voters: readonly string[], names: readonly string[]): boolean {

@@ -17,6 +17,8 @@ export interface OrderTerms {
   readonly isRanked?: true
   /** The order stays in force, so the member checks after each start that it still has the content. */
   readonly isStanding?: true
+  /** The standing order has served its first members. */
+  readonly isThrough?: true
   readonly placing?: { readonly dryRun?: true }
   readonly steps?: { readonly isRelease?: true; readonly isBatched?: true; readonly hook?: string; readonly undoes?: string }
 }

@@ -232,9 +232,9 @@ export class Reception<Terms extends OrderTerms, Receipt> {
     const { writeOrder } = this.#context
     const { path, contentId } = target
     const newer = contentId === undefined ? undefined : writeOrder.newerAt(path, this.#order)
-    const { id, steps, isPlacing = false, isRetry = false } = this.record
+    const { id, steps, isPlacing = false, isRetry = false, isRepair = false } = this.record
     if (newer !== undefined && (newer.path !== path || newer.contentId !== contentId)) return this.#finish(this.#supersededBy(newer))
-    if (newer !== undefined && !isRetry) return this.#finish()
+    if (newer !== undefined && !isRetry && !isRepair) return this.#finish()
     if (isBeforeDue && steps?.isRelease === true && !isPlacing) {
       this.#hasBegunBefore = true
       return this.#enter({ name: 'before', target }, { name: 'before' })

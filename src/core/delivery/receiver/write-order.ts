@@ -49,6 +49,11 @@ export class WriteOrder {
     return undefined
   }
 
+  /** Whether any order has written to the path or to one of its parents. */
+  isWritten(path: string): boolean {
+    return this.#written.around(path).next().done !== true
+  }
+
   /** Finds the last write of a newer order to the path or to one of its parents. */
   newerAt(path: string, order: GivenOrder): WrittenRecord | undefined {
     let last: WrittenRecord | undefined

@@ -25,6 +25,7 @@ const releaseInfo = answer(
       .describe('an undo returns only to a good one, unless it names another'),
     isDesired: z.boolean().describe('some members are to run it'),
     isStanding: z.boolean().describe('members that come later get it'),
+    lapse: optional(text.describe('why they do not, although it stands')),
   },
 )
 

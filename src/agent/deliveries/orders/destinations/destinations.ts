@@ -21,6 +21,7 @@ import type { ArchivedRelease, History } from './archived-release.ts'
 import type { DestinationInfo, MemberRelease } from './destination-info.ts'
 import type { ReleaseArchive } from './release-archive.ts'
 import { releasesOf } from './release-list.ts'
+import type { LapsedOrder } from '../delivery-info.ts'
 
 interface Parts {
   readonly calls: Calls
@@ -32,6 +33,8 @@ interface Parts {
   readonly destRoot: string
   /** The deliveries of the cluster that its replicas still have. Errors: member-unreachable. */
   readonly orders: () => Promise<ShownOrder[]>
+  /** Errors: member-unreachable. */
+  readonly lapsed: () => Promise<LapsedOrder[]>
   readonly inUseHere: (params: { dest: string }) => Promise<ReleaseInUse>
 }
 
@@ -88,7 +91,9 @@ export class Destinations {
   async list(text?: string): Promise<DestinationInfo[]> {
     const found = await this.find(text)
     if (text !== undefined && found.length === 0) throw fail('release-not-found', { what: `to ${text}` })
-    return Promise.all(found.map((history) => this.#describe(history, text !== undefined)))
+    const isAnyStanding = found.some((history) => history.some(({ isStanding }) => isStanding))
+    const lapses = new Map((isAnyStanding ? await this.#parts.lapsed() : []).map(({ id, lapse }) => [id, lapse]))
+    return Promise.all(found.map((history) => this.#describe(history, text !== undefined, lapses)))
   }
 
   /** Whether a destination is at or below one of these places, judged by their text. */
@@ -140,7 +145,7 @@ export class Destinations {
     return posix.resolve(this.#parts.destRoot, dest)
   }
 
-  async #describe(history: History, hasMembers: boolean): Promise<DestinationInfo> {
+  async #describe(history: History, hasMembers: boolean, lapses: ReadonlyMap<string, string>): Promise<DestinationInfo> {
     const { calls } = this.#parts
     const membersOf = this.membersOf()
     const { dest } = history.at(-1)!
@@ -152,7 +157,7 @@ export class Destinations {
       names.filter((name) => ownOf(name).some(({ settings }) => settings.leftOut !== name)).map((name) => [name, desiredOf(ownOf(name))]),
     )
     const wanted = new Set((desired.size > 0 ? [...desired.values()] : [desiredOf(history)]).map((entry) => entry?.contentId))
-    const releases = releasesOf(history, wanted, membersOf)
+    const releases = releasesOf(history, wanted, membersOf, lapses)
     if (!hasMembers) return { dest, releases }
     const members: MemberRelease[] = []
     await forEachOf([...desired], CALLS_AT_ONCE, async ([name, entry]) => {

@@ -5,8 +5,10 @@ import type { MembersOf } from '../../../../core/delivery/destination/undo-plan.
 import type { ArchivedRelease, History } from './archived-release.ts'
 import type { ReleaseInfo } from './destination-info.ts'
 
-/** `wanted` has the contents that some member is to run. */
-export function releasesOf(history: History, wanted: ReadonlySet<string | undefined>, membersOf: MembersOf): ReleaseInfo[] {
+type Lapses = ReadonlyMap<string, string>
+
+/** `wanted` has the contents that some member is to run. `lapses` are by the ids of standing orders. */
+export function releasesOf(history: History, wanted: ReadonlySet<string | undefined>, membersOf: MembersOf, lapses: Lapses): ReleaseInfo[] {
   const selectors = new Set(history.map(({ selector }) => selector))
   const groups = new Map([...selectors].map((selector) => [selector, groupOf(history, selector, membersOf)]))
   const lines: ArchivedRelease[][] = []
@@ -18,7 +20,7 @@ export function releasesOf(history: History, wanted: ReadonlySet<string | undefi
     if (line === undefined) lines.push([entry])
     else line.push(entry)
   }
-  const infos = lines.map((line) => infoOf(line, groups.get(line.at(-1)!.selector)!))
+  const infos = lines.map((line) => infoOf(line, groups.get(line.at(-1)!.selector)!, lapses))
   for (const contentId of wanted) {
     const same = infos.filter((info) => contentId !== undefined && info.contentId === contentId)
     const info = same.findLast(({ state }) => state === 'good' || state === 'running') ?? same.at(-1)
@@ -30,17 +32,20 @@ export function releasesOf(history: History, wanted: ReadonlySet<string | undefi
   return infos
 }
 
-function infoOf(line: History, group: History): { -readonly [Key in keyof ReleaseInfo]: ReleaseInfo[Key] } {
+function infoOf(line: History, group: History, lapses: Lapses): { -readonly [Key in keyof ReleaseInfo]: ReleaseInfo[Key] } {
   const { id, contentId, createdAt, origin, settings } = line[0]!
   const last = line.at(-1)!
   const step = stepsOf(group).find((one) => one.includes(last))
   const isGood = line.some(({ verdict }) => verdict === 'good')
+  const standing = deliveriesOf(step ?? line).filter(({ isStanding }) => isStanding)
+  const lapse = standing.every((one) => lapses.has(one.id)) ? lapses.get(standing.at(-1)?.id ?? '') : undefined
   return {
     ...{ id, repeats: line.slice(1).map((entry) => entry.id), name: settings.name, selector: last.selector, createdAt },
     ...(contentId && { contentId }),
     ...(origin && { origin }),
     state: !isGood ? last.verdict : step === undefined ? 'undone' : 'good',
     isDesired: false,
-    isStanding: deliveriesOf(step ?? line).some(({ isStanding }) => isStanding),
+    isStanding: standing.length > 0,
+    ...(lapse !== undefined && { lapse }),
   }
 }

@@ -104,7 +104,7 @@ export class ClusterDeliveries {
     return running.filter((one) => one.isStanding === true && one.id !== id && isSame(one)).map((one) => one.id)
   }
 
-  /** The standing orders that later members refuse. Errors: member-unreachable. */
+  /** The standing orders that later members do not get. Errors: member-unreachable. */
   async lapsed(): Promise<LapsedOrder[]> {
     const running = await this.#lookup.list({ isRunningOnly: true })
     return running.flatMap(({ id, name, selector, dest, lapse }) => (lapse === undefined ? [] : { id, name, selector, dest, lapse }))

@@ -75,7 +75,10 @@ export class Listing {
     const live = ledger.orders.get(id)?.lead === undefined ? undefined : driven(id)
     const whole = live === undefined ? orderOf(records.held(subjectOf(id))) : ledger.orders.get(id)
     if (whole === undefined) return undefined
-    const { members, sentBytes, notice = hindranceOf(id) } = live ?? infoOf(whole)
+    const hindrance = live === undefined ? hindranceOf(id) : undefined
+    const { members, sentBytes, notice = hindrance } = live ?? infoOf(whole)
+    const lapse = live?.lapse ?? (hindrance !== undefined && whole.standing !== undefined ? 'it has no coordinator' : undefined)
+    const validity = { ...(lapse !== undefined && { lapse }), ...validityOf(whole, guard, calls.selfName) }
     const { source, rollout, warnings = [] } = whole
     const order = shownOrder.parse({
       ...whole,
@@ -85,7 +88,7 @@ export class Listing {
       warnings: warnings.slice(0, MAX_WARNINGS),
       ...(rollout === undefined ? {} : { rollout: { ...rollout, turn: [] } }),
     })
-    return { order, members, sentBytes, validity: validityOf(whole, guard, calls.selfName), ...(notice === undefined ? {} : { notice }) }
+    return { order, members, sentBytes, validity, ...(notice === undefined ? {} : { notice }) }
   }
 }
 

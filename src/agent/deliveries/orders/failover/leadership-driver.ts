@@ -298,7 +298,7 @@ export class LeadershipDriver {
   }
 }
 
-function viewOf({ ledger, records, calls, running }: LeadershipParts): LeadershipView<OrderRecord> {
+function viewOf({ ledger, records, calls, guard, running }: LeadershipParts): LeadershipView<OrderRecord> {
   return {
     own: (id) => ledger.orders.get(id),
     head: (id) => headOf(records.held(subjectOf(id))),
@@ -311,6 +311,7 @@ function viewOf({ ledger, records, calls, running }: LeadershipParts): Leadershi
       const status = calls.member(name)?.status
       return calls.isLive(name) ? 'live' : status === undefined ? 'unknown' : status === 'left' ? status : 'dead'
     },
+    mayStandBy: (name) => guard === undefined || calls.member(name)?.isSeed !== false,
     isOldAgent: (name) => calls.agentVersion(name) === undefined,
     coordinator: (id) => running(id) && (running(id)!.isHeldUp ? 'held-up' : 'running'),
   }

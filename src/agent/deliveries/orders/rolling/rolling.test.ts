@@ -24,7 +24,7 @@ test('a failure in the second batch: that member runs the old version, the third
   const release = await site.release('ci', 'v2', { batch: '1,3,100%' })
   const paused = await told(release)
   assert.deepEqual([paused.state, paused.error?.code, paused.error?.exitCode], ['paused', 'delivery-paused', 3])
-  assert.deepEqual(bed.of('ci').held(), { failures: 1, operator: 0, unconfirmed: 0, 'no-driver': 0 })
+  assert.deepEqual(bed.of('ci').held(), { failures: 1, operator: 0, unconfirmed: 0, lapsed: 0, 'no-driver': 0 })
   assert.equal(site.versions, 'v2 v2 v1 v2 v1 v1')
   const { hook, rollbackHook, error } = receiptOf(paused, 'web3')
   assert.deepEqual([error?.code, hook?.exitCode, hook?.output, rollbackHook?.exitCode], ['hook-failed', 7, 'it does not start\n', 0])

@@ -7,7 +7,7 @@ import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
-import { holderOf } from '../../../security/access/token-limits.ts'
+import { isSameHolder, holderOf } from '../../../security/access/token-limits.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { refuseSecrets } from '../../../base/keys/own-secrets.ts'
 import { onAbort, within } from '../../../base/waiting.ts'
@@ -187,13 +187,12 @@ export class Orders {
     return { id, state: 'cancelled', source, name, selector, dest, ...ended }
   }
 
-  /** Whether a delivery was ordered here with another token than this one, or by the operator. */
-  isOfAnother(id: string, { certificate }: OrderSigner): boolean {
+  /** Whether a delivery was ordered here with a token of another holder, or by the operator. */
+  isOfAnother(id: string, { identity }: OrderSigner): boolean {
     const opening = this.#opening.get(id)
     const order = this.#parts.ledger.orders.get(id)
     if (opening === undefined && order === undefined) return false
-    const signer = opening === undefined ? order?.signed?.certificate : opening.signer?.certificate.raw.toString('base64')
-    return signer !== certificate.raw.toString('base64')
+    return !isSameHolder(identity, opening === undefined ? identityIn(order?.signed) : opening.signer?.identity)
   }
 
   /** The contents that a token's holder has had this node read from paths and URLs, as far as the ledger remembers. */

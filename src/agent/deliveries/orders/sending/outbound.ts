@@ -11,6 +11,7 @@ import { asPolycastError, fail, serialiseError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import { MachineDriver } from '../../../base/time/machine-driver.ts'
 import { Standstill } from '../../../base/time/standstill.ts'
+import type { OrderValidity } from '../../../security/access/order-guard.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../delivery-info.ts'
 import type { LeadershipDriver } from '../failover/leadership-driver.ts'
@@ -123,8 +124,15 @@ export class Outbound {
   info(): DeliveryInfo {
     const progress = (name: string) => this.#coordinator.progressOf(name)
     if (this.#watched !== undefined) return this.#watched.info()
-    const validity = validityOf(this.order, this.#parts.guard, this.#parts.calls.selfName)
-    return { ...infoOf(this.order, progress, this.#supply.sentBytes), ...this.#shownNotice, ...validity }
+    return { ...infoOf(this.order, progress, this.#supply.sentBytes), ...this.#shownNotice, ...this.validity }
+  }
+
+  /** Whether members that join later get a standing order. */
+  get validity(): OrderValidity {
+    const { standing, ended } = this.order
+    const loss = standing === 'through' && ended === undefined ? this.#supply.loss : undefined
+    const signed = validityOf(this.order, this.#parts.guard, this.#parts.calls.selfName)
+    return { ...(loss && { lapse: `no node can give its content (${loss.code})` }), ...signed }
   }
 
   /** Calls back at once with `started` and the receipts so far, and then with each later event. The returned function unsubscribes. */

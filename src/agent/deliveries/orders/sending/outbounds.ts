@@ -43,8 +43,8 @@ export interface Delivery {
   cancel(reason: string): void
 }
 
-/** Deliveries that stand still: paused for failures or by an operator, with a step that waits for voters, or without a coordinator. */
-export type HeldDeliveries = Record<'failures' | 'operator' | 'unconfirmed' | 'no-driver', number>
+/** Deliveries that stand still: paused for failures or by an operator, waiting for voters, without a coordinator, or lapsed. */
+export type HeldDeliveries = Record<'failures' | 'operator' | 'unconfirmed' | 'no-driver' | 'lapsed', number>
 
 /** All that a new order starts with. */
 interface Beginning {
@@ -153,9 +153,10 @@ export class Outbounds {
 
   /** Counts the deliveries that stand still. */
   held(): HeldDeliveries {
-    const held = { failures: 0, operator: 0, unconfirmed: 0, 'no-driver': this.cluster.leadership.withoutDriver }
+    const held = { failures: 0, operator: 0, unconfirmed: 0, lapsed: 0, 'no-driver': this.cluster.leadership.withoutDriver }
     for (const { id, rollout } of this.running()) {
-      const reason = this.#running.get(id)?.isHeldUp === true ? 'unconfirmed' : rollout?.pausedBy
+      const { isHeldUp, validity } = this.#running.get(id)!
+      const reason = validity.lapse !== undefined ? 'lapsed' : isHeldUp ? 'unconfirmed' : rollout?.pausedBy
       if (reason !== undefined) held[reason]++
     }
     return held

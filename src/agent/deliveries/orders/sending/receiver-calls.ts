@@ -125,6 +125,7 @@ function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTrack
     ...(order.rank === undefined ? {} : { rank: order.rank }),
     ...(order.isRanked === true && { orderTime: Math.max(order.rank ?? 0, ranks.now() ?? 0) }),
     ...(order.standing === undefined ? {} : { isStanding: true }),
+    ...(order.standing === 'through' && { isThrough: true }),
     order: { series, number, ageMs: Math.max(0, ageMs) },
     ...(order.timeoutMs === 0 ? {} : { remainingMs: Math.max(0, order.timeoutMs - ageMs) }),
     ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),

@@ -61,6 +61,7 @@ export class SupplyLine {
   #lost: Supply | undefined
   #error: PolycastError | undefined
   #renewal: Promise<void> | undefined
+  #renewalError: PolycastError | undefined
   #written: Promise<void> = Promise.resolve()
   #readings = 1
   /** The member that was last found at the tracker's address. */
@@ -91,6 +92,11 @@ export class SupplyLine {
     return this.#written
   }
 
+  /** Why no member could get the content now, as far as the last search has shown. */
+  get loss(): PolycastError | undefined {
+    return this.#error ?? this.#renewalError
+  }
+
   /** Whether a supply is being opened or renewed. */
   get isSought(): boolean {
     return this.current === undefined || this.#renewal !== undefined
@@ -105,6 +111,7 @@ export class SupplyLine {
   /** A standing order has served a member. It may go on for years, so only renewals in a row count. */
   served(): void {
     this.#firstAttempt = this.#delivery.order.attempt
+    this.#renewalError = undefined
   }
 
   /** Looks for another ticket if the tracker of this one is gone, so that no receiver has to stall first. Never rejects. */
@@ -268,7 +275,10 @@ export class SupplyLine {
     // The supply is still being opened, and will then be offered to all.
     if (before === undefined) return
     if (delayMs > 0) await pause(this.#parts.clock, delayMs, signal)
-    const supply = await this.#parts.ticketSupplier.renew(order, before, source, signal)
+    const supply = await this.#parts.ticketSupplier.renew(order, before, source, signal).catch((error: unknown) => {
+      throw (this.#renewalError = asPolycastError(error))
+    })
+    this.#renewalError = undefined
     if (signal.aborted) return
     await this.#replace(supply, order.attempt + 1)
   }

@@ -12,7 +12,7 @@ import { wordedFailure } from '../../../../base/output-failure.ts'
 import { orCancelled } from '../../../contents/content-fetcher.ts'
 import type { Sealed } from '../../../contents/content-publisher.ts'
 import { previewHostOf } from '../../../../transfer/data-plane/preview-host.ts'
-import { checkShared } from '../../../releases/shared-paths.ts'
+import { barePath, checkShared } from '../../../releases/shared-paths.ts'
 import type { InboundRecord } from '../../ledger/ledger-records.ts'
 import { deliveredRecords } from '../audit.ts'
 import { resolveWithin, wantedPath } from '../destination.ts'
@@ -68,7 +68,8 @@ async function chooseDestination(
   const name = plainName(record.name)
   const folder = await realPath(join(path, CURRENT)).catch(() => undefined)
   if (folder === undefined) return { path, dest: await firstMissing(join(path, RELEASES, 'new')), request: { placing, name } }
-  const request = { roots, isRelease, isComparison: true, placing: { ...placing, replace: false, delete: true } }
+  const spared = (steps.shared ?? []).map(barePath)
+  const request = { roots, isRelease, isComparison: true, spared, placing: { ...placing, replace: false, delete: true } }
   return { path, dest: isTree ? folder : join(folder, name), request }
 }
 
