@@ -31,7 +31,7 @@ import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
 import { OwnDirectory } from './operations/startup/own-directory.ts'
 import type { OwnTags } from './operations/startup/own-tags.ts'
 import { ShellHooks } from './deliveries/releases/hooks.ts'
-import { refuseUnfinishedRestore } from './operations/startup/restore-mark.ts'
+import { checkDirectory } from './operations/startup/directory-checks.ts'
 import { tellOpenSecrets } from './operations/startup/secret-files.ts'
 import { fixedTags, hasSeedRole } from './base/certificates/peer-check.ts'
 import { prepareTrust } from './base/certificates/prepare-trust.ts'
@@ -158,7 +158,7 @@ class RunningAgent implements Agent {
   async start(): Promise<void> {
     const context = this.#context
     const { config, log } = context
-    refuseUnfinishedRestore(config.dataDirectory)
+    checkDirectory(config, log('agent'))
     await tellOpenSecrets(config, log('agent'))
     const seeds = await prepareTrust(config.dataDirectory)
     const material = await readMaterial(config.dataDirectory)
@@ -216,7 +216,8 @@ class RunningAgent implements Agent {
     const context = this.#context
     const { dataDirectory } = context.config
     const doctorTrust = async (): Promise<DoctorTrust> => (await import('./operations/doctor/own-trust.ts')).ownTrust(dataDirectory)
-    const doctor = serveDoctor(gossip, dataPlane, () => context.threads.blockages, access && doctorTrust)
+    const machine = { blockages: () => context.threads.blockages, directories: () => [dataDirectory, ...this.#destRoots] }
+    const doctor = serveDoctor(gossip, dataPlane, machine, access && doctorTrust)
     const hooks = new ShellHooks(() => ({
       hooks: context.config.hooks,
       timeoutMs: context.config.hookTimeoutMs,
@@ -232,6 +233,7 @@ class RunningAgent implements Agent {
     const ordersOfSeed = (): string[] => deliveries.outbounds.needingSeedRole()
     const own: ServedParts['own'] = {
       agent: () => this.info,
+      tryPort: (address, name, timeoutMs) => dataPlane.tryPort(address, name, timeoutMs),
       readiness: () => {
         const failure = dataPlane.failure ?? context.threads.blockages[0]
         return failure === undefined ? this.#readiness : { status: 'not-ready', reason: `${failure.code}: ${failure.message}` }

@@ -7,6 +7,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cluster, freePort, until, type Agent } from '../testing/cluster.ts'
+import { SecuredCluster } from '../testing/secured-directory.ts'
 import { needs, outputOf, refusal, shell, startShell } from '../testing/shell.ts'
 import { makeVideo, picturesIn, sendForEver } from '../testing/video.ts'
 import type { StreamList } from '#src/agent/live/streams/stream-api.js'
@@ -194,4 +195,30 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     assert.match(await refusal(t, b, 'polycast stream play cam1 --from 1h -o -', 1), /may be at a, which is down/)
     await shell(t, b, `polycast stream play cam1 --from 1h --allow-gaps -o - | cmp - ${next}`)
   })
+})
+
+test('encoders and players give their tokens in the URL or by Basic login', needs('ffmpeg'), async (t) => {
+  const cluster = await Cluster.open(t)
+  const a = await cluster.start('a', {
+    dataDirectory: await new SecuredCluster(cluster).directory('a', 'seed'),
+    flags: ['--log-level', 'debug'],
+  })
+  const create = 'polycast token create --name cams --send-stream "cam*" --play-stream "cam*" --json'
+  const { token } = JSON.parse(await shell(t, a, create)) as { token: string }
+  const ways = [
+    (route: string) => `'http://${a.http}${route}?token=${token}'`,
+    (route: string) => `'http://any:${token}@${a.http}${route}'`,
+  ]
+  const video = makeVideo(cluster.directory, 30)
+  for (const [index, urlOf] of ways.entries()) {
+    const name = `cam${index}`
+    startShell(t, a, `ffmpeg -v error -re -stream_loop -1 -i ${video} -c copy -f mpegts ${urlOf(`/v1/streams/${name}`)}`)
+    await runs(a, name, 15)
+    for (const kind of ['ts', 'm3u8']) assert.match(await shell(t, a, decodes(urlOf(`/live/${name}.${kind}`))), /^ *30 0,\n$/)
+  }
+  const ask = (route: string): Promise<Response> => fetch(`http://${a.http}${route}`)
+  assert.ok((await (await ask(`/live/channels.m3u?token=${token}`)).text()).includes(`/live/cam0.ts?token=${token}\n`))
+  for (const route of ['/live/cam0.ts', `/live/cam0.ts?token=${token.slice(0, 200)}`, `/v1/streams?token=${token}`])
+    assert.equal((await ask(route)).status, 401, route)
+  assert.ok(!JSON.stringify(a.log).includes(token.slice(20, 60)))
 })

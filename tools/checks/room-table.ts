@@ -256,8 +256,8 @@ export const ROOMS: readonly Room[] = [
   agentRoom('loading', 'loads chains, topics and streams at their first use', 'monitoring chains topics streams'),
   agentRoom(
     'doctor',
-    "`polycast doctor`: gossip's findings, whether the ports answer from both sides, certificates and clocks, the rates of links",
-    'network membership certificates gossip data-plane',
+    "`polycast doctor`: gossip's findings, whether the ports answer from both sides, certificates, clocks and disks, the rates of links",
+    'network membership certificates gossip store data-plane',
   ),
   agentRoom(
     'board',

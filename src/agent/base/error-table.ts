@@ -295,7 +295,8 @@ export const ERRORS = {
   },
   'data-dir-unusable': {
     message: 'The data directory {path} cannot be used: {reason}.',
-    advice: 'Make it a directory that this user may write, or name another one with --data.',
+    advice:
+      'This user must be able to write the data directory and all in it. If root has left files there, give them back with chown -R. Or name another directory with --data.',
     status: 500,
   },
 
@@ -573,9 +574,8 @@ export const ERRORS = {
     status: 404,
   },
   'member-alive': {
-    message: '{name} was not forgotten, because it is listed as alive. A running agent would come straight back.',
-    advice:
-      'Run polycast leave on {name}, or shut it out of a secured cluster: polycast revoke {name}. If it has just stopped, try again in a few seconds.',
+    message: '{name} was not forgotten, because its agent is running, and would come straight back.',
+    advice: 'Run polycast leave on {name}, or shut it out of a secured cluster: polycast revoke {name}.',
     status: 409,
   },
   'gossip-not-encrypted': {
@@ -778,6 +778,12 @@ export const ERRORS = {
     advice: 'To add machines, run polycast token create. To create another cluster, stop the agent and move that directory away.',
     status: 409,
   },
+  'directory-secured': {
+    message:
+      'The data directory {path} belongs to a secured cluster, but the options insecure and gossip-key-file are those of an unsecured one.',
+    advice: 'To stay secured, remove both options. To go back, stop all agents, and move {trust} away on every machine. Contents stay.',
+    status: 409,
+  },
   'join-token-needed': {
     message: 'The cluster at {address} requires a token to join, and there is no terminal to ask for one.',
     advice: 'Give it with --token; polycast token create prints one on the first machine. Or create another cluster with --new.',
@@ -880,9 +886,15 @@ export const ERRORS = {
     status: 401,
     exitCode: 2,
   },
+  'seed-dated-ahead': {
+    message: 'The clocks agree, but the certificate of the seed {name} is not valid before {from}. It was issued while a clock was ahead.',
+    advice: 'Run polycast ca rotate on that seed, and join with a new token.',
+    status: 403,
+    isRetryable: true,
+  },
   'join-port-wrong': {
-    message: '{address} did not issue a certificate: {reason}. {port} is the usual port of {purpose}.',
-    advice: 'Joining uses the swarm port. Unless the seed uses a different one, give: --join {usual}',
+    message: '{address} did not issue a certificate. {port} is the usual port of {purpose}.',
+    advice: 'Joining uses the swarm port. Unless the seed uses a different one, give the address {usual}',
     status: 502,
   },
   'trust-damaged': {
@@ -998,7 +1010,7 @@ export const ERRORS = {
   },
   cancelled: {
     message: 'The operation was cancelled: {reason}.',
-    advice: 'Run it again to resume: received data is kept.',
+    advice: 'Run it again, with another --id if it had one. Received data is kept.',
     status: 499,
     isRetryable: true,
   },

@@ -115,6 +115,16 @@ export const LOG_CODES = {
   },
 
   // Keys and certificates.
+  'still-secured': {
+    level: 'warn',
+    meaning: 'The agent has an option of unsecured clusters, but its data directory belongs to a secured one, and that decides.',
+    advice: 'Remove the option. To leave the secured cluster instead, stop the agent and move the folder in the field path away.',
+  },
+  'directory-of-another-user': {
+    level: 'warn',
+    meaning: "The agent runs as root in another user's data directory. That user's agent cannot use the files that it writes.",
+    advice: 'Stop the agent, give the directory back with chown -R, and start the agent as that user or as the service.',
+  },
   'key-file-open': {
     level: 'warn',
     meaning: 'Every user of the machine can read a file that holds a secret.',

@@ -1,8 +1,8 @@
 /** Times and rates on the command line. */
 import { failure } from '../client/failure.ts'
 
-/** A time that was read from another machine's clock may be this far ahead. */
-const MAX_AHEAD_MS = 2000
+/** A time that was read from another machine's clock may be this far ahead. A time in the wrong zone is further. */
+const MAX_AHEAD_MS = 15 * 60_000
 
 /** Milliseconds from `90s`, `5m`, `1h`; a bare number is seconds. Errors: usage, with the name of the flag. */
 export function milliseconds(flag: string, text: string): Promise<number>

@@ -73,7 +73,10 @@ async function printAddresses(context: Context, name: string, past: Past): Promi
   if (context.isJson) return context.printJson({ ts, hls, channels })
   context.print(`VLC, mpv, ffplay:  ${ts}\nbrowsers, phones:  ${hls}\nall channels:      ${channels}\n`)
   if (play === undefined)
-    context.note('For players on other machines, or without a token, start the agent with --play-bind 0.0.0.0:7950.\n')
+    context.note(
+      `In a secured cluster, add the parameter token=TOKEN, from: polycast token create --name NAME --play-stream ${name}\n` +
+        'For players on other machines, or without a token, start the agent with --play-bind 0.0.0.0:7950.\n',
+    )
 }
 
 function warnOf(context: Context): (text: string) => void {

@@ -41,8 +41,8 @@ export async function init(options: SecureOptions & { readonly address?: string 
 
 /** Runs `join` with a token. */
 export async function joinByToken(addresses: readonly string[], options: SecureOptions & { readonly token: string }): Promise<number> {
-  const [{ joinCluster }, { parseAddress }] = await Promise.all([
-    import('../../agent/security/trust/secure-node.ts'),
+  const [{ joinOrRepair }, { parseAddress }] = await Promise.all([
+    import('../../agent/operations/setup/join-machine.ts'),
     import('../../agent/base/addresses.ts'),
   ])
   const given = addresses.flatMap((word) => word.split(','))
@@ -53,7 +53,7 @@ export async function joinByToken(addresses: readonly string[], options: SecureO
   const token = options.token === '-' ? (await readInput()).toString('utf8').trim() : options.token
   const { config, origins } = await configOf(options)
   const wish = options.name ?? (origins.name.source === 'default' ? undefined : config.name)
-  const joined = await joinCluster(config.dataDirectory, { wish, name: config.name }, places, token)
+  const joined = await joinOrRepair(config.dataDirectory, { wish, name: config.name }, places, token)
   const { makeApiToken } = await import('../../agent/security/access/api-token.ts')
   await makeApiToken(config.dataDirectory)
   if (options.json === true) process.stdout.write(`${JSON.stringify(joined)}\n`)

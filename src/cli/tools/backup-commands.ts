@@ -66,6 +66,9 @@ export async function restore(file: string, options: RestoreOptions): Promise<nu
     if (options.check === true) {
       const { checkBackup } = await import('../../agent/operations/backup/read-backup.ts')
       const head = await checkBackup(source)
+      await directoryOf(options).catch(async (error: unknown) => {
+        process.stderr.write(`polycast: a restore on this machine would fail: ${printable((await asFailure(error)).body.message)}\n`)
+      })
       process.stdout.write(`${options.json === true ? JSON.stringify(head) : `${printable(source.file)} is whole: ${headText(head)}`}\n`)
       return 0
     }
@@ -87,8 +90,8 @@ async function directoryOf(options: SecureOptions): Promise<string> {
     import('../../agent/operations/config/load.ts'),
     import('../../agent/operations/config/config-path.ts'),
   ])
-  // The agent may have been started with --insecure, and its file is then valid only with that flag.
-  const { config, origins } = await loadLocalConfig(options, { flags: { insecure: 'true' } })
+  // The file may be valid only with the flag --insecure, or only with the secrets that are about to be restored.
+  const { config, origins } = await loadLocalConfig(options, { flags: { insecure: 'true' }, isSecuring: true })
   if (origins.dataDirectory.source !== 'default') return config.dataDirectory
   const owner = statSync(SYSTEM_DATA_DIRECTORY, { throwIfNoEntry: false })?.uid
   return owner !== undefined && owner === process.getuid?.() ? SYSTEM_DATA_DIRECTORY : config.dataDirectory

@@ -20,6 +20,7 @@ import { checkCaller, isFromHere } from '../../base/serving/guard.ts'
 import { replacerFor } from './shown-sources.ts'
 import { OpenRequests } from './open-requests.ts'
 import { admitOrigin, type PlayRules } from './play-listener.ts'
+import { takePlayerToken } from './player-token.ts'
 import { isLimited } from '../../security/access/token-limits.ts'
 import { hasOwnRights } from '../../base/serving/peer-user.ts'
 import { readJson } from '../../base/serving/request-body.ts'
@@ -90,9 +91,11 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   const router = routersOf(options)
   const open = options.access === undefined ? undefined : new OpenRequests(options.access, options.clock ?? systemClock)
   const refused = new RefusedSources(options.log, options.clock ?? systemClock)
-  const take = (request: IncomingMessage, response: ServerResponse): void =>
-    void answer(request, response, { router, open, refused }, options)
+  const take = (request: IncomingMessage, response: ServerResponse, awaitsContinue = false): void =>
+    void answer(request, response, { router, open, refused }, options, awaitsContinue)
   const server = createServer({ IncomingMessage: UpgradableRequest }, take)
+  // ffmpeg sends its login only if it is refused before it has begun the body.
+  server.on('checkContinue', (request, response) => take(request, response, true))
   answerUpgrades(server, take)
   server.headersTimeout = HEADERS_TIMEOUT_MS
   // Node's timeout would end streams too, so each request gets its own instead.
@@ -129,6 +132,7 @@ async function answer(
   response: ServerResponse,
   { router: routerFor, open, refused }: ServerState,
   options: HttpServerOptions,
+  awaitsContinue: boolean,
 ): Promise<void> {
   const startedAt = performance.now()
   const method = request.method ?? 'GET'
@@ -144,6 +148,7 @@ async function answer(
   const liftLimit = limitBody(request, response, REQUEST_TIMEOUT_MS)
   let isEndless = false
   let isHandling = false
+  const challenges = ['Bearer realm="polycast"']
   try {
     if (play !== undefined) {
       admitOrigin(play, request, response)
@@ -160,15 +165,21 @@ async function answer(
     routePath = route.path
     isEndless = route.isEndless === true
     if (isEndless) liftLimit()
-    const shown = { authorization: request.headers.authorization, isFromHere: isFromHere(request.socket) }
+    const taken = route.takesPlayerToken && takePlayerToken(url, request.headers.authorization)
+    const playerToken = options.access && taken
+    if (route.takesPlayerToken) challenges.push('Basic realm="polycast"')
+    const authorization = playerToken === undefined ? request.headers.authorization : `Bearer ${playerToken}`
+    const shown = { authorization, isFromHere: isFromHere(request.socket) }
     const admitted = options.access?.admit(shown, route.role, route.isOpenToLive) ?? OPERATOR
-    if (route.role !== 'none') open?.add(response)
+    if (route.role !== 'none') open?.add(response, authorization)
+    if (awaitsContinue) response.writeContinue()
     const caller = route.readsPaths === true ? await judgedByUser(admitted, request) : admitted
     const query = check(route.query, Object.fromEntries(url.searchParams), 'its query')
     const body = route.bodyTypes === undefined ? check(route.body, await readJson(request, route.maxBodyBytes), 'its body') : undefined
     if (route.needsMembers === true) await options.parts.joined()
     isHandling = route.role !== 'none'
-    send(response, await route.handle({ path, query, body, parts, caller, play, raw: request, response, closed: closed.signal }), caller)
+    const checked = { path, query, body, parts, caller, play, playerToken }
+    send(response, await route.handle({ ...checked, raw: request, response, closed: closed.signal }), caller)
   } catch (raw) {
     error = asPolycastError(raw)
     if (error.code === 'internal')
@@ -177,6 +188,7 @@ async function answer(
     if (isHandling && parts.isStopping()) error = fail('shutting-down', {}, error)
     refused.note(request, error)
     if (isEndless || request.headers['transfer-encoding'] !== undefined) limitBody(request, response, REFUSAL_MS)
+    if (error.status === 401 && !response.headersSent) response.setHeader('www-authenticate', challenges)
     await sendError(response, error, allowed)
   }
   options.log.debug({ method, route: routePath, status: response.statusCode, code: error?.code }, 'request')
@@ -250,7 +262,6 @@ async function sendError(response: ServerResponse, error: PolycastError, allowed
   }
   const body: ErrorReply = { error: serialiseError(error) }
   if (allowed.length > 0) response.setHeader('allow', allowed.join(', '))
-  if (error.status === 401) response.setHeader('www-authenticate', 'Bearer realm="polycast"')
   const text = writeHead(response, { status: allowed.length > 0 ? 405 : error.status, json: body }, OPERATOR)
   const request = response.req.resume()
   if (request.complete || request.method === 'HEAD') return void response.end(text)

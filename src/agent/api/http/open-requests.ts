@@ -22,9 +22,8 @@ export class OpenRequests {
   }
 
   /** Watches a request until its answer has ended. A WebSocket's answer never ends, so it is watched until its socket closes. */
-  add(response: ServerResponse): void {
-    const { socket, headers } = response.req
-    const request = { authorization: headers.authorization ?? '', socket }
+  add(response: ServerResponse, authorization: string = ''): void {
+    const request = { authorization, socket: response.req.socket }
     this.#open.add(request)
     response.once('close', () => this.#open.delete(request))
     this.#schedule()

@@ -56,6 +56,8 @@ export function openapiDocument(version: string): Json {
           description:
             'The token in the file api-token of the data directory has the role admin; polycast token create makes others. Agents outside of secured clusters ask for none.',
         },
+        tokenInUrl: { type: 'apiKey', in: 'query', name: 'token', description: 'The same token, for encoders and players.' },
+        login: { type: 'http', scheme: 'basic', description: 'The same token as the password, with any name.' },
       },
     },
   }
@@ -66,13 +68,18 @@ export function openapiReference(): string {
   return JSON.stringify(openapiDocument('0'), undefined, 2)
 }
 
+function securityOf({ role, isOpenToLive, takesPlayerToken }: Route): Json[] {
+  const roles = role === 'none' ? [] : [role, ...(isOpenToLive ? ['live'] : [])]
+  return ['token', ...(takesPlayerToken ? ['tokenInUrl', 'login'] : [])].flatMap((scheme) => roles.map((one) => ({ [scheme]: [one] })))
+}
+
 function operation(route: Route): Json {
   return {
     operationId: route.operationId,
     tags: [route.tag],
     summary: route.summary,
     ...(route.description === undefined ? {} : { description: route.description }),
-    security: route.role === 'none' ? [] : [{ token: [route.role] }, ...(route.isOpenToLive ? [{ token: ['live'] }] : [])],
+    security: securityOf(route),
     ...parameters(route),
     ...(route.body === undefined
       ? {}

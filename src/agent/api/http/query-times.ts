@@ -4,7 +4,7 @@ import { parseDuration } from '../../operations/config/units.ts'
 
 const MAX_DURATION_MS = 100 * 365 * 86_400_000
 /** A time that is at most this far in the future counts as now, because the client's clock may be ahead. */
-const MAX_AHEAD_MS = 60_000
+const MAX_AHEAD_MS = 15 * 60_000
 
 /** Milliseconds from a part of a query, such as `30s`. Errors: bad-request. */
 export function durationOf(name: string, given: string): number {

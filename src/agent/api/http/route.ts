@@ -5,6 +5,7 @@ import type { ApiCaller, ApiRole } from '../../security/access/api-access.ts'
 import type { BroughtContents } from '../../security/access/brought-contents.ts'
 import type { BoardService } from '../../operations/board/board-service.ts'
 import type { CatalogParts } from '../../deliveries/catalog/catalog-parts.ts'
+import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client.ts'
 import type { DataPlane } from '../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../deliveries/orders/deliveries.ts'
 import type { Uploads } from '../../deliveries/orders/uploading/uploads.ts'
@@ -54,6 +55,8 @@ export interface ApiParts {
   /** Whether the agent has begun to stop. */
   isStopping(): boolean
   /** Examines a member or an address, or this node and its members. */
+  /** Tries a member's port for deliveries. */
+  tryPort: AgentDataPlane['tryPort']
   doctor(target?: string): Promise<FullReport>
   rates(): Rates
   /** The new rates hold until the next start, or until the configuration is reloaded. */
@@ -73,6 +76,8 @@ export interface RouteRequest<Query = unknown, Body = unknown, Param extends str
   readonly caller: ApiCaller
   /** Set if the request came to the address for players. */
   readonly play: PlayRules | undefined
+  /** The token, if it came in the URL or by Basic login. */
+  readonly playerToken: string | undefined
   readonly raw: IncomingMessage
   /** For routes that write the answer themselves. */
   readonly response: ServerResponse
@@ -111,6 +116,8 @@ export interface Route {
   readonly isForMonitoring?: true
   /** Also answered at the address for players, as far as the configuration opens it. */
   readonly isForPlayers?: true
+  /** The token may also come in the URL or by Basic login. */
+  readonly takesPlayerToken?: true
   /** The route involves other members, so just after a start it waits until they are known. */
   readonly needsMembers?: true
   readonly tag:

@@ -43,7 +43,7 @@ export interface Applicant {
 
 /**
  * Joins with a token. Also returns the authority that the token names, against which the caller checks the enrolment. Errors:
- * seed-unreachable, join-token-foreign, join-token-refused, clocks-differ, name-taken, not-a-seed.
+ * seed-unreachable, join-token-foreign, join-token-refused, clocks-differ, seed-dated-ahead, name-taken, not-a-seed.
  */
 export async function requestJoin(
   place: SwarmPlace,
@@ -153,9 +153,13 @@ function throwawayCertificate({ name, key }: Applicant): string {
  */
 function checkSeed(place: SwarmPlace, seed: X509Certificate | undefined, greeting: Greeting, material: TrustMaterial): void {
   const identity = new PeerCheck(material).examine(seed, greeting.now)
-  const isDated = isPolycastError(identity, 'certificate-early') || isPolycastError(identity, 'certificate-expired')
+  const isDated = identity instanceof Error && ['certificate-early', 'certificate-expired'].includes(identity.code)
   if (identity instanceof Error && !isDated) throw identity
   checkClock(place, greeting)
+  if (identity instanceof Error && identity.code === 'certificate-early') {
+    const { name, from } = identity.params
+    throw fail('seed-dated-ahead', { name: String(name), from: String(from) }, identity)
+  }
   if (identity instanceof Error) throw identity
   if (identity.role !== 'seed') throw fail('not-a-seed', { name: identity.name })
 }

@@ -9,6 +9,7 @@ import { lazySchema, type Accepted } from '../../base/lazy-schema.ts'
 /** A Serf response has room for 1024 bytes with all its fields. A reply and the reason in it are cut to these limits. */
 const MAX_REPLY_BYTES = 640
 const MAX_REASON = 200
+const MAX_PATH = 60
 /** A third of a reply may be names of outpaced receivers. */
 const MAX_OUTPACED_BYTES = 200
 
@@ -26,6 +27,8 @@ const question = lazySchema((z) =>
 /** The rate of a link's last transfer, and how long ago that was. */
 export type ToldRate = NonNullable<Reply['links']>[number]
 
+export type FullDisk = NonNullable<Reply['disk']>
+
 /** The payload of a response. */
 export type Reply = Accepted<typeof reply>
 const reply = lazySchema((z) => {
@@ -41,6 +44,8 @@ const reply = lazySchema((z) => {
     outpaced: z.exactOptional(z.array(z.string().min(1).max(255)).max(MAX_OUTPACED_BYTES)),
     /** The reason why the member's thread for transfers cannot start. It comes in the place of `port`. */
     down: z.exactOptional(z.string().max(MAX_REASON)),
+    /** A directory of the member whose disk is full. */
+    disk: z.exactOptional(z.object({ path: z.string().max(MAX_PATH), freeBytes: amount })),
   })
 })
 
@@ -54,12 +59,13 @@ export function decodeQuestion(payload: Uint8Array): Question | undefined {
 }
 
 /** Encodes a reply. Names and links that do not fit are dropped from the end. */
-export function encodeReply({ port, links = [], outpaced = [], down }: Reply): Uint8Array {
-  const told: { port?: PortAnswer; links: ToldRate[]; outpaced?: string[]; down?: string } = { links: [] }
+export function encodeReply({ port, links = [], outpaced = [], down, disk }: Reply): Uint8Array {
+  const told: { port?: PortAnswer; links: ToldRate[]; outpaced?: string[]; down?: string; disk?: FullDisk } = { links: [] }
   const names = outpaced.filter((_, at) => utf8Encode(JSON.stringify(outpaced.slice(0, at + 1))).length <= MAX_OUTPACED_BYTES)
   if (names.length > 0) told.outpaced = names
   if (port !== undefined) told.port = { result: port.result, reason: port.reason.slice(0, MAX_REASON) }
   if (down !== undefined) told.down = down.slice(0, MAX_REASON)
+  if (disk !== undefined) told.disk = { ...disk, path: disk.path.slice(0, MAX_PATH) }
   let bytes = utf8Encode(JSON.stringify(told)).length
   for (const link of links) {
     bytes += utf8Encode(JSON.stringify(link)).length + 1

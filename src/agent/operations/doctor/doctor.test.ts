@@ -31,6 +31,7 @@ class Ward {
   readonly told = new Map<string, Uint8Array>()
   /** The reason why this node's thread for transfers cannot start. */
   failure: Error | undefined
+  fullDisk: { path: string; freeBytes: number } | undefined
   readonly tried: string[] = []
   readonly asked: string[][] = []
   readonly responses: { id: number; payload: Uint8Array }[] = []
@@ -58,6 +59,7 @@ class Ward {
           return this.ports.get(name) ?? ANSWERED
         },
       },
+      { blockages: () => [], fullDisk: () => Promise.resolve(this.fullDisk) },
     )
   }
 
@@ -244,4 +246,17 @@ test('a thread for transfers that cannot start is named on its node, and to a me
   asker.ports.set('web1', { result: 'closed', reason: 'it has closed the connection' })
   asker.replies.set('web1', ward.responses[0]!.payload)
   assert.equal(await findingsOf(asker), expected)
+})
+
+test('a full disk is named on its node, and to a member that asks', async () => {
+  const [ward, asker] = [new Ward(['web1', 'deploy1']), new Ward(['deploy1', 'web1'])]
+  ward.fullDisk = { path: '/srv', freeBytes: 0 }
+  await ward.doctor.answer({ name: '', time: 1, deadlineAt: 0, from: 'deploy1', id: 1, payload: encodeQuestion({ port: true }) })
+  asker.replies.set('web1', ward.responses[0]!.payload)
+  for (const { doctor } of [ward, asker]) {
+    const found = (await doctor.examine()).examined.flatMap(({ name, findings }) =>
+      findings.map(({ code, evidence }) => [name, code, ...evidence]),
+    )
+    assert.deepEqual(found, [['web1', 'disk-full', '/srv has 0 B free']])
+  }
 })

@@ -16,7 +16,17 @@ import type { DoctorReport, Finding, FindingCode } from '../../cluster/gossip/ex
 import { DOCTOR_QUERY } from '../../cluster/gossip/examination/doctor-query.ts'
 import type { IncomingQuery } from '../../cluster/gossip/gossip.ts'
 import type { Member } from '../../cluster/membership/member.ts'
-import { decodeQuestion, decodeReply, encodeQuestion, encodeReply, type Question, type Reply, type ToldRate } from './consultation.ts'
+import {
+  decodeQuestion,
+  decodeReply,
+  encodeQuestion,
+  encodeReply,
+  type FullDisk,
+  type Question,
+  type Reply,
+  type ToldRate,
+} from './consultation.ts'
+import { diskFindings } from './full-disks.ts'
 import { closedToAll, isClosedToAll, portFindings, threadBlocked, transfersDown } from './port-findings.ts'
 import type { FullExamination, FullReport, LinkSpeed, PortTrial } from './report.ts'
 import { INTEREST_MS, machineSpeeds, slowLinks } from './slow-links.ts'
@@ -50,22 +60,24 @@ const EXPLAINED: readonly FindingCode[] = [
 type DoctorGossip = Pick<GossipClient, 'doctor' | 'members' | 'query' | 'respond' | 'self'>
 type DoctorDataPlane = Pick<AgentDataPlane, 'awake' | 'linkRates' | 'swarmPort' | 'transferFacts' | 'tryPort'>
 
+/** The troubles of this machine that the network does not show. */
+export interface OwnTroubles {
+  /** An error for each thread that is blocked in a system call. */
+  readonly blockages: () => readonly PolycastError[]
+  readonly fullDisk: () => Promise<FullDisk | undefined>
+}
+
 export class Doctor {
-  readonly #blockages: () => readonly PolycastError[]
+  readonly #own: OwnTroubles
   readonly #gossip: DoctorGossip
   readonly #dataPlane: DoctorDataPlane
   readonly #trust: (() => Promise<DoctorTrust>) | undefined
   /** Running connection attempts, by the name of the member that asked. */
   readonly #asked: Map<string, Promise<PortAnswer>> = new Map()
 
-  /** `trust` is given in a secured cluster. `blockages` has an error for each thread that is blocked in a system call. */
-  constructor(
-    gossip: DoctorGossip,
-    dataPlane: DoctorDataPlane,
-    trust?: () => Promise<DoctorTrust>,
-    blockages: () => readonly PolycastError[] = () => [],
-  ) {
-    this.#blockages = blockages
+  /** `trust` is given in a secured cluster. */
+  constructor(gossip: DoctorGossip, dataPlane: DoctorDataPlane, own: OwnTroubles, trust?: () => Promise<DoctorTrust>) {
+    this.#own = own
     this.#trust = trust
     this.#gossip = gossip
     this.#dataPlane = dataPlane
@@ -84,6 +96,7 @@ export class Doctor {
   }
 
   async #examineDeliveries(report: DoctorReport, target: string | undefined): Promise<FullReport> {
+    report = withOwnFindings(report, diskFindings(this.#gossip.self.name, await this.#own.fullDisk()))
     const failure = await this.#startFailure()
     if (failure !== undefined) {
       // A report about one target has no place for a finding about this node.
@@ -96,7 +109,7 @@ export class Doctor {
     }
     report = withOwnFindings(
       report,
-      this.#blockages().map((error) => threadBlocked(this.#gossip.self.name, error)),
+      this.#own.blockages().map((error) => threadBlocked(this.#gossip.self.name, error)),
     )
     const members = new Map(this.#gossip.members().map((member) => [member.name, member]))
     const tried = report.examined.flatMap(({ name, status, findings }) => {
@@ -144,11 +157,12 @@ export class Doctor {
       }
       const trial = trials.get(one.name)
       if (trial === undefined) return one
-      const down = replies.get(one.name)?.down
-      if (down !== undefined) return { ...one, findings: [...one.findings, transfersDown(one.name, down)], deliveries: trial }
+      const { down, disk } = replies.get(one.name) ?? {}
+      const findings = [...one.findings, ...diskFindings(one.name, disk)]
+      if (down !== undefined) return { ...one, findings: [...findings, transfersDown(one.name, down)], deliveries: trial }
       const member = { name: one.name, address: members.get(one.name)!.address, port: trial.port }
       const seen = isClosed ? { ...trial, from: NO_ANSWER } : trial
-      return { ...one, findings: [...one.findings, ...portFindings(self, member, seen)], deliveries: trial }
+      return { ...one, findings: [...findings, ...portFindings(self, member, seen)], deliveries: trial }
     })
   }
 
@@ -207,16 +221,16 @@ export class Doctor {
     const question = decodeQuestion(payload)
     const member = this.#gossip.members().find(({ name }) => name === from)
     if (question === undefined || member === undefined) return
-    const failure = question.port === true ? await this.#startFailure() : undefined
-    if (failure !== undefined) return this.#gossip.respond(id, encodeReply({ down: failure.message }))
+    const [failure, disk] = question.port === true ? await Promise.all([this.#startFailure(), this.#own.fullDisk()]) : []
+    if (failure !== undefined) return this.#gossip.respond(id, encodeReply({ down: failure.message, ...(disk && { disk }) }))
     const port = question.port === true ? await this.#tryFor(member) : undefined
     const { links: asked } = question
     const [rates, outpaced] = asked === undefined ? [[], []] : await Promise.all([this.#rates(), this.#outpaced()])
     // The other links show whether only the named member was slow.
     const first = asked === true ? from : asked
     const links = asked === true || rates.some((rate) => rate.member === asked) ? slowestOf(rates, first) : []
-    if (port === undefined && links.length === 0 && outpaced.length === 0) return
-    await this.#gossip.respond(id, encodeReply({ ...(port === undefined ? {} : { port }), links, outpaced }))
+    if (port === undefined && disk === undefined && links.length === 0 && outpaced.length === 0) return
+    await this.#gossip.respond(id, encodeReply({ ...(port && { port }), ...(disk && { disk }), links, outpaced }))
   }
 
   /** Tries the asker's port. Returns undefined if too many attempts are running, or the member has no port for deliveries. */

@@ -1,5 +1,4 @@
 /** Finds out how the agent of this machine is configured, and whether it can be a service. It changes nothing. */
-import { existsSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fail } from '../../base/errors.ts'
 import { tagsProblem } from '../../cluster/membership/member.ts'
@@ -7,6 +6,7 @@ import { SYSTEM_CONFIG } from '../config/config-path.ts'
 import { configFileOf } from '../config/load.ts'
 import { environmentName, OPTION_NAMES, optionRow } from '../config/options.ts'
 import type { ResolvedConfig } from '../config/resolve.ts'
+import { isRootInOthers } from '../startup/directory-checks.ts'
 import { configOf, readArguments, type AgentSettings } from './agent-settings.ts'
 import type { UpWish } from './operator.ts'
 import { findService, type Service } from './systemd-unit.ts'
@@ -66,9 +66,9 @@ export function tagsIn({ tag = [] }: UpWish): Record<string, string> {
   return tags
 }
 
-/** An agent of root would leave files that the directory's owner cannot change. Errors: data-dir-unusable. */
+/** Errors: data-dir-unusable. */
 export function checkOwner(path: string): void {
-  if (process.getuid?.() === 0 && existsSync(path) && statSync(path).uid !== 0)
+  if (isRootInOthers(path))
     throw fail('data-dir-unusable', { path, reason: 'it belongs to the service or to another user, and this agent would run as root' })
 }
 

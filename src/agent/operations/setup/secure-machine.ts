@@ -1,14 +1,14 @@
 /** Gives a machine the secrets that its agent starts with: it begins a cluster, joins one, or joins again. */
-import { formatAddress, isLoopback, parseAddress } from '../../base/addresses.ts'
+import { isLoopback } from '../../base/addresses.ts'
 import type { ErrorCode } from '../../base/error-table.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import { makeApiToken } from '../../security/access/api-token.ts'
 import { Issuer } from '../../base/certificates/issuer.ts'
 import type { SwarmPlace } from '../../base/certificates/join-client.ts'
 import { ownPlaces } from './own-place.ts'
-import { beginCluster, invite, joinCluster, placesText, type Joined, type NameWish } from '../../security/trust/secure-node.ts'
-import { OPTIONS } from '../config/options.ts'
+import { beginCluster, invite, placesText, type Joined, type NameWish } from '../../security/trust/secure-node.ts'
 import { lookForSeeds, placesIn, type ClusterChoice } from './cluster-choice.ts'
+import { joinAt } from './join-machine.ts'
 import type { Machine } from './machine-state.ts'
 import { identityFolder, takeIdentity } from './new-identity.ts'
 import type { Operator, UpWish } from './operator.ts'
@@ -97,18 +97,4 @@ async function seedsToJoin({ seeds }: Standing, { config }: Machine, wish: UpWis
   const places = wish.join !== undefined ? placesIn(wish.join) : seeds.length > 0 ? seeds : await lookForSeeds(config, operator)
   if (places.length === 0) throw fail('no-seed-found', {})
   return places
-}
-
-/** As `joinCluster`, and it notices that the operator has named another of the agent's ports. */
-async function joinAt(directory: string, names: NameWish, places: readonly SwarmPlace[], token: string): Promise<Joined> {
-  try {
-    return await joinCluster(directory, names, places, token)
-  } catch (error) {
-    if (!isPolycastError(error, 'seed-unreachable')) throw error
-    const [address, reason] = [String(error.params['address']), String(error.params['reason'])]
-    const { host = '', port = 0 } = parseAddress(address, 0) ?? {}
-    const purpose = { [OPTIONS.gossipPort.default]: 'gossip', [OPTIONS.httpPort.default]: 'the API' }[port]
-    if (purpose === undefined) throw error
-    throw fail('join-port-wrong', { address, reason, port, purpose, usual: formatAddress(host, OPTIONS.swarmPort.default) }, error)
-  }
 }

@@ -312,7 +312,8 @@ export class CertificateRenewer {
     const own = isSeed ? [{ host, gossipPort, swarmPort: dataPlane.swarmPort }] : []
     this.#notedSeeds = gossip.members().flatMap((member) => (member.isSeed ? member.name : []))
     await keepSeedPlaces(this.issuer.files, [...own, ...this.#liveSeeds()])
-    if (isSeed) this.#note(gossip.members().map(({ name }) => name))
+    // Dead members may be remembered from before the cluster was secured. Their names must stay free for them.
+    if (isSeed) this.#note(gossip.members().flatMap(({ name, status }) => (status === 'alive' ? name : [])))
   }
 
   #noteSeedsNow(): void {

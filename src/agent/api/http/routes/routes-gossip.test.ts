@@ -41,8 +41,9 @@ test('a member is forgotten only once it has stopped answering', async (t) => {
     assert.equal(refused.status, 409)
     assert.match(refused.bytes.toString(), /member-alive.*polycast leave.*polycast revoke n2/)
   }
-  api.bed.cluster.setStatus('n2', 'dead')
+  api.stopped.add('n2')
   await api.ask('POST', '/v1/members/n2/forget', { body: {} })
+  api.bed.cluster.setStatus('n2', 'dead')
   await api.ask('POST', '/v1/members/n2/forget', { body: { prune: true } })
   assert.deepEqual(api.gossip.forgotten, [
     { name: 'n2', isPrune: false },

@@ -1,11 +1,11 @@
 /** Routes of the cluster as gossip knows it: members and verdicts, joining and leaving, tags, keys, distances. */
 import { z } from 'zod'
-import { parseAddress } from '../../../base/addresses.ts'
+import { formatAddress, parseAddress } from '../../../base/addresses.ts'
 import { fail } from '../../../base/errors.ts'
 import { distance } from '../../../../core/gossip/serf/vivaldi.ts'
 import type { Gossip } from '../../../cluster/gossip/gossip.ts'
 import type { ListedMember, MemberVerdict } from '../schemas/schemas-gossip.ts'
-import { json, routesOf, DONE, ok } from '../route.ts'
+import { json, routesOf, DONE, ok, type ApiParts } from '../route.ts'
 import { done } from '../schemas/schemas.ts'
 import {
   doctorOrder,
@@ -26,6 +26,8 @@ import { doctorReport } from '../../../operations/doctor/report.ts'
 const NAME_PARAM = { name: 'the name of a member' }
 /** The allowed lengths of a gossip key: those of AES-128, AES-192 and AES-256. */
 const KEY_BYTES: readonly number[] = [16, 24, 32]
+
+const ASKING_MS = 2000
 
 const rttQuery = z.strictObject({
   from: z.string().max(256).optional().describe('a member; this node by default'),
@@ -75,7 +77,8 @@ export const GOSSIP_ROUTES = [
     errors: ['member-not-found', 'member-alive'],
     async handle({ parts, path, body }) {
       const listed = parts.gossip.gossipMembers().find(({ name }) => name === path.name)
-      if (listed?.status === 'alive' && !listed.isSuspect) throw fail('member-alive', { name: listed.name })
+      if (listed?.status === 'alive' && !listed.isSuspect && (await isRunning(parts, listed.name)))
+        throw fail('member-alive', { name: listed.name })
       // With `prune`, the others can be told even of a member that this node has forgotten already.
       const name = body.prune === true ? path.name : memberOf(parts.gossip, path.name).name
       await parts.gossip.forget(name, { isPrune: body.prune === true })
@@ -217,4 +220,12 @@ function memberOf(gossip: Gossip, name: string): GossipMember {
   const member = gossip.gossipMembers().find((one) => one.name === name)
   if (member === undefined) throw fail('member-not-found', { name: name.slice(0, 200) })
   return member
+}
+
+/** Gossip lists a member as alive for some seconds after its agent has stopped, so its port is tried. Serf's agents have none. */
+async function isRunning({ gossip, tryPort }: ApiParts, name: string): Promise<boolean> {
+  const member = gossip.members().find((one) => one.name === name)
+  if (member === undefined || member.swarmPort === 0 || name === gossip.self.name) return true
+  const { result } = await tryPort(formatAddress(member.address, member.swarmPort), name, ASKING_MS)
+  return result === 'answered' || result === 'closed'
 }

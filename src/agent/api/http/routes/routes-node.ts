@@ -112,14 +112,18 @@ export const NODE_ROUTES = [
     // Other parameters are ignored, because load balancers add their own.
     query: z.object({
       members: z.coerce.number().int().min(1).optional().describe('it must also see this many live members, itself included'),
+      seeds: z.coerce.number().int().min(0).optional().describe('it must also see this many live seeds, itself included'),
     }),
     responses: { 200: json('It does.', readiness), 503: json('It does not yet, or not any more.', readiness) },
-    handle({ parts, query: { members = 1 } }) {
+    handle({ parts, query: { members = 1, seeds = 0 } }) {
       const state = parts.readiness()
       if (state.status !== 'ready') return { status: 503, json: state }
-      const live = members === 1 ? 1 : parts.gossip.members().filter(({ status }) => status === 'alive' || status === 'suspect').length
-      if (live >= members) return ok(state)
-      return { status: 503, json: { status: 'not-ready', reason: `it sees ${live} of ${members} members; polycast doctor says why` } }
+      if (members === 1 && seeds === 0) return ok(state)
+      const live = parts.gossip.members().filter(({ status }) => status === 'alive' || status === 'suspect')
+      const liveSeeds = live.filter(({ isSeed }) => isSeed).length
+      if (live.length >= members && liveSeeds >= seeds) return ok(state)
+      const seen = live.length < members ? `${live.length} of ${members} members` : `${liveSeeds} of ${seeds} seeds`
+      return { status: 503, json: { status: 'not-ready', reason: `it sees ${seen}; polycast doctor says why` } }
     },
   }),
 ]

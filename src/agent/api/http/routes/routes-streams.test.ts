@@ -45,7 +45,7 @@ test('streams by HTTP', async (all) => {
 
   await all.test("a time in the future is refused, unless the client's clock may be ahead or it resumes", async () => {
     const inMs = (ms: number): string => new Date(Date.now() + ms).toISOString()
-    const [soon, tomorrow] = [inMs(30_000), inMs(86_400_000)]
+    const [soon, tomorrow] = [inMs(600_000), inMs(86_400_000)]
     for (const path of [`/live/radio.ts?from=${tomorrow}`, `/v1/topics/news?since=${tomorrow}`])
       assert.match(errorOf(await api.ask('GET', path)).message, /is in the future/)
     for (const path of [`/live/radio.ts?from=${soon}`, `/v1/topics/news?since=${tomorrow}&after=t1`])

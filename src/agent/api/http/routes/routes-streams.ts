@@ -10,6 +10,7 @@ import { mayDo, mustBeAllowed } from '../../../security/access/token-limits.ts'
 import { channelList } from '../channel-list.ts'
 import { beginEndless } from '../endless-answer.ts'
 import { isOpen, requireOpen } from '../play-listener.ts'
+import { withPlayerToken } from '../player-token.ts'
 import { json, routesOf, ok } from '../route.ts'
 import type { RouteRequest } from '../route.ts'
 import { bodyPieces } from '../../../base/serving/request-body.ts'
@@ -52,6 +53,7 @@ export const STREAM_ROUTES = [
     role: 'read',
     isOpenToLive: true,
     isForPlayers: true,
+    takesPlayerToken: true,
     summary: 'Play a stream',
     pathParams: { file: 'NAME.ts: the stream, from a key frame on. NAME.m3u8: the same as HLS. channels.m3u: a list of all that are live' },
     // Players add parameters of their own.
@@ -73,6 +75,7 @@ function sourceRoute<Method extends 'PUT' | 'POST'>(method: Method, operationId:
     operationId,
     role: 'admin',
     isOpenToLive: true,
+    takesPlayerToken: true,
     needsMembers: true,
     summary: method === 'PUT' ? 'Send a live stream' : 'Send a live stream by POST, as ffmpeg does by default',
     description: 'The body is an MPEG transport stream of any length, as `ffmpeg -f mpegts` sends it.',
@@ -125,13 +128,15 @@ async function play({
   response,
   caller,
   play: rules,
+  playerToken,
 }: RouteRequest<{ from?: string; gaps?: string }, undefined, 'file'>): Promise<void> {
   const { streams } = await parts.live()
+  const sendList = (type: string, list: string): void => sendWhole(response, type, [Buffer.from(withPlayerToken(list, playerToken))])
   if (path.file === 'channels.m3u') {
     const names = streams.channels().filter((name) => isOpen(rules, 'streams', name) && mayDo(caller.signer?.identity, 'playStreams', name))
     const { localAddress = '', localPort = 0 } = raw.socket
     const own = { scheme: raw.socket instanceof TLSSocket ? 'https' : 'http', authority: formatAddress(localAddress, localPort) }
-    return sendWhole(response, 'audio/x-mpegurl; charset=utf-8', [Buffer.from(channelList(names, raw.headers, own))])
+    return sendList('audio/x-mpegurl; charset=utf-8', channelList(names, raw.headers, own))
   }
   const [, name, segment, kind] = /^([^~]+)(?:~(\d{1,15}))?\.(ts|m3u8)$/.exec(path.file) ?? []
   if (name === undefined) throw fail('bad-request', { reason: 'it asks for none of NAME.ts, NAME.m3u8 and channels.m3u' })
@@ -140,7 +145,7 @@ async function play({
   if (kind === 'm3u8') {
     const { forwarded, 'x-forwarded-for': client = forwarded, 'user-agent': program } = raw.headers
     const player = [raw.socket.remoteAddress, client, program].join(' ').slice(0, 300)
-    return sendWhole(response, 'application/vnd.apple.mpegurl', [Buffer.from(await streams.playlist(name, player))])
+    return sendList('application/vnd.apple.mpegurl', await streams.playlist(name, player))
   }
   if (segment !== undefined) return sendWhole(response, TRANSPORT_STREAM, await streams.segment(name, Number(segment)))
   const backMs = query.from === undefined ? undefined : agoOf('from', query.from)

@@ -42,6 +42,8 @@ export interface Ask {
 
 /** A node's API. */
 export class TestApi {
+  /** The members whose ports refuse connections. */
+  readonly stopped: Set<string> = new Set()
   readonly bed: Bed
   readonly requests: { route: string; status: number }[] = []
   /** The fields of the server's warnings. */
@@ -135,6 +137,7 @@ export class TestApi {
           dataDirectory: node.disk.directory,
           destRoots: [],
         }),
+        tryPort: async (_address, name) => ({ result: api.stopped.has(name) ? 'refused' : 'answered', reason: '' }),
         doctor: async (target) => ({ ...(await api.gossip.doctor(target)), links: api.links, receivers: machineSpeeds(api.links, 'to') }),
         rates: () => api.rates,
         setRates: async (rates) => void (api.rates = rates),

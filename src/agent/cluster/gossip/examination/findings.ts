@@ -14,6 +14,7 @@ const FINDING_CODES = [
   'clock-wrong',
   'deliveries-blocked-from',
   'deliveries-blocked-to',
+  'disk-full',
   'encrypted-there',
   'host-gone',
   'inbound-blocked',

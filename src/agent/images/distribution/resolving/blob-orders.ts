@@ -54,7 +54,7 @@ export class BlobOrders {
     this.#parts = parts
   }
 
-  /** Opens a blob through the store. If the registry refuses, it is asked once more: the token may have ended early, or none was fetched. */
+  /** Opens a blob through the store. A refusal is retried once: the token may have ended early, or none was fetched. */
   async open(blob: BlobRequest, signal: AbortSignal): Promise<ArrivingBlob | Refusal> {
     try {
       return await this.#open(blob, signal)

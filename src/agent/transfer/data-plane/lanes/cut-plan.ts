@@ -20,7 +20,7 @@ export interface Block {
   /** The source from `rangesFrom` to the block's end. That includes the `leadBytes` before the block. */
   readonly ranges: readonly FileRange[]
   readonly rangesFrom: number
-  /** `run`: an unfinished run waits for the next block. `chunk`: only an unfinished chunk does. `byte`: nothing waits, as after the last block. */
+  /** `run`: an unfinished run waits for the next block. `chunk`: only an unfinished chunk does. `byte`: nothing waits, as at the end. */
   readonly endsWith: 'run' | 'chunk' | 'byte'
 }
 

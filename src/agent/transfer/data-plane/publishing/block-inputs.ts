@@ -22,8 +22,8 @@ import { BlockIngest, type BlockInput } from './block-ingest.ts'
 const MIN_AVERAGE_FILE_BYTES = 1024 * 1024
 
 /**
- * Whether the cutters should read a content's files themselves. Not those of a short directory: as a stream its small files come from the listing, so they may
- * change while the large ones are read.
+ * Whether the cutters should read a content's files themselves. Not those of a short directory: as a stream its small files come from the
+ * listing, so they may change while the large ones are read.
  */
 export function suitsFiles(totalBytes: number | undefined, { files, tree }: Origin): boolean {
   if (totalBytes === undefined || files.count === 0) return false

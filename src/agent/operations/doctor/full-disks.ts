@@ -1,0 +1,30 @@
+/** The doctor's check of the disks that deliveries write to. */
+import { formatBytes } from '../../../core/lib/quantities.ts'
+import { systemClock } from '../../base/time/clock.ts'
+import { within } from '../../base/waiting.ts'
+import type { Finding } from '../../cluster/gossip/examination/findings.ts'
+import { diskSpace } from '../../transfer/store/space/free-space.ts'
+import type { FullDisk } from './consultation.ts'
+
+/** A disk counts as full if it has less than both of these free. */
+const MIN_FREE_BYTES = 64 * 1024 * 1024
+const MIN_FREE_SHARE = 0.01
+/** A network file system that is down never answers. */
+const PATIENCE_MS = 1000
+
+/** The first of these directories whose disk is full. Never rejects. */
+export async function fullDiskAmong(paths: readonly string[]): Promise<FullDisk | undefined> {
+  const looks = paths.map(async (path) => {
+    const space = await within(systemClock, PATIENCE_MS, diskSpace(path)).catch(() => undefined)
+    const isFull = space !== undefined && space.freeBytes < Math.min(MIN_FREE_BYTES, MIN_FREE_SHARE * space.totalBytes)
+    return isFull ? { path, freeBytes: space.freeBytes } : undefined
+  })
+  return (await Promise.all(looks)).find((disk) => disk !== undefined)
+}
+
+export function diskFindings(name: string, disk: FullDisk | undefined): Finding[] {
+  if (disk === undefined) return []
+  const sentence = `A disk of ${name} is full, so deliveries to it may fail.`
+  const advice = `Free space on ${name}. polycast content gc there removes the contents that nothing needs.`
+  return [{ code: 'disk-full', severity: 'problem', sentence, evidence: [`${disk.path} has ${formatBytes(disk.freeBytes)} free`], advice }]
+}

@@ -1,0 +1,47 @@
+/** Checks that a data directory fits the user and the configuration of the agent that is about to start on it. */
+import { existsSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { isLoopback, parseListenAddress } from '../../base/addresses.ts'
+import type { CodedLog } from '../../base/coded-log.ts'
+import { fail } from '../../base/errors.ts'
+import { readKeyFile } from '../../base/keys/gossip-key-file.ts'
+import type { AgentConfig } from '../config/options.ts'
+import { refuseUnfinishedRestore } from './restore-mark.ts'
+
+/** Errors: restore-unfinished, directory-secured, config-invalid. */
+export function checkDirectory(config: AgentConfig, log: Pick<CodedLog, 'warn'>): void {
+  const { dataDirectory: path } = config
+  refuseUnfinishedRestore(path)
+  if (isRootInOthers(path))
+    log.warn({ logCode: 'directory-of-another-user', path }, 'the agent runs as root in the data directory of another user')
+  const trust = join(path, 'trust')
+  if (!existsSync(join(trust, 'node.pem'))) return
+  const hasOtherKeys = areOtherKeys(config.encryptKeyFile, join(trust, 'gossip-keys'))
+  // These are the options of an unsecured cluster. The agent would meet neither that cluster nor the secured one.
+  if (hasOtherKeys && config.isInsecure) throw fail('directory-secured', { path, trust })
+  if (hasOtherKeys || (config.isInsecure && !needsInsecure(config))) {
+    const option = hasOtherKeys ? 'gossip-key-file' : 'insecure'
+    log.warn(
+      { logCode: 'still-secured', option, path: trust },
+      `this machine is in a secured cluster, although it has the option ${option}`,
+    )
+  }
+}
+
+/** An agent of root would leave files there that the directory's owner cannot change. */
+export function isRootInOthers(path: string): boolean {
+  return process.getuid?.() === 0 && existsSync(path) && statSync(path).uid !== 0
+}
+
+/** Whether a file of gossip keys has none of the cluster's. */
+function areOtherKeys(file: string, ofCluster: string): boolean {
+  if (file === '' || file === ofCluster || !statSync(ofCluster, { throwIfNoEntry: false })?.size) return false
+  const known = readKeyFile(ofCluster)
+  return !readKeyFile(file).some((key) => known.some((other) => Buffer.compare(key, other) === 0))
+}
+
+/** A secured agent needs the option to open these ports to other machines, or to accept plain gossip. */
+function needsInsecure({ mirror, cacheBind, preheatBind, serfRpc, gossipEncryption }: AgentConfig): boolean {
+  const hosts = [mirror, cacheBind, preheatBind, serfRpc].flatMap((address) => parseListenAddress(address)?.host ?? [])
+  return gossipEncryption !== 'required' || hosts.some((host) => !isLoopback(host) && host !== 'localhost')
+}
