@@ -131,13 +131,23 @@ spec:
               port: 7948
               # On a cluster of one node, ask for 1.
               path: /readyz?members=2
+          startupProbe:
+            httpGet:
+              host: 127.0.0.1
+              port: 7948
+              path: /healthz
+            periodSeconds: 2
+            failureThreshold: 300
+          # A hung agent holds its node's pulls until it is killed, which takes 50 s at most.
           livenessProbe:
             httpGet:
               host: 127.0.0.1
               port: 7948
               path: /healthz
-            periodSeconds: 30
-            timeoutSeconds: 10
+            periodSeconds: 8
+            timeoutSeconds: 8
+            failureThreshold: 5
+            terminationGracePeriodSeconds: 2
           resources:
             requests:
               cpu: 50m

@@ -33,6 +33,7 @@ const EVERYTHING = [
   'config={"log-level":"debug","upload-rate":50000000,"hooks":["restart=echo \\"a: b\\" # c"]}',
   ...[
     'envSecret="aws"',
+    'nodes={"forgetDeleted":true,"startupTaint":"example.com/new","taintTimeout":"5m"}',
     'serviceAccountName="s3"',
     'drainSeconds=0',
     'metricsPort=9000',
@@ -98,7 +99,8 @@ test("pods use the cluster's DNS only if they need it, or did so before an upgra
     return ['DaemonSet', 'StatefulSet'].map((kind) => podOf(manifests, kind).dnsPolicy)
   }
   assert.deepEqual(await policies(), ['Default', 'Default'])
-  const newer = 'clusterDns ports readyMembers extraVolumes extraVolumeMounts nodeAuthorities serviceAccountAnnotations agents.setupArgs'
+  const newer =
+    'nodes clusterDns ports readyMembers extraVolumes extraVolumeMounts nodeAuthorities serviceAccountAnnotations agents.setupArgs'
   for (const settings of [['clusterDns=true'], ['config.catalog="etcd://etcd.db.svc"'], newer.split(' ').map((name) => `${name}=null`)])
     assert.deepEqual(await policies(...settings), ['ClusterFirstWithHostNet', 'ClusterFirst'])
 })
@@ -140,6 +142,17 @@ test('the chart hands the alert rules and the dashboard on unchanged', WITH_HELM
   assertFollowsSchema(dashboard)
   const linked = JSON.stringify(await render('monitoring={"rules":true,"sourceUrl":"https://example.com/main/"}'))
   assert.equal(linked.split('"runbook_url":"https://example.com/main/docs/operating/alerts.md#').length, linked.split('"alert":').length)
+})
+
+test('a pod is ready only with a seed, and a hung one is killed within a minute', WITH_HELM, async () => {
+  for (const [replicas, seeds] of [
+    [0, 0],
+    [3, 1],
+  ]) {
+    const { readinessProbe, livenessProbe: live } = podOf(await render(`seeds.replicas=${replicas}`), 'DaemonSet').containers[0]!
+    assert.equal(readinessProbe!.httpGet!.path, `/readyz?members=2&seeds=${seeds}`)
+    assert.ok(live!.periodSeconds + live!.failureThreshold * live!.timeoutSeconds + live!.terminationGracePeriodSeconds <= 50)
+  }
 })
 
 test('wrong values are refused by name', WITH_HELM, async () => {

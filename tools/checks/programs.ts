@@ -10,7 +10,7 @@ export interface Programs {
   readonly debian: Packages
   /** Debian packages that bring a service, or depend on one. */
   readonly services: Packages
-  /** From conda-forge into .work/, for programs that Debian lacks. */
+  /** From conda-forge into .work/, for programs that Debian lacks. A second version has its number behind the command's name. */
   readonly conda: Packages
 }
 
@@ -38,6 +38,22 @@ export const INSTALL_PROGRAMS: Programs = {
   conda: { helm: 'kubernetes-helm', 'kube-apiserver': 'kubernetes-server' },
 }
 
+export const KUBERNETES_PROGRAMS: Programs = {
+  debian: {
+    ...NAMESPACES,
+    mmdebstrap: 'mmdebstrap',
+    iptables: 'iptables',
+    dnsmasq: 'dnsmasq-base',
+    '/usr/lib/cni/ptp': 'containernetworking-plugins',
+  },
+  services: { ...ENGINE_HOST, skopeo: ENGINES.skopeo, containerd: ENGINES.containerd, busybox: 'busybox-static' },
+  conda: {
+    helm: 'kubernetes-helm',
+    helm3: 'kubernetes-helm=3',
+    kubelet: 'kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 etcd',
+  },
+}
+
 export const TESTBED_PROGRAMS: Programs = {
   debian: { ...NAMESPACES, tc: 'iproute2', nft: 'nftables', ping: 'iputils-ping', curl: 'curl' },
   services: { ...AVAHI, serf: 'serf', ffmpeg: 'ffmpeg' },
@@ -61,13 +77,13 @@ export async function installPrograms(root: string, needs: readonly Programs[]):
   }
   for (const [command, names] of all('conda')) {
     const folder = path.join(root, '.work', command)
-    if (existsSync(path.join(folder, 'bin', command)) || isCommand(command) || !isCommand('micromamba')) continue
+    if (existsSync(path.join(folder, 'bin', command.replace(/\d+$/, ''))) || isCommand(command) || !isCommand('micromamba')) continue
     await setUp(root, 'micromamba', ['create', '-q', '-y', '-p', folder, '--override-channels', '-c', 'conda-forge', ...names.split(' ')])
   }
 }
 
 export function isCommand(name: string): boolean {
-  return (process.env['PATH'] ?? '').split(':').some((folder) => existsSync(path.join(folder, name)))
+  return (process.env['PATH'] ?? '').split(':').some((folder) => existsSync(path.resolve(folder, name)))
 }
 
 async function setUp(root: string, command: string, args: readonly string[]): Promise<boolean> {

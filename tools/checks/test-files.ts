@@ -22,7 +22,7 @@ const ALONE = ['test/faults/blobs.test.ts', 'test/storm/storm.test.ts']
 const PROCESS_LIMIT_MS = 15 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)
 
 /** Only these tests reach a registry. */
-const INSTALL_FOLDER = 'test/install/'
+const INSTALL_FOLDERS = ['test/install/', 'test/kubernetes/']
 
 /** Begins a test's reason for being skipped where the machine lacks something: that is said again at the end of all checks. */
 const NOT_RUN = 'NOT RUN: '
@@ -125,7 +125,7 @@ async function runTests(context: Context, run: TestRun): Promise<PartResult> {
       cwd: context.root,
       env: {
         // With this variable every start of Node 20 parses all certificates, and tests start Node thousands of times.
-        ...(run.label.startsWith(INSTALL_FOLDER) ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
+        ...(INSTALL_FOLDERS.some((folder) => run.label.startsWith(folder)) ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
         ...(run.isWhole ? { [WHOLE_VARIABLE]: '1' } : {}),
       },
       limitMs: Math.min(PROCESS_LIMIT_MS, remainingMs),

@@ -7,14 +7,17 @@ import { namesLeftOut, partsCalled, QUICK } from './tiers.ts'
 const ROOT = path.resolve(import.meta.dirname, '../../..')
 
 test('each file of process tests is in the folder of a tier, since no part would run it elsewhere', () => {
-  const folders = ['process', 'storm', 'testbed'].flatMap(partsCalled).map(({ name }) => name)
+  const folders = ['process', 'storm', 'testbed', 'kubernetes'].flatMap(partsCalled).map(({ name }) => name)
   const files = readdirSync(path.join(ROOT, 'test'), { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.test.ts'))
   assert.deepEqual(new Set(files.map((file) => file.split('/')[0])), new Set(folders))
 })
 
 test('the quick tier installs no program, and leaves out the other tiers by name', () => {
   assert.ok(QUICK.parts.every(({ programs }) => programs === undefined))
-  assert.equal(namesLeftOut(new Set(partsCalled('quick'))).join(' '), 'storm exhaustive newer features faults interop install testbed')
+  assert.equal(
+    namesLeftOut(new Set(partsCalled('quick'))).join(' '),
+    'storm exhaustive newer features faults interop install testbed kubernetes',
+  )
 })
 
 test('of a tier that is partly chosen the other parts are named, and an unknown name has no parts', () => {

@@ -2,7 +2,7 @@
 import { checkAllScenarios, checkDocs, checkSampleScenarios } from './built.ts'
 import { runOnNewerNodes } from './newer-node.ts'
 import type { Context, Part } from './part.ts'
-import { INSTALL_PROGRAMS, INTEROP_PROGRAMS, STORM_PROGRAMS, TESTBED_PROGRAMS } from './programs.ts'
+import { INSTALL_PROGRAMS, INTEROP_PROGRAMS, KUBERNETES_PROGRAMS, STORM_PROGRAMS, TESTBED_PROGRAMS } from './programs.ts'
 import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkUnused } from './static.ts'
 import { findPureTests, findTestFiles, runEach, runPure, runWhole } from './test-files.ts'
 import { runTestbed } from './testbed.ts'
@@ -12,7 +12,7 @@ import { runTestbed } from './testbed.ts'
  * at the lowest priority until the end. Its tests write much to the disk, so they take normal turns and are over long before the testbed.
  * The storm's tier begins before the background, with one file that runs alone. Its other files wait much, and share their time.
  */
-export const STAGES = ['quick', 'storm', 'background', 'newer', 'loopback', 'testbed'] as const
+export const STAGES = ['quick', 'storm', 'background', 'newer', 'loopback', 'testbed', 'kubernetes'] as const
 
 /** The next stage begins at once. */
 export const NOT_AWAITED: readonly Tier['stage'][] = ['storm', 'background']
@@ -58,6 +58,7 @@ export const TIERS: readonly Tier[] = [
   tierOf('loopback', { ...folderPart('interop', 'other programs and older versions'), programs: INTEROP_PROGRAMS }),
   tierOf('loopback', { ...folderPart('install', 'packages, installed and upgraded'), programs: INSTALL_PROGRAMS }),
   tierOf('testbed', { name: 'testbed', title: 'hosts in network namespaces', programs: TESTBED_PROGRAMS, run: runTestbed }),
+  tierOf('kubernetes', { ...folderPart('kubernetes', 'the chart on real kubelets'), programs: KUBERNETES_PROGRAMS }),
 ]
 
 /** The name for all tests with real agents on loopback. */

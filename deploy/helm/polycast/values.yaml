@@ -21,6 +21,15 @@ gossipKeySecret: ''
 # setup: each node's container engine asks its agent for images first. undo: sets the engines back. none: leaves them alone.
 engines: setup
 
+# These need the right to create a ClusterRole.
+nodes:
+  # Seeds watch the nodes, so that no delivery waits for one that was deleted.
+  forgetDeleted: false
+  # The key of a taint with which new nodes start. It is removed once the node's agent is ready.
+  startupTaint: ''
+  # The age of a node at which the taint is removed in any case.
+  taintTimeout: 2m
+
 # Options of all agents and seeds, as in a configuration file: docs/reference/configuration.md.
 config: {}
 # A secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID or https_proxy.
@@ -37,7 +46,7 @@ serviceAccountAnnotations: {}
 # true: pods resolve the names of services, and depend on the cluster's DNS. false: they use their node's name servers.
 # auto: true if `config` has a name with .svc in it.
 clusterDns: auto
-# A pod is ready once it sees this many live members, itself included. Set 1 for a single node without seeds.
+# A pod is ready once it sees this many live members, itself included, and a seed if there are any. Set 1 for a single node without seeds.
 readyMembers: 2
 # How long a pod that is replaced waits for its transfers.
 drainSeconds: 120
@@ -87,8 +96,9 @@ seeds:
   # Two survive the loss of one. With 0, agents fetch from sources themselves.
   replicas: 2
   config: {}
-  # Each seed's volume. It stays when the chart is uninstalled.
-  storage: 50Gi
+  # Each seed's volume, for uploads and for files from URLs and buckets. Images stay on the nodes. It is kept when the chart is uninstalled.
+  # The default is 10Gi, or the size that the release has. With Argo CD or `helm template`, which cannot look that up, it is 50Gi.
+  storage: ''
   storageClassName: ''
   resources:
     requests:

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { collect, common, ownFiles, apiCommand } from '../arguments/shared-flags.ts'
 import { standalone, withAgent } from '../arguments/actions.ts'
 
-/** `members`, `seed`, `tags`, `rate`, `join`, `leave`, `forget`, `rtt`. */
+/** `members`, `seed`, `tags`, `rate`, `join`, `leave`, `forget`, `rtt`, `kubernetes`. */
 export function addCluster(program: Command): void {
   addMembers(program)
   const seed = program.command('seed').description('add and remove seeds; run it on a seed, or with an admin token')
@@ -36,6 +36,19 @@ export function addCluster(program: Command): void {
     .action(withAgent(async () => (await import('./cluster-commands.ts')).forget))
   apiCommand(program, 'rtt <member> [other]', 'estimate the round-trip time to a member, or between two').action(
     withAgent(async () => (await import('./cluster-commands.ts')).rtt),
+  )
+  addKubernetes(program.command('kubernetes').description('watch the nodes of Kubernetes; the Helm chart runs this'))
+}
+
+function addKubernetes(kubernetes: Command): void {
+  kubernetes
+    .command('untaint <key>')
+    .description("remove a taint from each node once the agent's pod on it is ready")
+    .requiredOption('--pods <selector>', "the labels of the agents' pods in this namespace")
+    .option('--timeout <time>', 'remove it in any case once the node is this old', '2m')
+    .action(standalone(async () => (await import('./kubernetes/node-watch.ts')).untaint))
+  apiCommand(kubernetes, 'forget-deleted', 'mark the member of each node that is deleted as having left').action(
+    withAgent(async () => (await import('./kubernetes/node-watch.ts')).forgetDeleted, 'end'),
   )
 }
 

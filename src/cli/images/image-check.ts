@@ -87,6 +87,8 @@ function linesOf(mirrors: readonly MirrorVerdict[], engines: readonly EngineVerd
     if (warning !== undefined) lines.push(`  ${warning}`)
   }
   if (engines.length === 0) lines.push('No container engine was found here')
+  if (engines.length === 0 && process.env['KUBERNETES_SERVICE_HOST'] !== undefined)
+    lines.push("  What to do: only the container node sees the node's files. Run there: polycast image check --root /host")
   for (const { title, registries, action, outdated, warning } of engines) {
     lines.push(`${title}:`, ...registryLines(registries))
     for (const due of [outdated, action]) if (due !== undefined) lines.push(`  ${due.reason}`, `    What to do: ${due.command}`)

@@ -41,7 +41,7 @@ export class ApiServer {
   async apply(manifest: Manifest, { isDryRun = false }: { readonly isDryRun?: boolean } = {}): Promise<void> {
     const { apiVersion, kind, metadata } = manifest
     const scope = metadata.namespace === undefined ? '' : `/namespaces/${metadata.namespace}`
-    const route = `/${apiVersion === 'v1' ? 'api' : 'apis'}/${apiVersion}${scope}/${kind.toLowerCase()}s/${metadata.name}`
+    const route = `/${apiVersion === 'v1' ? 'api' : 'apis'}/${apiVersion}${scope}/${kind.toLowerCase().replace(/y$/, 'ie')}s/${metadata.name}`
     const query = `fieldManager=test&fieldValidation=Strict${isDryRun ? '&dryRun=All' : ''}`
     const body = ['-XPATCH', '-HContent-Type: application/apply-patch+yaml', '--data-binary', JSON.stringify(manifest)]
     const { code, stdout } = await this.#ask(`${route}?${query}`, '--include', ...body)

@@ -9,6 +9,13 @@ import { validate as Secret } from 'kubernetes-models/_schemas/IoK8sApiCoreV1Sec
 import { validate as Service } from 'kubernetes-models/_schemas/IoK8sApiCoreV1Service'
 import { validate as ServiceAccount } from 'kubernetes-models/_schemas/IoK8sApiCoreV1ServiceAccount'
 import { validate as PodDisruptionBudget } from 'kubernetes-models/_schemas/IoK8sApiPolicyV1PodDisruptionBudget'
+import { validate as Deployment } from 'kubernetes-models/_schemas/IoK8sApiAppsV1Deployment'
+import { validate as ClusterRole } from 'kubernetes-models/_schemas/IoK8sApiRbacV1ClusterRole'
+import { validate as ClusterRoleBinding } from 'kubernetes-models/_schemas/IoK8sApiRbacV1ClusterRoleBinding'
+import { validate as Role } from 'kubernetes-models/_schemas/IoK8sApiRbacV1Role'
+import { validate as RoleBinding } from 'kubernetes-models/_schemas/IoK8sApiRbacV1RoleBinding'
+import { validate as ValidatingAdmissionPolicy } from 'kubernetes-models/_schemas/IoK8sApiAdmissionregistrationV1ValidatingAdmissionPolicy'
+import { validate as ValidatingAdmissionPolicyBinding } from 'kubernetes-models/_schemas/IoK8sApiAdmissionregistrationV1ValidatingAdmissionPolicyBinding'
 
 type Validate = ((data: unknown) => boolean) & { readonly errors?: unknown }
 const SCHEMAS: Readonly<Record<string, Validate>> = {
@@ -21,6 +28,13 @@ const SCHEMAS: Readonly<Record<string, Validate>> = {
   ResourceQuota,
   ServiceAccount,
   PodDisruptionBudget,
+  Deployment,
+  ClusterRole,
+  ClusterRoleBinding,
+  Role,
+  RoleBinding,
+  ValidatingAdmissionPolicy,
+  ValidatingAdmissionPolicyBinding,
 }
 
 /** The manifest follows the schema of its kind, and has no field that the schema lacks. */

@@ -42,6 +42,7 @@ interface Container {
   readonly securityContext: { privileged?: boolean; readOnlyRootFilesystem?: boolean; capabilities?: { add: string[] } }
   readonly ports?: readonly { containerPort: number }[]
   readonly readinessProbe?: { httpGet?: { path: string }; exec?: { command: string[] } }
+  readonly livenessProbe?: Record<'periodSeconds' | 'timeoutSeconds' | 'failureThreshold' | 'terminationGracePeriodSeconds', number>
 }
 
 interface Volume {

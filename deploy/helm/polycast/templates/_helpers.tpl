@@ -11,6 +11,27 @@
 {{ required "Set image.repository to where you have pushed the image of Polycast." .Values.image.repository }}{{ regexMatch "^[^@]+:" $version | ternary "@" ":" }}{{ $version }}
 {{- end }}
 
+{{/* Empty for the namespace's default account. */}}
+{{- define "polycast.serviceAccount" -}}
+{{ .Values.serviceAccountName | default (ternary "" (include "polycast.name" .) (empty .Values.serviceAccountAnnotations)) }}
+{{- end }}
+
+{{- define "polycast.restricted" -}}
+readOnlyRootFilesystem: true
+allowPrivilegeEscalation: false
+seccompProfile:
+  type: RuntimeDefault
+{{- end }}
+
+{{- define "polycast.pullSecrets" -}}
+{{- with .Values.image.pullSecrets -}}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The templates below take a list: the root context, then "agents" or "seeds". */}}
 
 {{- define "polycast.selector" -}}
@@ -51,6 +72,10 @@ swarm: {{ get $config "swarm-port" | default 7947 | int }}
 metrics: {{ get $config "metrics-bind" | regexFind "[0-9]+$" | default (first .).Values.metricsPort | int }}
 {{- end }}
 
+{{- define "polycast.api" -}}
+http://127.0.0.1:{{ get (include "polycast.config" . | fromYaml) "http-port" | default 7948 | int }}
+{{- end }}
+
 {{/*
 The address of the service that leads to one of the pods, for a shell. kubelet puts it into a variable, so it needs no name server.
 The third item of the list is "gossip" or "swarm". The brackets suit both families of addresses.
@@ -66,14 +91,14 @@ labels:
   {{- merge (include "polycast.selector" . | fromYaml) $.Values.podLabels | toYaml | nindent 2 }}
 annotations:
   {{- /* A changed configuration replaces the pods. */}}
-  {{- merge (dict "checksum/config" (include "polycast.config" . | sha256sum)) $.Values.podAnnotations | toYaml | nindent 2 }}
+  {{- merge (dict "checksum/config" (include "polycast.config" . | sha256sum) "kubectl.kubernetes.io/default-container" "agent") $.Values.podAnnotations | toYaml | nindent 2 }}
 {{- end }}
 
 {{- define "polycast.podSpec" -}}
 {{- $ := first . }}
 {{- $own := get $.Values (last .) -}}
 automountServiceAccountToken: false
-{{- with $.Values.serviceAccountName | default (ternary "" (include "polycast.name" $) (empty $.Values.serviceAccountAnnotations)) }}
+{{- with include "polycast.serviceAccount" $ }}
 serviceAccountName: {{ quote . }}
 {{- end }}
 enableServiceLinks: true
@@ -86,13 +111,12 @@ dnsPolicy: {{ ternary "ClusterFirstWithHostNet" "ClusterFirst" (eq (last .) "age
 {{- end }}
 terminationGracePeriodSeconds: {{ add $.Values.drainSeconds 30 }}
 nodeSelector: {{ toJson $own.nodeSelector }}
-tolerations: {{ toJson $own.tolerations }}
-{{- with $.Values.image.pullSecrets }}
-imagePullSecrets:
-  {{- range . }}
-  - name: {{ quote . }}
-  {{- end }}
+{{- $tolerations := $own.tolerations | default list }}
+{{- with ($.Values.nodes).startupTaint }}
+{{- $tolerations = append $tolerations (dict "key" . "operator" "Exists") }}
 {{- end }}
+tolerations: {{ toJson $tolerations }}
+{{ include "polycast.pullSecrets" $ }}
 {{- end }}
 
 {{/* The fields that the agent's container shares with the one that joins the cluster before it. */}}
@@ -119,10 +143,7 @@ envFrom:
       name: {{ quote . }}
 {{- end }}
 securityContext:
-  readOnlyRootFilesystem: true
-  allowPrivilegeEscalation: false
-  seccompProfile:
-    type: RuntimeDefault
+  {{- include "polycast.restricted" . | nindent 2 }}
   capabilities:
     drop: [ALL]
     # These let deliveries keep and set the owners and modes of files. The last is for the mirror's port.
@@ -178,7 +199,7 @@ volumeMounts:
 {{- if gt (int $.Values.seeds.replicas) 0 }}
 {{- $join = prepend $join (include "polycast.joinAddress" (list $ "seeds" "gossip")) }}
 {{- end }}
-{{- $members := printf "?members=%d" ($.Values.readyMembers | default 2 | int) -}}
+{{- $members := printf "?members=%d&seeds=%d" ($.Values.readyMembers | default 2 | int) (min 1 (int $.Values.seeds.replicas)) -}}
 - name: agent
   command:
     - sh
@@ -223,13 +244,22 @@ volumeMounts:
     {{- end }}
     periodSeconds: 2
     timeoutSeconds: 10
+  # A start may take ten minutes on a slow disk.
+  startupProbe:
+    httpGet:
+      port: metrics
+      path: /healthz
+    periodSeconds: 2
+    failureThreshold: 300
+  # A hung agent holds its node's pulls until it is killed, which takes 50 s at most.
   livenessProbe:
     httpGet:
       port: metrics
       path: /healthz
-    periodSeconds: 30
-    timeoutSeconds: 10
-    failureThreshold: 6
+    periodSeconds: 8
+    timeoutSeconds: 8
+    failureThreshold: 5
+    terminationGracePeriodSeconds: 2
 {{- end }}
 
 {{/*

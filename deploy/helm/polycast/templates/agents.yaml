@@ -71,6 +71,35 @@ spec:
       {{- end }}
       containers:
         {{- include "polycast.agentContainer" $agents | nindent 8 }}
+        {{- if eq $engines "setup" }}
+        # It only waits for `polycast image check --root /host`. The agent must not see the node's files, because orders can read them.
+        - name: node
+          image: {{ include "polycast.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [sh, -c, 'trap exit TERM; while :; do sleep 86400 & wait; done']
+          env:
+            - name: POLYCAST_API
+              value: {{ include "polycast.api" $agents | quote }}
+          resources:
+            requests: { cpu: 1m, memory: 4Mi }
+            limits: {{ toJson (.Values.agents.resources.limits | default dict) }}
+          securityContext:
+            {{- include "polycast.restricted" . | nindent 12 }}
+            capabilities:
+              drop: [ALL]
+              # These let it read the engine's files and process, and run the node's own client for a test pull.
+              add: [DAC_OVERRIDE, SYS_PTRACE, SYS_CHROOT]
+            seLinuxOptions:
+              level: s0
+              type: spc_t
+          volumeMounts:
+            # The check repeats setup as a dry run, whose result depends on what can be written.
+            - name: node
+              mountPath: /host
+            - name: data
+              mountPath: /var/lib/polycast
+              readOnly: true
+        {{- end }}
       volumes:
         {{- include "polycast.volumes" $agents | nindent 8 }}
         - name: data

@@ -1,4 +1,16 @@
-{{- $seeds := list . "seeds" -}}
+{{- $seeds := list . "seeds" }}
+{{- $forgets := (.Values.nodes).forgetDeleted }}
+{{- /* The size in a StatefulSet cannot be changed. Without a cluster to ask, the lookup is empty. */}}
+{{- $storage := .Values.seeds.storage }}
+{{- if not $storage }}
+{{- $sets := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
+{{- $storage = ternary "50Gi" "10Gi" (empty $sets) }}
+{{- range $sets.items }}
+{{- if eq .metadata.name (printf "%s-seeds" (include "polycast.name" $)) }}
+{{- $storage = (first .spec.volumeClaimTemplates).spec.resources.requests.storage }}
+{{- end }}
+{{- end }}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -38,8 +50,36 @@ spec:
       {{- end }}
       containers:
         {{- include "polycast.agentContainer" $seeds | nindent 8 }}
+        {{- if $forgets }}
+        - name: nodes
+          image: {{ include "polycast.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args: [kubernetes, forget-deleted, --api, {{ include "polycast.api" $seeds | quote }}]
+          resources:
+            requests: { cpu: 10m, memory: 64Mi }
+            limits: {{ toJson (.Values.seeds.resources.limits | default dict) }}
+          securityContext:
+            {{- include "polycast.restricted" . | nindent 12 }}
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - name: data
+              mountPath: /var/lib/polycast
+              readOnly: true
+            - name: account
+              mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+              readOnly: true
+        {{- end }}
       volumes:
         {{- include "polycast.volumes" $seeds | nindent 8 }}
+        {{- if $forgets }}
+        # Only the container `nodes` gets the token.
+        - name: account
+          projected:
+            sources:
+              - serviceAccountToken: { path: token }
+              - configMap: { name: kube-root-ca.crt }
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -50,7 +90,7 @@ spec:
         {{- end }}
         resources:
           requests:
-            storage: {{ quote .Values.seeds.storage }}
+            storage: {{ quote $storage }}
 {{- if gt (int .Values.seeds.replicas) 1 }}
 ---
 apiVersion: policy/v1

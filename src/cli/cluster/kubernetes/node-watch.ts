@@ -1,0 +1,106 @@
+/**
+ * `polycast kubernetes untaint` and `forget-deleted`, which the chart runs. Each keeps a table from the API's events, and works on it
+ * once a second. A step that fails stays in the table, and is tried again.
+ */
+import { setTimeout as delay } from 'node:timers/promises'
+import { milliseconds } from '../../arguments/duration.ts'
+import type { Context } from '../../client/context.ts'
+import { asFailure, failure } from '../../client/failure.ts'
+import { printable } from '../../terminal/formatting.ts'
+import { ownNamespace, patch, watch, type KubernetesObject, type Watcher } from './kubernetes-api.ts'
+
+const TURN_MS = 1000
+/** An agent that still runs this long after its node was deleted is left alone. */
+const FORGETTING_MS = 600_000
+
+/** Removes a taint from each node once the agent's pod on it is ready, or the node has reached the time limit. Runs until it is stopped. */
+export async function untaint(key: string, options: { readonly pods: string; readonly timeout: string }): Promise<number> {
+  const limitMs = await milliseconds('--timeout', options.timeout)
+  await mustBeInPod()
+  const stop = new AbortController()
+  const { signal } = stop
+  for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => stop.abort())
+  const tainted = new Map<string, { readonly index: number; readonly dueAt: number }>()
+  /** By pod: the node on which it is ready. */
+  const ready = new Map<string, string | undefined>()
+  const nodes = watcherOf(tainted, ({ metadata: { name, creationTimestamp }, spec: { taints = [] } }) => {
+    const index = taints.findIndex((taint) => taint.key === key)
+    // The server's clock may be ahead.
+    const dueAt = tainted.get(name)?.dueAt ?? Math.min(Date.parse(creationTimestamp), Date.now()) + limitMs
+    return index < 0 ? undefined : { index, dueAt }
+  })
+  const pods = watcherOf(ready, ({ spec, status }) =>
+    status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') === true ? spec.nodeName : undefined,
+  )
+  const turn = async (): Promise<void> => {
+    const served = new Set(tainted.size === 0 ? [] : ready.values())
+    for (const [name, { index, dueAt }] of tainted) {
+      if (!served.has(name) && Date.now() < dueAt) continue
+      const path = `/spec/taints/${index}`
+      const operations = [
+        { op: 'test', path: `${path}/key`, value: key },
+        { op: 'remove', path },
+      ]
+      const why = served.has(name) ? 'its agent is ready' : `its agent is not ready after ${options.timeout}`
+      await patch(`/api/v1/nodes/${name}`, operations, signal).then(() => say(`${name} is open for pods: ${why}`), complain)
+    }
+  }
+  const podsPath = `/api/v1/namespaces/${await ownNamespace()}/pods?labelSelector=${encodeURIComponent(options.pods)}&`
+  await Promise.all([watch('/api/v1/nodes?', nodes, signal), watch(podsPath, pods, signal), inTurns(turn, signal)])
+  return 0
+}
+
+/** Marks the member of each deleted node as having left, so that no delivery waits for it. Runs until it is stopped. */
+export async function forgetDeleted(context: Context): Promise<void> {
+  await mustBeInPod()
+  const { interrupted: signal } = context
+  const deletedAt = new Map<string, number>()
+  const nodes: Watcher = {
+    changed: ({ metadata }) => deletedAt.delete(metadata.name),
+    deleted: ({ metadata }) => deletedAt.set(metadata.name, Date.now()),
+    reset: () => undefined,
+    failed: complain,
+  }
+  const turn = async (): Promise<void> => {
+    for (const [name, at] of deletedAt) {
+      const forgetting = context.api.json('POST /v1/members/{name}/forget', { path: { name }, body: {} })
+      const refusal = await forgetting.then(() => undefined, asFailure)
+      if (refusal === undefined) say(`${name} was deleted, and is marked as having left`)
+      else if (Date.now() > at + FORGETTING_MS) complain(refusal.body.message)
+      else if (refusal.body.code !== 'member-not-found') continue
+      deletedAt.delete(name)
+    }
+  }
+  await Promise.all([watch('/api/v1/nodes?', nodes, signal), inTurns(turn, signal)])
+}
+
+/** Keeps a value for each object that has one. */
+function watcherOf<Value>(table: Map<string, Value>, valueOf: (object: KubernetesObject) => Value | undefined): Watcher {
+  return {
+    changed(object) {
+      const value = valueOf(object)
+      if (value === undefined) table.delete(object.metadata.name)
+      else table.set(object.metadata.name, value)
+    },
+    deleted: ({ metadata }) => table.delete(metadata.name),
+    reset: () => table.clear(),
+    failed: complain,
+  }
+}
+
+async function inTurns(turn: () => Promise<void>, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) await delay(TURN_MS, undefined, { signal }).then(turn, () => undefined)
+}
+
+async function mustBeInPod(): Promise<void> {
+  if (process.env['KUBERNETES_SERVICE_HOST'] === undefined)
+    throw await failure('usage', { reason: 'This command runs in a pod of the Helm chart, with a service account.' })
+}
+
+function say(line: string): void {
+  process.stdout.write(`${printable(line)}\n`)
+}
+
+function complain(error: unknown): void {
+  process.stderr.write(`polycast: ${printable(error instanceof Error ? error.message : String(error))}\n`)
+}
