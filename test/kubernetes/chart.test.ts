@@ -25,6 +25,12 @@ test('the chart on real kubelets', { concurrency: true }, async (all) => {
   await Promise.all([all.test('a new release, with Helm 4', newRelease), all.test('an older release, with Helm 3', olderRelease)])
 })
 
+/** The command that starts the pod on-NODE. */
+function runOn(node: string, image: string): string {
+  const overrides = JSON.stringify({ spec: { nodeSelector: { 'kubernetes.io/hostname': node } } })
+  return `kubectl run on-${node} --image registry.example.com/${image} --overrides '${overrides}'`
+}
+
 async function newRelease(t: TestContext): Promise<void> {
   const kube = await Kube.open(t, 2, 'helm')
   if (kube === undefined) return
@@ -36,14 +42,13 @@ async function newRelease(t: TestContext): Promise<void> {
     const copies = Number(await kube.run('sent', 'app')) / LAYER_BYTES
     assert.ok(copies > 0.99 && copies < 1.6, `${copies} copies have left the registry`)
   }
-  const runOn = (node: string): Promise<string> =>
-    kube.shell(
-      `kubectl run on-${node} --image registry.example.com/app:1 --overrides '{"spec":{"nodeSelector":{"kubernetes.io/hostname":"${node}"}}}'`,
-    )
 
   await t.test("the manual's installation delivers a file, and its check finds the mirror", async () => {
     const said = await kube.shell(blockOf('Kubernetes'))
     assert.match(said, /members have busybox[^]*answers, and is this agent's[^]*asks the mirror first/)
+    await kube.run('load', 'probe:1')
+    const check = 'k exec ds/polycast-agents -c node -- polycast image check --root /host registry.example.com/probe:1'
+    assert.match(await kube.shell(check), /pulled it through the mirror/)
     assert.equal(await kube.shell('k get pvc -o jsonpath={..spec.resources.requests.storage}'), '10Gi 10Gi')
   })
 
@@ -55,7 +60,7 @@ async function newRelease(t: TestContext): Promise<void> {
 
   await t.test("a new node's first pod pulls through the cluster", async () => {
     await kube.shell(`${blockOf('Nodes that come and go')}${ROLLED_OUT}`)
-    await runOn('n3')
+    await kube.shell(runOn('n3', 'app:1'))
     await kube.run('boot', 'n3', TAINT)
     await kube.shell('kubectl wait --for condition=Ready pod/on-n3 --timeout 3m')
     await assertOneCopy()
@@ -65,15 +70,18 @@ async function newRelease(t: TestContext): Promise<void> {
     const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'absent' }, spec: { taints: [{ key: TAINT, effect: 'NoSchedule' }] } }
     await kube.shell(`${UPGRADE} --reuse-values --set nodes.taintTimeout=1s; kubectl create -f - <<< '${JSON.stringify(node)}'`)
     await kube.until(`kubectl get node absent -o jsonpath={.spec.taints} > ~/taints; ! grep -q ${TAINT} ~/taints`)
-    const asAccount = 'kubectl --as system:serviceaccount:polycast:polycast-untaint patch node n1 -p'
+    // kubectl would read the node first, which the account may not.
+    const patch = `curl -s --cacert ~/ca.pem https://api.example.com:6443/api/v1/nodes/n1 --resolve api.example.com:6443:127.0.0.1 -XPATCH \\
+      -H "Authorization: Bearer $(cut -d, -f1 ~/tokens.csv)" -H 'Content-Type: application/merge-patch+json' \\
+      -H 'Impersonate-User: system:serviceaccount:polycast:polycast-untaint'`
     for (const change of [{ metadata: { labels: { a: 'b' } } }, { spec: node.spec }])
-      assert.match(await kube.shell(`! ${asAccount} '${JSON.stringify(change)}' 2>&1`), /may only remove the taint/)
+      assert.match(await kube.shell(`${patch} -d '${JSON.stringify(change)}'`), /may only remove the taint/)
     await kube.shell('kubectl delete node absent')
   })
 
   await t.test('no delivery waits for a node that was switched off and deleted', async () => {
     await kube.run('halt', 'n3')
-    await kube.shell('kubectl delete node n3')
+    await kube.shell('kubectl delete node n3; k delete pod --field-selector spec.nodeName=n3 --force')
     await kube.until(`${AT_SEED} members | grep -E '^n3 +left'`)
     assert.match(await kube.shell(`${AT_SEED} send /bin/busybox --to all --dest again`), /3 of 3 members have/)
   })
@@ -105,6 +113,17 @@ async function olderRelease(t: TestContext): Promise<void> {
     await kube.shell(`${UPGRADE} ${values}; ${ROLLED_OUT}`)
     await sendToAll('after')
     assert.equal(await kube.run('on', 'n2', 'ls', '/var/lib/polycast/files'), 'after\nbefore\n')
+  })
+
+  await t.test("a hung agent is killed, and its node's pull goes on", async (step) => {
+    const agent = 'k get pod -l app.kubernetes.io/component=agents --field-selector spec.nodeName=n2 -o jsonpath={..containerStatuses[0]'
+    await kube.run('load', 'app:1')
+    const id = (await kube.shell(`${agent}.containerID}`)).replace('containerd://', '')
+    await kube.run('on', 'n2', 'ctr', '-n', 'k8s.io', 'task', 'kill', '--signal', 'SIGSTOP', id)
+    const from = Date.now()
+    await kube.shell(`${runOn('n2', 'app:1')}; kubectl wait --for condition=Ready pod/on-n2 --timeout 3m`)
+    step.diagnostic(`the pod was ready after ${Math.round((Date.now() - from) / 1000)} s`)
+    await kube.until(`[ $(${agent}.restartCount}) = 1 ]`)
   })
 
   await t.test('the manual secures it, and its machines keep their names', async () => {

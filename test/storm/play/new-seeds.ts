@@ -22,8 +22,10 @@ export async function replaceSeeds(world: World, random: Random): Promise<void> 
     recorder.until({ check: 'hang', subject: place.name, what, parties: [] }, condition)
   const change = (method: 'PUT' | 'DELETE', { name }: Member): Promise<boolean> =>
     until(`${method} of the seed ${name}`, async () => 'seeds' in ((await origin.call(method, `/v1/seeds/${name}`)) ?? {}))
+  const voters = `"voters":${JSON.stringify([origin.name, successor.name])}`
+  // The file has each record as a JSON string.
   const isOnlyStandby = (): boolean =>
-    readFileSync(path.join(successor.agent.dataDirectory, 'records')).includes(`"voters":${JSON.stringify([origin.name, successor.name])}`)
+    readFileSync(path.join(successor.agent.dataDirectory, 'records')).includes(JSON.stringify(voters).slice(1, -1))
 
   let order!: Order
   let originBack!: Promise<void>

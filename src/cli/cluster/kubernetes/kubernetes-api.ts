@@ -55,9 +55,12 @@ export async function watch(path: string, watcher: Watcher, signal: AbortSignal)
 /** Gives the version from which the changes follow. */
 async function list(path: string, watcher: Watcher, signal: AbortSignal): Promise<string> {
   watcher.reset()
-  for (let next = ''; ; ) {
+  for (let next = ''; ;) {
     const page = await ask('GET', `${path}limit=${PAGE}&continue=${encodeURIComponent(next)}`, signal, ANSWER_MS)
-    const { items, metadata } = (await json(page)) as { items: KubernetesObject[]; metadata: { resourceVersion: string; continue?: string } }
+    const { items, metadata } = (await json(page)) as {
+      items: KubernetesObject[]
+      metadata: { resourceVersion: string; continue?: string }
+    }
     for (const item of items) watcher.changed(item)
     next = metadata.continue ?? ''
     if (next === '') return metadata.resourceVersion
