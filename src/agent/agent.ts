@@ -231,6 +231,7 @@ class RunningAgent implements Agent {
     const trust = (this.#trust = access && (await AgentTrust.open(context, { access, dataPlane, gossip, node, onSeedRole: announce })))
     const { calls, records } = node
     const ordersOfSeed = (): string[] => deliveries.outbounds.needingSeedRole()
+    const isHandedTo = (seed: string): Promise<boolean> => deliveries.cluster.leadership.isHandedTo(seed)
     const own: ServedParts['own'] = {
       agent: () => this.info,
       tryPort: (address, name, timeoutMs) => dataPlane.tryPort(address, name, timeoutMs),
@@ -239,7 +240,7 @@ class RunningAgent implements Agent {
         return failure === undefined ? this.#readiness : { status: 'not-ready', reason: `${failure.code}: ${failure.message}` }
       },
       trust: () => trust?.office() ?? Promise.reject(fail('not-secured', {})),
-      seeds: serveSeedChanges(calls, { calls, records, renewer: trust?.renewer, announce, ordersOfSeed }, systemClock),
+      seeds: serveSeedChanges(calls, { calls, records, renewer: trust?.renewer, announce, ordersOfSeed, isHandedTo }, systemClock),
       setRates: ({ upload, download }) =>
         this.#setLimits({ ...context.config, uploadRateBytesPerSec: upload, downloadRateBytesPerSec: download }),
       metrics: () => renderMetrics(context, { dataPlane, gossip, deliveries, live: services.live, serfRpc: this.#serfRpc, access }),

@@ -1,6 +1,4 @@
 /** A standing order outlives all seeds of its time. The storm then runs on a cluster whose seeds have gone and come back. */
-import { readFileSync } from 'node:fs'
-import path from 'node:path'
 import type { Random } from '#src/core/lib/random.js'
 import type { Order } from '../history.ts'
 import { catchUp } from '../scenes/lasting-orders.ts'
@@ -22,10 +20,6 @@ export async function replaceSeeds(world: World, random: Random): Promise<void> 
     recorder.until({ check: 'hang', subject: place.name, what, parties: [] }, condition)
   const change = (method: 'PUT' | 'DELETE', { name }: Member): Promise<boolean> =>
     until(`${method} of the seed ${name}`, async () => 'seeds' in ((await origin.call(method, `/v1/seeds/${name}`)) ?? {}))
-  const voters = `"voters":${JSON.stringify([origin.name, successor.name])}`
-  // The file has each record as a JSON string.
-  const isOnlyStandby = (): boolean =>
-    readFileSync(path.join(successor.agent.dataDirectory, 'records')).includes(JSON.stringify(voters).slice(1, -1))
 
   let order!: Order
   let originBack!: Promise<void>
@@ -33,7 +27,6 @@ export async function replaceSeeds(world: World, random: Random): Promise<void> 
     order = await send(scene, place, scene.newSource('file'), { ...PLAIN, at: origin, timeoutMs: 0, fields: { standing: true } })
     for (const seed of others) await change('DELETE', seed)
     await change('PUT', successor)
-    await until(`${successor.name} holds ${order.id}`, isOnlyStandby)
     await new Promise<void>((isDown) => {
       originBack = takeDown(world, origin, 'kill', () => (isDown(), catchUp(scene, place, order)))
     })

@@ -79,7 +79,8 @@ export class SeedChanges {
     await this.#confirm(name, async () => {
       if (!(await this.#status(name, true)).isSeed) return 'it does not act as a seed'
       if (calls.member(name)?.isSeed !== true) return 'gossip does not list it as a seed'
-      return (await this.#copyRecords(name)) ? undefined : 'it is a seed, but the records are not copied to all seeds'
+      if (!(await this.#copyRecords(name))) return 'it is a seed, but the records are not copied to all seeds'
+      return (await this.#parts.isHandedTo(name)) ? undefined : 'it is a seed, but could not take over the standing orders yet'
     })
     return this.#result(name, !before.isSeed)
   }

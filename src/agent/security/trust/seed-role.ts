@@ -23,6 +23,8 @@ export interface SeedParts {
   readonly renewer: Pick<CertificateRenewer, 'issuer' | 'apply' | 'renewSoon' | 'tell'> | undefined
   /** The ids of this node's unfinished orders that receivers accept only from a seed. */
   readonly ordersOfSeed: () => readonly string[]
+  /** Whether a new seed could take over this node's standing orders. */
+  readonly isHandedTo: (seed: string) => Promise<boolean>
   /** Sets or clears the seed's mark among this node's tags. */
   readonly announce: (isSeed: boolean) => Promise<void>
 }

@@ -114,6 +114,7 @@ function adopt(context: Context, { head, warrant, term, rollout }: Bid, replica:
   const order = inherit(won, context.view.own(id), context.now)
   const isToRun = order.ended === undefined
   unwatch(context, id)
+  context.unverified.delete(id)
   context.emit({ type: 'step-down', id })
   if (isToRun) context.emit({ type: 'taking-over', id, lead })
   return { phase: { name: 'storing' }, request: { type: 'store', order, isInherited: true, isToRun } }

@@ -41,7 +41,8 @@ export class Leadership<Order extends ReplicatedOrder> {
   constructor(options: LeadershipOptions, view: LeadershipView<Order>, random: Random) {
     this.#context = {
       ...{ ...options, view, random, now: 0, startedAt: Infinity, isStopped: false },
-      ...{ watches: new Map(), checkTimers: new Timers(), due: new Map(), writeTimers: new Timers(), standing: new Set() },
+      ...{ watches: new Map(), checkTimers: new Timers(), due: new Map(), writeTimers: new Timers() },
+      ...{ standing: new Set(), unverified: new Set() },
       emit: (output) => this.#outputs.push(output),
       spawn: (id, job) => this.#add({ id, job }),
     }

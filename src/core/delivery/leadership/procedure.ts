@@ -42,6 +42,8 @@ export interface Context extends LeadershipOptions {
   readonly writeTimers: Timers<string>
   /** The standing orders that this node coordinates. */
   readonly standing: Set<string>
+  /** The orders from before a restart that are not known to run still. New voters would bring one back that has ended. */
+  readonly unverified: Set<string>
   now: number
   /** Infinity until the members are known. */
   startedAt: number

@@ -55,7 +55,7 @@ export function beginWrite(context: Context, id: string, job: 'replicate' | 'flu
   context.due.delete(id)
   context.writeTimers.delete(id)
   if (order === undefined) return NOT_WRITTEN
-  if (order.standing !== undefined) {
+  if (order.standing !== undefined && !context.unverified.has(id)) {
     context.standing.add(id)
     reviewVoters(context)
   }

@@ -50,6 +50,7 @@ export function replicaChanged(context: Context, id: string): void {
 }
 
 export function beginResume(context: Context, id: string): Next {
+  context.unverified.add(id)
   // A read updates only a replica that this node holds.
   return context.view.ballot(id).term === 0 ? { phase: { name: 'restoring' }, job: { type: 'replicate' } } : verify(context, id)
 }
@@ -88,6 +89,7 @@ export function advanceStandby(context: Context, id: string, phase: StandbyPhase
         return { type: 'resumed', fate: 'moved' }
       }
       if (result.mayBeOutdated) return { type: 'resumed', fate: 'forgotten' }
+      context.unverified.delete(id)
       // The process may have ended between the ledger and the replicas.
       context.spawn(id, { type: 'replicate' })
       return { type: 'resumed', fate: 'driven' }

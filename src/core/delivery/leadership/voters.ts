@@ -17,14 +17,21 @@ export function chooseVoters({ view, self }: Context, { id, rollout }: Replicate
   return [self, ...others].slice(0, MAX_VOTERS)
 }
 
-/**
- * Whether a standing order lacks one of the present seeds among its voters, and its coordinator may choose them anew. It may if no step is
- * left that they would decide, or if it is the only voter.
- */
+/** A coordinator may choose the voters of a standing order anew if no step is left that they would decide, or if it is the only voter. */
+function mayChooseAnew({ standing, ended, lead }: Led): boolean {
+  return standing !== undefined && ended === undefined && lead.isInEtcd !== true && (standing === 'through' || lead.voters.length === 1)
+}
+
+/** Whether an order is about to get this new seed as a voter, because too few of its voters are seeds still. */
+export function awaitsVoter(order: Led, seed: string, isSeed: (name: string) => boolean): boolean {
+  const { voters, driver } = order.lead
+  return mayChooseAnew(order) && !voters.includes(seed) && voters.filter((name) => name === driver || isSeed(name)).length < MAX_VOTERS
+}
+
+/** Whether a standing order lacks one of the present seeds among its voters, and may get it. */
 export function needsNewVoters(context: Context, order: Led): boolean {
-  const { id, standing, ended, lead } = order
-  if (standing === undefined || ended !== undefined || lead.isInEtcd === true || (standing !== 'through' && lead.voters.length > 1))
-    return false
+  const { id, lead } = order
+  if (!context.standing.has(id) || !mayChooseAnew(order)) return false
   const chosen = chooseVoters(context, order)
   return context.view.replicaNodes(id).some(({ name, isSeed }) => isSeed && chosen.includes(name) && !lead.voters.includes(name))
 }

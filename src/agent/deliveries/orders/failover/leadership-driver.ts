@@ -4,6 +4,7 @@
  */
 import type { Command, EtcdEntry, Failure, Job, LeadershipInput } from '../../../../core/delivery/leadership/leadership-types.ts'
 import type { LeadershipOutput, LeadershipView, Request, Result } from '../../../../core/delivery/leadership/leadership-types.ts'
+import { awaitsVoter } from '../../../../core/delivery/leadership/voters.ts'
 import { Leadership } from '../../../../core/delivery/leadership/leadership.ts'
 import { DONE, resultOf } from '../../../../core/delivery/leadership/procedure.ts'
 import { Random } from '../../../../core/lib/random.ts'
@@ -130,6 +131,17 @@ export class LeadershipDriver {
   /** Writes an order and its changes now. Never rejects. */
   async flush(id: string): Promise<Written> {
     return resultOf('written', await this.#ask(id, { type: 'flush' }))
+  }
+
+  /** Whether a new seed could take over the standing orders that this node coordinates. */
+  async isHandedTo(seed: string): Promise<boolean> {
+    const { ledger, calls } = this.#parts
+    const led = [...ledger.orders.values()].filter((order): order is LedOrder => order.lead?.driver === calls.selfName)
+    const standing = led.filter((order) => order.standing !== undefined && order.ended === undefined)
+    const isSeed = (name: string): boolean => calls.member(name)?.isSeed === true && calls.member(name)?.status !== 'left'
+    if (standing.some((order) => awaitsVoter(order, seed, isSeed))) return false
+    await Promise.all(standing.map(({ id }) => this.flush(id)))
+    return true
   }
 
   /** Commits the current step of a rolling delivery. Errors: delivery-undecided, delivery-moved, those of etcd and of the disk. */

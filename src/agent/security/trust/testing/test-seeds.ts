@@ -14,5 +14,9 @@ export function testSeeds(
 ): () => Promise<SeedChanges> {
   const announce = async (isSeed: boolean): Promise<void> =>
     cluster.change({ ...calls.self, isSeed, tags: withSeedMark(calls.self.tags, isSeed) })
-  return serveSeedChanges(calls, { calls, records, renewer: undefined, announce, ordersOfSeed: () => [] }, systemClock)
+  return serveSeedChanges(
+    calls,
+    { calls, records, renewer: undefined, announce, isHandedTo: () => Promise.resolve(true), ordersOfSeed: () => [] },
+    systemClock,
+  )
 }
