@@ -72,7 +72,7 @@ spec:
       containers:
         {{- include "polycast.agentContainer" $agents | nindent 8 }}
         {{- if eq $engines "setup" }}
-        # It only waits for `polycast image check --root /host`. The agent must not see the node's files, because orders can read them.
+        # It sleeps, so that `polycast image check --root /host` can run in it. The agent must not see the node's files: orders read files.
         - name: node
           image: {{ include "polycast.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
