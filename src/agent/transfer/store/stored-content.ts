@@ -277,7 +277,8 @@ export class Content implements StoredContent, ContentCore {
     await closeFile(await openFile(this.path, 'wx'))
     if (this.placedAt === undefined) {
       await fs.promises.truncate(this.path, this.totalBytes ?? 0) // holes: no disk used, and the size is right
-      this.#hasHoles = true
+      // A file that grows with its content would end before its last zeros.
+      this.#hasHoles = this.totalBytes !== undefined
     }
     await manifestFile.create(this)
   }

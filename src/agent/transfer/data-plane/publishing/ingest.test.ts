@@ -1,5 +1,7 @@
 /** The batches in which a source that is still being read reaches the swarm. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { chunksOf, fastDirectory, openSample, randomBytes } from '../../store/testing/store-fixture.ts'
@@ -16,7 +18,12 @@ const BYTES = randomBytes('source', 128 * PART_BYTES)
 const BATCH_MS = 20
 
 /** Reads a source into a real store; `onBatch` is told of each signed batch. */
-async function read(t: TestContext, chunks: AsyncIterable<Uint8Array>, onBatch: () => void = () => undefined): Promise<Ingested> {
+async function read(
+  t: TestContext,
+  chunks: AsyncIterable<Uint8Array>,
+  onBatch: () => void = () => undefined,
+  hasLength = true,
+): Promise<Ingested> {
   const { store } = await openSample(t, fastDirectory(t))
   const session = {
     ended: t.signal,
@@ -31,7 +38,15 @@ async function read(t: TestContext, chunks: AsyncIterable<Uint8Array>, onBatch: 
     fail: () => undefined,
   } as unknown as Session
   return ingest(
-    { totalBytes: BYTES.length, treeBytes: 0, name: 'source', mediaType: '', chunks, meter: new SourceMeter(), signal: t.signal },
+    {
+      totalBytes: hasLength ? BYTES.length : undefined,
+      treeBytes: 0,
+      name: 'source',
+      mediaType: '',
+      chunks,
+      meter: new SourceMeter(),
+      signal: t.signal,
+    },
     store,
     (stored) => Object.assign(session, { stored }),
   )
@@ -97,4 +112,11 @@ test('the producer of a content is stopped when the content is removed', async (
   await plane.remove(ticket.swarmId, { force: true })
   await assert.rejects(sealed)
   await stopped
+})
+
+test('a source of unknown length may end in zeros', async (t) => {
+  const bytes = Buffer.concat([BYTES, Buffer.alloc(BYTES.length)])
+  const { sealed, session } = await read(t, Readable.from([bytes]), undefined, false)
+  assert.equal((await sealed).totalBytes, bytes.length)
+  assert.ok(bytes.equals(readFileSync(session.stored.path)))
 })
