@@ -21,6 +21,12 @@ const NODE_FILES = 'cd /etc; find containerd polycast 2>/dev/null | sort | xargs
 const built = new BuiltPackages()
 after(() => built.remove())
 
+test("the manual's removal keeps the release if a node is not set back, although Helm 3 has not waited for it", () => {
+  const script = `helm() { echo $1; }; kubectl() { false; }\n${blockOf('Removing it')}`
+  const { status, stdout } = spawnSync('bash', ['-c', script], { encoding: 'utf8' })
+  assert.deepEqual([status, stdout], [1, 'upgrade\n'])
+})
+
 test('the chart on real kubelets', { concurrency: true }, async (all) => {
   await Promise.all([all.test('a new release, with Helm 4', newRelease), all.test('an older release, with Helm 3', olderRelease)])
 })

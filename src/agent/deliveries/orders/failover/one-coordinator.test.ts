@@ -231,3 +231,14 @@ test('in a secured cluster a standby that lacks the content has a member give it
   // Transfers of the fake cluster do without a tracker; real ones would stall.
   assert.deepEqual(headOf(bed.of('seed2').records.held(subjectOf(id)))?.ticket.trackers, [bed.node('web1').address])
 })
+
+test('a cancel says that a member may have switched if it has had its turn and is silent', async (t) => {
+  const { bed, id, letGo } = await rolling(t, SEEDS)
+  bed.crash('web1')
+  await letGo()
+  const { members } = await bed.awaited(bed.of('seed1').cluster.command(id, 'cancel'))
+  assert.deepEqual(
+    members.map(({ receipt }) => receipt?.error?.message.includes('it may have switched')),
+    [true, false, false],
+  )
+})
