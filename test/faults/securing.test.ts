@@ -63,6 +63,10 @@ test('joins that fail', async (t) => {
     const { stderr } = await join(cluster, s, 'n1', {}, `${s.address}:7946`)
     assert.match(stderr, /7946 is the usual port of gossip/)
     assert.doesNotMatch(stderr, /in no secured cluster/)
+    const { token } = await s.api<NewToken>('POST', '/v1/tokens', {})
+    const asJson = await runCli('join', `${s.address}:7946`, '--token', token, '--data', dataOf(cluster, 'n1'), '--json')
+    assert.equal(asJson.code, 1)
+    assert.match(asJson.stdout + asJson.stderr, /"join-port-wrong".*"reason":"/)
   })
 
   await t.test('a token for its name repairs a machine with an empty file of secrets', async () => {

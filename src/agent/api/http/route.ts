@@ -54,9 +54,9 @@ export interface ApiParts {
   decided(selector: string): Promise<void>
   /** Whether the agent has begun to stop. */
   isStopping(): boolean
-  /** Examines a member or an address, or this node and its members. */
   /** Tries a member's port for deliveries. */
   tryPort: AgentDataPlane['tryPort']
+  /** Examines a member or an address, or this node and its members. */
   doctor(target?: string): Promise<FullReport>
   rates(): Rates
   /** The new rates hold until the next start, or until the configuration is reloaded. */

@@ -28,6 +28,8 @@ export async function joinAt(directory: string, names: NameWish, places: readonl
     const { host = '', port = 0 } = parseAddress(address, 0) ?? {}
     const purpose = { [OPTIONS.gossipPort.default]: 'gossip', [OPTIONS.httpPort.default]: 'the API' }[port]
     if (purpose === undefined) throw error
-    throw fail('join-port-wrong', { address, port, purpose, usual: formatAddress(host, OPTIONS.swarmPort.default) }, error)
+    // The reason is a field of the JSON. The message omits it, because it guesses at causes that the port rules out.
+    const params = { address, reason: String(error.params['reason']), port, purpose, usual: formatAddress(host, OPTIONS.swarmPort.default) }
+    throw fail('join-port-wrong', params, error)
   }
 }

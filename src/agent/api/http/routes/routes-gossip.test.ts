@@ -72,3 +72,11 @@ test('the round-trip time needs both coordinates', async (t) => {
   assert.deepEqual((await api.ask('GET', '/v1/rtt?to=n2')).json(), { from: 'n1', to: 'n2', rttMs: 5 })
   assert.deepEqual((await api.ask('GET', '/v1/rtt?from=n2&to=n2')).json(), { from: 'n2', to: 'n2', rttMs: 0 })
 })
+
+test('readiness can require live seeds', async (t) => {
+  const api = await TestApi.open(t, ['n1', 'seed1'])
+  assert.equal((await api.ask('GET', '/readyz?seeds=1')).status, 200)
+  api.bed.cluster.setStatus('seed1', 'dead')
+  assert.equal((await api.ask('GET', '/readyz?seeds=1')).status, 503)
+  assert.equal((await api.ask('GET', '/readyz')).status, 200)
+})
