@@ -312,6 +312,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       await this.#remove(content)
       removed++
     }
+    await Promise.allSettled(this.#removing.values()) // Their trash would count as orphans.
     const isKnown = (id: string): boolean => [this.#table, this.#unreadable, this.#creating, this.#removing].some((known) => known.has(id))
     const orphans = await collectOrphans(this.#contentsDirectory, isKnown).catch(rethrow('data-dir', this.#contentsDirectory))
     await this.leftoversCleared
