@@ -27,6 +27,8 @@ const INSTALL_FOLDERS = ['test/install/', 'test/kubernetes/']
 /** Begins a test's reason for being skipped where the machine lacks something: that is said again at the end of all checks. */
 const NOT_RUN = 'NOT RUN: '
 
+/** Lines of a failure that the summary repeats. */
+const REPEATED_LINES = 12
 /** Lines of a failed process's output that are shown. */
 const SHOWN_LINES = 120
 
@@ -154,8 +156,10 @@ function summarise(context: Context, run: TestRun, child: ChildResult, records: 
   const label = run.label + formOf(run)
   const failed: string[] = []
   for (const { file, line = 0, name, detail = 'no reason given' } of failures) {
-    failed.push(`${file === undefined ? run.label : `${sourceOf(context, file)}:${line}`} ${name}${formOf(run)}`)
-    process.stdout.write(`  FAILED ${failed.at(-1)}\n${indent(detail)}\n`)
+    const title = `${file === undefined ? run.label : `${sourceOf(context, file)}:${line}`} ${name}${formOf(run)}`
+    process.stdout.write(`  FAILED ${title}\n${indent(detail)}\n`)
+    // The summary repeats the beginning, because a CI server may show only the end of a long log.
+    failed.push([title, ...detail.split('\n').slice(0, REPEATED_LINES)].join('\n         '))
   }
   for (const skip of skips) process.stdout.write(`  skipped: ${skip.name} (${skip.detail ?? 'no reason given'})\n`)
   const complaint = complaintAbout(child, failures.length, counted)

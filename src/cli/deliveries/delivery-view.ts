@@ -2,7 +2,7 @@
 import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { Context } from '../client/context.ts'
 import { explain } from '../client/failure.ts'
-import { count, formatBytes, formatDuration, formatRate, formatTime, printable } from '../terminal/formatting.ts'
+import { compressedText, count, formatBytes, formatDuration, formatRate, formatTime, printable } from '../terminal/formatting.ts'
 import { bar, percent } from '../terminal/live-lines.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 import { pathLines, previewSummary } from './preview-view.ts'
@@ -192,7 +192,7 @@ function receiptLine(receipt: Receipt, isExplained: boolean): string {
     const rate = receivedBytes > 0 ? `, ${formatRate(receivedBytes, durationMs)}` : ''
     const reused = reusedBytes > 0 ? ', the rest was there' : ''
     const path = receipt.path === undefined ? '' : `  ${printable(receipt.path)}`
-    const moved = `${formatBytes(receivedBytes)} received${reused}${rate}`
+    const moved = `${formatBytes(receivedBytes)} received${compressedText(receipt)}${reused}${rate}`
     return `${member}: done  ${formatBytes(totalBytes)} in ${formatDuration(durationMs)} (${moved})${path}${filesText(receipt)}\n`
   }
   const { error } = receipt
@@ -236,6 +236,16 @@ function standingLines({ id, state, validUntil, lapse }: DeliveryInfo): string {
   return `members that join later get it too, until its signature ends on ${formatTime(validUntil)}; send it again before then, or end it: ${cancel}\n`
 }
 
+/** The bytes that have crossed all links together, if compression has made them fewer. */
+function wireLine({ members }: DeliveryInfo): string {
+  let [plain, wire] = [0, 0]
+  for (const { receipt } of members) {
+    plain += receipt?.receivedBytes ?? 0
+    wire += receipt?.wireBytes ?? receipt?.receivedBytes ?? 0
+  }
+  return wire < plain ? `${formatBytes(wire)} crossed the links, compressed from ${formatBytes(plain)}\n` : ''
+}
+
 /** The end of a delivery in a line or two. */
 export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
   const { members, totalBytes = 0, sentBytes, createdAt, endedAt, leftOut } = delivery
@@ -252,5 +262,5 @@ export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
     const target = delivery.returnsTo === undefined ? '' : `; the release is ${printable(`${delivery.returnsTo} (${delivery.name})`)}`
     return `${printable(delivery.undoes)} is rolled back on ${done} of ${count(members.length, 'member')}${time}${target}\n${notes}${ids}`
   }
-  return `${here}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${formatBytes(totalBytes)}${time}${sent}\n${notes}${ids}`
+  return `${here}${wireLine(delivery)}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${formatBytes(totalBytes)}${time}${sent}\n${notes}${ids}`
 }

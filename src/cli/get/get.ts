@@ -4,7 +4,7 @@ import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { Absence, eventsToTheEnd } from '../client/agent-absence.ts'
 import type { Context } from '../client/context.ts'
 import { explain, Failure, failure, INTERRUPTED } from '../client/failure.ts'
-import { formatBytes, formatDuration, formatRate, printable, shortId } from '../terminal/formatting.ts'
+import { compressedText, formatBytes, formatDuration, formatRate, printable, shortId } from '../terminal/formatting.ts'
 import { bar, percent } from '../terminal/live-lines.ts'
 import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
@@ -206,7 +206,8 @@ const FROM: Readonly<Record<GetResult['from'], string>> = {
 function resultText(result: GetResult, isVerbose: boolean): string {
   const { contentId, totalBytes, receivedBytes, reusedBytes, durationMs } = result
   const rate = receivedBytes > 0 ? `, ${formatRate(receivedBytes, durationMs)}` : ''
-  const moved = result.from === 'store' ? '' : ` (${formatBytes(receivedBytes)} received, ${formatBytes(reusedBytes)} reused${rate})`
+  const received = `${formatBytes(receivedBytes)} received${compressedText(result)}`
+  const moved = result.from === 'store' ? '' : ` (${received}, ${formatBytes(reusedBytes)} reused${rate})`
   const what = result.path ?? printable(result.name)
   const hint =
     result.path === undefined ? `kept in the store; write it to a file with: polycast get ${contentId.slice(0, 16)} -o FILE\n` : ''

@@ -26,6 +26,7 @@ export function addSend(program: Command): void {
     .option('-n, --dry-run', 'print what each member would write, replace and remove, and change nothing')
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')
     .option('--rate <rate>', "limit each machine's upload for this delivery: 20mbit, 5MB/s")
+    .option('--no-compress', 'send every byte as it is; by default text is compressed on links where that saves time')
     .option(
       '--id <id>',
       'your own id for the delivery; repeating it joins that delivery, or shows its result and sends nothing if it has ended',

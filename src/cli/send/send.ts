@@ -27,6 +27,7 @@ export interface SendOptions extends CommonOptions, SourceFlags {
   readonly dest?: string
   readonly timeout?: string
   readonly rate?: string
+  readonly compress?: boolean
   readonly name?: string
   readonly mkdir?: boolean
   readonly here?: boolean
@@ -234,6 +235,7 @@ async function order(source: string, options: SendOptions, api: Context['api']):
     ...(options.dest === undefined ? {} : { dest: options.dest }),
     ...(options.timeout === undefined ? {} : { timeoutMs: await milliseconds('--timeout', options.timeout) }),
     ...(options.rate === undefined ? {} : { rateBytesPerSec: await bytesPerSecond('--rate', options.rate) }),
+    ...(options.compress === false && { compress: false }),
     ...(options.name === undefined ? {} : { name: options.name }),
     ...(options.mkdir === true ? { createDirectories: true } : {}),
     ...(options.here === true ? { here: true } : {}),

@@ -61,3 +61,8 @@ export function formatRtt(ms: number): string {
   if (ms >= 1000) return formatDuration(ms)
   return `${ms.toFixed(ms < 10 ? 2 : 1)} ms`
 }
+
+/** Follows the word "received". */
+export function compressedText({ wireBytes }: { readonly wireBytes?: number }): string {
+  return wireBytes === undefined ? '' : ` as ${formatBytes(wireBytes)} compressed`
+}

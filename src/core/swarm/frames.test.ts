@@ -105,6 +105,7 @@ const CONTROL: { readonly [Type in Control['type']]: fc.Arbitrary<Control> } = {
     .filter((message) => message.nearPeer === undefined || message.sentBytes !== undefined),
   plan,
   invite: fc.uint8Array({ maxLength: MAX_INVITATION_BYTES }).map((invitation) => ({ type: 'invite', invitation })),
+  compression: fc.constantFrom('never', 'auto', 'always').map((wish) => ({ type: 'compression', wish })),
   peers: fc.array(record({ id, address: id }), { maxLength: 8 }).map((peers) => ({ type: 'peers', peers })),
 }
 const anyControl = fc.oneof(...Object.values(CONTROL))
@@ -249,6 +250,7 @@ const RECORDED: readonly SwarmMessage[] = [
   { type: 'lost', ranges: [5, 1] },
   { type: 'peers', peers: [{ id: 'ann', address: '10.0.0.2:7420' }] },
   { type: 'invite', invitation: Uint8Array.of(1, 2, 3) },
+  { type: 'compression', wish: 'always' },
   { type: 'close', reason: 'the agent stops' },
 ]
 

@@ -58,6 +58,7 @@ export const FRAME_TYPES = {
   plan: 27,
   peers: 28,
   invite: 29,
+  compression: 30,
   data: 32,
 } as const
 
@@ -127,6 +128,9 @@ export interface AnnounceMessage {
   readonly nearPeer?: string
 }
 
+/** Whether a peer takes compressed runs: not at all, where the sender finds that they pay, or also on a quick link. */
+export type CompressionWish = 'never' | 'auto' | 'always'
+
 /** A message about one content. */
 export type SwarmMessage =
   /** Names the channel: all further frames on it are about this content. */
@@ -164,9 +168,13 @@ export type SwarmMessage =
    * invited at all.
    */
   | { readonly type: 'invite'; readonly invitation: Uint8Array }
+  /** Only on a link of version 3. Until it comes, the wish is `never`. */
+  | { readonly type: 'compression'; readonly wish: CompressionWish }
+  /** A payload that is shorter than its chunks is compressed. The driver decompresses it for the peer machine. */
   | { readonly type: 'data'; readonly firstChunk: number; readonly count: number; readonly payload: Uint8Array }
 
 const PART_KINDS: readonly ManifestPartKind[] = ['header', 'segment', 'seal', 'root', 'page']
+const WISHES: readonly CompressionWish[] = ['never', 'auto', 'always']
 
 /** A message as an older agent reads it. It requests the runs that have no parent or are withheld, and so takes part in a mesh too. */
 export function withoutMesh(message: PlanMessage | AnnounceMessage): PlanMessage | AnnounceMessage {
@@ -196,7 +204,7 @@ export function maxBodyBytes(frameType: number): number {
     case FRAME_TYPES.lane:
       return 8
     default:
-      return frameType >= FRAME_TYPES.open && frameType <= FRAME_TYPES.invite ? MAX_CONTROL_BODY_BYTES : 0
+      return frameType >= FRAME_TYPES.open && frameType <= FRAME_TYPES.compression ? MAX_CONTROL_BODY_BYTES : 0
   }
 }
 
@@ -298,6 +306,9 @@ function encodeBody(message: Exclude<SwarmMessage, { type: 'data' }>): Uint8Arra
     case 'invite':
       out.bytes(message.invitation)
       break
+    case 'compression':
+      out.u8(WISHES.indexOf(message.wish))
+      break
   }
   return out.finish()
 }
@@ -377,6 +388,10 @@ function readBody(frameType: number, input: Reader): SwarmMessage | WireError {
     case FRAME_TYPES.invite: {
       if (input.remaining > MAX_INVITATION_BYTES) return wireError('disconnect', 'an invitation that is longer than it may be')
       return { type: 'invite', invitation: copyBytes(input.bytes(input.remaining)) }
+    }
+    case FRAME_TYPES.compression: {
+      const wish = WISHES[input.u8()]
+      return wish === undefined ? wireError('disconnect', 'an unknown wish for compression') : { type: 'compression', wish }
     }
     case FRAME_TYPES.data: {
       const firstChunk = input.u32()

@@ -313,6 +313,7 @@ function describeMessage(message: Extract<PeerOutput, { type: 'send' }>['message
     case 'announce':
     case 'plan':
     case 'invite':
+    case 'compression':
       return assert.fail(`a peer does not send ${message.type}`)
   }
 }

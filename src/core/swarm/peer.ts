@@ -402,6 +402,7 @@ export class SwarmPeer {
       case 'open':
       case 'announce':
       case 'invite':
+      case 'compression':
         return
     }
   }

@@ -139,12 +139,20 @@ export const METRICS = {
     help: 'Events and queries sent to single members: passed on along the tree, or sent again.',
   },
 
-  polycast_swarm_sent_bytes_total: { stat: 'swarm.sentBytes', help: 'Bytes of chunks sent to peers.' },
-  polycast_swarm_received_bytes_total: { stat: 'swarm.receivedBytes', help: 'Bytes of chunks received from peers.' },
+  polycast_swarm_sent_bytes_total: { stat: 'swarm.sentBytes', help: 'Bytes of chunks sent to peers, before compression.' },
+  polycast_swarm_received_bytes_total: { stat: 'swarm.receivedBytes', help: 'Bytes of chunks received from peers, after decompression.' },
   polycast_swarm_duplicate_bytes_total: { stat: 'swarm.duplicateBytes', help: 'Bytes of chunks received that were here already.' },
   polycast_swarm_bad_bytes_total: {
     stat: 'swarm.badBytes',
     help: 'Bytes of chunks that did not have their hash; their senders were dropped. Wrong chunks of a rebuilt layer count too.',
+  },
+  polycast_compression_input_bytes_total: {
+    stat: 'compression.inputBytes',
+    help: 'Bytes that this node has compressed. Runs that it passes on as they came do not count.',
+  },
+  polycast_compression_saved_bytes_total: {
+    stat: 'compression.savedBytes',
+    help: 'Bytes that compression has saved of those that this node sent, to peers and by multicast.',
   },
   polycast_swarm_dropped_peers_total: { stat: 'swarm.droppedPeers', help: 'Peers dropped because they sent wrong data or none.' },
   polycast_swarm_connections: { stat: 'swarm.connections', help: 'Open connections with peers.' },

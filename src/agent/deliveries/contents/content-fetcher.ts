@@ -22,6 +22,8 @@ import type { UrlResolver } from './urls/url-resolver.ts'
 export interface Acquired {
   readonly info: ContentInfo
   readonly receivedBytes: number
+  /** The part of `receivedBytes` that compression has kept off the links. */
+  readonly savedBytes?: number
   readonly reusedBytes: number
   readonly from: 'store' | 'source' | 'cluster'
   /** Warnings for the user, one sentence each. */
@@ -156,7 +158,7 @@ export class ContentFetcher {
         throw fail('content-damaged', { id: known.contentId, reason: `the member that has it gave ${result.contentId} instead` })
       if (opened.isPrivate === true) await urlResolver.keepPrivate(result.contentId)
       const info = await this.#mustHave(result.contentId)
-      return { info, receivedBytes: result.receivedBytes, reusedBytes: result.reusedBytes, from: 'cluster' }
+      return { info, receivedBytes: result.receivedBytes, savedBytes: result.savedBytes, reusedBytes: result.reusedBytes, from: 'cluster' }
     } catch (error) {
       // An owner drops a content as soon as its source fails. The owner's own error gives the reason.
       if (isPolycastError(error, 'content-not-found')) await orCancelled(sealed, options.signal)
@@ -184,7 +186,7 @@ export class ContentFetcher {
       const info = await dataPlane.content(swarmId)
       if (info === undefined || signal.aborted) continue
       const { haveBytes, totalBytes } = info
-      onProgress({ haveBytes, totalBytes, receivedBytes: haveBytes, multicastBytes: 0, reusedBytes: 0, peers: 0 }, swarmId)
+      onProgress({ haveBytes, totalBytes, receivedBytes: haveBytes, savedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 0 }, swarmId)
     }
   }
 

@@ -15,7 +15,7 @@ async function follow(fruitful: number, signal: AbortSignal, onPause = (): void 
   const clock: Clock = { now: () => 0, schedule: (_ms, wake) => (onPause(), queueMicrotask(wake), () => undefined) }
   const join = (_ticket: Ticket, onProgress: ProgressListener): void => {
     for (const haveBytes of attempts <= fruitful ? [5, 6] : [5, 5])
-      onProgress({ haveBytes, totalBytes: 9, receivedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 1 }, false)
+      onProgress({ haveBytes, totalBytes: 9, receivedBytes: 0, savedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 1 }, false)
   }
   const follower = new ProviderFollower({ clock, transfers: { join } as unknown as Transfers })
   const following = follower.follow(signal, {

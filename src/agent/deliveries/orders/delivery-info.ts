@@ -119,6 +119,7 @@ export const getResult = z.object({
   mediaType: text,
   totalBytes: bytes,
   receivedBytes: bytes,
+  wireBytes: receipt.shape.wireBytes,
   reusedBytes: bytes,
   from: z.enum(['store', 'source', 'cluster']).describe('it was here; this node read the source; other nodes gave it'),
   warnings: optional(

@@ -114,6 +114,8 @@ const offerParams = z.object({
   remainingMs: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
   /** The limit on the rate at which the called node relays the content; absent for no limit. Version 0.1 ignores it. */
   rateBytesPerSec: z.exactOptional(z.number().positive().max(Number.MAX_SAFE_INTEGER)),
+  /** The called node asks its peers for plain runs. Older agents ignore it, and get plain runs anyway. */
+  isUncompressed: z.exactOptional(z.literal(true)),
   /** How often to report progress to the origin. 0 means never, because the tracker sees the progress. */
   progressMs: z.number().min(0).max(3_600_000),
   /** In a secured cluster. */

@@ -116,6 +116,7 @@ export const sendOrder = z.strictObject({
   createDirectories: optional(z.boolean().describe('create directories of the destination that are missing')),
   timeoutMs: optional(timeoutMs),
   rateBytesPerSec: optional(rateBytesPerSec),
+  compress: optional(z.boolean().describe('false: no byte of it is compressed on its way; by default that happens where it saves time')),
   name: optional(text.min(1).max(255).describe('the name of the content; by default its base name')),
   headers: optional(headers),
   fresh: optional(fresh),

@@ -41,6 +41,7 @@ export const receipt = z.object({
   totalBytes: byteCount,
   /** Bytes that came to it over the network. */
   receivedBytes: byteCount,
+  wireBytes: optional(bytes.describe('the size of receivedBytes on the links; left out if nothing was compressed')),
   multicastBytes: optional(bytes.describe('of receivedBytes: by multicast')),
   /** Bytes that it had already, in other contents. */
   reusedBytes: byteCount,

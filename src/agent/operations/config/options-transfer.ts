@@ -154,6 +154,13 @@ export const SWARM_OPTIONS = {
     summary: 'maximum bytes per second received from peers and sources; 0 is no limit',
     doc: 'The most that this node receives from all peers and sources together, in bytes per second, or in bits with a unit such as 50mbit. 0 is no limit.',
   },
+  compress: {
+    key: 'compress',
+    kind: 'boolean',
+    default: true,
+    summary: 'compress contents on links where that saves time; --no-compress for never',
+    doc: 'Whether this node sends and takes compressed bytes. Text then crosses slow links at about a quarter of its size. Contents that do not shrink, and links that are faster than the codec, are left alone, so speed is no reason to turn this off. Do so if the sizes of packets must say nothing about a content (SECURITY.md).',
+  },
   restAfterMs: {
     key: 'rest-after',
     kind: 'duration',

@@ -180,9 +180,10 @@ export class AgentDataPlane extends PlaneThread {
   /**
    * Marks a delivery of a content as running until the returned function is called. The store keeps the content, and this node sends it at
    * no more than the delivery's rate (0 for no limit). With several deliveries the highest rate counts.
+   * `isUncompressed` asks the peers for plain runs.
    */
-  beginDelivery(swarmId: string, bytesPerSec: number): () => void {
-    return untilStopped((signal) => this.part('sessions').call('deliver', swarmId, bytesPerSec, signal))
+  beginDelivery(swarmId: string, bytesPerSec: number, isUncompressed?: boolean): () => void {
+    return untilStopped((signal) => this.part('sessions').call('deliver', swarmId, bytesPerSec, signal, isUncompressed))
   }
 
   /**

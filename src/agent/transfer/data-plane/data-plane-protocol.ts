@@ -27,6 +27,7 @@ export interface WorkerOptions {
   readonly stallTimeoutMs: number
   readonly uploadRateBytesPerSec: number
   readonly downloadRateBytesPerSec: number
+  readonly isCompressing: boolean
   readonly dialTimeoutMs: number
   /** The time without use after which the thread ends; 0 for never. */
   readonly restMs: number

@@ -41,6 +41,8 @@ export interface TransferProgress {
   totalBytes: number | undefined
   /** Bytes of chunks that came over the network in this transfer. */
   receivedBytes: number
+  /** The part of `receivedBytes` that compression has kept off the links. */
+  savedBytes: number
   /** The part of `receivedBytes` that came by multicast. */
   multicastBytes: number
   /** Bytes of chunks taken from other contents of this node's store. */
@@ -52,7 +54,7 @@ export interface TransferProgress {
 export type ProgressListener = (progress: TransferProgress, isWaitingForDisk: boolean) => void
 
 /** The result of a transfer. */
-export interface CompletedTransfer extends Readonly<Pick<TransferProgress, 'receivedBytes' | 'multicastBytes' | 'reusedBytes'>> {
+export interface CompletedTransfer extends Readonly<Pick<TransferProgress, 'receivedBytes' | 'savedBytes' | 'multicastBytes' | 'reusedBytes'>> {
   readonly contentId: string
   readonly totalBytes: number
 }

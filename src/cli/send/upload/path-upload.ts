@@ -6,7 +6,7 @@ import type { UploadSource } from '../../../agent/transfer/data-plane/uploads/up
 import { toHex } from '../../../core/lib/bytes.ts'
 import type { Context } from '../../client/context.ts'
 import { Failure, failure, ignoring } from '../../client/failure.ts'
-import { formatBytes, formatDuration, printable } from '../../terminal/formatting.ts'
+import { compressedText, formatBytes, formatDuration, printable } from '../../terminal/formatting.ts'
 import { bar, percent } from '../../terminal/live-lines.ts'
 import { openLocal } from './local-source.ts'
 import { UploadRequests } from './upload-requests.ts'
@@ -19,6 +19,8 @@ export interface UploadedEvent {
   readonly contentId: string
   readonly totalBytes: number
   readonly uploadedBytes: number
+  /** The size of `uploadedBytes` on the line; left out if nothing was compressed. */
+  readonly wireBytes?: number
   readonly durationMs: number
 }
 
@@ -42,7 +44,7 @@ export async function upload(context: Context, order: SendOrder): Promise<{ orde
   const { timeoutMs = 0 } = order
   const result = await inTime(context, timeoutMs, new Uploader(context, source, order)).finally(() => context.live.clear())
   const { node, contentId, totalBytes, uploadedBytes, durationMs } = result
-  const amount = `${formatBytes(uploadedBytes)} of ${formatBytes(totalBytes)} in ${formatDuration(durationMs)}`
+  const amount = `${formatBytes(uploadedBytes)} of ${formatBytes(totalBytes)}${compressedText(result)} in ${formatDuration(durationMs)}`
   const rest = uploadedBytes < totalBytes ? '; the cluster had the rest' : ''
   context.note(`polycast: uploaded ${printable(source.path)} from this machine to ${printable(node)}: ${amount}${rest}\n`)
   const named = { source: contentId, name: order.name ?? basename(source.path), uploaded: source.attributes }
@@ -71,6 +73,7 @@ class Uploader {
   readonly #announcement: UploadRequest
   readonly #requests: UploadRequests
   #uploadedBytes = 0
+  #wireBytes = 0
 
   constructor(context: Context, source: UploadSource, order: SendOrder) {
     this.#context = context
@@ -87,7 +90,9 @@ class Uploader {
       try {
         const contentId = await this.#bring(id)
         const durationMs = Math.round(performance.now() - begunAt)
-        return { event: 'uploaded', node, contentId, totalBytes: this.#source.totalBytes, uploadedBytes: this.#uploadedBytes, durationMs }
+        const sizes = { totalBytes: this.#source.totalBytes, uploadedBytes: this.#uploadedBytes }
+        const wire = this.#wireBytes < this.#uploadedBytes ? { wireBytes: this.#wireBytes } : {}
+        return { event: 'uploaded', node, contentId, ...sizes, ...wire, durationMs }
       } catch (error) {
         if (this.#uploadedBytes > before) fruitless = 0
         if (!(error instanceof Failure) || !LOST.has(error.body.code) || fruitless === MAX_FRUITLESS) throw error
@@ -119,11 +124,13 @@ class Uploader {
       ;({ plan } = await requests.ask('GET /v1/uploads/{id}', { path: { id } }))
     }
     let doneBytes = 0
-    const onTaken = (sentBytes: number, bytes: number): void => {
+    const onTaken = (sentBytes: number, wireBytes: number, bytes: number): void => {
       this.#uploadedBytes += sentBytes
+      this.#wireBytes += wireBytes
       this.#draw('uploading', (doneBytes += bytes))
     }
-    await new WindowSender({ requests, source, windows: new UploadWindows(manifest, plan), id, onTaken }).run(this.#context.interrupted)
+    const [windows, mayCompress] = [new UploadWindows(manifest, plan), this.#announcement.order.compress !== false]
+    await new WindowSender({ requests, source, windows, id, onTaken, mayCompress }).run(this.#context.interrupted)
     source.requireUnchanged()
     await requests.ask('POST /v1/uploads/{id}/finish', { path: { id } })
     return toHex(manifest.swarmId)

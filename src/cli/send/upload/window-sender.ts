@@ -1,6 +1,7 @@
 /** Sends the windows of one plan, several at a time. Their size follows the speed of the connection, and shrinks when it is cut. */
 import type { UploadSource } from '../../../agent/transfer/data-plane/uploads/upload-source.ts'
 import type { UploadWindow, UploadWindows } from '../../../agent/transfer/data-plane/uploads/upload-windows.ts'
+import { HASH_BYTES } from '../../../core/content/primitives.ts'
 import { failure, hasCode } from '../../client/failure.ts'
 import type { UploadRequests } from './upload-requests.ts'
 
@@ -10,8 +11,9 @@ interface Parts {
   readonly windows: UploadWindows
   /** The id of the upload. */
   readonly id: string
-  /** Called for each window that the agent has taken, with its bytes that were sent, and all its bytes. */
-  readonly onTaken: (sentBytes: number, bytes: number) => void
+  /** Called for each window that the agent has taken, with its bytes that were sent, their size on the wire, and all its bytes. */
+  readonly onTaken: (sentBytes: number, wireBytes: number, bytes: number) => void
+  readonly mayCompress: boolean
 }
 
 const WINDOWS_AT_ONCE = 4
@@ -21,10 +23,13 @@ const FIRST_SENT_BYTES = 256 * 1024
 const MAX_SENT_BYTES = 2 * 1024 * 1024
 /** Windows grow while they take less than this, and shrink when they take four times as long. */
 const QUICK_MS = 2000
+/** Windows are compressed while fewer bytes of the content than this arrive. Above it the cores may be the limit, and not the line. */
+const QUICK_BYTES_PER_SEC = 40_000_000
 
 export class WindowSender {
   readonly #parts: Parts
   #sentBytes = FIRST_SENT_BYTES
+  #isLineSlow = true
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -53,9 +58,10 @@ export class WindowSender {
   }
 
   async #send(window: UploadWindow, signal: AbortSignal): Promise<void> {
-    const { requests, windows, source, id, onTaken } = this.#parts
+    const { requests, windows, source, id, onTaken, mayCompress } = this.#parts
     const [first, count] = window.run
-    const bytes = windows.bodyOf(window)
+    const missingBytes = windows.missingBytesOf(window.run)
+    const bytes = windows.bodyOf(window, mayCompress && this.#isLineSlow)
     const begunAt = performance.now()
     const answer = await requests
       .tryOnce('PUT /v1/uploads/{id}/chunks', { path: { id }, query: { first, count }, bytes, signal })
@@ -67,8 +73,9 @@ export class WindowSender {
       })
     const tookMs = performance.now() - begunAt
     if (answer === undefined || tookMs > 4 * QUICK_MS) this.#sentBytes = Math.max(MIN_SENT_BYTES, this.#sentBytes / 2)
-    else if (tookMs < QUICK_MS && bytes.length > this.#sentBytes / 2) this.#sentBytes = Math.min(MAX_SENT_BYTES, this.#sentBytes * 2)
-    if (answer !== undefined) return onTaken(windows.missingBytesOf(window.run), window.bytes.length)
-    for (const part of bytes.length > MIN_SENT_BYTES ? windows.split(window) : [window]) await this.#send(part, signal)
+    else if (tookMs < QUICK_MS && missingBytes > this.#sentBytes / 2) this.#sentBytes = Math.min(MAX_SENT_BYTES, this.#sentBytes * 2)
+    this.#isLineSlow = (1000 * WINDOWS_AT_ONCE * missingBytes) / tookMs < QUICK_BYTES_PER_SEC
+    if (answer !== undefined) return onTaken(missingBytes, bytes.length - HASH_BYTES, window.bytes.length)
+    for (const part of missingBytes > MIN_SENT_BYTES ? windows.split(window) : [window]) await this.#send(part, signal)
   }
 }

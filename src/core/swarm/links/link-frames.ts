@@ -9,9 +9,9 @@ import { wireError, type WireError } from '../../wire/wire-error.ts'
 import { Writer } from '../../wire/writer.ts'
 import { FRAME_HEADER_BYTES, FRAME_TYPES, MAX_ID_BYTES, writeFrameHeader } from '../frames.ts'
 
-/** The version that a hello begins with, and the highest one that this node speaks. Version 2 has meshes and times of arrival. */
+/** The version that a hello begins with, and this node's highest. Version 2 has meshes and times of arrival, and 3 has compression. */
 export const PROTOCOL_VERSION = 1
-export const HIGHEST_VERSION = 2
+export const HIGHEST_VERSION = 3
 const INSTANCE_BYTES = 16
 const TOKEN_BYTES = 8
 const MAX_REASON_BYTES = 1024

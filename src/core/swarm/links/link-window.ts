@@ -156,6 +156,11 @@ export class LinkWindow implements UplinkUser {
     return bytes
   }
 
+  /** All acknowledged bytes. It has grown by the time that `onRoom` is called. */
+  get arrivedBytes(): number {
+    return this.#ackedBytes
+  }
+
   /** The other side has told when the hello arrived. That gives the delay of the empty path. */
   greeted(sentAt: number, arrivedAt: number, now: number): void {
     this.helloMs = now - sentAt

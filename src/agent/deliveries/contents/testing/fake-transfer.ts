@@ -1,5 +1,5 @@
 /** A transfer of the fake data plane: see fake-cluster.ts. */
-import type { ProgressListener, SwarmPeerProgress, Ticket, Transfer } from '../../../transfer/data-plane/data-plane.ts'
+import type { CompletedTransfer, ProgressListener, SwarmPeerProgress, Ticket, Transfer } from '../../../transfer/data-plane/data-plane.ts'
 import { fail } from '../../../base/errors.ts'
 import { PIECE_BYTES, pieceAt, pieceCount } from './fake-content.ts'
 import type { Content } from './fake-content.ts'
@@ -44,7 +44,7 @@ export class FakeTransfer implements Transfer {
     this.#isCancelled = true
   }
 
-  async #run(): Promise<{ contentId: string; totalBytes: number; receivedBytes: number; multicastBytes: number; reusedBytes: number }> {
+  async #run(): Promise<CompletedTransfer> {
     const { swarmId, trackers, name } = this.#ticket
     let receivedBytes = 0
     let reusedBytes = 0
@@ -64,7 +64,7 @@ export class FakeTransfer implements Transfer {
       const mine = this.#node.find(swarmId)
       const template = mine?.bytes ?? holders[0]?.content.bytes
       if (mine !== undefined && mine.isSealed && mine.have.size === pieceCount(mine.bytes)) {
-        return { contentId: mine.id, totalBytes: mine.bytes.length, receivedBytes, multicastBytes: 0, reusedBytes }
+        return { contentId: mine.id, totalBytes: mine.bytes.length, receivedBytes, savedBytes: 0, multicastBytes: 0, reusedBytes }
       }
       if (template === undefined) throw fail('transfer-stalled', { missing: 'unknown', id: swarmId })
       const content: Content = mine ?? {
@@ -82,7 +82,7 @@ export class FakeTransfer implements Transfer {
       if (isFull && (content.isSealed || holders.some((holder) => holder.content.isSealed))) {
         this.#node.seal(content)
         this.#report(content, receivedBytes, reusedBytes, trackers)
-        return { contentId: content.id, totalBytes: content.bytes.length, receivedBytes, multicastBytes: 0, reusedBytes }
+        return { contentId: content.id, totalBytes: content.bytes.length, receivedBytes, savedBytes: 0, multicastBytes: 0, reusedBytes }
       }
       let provider: FakeNode | undefined
       let piece = -1
@@ -124,7 +124,7 @@ export class FakeTransfer implements Transfer {
     const haveBytes = Math.min(content.have.size * PIECE_BYTES, content.bytes.length)
     const isSyncing = content.isSealed && this.#node.cluster.synced !== undefined
     for (const listener of this.#listeners)
-      listener({ haveBytes, totalBytes: content.bytes.length, receivedBytes, multicastBytes: 0, reusedBytes, peers: 1 }, isSyncing)
+      listener({ haveBytes, totalBytes: content.bytes.length, receivedBytes, savedBytes: 0, multicastBytes: 0, reusedBytes, peers: 1 }, isSyncing)
     const { swarmId } = this.#ticket
     for (const address of trackers) {
       const tracker = this.#node.cluster.nodes.get(address)

@@ -13,6 +13,7 @@ import type { ServiceLog } from '../../../cluster/calls/member-calls.ts'
 import type { GetRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { GetEvent, GetInfo, GetResult } from '../delivery-info.ts'
+import { wireBytesOf } from '../wire-bytes.ts'
 import { digestOfBytes } from '../../contents/digest.ts'
 import type { Digest } from '../../contents/digest.ts'
 import type { ContentPublisher } from '../../contents/content-publisher.ts'
@@ -49,7 +50,7 @@ export class RunningGet implements Get {
   #lastWork: string | undefined
   /** When it was ordered, by the steady time. */
   readonly #since: number
-  #progress: TransferProgress = { haveBytes: 0, totalBytes: undefined, receivedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 0 }
+  #progress: TransferProgress = { haveBytes: 0, totalBytes: undefined, receivedBytes: 0, savedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 0 }
   /** Aborts when the content of the last fetch is no longer needed. */
   #keeping = new AbortController()
   #arrivingId: string | undefined
@@ -64,7 +65,7 @@ export class RunningGet implements Get {
     this.#digest = digest
     this.#since = since
     this.#throttle = new Throttle(parts.clock, PROGRESS_MS, () => {
-      const { totalBytes, ...progress } = this.#progress
+      const { totalBytes, savedBytes: _savedBytes, ...progress } = this.#progress
       const { notice } = this.#standstill
       const arriving = this.#arrivingId === undefined ? {} : { arrivingId: this.#arrivingId }
       this.#tell({
@@ -209,6 +210,7 @@ export class RunningGet implements Get {
       mediaType: info.mediaType,
       totalBytes: info.totalBytes ?? info.haveBytes,
       receivedBytes: acquired.receivedBytes,
+      ...wireBytesOf(acquired),
       reusedBytes: acquired.reusedBytes,
       from: acquired.from,
       ...(acquired.warnings === undefined ? {} : { warnings: acquired.warnings }),

@@ -57,6 +57,7 @@ export const shownOrder = z.object({
   timeoutMs: time,
   /** The limit on each machine's sending rate; undefined for no limit. */
   rateBytesPerSec: optional(time),
+  isUncompressed: yes,
   /** The time of the order, by the wall clock. */
   createdAt: time,
   /** The parts of the source that were left out, with the reasons. */

@@ -13,6 +13,7 @@ import { undoKind } from './kinds/undo-kind.ts'
 import { OrderContent } from './order-content.ts'
 import type { FinalStep, OrderKind, Outcome, ReceivingParts } from './order-kind.ts'
 import { pullKind } from './kinds/pull-kind.ts'
+import { wireBytesOf } from '../wire-bytes.ts'
 
 export class InboundRun {
   readonly #parts: ReceivingParts
@@ -34,7 +35,7 @@ export class InboundRun {
     this.#content = new OrderContent(parts, record, this.#abort.signal)
     this.#kind = kindOf(this.#content)
     // This comes first. After a restart most of the content may be here already, and the store must not evict it.
-    this.#endDelivery = parts.dataPlane.beginDelivery(record.ticket.swarmId, record.rateBytesPerSec ?? 0)
+    this.#endDelivery = parts.dataPlane.beginDelivery(record.ticket.swarmId, record.rateBytesPerSec ?? 0, record.isUncompressed)
   }
 
   take(step: Step): Promise<StepResult<Receipt>> {
@@ -130,11 +131,13 @@ export class InboundRun {
     const { place, contentId } = this.#final ?? {}
     const found = this.#isPlaced || place === undefined || contentId === undefined ? {} : { contentId, path: place.path }
     const now = time.now()
+    const { savedBytes, ...counts } = this.#content.counts
     const receipt: Receipt = {
       member: calls.selfName,
       status: 'done',
       totalBytes: totalBytes ?? 0,
-      ...this.#content.counts,
+      ...counts,
+      ...wireBytesOf({ ...counts, savedBytes }),
       durationMs: Math.max(0, now - this.#record.receivedAt),
       at: time.clockAt(now),
       ...(this.#beforeHook && { beforeHook: this.#beforeHook }),

@@ -17,9 +17,9 @@ import { resolveWithin } from './destination.ts'
 import type { ReceivingParts } from './order-kind.ts'
 import { DELIVERY_PROGRESS } from '../delivery-messages.ts'
 
-type ByteCounts = Pick<TransferProgress, 'receivedBytes' | 'multicastBytes' | 'reusedBytes'>
+type ByteCounts = Pick<TransferProgress, 'receivedBytes' | 'savedBytes' | 'multicastBytes' | 'reusedBytes'>
 
-const NO_BYTES: ByteCounts = { receivedBytes: 0, multicastBytes: 0, reusedBytes: 0 }
+const NO_BYTES: ByteCounts = { receivedBytes: 0, savedBytes: 0, multicastBytes: 0, reusedBytes: 0 }
 /** How long the end of an order waits for its early stage to be removed. */
 const UNSTAGING_MS = 2000
 
@@ -48,11 +48,12 @@ export class OrderContent {
 
   /** The bytes of all fetches together. */
   get counts(): ByteCounts {
-    const [earlier, { receivedBytes, multicastBytes, reusedBytes, totalBytes = Infinity }] = [this.#earlier, this.progress]
-    if (earlier === undefined) return { receivedBytes, multicastBytes, reusedBytes }
+    const [earlier, { receivedBytes, savedBytes, multicastBytes, reusedBytes, totalBytes = Infinity }] = [this.#earlier, this.progress]
+    if (earlier === undefined) return { receivedBytes, savedBytes, multicastBytes, reusedBytes }
     const received = earlier.receivedBytes + receivedBytes
     return {
       receivedBytes: received,
+      savedBytes: earlier.savedBytes + savedBytes,
       multicastBytes: earlier.multicastBytes + multicastBytes,
       // Bytes that were received in any of the fetches were not reused.
       reusedBytes: Math.min(earlier.reusedBytes + reusedBytes, Math.max(0, totalBytes - received)),
@@ -105,8 +106,8 @@ export class OrderContent {
       if (isPolycastError(error, 'too-little-memory')) throw error
     })
     const [result] = await orCancelled(Promise.all([done, checked]), this.signal).finally(() => (this.isFetching = false))
-    const { totalBytes, receivedBytes, multicastBytes, reusedBytes } = result
-    this.progress = { ...this.progress, totalBytes, receivedBytes, multicastBytes, reusedBytes }
+    const { totalBytes, receivedBytes, savedBytes, multicastBytes, reusedBytes } = result
+    this.progress = { ...this.progress, totalBytes, receivedBytes, savedBytes, multicastBytes, reusedBytes }
     return result
   }
 

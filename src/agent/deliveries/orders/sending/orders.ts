@@ -244,6 +244,7 @@ export class Orders {
       ...(choice === undefined ? {} : { choice }),
       timeoutMs,
       ...(order.rateBytesPerSec === undefined || order.rateBytesPerSec === 0 ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
+      ...(order.compress === false && { isUncompressed: true }),
       createdAt,
       givenAt,
       opening: { isFresh, mayBeStale, isNamed: order.name !== undefined },

@@ -29,6 +29,7 @@ export const uploadInfo = answer('Upload', 'The state of an upload.', {
         nonce: text.describe('hex; it goes into each proof'),
         missing: runs.describe('first chunk and count of each run whose bytes the client sends'),
         held: runs.describe('the same for the runs that the client proves; all other chunks repeat earlier ones'),
+        codec: optional(z.literal('zstd').describe('set if the missing bytes of a window may be compressed')),
       })
       .describe('set once the agent has gathered the chunks that the cluster has'),
   ),

@@ -17,6 +17,7 @@ import { multicast } from './multicast-causes.ts'
 import { fullLinks, loss, surelyFullLinks } from './network-causes.ts'
 import { failure, hasFailed, outsideTransfer } from './order-causes.ts'
 import { sceneOf, withoutPauses, type Scene } from './scene.ts'
+import { onWire } from './on-wire.ts'
 import { sharedLink } from './shared-link.ts'
 import { bytesIn, timeShare } from './shares.ts'
 import { slowEnd } from './slow-end.ts'
@@ -37,7 +38,8 @@ const GAP_WORDS: Readonly<Record<Gap['reason'], string>> = {
   'no-record': 'the agent moved no bytes for it, has restarted since, or has had many other transfers',
 }
 
-export function judge(evidence: Evidence): WhyReport {
+export function judge(gathered: Evidence): WhyReport {
+  const evidence = { ...gathered, witnesses: gathered.witnesses.map(onWire) }
   const { subject, delivery, witnesses, gaps } = evidence
   const scene = sceneOf(evidence)
   const verdict = scene === undefined ? nobody(evidence) : boundVerdictOf(scene)

@@ -31,7 +31,7 @@ import { isWireError, type WireError } from '../../../../core/wire/wire-error.ts
 import { affordable } from '../../../base/process-limits.ts'
 import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import { descriptors } from '../lanes/descriptors.ts'
-import { tcpTotals } from '../meters/tcp-totals.ts'
+import { deliveryRate, tcpTotals } from '../meters/tcp-totals.ts'
 import { KEY_BYTES } from '../lanes/record-cipher.ts'
 import { FrameReader } from './frame-reader.ts'
 import type { Peer } from './link-seal.ts'
@@ -175,6 +175,11 @@ export class Link implements LinkOutlet {
     return this.#machine.version >= 2
   }
 
+  /** Whether the other side reads the frame `compression`. */
+  get readsCompression(): boolean {
+    return this.#machine.version >= 3
+  }
+
   /** The round trip of the hello, ms; Infinity if it is unknown. */
   get tripMs(): number {
     return this.#machine.tripMs
@@ -183,6 +188,11 @@ export class Link implements LinkOutlet {
   /** The kernel's shortest round trip, ms. Unlike the hello's, it does not grow on a busy machine. */
   get pathMs(): number | undefined {
     return tcpTotals(descriptorOf(this.socket))?.minRttMs
+  }
+
+  /** The kernel's last measurement of the network's rate towards the other side. */
+  get deliveryBytesPerSec(): number | undefined {
+    return deliveryRate(descriptorOf(this.socket))
   }
 
   // ---- lanes ----

@@ -11,6 +11,7 @@ const AT = {
   totalRetrans: 100,
   minRtt: 148,
   dataSegsOut: 156,
+  deliveryRate: 160,
   busyTime: 168,
   rwndLimited: 176,
   sndbufLimited: 184,
@@ -19,8 +20,8 @@ const AT = {
 
 /** The counts of packets wrap at 2³². Undefined also for a closed socket, whose descriptor is -1. */
 export function tcpTotals(descriptor: number): Required<TcpFacts> | undefined {
-  const info = descriptor < 0 ? undefined : systemCalls()?.getOption(descriptor, LEVEL, OPTION)
-  if (info === undefined || info.byteLength < AT.end) return undefined
+  const info = infoOf(descriptor)
+  if (info === undefined) return undefined
   return {
     packets: info.getUint32(AT.dataSegsOut, true),
     resentPackets: info.getUint32(AT.totalRetrans, true),
@@ -30,4 +31,15 @@ export function tcpTotals(descriptor: number): Required<TcpFacts> | undefined {
     sendBufferMs: Number(info.getBigUint64(AT.sndbufLimited, true)) / 1000,
     receiveWindowMs: Number(info.getBigUint64(AT.rwndLimited, true)) / 1000,
   }
+}
+
+/** The rate at which the last packets were delivered, bytes/s. A time in which the sender had too little to send does not lower it. */
+export function deliveryRate(descriptor: number): number | undefined {
+  const info = infoOf(descriptor)
+  return info && Number(info.getBigUint64(AT.deliveryRate, true))
+}
+
+function infoOf(descriptor: number): DataView | undefined {
+  const info = descriptor < 0 ? undefined : systemCalls()?.getOption(descriptor, LEVEL, OPTION)
+  return info === undefined || info.byteLength < AT.end ? undefined : info
 }

@@ -146,6 +146,8 @@ export const transferFacts = z.object({
   /** Bytes that were found on this disk, or rebuilt from an older layer. */
   reusedBytes: amount,
   sentBytes: amount,
+  /** The parts of `receivedBytes` and `sentBytes` that compression has kept off the links. Older agents omit it. */
+  saved: optional(z.object({ receivedBytes: amount, sentBytes: amount })),
   /** The time during which the store's disk was far behind, or was syncing. */
   diskMs: amount,
   /** The time for writing the destination, after `receivingMs`. */

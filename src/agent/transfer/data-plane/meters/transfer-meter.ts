@@ -29,7 +29,7 @@ const FROZEN_MS = 2000
 type LimitKind = LimitFacts['kind']
 type Totals = CpuFacts &
   Record<
-    LimitKind | 'receivedBytes' | 'multicastBytes' | 'reusedBytes' | 'sentBytes' | 'diskMs' | 'laneDiskMs' | 'packets' | 'repairPackets',
+    LimitKind | 'savedReceivedBytes' | 'savedSentBytes' | 'receivedBytes' | 'multicastBytes' | 'reusedBytes' | 'sentBytes' | 'diskMs' | 'laneDiskMs' | 'packets' | 'repairPackets',
     number
   >
 
@@ -136,6 +136,7 @@ export class TransferMeter {
       multicastBytes: grown('multicastBytes'),
       reusedBytes: grown('reusedBytes'),
       sentBytes: grown('sentBytes'),
+      saved: { receivedBytes: grown('savedReceivedBytes'), sentBytes: grown('savedSentBytes') },
       diskMs: grown('diskMs') + this.#lanes.diskMs(grown('laneDiskMs')),
       placingMs: this.#placingMs,
       cpu: { runMs: grown('runMs'), queuedMs: grown('queuedMs'), throttledMs: grown('throttledMs') },
@@ -185,6 +186,8 @@ export class TransferMeter {
       multicastBytes: session.intake.multicastBytes,
       reusedBytes: session.reusedBytes,
       sentBytes: session.sentBytes,
+      savedReceivedBytes: session.compression.savedReceivedBytes,
+      savedSentBytes: session.compression.savedSentBytes,
       diskMs: session.io.behind.ms,
       laneDiskMs: session.lanes.diskMs,
       packets: counts['multicast.sourcePackets'],

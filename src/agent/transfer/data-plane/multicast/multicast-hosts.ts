@@ -10,6 +10,8 @@ import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
 import { affordable } from '../../../base/process-limits.ts'
 import type { MulticastSessions } from '../../multicast/session/session-client.ts'
 import type { StoredContent } from '../../store/contract.ts'
+import type { Compressor } from '../compression/compressor.ts'
+import type { SessionCompression } from '../compression/session-compression.ts'
 import type { MulticastSettings } from '../data-plane-protocol.ts'
 import type { Link } from '../links/link.ts'
 import type { BusyMeter } from '../meters/busy-meter.ts'
@@ -41,6 +43,7 @@ export interface MulticastSession {
   readonly view: ManifestView
   readonly peer: SwarmPeer
   readonly io: ContentIo
+  readonly compression: SessionCompression
   readonly uploadLimit: RateLimit
   readonly uploadBytesPerSec: number
   readonly peers: {
@@ -48,6 +51,7 @@ export interface MulticastSession {
     readonly contact: TrackerContact
     readonly links: Iterable<Link>
     invite(name: string, invitation: Uint8Array): boolean
+    takesCompressed(name: string): boolean
   }
   readonly intake: {
     readonly isSearched: boolean
@@ -75,7 +79,7 @@ const MAX_UNWRITTEN_BYTES = affordable(64 * 1024 * 1024)
 
 /** `needs` gives the list of needs for the origin. It waits a limited time for the search of this node's disk. */
 export function intakeHostOf(part: MulticastPart, session: MulticastSession, after: After, needs: () => Promise<Uint8Array>) {
-  const { view, peer, intake, io } = session
+  const { view, peer, intake, io, compression } = session
   return {
     ...commonOf(part, session, after),
     name: peer.options.id,
@@ -98,12 +102,18 @@ export function intakeHostOf(part: MulticastPart, session: MulticastSession, aft
       view.acceptManifest(piece)
       session.handle({ type: 'manifest-grew' })
     },
-    /** Takes consecutive, unverified chunks that are known and missing. Their bytes come in parts, and are copied. */
-    bring: (firstChunk: number, count: number, parts: readonly Uint8Array[]) => {
+    codec: () => compression.codec(),
+    /**
+     * Takes consecutive, unverified chunks that are known and missing. Their bytes come in parts, and are copied. On the wire they had
+     * `share` of their length.
+     */
+    bring: (firstChunk: number, count: number, parts: readonly Uint8Array[], share: number) => {
       // The disk is far behind, so the chunks are dropped. They come later by the swarm, which can wait for the disk.
       if (io.unwrittenBytes > MAX_UNWRITTEN_BYTES) return
       for (const { length } of parts) intake.multicastBytes += length
+      const before = peer.status().receivedBytes
       intake.brought(firstChunk, count, parts)
+      compression.savedReceivedBytes += Math.round((1 - share) * (peer.status().receivedBytes - before))
     },
     /** Tells the origin that this node gets nothing from the session. */
     decline: () => tellOrigin(session, new Uint8Array(0)),
@@ -119,7 +129,7 @@ export function originHostOf(
   abstaining: ReadonlySet<string>,
 ) {
   const { settings, findings, shares } = part
-  const { host, stored, view, peer, peers } = session
+  const { host, stored, view, peer, peers, compression } = session
   const content: BlockContent = {
     view,
     have: () => stored.have,
@@ -137,7 +147,7 @@ export function originHostOf(
     swarmSample: () => {
       const sentBytes = session.sentBytes - multicastBytes
       let acknowledgedBytes = sentBytes
-      for (const link of peers.links) acknowledgedBytes -= link.window.underWayBytes
+      for (const link of peers.links) acknowledgedBytes -= link.window.underWayBytes / compression.shareOn(link)
       const runBytes = view.runChunks * view.manifest.averageBytes
       return { sentBytes, acknowledgedBytes, runBytes, readableBytes: peer.status().haveBytes, isOriginBusy: busy.isBusy(host.now()) }
     },
@@ -152,6 +162,14 @@ export function originHostOf(
     totalBytes: () => view.manifest.expectedBytes,
     /** Creates the source of one session's blocks. */
     blocks: (blockBytes: number): BlockSource => new ContentBlocks(content, blockBytes),
+    compressor: compression.compressor as Pick<Compressor, 'wantsNext' | 'compress'>,
+    takesCompressed: (name: string) => peers.takesCompressed(name),
+    /** Counts bytes that compression has kept out of a session. */
+    saved: (bytes: number) => {
+      multicastBytes += bytes
+      session.sentBytes += bytes
+      compression.savedSentBytes += bytes
+    },
     /** Reports the receivers that currently get the content by multicast. */
     covered: (ids: ReadonlySet<string>) => {
       peers.tracker?.handle({ type: 'covered', ids }, host.now())

@@ -20,6 +20,7 @@ import { keyById } from '../../multicast/session/session-cipher.ts'
 import type { ReceiverHandle } from '../../multicast/session/session-client.ts'
 import { isSessionGroup } from '../../multicast/session/groups.ts'
 import type { ReceiverEvent, SessionBlock } from '../../multicast/session/session-protocol.ts'
+import { blocksIn, isCompressedBlock } from './compressed-blocks.ts'
 import type { IntakeHost } from './multicast-hosts.ts'
 import { LARGEST_SLAB_BYTES } from '../buffers/slabs.ts'
 
@@ -195,12 +196,31 @@ export class MulticastIntake {
   #blocks(joined: Joined, blocks: readonly SessionBlock[]): void {
     const chunks: Chunks[] = []
     for (const { block, payload } of blocks) {
-      if (block === joined.firstBlock && block > 0 && !joined.isRepeating) this.#cameLate(joined, payload)
-      const outputs = joined.assembler.addBlock(payload)
-      // A malformed block comes from a faulty member of the group. The other blocks are still used.
-      if (!isWireError(outputs)) chunks.push(...this.#acceptManifest(outputs))
+      const isLate = block === joined.firstBlock && block > 0 && !joined.isRepeating
+      if (isCompressedBlock(payload)) this.#compressedBlock(joined, payload, isLate)
+      else chunks.push(...this.#assemble(joined, payload, isLate))
     }
     this.#bring(joined, chunks)
+  }
+
+  /** Its blocks are brought one by one, so only one of them is in memory. */
+  #compressedBlock(joined: Joined, payload: Uint8Array, isLate: boolean): void {
+    const zstd = this.#host.codec()
+    if (zstd === undefined) return this.leave()
+    let isFirst = true
+    for (const { block, share } of blocksIn(zstd, payload)) {
+      this.#bring(joined, this.#assemble(joined, block, isLate && isFirst), share)
+      discard(block)
+      isFirst = false
+    }
+  }
+
+  /** `isLate`: it is the first block of a node that has missed earlier ones. */
+  #assemble(joined: Joined, payload: Uint8Array, isLate: boolean): Chunks[] {
+    if (isLate) this.#cameLate(joined, payload)
+    const outputs = joined.assembler.addBlock(payload)
+    // A malformed block comes from a faulty member of the group. The other blocks are still used.
+    return isWireError(outputs) ? [] : this.#acceptManifest(outputs)
   }
 
   #take(joined: Joined, outputs: readonly AssemblerOutput[]): void {
@@ -218,7 +238,7 @@ export class MulticastIntake {
   }
 
   /** Passes chunks on in as few runs as possible. Each run costs the peer machine and the store about as much as 100 KB of data. */
-  #bring(joined: Joined, chunks: readonly Chunks[]): void {
+  #bring(joined: Joined, chunks: readonly Chunks[], share = 1): void {
     if (chunks.length === 0) return
     const bytes = chunks.reduce((sum, run) => sum + run.bytes.length, 0)
     this.#progressAt = this.#host.now()
@@ -228,18 +248,19 @@ export class MulticastIntake {
     if (this.#heldFrom === Infinity && !this.#host.isDone()) this.#hold(joined.firstChunk)
     for (const runs of consecutive(chunks)) {
       const [{ firstChunk }] = runs
-      this.#bringRuns(runs)
+      this.#bringRuns(runs, share)
       // One chunk that is wrong spoils all that is brought with it.
-      if (runs.length > 1 && this.#host.isMissing(firstChunk)) for (const run of runs) this.#bringRuns([run])
+      if (runs.length > 1 && this.#host.isMissing(firstChunk)) for (const run of runs) this.#bringRuns([run], share)
     }
   }
 
-  #bringRuns(runs: readonly [Chunks, ...Chunks[]]): void {
+  #bringRuns(runs: readonly [Chunks, ...Chunks[]], share: number): void {
     const count = runs.reduce((sum, { lengths }) => sum + lengths.length, 0)
     this.#host.bring(
       runs[0].firstChunk,
       count,
       runs.map(({ bytes }) => bytes),
+      share,
     )
   }
 

@@ -33,6 +33,9 @@ class Bed {
   readonly logged: Record<string, unknown>[] = []
   sentBytes = 0
   swarmBytes = 0
+  savedBytes = 0
+  /** Receivers that take compressed blocks. */
+  readonly compressing: Set<string> = new Set()
   /** The receivers that were asked for their progress. */
   readonly asked: string[] = []
   readonly announced: string[] = []
@@ -85,6 +88,9 @@ class Bed {
         this.invitations.set(name, invitation)
         return true
       },
+      compressor: { wantsNext: () => true, compress: (bytes) => bytes.subarray(0, 10) },
+      takesCompressed: (name) => this.compressing.has(name),
+      saved: (bytes) => (this.savedBytes += bytes),
       covered: (names) => (this.covered = [...names]),
       sent: (bytes) => (this.sentBytes += bytes),
       uploadBytesPerSec: () => this.uploadBytesPerSec,

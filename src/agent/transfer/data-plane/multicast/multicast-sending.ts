@@ -14,6 +14,7 @@ import { keyIdOf } from '../../multicast/session/session-cipher.ts'
 import type { SenderHandle } from '../../multicast/session/session-client.ts'
 import type { SenderEvent } from '../../multicast/session/session-protocol.ts'
 import type { ReachedNode } from '../plane-types.ts'
+import { CompressedBlocks } from './compressed-blocks.ts'
 import type { BlockSource } from './multicast-blocks.ts'
 import type { OriginHost } from './multicast-hosts.ts'
 
@@ -31,7 +32,7 @@ const GATHER_MS = 1500
 export interface SendingOwner {
   /** The swarm was measured and found slow, so a latecomer gets its earlier chunks from the session too. */
   readonly isSwarmSlow: boolean
-  /** The session has taken a block of this length. */
+  /** The session has taken a block of this length, before compression. */
   readonly took: (bytes: number) => void
   /** A receiver did not get the chunks that the session was to bring. */
   readonly dropped: (name: string) => void
@@ -65,6 +66,7 @@ export class Sending {
   #waiting: string[] = []
   #control: { readonly address: string; readonly controlPort: number } | undefined
   #source: BlockSource | undefined
+  #blocks: CompressedBlocks | undefined
   #wanted = 0
   #isFilling = false
   /** Something changed meanwhile. */
@@ -124,10 +126,13 @@ export class Sending {
     return this.#wanted > 0 && (this.#isEnding || !this.#isFilling)
   }
 
-  /** Invites more receivers. Those that the session's datagrams are too long for stay with the swarm. */
+  /** Invites more receivers. Those that cannot take the session's long datagrams or compressed blocks stay with the swarm. */
   invite(nodes: readonly ReachedNode[]): void {
     if (this.#isEnding) return
-    const names = nodes.filter(({ datagramBytes }) => datagramBytes >= this.#datagramBytes).map(({ name }) => name)
+    const isCompressed = this.#blocks?.hasCompressed === true
+    const fits = ({ name, datagramBytes }: ReachedNode): boolean =>
+      datagramBytes >= this.#datagramBytes && (!isCompressed || this.#host.takesCompressed(name))
+    const names = nodes.filter(fits).map(({ name }) => name)
     if (names.length === 0) return
     for (const name of names) this.#invited.add(name)
     this.#waiting.push(...names)
@@ -158,11 +163,11 @@ export class Sending {
 
   /** Gives the session the blocks that it wants, as far as there is something to send. */
   fill(): void {
-    if (this.#isOver || this.#source === undefined) return
+    if (this.#isOver || this.#blocks === undefined) return
     this.#isFillDue = this.#isFilling
     if (this.#isFilling) return
     this.#isFilling = true
-    this.#fillAll(this.#source).then(
+    this.#fillAll(this.#blocks).then(
       () => {
         this.#isFilling = false
         if (this.#isFillDue) this.fill()
@@ -172,15 +177,17 @@ export class Sending {
     )
   }
 
-  async #fillAll(source: BlockSource): Promise<void> {
+  async #fillAll(blocks: CompressedBlocks): Promise<void> {
     this.#endFlush?.()
     this.#endFlush = undefined
     while (this.#wanted > 0 && !this.#isOver && !this.#isEnding) {
-      const block = await source.next()
+      const block = await blocks.next()
       if (this.#isOver) return
       if (block.payload !== undefined) {
         this.#wanted--
-        this.#owner.took(block.payload.length)
+        const { savedBytes = 0 } = block
+        if (savedBytes > 0) this.#host.saved(savedBytes)
+        this.#owner.took(block.payload.length + savedBytes)
         this.#handle.block(block.payload)
         continue
       }
@@ -210,6 +217,7 @@ export class Sending {
       case 'open':
         this.#control = event
         this.#source = this.#host.blocks(event.maxPayloadBytes)
+        this.#blocks = new CompressedBlocks(this.#source, this.#host.compressor, event.maxPayloadBytes)
         return this.#inviteWaiting()
       case 'want-blocks':
         this.#wanted += event.count
@@ -248,6 +256,7 @@ export class Sending {
   #inviteWaiting(): void {
     if (this.#control === undefined || this.#waiting.length === 0) return
     const names = this.#waiting.splice(0)
+    this.#blocks!.isOn &&= names.every((name) => this.#host.takesCompressed(name))
     const invitation = encodeInvitation({
       sessionId: this.#sessionId,
       datagramBytes: this.#datagramBytes,

@@ -65,12 +65,17 @@ export class Pump {
       const bytes = session.sendNext(link, this.#now())
       if (bytes > 0) {
         offered.add(session)
-        this.sentBytes += bytes
-        this.#uploadLimit.take(bytes)
-        session.uploadLimit.take(bytes)
+        this.count(session, bytes)
       }
       session.flush()
     }
+  }
+
+  /** Counts bytes on the wire against the rates. A negative number corrects an estimate. */
+  count(session: PumpedSession, bytes: number): void {
+    this.sentBytes += bytes
+    this.#uploadLimit.take(bytes)
+    session.uploadLimit.take(bytes)
   }
 
   /** Called when a rate has changed. */

@@ -36,6 +36,8 @@ const NO_STATS: DataPlaneStats = {
   'swarm.duplicateBytes': 0,
   'swarm.badBytes': 0,
   'swarm.droppedPeers': 0,
+  'compression.inputBytes': 0,
+  'compression.savedBytes': 0,
   'link.sentBytes': 0,
   'link.receivedBytes': 0,
   'multicast.sentSessions': 0,

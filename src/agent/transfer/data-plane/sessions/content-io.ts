@@ -53,9 +53,9 @@ export class ContentIo {
 
   // ---- in ----
 
-  /** Chunks that a peer sent; takes over one use of the payload. */
-  write(firstChunk: number, count: number, payload: Payload): void {
-    this.#cache.add(firstChunk, count, payload.retain())
+  /** Chunks that a peer sent; takes over one use of the payload. A run that came compressed is relayed in that form, and not cached here. */
+  write(firstChunk: number, count: number, payload: Payload, isCached = true): void {
+    if (isCached) this.#cache.add(firstChunk, count, payload.retain())
     const bytes = payload.bytes.length
     if (this.#writeNow(firstChunk, count, payload)) return
     this.#unwrittenBytes += bytes
@@ -139,10 +139,10 @@ export class ContentIo {
     return this.#cache.get(firstChunk, count)
   }
 
-  /** Chunks from the disk for a link; undefined when they are gone. */
-  async read(link: Link, firstChunk: number, count: number, bytes: number): Promise<Payload | undefined> {
+  /** Chunks from the disk for a link; undefined when they are gone. Meanwhile they take `wireBytes` of its window. */
+  async read(link: Link, firstChunk: number, count: number, bytes: number, wireBytes: number = bytes): Promise<Payload | undefined> {
     this.#reads.set(link, (this.#reads.get(link) ?? 0) + 1)
-    const unreserve = link.reserve(bytes)
+    const unreserve = link.reserve(wireBytes)
     const slab = Slab.take(bytes)
     const view = slab.buffer.subarray(0, bytes)
     try {

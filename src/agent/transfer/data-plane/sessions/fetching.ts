@@ -69,7 +69,7 @@ export class Fetching {
       const session = await transfer.joining
       transfer.session = session
       // A session that is finished already got its bytes for an earlier transfer.
-      const before = session.isFinished ? session.progress() : { receivedBytes: 0, multicastBytes: 0, reusedBytes: 0 }
+      const before = session.isFinished ? session.progress() : { receivedBytes: 0, savedBytes: 0, multicastBytes: 0, reusedBytes: 0 }
       const stopUsing = session.use()
       try {
         await session.completed(signal)
@@ -90,6 +90,7 @@ export class Fetching {
         contentId: contentId === undefined ? session.swarmId : Buffer.from(contentId).toString('hex'),
         totalBytes: progress.haveBytes,
         receivedBytes,
+        savedBytes: progress.savedBytes - before.savedBytes,
         multicastBytes: progress.multicastBytes - before.multicastBytes,
         // A chunk can come from a peer and from this disk at the same time. It then counts as received.
         reusedBytes: Math.min(progress.reusedBytes - before.reusedBytes, Math.max(0, progress.haveBytes - receivedBytes)),

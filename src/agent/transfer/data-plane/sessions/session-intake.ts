@@ -2,14 +2,17 @@
  * The ways by which a session gets chunks: from a link, from a lane, by multicast, rebuilt on this node, or found on its disk.
  * Each hands them to the peer machine, and the verified ones go on to the store.
  */
-import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
+import { MAX_DATA_BODY_BYTES, type SwarmMessage } from '../../../../core/swarm/frames.ts'
 import type { PeerInput } from '../../../../core/swarm/peer-types.ts'
 import { discard } from '../buffers/discard.ts'
 import { Payload, Slab } from '../buffers/slabs.ts'
 import type { TakenRun } from '../lanes/thread/run-receiver.ts'
+import type { Run } from '../lanes/thread/run-records.ts'
 import type { Link } from '../links/link.ts'
 import { SuppliedBytes } from './supplied-bytes.ts'
 import type { SessionState } from './swarm-session-host.ts'
+
+type DataMessage = Extract<SwarmMessage, { type: 'data' }>
 
 export class SessionIntake {
   /** Bytes that were rebuilt on this node. */
@@ -19,8 +22,9 @@ export class SessionIntake {
   /** Called with each arriving chunk of a link or of multicast, as a view that is valid during the call. */
   onChunk: ((chunk: number, bytes: Uint8Array) => void) | undefined
   readonly #session: SessionState
-  /** The bytes that the machine is looking at. */
+  /** The bytes that the machine is looking at, and whether they came compressed. */
   #payload: Payload | undefined
+  #isCompressed = false
   #supplied: SuppliedBytes | undefined
   /** From which chunk on missing ones come by multicast, or are made here; Infinity where none are. */
   readonly #heldFrom: { multicast: number; supplied: number } = { multicast: Infinity, supplied: Infinity }
@@ -43,11 +47,32 @@ export class SessionIntake {
     return this.#heldFrom.supplied < Infinity
   }
 
-  fromLink(link: Link, message: Extract<SwarmMessage, { type: 'data' }>, slab: Slab): void {
-    this.#session.peerBytes.add(link.name, 'receivedBytes', message.payload.length)
-    slab.retain()
-    this.#show({ type: 'message', from: link.name, message }, new Payload(message.payload, slab))
-    this.#session.io.slowDown(link)
+  fromLink(link: Link, message: DataMessage, slab: Slab): void {
+    const { view, peerBytes, io } = this.#session
+    const { firstChunk, count, payload } = message
+    const bytes = firstChunk + count > view.knownChunks ? payload.length : view.rangeBytes(firstChunk, count)
+    peerBytes.add(link.name, 'receivedBytes', bytes)
+    if (payload.length < bytes && bytes <= MAX_DATA_BODY_BYTES) this.#fromLinkCompressed(link, message, { firstChunk, count, bytes })
+    else {
+      slab.retain()
+      this.#show({ type: 'message', from: link.name, message }, new Payload(payload, slab))
+    }
+    io.slowDown(link)
+  }
+
+  /** A malformed run is shown to the machine as it came. That finds wrong bytes in it, and drops the peer. */
+  #fromLinkCompressed(link: Link, message: DataMessage, run: Run): void {
+    const { peer, compression } = this.#session
+    const zstd = compression.codec()
+    // The run is lost, so both ends have to begin anew.
+    if (zstd === undefined) return link.close('this node cannot load zstd')
+    const plain = compression.decompress(zstd, message.payload, run) ?? new Payload(message.payload)
+    const before = peer.status().receivedBytes
+    this.#isCompressed = true
+    this.#show({ type: 'message', from: link.name, message: { ...message, payload: plain.bytes } }, plain)
+    this.#isCompressed = false
+    const newBytes = peer.status().receivedBytes - before
+    if (newBytes > 0) compression.verified(run, message.payload, newBytes)
   }
 
   /** A lane has verified these runs, and written the good ones. */
@@ -128,7 +153,7 @@ export class SessionIntake {
     for (let chunk = firstChunk, at = 0; this.onChunk !== undefined && chunk < firstChunk + count; chunk++)
       this.onChunk(chunk, written.subarray(at, (at += view.rangeBytes(chunk, 1))))
     // Chunks that the machine held back until their manifest came are copies, and lie in no slab.
-    io.write(firstChunk, count, this.#payload?.holding(written) ?? new Payload(written))
+    io.write(firstChunk, count, this.#payload?.holding(written) ?? new Payload(written), !this.#isCompressed)
   }
 
   reuse(fromChunk: number, upTo: number): void {

@@ -92,6 +92,11 @@ export class SessionPeers {
     return true
   }
 
+  /** Whether a tracked peer takes compressed bytes. */
+  takesCompressed(name: string): boolean {
+    return this.#session.compression.isAgreed(this.#tracked.get(name))
+  }
+
   // ---- events ----
 
   message(link: Link, message: Exclude<SwarmMessage, { type: 'data' }>): void {
@@ -99,6 +104,8 @@ export class SessionPeers {
     switch (message.type) {
       case 'open':
         return
+      case 'compression':
+        return session.compression.heard(link, message.wish)
       case 'announce':
         return this.#announced(link, message)
       case 'close':
@@ -121,6 +128,7 @@ export class SessionPeers {
     const { host, peer } = this.#session
     this.#links.set(link.name, link)
     host.linkChanged(this.#session, link)
+    this.#session.compression.tell(link)
     peer.handle({ type: 'neighbour-up', id: link.name, tripMs: link.tripMs, isOlder: !link.readsMesh }, host.now())
   }
 
@@ -298,6 +306,7 @@ export class SessionPeers {
   #trackerUp(link: Link): void {
     const { host, peer, swarmId, multicast } = this.#session
     multicast?.originUp()
+    this.#session.compression.tell(link)
     link.send(swarmId, {
       type: 'announce',
       address: host.address(),

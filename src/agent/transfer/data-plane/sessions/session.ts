@@ -17,7 +17,8 @@ import { asPolycastError, fail, serialiseError, type PolycastError } from '../..
 import { MachineDriver, type DrivenMachine } from '../../../base/time/machine-driver.ts'
 import { unlessAborted, whenAborted } from '../../../base/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
-import type { Slab } from '../buffers/slabs.ts'
+import type { Payload, Slab } from '../buffers/slabs.ts'
+import { SessionCompression } from '../compression/session-compression.ts'
 import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 import { diskStalled } from '../lanes/lane-pool.ts'
 import { SessionLanes } from '../lanes/session-lanes.ts'
@@ -72,6 +73,7 @@ export class Session implements SessionState {
   readonly peers: SessionPeers
   readonly peerBytes: PeerBytes = new PeerBytes()
   readonly intake: SessionIntake = new SessionIntake(this)
+  readonly compression: SessionCompression = new SessionCompression(this)
   readonly io: ContentIo
   readonly readAhead: ReadAhead
   readonly lanes: SessionLanes
@@ -80,7 +82,7 @@ export class Session implements SessionState {
   readonly arrivals: Arrivals
   /** How much of the content this node may send, for the deliveries that it takes part in. */
   readonly uploadLimit: RateLimit
-  /** Bytes of chunks sent to peers, and all bytes sent by multicast. */
+  /** Bytes of chunks sent to peers, and all bytes sent by multicast, both before compression. */
   sentBytes = 0
   /** When every chunk was here and durable, by the host's clock. */
   finishedAt: number | undefined
@@ -194,6 +196,7 @@ export class Session implements SessionState {
       haveBytes: status.haveBytes,
       totalBytes: this.stored.manifest.expectedBytes,
       receivedBytes: this.receivedBytes,
+      savedBytes: this.compression.savedReceivedBytes,
       multicastBytes: this.intake.multicastBytes,
       reusedBytes: this.reusedBytes,
       peers: status.neighbours,
@@ -324,12 +327,15 @@ export class Session implements SessionState {
 
   // ---- sending ----
 
-  /** Sends the next range on a link with room, or in its lanes. Returns its length in bytes, or 0 if there is none. */
+  /** Sends the next range on a link with room, or in its lanes. Returns its bytes on the wire, or 0 if there is none. */
   sendNext(link: Link, now: number): number {
     if (this.io.isBusy(link) || this.lanes.isAwaited(link)) return 0
-    const partBytes = Math.max(MIN_PART_BYTES, Math.min(link.window.sizeBytes, this.uploadBytesPerSec))
+    // Windows and rates count the bytes on the wire, and the peer machine counts those of the content.
+    const share = this.compression.shareOn(link)
+    const partBytes = Math.max(MIN_PART_BYTES, Math.min(link.window.sizeBytes, this.uploadBytesPerSec)) / share
     const mostChunks = Math.ceil(partBytes / this.view.manifest.averageBytes)
-    const range = this.peer.nextUpload(link.name, now, this.peer.isMesh ? link.meshLoad(now) : undefined, mostChunks)
+    const load = this.peer.isMesh ? link.meshLoad(now) : undefined
+    const range = this.peer.nextUpload(link.name, now, load && { limitBytes: load.limitBytes / share, waitMs: load.waitMs }, mostChunks)
     if (range === undefined) return 0
     const { firstChunk, count } = range
     const kept = this.readAhead.take(firstChunk, count)
@@ -337,25 +343,40 @@ export class Session implements SessionState {
     const run = { firstChunk, count, bytes: this.view.rangeBytes(firstChunk, count) }
     this.sentBytes += run.bytes
     this.peerBytes.add(link.name, 'sentBytes', run.bytes)
-    if (this.lanes.send(link, run)) {
+    const compressed = this.compression.kept(link, run)
+    const isTried = compressed === undefined && this.compression.wantsNext(link)
+    if (process.env['ZD']) (process as any)._rawDebug(`ZS ${compressed ? 'kept' : isTried ? 'tried' : 'plain'} ${run.bytes} ${count}/${this.view.runChunks} ${share.toFixed(2)} ${Math.round(now)}`)
+    if (compressed !== undefined || (!isTried && this.lanes.send(link, run))) {
       kept?.release()
-      return run.bytes
+      return compressed === undefined ? run.bytes : this.#sendData(link, run, compressed)
     }
     const cached = kept ?? this.io.cached(firstChunk, count)
-    if (cached !== undefined) link.sendData(this.swarmId, firstChunk, count, cached)
-    else void this.readAndSend(link, run)
-    return run.bytes
+    if (cached !== undefined) return this.#sendData(link, run, isTried ? this.compression.compress(run, cached) : cached)
+    const expectedBytes = isTried ? Math.ceil(share * run.bytes) : undefined
+    void this.readAndSend(link, run, expectedBytes)
+    return expectedBytes ?? run.bytes
   }
 
-  async readAndSend(link: Link, { firstChunk, count, bytes }: Run): Promise<void> {
-    const payload = await this.io.read(link, firstChunk, count, bytes)
-    if (payload !== undefined) link.sendData(this.swarmId, firstChunk, count, payload)
+  /** With `expectedBytes` the run is compressed. The rates have counted that many for it. */
+  async readAndSend(link: Link, run: Run, expectedBytes?: number): Promise<void> {
+    const { firstChunk, count, bytes } = run
+    const payload = await this.io.read(link, firstChunk, count, bytes, expectedBytes)
     // The peer is told, and asks another one.
-    else link.send(this.swarmId, { type: 'lost', ranges: [firstChunk, count] })
+    if (payload === undefined) link.send(this.swarmId, { type: 'lost', ranges: [firstChunk, count] })
+    else if (expectedBytes === undefined) this.#sendData(link, run, payload)
+    else this.host.pump.count(this, this.#sendData(link, run, this.compression.compress(run, payload)) - expectedBytes)
     this.#isLossFelt ||= payload === undefined && this.hasLost
     this.checkSupply()
     this.offer(link)
     if (!link.isClosed) this.host.pump.fill(link)
+  }
+
+  /** Returns the bytes on the wire. */
+  #sendData(link: Link, { firstChunk, count, bytes }: Run, payload: Payload): number {
+    const wireBytes = payload.bytes.length
+    this.compression.savedSentBytes += bytes - wireBytes
+    link.sendData(this.swarmId, firstChunk, count, payload)
+    return wireBytes
   }
 
   offer(link: Link): void {
@@ -410,6 +431,7 @@ export class Session implements SessionState {
     this.lanes.end()
     this.peers.leave(reason)
     this.io.end()
+    this.compression.end()
     this.readAhead.end()
     this.#releaseHold()
     const error = this.error ?? fail('cancelled', { reason })

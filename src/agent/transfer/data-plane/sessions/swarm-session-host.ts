@@ -18,6 +18,8 @@ export interface SessionHost<Session> extends NodeParts {
   uploadLimitOf(swarmId: string): RateLimit
   /** Whether an order on this node follows the content's swarm. */
   isWatched(swarmId: string): boolean
+  /** Whether a running delivery of the content has turned compression off. */
+  isUncompressed(swarmId: string): boolean
   /** The session begins or ceases to use a link. */
   linkChanged(session: Session, link: Link): void
   sessionEnded(session: Session): void

@@ -51,6 +51,8 @@ export class SwarmSessions {
   readonly #opening: Map<string, { links: Set<Link>; early: { link: Link; message: SwarmMessage }[] }> = new Map()
   readonly #watches: Set<Watch> = new Set()
   readonly #rates: DeliveryRates
+  /** The running deliveries that have turned compression off. */
+  readonly #uncompressed: Set<{ readonly swarmId: string }> = new Set()
 
   constructor(node: NodeParts, lanes: BundleHost) {
     this.pump = new Pump(node.uploadLimit, node.now)
@@ -62,6 +64,7 @@ export class SwarmSessions {
       lanes,
       pump: this.pump,
       isWatched: (swarmId) => this.#isWatched(swarmId),
+      isUncompressed: (swarmId) => [...this.#uncompressed].some((delivery) => delivery.swarmId === swarmId),
       uploadLimitOf: (swarmId) => this.#rates.limitOf(swarmId),
       linkChanged: (session, link) => this.meters.linkChanged(session, link),
       sessionEnded: (session) => {
@@ -143,13 +146,19 @@ export class SwarmSessions {
   }
 
   /** Counts a delivery as under way until the signal aborts. See `DataPlane.beginDelivery`. */
-  deliver(swarmId: string, bytesPerSec: number, signal: AbortSignal): Promise<void> {
+  deliver(swarmId: string, bytesPerSec: number, signal: AbortSignal, isUncompressed = false): Promise<void> {
     const end = this.#rates.begin(swarmId, bytesPerSec)
     const session = this.#sessions.get(swarmId)
     if (session !== undefined) this.meters.begin(session)
     this.rateChanged(session)
+    const delivery = { swarmId }
+    if (isUncompressed) {
+      this.#uncompressed.add(delivery)
+      session?.compression.tellAll()
+    }
     const release = this.#host.store().need(swarmId)
     return whenAborted(signal, () => {
+      this.#uncompressed.delete(delivery)
       if (end()) this.#lastDeliveryEnded(swarmId)
       release()
     })
@@ -310,6 +319,8 @@ function addBytes(stats: DataPlaneStats, session: Session): void {
   const { duplicateBytes, badBytes } = session.peer.status()
   stats['swarm.sentBytes'] += session.sentBytes
   stats['swarm.receivedBytes'] += session.receivedBytes
+  stats['compression.inputBytes'] += session.compression.compressor.inputBytes
+  stats['compression.savedBytes'] += session.compression.savedSentBytes
   stats['store.reusedBytes'] += session.reusedBytes
   stats['swarm.duplicateBytes'] += duplicateBytes
   stats['swarm.badBytes'] += badBytes

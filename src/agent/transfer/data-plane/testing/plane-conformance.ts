@@ -30,7 +30,7 @@ const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
     const { bytes, ticket, contentId } = await published(pair, 'file')
     assert.deepEqual([ticket.name, ticket.trackers], ['file', [pair.addresses.a]])
     const result = await pair.b.fetch(ticket).done
-    assert.deepEqual(result, { contentId, totalBytes: BYTES, receivedBytes: BYTES, multicastBytes: 0, reusedBytes: 0 })
+    assert.deepEqual(result, { contentId, totalBytes: BYTES, receivedBytes: BYTES, savedBytes: 0, multicastBytes: 0, reusedBytes: 0 })
     const { id, state, name, totalBytes, haveBytes, pinned } = (await pair.b.content(contentId))!
     assert.deepEqual([id, state, name, totalBytes, haveBytes, pinned], [contentId, 'complete', 'file', BYTES, BYTES, false])
     assert.ok((await pair.b.contents()).some((info) => info.id === contentId))

@@ -2,7 +2,7 @@
  * The bodies of an upload, for the command line and the agent alike (docs/specs/19-uploads.md §2).
  *
  *   manifest = root lengthBytes, pages × page lengthBytes
- *   window   = the bytes of its missing chunks, proof
+ *   window   = the bytes of its missing chunks, which may be compressed, proof
  *   proof    = BLAKE3(nonce, the bytes of its held chunks)
  *
  * A window is a run of consecutive chunks. Only a holder of the bytes can compute the proof, because the nonce comes first.

@@ -10,7 +10,10 @@ import { TREE_HEAD_BYTES, treeEntryCount } from '../../../../core/content/tree.t
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { equalBytes } from '../../../../core/lib/bytes.ts'
 import { fail } from '../../../base/errors.ts'
+import { Queues } from '../../../base/queues.ts'
 import type { StoredContent } from '../../store/contract.ts'
+import { decompress } from '../compression/compressed-bytes.ts'
+import { codec, isCodecMissing } from '../compression/zstd.ts'
 import { isWhole } from '../sessions/swarm-sessions.ts'
 import { decodeManifest, proofOf, runsWithin } from './upload-format.ts'
 import { MAX_WINDOW_BYTES, type ChunkRun, type UploadPlan } from './upload-plan.ts'
@@ -35,6 +38,8 @@ interface OpenUpload {
 export class UploadIntake {
   readonly #host: NodeParts
   readonly #open: Map<string, OpenUpload> = new Map()
+  /** Compressed windows take turns, because the limit on bodies in memory counts only their compressed length. */
+  readonly #decompressing: Queues = new Queues()
 
   constructor(host: NodeParts) {
     this.#host = host
@@ -83,7 +88,9 @@ export class UploadIntake {
       account[original !== undefined ? 'settled' : have.has(chunk) ? 'held' : 'missing'].set(chunk)
     }
     upload.account = account
-    return { nonce: toHex(account.nonce), missing: account.missing.ranges(), held: account.held.ranges() }
+    const isCompressing = this.#host.options.isCompressing && !isCodecMissing()
+    const runs = { missing: account.missing.ranges(), held: account.held.ranges() }
+    return { nonce: toHex(account.nonce), ...runs, ...(isCompressing && { codec: 'zstd' }) }
   }
 
   /** Verifies and writes a window. It may be repeated. Errors: bad-request, upload-mismatch, content-incomplete, no-space. */
@@ -93,13 +100,28 @@ export class UploadIntake {
     const [first, count] = window
     if (first + count > manifest.knownChunks || manifest.rangeBytes(first, count) > MAX_WINDOW_BYTES)
       throw fail('bad-request', { reason: `its chunks lie beyond the end, or cover more than ${MAX_WINDOW_BYTES} bytes` })
+    const bytes = runsWithin(account.missing, window).reduce((sum, run) => sum + manifest.rangeBytes(...run), 0)
+    const [missing, proof] = [body.subarray(0, -HASH_BYTES), body.subarray(-HASH_BYTES)]
+    if (body.length === bytes + HASH_BYTES) return this.#write(id, window, missing, proof)
+    return this.#decompressing.run('window', () => {
+      const zstd = codec()
+      if (zstd instanceof Error) throw fail('upload-not-found', { id }) // The client begins again, and gets a plan without the codec.
+      const plain = Buffer.allocUnsafe(bytes)
+      if (decompress(zstd, missing, plain)) return this.#write(id, window, plain, proof)
+      throw fail('bad-request', { reason: `its body has ${body.length} bytes, not ${bytes + HASH_BYTES}, and does not decompress to that` })
+    })
+  }
+
+  async #write(id: string, window: ChunkRun, missing: Uint8Array, proof: Uint8Array): Promise<void> {
+    const { stored, account } = this.#planned(id)
+    const { manifest } = stored
+    const [first, count] = window
     let at = 0
-    const sent = runsWithin(account.missing, window).map((run) => ({ run, bytes: body.subarray(at, (at += manifest.rangeBytes(...run))) }))
-    if (body.length !== at + HASH_BYTES) throw fail('bad-request', { reason: `its body has ${body.length} bytes, not ${at + HASH_BYTES}` })
+    const sent = runsWithin(account.missing, window).map((run) => ({ run, bytes: missing.subarray(at, (at += manifest.rangeBytes(...run))) }))
     const mismatch = (): Error => fail('upload-mismatch', { first, last: first + count - 1 })
     if (sent.some(({ run, bytes }) => manifest.firstWrong(...run, bytes) >= 0)) throw mismatch()
     const held = runsWithin(account.held, window)
-    if (!equalBytes(proofOf(account.nonce, await Promise.all(held.map((run) => stored.read(...run)))), body.subarray(at))) {
+    if (!equalBytes(proofOf(account.nonce, await Promise.all(held.map((run) => stored.read(...run)))), proof)) {
       // The fault may be this disk's. A checked read then drops the bad chunks, and the client's next plan has them as missing.
       for (const run of held) await stored.readBytes(manifest.chunkOffset(run[0]), manifest.rangeBytes(...run), true)
       throw mismatch()

@@ -13,6 +13,8 @@ export interface UploadPlan {
   readonly missing: readonly ChunkRun[]
   /** The agent has them, and the client proves that it has them too. */
   readonly held: readonly ChunkRun[]
+  /** Set if the missing bytes of a window may be compressed. */
+  readonly codec?: 'zstd'
 }
 
 /** The most bytes of a content that one window covers. The longest chunk fits. */

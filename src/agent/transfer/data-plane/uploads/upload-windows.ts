@@ -2,6 +2,7 @@
 import type { Manifest } from '../../../../core/content/index.ts'
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { SlabQueue } from '../buffers/slab-queue.ts'
+import { Compressor } from '../compression/compressor.ts'
 import { proofOf, runsWithin } from './upload-format.ts'
 import type { ChunkRun, UploadPlan } from './upload-plan.ts'
 
@@ -19,8 +20,10 @@ export class UploadWindows {
   readonly #nonce: Uint8Array
   readonly #missing: Bitfield
   readonly #held: Bitfield
+  readonly #compressor: Compressor | undefined
 
-  constructor(manifest: Manifest, { nonce, missing, held }: UploadPlan) {
+  constructor(manifest: Manifest, { nonce, missing, held, codec }: UploadPlan) {
+    this.#compressor = codec === 'zstd' ? new Compressor() : undefined
     this.#manifest = manifest
     this.#nonce = Buffer.from(nonce, 'hex')
     this.#missing = setOf(missing, manifest)
@@ -52,9 +55,12 @@ export class UploadWindows {
     return runsWithin(this.#missing, window).reduce((sum, run) => sum + this.#manifest.rangeBytes(...run), 0)
   }
 
-  bodyOf(window: UploadWindow): Uint8Array {
+  /** `mayCompress` says that the line is slower than the codec. */
+  bodyOf(window: UploadWindow, mayCompress = false): Uint8Array {
     const partsOf = (set: Bitfield): Uint8Array[] => runsWithin(set, window.run).map((run) => this.#within(window, run).bytes)
-    return Buffer.concat([...partsOf(this.#missing), proofOf(this.#nonce, partsOf(this.#held))])
+    const missing = partsOf(this.#missing)
+    const compressed = mayCompress && this.#compressor?.wantsNext() === true ? this.#compressor.compress(Buffer.concat(missing)) : undefined
+    return Buffer.concat([...(compressed === undefined ? missing : [compressed]), proofOf(this.#nonce, partsOf(this.#held))])
   }
 
   /** The two halves of a window, or the window itself if it is one chunk. */

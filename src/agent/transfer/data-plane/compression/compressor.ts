@@ -1,0 +1,101 @@
+/**
+ * Compresses the runs of one content, as far as that pays (docs/specs/21-compression.md §2). A sample shows which runs are worth the codec.
+ * The codec's time is paid from the time in which the thread was idle. So where the cores are the limit, runs go plain and fill the link.
+ */
+import { compress } from './compressed-bytes.ts'
+import { codec } from './zstd.ts'
+
+/** A link above this rate outruns the codec. */
+export const CODEC_BYTES_PER_SEC = 150_000_000
+/** Fewer bytes are hardly more than a few packets. */
+export const MIN_COMPRESSED_BYTES = 4096
+
+/** A run that keeps more of its length than this goes plain. */
+const MAX_SHARE = 0.9
+/** After each run in a row that does not shrink, twice as many are not tried, up to this number. */
+const MAX_SKIPPED_RUNS = 16
+/** The codec gets this share of the time even in a busy thread. That is enough for a thin link, where it gains most. */
+const MIN_TIME_SHARE = 0.2
+const MAX_CREDIT_MS = 100
+const LEVELS = { usual: 3, hurried: 1 } as const
+const SAMPLE = { spots: 16, spotBytes: 64 } as const
+/** Two bytes of a sample are equal at least this many times as often as in random bytes, or the run is not tried. */
+const MIN_REPEATS = 1.3
+
+/** The time that the codec may still take in one thread. */
+export class CodecTime {
+  readonly #clock: () => { readonly nowMs: number; readonly idleMs: number }
+  #last: { readonly nowMs: number; readonly idleMs: number } | undefined
+  #creditMs = MAX_CREDIT_MS
+
+  constructor(clock: () => { readonly nowMs: number; readonly idleMs: number } = threadClock) {
+    this.#clock = clock
+  }
+
+  get creditMs(): number {
+    const now = this.#clock()
+    const last = this.#last ?? now
+    this.#last = now
+    this.#creditMs = Math.min(MAX_CREDIT_MS, this.#creditMs + now.idleMs - last.idleMs + MIN_TIME_SHARE * (now.nowMs - last.nowMs))
+    return this.#creditMs
+  }
+
+  spend<T>(work: () => T): T {
+    const begunAt = this.#clock().nowMs
+    const result = work()
+    this.#creditMs -= this.#clock().nowMs - begunAt
+    return result
+  }
+}
+
+const threadTime = new CodecTime()
+
+export class Compressor {
+  /** The bytes that have gone through the codec. */
+  inputBytes = 0
+  readonly #time: CodecTime
+  #pauseRuns = 0
+  #skippedRuns = 0
+
+  constructor(time: CodecTime = threadTime) {
+    this.#time = time
+  }
+
+  /** Whether the next run should be given to `compress`. Ask once for each run. */
+  wantsNext(): boolean {
+    return this.#skippedRuns++ >= this.#pauseRuns && this.#time.creditMs > 0
+  }
+
+  /** Undefined if the bytes should go as they are. */
+  compress(bytes: Uint8Array): Uint8Array | undefined {
+    if (bytes.length < MIN_COMPRESSED_BYTES) return undefined
+    const compressed = looksCompressible(bytes) ? this.#run(bytes) : undefined
+    const isWorthIt = compressed !== undefined && compressed.length <= MAX_SHARE * bytes.length
+    this.#pauseRuns = isWorthIt ? 0 : Math.min(MAX_SKIPPED_RUNS, 2 * this.#pauseRuns || 1)
+    this.#skippedRuns = 0
+    return isWorthIt ? compressed : undefined
+  }
+
+  #run(bytes: Uint8Array): Uint8Array | undefined {
+    const zstd = codec()
+    if (zstd instanceof Error) return undefined
+    this.inputBytes += bytes.length
+    const level = this.#time.creditMs > MAX_CREDIT_MS / 2 ? LEVELS.usual : LEVELS.hurried
+    return this.#time.spend(() => compress(zstd, bytes, level))
+  }
+}
+
+function threadClock(): { nowMs: number; idleMs: number } {
+  return { nowMs: performance.now(), idleMs: performance.nodeTiming.idleTime }
+}
+
+/** Counts the pairs of equal bytes in a sample. It takes some microseconds, so random contents never load the codec. */
+function looksCompressible(bytes: Uint8Array): boolean {
+  const counts = new Uint16Array(256)
+  let pairs = 0
+  for (let spot = 0; spot < SAMPLE.spots; spot++) {
+    const from = Math.floor((spot * bytes.length) / SAMPLE.spots)
+    for (let at = from; at < from + SAMPLE.spotBytes; at++) pairs += counts[bytes[at]!]!++
+  }
+  return pairs > (MIN_REPEATS * (SAMPLE.spots * SAMPLE.spotBytes) ** 2) / 2 / counts.length
+}

@@ -1,0 +1,157 @@
+/**
+ * The compression of one session's runs (docs/specs/21-compression.md §3). A run that comes compressed is kept as it came, for the peers
+ * that it is passed on to. Other runs are compressed for links that are slower than the codec, and then kept in the same way.
+ */
+import type { CompressionWish } from '../../../../core/swarm/frames.ts'
+import { affordable } from '../../../base/process-limits.ts'
+import { RelayCache } from '../buffers/relay-cache.ts'
+import { Payload, Slab } from '../buffers/slabs.ts'
+import type { Run } from '../lanes/thread/run-records.ts'
+import type { Link } from '../links/link.ts'
+import type { NodeParts } from '../node-parts.ts'
+import type { ManifestView } from '../sessions/manifest-view.ts'
+import { decompress, MAX_RATIO } from './compressed-bytes.ts'
+import { CODEC_BYTES_PER_SEC, Compressor, MIN_COMPRESSED_BYTES } from './compressor.ts'
+import { LinkSpeed } from './link-speed.ts'
+import { codec, isCodecMissing, type Codec } from './zstd.ts'
+
+/** `Session` documents these. */
+export interface CompressionOwner {
+  readonly host: Pick<NodeParts, 'options' | 'downloadLimit' | 'linkRates' | 'log'> & { isUncompressed(swarmId: string): boolean }
+  readonly swarmId: string
+  readonly view: ManifestView
+  readonly peer: { readonly isDone: boolean }
+  readonly peers: { readonly links: Iterable<Link> }
+  readonly uploadBytesPerSec: number
+}
+
+/** The compressed runs that a session keeps. On a link that is worth compressing for, they last for seconds. */
+const KEPT_BYTES = affordable(8 * 1024 * 1024)
+/** The weight of the newest run in the expected share. */
+const SHARE_WEIGHT = 1 / 4
+
+/** A link's speed outlasts sessions. */
+const speeds = new WeakMap<Link, LinkSpeed>()
+let isMissingLogged = false
+
+export class SessionCompression {
+  /** The bytes that compression has kept off the links, of those that were sent, and of those that were received and new. */
+  savedSentBytes = 0
+  savedReceivedBytes = 0
+  readonly compressor: Compressor = new Compressor()
+  readonly #session: CompressionOwner
+  readonly #kept: RelayCache = new RelayCache(KEPT_BYTES)
+  /** By name, because two nodes that dial each other at once may each send on another link. */
+  readonly #wishes: Map<string, CompressionWish> = new Map()
+  #share = 1
+  #isMissingTold = false
+
+  constructor(session: CompressionOwner) {
+    this.#session = session
+  }
+
+  // ---- agreeing ----
+
+  /** Tells a peer whether this node takes compressed runs. It has to precede the first subscription or request. */
+  tell(link: Link): void {
+    const { host, swarmId, view, peer } = this.#session
+    if (!link.readsCompression || peer.isDone || view.isLive || (view.manifest.expectedBytes ?? Infinity) < MIN_COMPRESSED_BYTES) return
+    const isOff = !host.options.isCompressing || host.isUncompressed(swarmId) || isCodecMissing()
+    const wish = isOff ? 'never' : host.downloadLimit.bytesPerSec < CODEC_BYTES_PER_SEC ? 'always' : 'auto'
+    link.send(swarmId, { type: 'compression', wish })
+  }
+
+  /** Tells all neighbours again, after a change. */
+  tellAll(): void {
+    for (const link of this.#session.peers.links) this.tell(link)
+  }
+
+  heard(link: Link, wish: CompressionWish): void {
+    this.#wishes.set(link.name, wish)
+  }
+
+  /** Whether a peer may be sent compressed runs. */
+  isAgreed(link: Link | undefined): boolean {
+    return link?.readsCompression === true && this.#session.host.options.isCompressing && (this.#wishes.get(link.name) ?? 'never') !== 'never'
+  }
+
+  // ---- out ----
+
+  /** The share of their length that runs are expected to keep on a link. */
+  shareOn(link: Link): number {
+    return this.isAgreed(link) ? this.#share : 1
+  }
+
+  /** A run that is here in compressed form, if the peer takes that. */
+  kept(link: Link, { firstChunk, count }: Run): Payload | undefined {
+    return this.isAgreed(link) ? this.#kept.get(firstChunk, count) : undefined
+  }
+
+  /** Whether the next run for a link should be given to `compress`. */
+  wantsNext(link: Link): boolean {
+    if (!this.isAgreed(link)) return false
+    const speed = speeds.get(link) ?? new LinkSpeed(link, this.#session.host.linkRates())
+    speeds.set(link, speed)
+    const isLimited = process.env['ZA'] !== undefined || this.#wishes.get(link.name) === 'always' || this.#session.uploadBytesPerSec < CODEC_BYTES_PER_SEC
+    return (isLimited || speed.isSlow(this.#share < 1)) && this.compressor.wantsNext()
+  }
+
+  /** Takes over one use of a run's bytes, and returns those to send. */
+  compress(run: Run, plain: Payload): Payload {
+    // Another link may have asked for the same run while it was read.
+    const compressed = this.#kept.get(run.firstChunk, run.count)?.bytes ?? this.compressor.compress(plain.bytes)
+    if (compressed === undefined) {
+      if (isCodecMissing()) this.codec()
+      this.#expect(1)
+      return plain
+    }
+    plain.release()
+    return this.#keep(run, compressed)
+  }
+
+  // ---- in ----
+
+  /** If the codec cannot be loaded, that is logged, and the peers are told to send plain runs. */
+  codec(): Codec | undefined {
+    const loaded = codec()
+    if (!(loaded instanceof Error)) return loaded
+    const reason = loaded.message.split('\n')[0]
+    if (!isMissingLogged) this.#session.host.log('warn', `zstd cannot be loaded: ${reason}`, { logCode: 'compression-unavailable', reason })
+    if (!this.#isMissingTold) this.tellAll()
+    isMissingLogged = this.#isMissingTold = true
+    return undefined
+  }
+
+  /** The unverified bytes of a compressed run; undefined if it does not have the run's length, or is malformed. */
+  decompress(zstd: Codec, compressed: Uint8Array, { bytes }: Run): Payload | undefined {
+    if (bytes > MAX_RATIO * compressed.length) return undefined
+    const slab = Slab.take(bytes)
+    const plain = slab.buffer.subarray(0, bytes)
+    if (decompress(zstd, compressed, plain)) return new Payload(plain, slab)
+    slab.release()
+    return undefined
+  }
+
+  /** A compressed run has been verified, and `newBytes` of it were missing. It is copied, because it lies in a much larger slab. */
+  verified(run: Run, compressed: Uint8Array, newBytes: number): void {
+    this.savedReceivedBytes += Math.round(newBytes * (1 - compressed.length / run.bytes))
+    this.#keep(run, new Uint8Array(compressed))
+  }
+
+  end(): void {
+    this.#kept.clear()
+  }
+
+  #keep({ firstChunk, count, bytes }: Run, compressed: Uint8Array): Payload {
+    const payload = new Payload(compressed)
+    this.#kept.add(firstChunk, count, payload)
+    this.#kept.written(firstChunk)
+    this.#expect(compressed.length / bytes)
+    return payload
+  }
+
+  /** The first compressed run counts in full. */
+  #expect(share: number): void {
+    this.#share += (share - this.#share) * (this.#share === 1 ? 1 : SHARE_WEIGHT)
+  }
+}
