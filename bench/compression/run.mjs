@@ -1,5 +1,5 @@
 /**
- * What compression gains on slow links, and what it costs elsewhere. Each row compares Polycast with something else, in turns. Prints a
+ * The gain of compression on slow links, and its cost elsewhere. Each row compares Polycast with something else, in turns. Prints a
  * JSON line for each run on standard error, and a table in Markdown.
  *
  *   npm run bench -- compression [--rows A,B] [--runs R]
@@ -19,23 +19,48 @@ const PAYLOAD_SHARE = 0.956
 
 const withoutCompression = { name: '`--no-compress`', measure: (row, place) => polycast(row, place, ['--no-compress']) }
 const ROWS = {
-  dump: { title: 'a dump of 56 MB to 8 at 10 Mbit/s', n: 8, rate: '10mbit', make: dump(56e6), other: { name: 'one copy of its `gzip -1`', measure: gzipCopy } },
-  tree: { title: "this project's `src` and `docs` to 8 at 20 Mbit/s", n: 8, rate: '20mbit', make: tree, other: { name: '`rsync -az` to one', measure: rsync } },
-  multicast: { title: 'the dump to 8 at 20 Mbit/s, by multicast', n: 8, rate: '20mbit', make: dump(56e6), flags: ['multicast'], other: withoutCompression },
+  dump: {
+    title: 'a dump of 56 MB to 8 at 10 Mbit/s',
+    n: 8,
+    rate: '10mbit',
+    make: dump(56e6),
+    other: { name: 'one copy of its `gzip -1`', measure: gzipCopy },
+  },
+  tree: {
+    title: "this project's `src` and `docs` to 8 at 20 Mbit/s",
+    n: 8,
+    rate: '20mbit',
+    make: tree,
+    other: { name: '`rsync -az` to one', measure: rsync },
+  },
+  'tree-to-two': { title: 'the same to 2', n: 2, rate: '20mbit', make: tree, other: { name: '`rsync -az` to one', measure: rsync } },
+  multicast: {
+    title: 'the dump to 8 at 20 Mbit/s, by multicast',
+    n: 8,
+    rate: '20mbit',
+    make: dump(56e6),
+    flags: ['multicast'],
+    other: withoutCompression,
+  },
   gigabit: { title: '1 GB of text to one at 1 Gbit/s', n: 1, rate: '1gbit', make: dump(1e9), other: withoutCompression },
   text: { title: '2 GB of text to one, no limit', n: 1, rate: 'none', make: dump(2e9), other: withoutCompression },
   random: { title: '2 GB of random bytes to one, no limit', n: 1, rate: 'none', make: random(2e9), other: withoutCompression },
   many: { title: '100 MB of text to 4, no limit', n: 4, rate: 'none', make: dump(100e6), other: withoutCompression },
 }
 
-const { values } = parseArgs({ options: { rows: { type: 'string', default: Object.keys(ROWS).join() }, runs: { type: 'string', default: '3' } } })
+const { values } = parseArgs({
+  options: { rows: { type: 'string', default: Object.keys(ROWS).join() }, runs: { type: 'string', default: '3' } },
+})
 const lines = []
 for (const name of values.rows.split(',')) {
   const row = ROWS[name]
   if (row === undefined) throw new Error(`the rows are: ${Object.keys(ROWS).join(', ')}`)
   const [ours, theirs] = [[], []]
   for (let turn = 0; turn < Number(values.runs); turn++) {
-    const pair = [[ours, polycast], [theirs, row.other.measure]]
+    const pair = [
+      [ours, polycast],
+      [theirs, row.other.measure],
+    ]
     for (const [runs, measure] of turn % 2 === 0 ? pair : pair.toReversed()) {
       const up = [String(row.n), '--rate', row.rate]
       runs.push(await onBed(up, '/dev/shm', (place) => measure(row, { ...place, source: row.make(place.directory) })))
@@ -87,7 +112,8 @@ function dump(bytes) {
     let seed = 1
     const next = (below) => (seed = (seed * 48_271) % 2_147_483_647) % below
     const words = Array.from({ length: 500 }, () => next(1e9).toString(36))
-    const row = (i) => `INSERT INTO table0000 VALUES (${i}, "${words[next(500)]}", "${words[next(500)]} ${words[next(40)]}", ${next(1000)}, "2026-01-${10 + next(18)}", NULL, true);\n`
+    const row = (i) =>
+      `INSERT INTO table0000 VALUES (${i}, "${words[next(500)]}", "${words[next(500)]} ${words[next(40)]}", ${next(1000)}, "2026-01-${10 + next(18)}", NULL, true);\n`
     const rows = Array.from({ length: 80_000 }, (_, i) => row(i))
     const block = Buffer.from(rows.join(''))
     const path = join(directory, 'dump.sql')

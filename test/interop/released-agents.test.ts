@@ -18,7 +18,7 @@ import { MockRegistry } from '#src/agent/images/distribution/testing/mock-regist
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
 import { MIN_LANE_CONTENT_BYTES } from '#src/agent/transfer/data-plane/lanes/content-lanes.js'
 import { sampleSound } from '#src/core/live/testing/sample-sound.js'
-import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
+import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sampleText, sha256, until, type Agent } from '../testing/cluster.ts'
 import { FtpServer } from '#src/agent/transfer/sources/ftp/testing/ftp-server.js'
 import { knowsPublishers, messagesIn, missedIn, publish, subscribe } from '../testing/topic-lines.ts'
 import { Minio, REGION, skipWithoutMinio } from './testing/minio.ts'
@@ -133,6 +133,30 @@ test('old and new agents deliver to each other, and share events, state and depa
       await upgradeByBackup(cluster, old1!, new1!, main)
     },
   )
+})
+
+test('agents of all three releases get plain bytes while new ones get compressed ones', { skip: skipWithout(VERSION_0_1) }, async (t) => {
+  const cluster = await Cluster.open(t)
+  const commits: Record<string, string> = { old1: VERSION_0_1, old2: VERSION_0_2, old3: SECOND_BUILD }
+  const agents = await cluster.startAll(['new1', 'old1', 'new2', 'old2', 'old3'], (name) => ({
+    flags: ['--upload-rate', '20MB'],
+    ...(name in commits && { main: programOf(commits[name]!) }),
+  }))
+  const [new1, , new2, , old3] = agents as [Agent, Agent, Agent, Agent, Agent]
+  for (const [sender, ...flags] of [[new1], [new1, '--no-compress'], [old3]] as const) {
+    const dest = `${sender.name}${flags.join()}`
+    const bytes = sampleText(dest, 6 * MIB)
+    const sent = await sender.cli('send', await cluster.file(dest, bytes), '--to', 'all', '--id', dest, ...flags)
+    assert.equal(sent.code, 0, sent.stderr)
+    const delivery = await sender.delivery(dest)
+    for (const member of agents.filter((agent) => agent !== sender)) {
+      assert.equal(await hashOf(member.received(dest)), sha256(bytes))
+      if (member.name in commits || flags.length > 0) assert.equal(receiptOf(delivery, member.name).wireBytes, undefined)
+    }
+  }
+  const alone = await new1.send(await cluster.file('alone', sampleText('alone', MIB)), { selector: 'name=new2' })
+  assert.ok(receiptOf(alone, new2.name).wireBytes! < MIB)
+  for (const agent of [new1, new2]) assert.equal(await agent.metric('polycast_swarm_dropped_peers_total'), 0)
 })
 
 test('agents of all three releases go on when the trees become a mesh', { skip: skipWithout(VERSION_0_1) }, async (t) => {

@@ -6,7 +6,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { isSessionGroup } from '#src/agent/transfer/multicast/session/groups.js'
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
-import { Cluster, eventsOf, hashOf, MIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
+import { Cluster, eventsOf, hashOf, MIB, sampleBytes, sampleText, sha256, until, type Agent } from '../testing/cluster.ts'
 import { agentsOn } from './testing/host-agents.ts'
 import { limitUpload, partialBytes } from './testing/host-api.ts'
 import { Lan } from './testing/lan.ts'
@@ -66,6 +66,13 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     const { receipts, copies } = await send('four.bin', bytes, receivers)
     for (const receipt of receipts.values()) assertMostly(receipt, bytes)
     assert.ok(copies < ONE_COPY, `${copies} copies`)
+  })
+
+  await t.test('text is compressed once for the group', async () => {
+    const bytes = sampleText('text', 16 * MIB)
+    const { receipts, copies } = await send('text.log', bytes)
+    for (const { multicastBytes, wireBytes } of receipts.values()) assert.ok(multicastBytes! > 0 && wireBytes! < bytes.length)
+    assert.ok(copies < 1, `${copies} copies`)
   })
 
   await t.test('only the chunks that the receivers lack are sent', async () => {

@@ -99,6 +99,12 @@ export function sampleBytes(seed: string, bytes: number): Buffer {
   return createCipheriv('aes-256-ctr', key, Buffer.alloc(16)).update(Buffer.alloc(bytes))
 }
 
+/** Deterministic lines as in a log. They compress to about a sixth, and differ enough for the chunker to find its cuts. */
+export function sampleText(seed: string, bytes: number): Buffer {
+  const ids = sampleBytes(seed, Math.ceil(bytes / 64) * 4).toString('hex')
+  return Buffer.alloc(bytes, ids.replaceAll(/.{8}/g, 'GET /orders/$&/items HTTP/1.1 200 "-" "curl/8.5.0" cached\n'))
+}
+
 export function sha256(bytes: Uint8Array): string {
   return createHash('sha256').update(bytes).digest('hex')
 }

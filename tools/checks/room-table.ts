@@ -169,7 +169,7 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom(
     'data-plane',
-    'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `multicast/`, `live/`, `rates/`, `meters/`, `buffers/`',
+    'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `compression/`, `multicast/`, `live/`, `rates/`, `meters/`, `buffers/`',
     'threads monitoring certificates sources store multicast',
   ),
   agentRoom('membership', 'members, tags and selectors'),

@@ -1,7 +1,7 @@
 /** Scenes of plain deliveries and releases that follow or meet each other. */
 import type { Random } from '#src/core/lib/random.js'
 import type { SendOrder } from '#src/agent/deliveries/orders/order-requests.js'
-import { MIB, sampleBytes } from '../../testing/cluster.ts'
+import { MIB, sampleBytes, sampleText } from '../../testing/cluster.ts'
 import { between, chance } from '../play/chance.ts'
 import { byApi } from '../play/giving.ts'
 import { runOrder, TIMEOUT_MS } from '../play/orders.ts'
@@ -83,7 +83,8 @@ export async function releaseAndUndo(scene: Scene): Promise<void> {
 
 export async function large(scene: Scene): Promise<void> {
   const name = scene.newName('v')
-  const source = scene.newSource(scene.random.pick(['file', 'url'] as const), versionOf(name, { '': sampleBytes(name, LARGE_BYTES) }))
+  const bytes = scene.random.pick([sampleBytes, sampleText])(name, LARGE_BYTES)
+  const source = scene.newSource(scene.random.pick(['file', 'url'] as const), versionOf(name, { '': bytes }))
   await send(scene, scene.newPlace(), source, PLAIN)
 }
 

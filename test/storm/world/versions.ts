@@ -1,7 +1,7 @@
 /** Makes the contents of a storm. They share chunks with each other, and some compress well. */
 import { createHash } from 'node:crypto'
 import type { Random } from '#src/core/lib/random.js'
-import { KIB, sampleBytes } from '../../testing/cluster.ts'
+import { KIB, sampleBytes, sampleText } from '../../testing/cluster.ts'
 
 /** One version of a file or a directory. Both tables are by relative path, and a single file has the path ''. */
 export interface Version {
@@ -52,10 +52,8 @@ function noise(key: string): Buffer {
   return sampleBytes(key, BLOCK_BYTES)
 }
 
-/** Lines as in a log. They differ enough for the chunker to find its cuts. */
 function text(key: string): Buffer {
-  const ids = sampleBytes(key, 16 * KIB).toString('hex')
-  return Buffer.alloc(BLOCK_BYTES, ids.replaceAll(/.{8}/g, 'GET /orders/$&/items HTTP/1.1 200 "-" "curl/8.5.0" cached\n'))
+  return sampleText(key, BLOCK_BYTES)
 }
 
 function zeros(): Buffer {

@@ -54,7 +54,9 @@ export interface TransferProgress {
 export type ProgressListener = (progress: TransferProgress, isWaitingForDisk: boolean) => void
 
 /** The result of a transfer. */
-export interface CompletedTransfer extends Readonly<Pick<TransferProgress, 'receivedBytes' | 'savedBytes' | 'multicastBytes' | 'reusedBytes'>> {
+export interface CompletedTransfer extends Readonly<
+  Pick<TransferProgress, 'receivedBytes' | 'savedBytes' | 'multicastBytes' | 'reusedBytes'>
+> {
   readonly contentId: string
   readonly totalBytes: number
 }

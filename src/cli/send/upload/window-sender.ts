@@ -1,7 +1,6 @@
 /** Sends the windows of one plan, several at a time. Their size follows the speed of the connection, and shrinks when it is cut. */
 import type { UploadSource } from '../../../agent/transfer/data-plane/uploads/upload-source.ts'
 import type { UploadWindow, UploadWindows } from '../../../agent/transfer/data-plane/uploads/upload-windows.ts'
-import { HASH_BYTES } from '../../../core/content/primitives.ts'
 import { failure, hasCode } from '../../client/failure.ts'
 import type { UploadRequests } from './upload-requests.ts'
 
@@ -75,7 +74,7 @@ export class WindowSender {
     if (answer === undefined || tookMs > 4 * QUICK_MS) this.#sentBytes = Math.max(MIN_SENT_BYTES, this.#sentBytes / 2)
     else if (tookMs < QUICK_MS && missingBytes > this.#sentBytes / 2) this.#sentBytes = Math.min(MAX_SENT_BYTES, this.#sentBytes * 2)
     this.#isLineSlow = (1000 * WINDOWS_AT_ONCE * missingBytes) / tookMs < QUICK_BYTES_PER_SEC
-    if (answer !== undefined) return onTaken(missingBytes, bytes.length - HASH_BYTES, window.bytes.length)
+    if (answer !== undefined) return onTaken(missingBytes, windows.wireBytesIn(bytes), window.bytes.length)
     for (const part of missingBytes > MIN_SENT_BYTES ? windows.split(window) : [window]) await this.#send(part, signal)
   }
 }

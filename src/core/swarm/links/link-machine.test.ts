@@ -94,17 +94,17 @@ test('received bytes are acknowledged once after 40 ms, however few they are', (
   assert.deepEqual(b.types(), [])
 })
 
-test('a peer of version 2 is told when its hello and its data arrived, and tells the round trip', () => {
+test('a peer of a later version is told when its hello and its data arrived, and tells the round trip', () => {
   const end = new End('a', 1000)
   end.said.length = 0
-  end.link.handle({ ...helloOf('b', ''), highest: 3 } as LinkMessage, 1010)
+  end.link.handle({ ...helloOf('b', ''), highest: 9 } as LinkMessage, 1010)
   end.link.received(2 * FRAME_BYTES, 1020)
   assert.deepEqual(end.said, [
     { type: 'ack', bytes: 0, at: 1010 },
     { type: 'ack', bytes: 2 * FRAME_BYTES, at: 1020 },
   ])
   end.link.handle({ type: 'ack', bytes: 0, at: 77 }, 1030)
-  assert.deepEqual([end.link.version, end.link.tripMs, greeted(1000).link.version], [2, 30, 1])
+  assert.deepEqual([end.link.version, end.link.tripMs, greeted(1000).link.version], [3, 30, 1])
 })
 
 test('a peer that answers slowly gets a longer timeout', () => {

@@ -124,7 +124,10 @@ export class FakeTransfer implements Transfer {
     const haveBytes = Math.min(content.have.size * PIECE_BYTES, content.bytes.length)
     const isSyncing = content.isSealed && this.#node.cluster.synced !== undefined
     for (const listener of this.#listeners)
-      listener({ haveBytes, totalBytes: content.bytes.length, receivedBytes, savedBytes: 0, multicastBytes: 0, reusedBytes, peers: 1 }, isSyncing)
+      listener(
+        { haveBytes, totalBytes: content.bytes.length, receivedBytes, savedBytes: 0, multicastBytes: 0, reusedBytes, peers: 1 },
+        isSyncing,
+      )
     const { swarmId } = this.#ticket
     for (const address of trackers) {
       const tracker = this.#node.cluster.nodes.get(address)

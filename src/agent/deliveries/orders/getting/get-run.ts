@@ -50,7 +50,15 @@ export class RunningGet implements Get {
   #lastWork: string | undefined
   /** When it was ordered, by the steady time. */
   readonly #since: number
-  #progress: TransferProgress = { haveBytes: 0, totalBytes: undefined, receivedBytes: 0, savedBytes: 0, multicastBytes: 0, reusedBytes: 0, peers: 0 }
+  #progress: TransferProgress = {
+    haveBytes: 0,
+    totalBytes: undefined,
+    receivedBytes: 0,
+    savedBytes: 0,
+    multicastBytes: 0,
+    reusedBytes: 0,
+    peers: 0,
+  }
   /** Aborts when the content of the last fetch is no longer needed. */
   #keeping = new AbortController()
   #arrivingId: string | undefined

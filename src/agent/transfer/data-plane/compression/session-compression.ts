@@ -3,25 +3,35 @@
  * that it is passed on to. Other runs are compressed for links that are slower than the codec, and then kept in the same way.
  */
 import type { CompressionWish } from '../../../../core/swarm/frames.ts'
+import type { LogFunction } from '../../../base/coded-log.ts'
 import { affordable } from '../../../base/process-limits.ts'
+import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import { RelayCache } from '../buffers/relay-cache.ts'
 import { Payload, Slab } from '../buffers/slabs.ts'
 import type { Run } from '../lanes/thread/run-records.ts'
-import type { Link } from '../links/link.ts'
-import type { NodeParts } from '../node-parts.ts'
+import type { DetachedConnection, Link } from '../links/link.ts'
+import { tcpTotals } from '../meters/tcp-totals.ts'
+import type { LinkRate } from '../plane-types.ts'
 import type { ManifestView } from '../sessions/manifest-view.ts'
 import { decompress, MAX_RATIO } from './compressed-bytes.ts'
 import { CODEC_BYTES_PER_SEC, Compressor, MIN_COMPRESSED_BYTES } from './compressor.ts'
-import { LinkSpeed } from './link-speed.ts'
+import { LinkSpeed, type KernelTimes } from './link-speed.ts'
 import { codec, isCodecMissing, type Codec } from './zstd.ts'
 
 /** `Session` documents these. */
 export interface CompressionOwner {
-  readonly host: Pick<NodeParts, 'options' | 'downloadLimit' | 'linkRates' | 'log'> & { isUncompressed(swarmId: string): boolean }
+  readonly host: {
+    readonly options: { readonly isCompressing: boolean }
+    readonly downloadLimit: { readonly bytesPerSec: number }
+    readonly log: LogFunction
+    linkRates(): readonly LinkRate[]
+    isUncompressed(swarmId: string): boolean
+  }
   readonly swarmId: string
   readonly view: ManifestView
   readonly peer: { readonly isDone: boolean }
   readonly peers: { readonly links: Iterable<Link> }
+  readonly lanes: { connectionsOf(link: Link): readonly DetachedConnection[] }
   readonly uploadBytesPerSec: number
 }
 
@@ -72,7 +82,9 @@ export class SessionCompression {
 
   /** Whether a peer may be sent compressed runs. */
   isAgreed(link: Link | undefined): boolean {
-    return link?.readsCompression === true && this.#session.host.options.isCompressing && (this.#wishes.get(link.name) ?? 'never') !== 'never'
+    return (
+      link?.readsCompression === true && this.#session.host.options.isCompressing && (this.#wishes.get(link.name) ?? 'never') !== 'never'
+    )
   }
 
   // ---- out ----
@@ -90,10 +102,11 @@ export class SessionCompression {
   /** Whether the next run for a link should be given to `compress`. */
   wantsNext(link: Link): boolean {
     if (!this.isAgreed(link)) return false
-    const speed = speeds.get(link) ?? new LinkSpeed(link, this.#session.host.linkRates())
+    const kernelTimes = (): ReturnType<KernelTimes> => this.#kernelTimes(link)
+    const speed = speeds.get(link) ?? new LinkSpeed(link, this.#session.host.linkRates(), kernelTimes)
     speeds.set(link, speed)
-    const isLimited = process.env['ZA'] !== undefined || this.#wishes.get(link.name) === 'always' || this.#session.uploadBytesPerSec < CODEC_BYTES_PER_SEC
-    return (isLimited || speed.isSlow(this.#share < 1)) && this.compressor.wantsNext()
+    const isLimited = this.#wishes.get(link.name) === 'always' || this.#session.uploadBytesPerSec < CODEC_BYTES_PER_SEC
+    return (isLimited || speed.isSlow(this.#share < 1, kernelTimes)) && this.compressor.wantsNext()
   }
 
   /** Takes over one use of a run's bytes, and returns those to send. */
@@ -140,6 +153,11 @@ export class SessionCompression {
 
   end(): void {
     this.#kept.clear()
+  }
+
+  #kernelTimes(link: Link): ReturnType<KernelTimes> {
+    const lanes = this.#session.lanes.connectionsOf(link).map((connection) => [connection, tcpTotals(connection.fd)?.busyMs] as const)
+    return new Map<object, number | undefined>([[link, tcpTotals(descriptorOf(link.socket))?.busyMs], ...lanes])
   }
 
   #keep({ firstChunk, count, bytes }: Run, compressed: Uint8Array): Payload {

@@ -59,7 +59,10 @@ function nodeCodec(node: NodeZstd): Codec {
       node.zstdCompressSync(bytes, { params: { [node.constants.ZSTD_c_compressionLevel]: level }, pledgedSrcSize: bytes.length }),
     decompress(frame, target) {
       try {
-        const bytes = node.zstdDecompressSync(frame, { maxOutputLength: target.length, chunkSize: target.length + zlib.constants.Z_MIN_CHUNK })
+        const bytes = node.zstdDecompressSync(frame, {
+          maxOutputLength: target.length,
+          chunkSize: target.length + zlib.constants.Z_MIN_CHUNK,
+        })
         target.set(bytes)
         return bytes.length === target.length
       } catch {

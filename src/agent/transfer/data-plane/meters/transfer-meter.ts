@@ -29,7 +29,17 @@ const FROZEN_MS = 2000
 type LimitKind = LimitFacts['kind']
 type Totals = CpuFacts &
   Record<
-    LimitKind | 'savedReceivedBytes' | 'savedSentBytes' | 'receivedBytes' | 'multicastBytes' | 'reusedBytes' | 'sentBytes' | 'diskMs' | 'laneDiskMs' | 'packets' | 'repairPackets',
+    | LimitKind
+    | 'savedReceivedBytes'
+    | 'savedSentBytes'
+    | 'receivedBytes'
+    | 'multicastBytes'
+    | 'reusedBytes'
+    | 'sentBytes'
+    | 'diskMs'
+    | 'laneDiskMs'
+    | 'packets'
+    | 'repairPackets',
     number
   >
 

@@ -80,7 +80,7 @@ test('no session is begun for receivers that make the content themselves, until 
     looks++
     return names.map((id) => ({ id, haveBytes: 0, isComplete: false }))
   }
-  const origin = open({ peers: { tracker: { peers } } })
+  const origin = open({ peers: { tracker: { peers } }, compression: {} })
   origin.becomeOrigin()
   const sessionsAfterLook = async (): Promise<number> => {
     const before = looks

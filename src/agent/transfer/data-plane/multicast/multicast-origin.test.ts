@@ -165,6 +165,36 @@ void test('the log names each receiver that is expelled, with the reason', () =>
   )
 })
 
+for (const [late, isInvited] of [
+  ['takes compressed blocks', true],
+  ['takes only plain ones', false],
+] as const)
+  void test(`a late receiver that ${late} is ${isInvited ? '' : 'not '}invited to a session that has compressed`, async () => {
+    const bed = new Bed()
+    for (const name of isInvited ? ['a', 'b', 'c'] : ['a', 'b']) bed.compressing.add(name)
+    bed.arrive('a', 'b')
+    bed.open()
+    bed.blocks.push({ payload: new Uint8Array(1000), isEnd: false })
+    bed.sender.say({ type: 'want-blocks', count: 1 })
+    await settle()
+    assert.equal(bed.savedBytes, 1000 - bed.sender.blocks[0]!.length)
+    assert.ok(bed.savedBytes > 900)
+    bed.arrive('c')
+    assert.equal(bed.invited().includes('c'), isInvited)
+  })
+
+void test('a session with a receiver that takes only plain blocks compresses none', async () => {
+  const bed = new Bed()
+  bed.compressing.add('a').add('b')
+  bed.arrive('a', 'b')
+  bed.open()
+  bed.arrive('older')
+  bed.blocks.push({ payload: new Uint8Array(1000), isEnd: false })
+  bed.sender.say({ type: 'want-blocks', count: 1 })
+  await settle()
+  assert.deepEqual([bed.invited(), bed.sender.blocks[0]!.length], [['a', 'b', 'older'], 1000])
+})
+
 void test('a late receiver is invited to the running session', () => {
   const bed = new Bed()
   bed.arrive('a', 'b')

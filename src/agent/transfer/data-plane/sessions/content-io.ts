@@ -53,7 +53,7 @@ export class ContentIo {
 
   // ---- in ----
 
-  /** Chunks that a peer sent; takes over one use of the payload. A run that came compressed is relayed in that form, and not cached here. */
+  /** Chunks that a peer sent; takes over one use of the payload. A compressed run is cached elsewhere, as it came. */
   write(firstChunk: number, count: number, payload: Payload, isCached = true): void {
     if (isCached) this.#cache.add(firstChunk, count, payload.retain())
     const bytes = payload.bytes.length

@@ -345,7 +345,6 @@ export class Session implements SessionState {
     this.peerBytes.add(link.name, 'sentBytes', run.bytes)
     const compressed = this.compression.kept(link, run)
     const isTried = compressed === undefined && this.compression.wantsNext(link)
-    if (process.env['ZD']) (process as any)._rawDebug(`ZS ${compressed ? 'kept' : isTried ? 'tried' : 'plain'} ${run.bytes} ${count}/${this.view.runChunks} ${share.toFixed(2)} ${Math.round(now)}`)
     if (compressed !== undefined || (!isTried && this.lanes.send(link, run))) {
       kept?.release()
       return compressed === undefined ? run.bytes : this.#sendData(link, run, compressed)

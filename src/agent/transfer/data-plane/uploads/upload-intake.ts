@@ -117,7 +117,10 @@ export class UploadIntake {
     const { manifest } = stored
     const [first, count] = window
     let at = 0
-    const sent = runsWithin(account.missing, window).map((run) => ({ run, bytes: missing.subarray(at, (at += manifest.rangeBytes(...run))) }))
+    const sent = runsWithin(account.missing, window).map((run) => ({
+      run,
+      bytes: missing.subarray(at, (at += manifest.rangeBytes(...run))),
+    }))
     const mismatch = (): Error => fail('upload-mismatch', { first, last: first + count - 1 })
     if (sent.some(({ run, bytes }) => manifest.firstWrong(...run, bytes) >= 0)) throw mismatch()
     const held = runsWithin(account.held, window)

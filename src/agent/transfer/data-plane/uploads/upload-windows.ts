@@ -1,5 +1,5 @@
 /** The client's side of a plan: it cuts the source's bytes into windows, and makes their bodies (upload-format.ts). */
-import type { Manifest } from '../../../../core/content/index.ts'
+import { HASH_BYTES, type Manifest } from '../../../../core/content/index.ts'
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { SlabQueue } from '../buffers/slab-queue.ts'
 import { Compressor } from '../compression/compressor.ts'
@@ -61,6 +61,11 @@ export class UploadWindows {
     const missing = partsOf(this.#missing)
     const compressed = mayCompress && this.#compressor?.wantsNext() === true ? this.#compressor.compress(Buffer.concat(missing)) : undefined
     return Buffer.concat([...(compressed === undefined ? missing : [compressed]), proofOf(this.#nonce, partsOf(this.#held))])
+  }
+
+  /** The size that the missing bytes have in a body. */
+  wireBytesIn(body: Uint8Array): number {
+    return body.length - HASH_BYTES
   }
 
   /** The two halves of a window, or the window itself if it is one chunk. */

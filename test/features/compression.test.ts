@@ -1,0 +1,74 @@
+/** Compression as an operator sees it. A limit on the rate makes the links on loopback slow. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { UploadedEvent } from '#src/cli/send/upload/path-upload.js'
+import { Cluster, hashOf, MIB, receiptOf, sampleText, sha256, type Agent } from '../testing/cluster.ts'
+
+const BYTES = 2 * MIB
+
+test('text crosses slow links compressed, unless an order or an agent says otherwise', async (t) => {
+  const cluster = await Cluster.open(t)
+  const flags = (name: string): string[] => ['--upload-rate', '2MB', ...(name === 'plain' ? ['--no-compress'] : [])]
+  const [sender, member, plain] = (await cluster.startAll(['s', 'n1', 'plain'], (name) => ({ flags: flags(name) }))) as [
+    Agent,
+    Agent,
+    Agent,
+  ]
+  const send = async (at: Agent, id: string, to: string, ...more: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await at.cli('send', await cluster.file(id, sampleText(id, BYTES)), '--to', to, '--id', id, ...more)
+    assert.equal(code, 0, stderr)
+    return stdout
+  }
+
+  await t.test('receipts and the summary say what has crossed the links, and the old fields count the content', async () => {
+    assert.match(
+      await send(sender, 'dump', 'name=n1'),
+      /2\.0 MiB received as \S+ \S+ compressed[^]*crossed the links, compressed from 2\.0 MiB/,
+    )
+    const delivery = await sender.delivery('dump')
+    const { receivedBytes, wireBytes } = receiptOf(delivery, 'n1')
+    assert.ok(receivedBytes === BYTES && delivery.sentBytes >= BYTES && wireBytes! < BYTES / 2, JSON.stringify(delivery))
+    assert.ok((await member.metric('polycast_link_received_bytes_total')) < BYTES / 2)
+    assert.equal(await hashOf(member.received('dump')), sha256(sampleText('dump', BYTES)))
+  })
+
+  await t.test('a get from a holder is compressed', async () => {
+    await send(plain, 'held', 'name=n1')
+    const { contentId } = await plain.delivery('held')
+    await plain.api('DELETE', `/v1/contents/${contentId}?force=true`)
+    assert.match((await sender.cli('get', contentId!)).stdout, /received as \S+ \S+ compressed/)
+  })
+
+  await t.test('--no-compress of an order or of an agent keeps the bytes plain', async () => {
+    assert.doesNotMatch(await send(sender, 'by-order', 'all', '--no-compress'), /compressed/)
+    assert.doesNotMatch(await send(sender, 'by-agent', 'name=plain'), /compressed/)
+  })
+
+  await t.test('an upload is compressed, unless the order or the agent says otherwise', async () => {
+    const upload = async (at: Agent, id: string, ...more: string[]): Promise<UploadedEvent> =>
+      JSON.parse((await send(at, id, 'name=n1', '--upload', '--json', ...more)).split('\n')[0]!) as UploadedEvent
+    const { uploadedBytes, wireBytes } = await upload(sender, 'build')
+    assert.ok(uploadedBytes === BYTES && wireBytes! < BYTES, `${wireBytes} of ${uploadedBytes}`)
+    assert.equal(await hashOf(member.received('build')), sha256(sampleText('build', BYTES)))
+    assert.equal((await upload(sender, 'build-2', '--no-compress')).wireBytes, undefined)
+    assert.equal((await upload(plain, 'build-3')).wireBytes, undefined)
+  })
+})
+
+test(
+  'an agent that cannot load the codec says so, and gets plain bytes',
+  { skip: 'zstd' in process.versions && 'this Node has zstd' },
+  async (t) => {
+    const cluster = await Cluster.open(t)
+    const preload = await cluster.file('no-codec.cjs', Buffer.from(NO_CODEC))
+    const [sender, member] = (await cluster.startAll(['s', 'n1'], (name) =>
+      name === 's' ? { flags: ['--upload-rate', '2MB'] } : { launcher: ['env', `NODE_OPTIONS=--require ${preload}`] },
+    )) as [Agent, Agent]
+    const delivery = await sender.send(await cluster.file('dump', sampleText('dump', BYTES)), { selector: 'all' })
+    assert.deepEqual([delivery.state, receiptOf(delivery, 'n1').wireBytes], ['done', undefined])
+    assert.equal(member.log.filter(({ logCode }) => logCode === 'compression-unavailable').length, 1)
+  },
+)
+
+const NO_CODEC = `const Module = require('node:module'), resolve = Module._resolveFilename
+Module._resolveFilename = (name, ...rest) => resolve.call(Module, name.replace('zstd-wasm', 'absent'), ...rest)`
