@@ -92,6 +92,7 @@ async function openDeliveries(
       isTls: access !== undefined && !isLoopback(config.httpBind),
     }),
     timeoutMs: config.deliveryTimeoutMs,
+    isUncompressed: !config.compress,
     callTimeoutMs: config.callTimeoutMs,
     multicast,
     guard: access?.orders,

@@ -1,8 +1,9 @@
 /** Compression as an operator sees it. A limit on the rate makes the links on loopback slow. */
 import assert from 'node:assert/strict'
+import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import type { UploadedEvent } from '#src/cli/send/upload/path-upload.js'
-import { Cluster, hashOf, MIB, receiptOf, sampleText, sha256, type Agent } from '../testing/cluster.ts'
+import { Cluster, eventsOf, hashOf, MIB, receiptOf, sampleText, sha256, type Agent } from '../testing/cluster.ts'
 
 const BYTES = 2 * MIB
 
@@ -41,7 +42,18 @@ test('text crosses slow links compressed, unless an order or an agent says other
 
   await t.test('--no-compress of an order or of an agent keeps the bytes plain', async () => {
     assert.doesNotMatch(await send(sender, 'by-order', 'all', '--no-compress'), /compressed/)
-    assert.doesNotMatch(await send(sender, 'by-agent', 'name=plain'), /compressed/)
+    assert.doesNotMatch(await send(sender, 'to-agent', 'name=plain'), /compressed/)
+    assert.doesNotMatch(await send(plain, 'from-agent', 'all'), /compressed/)
+  })
+
+  await t.test('an undo to a release with --no-compress is plain too', async () => {
+    await send(sender, 'v1', 'name=n1', '--dest', 'app', '--release', '--no-compress')
+    await send(sender, 'v2', 'name=n1', '--dest', 'app', '--release')
+    await rm(member.received(`app/releases/${(await sender.delivery('v1')).contentId!.slice(0, 12)}`), { recursive: true })
+    const undone = eventsOf(await sender.cli('undo', 'v2', '--json')).at(-1)
+    assert.ok(undone?.event === 'done')
+    const { receivedBytes, wireBytes } = receiptOf(undone.delivery, 'n1')
+    assert.deepEqual([receivedBytes > 0, wireBytes], [true, undefined])
   })
 
   await t.test('an upload is compressed, unless the order or the agent says otherwise', async () => {

@@ -12,6 +12,7 @@ import { imageBase } from '../../tools/packaging/image-base.ts'
 import { Cluster, runCli, sha256, until, type Agent } from '../testing/cluster.ts'
 import { EngineHost } from '../testing/engine-host.ts'
 import { needs } from '../testing/shell.ts'
+import { assertShows, blocksOf, SERVICE_LINE } from '../testing/manual-pages.ts'
 import { BuiltPackages } from './testing/built-packages.ts'
 import { ADDRESSES, EmptyDebian } from './testing/empty-debian.ts'
 import { NODE_ROOT, PODMAN_RUN, Pods, render, WITH_HELM, type Manifest } from './testing/pods.ts'
@@ -150,6 +151,14 @@ test('polycast up on an empty Debian: for a user, and as a service that replaces
   assert.match((await machine.run('polycast up --new --service')).stderr, /also the delivered ones/)
   const asked = await machine.must(`umask 077; echo | script -qec 'polycast up --new' /dev/null`)
   assert.match(asked, /Install a service[^]*mine is the first machine[^]*runs as the service/)
+  const transcript = blocksOf('docs/operating/start.md')
+    .find(({ language }) => language === 'console')!
+    .text.split('\n')
+  // This machine had a configuration already.
+  assertShows(
+    asked,
+    transcript.filter((line) => SERVICE_LINE.test(line) && !/agent\.yaml|\?/.test(line)),
+  )
   assert.equal(readFileSync(machine.at(configuration), 'utf8'), 'name: mine\n')
   const shipped = readFileSync(path.join(ROOT, 'deploy/debian/polycast.service'), 'utf8')
   assert.equal(readFileSync(machine.at(unit), 'utf8'), shipped.replace('/usr/bin/polycast', '"/usr/local/bin/polycast"'))

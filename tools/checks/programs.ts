@@ -55,7 +55,7 @@ export const KUBERNETES_PROGRAMS: Programs = {
 }
 
 export const TESTBED_PROGRAMS: Programs = {
-  debian: { ...NAMESPACES, tc: 'iproute2', nft: 'nftables', ping: 'iputils-ping', curl: 'curl' },
+  debian: { ...NAMESPACES, tc: 'iproute2', nft: 'nftables', ping: 'iputils-ping', curl: 'curl', jq: 'jq', busybox: 'busybox-static' },
   services: { ...AVAHI, serf: 'serf', ffmpeg: 'ffmpeg' },
   conda: {},
 }

@@ -288,7 +288,7 @@ export const ERRORS = {
     status: 409,
   },
   'data-dir-lost': {
-    message: 'Another agent has taken over the data directory {path}, so this one stops writing and exits.',
+    message: 'Another agent has taken over the data directory {path}, or it was moved, so this one stops writing and exits.',
     advice:
       'Two agents were started on one directory, perhaps on two machines that share the disk, or this one was suspended for a long time. Run only one of them, or give each its own --data directory.',
     status: 409,
@@ -978,7 +978,7 @@ export const ERRORS = {
   },
   'delivery-partial': {
     message: '{failed} of {members} members do not have it: {names}.',
-    advice: 'Each receipt says why. Fix the cause and send again. Finished members download nothing.',
+    advice: 'Each receipt says why. Fix the cause and send again: finished members download nothing. polycast undo rolls a release back.',
     status: 502,
     exitCode: 3,
     isRetryable: true,

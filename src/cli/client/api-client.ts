@@ -227,6 +227,8 @@ export class ApiClient {
   /** The reason why no agent answers, with its usual cause. */
   #explain(error: unknown): string {
     const code = codeOf(error)
+    if (code === 'EPROTO' && isOwnHost(new URL(this.url).hostname))
+      return 'the server there does not speak TLS; an agent whose http-bind is a loopback address takes http://'
     if (code.startsWith('HPE_') || code === 'EPROTO' || code.startsWith('ERR_SSL_'))
       return `the server there is not an agent's API, whose port is ${new URL(DEFAULT_API).port} by default (${code})`
     const isClosed = code === 'ECONNREFUSED' && !isOwnHost(new URL(this.url).hostname)

@@ -251,7 +251,8 @@ export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
   const { members, totalBytes = 0, sentBytes, createdAt, endedAt, leftOut } = delivery
   const done = members.filter((member) => member.receipt?.status === 'done').length
   const time = endedAt === undefined ? '' : ` in ${formatDuration(endedAt - createdAt)}`
-  const sent = sentBytes > 0 ? `; ${formatBytes(sentBytes)} sent from here` : ''
+  const wire = wireLine(delivery)
+  const sent = sentBytes > 0 ? `; ${formatBytes(sentBytes)} sent from here${wire === '' ? '' : ', before compression'}` : ''
   const content = delivery.contentId === undefined ? '' : `content ${delivery.contentId}\n`
   const ids = isVerbose ? `delivery ${delivery.id}\n${content}` : ''
   const here = leftOut === undefined ? '' : `${printable(leftOut)}: not included, as the order was given here; --here includes it\n`
@@ -262,5 +263,5 @@ export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
     const target = delivery.returnsTo === undefined ? '' : `; the release is ${printable(`${delivery.returnsTo} (${delivery.name})`)}`
     return `${printable(delivery.undoes)} is rolled back on ${done} of ${count(members.length, 'member')}${time}${target}\n${notes}${ids}`
   }
-  return `${here}${wireLine(delivery)}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${formatBytes(totalBytes)}${time}${sent}\n${notes}${ids}`
+  return `${here}${wire}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${formatBytes(totalBytes)}${time}${sent}\n${notes}${ids}`
 }

@@ -1,6 +1,6 @@
 /** The flags and help of the commands about deliveries and their contents. */
 import type { Command } from 'commander'
-import { verbose, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
+import { examples, verbose, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
 import { addCatalog, addContent, addNames } from './program-catalog.ts'
 import { withAgent } from '../arguments/actions.ts'
 
@@ -45,8 +45,11 @@ export function addDeliveries(program: Command): void {
 
 function addUndo(parent: Command): void {
   verbose(apiCommand(parent, 'undo <delivery>', 'roll back a release, by id, destination or name'))
+    .addHelpText('before', examples('polycast undo /srv/app', 'polycast undo /srv/app --to-release v1 --batch 100%'))
+    .optionsGroup('The release:')
     .option('--to-release <id>', 'return to this release, by its id or its content id; by default the last good one')
     .option('--to <selector>', 'the members, where several groups use the destination; by default those of the release', oneSelector)
+    .optionsGroup('The rollback:')
     .option('--batch <sizes>', `${BATCH_HELP}; by default those of the release`)
     .option('--max-failed <count>', 'pause when more members than this have failed: 2, 5%; by default as for the release')
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')

@@ -2,6 +2,7 @@
 import type { SetupReport } from '../../engines/setup.ts'
 import { wordedForEngines } from './engine-failure.ts'
 import { printable } from '../terminal/formatting.ts'
+import { shellWord } from '../tools/completion/completed-commands.ts'
 
 interface SetupOptions {
   readonly runtime?: string
@@ -30,7 +31,7 @@ export async function imageSetup(options: SetupOptions): Promise<number> {
       isUndo: options.undo === true,
     })
   })
-  process.stdout.write(options.json === true ? `${JSON.stringify(report)}\n` : textOf(report, options.undo === true))
+  process.stdout.write(options.json === true ? `${JSON.stringify(report)}\n` : textOf(report, options))
   for (const address of new Set(options.undo === true ? [] : report.engines.map(({ mirror }) => mirror))) {
     const warning = await exposureOf(address)
     if (warning !== undefined) process.stderr.write(`polycast: ${warning}\n`)
@@ -38,7 +39,7 @@ export async function imageSetup(options: SetupOptions): Promise<number> {
   return 0
 }
 
-function textOf({ engines, files, left, isDryRun, record }: SetupReport, isUndo: boolean): string {
+function textOf({ engines, files, left, isDryRun, record }: SetupReport, { undo: isUndo = false, root }: SetupOptions): string {
   const lines = files.flatMap(({ diff }) => diff.trimEnd().split('\n'))
   if (lines.length > 0) lines.push('')
   for (const { title, config, notes } of engines) {
@@ -54,11 +55,13 @@ function textOf({ engines, files, left, isDryRun, record }: SetupReport, isUndo:
     ...(byDigestOnly.length > 0 ? [`pulls by tag from ${byDigestOnly.join(', ')}`] : []),
   ]
   const except = exceptions.length > 0 ? `, except for ${exceptions.join(' and ')} (see above)` : ''
-  const state = isUndo ? `${names} as before setup` : `${names} with the mirror at ${address} first${except}`
+  const state = isUndo ? `the settings of ${names} are as before setup` : `pulls of ${names} ask the mirror at ${address} first${except}`
   if (files.length === 0) lines.push(names === '' ? 'Nothing was set up here.' : `Nothing to change: ${state}.`)
   else if (isDryRun) lines.push(`Nothing was written. Without --dry-run: ${state}.`)
   else lines.push(`Written: ${state}.`)
-  if (files.length > 0 && !isDryRun && !isUndo) lines.push(`To revert: polycast image setup --undo (its record is in ${record})`)
+  if (files.length > 0 && root !== undefined) lines.push(`These paths are below ${root}.`)
+  const undo = `polycast image setup --undo${root === undefined ? '' : ` --root ${shellWord(root)}`}`
+  if (files.length > 0 && !isDryRun && !isUndo) lines.push(`To revert: ${undo} (its record is in ${record})`)
   for (const { title, action } of engines) {
     if (action !== undefined) lines.push(`What to do${isDryRun ? ' then' : ''}: ${action.command}`, `  ${title}: ${action.reason}`)
   }

@@ -52,6 +52,8 @@ export interface DeliveriesOptions {
   apiPlace?: () => ApiPlace
   /** The timeout of orders that have none. The default is 0, no limit. */
   timeoutMs?: number
+  /** No order that is given here is compressed, not even between its receivers. */
+  isUncompressed?: boolean
   /** How long another member may take to answer a call. Default: 10 s. */
   callTimeoutMs?: number
   /** For orders without a timeout: how long a member may be dead or unknown before its receipt says unreachable. Default: 30 s. */
@@ -128,7 +130,7 @@ export class Deliveries {
       callTimeoutMs,
     })
     this.#rates = new SupplyRates({ dataPlane, calls, clock, log, callTimeoutMs })
-    const { guard, decisions, apiPlace, graceMs = DEFAULT_GRACE_MS, timeoutMs = 0 } = options
+    const { guard, decisions, apiPlace, graceMs = DEFAULT_GRACE_MS, timeoutMs = 0, isUncompressed = false } = options
     const common = { dataPlane, ledger, calls, clock, time, log, guard, ticketSupplier, ranks, closing }
     const outbounds = new Outbounds({
       ...{ ...common, publisher, transfers, records, decisions, apiPlace, graceMs, callTimeoutMs },
@@ -148,7 +150,7 @@ export class Deliveries {
       lapsed: () => this.cluster.lapsed(),
       inUseHere: (params) => this.inbounds.releaseInUse(params),
     })
-    this.orders = new Orders({ ...common, publisher, outbounds, destinations: this.destinations, dataDirectory, timeoutMs })
+    this.orders = new Orders({ ...common, publisher, outbounds, destinations: this.destinations, dataDirectory, timeoutMs, isUncompressed })
   }
 
   /** Registers the calls of deliveries. The node answers them only after `resume`. */

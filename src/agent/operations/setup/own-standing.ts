@@ -60,8 +60,12 @@ export async function findStanding({ dataDirectory, ...config }: AgentConfig, wi
   if (await isFromOtherMachine(dataDirectory)) throw fail('data-dir-copied', { path: dataDirectory, name })
   // Files that were copied on one machine, or to one with the same id, may as well have been moved.
   if ((await findOriginal(dataDirectory, await describeOwner(dataDirectory, ''))) === undefined) return { type: 'member', seeds }
-  const advice = 'If the original will run again, make this a machine of its own: polycast up --name NAME --token TOKEN'
-  return { type: 'member', seeds, note: `${dataDirectory} is a copy of the data directory of ${name}, and takes that name. ${advice}` }
+  const advice = 'Only if the original will run again, make this a machine of its own: polycast up --name NAME --token TOKEN'
+  return {
+    type: 'member',
+    seeds,
+    note: `${dataDirectory} is a copy or a restored backup of the data directory of ${name}, and takes that name. ${advice}`,
+  }
 }
 
 /** True without a token. */

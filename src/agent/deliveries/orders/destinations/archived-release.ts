@@ -10,7 +10,10 @@ import { wantedPath } from '../receiving/destination.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 
 /** The fields of an order that an undo repeats. */
-type Settings = Pick<OrderRecord, 'name' | 'createDirectories' | 'isTree' | 'attributes' | 'placing' | 'steps' | 'totalBytes' | 'leftOut'>
+type Settings = Pick<
+  OrderRecord,
+  'name' | 'createDirectories' | 'isTree' | 'attributes' | 'placing' | 'steps' | 'totalBytes' | 'leftOut' | 'isUncompressed'
+>
 
 /** The entries of one destination, oldest first. */
 export type History = readonly ArchivedRelease[]
@@ -35,6 +38,7 @@ export const archivedRelease = z.object({
   settings: z.object({
     ...{ name: text, createDirectories: z.boolean(), isTree: optional(z.boolean()), attributes: optional(fileAttributes) },
     ...{ placing: optional(placing), steps: optional(steps), totalBytes: optional(bytes), leftOut: optional(nodeName) },
+    isUncompressed: optional(z.literal(true)),
   }),
 })
 
@@ -66,7 +70,8 @@ export function laterOf(a: ArchivedRelease, b: ArchivedRelease): ArchivedRelease
   return (stageOf(a) - stageOf(b) || a.doneCount - b.doneCount) > 0 ? a : b
 }
 
-function settingsOf({ name, createDirectories, isTree, attributes, placing, steps, totalBytes, leftOut }: ShownOrder): Settings {
+function settingsOf(order: ShownOrder): Settings {
+  const { name, createDirectories, isTree, attributes, placing, steps, totalBytes, leftOut, isUncompressed } = order
   // The rules of the source only protect files from removal, and a new folder has none.
   const { spare: _spare, ...kept } = placing ?? {}
   return {
@@ -74,5 +79,6 @@ function settingsOf({ name, createDirectories, isTree, attributes, placing, step
     ...(Object.keys(kept).length > 0 && { placing: kept }),
     ...(totalBytes !== undefined && { totalBytes }),
     ...(leftOut !== undefined && { leftOut }),
+    ...(isUncompressed && { isUncompressed }),
   }
 }

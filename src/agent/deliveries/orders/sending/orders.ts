@@ -51,6 +51,7 @@ interface Parts extends Pick<OutboundParts, 'ledger' | 'calls' | 'clock' | 'time
   readonly dataDirectory: string
   /** The timeout of orders that have none; 0 is no limit. */
   readonly timeoutMs: number
+  readonly isUncompressed: boolean
 }
 
 /** How an order is given; `abort` ends with the delivery. */
@@ -244,7 +245,7 @@ export class Orders {
       ...(choice === undefined ? {} : { choice }),
       timeoutMs,
       ...(order.rateBytesPerSec === undefined || order.rateBytesPerSec === 0 ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
-      ...(order.compress === false && { isUncompressed: true }),
+      ...((order.compress === false || this.#parts.isUncompressed) && { isUncompressed: true }),
       createdAt,
       givenAt,
       opening: { isFresh, mayBeStale, isNamed: order.name !== undefined },

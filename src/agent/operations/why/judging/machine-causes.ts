@@ -13,11 +13,8 @@ import { bytesIn, MIN_SHARE, perSecond, timeShare } from './shares.ts'
 /** The name of each limit, and the way to change it. */
 const LIMITS: Readonly<Record<LimitFacts['kind'], (name: string) => readonly [words: string, advice: string]>> = {
   delivery: () => ["The delivery's own rate", 'Order it with a higher --rate, or with none.'],
-  upload: (name) => [`The upload-rate of ${name}`, `On ${name}, run polycast rate --upload RATE, and raise the option upload-rate.`],
-  download: (name) => [
-    `The download-rate of ${name}`,
-    `On ${name}, run polycast rate --download RATE, and raise the option download-rate.`,
-  ],
+  upload: (name) => [`The upload-rate of ${name}`, rateAdvice(name, 'upload')],
+  download: (name) => [`The download-rate of ${name}`, rateAdvice(name, 'download')],
   multicast: (name) => [`The multicast-rate of ${name}`, `Raise the option multicast-rate on ${name}, and reload its agent.`],
 }
 
@@ -120,4 +117,8 @@ function fewConnections({ connectionLimit, isWithoutRanges }: SourceFacts, name:
     `it used all the connections that source-connections allows: ${connectionLimit}`,
     `Raise the option source-connections on ${name}, unless its own link is full.`,
   ]
+}
+
+function rateAdvice(name: string, way: 'upload' | 'download'): string {
+  return `On ${name}, polycast rate --${way} 0 lifts it. If the configuration sets ${way}-rate, change it there too.`
 }
