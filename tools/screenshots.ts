@@ -25,7 +25,7 @@ interface Picture {
 }
 
 const FOLDER = path.join(import.meta.dirname, '../../docs/images')
-const REAL: Picture = { name: 'delivery', width: 1280, height: 640, colorScheme: 'light' }
+const REAL: Picture = { name: 'delivery', width: 1280, height: 550, colorScheme: 'light' }
 const SIMULATED: readonly Picture[] = [
   { name: 'dashboard', width: 1280, height: 910, colorScheme: 'light' },
   { name: 'dashboard-node', width: 1280, height: 910, colorScheme: 'dark', fragment: '#node=web640' },
@@ -57,7 +57,11 @@ async function pictureRealDelivery(): Promise<void> {
     const api = await ApiClient.at(seed.http)
     while ((await api.json('GET /v1/members')).members.length <= RECEIVERS) await sleep(100)
     const { location } = await generateSource(folder, 'app.tar')
-    execFileSync(process.execPath, [POLYCAST, 'send', location, '--to', 'role=web', '--detach', '--api', seed.http])
+    // The page shows the source, so it is sent by a name and not by its temporary path.
+    const polycast = (...args: string[]): unknown => execFileSync(process.execPath, [POLYCAST, ...args, '--api', seed.http])
+    polycast('send', location, '--to', 'name=s1')
+    polycast('name', 'set', 'app:latest', 'app.tar')
+    polycast('send', 'name:app:latest', '--to', 'role=web', '--dest', 'app.tar', '--detach')
     await takePicture(seed.http, REAL)
   } finally {
     await agents.stop()
