@@ -21,7 +21,7 @@ async function follow(t: TestContext, page: string, machines: ManualMachines, st
   for (const key of Object.keys(steps)) assert.equal(blocks.filter(({ text }) => text.includes(key)).length, 1, `blocks with "${key}"`)
   for (const block of blocks) {
     const [, step] = Object.entries(steps).find(([key]) => block.text.includes(key)) ?? []
-    await t.test(block.text.split('\n')[0]!, async () => void (await (step === undefined ? run(machines, block) : step(block))))
+    await t.test(block.text.split('\n')[0], async () => void (await (step === undefined ? run(machines, block) : step(block))))
   }
 }
 
@@ -53,7 +53,7 @@ async function webCluster(t: TestContext, prefix: string, ...more: string[]): Pr
   const machines = await ManualMachines.up(t, prefix, ['s1', ...WEB, ...more])
   const { text } = blocksOf('docs/operating/releases.md').find(({ language }) => language === 'yaml')!
   machines.variables['CONFIG'] =
-    `${text.replace('[/srv]', '[/srv, /etc/nginx]')}  - reload-nginx=true\nevent-handlers: ['user:restart=true']\n`
+    `${text.replace('[/srv]', '[/srv, /etc/nginx]')}  - reload-nginx=true\n  - restart=until test -e /srv/go; do sleep 1; done\nevent-handlers: ['user:restart=true']\n`
   // The application is healthy, except on a machine that its release names.
   await machines.run(`echo '#!/bin/sh' | tee bin/systemctl > bin/curl; chmod +x bin/*
     echo '! test -e "bad-on-$(hostname)" || { echo port 8080 is taken; exit 1; }' >> bin/curl
@@ -118,8 +118,12 @@ test('deliveries', NEEDS, async (t) => {
         polycast send app --to name=web3 --dest /srv/app --delete`)
       await run(machines, block)
     },
-    // test/faults/waiting.test.ts brings these waits about.
-    'No progress': ({ text }) => assert.match(text, /^polycast: No progress\./),
+    'No progress': async ({ text }) => {
+      const sending = machines.start('polycast send app.tar --to name=web1,name=web2 --then restart')
+      await until('it names the hook', () => sending.printed().includes(text))
+      await machines.run('on web1 touch /srv/go; on web2 touch /srv/go')
+      assert.equal((await sending.result).code, 0)
+    },
     'token create': async ({ text }) => (machines.variables['CI_TOKEN'] = /pc\w+\.\S+/.exec(await machines.run(text))![0]),
     POLYCAST_API: ({ text }) => machines.run(`export POLYCAST_TOKEN=$CI_TOKEN\n${text}on web3 diff -r build /srv/app/current`, 'ci'),
     '--watch': async ({ text }) => {

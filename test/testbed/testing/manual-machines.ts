@@ -54,7 +54,7 @@ export class ManualMachines {
     for (const [host, name] of names.entries()) {
       const folder = path.join(directory, name)
       mkdirSync(folder)
-      const [program = '', ...args] = [...lan.launcher(host), 'unshare', '--mount', '--uts', 'sh', '-c', BOOT, 'sh', folder, name]
+      const [program, ...args] = [...lan.launcher(host), 'unshare', '--mount', '--uts', 'sh', '-c', BOOT, 'sh', folder, name]
       const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
       const booting = watchCli(child)
       await until(`${name} is up`, () => (assert.equal(child.exitCode, null, booting.complained()), booting.printed() !== ''))

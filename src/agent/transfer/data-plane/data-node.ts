@@ -200,6 +200,7 @@ export class DataNode {
     this.#node.downloadLimit.set(downloadRateBytesPerSec)
     if (this.#node.multicast !== undefined) this.#node.multicast.settings = multicast
     this.sessions.rateChanged(...this.sessions.all())
+    for (const { compression } of this.sessions.all()) compression.tellAll()
     await this.#store.setLimits(storeLimits)
   }
 

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { until } from '../../../base/testing/test-time.ts'
 import type { Ticket } from '../data-plane.ts'
+import { loopbackSettings } from '../testing/plane-settings.ts'
 import { fetch, openNode, type TestNode } from '../testing/thread-node.ts'
 import { CodecTime, Compressor } from './compressor.ts'
 import { SessionCompression } from './session-compression.ts'
@@ -55,6 +56,22 @@ test('rates count the bytes on the wire', async (t) => {
 test("a receiver's download limit has a quick sender compress", async (t) => {
   const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver', { downloadRateBytesPerSec: 20_000_000 })])
   assert.ok((await fetch(receiver, await publish(t, origin, ROWS))).savedBytes > BYTES / 2)
+})
+
+test('a peer hears of a download limit that is set during a transfer', async (t) => {
+  const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver')])
+  const ticket = await publish(t, origin, ROWS)
+  const session = origin.node.sessions.get(ticket.swarmId)!
+  t.mock.method(session, 'sendNext', () => 0)
+  const heard = t.mock.method(session.compression, 'heard')
+  const wish = (): unknown => heard.mock.calls.at(-1)?.arguments[1]
+  const over = new AbortController()
+  const fetched = assert.rejects(fetch(receiver, ticket, over.signal))
+  await until(() => wish() === 'auto' && session.peer.neighbours.has('receiver'))
+  await receiver.node.setLimits({ ...loopbackSettings(receiver.directory, 'receiver'), downloadRateBytesPerSec: 1_000_000 })
+  await until(() => wish() === 'always')
+  over.abort()
+  await fetched
 })
 
 test('a changed version sends only its new chunks, compressed', async (t) => {
