@@ -154,11 +154,9 @@ test('polycast up on an empty Debian: for a user, and as a service that replaces
   const transcript = blocksOf('docs/operating/start.md')
     .find(({ language }) => language === 'console')!
     .text.split('\n')
-  // This machine had a configuration already.
-  assertShows(
-    asked,
-    transcript.filter((line) => SERVICE_LINE.test(line) && !/agent\.yaml|\?/.test(line)),
-  )
+  // This machine had a configuration already, and the answer was typed before the question.
+  const serviceLines = transcript.filter((line) => SERVICE_LINE.test(line) && !line.includes('agent.yaml'))
+  assertShows(asked.replace('[Y/n] ', '[Y/n]\n'), serviceLines)
   assert.equal(readFileSync(machine.at(configuration), 'utf8'), 'name: mine\n')
   const shipped = readFileSync(path.join(ROOT, 'deploy/debian/polycast.service'), 'utf8')
   assert.equal(readFileSync(machine.at(unit), 'utf8'), shipped.replace('/usr/bin/polycast', '"/usr/local/bin/polycast"'))
