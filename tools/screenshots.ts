@@ -4,15 +4,11 @@
  *
  * It needs Debian's `chromium`, and `ffmpeg` to reduce the pictures to a palette, which makes them a third of the size.
  */
-import { execFile, execFileSync } from 'node:child_process'
-import { once } from 'node:events'
-import { createReadStream, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { promisify } from 'node:util'
 import { chromium } from 'playwright-core'
 import { SimulatedCluster } from '#src/agent/operations/board/testing/simulated-cluster.js'
 import { systemClock } from '#src/agent/base/time/clock.js'
@@ -29,7 +25,7 @@ interface Picture {
 }
 
 const FOLDER = path.join(import.meta.dirname, '../../docs/images')
-const REAL: Picture = { name: 'delivery', width: 1280, height: 550, colorScheme: 'light' }
+const REAL: Picture = { name: 'delivery', width: 1280, height: 570, colorScheme: 'light' }
 const SIMULATED: readonly Picture[] = [
   { name: 'dashboard', width: 1280, height: 910, colorScheme: 'light' },
   { name: 'dashboard-node', width: 1280, height: 910, colorScheme: 'dark', fragment: '#node=web640' },
@@ -55,23 +51,19 @@ try {
 async function pictureRealDelivery(): Promise<void> {
   const folder = mkdtempSync(path.join(tmpdir(), 'polycast-screenshots-'))
   const agents = new Agents({ folder, flags: ['--upload-rate', RATE], onDeath: (error) => console.log(error.message) })
-  const server = createServer()
   try {
     const seed = await agents.start('s1', '127.0.81.1', ['--seed'])
     for (let k = 1; k <= RECEIVERS; k++) await agents.start(`web${k}`, `127.0.81.${k + 1}`, ['--join', seed.gossip, '--tag', 'role=web'])
     const api = await ApiClient.at(seed.http)
     while ((await api.json('GET /v1/members')).members.length <= RECEIVERS) await sleep(100)
     const { location } = await generateSource(folder, 'app.tar')
-    // The page shows the source, so that is a URL and not a temporary path.
-    server.on('request', (_request, response) => {
-      createReadStream(location).pipe(response.writeHead(200, { 'content-length': statSync(location).size }))
-    })
-    await once(server.listen(0, '127.0.0.1'), 'listening')
-    const url = `http://localhost:${(server.address() as AddressInfo).port}/app.tar`
-    await promisify(execFile)(process.execPath, [POLYCAST, 'send', url, '--to', 'role=web', '--detach', '--api', seed.http])
+    // The page shows the source, so it is sent by a name and not by its temporary path.
+    const polycast = (...args: string[]): unknown => execFileSync(process.execPath, [POLYCAST, ...args, '--api', seed.http])
+    polycast('send', location, '--to', 'name=s1')
+    polycast('name', 'set', 'app:latest', 'app.tar')
+    polycast('send', 'name:app:latest', '--to', 'role=web', '--dest', 'app.tar', '--detach')
     await takePicture(seed.http, REAL)
   } finally {
-    server.close()
     await agents.stop()
     rmSync(folder, { recursive: true })
   }
