@@ -24,7 +24,7 @@ const RLE_BLOCK = 1
 export function compress(codec: Codec, bytes: Uint8Array, level: number): Uint8Array | undefined {
   const frame = codec.compress(bytes, level)
   if (frame.length === 0 || frame.length >= bytes.length) return undefined
-  // The copy also leaves a larger buffer behind, of which the frame may be a view.
+  // The frame is copied even without padding. It may be a view of a larger buffer, which a cache would keep alive.
   const padded = new Uint8Array(paddedLength(frame.length, bytes.length))
   padded.set(frame)
   return padded

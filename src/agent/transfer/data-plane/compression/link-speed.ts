@@ -31,7 +31,7 @@ export class LinkSpeed {
   #start: { readonly bytes: number; readonly busyMs: number; readonly kernelMs: ReturnType<KernelTimes> }
   /** Undefined during the first period. */
   #isSlow: boolean | undefined
-  /** The kernel's best delivery rate in the first period. Bursts make it too high for a verdict, but it comes with the first run. */
+  /** The kernel's delivery rate, read until it is quick. It decides in the first period only, because bursts make it too high. */
   #firstBytesPerSec: number | undefined
 
   /** `earlier` are the rates of this node's last transfers. */
