@@ -46,14 +46,21 @@ test('text crosses slow links compressed, unless an order or an agent says other
     assert.doesNotMatch(await send(plain, 'from-agent', 'all'), /compressed/)
   })
 
-  await t.test('an undo to a release with --no-compress is plain too', async () => {
-    await send(sender, 'v1', 'name=n1', '--dest', 'app', '--release', '--no-compress')
-    await send(sender, 'v2', 'name=n1', '--dest', 'app', '--release')
-    await rm(member.received(`app/releases/${(await sender.delivery('v1')).contentId!.slice(0, 12)}`), { recursive: true })
-    const undone = eventsOf(await sender.cli('undo', 'v2', '--json')).at(-1)
-    assert.ok(undone?.event === 'done')
-    const { receivedBytes, wireBytes } = receiptOf(undone.delivery, 'n1')
-    assert.deepEqual([receivedBytes > 0, wireBytes], [true, undefined])
+  await t.test('an undo is plain if its target had --no-compress, or if the agent that orders it has', async () => {
+    const isUndoCompressed = async (at: Agent, dest: string, ...more: string[]): Promise<boolean> => {
+      await send(sender, `${dest}-1`, 'name=n1', '--dest', dest, '--release', ...more)
+      await send(sender, `${dest}-2`, 'name=n1', '--dest', dest, '--release')
+      const { contentId } = await sender.delivery(`${dest}-1`)
+      await rm(member.received(`${dest}/releases/${contentId!.slice(0, 12)}`), { recursive: true })
+      const undone = eventsOf(await at.cli('undo', `${dest}-2`, '--json')).at(-1)
+      assert.ok(undone?.event === 'done')
+      const { receivedBytes, wireBytes } = receiptOf(undone.delivery, 'n1')
+      assert.ok(receivedBytes > 0)
+      return wireBytes !== undefined
+    }
+    assert.equal(await isUndoCompressed(sender, 'usual'), true)
+    assert.equal(await isUndoCompressed(sender, 'by-target', '--no-compress'), false)
+    assert.equal(await isUndoCompressed(plain, 'by-agent'), false)
   })
 
   await t.test('an upload is compressed, unless the order or the agent says otherwise', async () => {

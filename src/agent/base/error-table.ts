@@ -954,7 +954,8 @@ export const ERRORS = {
   },
   'delivery-paused': {
     message: 'The delivery has paused: {failed} of {members} members failed; the limit is {allowed}: {names}.',
-    advice: 'polycast deliveries resume {id} continues with the other members. polycast undo {id} rolls a release back.',
+    advice:
+      'polycast deliveries resume {id} continues with the other members, and polycast deliveries cancel {id} ends it. Unless it is an undo itself, polycast undo {id} rolls a release back.',
     status: 409,
     exitCode: 3,
   },

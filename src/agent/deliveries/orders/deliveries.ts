@@ -52,7 +52,7 @@ export interface DeliveriesOptions {
   apiPlace?: () => ApiPlace
   /** The timeout of orders that have none. The default is 0, no limit. */
   timeoutMs?: number
-  /** Each send at this node counts as one with `--no-compress`, so its receivers compress nothing either. */
+  /** Each send and undo at this node counts as one with `--no-compress`, so its receivers compress nothing either. */
   isUncompressed?: boolean
   /** How long another member may take to answer a call. Default: 10 s. */
   callTimeoutMs?: number

@@ -150,6 +150,7 @@ export class Orders {
     const createdAt = clock.now()
     const timeoutMs = order.timeoutMs ?? (planned.standing === undefined ? this.#parts.timeoutMs : 0)
     const record: OrderRecord = { id: newId('undo', createdAt), createdAt, givenAt: this.#nextGivenAt(), timeoutMs, ...planned }
+    if (this.#parts.isUncompressed) record.isUncompressed = true
     Object.assign(record, await this.#rank(record, Object.keys(record.members)))
     if (record.standing !== undefined) record.replaces = await cluster.standingLike(record)
     return this.#outbounds.begin(record, { source: planned.source, supply, abort, signer })
