@@ -159,7 +159,7 @@ export const SWARM_OPTIONS = {
     kind: 'boolean',
     default: true,
     summary: 'compress contents on links where that saves time; --no-compress for never',
-    doc: 'Whether this node sends and takes compressed bytes. With it, text crosses slow links at about a quarter of its size. Contents that do not shrink, and links that are faster than the codec, are left alone, so speed is no reason to turn this off. Do so if the sizes of packets must say nothing about a content (SECURITY.md). Each send at this node then counts as one with --no-compress.',
+    doc: 'Whether this node sends and takes compressed bytes. With it, text crosses slow links at about a quarter of its size. Contents that do not shrink, and links that are faster than the codec, are left alone. Turn it off for slow cores on gigabit links, where it can cost time, or if the sizes of packets must say nothing about a content (SECURITY.md). Each send and undo at this node then counts as one with --no-compress.',
   },
   restAfterMs: {
     key: 'rest-after',
