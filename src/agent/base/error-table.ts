@@ -955,7 +955,7 @@ export const ERRORS = {
   'delivery-paused': {
     message: 'The delivery has paused: {failed} of {members} members failed; the limit is {allowed}: {names}.',
     advice:
-      'polycast deliveries resume {id} continues with the other members, and polycast deliveries cancel {id} ends it. Unless it is an undo itself, polycast undo {id} rolls a release back.',
+      'polycast deliveries resume {id} continues with the other members, and polycast deliveries cancel {id} ends the delivery. Unless the delivery is an undo, polycast undo {id} rolls a release back.',
     status: 409,
     exitCode: 3,
   },
