@@ -23,7 +23,7 @@ spec:
       terminationGracePeriodSeconds: 0
       initContainers:
         - name: undo
-          image: polycast:0.3.0
+          image: polycast:0.4.0
           args: [image, setup, --undo, --root, /host]
           securityContext:
             privileged: true
@@ -33,7 +33,7 @@ spec:
       containers:
         # A DaemonSet's pods have to go on.
         - name: done
-          image: polycast:0.3.0
+          image: polycast:0.4.0
           command: [sleep, infinity]
       volumes:
         - name: node
