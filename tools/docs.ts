@@ -116,7 +116,8 @@ function errorsPage(): string {
     ...entries.map(([code, row]) => {
       const facts = `HTTP ${row.status} · exit ${row.exitCode ?? 1} · ${row.isRetryable ? 'the same call may succeed later' : 'the same call fails again'}`
       const cases = Object.entries(row.adviceByStatus ?? {}).map(([status, advice]) => `\n\nAfter HTTP ${status}: ${advice}`)
-      return `## ${code}\n\n${row.message.replace(/\{\?\w+\}/g, '')}\n\n${row.advice}${cases.join('')}\n\n${facts}`
+      const variants = Object.values(row.variants ?? {}).map(({ message = '', advice = '' }) => `\n\nOr: ${`${message} ${advice}`.trim()}`)
+      return `## ${code}\n\n${row.message.replace(/\{\?\w+\}/g, '')}\n\n${row.advice}${[...cases, ...variants].join('')}\n\n${facts}`
     }),
   ].join('\n\n')
 }

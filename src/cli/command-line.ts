@@ -1,6 +1,7 @@
 /** The command line: parses the arguments, runs the command, and turns a failure into a message and an exit code. */
 import { fstatSync, writeFileSync } from 'node:fs'
 import { CommanderError } from 'commander'
+import { escaped } from '../core/lib/escaped-text.ts'
 import { exactArguments } from './arguments/exact-paths.ts'
 import { requireHash } from './hash-check.ts'
 import { createProgram } from './program.ts'
@@ -25,13 +26,24 @@ async function main(argv: readonly string[]): Promise<void> {
   if (isAgent) await requireHash()
   try {
     const program = await createProgram(isAgent || (argv[2] === 'help' && argv[3] === 'agent'))
-    for (const command of [program, ...program.commands, ...program.commands.flatMap((one) => one.commands)]) command.exitOverride()
+    for (const command of [program, ...program.commands, ...program.commands.flatMap((one) => one.commands)])
+      command.exitOverride().configureOutput({ outputError })
     await program.parseAsync(argv)
   } catch (error) {
     process.exitCode = await report(error, argv.includes('--json'))
     // A node that could not start must exit, even if parts of it still run. Otherwise it would hold its ports and directory unnoticed.
     if (isAgent) process.exit()
   }
+}
+
+/** Commander quotes the user's arguments as they are. Its own line ends come before a suggestion, and at the end. */
+function outputError(text: string, write: (text: string) => void): void {
+  write(
+    text
+      .split(/\n(?=\(Did you mean |$)/)
+      .map(escaped)
+      .join('\n'),
+  )
 }
 
 async function report(error: unknown, isJson: boolean): Promise<number> {

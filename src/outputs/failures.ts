@@ -9,7 +9,7 @@ export type Refusal =
   | { readonly code: 'dest-exists' | 'dest-exists-as-directory' | 'dest-missing-directory'; readonly params: { readonly path: string } }
   | { readonly code: 'dest-not-writable'; readonly params: { readonly path: string; readonly reason: string } }
   | { readonly code: 'dest-behind-release-link'; readonly params: { readonly path: string; readonly target: string } }
-  | { readonly code: 'dest-outside-root'; readonly params: { readonly path: string; readonly roots: string } }
+  | { readonly code: 'dest-outside-root'; readonly params: { readonly path: string; readonly roots: string; readonly variant: 'link' } }
   | {
       readonly code: 'too-many-removals'
       readonly params: { readonly path: string; readonly removed: number; readonly files: number; readonly limit: string }

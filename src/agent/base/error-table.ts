@@ -2,7 +2,8 @@
  * The table of everything that can go wrong with an operation. The command line, the HTTP API, receipts and docs/reference/errors.md all
  * take their message, status, exit code and advice from it.
  *
- * A message is a template: `{name}` is filled from the params, whose names the compiler checks. `{?name}` may be left out.
+ * A message is a template: `{name}` is filled from the params, whose names the compiler checks. `{?name}` may be left out. Control
+ * characters in params are escaped. Only the param `lines`, which quotes the output of a program, keeps its line ends.
  */
 
 /** One row of the table: the error's text, and how the API and the command line report it. */
@@ -13,7 +14,12 @@ export interface ErrorRow {
   readonly advice: string
   /** Takes the place of `advice` if the param `status`, the HTTP status of another server, has one of these values. */
   readonly adviceByStatus?: Readonly<Record<string, string>>
-  /** Optional params that are for programs and appear in no text. They travel with the error like the others. */
+  /**
+   * Other texts for a code that has several causes, chosen by the param `variant`. They take the placeholders and details of the row, so an
+   * agent that does not know a variant can still show the row's own text.
+   */
+  readonly variants?: Readonly<Record<string, { readonly message?: string; readonly advice?: string }>>
+  /** Optional params that the row's own texts do not use. They travel with the error like the others. */
   readonly details?: readonly string[]
   /** HTTP status of the agent's API. */
   readonly status: number
@@ -279,6 +285,15 @@ export const ERRORS = {
   'quota-exceeded': {
     message: 'The content needs {needed}, but only {free} of the quota of {quota} is free, even after eviction.',
     advice: 'Raise the option quota, unpin or remove contents (polycast content ls), or wait for running deliveries to end.',
+    variants: {
+      'too-large': {
+        message: 'The content is larger than the whole quota of {quota}: it takes at least {needed}.',
+        advice: 'Raise the option quota of that agent, or send the content in parts.',
+      },
+      growing: {
+        message: 'The content, whose length is unknown, has outgrown the {free} that the quota of {quota} has free after eviction.',
+      },
+    },
     status: 507,
     isRetryable: true,
   },
@@ -344,6 +359,9 @@ export const ERRORS = {
   'dest-not-writable': {
     message: 'The destination {path} cannot be written: {reason}.',
     advice: 'Check owner, mode and mount of its directory for the user that runs the agent; nothing was left there half-written.',
+    variants: {
+      'own-source': { advice: 'Nothing was changed there. Give another --dest, or send without --here.' },
+    },
     status: 403,
   },
   'dest-unfinished': {
@@ -363,8 +381,30 @@ export const ERRORS = {
     status: 404,
   },
   'dest-outside-root': {
-    message: 'The destination {path} is outside the allowed directories: {roots}.',
-    advice: 'Give a --dest below one of them. They are set by the option dest-roots of the receiving agent, and by the --dest of a token.',
+    message: 'The destination {path} is outside the allowed directories (option dest-roots): {roots}.',
+    advice: 'Give a --dest below one of them, or add its directory to dest-roots of the receiving agent, and reload that agent.',
+    variants: {
+      token: {
+        message: 'The destination {path} is outside the allowed directories: {roots}.',
+        advice: 'Give a --dest below one of them, or use a token with another --dest. The option dest-roots of each receiver applies too.',
+      },
+      link: {
+        message: 'A symbolic link leads {path} out of the directories that dest-roots and the token allow: {roots}.',
+        advice: 'Remove the link, or allow the directory that it leads to: in dest-roots of the receiving agent, and in a limited token.',
+      },
+      'dot-dot': {
+        message: 'The destination {path} contains "..", which is never followed.',
+        advice: 'Give the path without "..". It must lie below one of the dest-roots: {roots}',
+      },
+      'control-character': {
+        message: 'The destination "{path}" contains a control character.',
+        advice: 'Remove it from --dest. A \\r at the end usually comes from a file with DOS line ends.',
+      },
+      'too-long': {
+        message: 'The destination {path} is longer than the 4096 bytes that a path may have.',
+        advice: 'Give a shorter --dest.',
+      },
+    },
     status: 403,
   },
   'too-many-removals': {
@@ -824,12 +864,12 @@ export const ERRORS = {
     status: 409,
   },
   'service-failed': {
-    message: 'The service cannot be {doing}: {reason}.',
+    message: 'The service cannot be {doing}: {reason}{?lines}.',
     advice: 'Fix the cause, and run polycast up again. The whole log: journalctl -u polycast',
     status: 500,
   },
   'agent-not-started': {
-    message: 'The agent has not started: {reason}.',
+    message: 'The agent has not started: {reason}{?lines}.',
     advice: 'Fix the cause, and run polycast up again. The whole log: {log}',
     status: 500,
   },

@@ -4,7 +4,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { PolycastError, asPolycastError, deserialiseError, fail, isPolycastError, placeholders, serialiseError } from './errors.ts'
+import { PolycastError, asLines, asPolycastError, deserialiseError, fail, isPolycastError, placeholders, serialiseError } from './errors.ts'
 import { errnoOf, fromErrno } from './errno.ts'
 import { ERRORS } from './error-table.ts'
 import type { ErrnoContext } from './errno.ts'
@@ -44,6 +44,29 @@ test('an error is filled from its params and carries what the table says', () =>
 
 test('a param that looks like a placeholder or a pattern is put in as it is', () => {
   assert.equal(fail('path-not-found', { path: '/a/{path}/$&' }).message, 'There is no file or directory /a/{path}/$&.')
+})
+
+test('control characters in a param are escaped in the texts, also after the way to another node', () => {
+  const path = 'a\nweb1: done\r\u001b[2J\u202e\u{e0001}'
+  const error = fail('dest-exists-as-directory', { path })
+  assert.equal(error.params['path'], path)
+  for (const { message, advice } of [error, deserialiseError(serialiseError(error))])
+    for (const text of [message, advice]) assert.ok(text.includes(String.raw`a\nweb1: done\r\u001b[2J\u202e\u{e0001}`), text)
+  const quoting = fail('agent-not-started', { reason: 'it has ended', lines: asLines('one\u001b\ntwo.\n'), log: 'log' })
+  assert.equal(quoting.message, 'The agent has not started: it has ended\none\\u001b\ntwo.')
+})
+
+test('a variant has all the params that it needs, and an unknown one shows the text of its row', () => {
+  for (const code of codes) {
+    const { params, message } = example(code)
+    const worded = (variant: string): PolycastError => deserialiseError({ code, params: { ...params, variant } })
+    for (const unknown of ['from-the-future', 'constructor']) assert.equal(worded(unknown).message, message)
+    for (const variant of Object.keys((ERRORS[code] as ErrorRow).variants ?? {})) {
+      const text = worded(variant).message + worded(variant).advice
+      assert.notEqual(text, message + example(code).advice)
+      assert.doesNotMatch(text, /\{\w+\}/, `${code} ${variant}`)
+    }
+  }
 })
 
 test('every code survives the way to another node', () => {

@@ -2,6 +2,7 @@
  * The error of a failed operation: `PolycastError`, made by `fail` from a row of error-table.ts, and its form in the API and between nodes.
  * Bugs are not errors of this kind (`assert` in core/lib), nor are broken or hostile peers (`WireError` in core/wire).
  */
+import { escaped } from '../../core/lib/escaped-text.ts'
 import { isRecord } from '../../core/lib/unknown-values.ts'
 import { formatBytes, formatDuration } from '../../core/lib/quantities.ts'
 import { ERRORS } from './error-table.ts'
@@ -12,10 +13,11 @@ type Placeholders<Template extends string> = Template extends `${string}{${infer
 type PlaceholdersOf<Code extends ErrorCode> = Placeholders<(typeof ERRORS)[Code]['message']> | Placeholders<(typeof ERRORS)[Code]['advice']>
 type Optional<Name extends string> = Name extends `?${infer Bare}` ? Bare : never
 type DetailsOf<Code extends ErrorCode> = (typeof ERRORS)[Code] extends { details: readonly (infer Name extends string)[] } ? Name : never
+type VariantOf<Code extends ErrorCode> = (typeof ERRORS)[Code] extends { variants: infer Variants } ? keyof Variants & string : never
 
-/** The params of a code: those that its message and its advice take, and its details. */
+/** The params of a code: those that its message and its advice take, its details, and the name of one of its variants. */
 export type ErrorParams<Code extends ErrorCode> = Record<Exclude<PlaceholdersOf<Code>, `?${string}`>, string | number> &
-  Partial<Record<Optional<PlaceholdersOf<Code>> | DetailsOf<Code>, string | number>>
+  Partial<Record<Optional<PlaceholdersOf<Code>> | DetailsOf<Code>, string | number>> & { variant?: VariantOf<Code> }
 
 /** An operation that failed, with a code from `ERRORS`; made by `fail`. */
 export class PolycastError extends Error {
@@ -29,19 +31,25 @@ export class PolycastError extends Error {
 
   constructor(code: ErrorCode, params: Readonly<Record<string, string | number>>, cause?: unknown) {
     const row: ErrorRow = ERRORS[code]
-    super(fill(row.message, params), cause === undefined ? undefined : { cause })
+    const variant = row.variants?.[params['variant'] ?? '']
+    super(fill(variant?.message ?? row.message, params), cause === undefined ? undefined : { cause })
     this.code = code
     this.params = params
     this.status = row.status
     this.exitCode = row.exitCode ?? 1
     this.isRetryable = row.isRetryable ?? false
-    this.advice = fill(row.adviceByStatus?.[Number(params['status'])] ?? row.advice, params)
+    this.advice = fill(variant?.advice ?? row.adviceByStatus?.[Number(params['status'])] ?? row.advice, params)
   }
 }
 
 /** The error of a disk that has less room than is needed. */
 export function noRoom(path: string, neededBytes: number, freeBytes: number): PolycastError {
   return fail('no-space', { path, shortage: `: ${formatBytes(neededBytes)} are needed, and ${formatBytes(freeBytes)} are free` })
+}
+
+/** The output of a program as the param `lines`. It begins on a line of its own, and the message adds its last full stop. */
+export function asLines(output: string): string {
+  return `\n${output}`.trimEnd().replace(/\.$/, '')
 }
 
 /** Makes (doesn't throw) the error of `code`: `throw fail('no-space', { path }, cause)`. */
@@ -104,7 +112,7 @@ const MAX_REMOTE_TEXT = 4096
 
 /**
  * Rebuilds another node's error from this node's own table. Never throws: an unknown code, or a code with missing params, becomes
- * `internal` with the other node's message. Texts are truncated and freed of control characters.
+ * `internal` with the other node's message. Texts are truncated and escaped.
  */
 export function deserialiseError(body: unknown): PolycastError {
   const record = isRecord(body) ? body : {}
@@ -114,7 +122,7 @@ export function deserialiseError(body: unknown): PolycastError {
     const row: ErrorRow = ERRORS[code as ErrorCode]
     const given = isRecord(record['params']) ? record['params'] : {}
     const needed = placeholders(row.message + row.advice)
-    for (const name of [...needed, ...placeholders(row.message, '?'), ...(row.details ?? [])]) {
+    for (const name of [...needed, ...placeholders(row.message, '?'), ...(row.details ?? []), 'variant']) {
       const value = Object.hasOwn(given, name) ? given[name] : undefined
       if (typeof value === 'number') params[name] = value
       if (typeof value === 'string') params[name] = clean(value)
@@ -145,10 +153,11 @@ const LEFT_OUT: Readonly<Record<string, string>> = { protocol: 'HTTP ' }
 function fill(template: string, params: Readonly<Record<string, string | number>>): string {
   return template.replace(/\{(\??)(\w+)\}/g, (whole, optional: string, name: string) => {
     const value = Object.hasOwn(params, name) ? params[name] : optional === '' ? whole : (LEFT_OUT[name] ?? '')
-    return typeof value === 'number' ? (WORDED[name]?.(value) ?? String(value)) : String(value)
+    if (typeof value === 'number') return WORDED[name]?.(value) ?? String(value)
+    return name === 'lines' ? String(value).split('\n').map(escaped).join('\n') : escaped(String(value))
   })
 }
 
 function clean(text: string): string {
-  return text.slice(0, MAX_REMOTE_TEXT).replace(/\p{Cc}/gu, ' ')
+  return escaped(text.slice(0, MAX_REMOTE_TEXT))
 }

@@ -47,9 +47,9 @@ export function explain({ message, advice }: ErrorBody): string {
   return `polycast: ${printableLines(message)}\n${advice === '' ? '' : `  ${printableLines(advice)}\n`}`
 }
 
-/** Errors name members and their files, and such names may hold control characters. */
+/** Further lines are marked as a quotation, so that none reads like a receipt. Older agents leave line ends in the names of files. */
 function printableLines(text: string): string {
-  return text.split('\n').map(printable).join('\n')
+  return text.split('\n').map(printable).join('\n  | ')
 }
 
 /** The exit code of an interrupted command, as shells have it: 128 and SIGINT. */

@@ -136,7 +136,7 @@ export class Roots {
   check(real: string, path: string): void {
     if (this.#real.some((root) => isWithin(root, real))) return
     if (this.#given.length === 0) throw notWritable(path, `there is a link that leads out of ${this.#real.join()}`)
-    throw OutputFailure.refused({ code: 'dest-outside-root', params: { path, roots: this.#given.join(', ') } })
+    throw OutputFailure.refused({ code: 'dest-outside-root', params: { path, roots: this.#given.join(', '), variant: 'link' } })
   }
 }
 

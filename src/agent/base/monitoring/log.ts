@@ -5,6 +5,7 @@
  * delivery and per change of the cluster, debug for decisions, and trace for single frames.
  */
 
+import { escaped } from '../../../core/lib/escaped-text.ts'
 import { pino } from 'pino'
 import type { CodedFields, CodedLog, LogFunction } from '../coded-log.ts'
 import { scrub, scrubText } from './log-scrub.ts'
@@ -149,16 +150,11 @@ function toText(line: string): string {
     String(time),
     String(level).toUpperCase().padEnd(5),
     `${typeof room === 'string' ? room : 'agent'}:`,
-    printable(typeof msg === 'string' ? msg : ''),
+    escaped(typeof msg === 'string' ? msg : ''),
   ]
   return `${[...head, ...rest].join(' ')}${stack}\n`
 }
 
 function quoteIfNeeded(text: string): string {
   return /^[^\s"=\p{Cc}]+$/u.test(text) ? text : JSON.stringify(text)
-}
-
-/** Escapes control characters, so that text from the network cannot control a terminal. */
-function printable(text: string): string {
-  return text.replace(/\p{Cc}/gu, (character) => JSON.stringify(character).slice(1, -1))
 }

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { explainError, fromErrno } from '../../base/errno.ts'
-import { fail } from '../../base/errors.ts'
+import { asLines, fail } from '../../base/errors.ts'
 import type { AgentSettings } from './agent-settings.ts'
 import { ownCommand } from './own-command.ts'
 
@@ -43,7 +43,7 @@ export async function startInBackground<T>(
       throw error
     }
     const words = (await readFile(path)).subarray(size).toString().slice(-MAX_SHOWN_CHARACTERS)
-    throw fail('agent-not-started', { reason: `${await exit}\n${words}`.trim().replace(/\.$/, ''), log: path })
+    throw fail('agent-not-started', { reason: await exit, lines: asLines(words), log: path })
   } finally {
     agent.unref()
     await log.close()

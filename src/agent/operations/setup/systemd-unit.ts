@@ -5,7 +5,7 @@ import { chmod, link, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { errnoOf, explainError } from '../../base/errno.ts'
-import { fail } from '../../base/errors.ts'
+import { asLines, fail } from '../../base/errors.ts'
 import { SYSTEM_CONFIG } from '../config/config-path.ts'
 import { readArguments, type AgentSettings } from './agent-settings.ts'
 import { ownCommand } from './own-command.ts'
@@ -97,7 +97,7 @@ export async function startService(isToEnable: boolean): Promise<void> {
     await run('systemctl', 'restart', UNIT)
   } catch (error) {
     const log = await run('journalctl', '--unit', UNIT, '--lines', String(SHOWN_LOG_LINES), '--output', 'cat').catch(() => '') // It only adds detail.
-    throw fail('service-failed', { doing: 'started', reason: `${complaintOf(error)}\n${log}`.trim().replace(/\.$/, '') }, error)
+    throw fail('service-failed', { doing: 'started', reason: complaintOf(error), lines: asLines(log) }, error)
   }
 }
 
@@ -147,5 +147,5 @@ async function run(program: string, ...args: string[]): Promise<string> {
 
 function complaintOf(error: unknown): string {
   const { stderr = '', path } = error as { stderr?: string; path?: string }
-  return stderr.trim().replace(/\.$/, '') || `${path === undefined ? '' : `${path}: `}${explainError(error)}`
+  return stderr.trim().replaceAll('\n', ' ').replace(/\.$/, '') || `${path === undefined ? '' : `${path}: `}${explainError(error)}`
 }

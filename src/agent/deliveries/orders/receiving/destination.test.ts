@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import test from 'node:test'
 import * as fc from 'fast-check'
 import { isPolycastError } from '../../../base/errors.ts'
-import { resolveDestination } from './destination.ts'
+import { resolveDestination, resolveWithin } from './destination.ts'
 
 interface Place {
   root: string
@@ -62,6 +62,19 @@ test('destinations that lead out are refused', async (t) => {
   ]) {
     await assert.rejects(to(dest), failsWith('dest-outside-root'), dest)
     await assert.rejects(to(dest, true), failsWith('dest-outside-root'), dest)
+  }
+})
+
+test('each refusal names its own cause, also for a limited token', async (t) => {
+  const { root, to } = await place(t)
+  await assert.rejects(to('/etc/x'), { message: `The destination /etc/x is outside the allowed directories (option dest-roots): ${root}.` })
+  await assert.rejects(to('out/x'), { message: /^A symbolic link leads out\/x out of/ })
+  const limited = (dest: string): Promise<unknown> => resolveWithin([root], { dest, name: 'f', createDirectories: false }, ['in'])
+  await assert.rejects(limited('other'), { message: /directories: the token may write only below in\.$/ })
+  for (const resolve of [to, limited]) {
+    await assert.rejects(resolve('in\r'), { message: 'The destination "in\\r" contains a control character.' })
+    await assert.rejects(resolve('in/../in/x'), { message: /contains "\.\."/ })
+    await assert.rejects(resolve('x'.repeat(5000)), { message: /^The destination x{200}… is longer than/ })
   }
 })
 

@@ -46,10 +46,8 @@ export interface DestinationRequest {
  * dest-behind-release-link.
  */
 export async function resolveDestination(roots: readonly string[], request: DestinationRequest): Promise<string> {
-  const refused = (path: string): Error => fail('dest-outside-root', { path, roots: roots.join(', ') })
-  const wanted = wantedPath(request)
-  if (/\p{Cc}/u.test(request.dest) || pathToBytes(wanted).length > MAX_PATH_BYTES || wanted.split('/').includes('..'))
-    throw refused(printable(wanted))
+  const wanted = checkedPath(roots, request)
+  const outside = { path: wanted, roots: roots.join(', ') }
   for (const root of roots) {
     const path = isAbsolute(wanted) ? resolve(wanted) : resolve(root, wanted)
     if (path === resolve(root)) throw fail(request.isTree === true ? 'dest-is-root' : 'dest-exists-as-directory', { path })
@@ -61,10 +59,10 @@ export async function resolveDestination(roots: readonly string[], request: Dest
       throw wordedFailure(error, path)
     })
     const directory = await realDirectory(dirname(path), realRoot, request.createDirectories)
-    if (directory !== realRoot && !isBelow(realRoot, directory)) throw refused(wanted)
+    if (directory !== realRoot && !isBelow(realRoot, directory)) throw fail('dest-outside-root', { ...outside, variant: 'link' })
     return followed(join(directory, basename(path)), roots)
   }
-  throw refused(wanted)
+  throw fail('dest-outside-root', outside)
 }
 
 /**
@@ -76,23 +74,46 @@ export async function resolveWithin(
   request: DestinationRequest,
   places: readonly string[] | undefined,
 ): Promise<{ path: string; roots: readonly string[] }> {
-  const words = wantedPath(request)
-  // `resolveDestination` refuses paths with `..`.
-  if (places === undefined || words.split('/').includes('..')) return { path: await resolveDestination(roots, request), roots }
-  const [first = ''] = roots
-  const wanted = resolve(first, words)
-  const place = places.map((one) => resolve(first, one)).find((one) => one === wanted || isBelow(one, wanted))
-  if (place === undefined) throw outsideToken(wanted, places, identityIn(request.signed)?.name)
+  if (places === undefined) return { path: await resolveDestination(roots, request), roots }
+  const { wanted, place } = placeOf(roots, request, places, identityIn(request.signed)?.name)
   const below = { ...request, dest: wanted }
   const inner = roots.filter((root) => resolve(root) === place || isBelow(place, resolve(root)))
   const narrowed = inner.length > 0 ? inner : place === wanted ? roots : await rootAt(roots, place, request)
   return { path: await resolveDestination(narrowed, below), roots: narrowed }
 }
 
+/**
+ * The absolute path of a destination, and the place of a token that it lies in. `name` is the token's. It does not look at the disk.
+ * Errors: dest-outside-root.
+ */
+export function placeOf(
+  roots: readonly string[],
+  request: WantedPlace,
+  places: readonly string[],
+  name: string | undefined,
+): { wanted: string; place: string } {
+  const [first = ''] = roots
+  const wanted = resolve(first, checkedPath(roots, request))
+  const place = places.map((one) => resolve(first, one)).find((one) => one === wanted || isBelow(one, wanted))
+  if (place === undefined) throw outsideToken(wanted, places, name)
+  return { wanted, place }
+}
+
 /** The error for a destination that is outside the places of a token. */
 export function outsideToken(path: string, places: readonly string[], name: string | undefined): Error {
   const token = name === undefined ? 'the token' : `the token ${name}`
-  return fail('dest-outside-root', { path: printable(path), roots: `${token} may write only below ${places.join(', ')}` })
+  return fail('dest-outside-root', { path, roots: `${token} may write only below ${places.join(', ')}`, variant: 'token' })
+}
+
+/** `wantedPath`, unless no destination may be written like that. Errors: dest-outside-root. */
+function checkedPath(roots: readonly string[], request: WantedPlace): string {
+  const path = wantedPath(request)
+  const params = { path, roots: roots.join(', ') }
+  if (pathToBytes(path).length > MAX_PATH_BYTES)
+    throw fail('dest-outside-root', { ...params, path: `${path.slice(0, 200)}…`, variant: 'too-long' })
+  if (/\p{Cc}/u.test(request.dest)) throw fail('dest-outside-root', { ...params, variant: 'control-character' })
+  if (path.split('/').includes('..')) throw fail('dest-outside-root', { ...params, variant: 'dot-dot' })
+  return path
 }
 
 /** Makes a place the only root. A place that does not exist yet has no links, so the node's roots stay. */
@@ -169,8 +190,4 @@ async function realDirectory(path: string, realRoot: string, create: boolean): P
 function isBelow(root: string, path: string): boolean {
   const way = relative(root, path)
   return way !== '' && way !== '..' && !way.startsWith(`..${sep}`) && !isAbsolute(way)
-}
-
-function printable(path: string): string {
-  return path.slice(0, 200).replaceAll(/\p{Cc}/gu, '?')
 }

@@ -3,7 +3,7 @@
  * against this node's limits, and ends uploads whose clients have gone. upload-intake.ts in the data plane handles the bytes.
  */
 import { randomBytes } from 'node:crypto'
-import { basename, resolve } from 'node:path'
+import { basename } from 'node:path'
 import { HASH_BYTES } from '../../../../core/content/primitives.ts'
 import { formatBytes } from '../../../../core/lib/quantities.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
@@ -17,7 +17,7 @@ import type { UploadIntake } from '../../../transfer/data-plane/uploads/upload-i
 import { MAX_WINDOW_BYTES, maxManifestBytes } from '../../../transfer/data-plane/uploads/upload-plan.ts'
 import type { ChunkRun, UploadPlan } from '../../../transfer/data-plane/uploads/upload-plan.ts'
 import type { Deliveries } from '../deliveries.ts'
-import { isInside, wantedPath } from '../receiving/destination.ts'
+import { placeOf } from '../receiving/destination.ts'
 import { choiceOf } from '../sending/order-choice.ts'
 import { UnfinishedUploads } from './unfinished-uploads.ts'
 import { gather } from './upload-gathering.ts'
@@ -91,7 +91,8 @@ export class Uploads {
       throw fail('upload-too-large', { path, size: formatBytes(totalBytes), node: calls.selfName, limit: formatBytes(uploadLimitBytes) })
     if (files > maxDirectoryFiles) throw fail('too-many-files', { path, limit: maxDirectoryFiles })
     deliveries.orders.check(order, isTree, signer)
-    checkPlaces(destRoots, { dest, name }, signer?.identity.destinations)
+    // Relative paths are taken below this node's first root. Receivers check again.
+    if (signer?.identity.destinations !== undefined) placeOf(destRoots, { dest, name }, signer.identity.destinations, signer.identity.name)
     const owner = ownerOf(signer)
     const owned = owner === undefined ? 0 : [...this.#open.values()].filter((other) => other.owner === owner).length
     if (this.#open.size >= MAX_UPLOADS || owned >= MAX_UPLOADS_OF_TOKEN)
@@ -226,15 +227,6 @@ export class Uploads {
       log.debug({ content: contentId, reason: asPolycastError(error).message }, 'the chunks of an upload stay until they expire')
     }
   }
-}
-
-/** Refuses a destination outside a token's directories. Relative paths are taken below this node's first root; receivers check again. */
-function checkPlaces(roots: readonly string[], wanted: { dest: string; name: string }, places: readonly string[] | undefined): void {
-  const [root = ''] = roots
-  const path = wantedPath(wanted)
-  const allows = (place: string): boolean =>
-    resolve(root, place) === resolve(root, path) || isInside(roots, wanted, { dest: resolve(root, place), name: '' })
-  if (places?.some(allows) === false) throw fail('dest-outside-root', { path, roots: places.join(', ') })
 }
 
 function ownerOf(signer: OrderSigner | undefined): string | undefined {
