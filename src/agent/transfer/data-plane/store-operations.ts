@@ -23,7 +23,7 @@ type StoreOperationsHost = TransferParts & { readonly waits: TransferWaits; read
 const RECHECK_MS = 1000
 
 /** The operations that the store does alone. */
-type OfStore = Pick<Store, 'contents' | 'pin' | 'unpin' | 'setImageBase' | 'remove' | 'gc' | 'verify'>
+type OfStore = Pick<Store, 'contents' | 'pin' | 'unpin' | 'setImageBase' | 'remove' | 'gc' | 'verify' | 'checkQuota'>
 
 export class StoreOperations extends Forwarder<OfStore> {
   readonly #host: StoreOperationsHost

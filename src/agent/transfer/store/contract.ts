@@ -120,6 +120,8 @@ export interface Store {
   imageBytes(): number
   /** The quota in bytes, even if it was given as a share of the disk. Infinity for none. */
   quotaBytes(): number
+  /** Rejects with `quota-exceeded` if a new content of this length would be refused now. Nothing is evicted. */
+  checkQuota(totalBytes: number): Promise<void>
   /** Whether contents of images would be evicted if the disk got full. */
   canEvictImages(): boolean
   /** Whether work is running that no caller waits for, such as the checks after the start. */

@@ -440,10 +440,11 @@ test('a content that lay only in files of the machine is removed when another ve
   )
 })
 
-test('a content that grows beyond the quota is refused at that point, and keeps its chunks', async (context) => {
+test('a content that grows beyond the quota is refused at that point, and removed once nobody uses it', async (context) => {
   const { store } = await openSample(context, temporaryDirectory(context), { limits: { quota: 5 * BLOCK_BYTES } })
   const author = makeAuthor()
   const content = await store.create(author.manifest, { name: 'growing' })
+  const [release, endNeed] = [content.hold(), store.need(content.id)]
   const part = randomBytes('part', 1000)
   for (let chunk = 0; chunk < 8; chunk++) {
     author.append(1000, hash(part))
@@ -453,10 +454,33 @@ test('a content that grows beyond the quota is refused at that point, and keeps 
   }
   author.append(1000, hash(part))
   author.flush()
-  await assert.rejects(content.manifestGrew(), code('quota-exceeded'))
+  await assert.rejects(content.manifestGrew(), {
+    code: 'quota-exceeded',
+    message: 'The content is larger than the whole quota of 20.0 KiB: it takes at least 24.0 KiB.',
+  })
   await assert.rejects(content.write(8, 1, [part]), code('quota-exceeded'))
   assert.equal(content.have.count, 8)
+  release()
   assert.ok((await content.read(1, 1)).length === 1000)
+  endNeed()
+  assert.deepEqual([store.contents(), store.usedBytes()], [[], 0])
+})
+
+test('a content that is kept out by pinned ones is refused with its whole size, and keeps its chunks for the next try', async (context) => {
+  const { store } = await openSample(context, temporaryDirectory(context), { limits: { quota: 12 * BLOCK_BYTES } })
+  const other = await put(store, sampleOf('other', 3 * BLOCK_BYTES), 'other')
+  await store.checkQuota(8 * BLOCK_BYTES)
+  await assert.rejects(store.checkQuota(10 * BLOCK_BYTES), { message: /larger than the whole quota/ })
+  await store.pin(other.id)
+  await assert.rejects(store.checkQuota(8 * BLOCK_BYTES), { message: /^The content needs 44\.0 KiB, but only 24\.0 KiB/ })
+  const author = makeAuthor()
+  const content = await store.create(author.manifest, { name: 'growing' })
+  const release = content.hold()
+  for (let chunk = 0; chunk < 16; chunk++) author.append(1000, hash(randomBytes('part', 1000)))
+  author.flush()
+  await assert.rejects(content.manifestGrew(), { message: /has outgrown the 24\.0 KiB that the quota of 48\.0 KiB has free/ })
+  release()
+  assert.equal(store.count, 2)
 })
 
 test('a smaller quota after a restart evicts', async (context) => {

@@ -27,6 +27,7 @@
 import * as fs from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Manifest } from '../../../core/content/manifest.ts'
+import { averageChunkBytes } from '../../../core/content/chunk-size.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import type { ArrivingSource, EarlyStage } from '../../../outputs/early-stage.ts'
 import type { OutputHost } from '../../../outputs/job.ts'
@@ -70,7 +71,7 @@ import { forgetStage, hasStage, recoverStage } from './placed/staged-files.ts'
 import { StageRoom } from './space/stage-room.ts'
 import type { ContentHost } from './content-host.ts'
 import { contentsDirectoryOf, isOfStore } from './store-claim.ts'
-import { Content } from './stored-content.ts'
+import { Content, storedBytes } from './stored-content.ts'
 
 export type { Store, StoredContent, StoreEvent, StoreOptions } from './contract.ts'
 
@@ -348,6 +349,10 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     return this.#room.quotaBytes
   }
 
+  async checkQuota(totalBytes: number): Promise<void> {
+    this.#room.checkQuota(storedBytes(totalBytes, Math.ceil(totalBytes / averageChunkBytes(totalBytes))))
+  }
+
   canEvictImages(): boolean {
     return this.#imageRoom.canEvict
   }
@@ -458,10 +463,14 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     if (!this.#isClosed) this.#inBackground(`leave ${content.id} where it came from`, content.location.leave())
   }
 
-  /** A source that was published twice gives two growing contents. Once both are complete and unused, only one is kept. */
+  /**
+   * Removes an unused content that is of no further use: a replaced one, or a partial one that is larger than the quota. A source that was
+   * published twice gives two growing contents. Once both are complete and unused, only one is kept.
+   */
   released(content: Content): void {
     if (this.#isClosed || content.isHeld || content.isRemoved) return
-    if (this.#isReplaced(content)) return this.#inBackground(`forget ${content.id}`, this.#remove(content))
+    const isHopeless = content.stamp === undefined && content.mayGo && this.#room.canNeverHold(content)
+    if (isHopeless || this.#isReplaced(content)) return this.#inBackground(`forget ${content.id}`, this.#remove(content))
     if (content.stamp === undefined) return
     const [twin] = this.#table.twins(content)
     // A content that has borrowed chunks cannot be the one that stays.

@@ -44,6 +44,11 @@ import { ContentSync, readStamp } from './content-sync.ts'
 const MANIFEST_BYTES = 512
 const CHUNK_RECORD_BYTES = 36
 
+/** Bytes of disk that a content takes in the store, with its side files and its directory. */
+export function storedBytes(dataBytes: number, chunkCount: number): number {
+  return 2 * BLOCK_BYTES + blocksOf(MANIFEST_BYTES + CHUNK_RECORD_BYTES * chunkCount) + blocksOf(dataBytes)
+}
+
 /** A content in the store's table. */
 export class Content implements StoredContent, ContentCore {
   readonly id: string
@@ -253,8 +258,7 @@ export class Content implements StoredContent, ContentCore {
   /** Bytes of disk that it is known to need in the store: its own files and their directory, without files of the machine. */
   wantedBytes(): number {
     if (this.stamp !== undefined && this.takenBytes !== undefined) return this.takenBytes
-    const sideBytes = 2 * BLOCK_BYTES + blocksOf(MANIFEST_BYTES + CHUNK_RECORD_BYTES * this.chunkCount)
-    return sideBytes + blocksOf(this.dataBytes)
+    return storedBytes(this.dataBytes, this.chunkCount)
   }
 
   /** Bytes of content that its data file has or will have. */

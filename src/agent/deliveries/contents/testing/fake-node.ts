@@ -227,6 +227,10 @@ export class FakeNode implements DataPlane {
     return Promise.resolve()
   }
 
+  checkQuota(): Promise<void> {
+    return Promise.resolve()
+  }
+
   checkMemory(): Promise<void> {
     return Promise.resolve()
   }

@@ -1,11 +1,17 @@
 /** Refuses an order that cannot be carried out at its destination, before anything is fetched. */
-import { basename, dirname } from 'node:path'
+import { basename, dirname, relative } from 'node:path'
 import { isOwn } from '../../../../core/delivery/lead.ts'
-import { isWithin } from '../../../../outputs/disk/directory.ts'
+import { closing } from '../../../../outputs/disk/closing.ts'
+import { Directory, isWithin } from '../../../../outputs/disk/directory.ts'
+import { lookAt, type Look } from '../../../../outputs/disk/look.ts'
+import { Mounts } from '../../../../outputs/disk/mounts.ts'
 import { realPath } from '../../../../outputs/native-path.ts'
 import type { Placing } from '../../../../outputs/placing.ts'
 import { holdsReleases, RELEASES } from '../../../../outputs/release-links.ts'
+import { findStaying } from '../../../../outputs/removal.ts'
+import { isExcluded } from '../../../../outputs/spared.ts'
 import { fail } from '../../../base/errors.ts'
+import { wordedFailure } from '../../../base/output-failure.ts'
 import type { ReleasePlace } from '../../releases/releases.ts'
 import type { InboundTerms } from '../ledger/ledger-records.ts'
 import { checkCanBeWritten } from './destination.ts'
@@ -35,9 +41,35 @@ async function checkSourceStays({ ledger, calls }: ReceivingParts, id: string, p
   if (order?.source.kind !== 'path' || !isOwn(order, calls.selfName) || (placing.delete !== true && placing.replace !== true)) return
   const source = await realPath(order.source.path).catch(() => undefined)
   if (source === undefined || !isWithin(path, source)) return
-  if (source !== path) throw fail('dest-not-writable', { path, reason: `the delivery would remove its own source, ${source}` })
-  if (placing.replace === true && order.choice?.rules !== undefined)
-    throw fail('dest-not-writable', { path, reason: 'it is the source, and replacing it would remove the excluded files' })
+  const refusal = (reason: string): Error => fail('dest-not-writable', { path, reason, variant: 'own-source' })
+  const lost = await firstLost(source, path, placing, order.choice?.rules).catch((error: unknown) => {
+    throw wordedFailure(error, path)
+  })
+  if (lost === undefined) return
+  if (source !== path) throw refusal(`the delivery would remove its own source, ${source}`)
+  throw refusal(`it is the source, and replacing it would remove the excluded files, such as ${lost}`)
+}
+
+/** The first entry of a source that `delete` or `replace` would remove at `dest`, which is the source or lies above it. */
+async function firstLost(source: string, dest: string, placing: Placing, rules: readonly string[] = []): Promise<string | undefined> {
+  const excludes = (spare: readonly string[], path: string, { kind }: Pick<Look, 'kind'>): boolean =>
+    isExcluded({ spare }, relative(dest, path), kind === 'directory')
+  if (placing.replace === true) {
+    if (source !== dest) return source
+    return rules.length === 0 ? undefined : findIn(source, (path, found) => excludes(rules, path, found))
+  }
+  // `delete` spares excluded paths, and enters no other file system.
+  const { spare = [] } = placing
+  if (source === dest || excludes(spare, source, { kind: 'directory' })) return undefined
+  if (!isWithin((await Mounts.read()).above(source), dest)) return undefined
+  return findIn(source, (path, found) => found.kind !== 'directory' && !excludes(spare, path, found))
+}
+
+function findIn(directory: string, isMeant: (path: string, found: Look) => boolean): Promise<string | undefined> {
+  return closing(Directory.open(dirname(directory)), async (parent) => {
+    const found = await lookAt(parent.at(basename(directory)))
+    return found && findStaying(parent, basename(directory), found, async (path, look) => !isMeant(path, look))
+  })
 }
 
 /** Refuses a plain delivery to a destination of releases, and one that would remove such a destination or its releases. */

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import { tooLittleMemory } from '../../../base/directory-memory.ts'
+import { fail } from '../../../base/errors.ts'
 import { makeTreeSample } from '../../../transfer/store/testing/store-fixture.ts'
 import type { SendOrder } from '../order-requests.ts'
 import { Bed, receiptOf } from '../testing/test-bed.ts'
@@ -32,15 +33,38 @@ async function withDirectory(t: TestContext) {
 test('the sender refuses to remove its own source, or the files that were excluded from it', async (t) => {
   const { bed, outcomeAt } = await withDirectory(t)
   const exclude = ['.env']
+  await writeFile(join(bed.directory, 'n1/files/own/build/.env'), '')
   for (const dryRun of [false, true]) {
     for (const placing of [{ delete: true }, { replace: true }])
       assert.match(await outcomeAt('n1', { dest: 'own', placing, dryRun }), /^dest-not-writable.*would remove its own source/)
     const replaced = await outcomeAt('n1', { dest: 'own/build', placing: { replace: true }, exclude, dryRun })
-    assert.match(replaced, /^dest-not-writable.*would remove the excluded files/)
+    assert.match(replaced, /^dest-not-writable.*would remove the excluded files, such as .*build\/\.env/)
   }
   assert.equal(bed.node('n1').outputs, 0)
   assert.equal(await outcomeAt('n1', { dest: 'own', dryRun: true }), 'done')
   assert.equal(await outcomeAt('n1', { dest: 'own/build', placing: { delete: true }, exclude, dryRun: true }), 'done')
+})
+
+test('the sender delivers to itself if the rules spare its source, or exclude nothing from it', async (t) => {
+  const { bed, outcomeAt } = await withDirectory(t)
+  await writeFile(join(bed.directory, 'n1/files/own/build/config'), 'v1')
+  const above = (rule: string): Promise<string> =>
+    outcomeAt('n1', { dest: 'own', placing: { delete: true }, exclude: [rule], dryRun: true })
+  for (const rule of ['/build', 'build/', 'build/*']) assert.equal(await above(rule), 'done', rule)
+  assert.match(await above('*.log'), /would remove its own source/)
+  assert.equal(await outcomeAt('n1', { dest: 'own/build', placing: { replace: true }, exclude: ['*.log'], dryRun: true }), 'done')
+})
+
+test('a dry run fails at a member whose quota would refuse the content, unless the member has it', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2'])
+  const source = await bed.file('f', Buffer.alloc(5000, 'x'))
+  const errorOf = async (dryRun: boolean): Promise<unknown> =>
+    receiptOf(await bed.send('n1', { source, selector: 'name=n2', dryRun }), 'n2').error?.params
+  const figures = { needed: 5000, quota: 4000, free: 4000 }
+  bed.node('n2').checkQuota = () => Promise.reject(fail('quota-exceeded', figures))
+  assert.deepEqual(await errorOf(true), figures)
+  await errorOf(false)
+  assert.equal(await errorOf(true), undefined)
 })
 
 test('a dry run refuses the root as the destination of a directory with the error of the delivery', async (t) => {

@@ -51,6 +51,7 @@ const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
   async 'work ahead of an output changes nothing by itself'(pair) {
     const { bytes, ticket, contentId } = await published(pair, 'ahead')
     const [dest, abort] = [join(pair.directory, 'ahead-out'), new AbortController()]
+    await pair.b.checkQuota(BYTES)
     await pair.b.lookAhead(dest, 'order')
     const { done } = pair.b.fetch(ticket, { dest, orderId: 'order' })
     const staging = pair.b.stageEarly(ticket.swarmId, dest, {}, abort.signal)

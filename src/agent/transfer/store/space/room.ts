@@ -110,6 +110,16 @@ export class Room {
     throw fail('no-space', { path: this.#options.directory })
   }
 
+  /** Throws `quota-exceeded` if a new content that needs `bytes` would be refused now. Nothing is evicted. */
+  checkQuota(bytes: number): void {
+    this.#victimsFor(bytes)
+  }
+
+  /** Whether a content needs more than all of a quota in bytes, so that no eviction could make room for it. */
+  canNeverHold(content: Content): boolean {
+    return this.#isFirm && content.wantedBytes() > this.quotaBytes
+  }
+
   /** See `Store.setOtherBytes`. */
   async setOtherBytes(bytes: number, isReserving: boolean): Promise<void> {
     const more = bytes - this.#otherBytes
@@ -172,8 +182,13 @@ export class Room {
     const quota = this.#isFirm ? this.quotaBytes : Infinity
     const victims = order.choose(this.#need(this.#usedBytes + more - quota, content))
     if (victims !== undefined) return victims
-    const free = quota - this.#usedBytes + order.evictableBytes(content)
-    throw fail('quota-exceeded', { needed: more, quota, free: Math.max(0, free) })
+    // The figures are those of the whole content, of which `more` may be only the last step.
+    const reservedBytes = content?.reservedBytes ?? 0
+    const free = Math.max(0, quota - this.#usedBytes + reservedBytes + order.evictableBytes(content))
+    const figures = { needed: reservedBytes + more, quota, free }
+    if (figures.needed > quota) throw fail('quota-exceeded', { ...figures, variant: 'too-large' })
+    const isGrowing = content !== undefined && content.totalBytes === undefined
+    throw fail('quota-exceeded', isGrowing ? { ...figures, variant: 'growing' } : figures)
   }
 
   /** Finds out how large and how full the disk is. Rejects with `data-dir-unusable`. */

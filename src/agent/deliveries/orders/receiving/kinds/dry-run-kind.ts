@@ -7,7 +7,7 @@ import { plainName } from '../../../../../outputs/plain-name.ts'
 import { previewOutput, type PreviewRequest } from '../../../../../outputs/dry-run/preview.ts'
 import { CURRENT, RELEASES } from '../../../../../outputs/release-links.ts'
 import { requireMemoryFor } from '../../../../base/directory-memory.ts'
-import { fail, isPolycastError, serialiseError } from '../../../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../../base/errors.ts'
 import { wordedFailure } from '../../../../base/output-failure.ts'
 import { orCancelled } from '../../../contents/content-fetcher.ts'
 import type { Sealed } from '../../../contents/content-publisher.ts'
@@ -39,10 +39,19 @@ async function previewFor(parts: ReceivingParts, record: InboundRecord, content:
   const host = { ...(await previewHostOf(parts.dataPlane, parts.dataDirectory)), records: deliveredRecords(parts) }
   try {
     const { preview, refusal } = await previewOutput(prints, dest, { ...request, ...(attributes && { attributes }) }, host)
-    return { path, preview, ...(refusal && { status: 'failed', error: serialiseError(wordedFailure(refusal, dest)) }) }
+    // A delivery meets the quota first, because it fetches before it plans.
+    const error = (await quotaRefusal(parts, prints.totalBytes)) ?? (refusal && wordedFailure(refusal, dest))
+    return { path, preview, ...(error && { status: 'failed', error: serialiseError(error) }) }
   } catch (error) {
     throw wordedFailure(error, dest)
   }
+}
+
+/** A content that is here needs no room. The fingerprints do not have its id, so a complete one of the same length is taken for it. */
+async function quotaRefusal({ dataPlane }: ReceivingParts, totalBytes: number): Promise<PolycastError | undefined> {
+  const refusal = await dataPlane.checkQuota(totalBytes).then(() => undefined, asPolycastError)
+  if (refusal === undefined) return undefined
+  return (await dataPlane.contents()).some((one) => one.state === 'complete' && one.totalBytes === totalBytes) ? undefined : refusal
 }
 
 /** `path` is the order's destination, and `dest` is the path that the content is compared with. */
