@@ -276,12 +276,14 @@ export class Outbound {
         this.#endReading()
         this.#standstill.stop()
         this.#abort.abort()
-        this.#supply.close()
+        this.#supply.unwatch()
         // An order can be cancelled before its start.
         return this.#watchMembers()
       case 'ended':
+        this.#supply.close()
         return this.#announceEnd()
       case 'finished':
+        this.#supply.close()
         this.#unwatch?.()
         this.#resolveEnded()
         return this.#resolveFinished()

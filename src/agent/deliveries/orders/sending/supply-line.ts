@@ -211,10 +211,15 @@ export class SupplyLine {
     if (!signal.aborted && this.#current?.ticket.swarmId !== swarmId) this.#delivery.renewed()
   }
 
-  /** Ends the watching, and lifts the rate of the delivery. */
-  close(): void {
+  /** Ends the reports of the tracker. The rate stays, because members fetch until they are told of the end. */
+  unwatch(): void {
     this.#unwatch?.()
     this.#unwatch = undefined
+  }
+
+  /** Ends the watching, and lifts the rate of the delivery. */
+  close(): void {
+    this.unwatch()
     this.#endRate?.()
     this.#endRate = undefined
   }

@@ -24,6 +24,23 @@ test('the origin and the receivers apply the rate limit until the delivery ends 
   assert.deepEqual(ratesOf(bed, 'n1', 'n2', 'n3'), [[], [], []])
 })
 
+test('after a cancel the rate limit stays until the members have been told', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2'])
+  bed.cluster.pieceGate = () => new Promise(() => undefined)
+  const { handlers } = bed.node('n2')
+  const obey = handlers.get('delivery.cancel')!
+  let whenTold: number[][] = []
+  handlers.set('delivery.cancel', (params, from) => {
+    whenTold = ratesOf(bed, 'n1')
+    return obey(params, from)
+  })
+  const delivery = await bed.of('n1').send({ source: await bed.file('a', randomBytes(KIB)), selector: 'all', rateBytesPerSec: 20_000 })
+  await until(() => ratesOf(bed, 'n2')[0]!.length === 1)
+  delivery.cancel('it is not wanted')
+  await bed.awaited(delivery.ended)
+  assert.deepEqual([whenTold, ratesOf(bed, 'n1')], [[[20_000]], [[]]])
+})
+
 test('the seed that reads the source applies the rate limit as long as it is renewed', async (t) => {
   const bed = await Bed.open(t, ['seed1', 'n1', 'n2'])
   const source = bed.cluster.source(URL_A, randomBytes(KIB))
