@@ -1214,6 +1214,12 @@ export const ERRORS = {
   'role-too-small': {
     message: 'The token of {name} has the role {role}, but this needs the role {needed}.',
     advice: 'Use a token with that role; create one on a seed: polycast token create --role {needed}',
+    variants: {
+      'other-holder': {
+        message: 'The token {name} has not ordered this delivery, or had other limits then.',
+        advice: 'Take a token with the name and limits of the one that has ordered it, or one with the role admin.',
+      },
+    },
     status: 403,
   },
   'route-not-found': {

@@ -255,7 +255,8 @@ export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
   const sent = sentBytes > 0 ? `; ${formatBytes(sentBytes)} sent from here${wire === '' ? '' : ', before compression'}` : ''
   const content = delivery.contentId === undefined ? '' : `content ${delivery.contentId}\n`
   const ids = isVerbose ? `delivery ${delivery.id}\n${content}` : ''
-  const here = leftOut === undefined ? '' : `${printable(leftOut)}: not included, as the order was given here; --here includes it\n`
+  const why = delivery.isHereForbidden === true ? 'the token may not deliver to it' : 'the order was given here; --here includes it'
+  const here = leftOut === undefined ? '' : `${printable(leftOut)}: not included, as ${why}\n`
   if (delivery.isDryRun === true) return `${here}${previewSummary(delivery)}${ids}`
   const untidy = members.filter(({ receipt }) => receipt?.files?.left !== undefined).map(({ name }) => name)
   const notes = (untidy.length === 0 ? '' : `old files could not be removed on ${namesText(untidy)}\n`) + standingLines(delivery)

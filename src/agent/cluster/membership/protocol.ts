@@ -16,6 +16,8 @@ const FEATURES = {
   'id-locks': 1,
   /** It answers `delivery.wait`. */
   'delivery-waits': 1,
+  /** It answers `orders.policy`. */
+  'order-policy': 2,
 } as const
 
 /** An ability that older agents lack. */

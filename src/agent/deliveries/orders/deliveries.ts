@@ -24,6 +24,7 @@ import type { ClusterDeliveries } from './failover/cluster-deliveries.ts'
 import type { ApiPlace } from './failover/failover-messages.ts'
 import { Inbounds } from './receiving/inbound.ts'
 import { Payloads } from './payloads.ts'
+import { ORDERS_POLICY } from './delivery-messages.ts'
 import { Ranks } from './ranks.ts'
 import type { DeliveryObserver, MulticastReach } from './sending/outbound.ts'
 import { TicketSupplier } from './sending/ticket-supplier.ts'
@@ -131,6 +132,7 @@ export class Deliveries {
     })
     this.#rates = new SupplyRates({ dataPlane, calls, clock, log, callTimeoutMs })
     const { guard, decisions, apiPlace, graceMs = DEFAULT_GRACE_MS, timeoutMs = 0, isUncompressed = false } = options
+    calls.handle(ORDERS_POLICY, () => Promise.resolve({ takesFromMembers: guard?.mayMembersOrder !== false }))
     const common = { dataPlane, ledger, calls, clock, time, log, guard, ticketSupplier, ranks, closing }
     const outbounds = new Outbounds({
       ...{ ...common, publisher, transfers, records, decisions, apiPlace, graceMs, callTimeoutMs },

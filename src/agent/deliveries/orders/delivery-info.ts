@@ -64,6 +64,7 @@ export const deliveryInfo = z.object({
     z.number().describe('the most that any machine sends for it, bytes per second; left out where there is no limit'),
   ),
   leftOut: optional(text.describe('the node that the order was given to, if the selector matches it and `here` does not say so')),
+  isHereForbidden: optional(z.boolean().describe('the token that ordered it may not deliver to `leftOut`, so `here` would be refused')),
   warnings: optional(
     z.array(text).readonly().describe('parts of the source that were left out, or that its last known content was taken, with the reasons'),
   ),

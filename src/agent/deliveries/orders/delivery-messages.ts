@@ -188,6 +188,7 @@ const timeParams = z.object({ time: z.exactOptional(time) })
 
 // The calls.
 export const ORDERS_TIME = nodeCall('orders.time', timeParams, timeParams)
+export const ORDERS_POLICY = nodeCall('orders.policy', nothing, z.object({ takesFromMembers: z.boolean() }))
 export const RELEASE_IN_USE = nodeCall('release.in-use', z.object({ dest: path }), releaseInUse)
 export const DELIVERY_NOTICE = nodeCall('delivery.notice', noticeParams, nothing)
 export const DELIVERY_OFFER = nodeCall('delivery.offer', readingNeeds(offerParams), receiverStateResult)

@@ -5,50 +5,20 @@ import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
-import type { TestContext } from 'node:test'
-import { readAccessToken } from '../../security/access/access-token.ts'
 import type { OrderSigner } from '../../security/access/api-access.ts'
 import { OrderGuard } from '../../security/access/order-guard.ts'
 import { TrustFixture } from '../../security/access/testing/trust-fixture.ts'
 import { fail } from '../../base/errors.ts'
 import { gate } from '../../base/testing/test-time.ts'
 import { vouch } from '../../base/certificates/certificates.ts'
-import type { Identity } from '../../base/certificates/material.ts'
-import { identityOf } from '../../base/certificates/peer-check.ts'
 import { CONTENT_OPEN } from '../contents/content-messages.ts'
 import { resolveWithin } from './receiving/destination.ts'
 import type { OfferParams } from './delivery-messages.ts'
 import type { Placing } from '../../transfer/data-plane/output-request.ts'
-import { Bed, failsWith, KIB, receiptOf, URL_A } from './testing/test-bed.ts'
+import { secured, WEB_AND_DB } from './testing/secured-bed.ts'
+import { failsWith, KIB, receiptOf, URL_A } from './testing/test-bed.ts'
 
 const DAY_MS = 86_400_000
-
-interface Secured {
-  readonly bed: Bed
-  readonly trust: TrustFixture
-  /** Nodes that take orders from every member. */
-  readonly open: Set<string>
-  readonly signer: (owner: Omit<Identity, 'serial'>) => OrderSigner
-}
-
-async function secured(t: TestContext, nodes: Record<string, Record<string, string>>): Promise<Secured> {
-  const bed = await Bed.open(t, [])
-  const trust = new TrustFixture(bed.clock.now())
-  const open = new Set<string>()
-  for (const [name, tags] of Object.entries(nodes)) {
-    const material = trust.material(name, name.startsWith('seed') ? 'seed' : 'node')
-    bed.guards.set(name, new OrderGuard(material, { now: () => bed.clock.now(), takesFromMembers: () => open.has(name) }))
-    if (tags['role'] === 'seed') bed.cluster.seedRoles.add(name)
-    await bed.start(name, tags)
-  }
-  const signer = (owner: Omit<Identity, 'serial'>): OrderSigner => {
-    const credential = readAccessToken(trust.token(owner))!
-    return { ...credential, identity: identityOf(credential.certificate)! }
-  }
-  return { bed, trust, open, signer }
-}
-
-const WEB_AND_DB = { seed1: {}, web1: { role: 'web' }, web2: { role: 'web' }, db1: { role: 'db' } }
 
 test('a seed orders to all; another node to itself alone, except to those that take it', async (t) => {
   const { bed, open } = await secured(t, WEB_AND_DB)
@@ -106,8 +76,11 @@ test('a token orders within its limits from any node, and each receiver holds it
     .of('db1')
     .list()
     .map((one) => one.id)
-  assert.equal(bed.of('db1').orders.isOfAnother(id, ci), false)
-  assert.equal(bed.of('db1').orders.isOfAnother(id, signer({ name: 'ci', role: 'deliver' })), true, 'of the same name')
+  for (const token of [ci, signer({ name: 'boss', role: 'admin' })]) bed.of('db1').orders.checkCancel(id, token)
+  assert.throws(() => bed.of('db1').orders.checkCancel(id, signer({ name: 'ci', role: 'deliver' })), {
+    code: 'role-too-small',
+    message: 'The token ci has not ordered this delivery, or had other limits then.',
+  })
 })
 
 test('an agent in between that changes anything of a signed order is found out, and so is one that uses it again', async (t) => {

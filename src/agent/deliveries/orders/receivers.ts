@@ -77,6 +77,7 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
     ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
     ...(warnings.length === 0 ? {} : { warnings }),
     ...(order.leftOut === undefined ? {} : { leftOut: order.leftOut }),
+    ...(order.isHereForbidden && { isHereForbidden: true }),
     ...(error === undefined ? {} : { error }),
     members: Object.keys(order.members)
       .toSorted()

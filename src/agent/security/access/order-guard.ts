@@ -5,7 +5,8 @@
  * an order cannot widen it, and a captured node cannot order anything.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { matches, isReceiver, parseSelector } from '../../cluster/membership/selector.ts'
+import { isReceiver, parseSelector } from '../../cluster/membership/selector.ts'
+import { ERRORS } from '../../base/error-table.ts'
 import { fail } from '../../base/errors.ts'
 import type { PolycastError } from '../../base/errors.ts'
 import type { Member } from '../../cluster/membership/member.ts'
@@ -17,7 +18,7 @@ import type { Credential } from './access-token.ts'
 import type { OrderSigner } from './api-access.ts'
 import { bridgesOf, identityIn, signerOf, signOrder } from './signed-order.ts'
 import type { OrderSignature, OrderTerms, OrderWords } from './signed-order.ts'
-import { forbiddenRights, isSameHolder } from './token-limits.ts'
+import { forbiddenRights, mayReach, maySteer } from './token-limits.ts'
 
 export interface OrderGuardOptions {
   readonly now: () => number
@@ -31,6 +32,12 @@ export interface OrderValidity {
   validUntil?: number
   /** Why they refuse it by now, as part of a sentence. */
   lapse?: string
+}
+
+/** The order that a command is about. */
+export interface SteeredOrder {
+  readonly origin: string
+  readonly signed: OrderSignature | undefined
 }
 
 interface OwnCredential extends Credential {
@@ -80,6 +87,11 @@ export class OrderGuard {
   /** Whether receivers accept the orders of a plain member. Their options are unknown here, so this node's `orders-from` counts. */
   get mayMembersOrder(): boolean {
     return this.#options.takesFromMembers()
+  }
+
+  /** Whether this node's own certificate is a seed's, so that every receiver accepts its orders. */
+  get isSeed(): boolean {
+    return this.#self.isSeed
   }
 
   /**
@@ -143,40 +155,41 @@ export class OrderGuard {
     const certificate = signerOf(words, signature)
     const identity = certificate && this.#peers.examine(certificate, signature.at, bridgesOf(signature))
     if (identity === undefined || identity instanceof Error) return false
-    const { name, role, to, destinations } = identity
+    const { name, role, destinations } = identity
     if (role === 'seed') return name === words.origin
     if (role === 'node') return name === words.origin && this.#options.takesFromMembers()
-    const limit = to === undefined ? undefined : parseSelector(to)
-    return (
-      mayOrder(identity) &&
-      members.every((member) => limit === undefined || matches(limit, member)) &&
-      destinations?.some(isWithin) !== false
-    )
+    return mayOrder(identity) && members.every((member) => mayReach(identity, member)) && destinations?.some(isWithin) !== false
   }
 
   /**
    * Refuses a command, such as a cancel, whose signer may not control that order. Seeds and the role admin may control every order. A token
    * may control those of its holder. A member may control the orders that were given at it or that it drives. Errors: order-refused.
    */
-  checkCommand(
-    words: OrderWords,
-    signature: OrderSignature | undefined,
-    self: Member,
-    order: { origin: string; signed: OrderSignature | undefined },
-  ): void {
+  checkCommand(words: OrderWords, signature: OrderSignature | undefined, self: Member, order: SteeredOrder): void {
     mustBeSigned(words, signature, self)
     const identity = this.#signer(words, signature, self)
     if (Math.abs(this.#options.now() - signature.at) > MAX_COMMAND_AGE_MS)
       throw refusal(self, `it was not signed just now, by the clock of this machine`, `Set the clocks of ${self.name} and ${words.origin}.`)
-    const { name, role } = identity
+    this.#checkSteering(identity, words.origin, self, order)
+  }
+
+  /**
+   * Refuses to end an order for a newer one, whose words and signature these are, unless that signer could cancel it itself. After a
+   * restart or a failover this node signs the cancel in the signer's place, and must not lend it its own rights. Errors: order-refused.
+   */
+  checkReplacing(words: OrderWords, signature: OrderSignature, self: Member, order: SteeredOrder): void {
+    this.#checkSteering(this.#signer(words, signature, self), words.origin, self, order)
+  }
+
+  /** `from` is the node at which the signer has given the command. */
+  #checkSteering(signer: Identity, from: string, self: Member, order: SteeredOrder): void {
+    const { name, role } = signer
     if (role === 'node' || role === 'seed') {
-      if (name !== order.origin || name !== words.origin) this.#checkMember(identity, words.origin, self)
-    } else if (role !== 'admin' && !isSameHolder(identity, identityIn(order.signed)))
-      throw refusal(
-        self,
-        `${name} has not ordered this delivery`,
-        'Take a token with the name and limits of the one that has, or one with the role admin.',
-      )
+      if (name !== order.origin || name !== from) this.#checkMember(signer, from, self)
+    } else if (!maySteer(signer, identityIn(order.signed))) {
+      const { advice } = ERRORS['role-too-small'].variants['other-holder']
+      throw refusal(self, `${name} has not ordered this delivery, or had other limits then`, advice)
+    }
   }
 
   #signer(words: OrderWords, signature: OrderSignature, self: Member): Identity {
@@ -194,8 +207,13 @@ export class OrderGuard {
   #checkMember({ name, role }: Identity, origin: string, self: Member): void {
     if (name !== origin) throw refusal(self, `${origin} gives it, and ${name} has signed it`, `Find out what runs on ${origin}.`)
     if (role === 'seed' || name === self.name || this.#options.takesFromMembers()) return
-    throw refusal(self, `${name} is not a seed: run the command on one, or with a token (POLYCAST_TOKEN)`, ORDER_ELSEWHERE)
+    throw notFromMembers(self, name)
   }
+}
+
+/** The refusal of an order that a member has signed, although it is not a seed. */
+export function notFromMembers(receiver: Member, signer: string): PolycastError {
+  return refusal(receiver, `${signer} is not a seed: run the command on one, or with a token (POLYCAST_TOKEN)`, ORDER_ELSEWHERE)
 }
 
 function mustBeSigned({ origin }: OrderWords, signature: OrderSignature | undefined, self: Member): asserts signature is OrderSignature {
@@ -210,8 +228,7 @@ function mayOrder({ role }: Identity): boolean {
 function checkLimits(identity: Identity, member: Member, placing: Placing | undefined): void {
   const { name, role, to } = identity
   if (!mayOrder(identity)) throw refusal(member, `${name} has the role ${role}, which orders nothing`, WIDER_TOKEN)
-  if (to !== undefined && !matches(parseSelector(to), member))
-    throw refusal(member, `the token ${name} may deliver only to ${to}`, WIDER_TOKEN)
+  if (!mayReach(identity, member)) throw refusal(member, `the token ${name} may deliver only to ${to}`, WIDER_TOKEN)
   const limit = forbiddenRights(identity, placing)
   if (limit !== undefined) throw refusal(member, `the token ${name} ${limit}`, OTHER_RIGHTS)
 }

@@ -4,7 +4,8 @@ import { userInfo } from 'node:os'
 import { covers, patternProblem, streamProblem } from '../../../core/live/topic-names.ts'
 import { fail } from '../../base/errors.ts'
 import type { PolycastError } from '../../base/errors.ts'
-import { parseSelector } from '../../cluster/membership/selector.ts'
+import type { Member } from '../../cluster/membership/member.ts'
+import { matches, parseSelector } from '../../cluster/membership/selector.ts'
 import type { Placing } from '../../transfer/data-plane/output-request.ts'
 import { LIMITS_OF_ROLE } from '../../base/certificates/material.ts'
 import type { Identity, Role, TokenLimits } from '../../base/certificates/material.ts'
@@ -31,8 +32,17 @@ export function holderOf({ name, to, destinations, subscribe }: Identity): strin
   return hash('sha256', JSON.stringify([name, to, destinations?.toSorted(), subscribe?.toSorted()])).slice(0, 32)
 }
 
-export function isSameHolder(one: Identity, other: Identity | undefined): boolean {
-  return one.role === other?.role && holderOf(one) === holderOf(other)
+/**
+ * Whether a token may cancel, pause, resume or replace an order. `orderer` is the token that gave the order, if one did. The role admin may
+ * steer every order, and any other token those of its own holder.
+ */
+export function maySteer(token: Identity, orderer: Identity | undefined): boolean {
+  return token.role === 'admin' || (token.role === orderer?.role && holderOf(token) === holderOf(orderer))
+}
+
+/** Whether a token's limit on members allows deliveries to this one. */
+export function mayReach({ to }: TokenLimits, member: Member): boolean {
+  return to === undefined || matches(parseSelector(to), member)
 }
 
 /** The limits among the fields of an order for a token, or of an identity. */

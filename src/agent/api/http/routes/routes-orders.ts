@@ -160,15 +160,14 @@ export const ORDER_ROUTES = [
     role: 'deliver',
     summary: 'Cancel a delivery',
     description:
-      'Members that have it keep it; the others are told to give up, and keep the chunks that arrived for a later delivery. One that has ended stays as it is. One that is not recorded yet is forgotten. With the role deliver, only deliveries that were ordered with the same token.',
+      'Members that have it keep it; the others are told to give up, and keep the chunks that arrived for a later delivery. One that has ended stays as it is. One that is not recorded yet is forgotten. With the role deliver, only deliveries that were ordered with a token of the same name and limits.',
     pathParams: DELIVERY_ID,
     responses: { 200: json('The delivery as it ended.', deliveryInfo) },
     errors: ['delivery-not-found', 'cancel-unconfirmed', 'order-refused'],
     async handle(request) {
       const { signer } = request.caller
       const id = request.path.id
-      if (request.caller.role !== 'admin' && signer !== undefined && request.parts.deliveries.orders.isOfAnother(id, signer))
-        throw fail('role-too-small', { name: signer.identity.name, role: signer.identity.role, needed: 'admin' })
+      if (signer !== undefined) request.parts.deliveries.orders.checkCancel(id, signer)
       const givenUp = request.parts.deliveries.orders.giveUp(id)
       if (givenUp !== undefined) return ok(givenUp)
       return steer(request, 'cancel')

@@ -3,6 +3,8 @@ import { posix } from 'node:path'
 import { z } from 'zod'
 import { entryOf } from '../../../../core/delivery/destination/release-entry.ts'
 import { bytes, hex, nodeName, time } from '../../../cluster/calls/call-fields.ts'
+import { identityIn } from '../../../security/access/signed-order.ts'
+import { holderOf } from '../../../security/access/token-limits.ts'
 import { deliveryId, fileAttributes, placing } from '../delivery-messages.ts'
 import { steps } from '../rolling/steps.ts'
 import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
@@ -34,6 +36,8 @@ export const archivedRelease = z.object({
     doneCount: bytes,
   },
   orderedBy: optional(text),
+  /** `holderOf` the token that has signed the order. Agents before 0.4.0 record only its name. */
+  holder: optional(text),
   batches: z.object({ batch: text, maxFailed: text }).optional(),
   settings: z.object({
     ...{ name: text, createDirectories: z.boolean(), isTree: optional(z.boolean()), attributes: optional(fileAttributes) },
@@ -53,10 +57,12 @@ export function destOf(order: Pick<OrderRecord, 'dest' | 'name'>): string {
 
 export function archivedOf(order: ShownOrder): ArchivedRelease {
   const { selector, createdAt, lead, ended, members, rollout } = order
+  const token = order.orderedBy === undefined ? undefined : identityIn(order.signed)
   return {
     ...entryOf(order, selector),
     ...{ dest: destOf(order), createdAt, origin: lead?.origin, hasEnded: ended !== undefined },
     ...(order.orderedBy !== undefined && { orderedBy: order.orderedBy }),
+    ...(token !== undefined && { holder: holderOf(token) }),
     doneCount: Object.values(members).filter((receipt) => receipt?.status === 'done').length,
     batches: rollout && { batch: rollout.batches.join(), maxFailed: rollout.maxFailed },
     settings: settingsOf(order),

@@ -129,11 +129,13 @@ export class Destinations {
     })
     const live = new Map<string, ArchivedRelease>()
     for (const order of ledger.orders.values()) if (isRelease(order) && isOwn(order, calls.selfName)) live.set(order.id, archivedOf(order))
-    const proven = new Set([...archived, ...live.values()].map(keyOf))
+    const proven = new Map([...archived, ...live.values()].map((entry) => [keyOf(entry), entry]))
     const unproven: ArchivedRelease[] = []
     for (const entry of (await orders()).filter(isRelease).map(archivedOf)) {
+      // A shown order has no signature, and so no holder.
+      const { holder } = proven.get(keyOf(entry)) ?? {}
       if (isSecured && !proven.has(keyOf(entry))) unproven.push(entry)
-      else live.set(entry.id, laterOf(live.get(entry.id) ?? entry, entry))
+      else live.set(entry.id, { ...laterOf(live.get(entry.id) ?? entry, entry), ...(holder !== undefined && { holder }) })
     }
     const places = new Map<string, ArchivedRelease[]>()
     for (const entry of [...archived.filter(({ id }) => !live.has(id)).map(gone), ...live.values()])

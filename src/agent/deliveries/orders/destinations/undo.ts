@@ -8,10 +8,12 @@ import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
+import type { Member } from '../../../cluster/membership/member.ts'
 import { isReceiver, parseSelector } from '../../../cluster/membership/selector.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
-import type { OrderGuard } from '../../../security/access/order-guard.ts'
-import { isLimited } from '../../../security/access/token-limits.ts'
+import { notFromMembers, type OrderGuard } from '../../../security/access/order-guard.ts'
+import { holderOf, isLimited } from '../../../security/access/token-limits.ts'
+import { ORDERS_POLICY } from '../delivery-messages.ts'
 import { outsideToken } from '../receiving/destination.ts'
 import type { ClusterDeliveries } from '../failover/cluster-deliveries.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
@@ -30,6 +32,10 @@ export interface UndoParts {
   readonly ticketSupplier: TicketSupplier
   readonly guard?: OrderGuard | undefined
 }
+
+/** A node that is not a seed asks this many members whether they accept its orders. */
+const MAX_ASKED = 16
+const CALL_TIMEOUT_MS = 3000
 
 type Planned = Extract<UndoPlan<ArchivedRelease>, { is: 'planned' }>
 
@@ -60,7 +66,7 @@ export async function prepareUndo(
   if (signer !== undefined) {
     guard?.checkSigner(signer, members.filter(isLive), settings.placing)
     checkReach(parts, signer, plan)
-  }
+  } else if (guard?.isSeed === false) await checkAccepted(calls, members, signal)
   // A standing order of a wider group goes on for the others.
   const ending = overruled.filter((entry) => entry.verdict === 'running' || (entry.isStanding && entry.selector === selector))
   for (const { id } of ending) await cluster.leadership.command(id, 'cancel', signer)
@@ -120,13 +126,28 @@ async function planOf({ cluster, destinations }: UndoParts, text: string, { toRe
 function checkReach({ destinations }: UndoParts, { identity }: OrderSigner, { selector, undone, target }: Planned): void {
   const { name, destinations: places } = identity
   if (places !== undefined && !destinations.isWithin(places, undone.dest)) throw outsideToken(undone.dest, places, name)
-  if (!isLimited(identity) || target === undefined || target.selector === selector || target.orderedBy === name) return
+  if (!isLimited(identity) || target === undefined || target.selector === selector) return
+  if (target.holder === undefined ? target.orderedBy === name : target.holder === holderOf(identity)) return
   const membersOf = destinations.membersOf()
   const members = [...membersOf(selector)]
   // A standing undo without members would serve whoever comes later.
   if (members.length > 0 && members.every((member) => membersOf(target.selector).has(member))) return
   const limit = `may not bring the release ${target.id} to ${selector}, because that went to ${target.selector}`
   throw fail('token-limited', { name, limit, hint: 'Choose a release of these members with --to-release, or send the files again.' })
+}
+
+/**
+ * Refuses the undo of a node that is not a seed, if the other members would. The undo would otherwise cancel the release, and then pause
+ * halfway. A member that cannot tell counts as willing. Errors: order-refused.
+ */
+async function checkAccepted(calls: Calls, members: readonly Member[], signal: AbortSignal): Promise<void> {
+  const asked = members.filter((member) => member.name !== calls.selfName && isLive(member)).slice(0, MAX_ASKED)
+  const refuses = async (member: Member): Promise<boolean> => {
+    if (!calls.supports(member.name, 'order-policy')) return false
+    const policy = await calls.call(member, ORDERS_POLICY, {}, { timeoutMs: CALL_TIMEOUT_MS, signal }).catch(() => undefined)
+    return policy?.takesFromMembers === false
+  }
+  if (asked.length > 0 && (await Promise.all(asked.map(refuses))).every(Boolean)) throw notFromMembers(asked[0]!, calls.selfName)
 }
 
 /** The hook and the batches are those of the release that is taken back. Errors: usage. */

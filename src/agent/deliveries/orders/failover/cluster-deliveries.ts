@@ -4,7 +4,6 @@ import { isOwn } from '../../../../core/delivery/lead.ts'
 import { isAbsent, isHelpedByTicket } from '../../../../core/delivery/receipt.ts'
 import { formatAddress, isLoopback } from '../../../base/addresses.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
-import { identityIn } from '../../../security/access/signed-order.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { DeliveryInfo, LapsedOrder } from '../delivery-info.ts'
 import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
@@ -111,15 +110,9 @@ export class ClusterDeliveries {
   }
 
   /** Ends the standing orders that an order replaces. Gives a sentence about those that go on. Never rejects. */
-  async endReplaced({ replaces = [], signed }: OrderRecord, signer?: OrderSigner): Promise<string | undefined> {
-    // After a restart or a failover this node signs in the token's place, and must not end more than the token could.
-    const token = signer === undefined ? identityIn(signed) : undefined
-    const end = async (id: string): Promise<void> => {
-      if (token?.role === 'deliver' && (await this.show(id)).orderedBy !== token.name)
-        throw fail('role-too-small', { name: token.name, role: token.role, needed: 'admin' })
-      await this.leadership.command(id, 'cancel', signer)
-    }
-    const ends = await Promise.allSettled(replaces.map(end))
+  async endReplaced(order: OrderRecord, signer?: OrderSigner): Promise<string | undefined> {
+    const { replaces = [] } = order
+    const ends = await Promise.allSettled(replaces.map((id) => this.leadership.endReplaced(id, order, signer)))
     const left = replaces.filter(
       (_, index) => ends[index]?.status === 'rejected' && !isPolycastError(ends[index].reason, 'delivery-not-found'),
     )

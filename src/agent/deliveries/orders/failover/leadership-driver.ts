@@ -169,12 +169,29 @@ export class LeadershipDriver {
     await this.#ask(id, { type: 'command', command, signed })
   }
 
+  /** Cancels an order that `newer` replaces, with the rights of the signer of `newer`. Errors: those of `command`. */
+  async endReplaced(id: string, newer: OrderRecord, signer: OrderSigner | undefined): Promise<void> {
+    const { calls, ledger, records, guard } = this.#parts
+    // A token's key is at hand only in the process that took the order, and another node's never is.
+    if (guard !== undefined && signer === undefined && newer.signed !== undefined) {
+      const order = ledger.orders.get(id) ?? headOf((await records.read(subjectOf(id))).records)
+      if (order === undefined && (await this.#find(id)) === undefined) throw fail('delivery-not-found', { id })
+      // An order that this node cannot read counts as somebody else's.
+      const steered = { origin: order === undefined ? '' : this.#originOf(order), signed: order?.signed }
+      guard.checkReplacing(wordsOf(newer, this.#originOf(newer)), newer.signed, calls.self, steered)
+    }
+    await this.command(id, 'cancel', signer)
+  }
+
+  #originOf({ lead }: Pick<OrderRecord, 'lead'>): string {
+    return lead?.origin ?? this.#parts.calls.selfName
+  }
+
   async #obey({ id, command, mayTakeOver, signed }: CommandParams, from: string): Promise<void> {
     const { calls, ledger, records, guard } = this.#parts
     const order = ledger.orders.get(id) ?? headOf(records.held(subjectOf(id)))
     if (order === undefined) throw fail('delivery-not-found', { id })
-    const origin = order.lead?.origin ?? calls.selfName
-    guard?.checkCommand(commandWords(id, command, from), signed, calls.self, { origin, signed: order.signed })
+    guard?.checkCommand(commandWords(id, command, from), signed, calls.self, { origin: this.#originOf(order), signed: order.signed })
     await this.#ask(id, { type: 'obey', command, mayTakeOver })
   }
 

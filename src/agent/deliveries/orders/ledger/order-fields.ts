@@ -66,6 +66,8 @@ export const shownOrder = z.object({
   orderedBy: optional(text),
   /** The node that matches the selector but is not a receiver, because the order, or the release that it undoes, was given there. */
   leftOut: optional(nodeName),
+  /** The order's token may not deliver to `leftOut`. */
+  isHereForbidden: yes,
   /** Some of the members that match the selector, but had left the cluster at the time of the order. */
   departed: optional(z.array(nodeName)),
   /** The same for revoked machines, which are not in `departed`. */

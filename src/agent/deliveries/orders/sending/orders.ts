@@ -7,7 +7,7 @@ import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
-import { isSameHolder, holderOf } from '../../../security/access/token-limits.ts'
+import { holderOf, mayReach, maySteer } from '../../../security/access/token-limits.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { refuseSecrets } from '../../../base/keys/own-secrets.ts'
 import { onAbort, within } from '../../../base/waiting.ts'
@@ -29,6 +29,7 @@ import type { Ranks } from '../ranks.ts'
 import { isMadeId, newId } from '../ids.ts'
 import type { Outbound, OutboundParts } from './outbound.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
+import type { Member } from '../../../cluster/membership/member.ts'
 import { isReceiver, namesOf, parseSelector, type Selector } from '../../../cluster/membership/selector.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
@@ -189,12 +190,16 @@ export class Orders {
     return { id, state: 'cancelled', source, name, selector, dest, ...ended }
   }
 
-  /** Whether a delivery was ordered here with a token of another holder, or by the operator. */
-  isOfAnother(id: string, { identity }: OrderSigner): boolean {
+  /**
+   * Refuses a token that may not cancel a delivery of this node. It also covers an order that is not recorded yet, which no coordinator
+   * guards. Errors: role-too-small.
+   */
+  checkCancel(id: string, { identity }: OrderSigner): void {
     const opening = this.#opening.get(id)
     const order = this.#parts.ledger.orders.get(id)
-    if (opening === undefined && order === undefined) return false
-    return !isSameHolder(identity, opening === undefined ? identityIn(order?.signed) : opening.signer?.identity)
+    if (opening === undefined && order === undefined) return
+    if (maySteer(identity, opening === undefined ? identityIn(order?.signed) : opening.signer?.identity)) return
+    throw fail('role-too-small', { name: identity.name, role: identity.role, needed: 'admin', variant: 'other-holder' })
   }
 
   /** The contents that a token's holder has had this node read from paths and URLs, as far as the ledger remembers. */
@@ -253,7 +258,7 @@ export class Orders {
       ticket: NO_TICKET,
       isTracker: false,
       ...(order.here === true ? { here: true } : {}),
-      ...(!names.has(self.name) && isReceiver(selector, self, self.name, true) ? { leftOut: self.name } : {}),
+      ...(!names.has(self.name) && isReceiver(selector, self, self.name, true) ? leftOutOf(self, signer) : {}),
       ...steps,
       ...(isStanding ? { standing: 'beginning' } : absentOf(this.#parts, order.selector)),
       attempt: 0,
@@ -356,6 +361,11 @@ export class Orders {
     if (isSame && isDeepStrictEqual([placing, steps], [order.placing ?? {}, courseOf(order).steps])) return delivery
     throw fail('bad-request', { reason: `${other}, with other options for the destination` })
   }
+}
+
+/** The fields of an order whose selector matches its own node, which is not a receiver. */
+function leftOutOf(self: Member, signer: OrderSigner | undefined): Pick<OrderRecord, 'leftOut' | 'isHereForbidden'> {
+  return { leftOut: self.name, ...(signer !== undefined && !mayReach(signer.identity, self) && { isHereForbidden: true }) }
 }
 
 /** Whether an order brings the same source to the same place in the same steps. */
