@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { affordable, cpuGroupFolders, spareMemoryBytes, usableCores } from './process-limits.ts'
+import { affordable, groupFolders, groupMemoryBytes, spareMemoryBytes, usableCores } from './process-limits.ts'
 
 function coresWith(files: Record<string, string>): number {
   return usableCores((file) => files[file] ?? '', 64)
@@ -21,13 +21,13 @@ test('some memory is spare under any limit', () => {
 })
 
 test('the control group is found in both versions, and on a machine that has both', () => {
-  assert.deepEqual(cpuGroupFolders('0::/system.slice/polycast.service\n'), [
+  assert.deepEqual(groupFolders('cpu', '0::/system.slice/polycast.service\n'), [
     '/sys/fs/cgroup/system.slice/polycast.service',
     '/sys/fs/cgroup/system.slice',
     '/sys/fs/cgroup',
   ])
-  assert.deepEqual(cpuGroupFolders('5:cpuset:/other\n4:cpu,cpuacct:/1f\n0::/\n'), ['/sys/fs/cgroup/cpu/1f', '/sys/fs/cgroup/cpu'])
-  assert.deepEqual(cpuGroupFolders(''), [])
+  assert.deepEqual(groupFolders('cpu', '5:cpuset:/other\n4:cpu,cpuacct:/1f\n0::/\n'), ['/sys/fs/cgroup/cpu/1f', '/sys/fs/cgroup/cpu'])
+  assert.deepEqual(groupFolders('cpu', ''), [])
 })
 
 test('the lowest limit of the group and those above it counts, rounded up', () => {
@@ -42,4 +42,28 @@ test('the limit of a group of version 1 counts, and -1 is none', () => {
   assert.equal(coresWith({ ...groups, '/sys/fs/cgroup/cpu/cpu.cfs_quota_us': '400000\n' }), 4)
   assert.equal(coresWith({ ...groups, '/sys/fs/cgroup/cpu/cpu.cfs_quota_us': '-1\n' }), 64)
   assert.equal(coresWith({}), 64)
+})
+
+test('the least hard memory limit of all groups above counts in version 2, and a soft one does not', () => {
+  const files: Record<string, string> = {
+    '/proc/self/cgroup': '0::/pods/one\n',
+    '/sys/fs/cgroup/pods/one/memory.max': 'max\n',
+    '/sys/fs/cgroup/pods/one/memory.high': '100\n',
+  }
+  const limitWith = (more: Record<string, string>): number => groupMemoryBytes((file) => more[file] ?? files[file] ?? '')
+  assert.equal(limitWith({}), Infinity)
+  assert.equal(limitWith({ '/sys/fs/cgroup/pods/memory.max': '500\n' }), 500)
+  assert.equal(limitWith({ '/sys/fs/cgroup/pods/memory.max': '500\n', '/sys/fs/cgroup/pods/one/memory.max': '400\n' }), 400)
+})
+
+test('the hard memory limit counts in version 1, also that of a group which a container cannot see', () => {
+  const files: Record<string, string> = {
+    '/proc/self/cgroup': '4:memory:/docker/1f\n0::/\n',
+    '/sys/fs/cgroup/memory/memory.limit_in_bytes': '900\n',
+    '/sys/fs/cgroup/memory/memory.soft_limit_in_bytes': '100\n',
+  }
+  const limitWith = (more: Record<string, string>): number => groupMemoryBytes((file) => more[file] ?? files[file] ?? '')
+  assert.equal(limitWith({}), 900)
+  assert.equal(limitWith({ '/sys/fs/cgroup/memory/docker/memory.limit_in_bytes': '700\n' }), 700)
+  assert.equal(limitWith({ '/sys/fs/cgroup/memory/memory.stat': 'cache 5\nhierarchical_memory_limit 600\n' }), 600)
 })

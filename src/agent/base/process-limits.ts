@@ -1,6 +1,6 @@
 /** The cores and the memory that this process may use. The limits of its control groups count (cgroups(7)). */
 import { readFileSync } from 'node:fs'
-import { availableParallelism, totalmem } from 'node:os'
+import os from 'node:os'
 import { dirname } from 'node:path'
 
 const MEMORY_VALID_MS = 1000
@@ -10,13 +10,27 @@ const AMPLE_BYTES = 512 * 2 ** 20
 const MIN_BUFFER_SHARE = 1 / 8
 let memory: { readonly bytes: number; readonly readAt: number } | undefined
 
-/** The memory that this process may use, in bytes: the machine's, or the limit of its cgroup if that is less. */
+/** The memory that this process may use, in bytes: the machine's, or `groupMemoryBytes` if that is less. */
 export function memoryBytes(): number {
   const now = performance.now()
   // A container's limit may change while it runs, and reading it costs several system calls.
   if (memory === undefined || now - memory.readAt > MEMORY_VALID_MS)
-    memory = { bytes: Math.min(totalmem(), process.constrainedMemory() || Infinity), readAt: now }
+    memory = { bytes: Math.min(os.totalmem(), groupMemoryBytes()), readAt: now }
   return memory.bytes
+}
+
+/**
+ * The least hard limit of the process's control group and of all groups above it; Infinity if there is none. Soft limits do not count,
+ * because the kernel ends no process for them.
+ */
+export function groupMemoryBytes(read: (file: string) => string = readSystemFile): number {
+  const limits = groupFolders('memory', read('/proc/self/cgroup')).flatMap((folder) => {
+    const first = read(`${folder}/memory.limit_in_bytes`)
+    if (first === '') return [read(`${folder}/memory.max`)]
+    // Version 1 also tells the limit of the groups that a container cannot see.
+    return [first, /^hierarchical_memory_limit (\d+)$/m.exec(read(`${folder}/memory.stat`))?.[1]]
+  })
+  return Math.min(...limits.map((limit) => Number(limit) || Infinity))
 }
 
 /** The part of that memory which is left for lists and buffers. */
@@ -36,8 +50,8 @@ export function openFilesLimit(): number {
 }
 
 /** The cores of its affinity, but no more than its CPU limit. A limit of 2.5 cores counts as 3. */
-export function usableCores(read: (file: string) => string = readSystemFile, cores: number = availableParallelism()): number {
-  const limits = cpuGroupFolders(read('/proc/self/cgroup')).map((folder) => {
+export function usableCores(read: (file: string) => string = readSystemFile, cores: number = os.availableParallelism()): number {
+  const limits = groupFolders('cpu', read('/proc/self/cgroup')).map((folder) => {
     const limit = read(`${folder}/cpu.max`) || `${read(`${folder}/cpu.cfs_quota_us`)} ${read(`${folder}/cpu.cfs_period_us`)}`
     const [quota = 0, period = 0] = limit.trim().split(/\s+/).map(Number)
     return quota > 0 && period > 0 ? Math.ceil(quota / period) : Infinity
@@ -45,10 +59,10 @@ export function usableCores(read: (file: string) => string = readSystemFile, cor
   return Math.min(cores, ...limits)
 }
 
-/** The folders of a process's CPU group and of all groups above it, by /proc/PID/cgroup. A container may see its own group as the root. */
-export function cpuGroupFolders(groups: string): string[] {
-  const first = /^\d+:(?:[^:\n]*,)?cpu(?:,[^:\n]*)?:(\/.*)$/m.exec(groups)?.[1]
-  const [root, own] = first === undefined ? ['/sys/fs/cgroup', /^0::(\/.*)$/m.exec(groups)?.[1]] : ['/sys/fs/cgroup/cpu', first]
+/** The folders of a process's group and of all groups above it, by /proc/PID/cgroup. A container may see its own group as the root. */
+export function groupFolders(controller: 'cpu' | 'memory', groups: string): string[] {
+  const first = new RegExp(String.raw`^\d+:(?:[^:\n]*,)?${controller}(?:,[^:\n]*)?:(/.*)$`, 'm').exec(groups)?.[1]
+  const [root, own] = first === undefined ? ['/sys/fs/cgroup', /^0::(\/.*)$/m.exec(groups)?.[1]] : [`/sys/fs/cgroup/${controller}`, first]
   if (own === undefined) return []
   const folders: string[] = []
   for (let group = own; group !== '/'; group = dirname(group)) folders.push(`${root}${group}`)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
+import os from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -122,7 +123,7 @@ test('of a content that is large for the memory little stays cached, in the stor
   const [disk, other] = [ext4(context, 128 * MIB), ext4(context, 128 * MIB)]
   if (disk === undefined || other === undefined) return
   const cachedMib = (path: string): number => Number(spawnSync('fincore', ['-nb', '-o', 'RES', path]).stdout) / MIB
-  context.mock.method(process, 'constrainedMemory', () => 100 * MIB)
+  context.mock.method(os, 'totalmem', () => 100 * MIB)
   await until(() => memoryBytes() === 100 * MIB)
   context.after(async () => {
     context.mock.restoreAll()

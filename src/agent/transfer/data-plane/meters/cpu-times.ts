@@ -4,14 +4,14 @@
  * Linux tells them in /proc/thread-self/schedstat (Documentation/scheduler/sched-stats.rst) and in the file cpu.stat of the control group.
  * Elsewhere the event loop's active time stands for the use, and no waits are known.
  */
-import { cpuGroupFolders, readSystemFile as read } from '../../../base/process-limits.ts'
+import { groupFolders, readSystemFile as read } from '../../../base/process-limits.ts'
 import type { CpuFacts, ThreadTimes } from './transfer-facts.ts'
 
 /** The times of the calling thread. */
 export function cpuTimes(): CpuFacts {
   // The group is looked up each time, because a running process may be moved to another one.
   let stat = ''
-  for (const folder of cpuGroupFolders(read('/proc/thread-self/cgroup'))) stat ||= read(`${folder}/cpu.stat`)
+  for (const folder of groupFolders('cpu', read('/proc/thread-self/cgroup'))) stat ||= read(`${folder}/cpu.stat`)
   return { ...threadTimes('/proc/thread-self', performance), throttledMs: throttledMsOf(stat) }
 }
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
+import os from 'node:os'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { maxEntriesInMemory } from '../../../base/directory-memory.ts'
@@ -285,7 +286,7 @@ test('each end refuses a directory that its memory cannot hold, and takes one th
   const { contents } = bed.receiver.node
   const { ticket, contentId } = await bed.publish()
   const { signal } = new AbortController()
-  const memory = t.mock.method(process, 'constrainedMemory')
+  const memory = t.mock.method(os, 'totalmem')
   const allow = (entries: number) => {
     memory.mock.mockImplementation(() => 4000 * entries)
     return until(() => maxEntriesInMemory() === entries)
