@@ -1,5 +1,6 @@
 /** Finds the provider of a source's content, for gets and deliveries alike. To get the next one, a caller names those that have failed. */
 import { fail } from '../../base/errors.ts'
+import { ownTimeWarnings } from '../../transfer/sources/early-times.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { openedHere, renamed, type Opened, type ContentLocator } from './content-locator.ts'
 import type { PathOptions, ContentPublisher } from './content-publisher.ts'
@@ -33,7 +34,11 @@ export async function findProvider(
 ): Promise<Opened & { readonly source?: UrlSource }> {
   const { avoid = new Set<string>(), signal, choice, placing } = options
   const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
-  if (source.kind === 'path') return openedHere(await publisher.path(source.path, { ...options, isFresh: freshness.isFresh }))
+  if (source.kind === 'path') {
+    const opened = openedHere(await publisher.path(source.path, { ...options, isFresh: freshness.isFresh }))
+    const early = placing?.times === true ? await ownTimeWarnings(source.path) : []
+    return early.length === 0 ? opened : { ...opened, warnings: [...(opened.warnings ?? []), ...early] }
+  }
   if (source.kind === 'url') {
     const open = async (source: UrlSource) => ({ ...(await locator.url(source, { ...freshness, avoid, signal })), source })
     const lister = await listings.listerOf(source.url)

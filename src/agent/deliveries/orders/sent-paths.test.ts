@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { utimes } from 'node:fs/promises'
 import test from 'node:test'
 import type { DataPlane, PublishedContent, PublishInput } from '../../transfer/data-plane/data-plane.ts'
 import { fail } from '../../base/errors.ts'
@@ -119,4 +120,14 @@ test('an order of a caller that has checked its path takes a later change only i
     inputs.map((input) => 'path' in input && input.orderedAt),
     [5],
   )
+})
+
+test('an order with --times warns of a file from before 1970, also when the file is known', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2'])
+  const source = await bed.file('photo', Buffer.from('x'))
+  await utimes(source, new Date('1965-07-13'), new Date('1965-07-13'))
+  assert.equal((await bed.send('n1', { source, selector: 'all' })).warnings, undefined)
+  assert.deepEqual((await bed.send('n1', { source, selector: 'all', placing: { times: true } })).warnings, [
+    `--times cannot keep dates before 1970, so ${source} is dated 1970-01-01 on the members.`,
+  ])
 })

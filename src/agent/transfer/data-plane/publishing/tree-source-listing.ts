@@ -17,6 +17,7 @@ import { nativePath, realPath } from '../../../../outputs/native-path.ts'
 import { Selection } from '../../../../outputs/selection.ts'
 import { isStage } from '../../../../outputs/stage-name.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
+import { earlyTimeWarning } from '../../sources/early-times.ts'
 import { QuickFiles } from '../../sources/quick-files.ts'
 import { isGone, ListedFiles } from './tree-source-files.ts'
 import { leadsOutside, targetOf } from './tree-source-links.ts'
@@ -64,6 +65,8 @@ export class Listing {
   readonly #outward: string[] = []
   /** The real directories of the copied links that are being listed. A link to one of them, or above one, is a loop. */
   readonly #way: string[] = []
+  /** The first entry whose time is before 1970, and the number of further ones. */
+  #early: { readonly path: string; more: number } | undefined
   #directories = 0
   #leftOut = 0
   #hasExcluded = false
@@ -103,11 +106,13 @@ export class Listing {
     return encoded
   }
 
-  /** One sentence for each entry that was left out, with the reason, and one each about the links that lead outside and a lack of files. */
+  /** One sentence for each entry that was left out, with the reason, and one each about outward links, early times and a lack of files. */
   get warnings(): string[] {
     const more = this.#leftOut - this.#warnings.length
     const empty = this.isSuspectEmpty ? [`${this.#root} has no files, so the members lose theirs. --allow-empty ends this warning.`] : []
-    return [...empty, ...this.#warnings, ...(more === 0 ? [] : [`${more} more were left out.`]), ...linkWarnings(this.#root, this.#outward)]
+    const leftOut = [...this.#warnings, ...(more === 0 ? [] : [`${more} more were left out.`])]
+    const early = this.#early === undefined ? [] : [earlyTimeWarning(this.#early.path, this.#early.more)]
+    return [...empty, ...leftOut, ...linkWarnings(this.#root, this.#outward), ...early]
   }
 
   async #list(below: string, names: readonly string[]): Promise<void> {
@@ -213,6 +218,7 @@ export class Listing {
     const entry: TreeEntry = { kind, path, mode: Number(stats.mode) & 0o777, bytes }
     if (target !== undefined) entry.target = target
     if (this.#options.hasTimes) entry.modifiedAtUs = Math.max(0, Number(stats.mtimeNs / 1000n))
+    if (this.#options.hasTimes && stats.mtimeNs < 0n) (this.#early ??= { path: this.#prefix + path, more: -1 }).more++
     this.#tree.add(entry)
     this.#hasFiles ||= kind !== 'directory' && path !== IGNORE_FILE
   }

@@ -330,3 +330,15 @@ test('the files that a delivery is staging in a directory are not sent with it',
   )
   assert.deepEqual(warnings, [`${join(folder, stage)} was left out: a delivery to this machine stages its files in it.`])
 })
+
+test('dates before 1970 get one warning, and only where times are kept', async (t) => {
+  const folder = await folderFor(t)
+  for (const [name, date] of Object.entries({ a: '1965-07-13', b: '1969-12-31', c: '1970-01-01' })) {
+    await writeFile(join(folder, name), name)
+    await utimes(join(folder, name), new Date(date), new Date(date))
+  }
+  assert.deepEqual((await opened(folder, true)).warnings, [
+    `--times cannot keep dates before 1970, so ${folder}/a and 1 more are dated 1970-01-01 on the members.`,
+  ])
+  assert.deepEqual((await opened(folder)).warnings, [])
+})

@@ -11,6 +11,7 @@ import { FileList } from '../../../../outputs/disk/file-list.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { fromErrno, rethrow } from '../../../base/errno.ts'
 import { fail } from '../../../base/errors.ts'
+import { ownTimeWarnings } from '../../sources/early-times.ts'
 import { openFileSource } from '../../sources/file-source.ts'
 import { isUntouched } from '../../sources/steady-file.ts'
 import { blake3 } from '../blake3.ts'
@@ -48,7 +49,9 @@ export class UploadSource {
   static async open(path: string, options: SourceOptions): Promise<UploadSource> {
     const found = await stat(nativePath(path)).catch(rethrow('read-path', path))
     const attributes = { mode: found.mode & 0o777, modifiedAtMs: Math.max(0, found.mtimeMs) }
-    return new UploadSource(path, attributes, options, await streamOf(path, found.isDirectory(), options))
+    const listed = await streamOf(path, found.isDirectory(), options)
+    const warnings = [...listed.warnings, ...(options.hasTimes ? await ownTimeWarnings(path) : [])]
+    return new UploadSource(path, attributes, options, { ...listed, warnings })
   }
 
   get isTree(): boolean {
@@ -59,7 +62,7 @@ export class UploadSource {
     return this.#listed.totalBytes
   }
 
-  /** One sentence for each entry that was left out, with the reason. */
+  /** See `TreeStream`. */
   get warnings(): readonly string[] {
     return this.#listed.warnings
   }
