@@ -129,7 +129,8 @@ class Uploader {
       this.#wireBytes += wireBytes
       this.#draw('uploading', (doneBytes += bytes))
     }
-    const [windows, mayCompress] = [new UploadWindows(manifest, plan), this.#announcement.order.compress !== false]
+    const windows = new UploadWindows(manifest, plan, (warning) => this.#context.note(`polycast: ${printable(warning)}\n`))
+    const mayCompress = this.#announcement.order.compress !== false
     await new WindowSender({ requests, source, windows, id, onTaken, mayCompress }).run(this.#context.interrupted)
     source.requireUnchanged()
     await requests.ask('POST /v1/uploads/{id}/finish', { path: { id } })

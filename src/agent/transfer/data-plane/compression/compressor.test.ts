@@ -3,13 +3,17 @@ import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { CodecTime, Compressor } from './compressor.ts'
 import { sampleRows } from './testing/sample-rows.ts'
+import { loggedCodec } from './zstd.ts'
 
 const ROWS = sampleRows(1, 100_000)
 
 /** Each reading of the clock takes `stepMs`. */
 function bed(stepMs = 0): { compressor: Compressor; clock: { nowMs: number; idleMs: number } } {
   const clock = { nowMs: 0, idleMs: 0 }
-  return { compressor: new Compressor(new CodecTime(() => ({ ...clock, nowMs: (clock.nowMs += stepMs) }))), clock }
+  return {
+    compressor: new Compressor(() => loggedCodec(() => assert.fail()), new CodecTime(() => ({ ...clock, nowMs: (clock.nowMs += stepMs) }))),
+    clock,
+  }
 }
 
 /** For each of so many runs: whether it was tried. */

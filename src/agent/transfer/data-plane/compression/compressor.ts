@@ -3,7 +3,7 @@
  * The codec's time is paid from the time in which the thread was idle. So where the cores are the limit, runs go plain and fill the link.
  */
 import { compress } from './compressed-bytes.ts'
-import { codec } from './zstd.ts'
+import type { Codec } from './zstd.ts'
 
 /** A link above this rate outruns the codec. */
 export const CODEC_BYTES_PER_SEC = 150_000_000
@@ -53,11 +53,14 @@ const threadTime = new CodecTime()
 export class Compressor {
   /** The bytes that have gone through the codec. */
   inputBytes = 0
+  readonly #codec: () => Codec | undefined
   readonly #time: CodecTime
   #pauseRuns = 0
   #skippedRuns = 0
 
-  constructor(time: CodecTime = threadTime) {
+  /** `codec` loads the codec when it is first needed, and reports it if that fails. */
+  constructor(codec: () => Codec | undefined, time: CodecTime = threadTime) {
+    this.#codec = codec
     this.#time = time
   }
 
@@ -77,8 +80,8 @@ export class Compressor {
   }
 
   #run(bytes: Uint8Array): Uint8Array | undefined {
-    const zstd = codec()
-    if (zstd instanceof Error) return undefined
+    const zstd = this.#codec()
+    if (zstd === undefined) return undefined
     this.inputBytes += bytes.length
     const level = this.#time.creditMs > MAX_CREDIT_MS / 2 ? LEVELS.usual : LEVELS.hurried
     return this.#time.spend(() => compress(zstd, bytes, level))

@@ -11,6 +11,7 @@ import { fetch, openNode, type TestNode } from '../testing/thread-node.ts'
 import { CodecTime, Compressor } from './compressor.ts'
 import { SessionCompression } from './session-compression.ts'
 import { sampleRows } from './testing/sample-rows.ts'
+import { loggedCodec } from './zstd.ts'
 
 const BYTES = 3_000_000
 const ROWS = sampleRows(1, BYTES)
@@ -106,7 +107,7 @@ const FAULTS: Record<string, (compressed: Uint8Array, again: (bytes: Uint8Array)
 for (const [fault, spoil] of Object.entries(FAULTS))
   test(`a peer whose compressed run ${fault} is dropped for wrong bytes`, async (t) => {
     const [origin, receiver] = await Promise.all([openNode(t, 'origin', LIMITED), openNode(t, 'receiver')])
-    const honest = new Compressor()
+    const honest = new Compressor(() => loggedCodec(() => assert.fail()))
     const again = (bytes: Uint8Array): Uint8Array => honest.compress(bytes)!
     const ticket = await publish(t, origin, ROWS)
     t.mock.method(origin.node.sessions.get(ticket.swarmId)!.compression.compressor, 'compress', (bytes: Uint8Array) =>

@@ -16,7 +16,7 @@ import type { ManifestView } from '../sessions/manifest-view.ts'
 import { decompress, MAX_RATIO } from './compressed-bytes.ts'
 import { CODEC_BYTES_PER_SEC, Compressor, MIN_COMPRESSED_BYTES } from './compressor.ts'
 import { LinkSpeed, type KernelTimes } from './link-speed.ts'
-import { codec, isCodecMissing, type Codec } from './zstd.ts'
+import { isCodecMissing, loggedCodec, type Codec } from './zstd.ts'
 
 /** `Session` documents these. */
 export interface CompressionOwner {
@@ -42,13 +42,12 @@ const SHARE_WEIGHT = 1 / 4
 
 /** A link's speed outlasts sessions. */
 const speeds = new WeakMap<Link, LinkSpeed>()
-let isMissingLogged = false
 
 export class SessionCompression {
   /** The bytes that compression has kept off the links, of those that were sent, and of those that were received and new. */
   savedSentBytes = 0
   savedReceivedBytes = 0
-  readonly compressor: Compressor = new Compressor()
+  readonly compressor: Compressor = new Compressor(() => this.codec())
   readonly #session: CompressionOwner
   readonly #kept: RelayCache = new RelayCache(KEPT_BYTES)
   /** By name, because two nodes that dial each other at once may each send on another link. */
@@ -114,7 +113,6 @@ export class SessionCompression {
     // Another link may have asked for the same run while it was read.
     const compressed = this.#kept.get(run.firstChunk, run.count)?.bytes ?? this.compressor.compress(plain.bytes)
     if (compressed === undefined) {
-      if (isCodecMissing()) this.codec()
       this.#expect(1)
       return plain
     }
@@ -126,12 +124,10 @@ export class SessionCompression {
 
   /** If the codec cannot be loaded, that is logged, and the peers are told to send plain runs. */
   codec(): Codec | undefined {
-    const loaded = codec()
-    if (!(loaded instanceof Error)) return loaded
-    const reason = loaded.message.split('\n')[0]
-    if (!isMissingLogged) this.#session.host.log('warn', `zstd cannot be loaded: ${reason}`, { logCode: 'compression-unavailable', reason })
+    const loaded = loggedCodec(this.#session.host.log)
+    if (loaded !== undefined) return loaded
     if (!this.#isMissingTold) this.tellAll()
-    isMissingLogged = this.#isMissingTold = true
+    this.#isMissingTold = true
     return undefined
   }
 

@@ -8,6 +8,7 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import zlib from 'node:zlib'
+import type { LogFunction } from '../../../base/coded-log.ts'
 
 export interface Codec {
   /** One frame that states its content size. */
@@ -38,6 +39,7 @@ interface WasmZstd {
 declare const WebAssembly: { Module: new (bytes: Uint8Array) => object; Instance: new (module: object, imports: object) => object }
 
 let loaded: Codec | Error | undefined
+let isMissingLogged = false
 
 /** The thread's codec, or the reason why there is none. */
 export function codec(): Codec | Error {
@@ -46,6 +48,16 @@ export function codec(): Codec | Error {
   } catch (error) {
     return (loaded = error instanceof Error ? error : new Error(String(error)))
   }
+}
+
+/** The thread's codec. If it cannot be loaded, that is logged once. */
+export function loggedCodec(log: LogFunction): Codec | undefined {
+  const found = codec()
+  if (!(found instanceof Error)) return found
+  const reason = found.message.split('\n')[0]
+  if (!isMissingLogged) log('warn', `zstd cannot be loaded: ${reason}`, { logCode: 'compression-unavailable', reason })
+  isMissingLogged = true
+  return undefined
 }
 
 /** Whether the codec has failed to load. It loads nothing. */

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { CodecTime, Compressor } from '../compression/compressor.ts'
 import { sampleRows } from '../compression/testing/sample-rows.ts'
-import { codec, type Codec } from '../compression/zstd.ts'
+import { loggedCodec, codec, type Codec } from '../compression/zstd.ts'
 import { blocksIn, CompressedBlocks, isCompressedBlock } from './compressed-blocks.ts'
 
 const BLOCK_BYTES = 20_000
@@ -16,7 +16,11 @@ const blockOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes).fill(2, 0, 1)
 async function sent(blocks: readonly Uint8Array[]): Promise<{ payloads: Uint8Array[]; savedBytes: number }> {
   const rest = [...blocks]
   const source = { next: () => Promise.resolve({ isEnd: rest.length === 0, payload: rest.shift() }) }
-  const compressed = new CompressedBlocks(source, new Compressor(new CodecTime(() => ({ nowMs: 0, idleMs: 0 }))), BLOCK_BYTES)
+  const compressed = new CompressedBlocks(
+    source,
+    new Compressor(() => loggedCodec(() => assert.fail()), new CodecTime(() => ({ nowMs: 0, idleMs: 0 }))),
+    BLOCK_BYTES,
+  )
   const result = { payloads: [] as Uint8Array[], savedBytes: 0 }
   for (let next = await compressed.next(); next.payload !== undefined; next = await compressed.next()) {
     result.payloads.push(next.payload)

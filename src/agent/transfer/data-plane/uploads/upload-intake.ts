@@ -13,7 +13,7 @@ import { fail } from '../../../base/errors.ts'
 import { Queues } from '../../../base/queues.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import { decompress } from '../compression/compressed-bytes.ts'
-import { codec, isCodecMissing } from '../compression/zstd.ts'
+import { isCodecMissing, loggedCodec } from '../compression/zstd.ts'
 import { isWhole } from '../sessions/swarm-sessions.ts'
 import { decodeManifest, proofOf, runsWithin } from './upload-format.ts'
 import { MAX_WINDOW_BYTES, type ChunkRun, type UploadPlan } from './upload-plan.ts'
@@ -104,8 +104,8 @@ export class UploadIntake {
     const [missing, proof] = [body.subarray(0, -HASH_BYTES), body.subarray(-HASH_BYTES)]
     if (body.length === bytes + HASH_BYTES) return this.#write(id, window, missing, proof)
     return this.#decompressing.run('window', () => {
-      const zstd = codec()
-      if (zstd instanceof Error) throw fail('upload-not-found', { id }) // The client begins again, and gets a plan without the codec.
+      const zstd = loggedCodec(this.#host.log)
+      if (zstd === undefined) throw fail('upload-not-found', { id }) // The client begins again, and gets a plan without the codec.
       const plain = Buffer.allocUnsafe(bytes)
       if (decompress(zstd, missing, plain)) return this.#write(id, window, plain, proof)
       throw fail('bad-request', { reason: `its body has ${body.length} bytes, not ${bytes + HASH_BYTES}, and does not decompress to that` })

@@ -5,6 +5,7 @@ import { SlabQueue } from '../buffers/slab-queue.ts'
 import { Compressor } from '../compression/compressor.ts'
 import { proofOf, runsWithin } from './upload-format.ts'
 import type { ChunkRun, UploadPlan } from './upload-plan.ts'
+import { loggedCodec } from '../compression/zstd.ts'
 
 /** Consecutive chunks with all their bytes. */
 export interface UploadWindow {
@@ -22,8 +23,9 @@ export class UploadWindows {
   readonly #held: Bitfield
   readonly #compressor: Compressor | undefined
 
-  constructor(manifest: Manifest, { nonce, missing, held, codec }: UploadPlan) {
-    this.#compressor = codec === 'zstd' ? new Compressor() : undefined
+  /** `warn` hears it if the codec cannot be loaded. The windows then go plain. */
+  constructor(manifest: Manifest, { nonce, missing, held, codec }: UploadPlan, warn: (message: string) => void = () => undefined) {
+    this.#compressor = codec === 'zstd' ? new Compressor(() => loggedCodec((...[, message]) => warn(message))) : undefined
     this.#manifest = manifest
     this.#nonce = Buffer.from(nonce, 'hex')
     this.#missing = setOf(missing, manifest)
