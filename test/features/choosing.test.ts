@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { chmod, mkdir, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
-import { Cluster, KIB, MIB, sampleBytes, type Agent, type CliResult } from '../testing/cluster.ts'
+import { Cluster, KIB, MAIN, MIB, sampleBytes, type Agent, type CliResult } from '../testing/cluster.ts'
+import { Terminal } from '../testing/terminal.ts'
 
 async function put(directory: string, files: Record<string, string | Uint8Array>): Promise<void> {
   for (const [name, bytes] of Object.entries(files)) {
@@ -37,6 +38,30 @@ test('choosing files', async (t) => {
     assert.equal(await readFile(n1.received('app/a.log'), 'utf8'), '1')
     assert.match((await send('app', '--exclude', '*')).stderr, /has no files to deliver.*\n.*--allow-empty/)
     assert.equal((await send('app/index', '--exclude', 'x')).code, 2)
+  })
+
+  await t.test('a person is asked about a source without files only if members would lose some, and a script is not', async (asking) => {
+    await mkdir(source('skeleton/logs'), { recursive: true })
+    const atTerminal = (CI: string, ...flags: string[]): Terminal => {
+      const command = [process.execPath, MAIN, 'send', source('skeleton'), '--to', 'name=n1', '--api', sender.http, '--delete', ...flags]
+      return new Terminal(asking, command, { env: { ...process.env, CI } })
+    }
+    assert.equal(await atTerminal('').ended, 0)
+    await put(n1.received('skeleton'), { own: 'own' })
+    const refusing = atTerminal('')
+    await refusing.answer(/has no files, so n1 would lose theirs/, '\n')
+    assert.equal(await refusing.ended, 1)
+    assert.deepEqual(await namesIn(n1.received('skeleton')), ['logs', 'own'])
+    const agreeing = atTerminal('', '--upload')
+    await agreeing.answer(/Deliver it anyway/, 'y\n')
+    assert.equal(await agreeing.ended, 0)
+    assert.deepEqual(await namesIn(n1.received('skeleton')), ['logs'])
+    for (const unasked of [() => atTerminal('true'), () => atTerminal('', '--allow-empty')]) {
+      await put(n1.received('skeleton'), { own: 'own' })
+      assert.equal(await unasked().ended, 0)
+    }
+    await put(n1.received('skeleton'), { own: 'own' })
+    assert.match(mustPass(await send('skeleton', '--delete')), /has no files, so the members lose theirs/)
   })
 
   await t.test('links that lead outside are named, and --copy-links sends their targets', async () => {

@@ -16,7 +16,7 @@ import { isOwnHost } from '../client/token.ts'
 import { OtherAgents } from '../deliveries/fallback-agents.ts'
 import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
-import { confirmIfEmpty, warnOfIdleFlags } from './source-checks.ts'
+import { confirmIfEmpty, refuseEmptyRelease, warnOfIdleFlags } from './source-checks.ts'
 
 /** A cancel waits only this long for an agent that is away, because the user wants the command to end. A restart takes less. */
 const MAX_PARTING_MS = 15_000
@@ -69,8 +69,11 @@ export async function send(source: string, options: SendOptions): Promise<number
     if (options.watch !== true && options.pause !== undefined) throw await failure('usage', { reason: '--pause needs --watch.' })
     await warnOfIdleFlags(context, given)
     const isListedHere = options.agentPath !== true && options.watch !== true
-    const prepare = async (): Promise<SendOrder> =>
-      uploadIfMeant(context, isListedHere ? await confirmIfEmpty(context, given) : given, options)
+    if (isListedHere) await refuseEmptyRelease(given)
+    const prepare = async (): Promise<SendOrder> => {
+      const ready = await uploadIfMeant(context, given, options)
+      return isListedHere ? confirmIfEmpty(context, ready, given.source) : ready
+    }
     const body = await prepare().catch((error: unknown) => {
       if (!context.interrupted.aborted || hasCode(error, 'upload-timeout')) throw error
     })

@@ -4,8 +4,11 @@ import { isAbsolute, join } from 'node:path'
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { isThere } from '../arguments/exact-paths.ts'
 import type { Context } from '../client/context.ts'
-import { failure } from '../client/failure.ts'
+import { Failure, failure } from '../client/failure.ts'
 import { printable } from '../terminal/formatting.ts'
+
+/** The longest wait for the dry run that precedes a question. */
+const DRY_RUN_MS = 20_000
 
 /** Warns of an empty destination, and of exceptions without a rule that they could be exceptions to. */
 export async function warnOfIdleFlags(context: Context, { source, dest, exclude = [] }: SendOrder): Promise<void> {
@@ -17,22 +20,54 @@ export async function warnOfIdleFlags(context: Context, { source, dest, exclude 
   context.note(`polycast: --include only makes an exception to --exclude or ${IGNORE_FILE}, so it leaves nothing out; ${remedy}\n`)
 }
 
-/**
- * Guards against a directory without files, such as a failed build or a disk that is not mounted. An empty release is refused, and a person
- * at a terminal is asked. A script goes on, and gets the agent's warning. Returns the order to give. Errors: source-empty.
- */
-export async function confirmIfEmpty(context: Context, order: SendOrder): Promise<SendOrder> {
-  const { source: path, release, allowEmpty, dryRun } = order
-  if (allowEmpty === true || !isAbsolute(path)) return order
+/** Refuses a release without any entry, which usually comes from a build that has failed. Errors: source-empty. */
+export async function refuseEmptyRelease({ source: path, release, allowEmpty }: SendOrder): Promise<void> {
+  if (release !== true || allowEmpty === true || !isAbsolute(path)) return
   // The agent reports a path that cannot be read.
-  if (release === true && (await readdir(path).catch(() => undefined))?.length === 0) throw await failure('source-empty', { path })
+  if ((await readdir(path).catch(() => undefined))?.length === 0) throw await failure('source-empty', { path })
+}
+
+/**
+ * Guards against a directory without files, such as a failed build or a disk that is not mounted. A person at a terminal is asked if a
+ * member would lose files. A script goes on, and gets the agent's warning. `path` is the order's source on this machine. Returns the order
+ * to give. Errors: source-empty.
+ */
+export async function confirmIfEmpty(context: Context, order: SendOrder, path: string): Promise<SendOrder> {
+  const { allowEmpty, dryRun, timeoutMs = 0 } = order
   // Some CI systems give their jobs a terminal at which nobody answers.
   const hasPerson = process.stdin.isTTY && process.stderr.isTTY && !context.isJson && !process.env['CI']
-  if (dryRun === true || !hasPerson || !(await hasNoFiles(path))) return order
-  const { askLine } = await import('../terminal/question.ts')
-  const question = `${printable(path)} has no files, so the members would lose theirs. Deliver it anyway? [y/N] `
-  if (!/^y(es)?$/i.test((await askLine(question, context.interrupted))?.trim() ?? '')) throw await failure('source-empty', { path })
+  if (allowEmpty === true || dryRun === true || !hasPerson || !isAbsolute(path) || !(await hasNoFiles(path))) return order
+  const losers = await membersThatLose(context, order)
+  if (losers.length === 0) return order
+  const [{ askLine }, { namesText }, { timerDelayMs }] = await Promise.all([
+    import('../terminal/question.ts'),
+    import('../terminal/outcome-view.ts'),
+    import('../../agent/base/time/clock.ts'),
+  ])
+  const question = `${printable(path)} has no files, so ${namesText(losers)} would lose theirs. Deliver it anyway? [y/N] `
+  const patience = timeoutMs === 0 ? [] : [AbortSignal.timeout(timerDelayMs(timeoutMs))]
+  // No answer is a no. The caller tells Ctrl-C apart.
+  const answer = await askLine(question, AbortSignal.any([context.interrupted, ...patience])).catch(() => context.note('\n'))
+  if (!/^y(es)?$/i.test(answer?.trim() ?? '')) throw await failure('source-empty', { path })
   return { ...order, allowEmpty: true }
+}
+
+/** The members at which a dry run of the order removes files, or has so much to look at that it does not end in time. */
+async function membersThatLose({ api, interrupted }: Context, { id: _id, ...order }: SendOrder): Promise<string[]> {
+  const body = { ...order, dryRun: true, allowEmpty: true, timeoutMs: Math.min(order.timeoutMs || Infinity, DRY_RUN_MS) }
+  const losers: string[] = []
+  try {
+    for await (const event of api.lines('POST /v1/deliveries', { body, signal: interrupted })) {
+      if (event.event !== 'receipt') continue
+      const { member, preview, error } = event.receipt
+      const isStillLooking = error?.code === 'delivery-timeout' && error.params['have'] === error.params['total']
+      if ((preview?.removed.count ?? 0) > 0 || isStillLooking) losers.push(member)
+    }
+  } catch (error) {
+    // The order itself meets the same refusal, and reports it.
+    if (!(error instanceof Failure)) throw error
+  }
+  return losers
 }
 
 async function hasNoFiles(directory: string): Promise<boolean> {
