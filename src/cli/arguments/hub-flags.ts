@@ -1,9 +1,9 @@
 /** The settings of `get` and `send` for an `hf://` source: the flags, and the variables and files of huggingface_hub (its constants.py). */
-import { readFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { HubAccess } from '../../agent/transfer/sources/hub/hub-access.ts'
 import { failure } from '../client/failure.ts'
+import { readSavedText } from '../client/saved-text.ts'
 import { isOwnHost } from '../client/token.ts'
 import { patternsOf, type RuleFlag } from './rule-flags.ts'
 
@@ -39,7 +39,7 @@ async function tokenOf(environment: Environment): Promise<string> {
   const path = (environment['HF_TOKEN_PATH'] ?? join(own, 'token'))
     .replace(/^~(?=\/|$)/, () => home)
     .replaceAll(/\$(\w+)|\$\{(\w+)\}/g, (text, bare?: string, braced?: string) => environment[bare ?? braced ?? ''] ?? text)
-  const text = await readFile(path, 'utf8').catch(async (error: unknown) => {
+  const text = await readSavedText(path).catch(async (error: unknown) => {
     const { errnoOf, fromErrno } = await import('../../agent/base/errno.ts')
     if (errnoOf(error) === 'ENOENT' || errnoOf(error) === 'ENOTDIR') return ''
     throw fromErrno(error, { doing: 'read-path', path })

@@ -1,5 +1,5 @@
 /** Finds the API of this machine's agent if the configuration file has moved it. */
-import { readFile } from 'node:fs/promises'
+import { readSavedText } from './saved-text.ts'
 
 /** Loading a configuration takes longer than most commands, so it is done only for a file that mentions the API's address. */
 const MOVES_API = /^[^#\n]*http.?(?:port|bind)/im
@@ -9,7 +9,7 @@ export async function configuredApi(): Promise<string | undefined> {
   const { findConfigFile } = await import('../../agent/operations/config/config-path.ts')
   const file = findConfigFile({ environment: process.env })
   try {
-    if (file === undefined || !MOVES_API.test(await readFile(file, 'utf8'))) return undefined
+    if (file === undefined || !MOVES_API.test(await readSavedText(file))) return undefined
     const { apiOf, loadLocalConfig } = await import('../../agent/operations/config/load.ts')
     // The agent may have been started with --insecure, and its file is then valid only with that flag.
     const { config } = await loadLocalConfig({}, { flags: { insecure: 'true' } })

@@ -1,16 +1,16 @@
 /** Finds the token for an agent's API: in a given file, or in the file that the agent of this machine names. */
-import { readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { basename } from 'node:path'
 import type { ErrorBody } from '../../agent/base/errors.ts'
 import { failure } from './failure.ts'
+import { readSavedText } from './saved-text.ts'
 
 /** The token in a file. Errors: usage. */
 export async function readTokenFile(path: string): Promise<string> {
   let text: string
   try {
-    text = (await readFile(path, 'utf8')).trim()
+    text = (await readSavedText(path)).trim()
   } catch (error) {
     const { explainError } = await import('../../agent/base/errno.ts')
     throw await failure('usage', { reason: `--token-file ${path} cannot be read: ${explainError(error)}.` })
@@ -24,7 +24,7 @@ export async function tokenNearby(url: string, { code, params }: ErrorBody): Pro
   const file = params['file']
   if (code !== 'token-needed' || typeof file !== 'string' || basename(file) !== 'api-token' || !isOwnHost(new URL(url).hostname))
     return undefined
-  const text = await readFile(file, 'utf8').catch(() => '') // The agent's error says who can read it.
+  const text = await readSavedText(file).catch(() => '') // The agent's error says who can read it.
   return /^pcl1\.[\w-]{43}$/.test(text.trim()) ? text.trim() : undefined
 }
 

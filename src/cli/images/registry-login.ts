@@ -12,6 +12,7 @@ import type { Login } from '../../agent/images/distribution/registry/credential.
 import { IDENTITY_TOKEN_USER, REGISTRY_TOKEN_USER } from '../../core/lib/token-users.ts'
 import { asRecord, parseJson } from '../../core/lib/unknown-values.ts'
 import { failure } from '../client/failure.ts'
+import { readSavedText } from '../client/saved-text.ts'
 
 type Warn = (reason: string) => void
 type Fields = Readonly<Record<string, unknown>>
@@ -109,7 +110,7 @@ function loginOf(entry: unknown): Login | undefined {
 async function readAuthFile(path: string, isNamed: boolean): Promise<Fields | string> {
   let text: string
   try {
-    text = await readFile(path, 'utf8')
+    text = await readSavedText(path)
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     // Only root may look into /run/containers.

@@ -6,10 +6,10 @@
  */
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
 import type { KeyOrder } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
+import { readSavedText, savedTextOf } from '../client/saved-text.ts'
 import { formatTable, printable } from '../terminal/formatting.ts'
 import { readInput } from '../arguments/payload-input.ts'
 import type { KeyReport } from '../../agent/cluster/gossip/gossip-schemas.ts'
@@ -70,8 +70,8 @@ async function namedKey(context: Context, operation: KeyOrder['operation'], text
 async function readKey(file: string | undefined): Promise<string> {
   const isInput = file === undefined || file === '-'
   const text = isInput
-    ? (await readInput()).toString('utf8')
-    : await readFile(file, 'utf8').catch(async () => {
+    ? await savedTextOf(await readInput())
+    : await readSavedText(file).catch(async () => {
         // The argument may be a key that was given by mistake, so it is not echoed.
         throw await failure('usage', {
           reason: 'The file with the key cannot be read. Give the path of a file, or the key on standard input: never the key itself.',

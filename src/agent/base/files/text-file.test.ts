@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { textOf } from './text-file.ts'
+import { lenientTextOf, textOf } from './text-file.ts'
 
 const TEXT = 'city: Zürich\nname: 東京\n'
 
@@ -25,4 +25,9 @@ test('the line is named that is no UTF-8', () => {
   assert.throws(() => textOf(Buffer.from('Z\xfcrich', 'latin1')), /line 1 /)
   assert.throws(() => textOf(Buffer.from('\uFEFFa\nbc', 'utf16le').subarray(0, -1)), /line 2 ends in the middle of a character/)
   assert.throws(() => textOf(Uint8Array.of(0xff, 0xfe, 0, 0, 0x61, 0, 0, 0)), /UTF-32/)
+})
+
+test('the lenient reading decodes the same, and keeps the ASCII of a file that is not UTF-8', () => {
+  assert.equal(lenientTextOf(Buffer.from('\uFEFFkey\r\n', 'utf16le')), 'key\n')
+  assert.equal(lenientTextOf(Buffer.from('# caf\u00e9\nkey', 'latin1')), '# caf\uFFFD\nkey')
 })

@@ -6,6 +6,15 @@ export function textOf(bytes: Uint8Array): string {
   return decode(bytes).replace(/\r\n?/g, '\n')
 }
 
+/** Like `textOf`, for a file of which only the ASCII parts matter, such as a token or PEM. Other bytes become replacement characters. */
+export function lenientTextOf(bytes: Uint8Array): string {
+  try {
+    return textOf(bytes)
+  } catch {
+    return new TextDecoder().decode(bytes) // The caller judges the text.
+  }
+}
+
 function decode(bytes: Uint8Array): string {
   const [first, second, third, fourth] = bytes
   if ((first === 0 && second === 0) || (third === 0 && fourth === 0))

@@ -19,6 +19,7 @@ import type { AgentConfig } from '../config/options.ts'
 import type { AgentInfo, ErrorReply } from '../../api/http/schemas/schemas.ts'
 import { lockDirectory } from '../../transfer/store/lock.ts'
 import type { AnswerOf, InputOf, RouteName } from '../../api/http/route-types.ts'
+import { lenientTextOf } from '../../base/files/text-file.ts'
 
 /** A program that holds the port and says nothing for so long is no working agent. */
 const ANSWER_MS = 5000
@@ -122,7 +123,7 @@ async function request<Name extends RouteName>(
 ): Promise<Partial<AnswerOf<Name> & ErrorReply> | undefined> {
   const [method, path] = route.split(' ')
   try {
-    const headers = hasToken ? { authorization: `Bearer ${(await readFile(apiTokenFile(config.dataDirectory), 'utf8')).trim()}` } : {}
+    const headers = hasToken ? { authorization: `Bearer ${lenientTextOf(await readFile(apiTokenFile(config.dataDirectory))).trim()}` } : {}
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const signal = AbortSignal.timeout(method === 'GET' ? ANSWER_MS : ORDER_MS)
       const asking = httpRequest(apiOf(config) + path, { method, headers, agent: false, signal }, resolve)

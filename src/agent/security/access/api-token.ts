@@ -8,6 +8,7 @@ import { chown, link, open, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { isSameSecret } from '../../base/keys/same-secret.ts'
+import { lenientTextOf } from '../../base/files/text-file.ts'
 
 const OWNER_AND_GROUP = 0o640
 /** A fixed prefix lets secret scanners find the token in code and logs. */
@@ -51,7 +52,7 @@ export function isApiToken(shown: string, dataDirectory: string, { ifUnreadable 
   if (!shown.startsWith(PREFIX)) return false
   try {
     // A synchronous read is cheap here: the file is tiny and every request reads it, so it stays in the page cache.
-    const token = readFileSync(apiTokenFile(dataDirectory), 'utf8').trim()
+    const token = lenientTextOf(readFileSync(apiTokenFile(dataDirectory))).trim()
     return token.length > PREFIX.length && isSameSecret(shown, token)
   } catch (error) {
     const failure = fromErrno(error, { doing: 'data-dir', path: 'its token file' })

@@ -11,6 +11,7 @@ import { fail } from '../../base/errors.ts'
 import { explainError } from '../../base/errno.ts'
 import { remember } from '../../base/remember.ts'
 import type { SourceTls } from './source-tls.ts'
+import { lenientTextOf } from '../../base/files/text-file.ts'
 
 /** Where to find authorities beside Node's own. */
 export interface AuthorityOptions {
@@ -61,7 +62,7 @@ export async function trustedAuthorities(options: AuthorityOptions): Promise<Sec
   const key = JSON.stringify([files, given, tls?.client])
   if (contexts.has(key)) return contexts.get(key)!
   // A missing or unreadable file is skipped, as OpenSSL does. The other authorities remain.
-  const texts = await Promise.all(files.map(({ file }) => readFile(file, 'latin1').catch(() => '')))
+  const texts = await Promise.all(files.map(({ file }) => readFile(file).then(lenientTextOf, () => '')))
   // Several connections often begin at once.
   if (contexts.has(key)) return contexts.get(key)!
   if (caFile !== '' && certificatesIn(texts[0]!).length === 0) throw useless(caFile, 'no certificate in PEM can be read from it')

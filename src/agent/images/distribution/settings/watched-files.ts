@@ -8,6 +8,7 @@ import { dirname } from 'node:path'
 import type { SettingsInput } from '../../../../core/lib/registry-settings.ts'
 import { remember } from '../../../base/remember.ts'
 import type { Clock } from '../../../base/time/clock.ts'
+import { lenientTextOf } from '../../../base/files/text-file.ts'
 
 /** A file's bytes, or a directory's sorted names joined by line feeds. The object stays the same until the file changes. */
 export type FileState =
@@ -59,7 +60,7 @@ function look(path: string, before?: { stamp: string; state: FileState }): { sta
     if (!found.isDirectory() && (!found.isFile() || found.size > MAX_FILE_BYTES)) throw new Error('it is no regular file of at most 4 MiB')
     if (found.isFile()) bytes = found.size
     const content = found.isFile() ? readFileSync(path) : readdirSync(path).toSorted().join('\n')
-    return { stamp, state: { text: content.toString(), sha256: hash('sha256', content) } }
+    return { stamp, state: { text: typeof content === 'string' ? content : lenientTextOf(content), sha256: hash('sha256', content) } }
   } catch (error) {
     return { stamp: '', state: { error: error as NodeJS.ErrnoException, bytes } }
   }
