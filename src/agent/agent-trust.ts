@@ -14,6 +14,7 @@ import type { CertificateRenewer } from './security/trust/certificate-renewer.ts
 import type { TrustOffice } from './security/trust/trust-office.ts'
 import type { Node } from './cluster/node/node.ts'
 import type { AgentContext } from './agent-context.ts'
+import { unusedClusterKeys } from './operations/startup/directory-checks.ts'
 
 /** Errors: data-dir-unusable. */
 export async function openAccess(context: AgentContext, material: TrustMaterial): Promise<AgentAccess> {
@@ -73,6 +74,7 @@ export class AgentTrust {
     const { dataDirectory } = context.config
     const renewer = new CertificateRenewer({
       ...{ dataDirectory, dataPlane, calls, gossip, clock: systemClock, log: context.log('agent') },
+      unusedKeys: unusedClusterKeys(context.config),
       onMaterial: (material) => {
         access.use(material)
         publishCertificate(parts)

@@ -48,11 +48,22 @@ test('a member keeps its name when its cluster is secured, and cannot go back un
   await succeeded(s.cli('seed', 'add', 'n2'))
   await succeeded(join(cluster, s, 'n1', { group: 'nodes' }))
 
-  const keys = await cluster.file('keys', Buffer.from((await runCli('keygen')).stdout))
-  const unsecured = cluster.start('n1', { flags: ['--insecure', '--gossip-key-file', keys] })
-  await assert.rejects(unsecured, /belongs to a secured cluster, but[^]*trust away on every machine/)
   const warned = await cluster.start('n1', { flags: ['--insecure'] })
   assert.equal(warned.logged('although it has the option insecure').length, 1)
+})
+
+test('members that have all kept insecure and their own gossip key form one secured cluster, also after a renewal', async (t) => {
+  const cluster = await Cluster.open(t)
+  const key = Buffer.from((await runCli('keygen')).stdout)
+  const flagsOf = async (name: string): Promise<string[]> => ['--insecure', '--gossip-key-file', await cluster.file(`${name}.key`, key)]
+  // The seed starts at another address than its certificate has, so it renews that at once.
+  await beginCluster(dataOf(cluster, 's'), 's', { host: nextAddress(), gossipPort: 7946, swarmPort: 7947 })
+  const s = await cluster.start('s', { flags: await flagsOf('s') })
+  await succeeded(join(cluster, s, 'n1'))
+  const n1 = await cluster.start('n1', { join: [s], flags: await flagsOf('n1') })
+  await until('they have met', async () => (await s.members()).length === 2)
+  assert.equal((await s.send(await cluster.file('f', Buffer.from('x')), { selector: 'all' })).state, 'done')
+  for (const agent of [s, n1]) assert.equal(agent.logged('although it has the option gossip-key-file').length, 1)
 })
 
 test('joins that fail', async (t) => {

@@ -138,9 +138,9 @@ async function olderRelease(t: TestContext): Promise<void> {
     assert.match(await kube.shell(`${AT_SEED} members --certificates`), /^n1 +alive .*\d{4}-\d\d-\d\d/m)
   })
 
-  await t.test('going back is refused with the cure', async () => {
+  await t.test('a seed that is told to go back stays secured, and says so', async () => {
     await kube.shell(`${UPGRADE} ${values}`)
-    const said = await kube.until("k logs polycast-seeds-0 -c agent | grep -A1 'belongs to a secured cluster, but'")
-    assert.match(said, /move \/var\/lib\/polycast\/trust away/)
+    const said = await kube.until("k logs polycast-seeds-0 -c agent | grep 'is in a secured cluster, although'")
+    assert.match(said, /\/var\/lib\/polycast\/trust/)
   })
 }

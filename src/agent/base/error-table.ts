@@ -818,6 +818,7 @@ export const ERRORS = {
     advice: 'To add machines, run polycast token create. To create another cluster, stop the agent and move that directory away.',
     status: 409,
   },
+  // Only agents of 0.3.0 fail with this one. Others start, and log `still-secured`.
   'directory-secured': {
     message:
       'The data directory {path} belongs to a secured cluster, but the options insecure and gossip-key-file are those of an unsecured one.',

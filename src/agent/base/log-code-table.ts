@@ -118,7 +118,8 @@ export const LOG_CODES = {
   'still-secured': {
     level: 'warn',
     meaning: 'The agent has an option of unsecured clusters, but its data directory belongs to a secured one, and that decides.',
-    advice: 'Remove the option. To leave the secured cluster instead, stop the agent and move the folder in the field path away.',
+    advice:
+      'Remove the option. Members with and without gossip-key-file do not meet, so remove that on all at once. To leave the secured cluster instead, stop the agent and move the folder in the field path away.',
   },
   'directory-of-another-user': {
     level: 'warn',

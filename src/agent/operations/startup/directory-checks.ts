@@ -3,12 +3,11 @@ import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { isLoopback, parseListenAddress } from '../../base/addresses.ts'
 import type { CodedLog } from '../../base/coded-log.ts'
-import { fail } from '../../base/errors.ts'
 import { readKeyFile } from '../../base/keys/gossip-key-file.ts'
 import type { AgentConfig } from '../config/options.ts'
 import { refuseUnfinishedRestore } from './restore-mark.ts'
 
-/** Errors: restore-unfinished, directory-secured, config-invalid. */
+/** Errors: restore-unfinished, config-invalid. */
 export function checkDirectory(config: AgentConfig, log: Pick<CodedLog, 'warn'>): void {
   const { dataDirectory: path } = config
   refuseUnfinishedRestore(path)
@@ -16,9 +15,7 @@ export function checkDirectory(config: AgentConfig, log: Pick<CodedLog, 'warn'>)
     log.warn({ logCode: 'directory-of-another-user', path }, 'the agent runs as root in the data directory of another user')
   const trust = join(path, 'trust')
   if (!existsSync(join(trust, 'node.pem'))) return
-  const hasOtherKeys = areOtherKeys(config.encryptKeyFile, join(trust, 'gossip-keys'))
-  // These are the options of an unsecured cluster. The agent would meet neither that cluster nor the secured one.
-  if (hasOtherKeys && config.isInsecure) throw fail('directory-secured', { path, trust })
+  const hasOtherKeys = unusedClusterKeys(config) !== undefined
   if (hasOtherKeys || (config.isInsecure && !needsInsecure(config))) {
     const option = hasOtherKeys ? 'gossip-key-file' : 'insecure'
     log.warn(
@@ -33,11 +30,13 @@ export function isRootInOthers(path: string): boolean {
   return process.getuid?.() === 0 && existsSync(path) && statSync(path).uid !== 0
 }
 
-/** Whether a file of gossip keys has none of the cluster's. */
-function areOtherKeys(file: string, ofCluster: string): boolean {
-  if (file === '' || file === ofCluster || !statSync(ofCluster, { throwIfNoEntry: false })?.size) return false
-  const known = readKeyFile(ofCluster)
-  return !readKeyFile(file).some((key) => known.some((other) => Buffer.compare(key, other) === 0))
+/** The gossip keys of a secured cluster in base64, if the option gossip-key-file names a file that has none of them. Errors: config-invalid. */
+export function unusedClusterKeys({ dataDirectory, encryptKeyFile: file }: AgentConfig): string[] | undefined {
+  const ofCluster = join(dataDirectory, 'trust', 'gossip-keys')
+  if (file === '' || file === ofCluster || !statSync(ofCluster, { throwIfNoEntry: false })?.size) return undefined
+  const keysIn = (path: string): string[] => readKeyFile(path).map((key) => Buffer.from(key).toString('base64'))
+  const known = keysIn(ofCluster)
+  return keysIn(file).some((key) => known.includes(key)) ? undefined : known
 }
 
 /** A secured agent needs the option to open these ports to other machines, or to accept plain gossip. */

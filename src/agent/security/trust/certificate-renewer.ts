@@ -28,6 +28,11 @@ import { TRUST_TELL, type Spread } from './trust-messages.ts'
 
 export interface CertificateRenewerOptions {
   readonly dataDirectory: string
+  /**
+   * The cluster's gossip keys, if this node gossips with other keys from its configuration. It keeps those until the cluster's keys change,
+   * which all members hear at once. A switch at its own renewal would part it from the members with the same configuration.
+   */
+  readonly unusedKeys?: readonly string[] | undefined
   readonly gossip: Pick<GossipClient, 'self' | 'members' | 'forget' | 'replaceKeys' | 'onMemberEvent'>
   readonly dataPlane: Pick<AgentDataPlane, 'setTrust' | 'swarmPort'>
   readonly calls: Pick<Calls, 'call' | 'handle'>
@@ -158,7 +163,8 @@ export class CertificateRenewer {
     this.#options.onMaterial(material)
     await dataPlane.setTrust(material)
     const { gossipKeys } = await readState(this.issuer.files)
-    await gossip.replaceKeys(gossipKeys.map((key) => Buffer.from(key, 'base64')))
+    if (gossipKeys.join() !== this.#options.unusedKeys?.join())
+      await gossip.replaceKeys(gossipKeys.map((key) => Buffer.from(key, 'base64')))
     const wasSeed = this.#applied === undefined ? gossip.self.isSeed : hasSeedRole(this.#applied)
     if (hasSeedRole(material) !== wasSeed) await this.#options.onSeedRole(!wasSeed)
     this.#applied = material
