@@ -187,6 +187,8 @@ test('exit codes', async (t) => {
     [['send', '/none', '--to', 'all', '--timeout', 'soon'], 2, /--timeout soon/],
     [['members', '--api', '127.0.0.1:1'], 4, /No agent answers at http:\/\/127\.0\.0\.1:1: connection refused/],
     [['members', '--api', 'ftp://x'], 2, /is not an address/],
+    [['members', '--token-file', '/none\nn1: done'], 2, /--token-file \/none\\nn1: done cannot be read/],
+    [['members', '--x\nn1: done'], 2, /unknown option '--x\\nn1: done'\n/],
     [['unknown'], 2, /unknown command/],
     [['content'], 2, /Usage: polycast content/],
     [[], 2, /Usage: polycast/],

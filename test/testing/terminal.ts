@@ -4,7 +4,7 @@ import type { ChildProcessWithoutNullStreams, SpawnOptionsWithoutStdio } from 'n
 import { once } from 'node:events'
 import type { TestContext } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
-import { shellWord } from '#src/cli/tools/completion/completed-commands.js'
+import { shellWord } from '#src/core/lib/escaped-text.js'
 import { until } from './cluster.ts'
 
 export class Terminal {

@@ -1,6 +1,6 @@
 /** Turns the operating system's error numbers into errors of the table, and into words. */
 import { isRecord } from '../../core/lib/unknown-values.ts'
-import { asPolycastError, fail, isPolycastError, PolycastError } from './errors.ts'
+import { asPolycastError, diskFull, fail, isPolycastError, PolycastError, tooManyOpenFiles } from './errors.ts'
 
 /** The operation that failed. It decides which error an errno becomes. */
 export type ErrnoContext =
@@ -16,20 +16,20 @@ export function fromErrno(error: unknown, context: ErrnoContext): PolycastError 
   const errno = errnoOf(error)
   if (errno === undefined) return asPolycastError(error)
   const reason = explainErrno(errno)
-  if (errno === 'EMFILE' || errno === 'ENFILE')
-    return fail('too-many-open-files', { reason: errno, path: 'path' in context ? context.path : context.address }, error)
+  if (errno === 'EMFILE' || errno === 'ENFILE') return tooManyOpenFiles(errno, 'path' in context ? context.path : context.address, error)
   switch (context.doing) {
     case 'read-path':
       if (errno === 'ENOENT' || errno === 'ENOTDIR') return fail('path-not-found', { path: context.path }, error)
       return fail('path-not-readable', { path: context.path, reason }, error)
     case 'write-dest':
-      if (errno === 'ENOSPC' || errno === 'EDQUOT') return fail('no-space', { path: context.path }, error)
-      if (errno === 'ENOENT' || errno === 'ENOTDIR') return fail('dest-missing-directory', { path: parentOf(context.path) }, error)
+      if (errno === 'ENOSPC' || errno === 'EDQUOT') return diskFull(errno, context.path, error)
+      if (errno === 'ENOENT') return fail('dest-missing-directory', { path: parentOf(context.path) }, error)
+      if (errno === 'ENOTDIR') return fail('dest-missing-directory', { path: parentOf(context.path), variant: 'not-a-directory' }, error)
       if (errno === 'EISDIR') return fail('dest-exists-as-directory', { path: context.path }, error)
       if (errno === 'EEXIST' || errno === 'ENOTEMPTY') return fail('dest-exists', { path: context.path }, error)
       return fail('dest-not-writable', { path: context.path, reason }, error)
     case 'data-dir':
-      if (errno === 'ENOSPC' || errno === 'EDQUOT') return fail('no-space', { path: context.path }, error)
+      if (errno === 'ENOSPC' || errno === 'EDQUOT') return diskFull(errno, context.path, error)
       return fail('data-dir-unusable', { path: context.path, reason }, error)
     case 'listen':
       if (errno === 'EADDRINUSE') return fail('address-in-use', { address: context.address, purpose: context.purpose }, error)

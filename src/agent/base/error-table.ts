@@ -279,6 +279,17 @@ export const ERRORS = {
   'no-space': {
     message: 'The disk that holds {path} is full{?shortage}.',
     advice: 'Free space there, or remove contents with: polycast content gc — then run the command again: received data is kept.',
+    variants: {
+      'user-quota': {
+        message: 'The user that writes {path} has reached its disk quota.',
+        advice:
+          'Raise that quota (see quota -s), or remove contents with: polycast content gc — then run the command again: received data is kept.',
+      },
+      'keep-free': {
+        message: 'A content of unknown length has outgrown the room that the option keep-free leaves on the disk of {path}.',
+        advice: 'Free space there, lower keep-free, or use a source that tells its length.',
+      },
+    },
     status: 507,
     isRetryable: true,
   },
@@ -286,6 +297,10 @@ export const ERRORS = {
     message: 'The content needs {needed}, but only {free} of the quota of {quota} is free, even after eviction.',
     advice: 'Raise the option quota, unpin or remove contents (polycast content ls), or wait for running deliveries to end.',
     variants: {
+      'live-quota': {
+        message: 'The retained values take {needed}, and a copy may take {quota}, which is half of the option live-quota.',
+        advice: 'Raise live-quota of this agent.',
+      },
       'too-large': {
         message: 'The content is larger than the whole quota of {quota}: it takes at least {needed}.',
         advice: 'Raise the option quota of that agent, or send the content in parts.',
@@ -378,6 +393,12 @@ export const ERRORS = {
   'dest-missing-directory': {
     message: 'The directory {path} of the destination does not exist.',
     advice: 'Create it with --mkdir, or give another --dest. If a file or a broken link has that name, move it away first.',
+    variants: {
+      'not-a-directory': {
+        message: '{path} is on the way to the destination, but it or a name above it is not a directory.',
+        advice: 'Move that file away, or give another destination.',
+      },
+    },
     status: 404,
   },
   'dest-outside-root': {
@@ -543,6 +564,12 @@ export const ERRORS = {
   'too-many-open-files': {
     message: 'This process reached its limit of open files ({reason}) while handling {path}.',
     advice: 'Raise the limit of open files of the agent (ulimit -n, or LimitNOFILE in its systemd unit) and start it again.',
+    variants: {
+      machine: {
+        message: 'This machine reached its limit of open files for all processes ({reason}) while {path} was handled.',
+        advice: 'Find the process that holds so many, or raise the limit with: sysctl -w fs.file-max=NUMBER',
+      },
+    },
     status: 503,
     isRetryable: true,
   },
@@ -658,6 +685,12 @@ export const ERRORS = {
   'selector-empty': {
     message: 'The selector {selector} matches no live member.',
     advice: 'List the members and their tags with: polycast members',
+    variants: {
+      'only-here': {
+        message: 'The selector {selector} matches only this machine, and an order leaves out the machine that it is given at.',
+        advice: '--here includes it. List the members and their tags with: polycast members',
+      },
+    },
     status: 404,
     isRetryable: true,
   },
@@ -790,6 +823,9 @@ export const ERRORS = {
   'not-a-seed': {
     message: '{name} is not a seed of its secured cluster, and only seeds issue and revoke certificates.',
     advice: 'Run the command on a seed. List them with: polycast members --seeds',
+    variants: {
+      call: { message: '{name} is not a seed of its secured cluster, and other nodes answer this request only to seeds.' },
+    },
     status: 409,
   },
   'seed-not-by-tag': {

@@ -114,6 +114,14 @@ test('an error from another node is bounded before it is used', () => {
   assert.ok(!long.message.includes('\u001b'))
 })
 
+test('errnos that share a code have their own words', () => {
+  const said = (code: string): string => fromErrno({ code }, { doing: 'write-dest', path: '/d/f' }).message
+  assert.match(said('ENOSPC'), /is full/)
+  assert.match(said('EDQUOT'), /disk quota/)
+  assert.match(said('EMFILE'), /^This process/)
+  assert.match(said('ENFILE'), /^This machine/)
+})
+
 test('an errno is named by what was being done', () => {
   const path = '/data/in/file'
   const cases: [string, ErrnoContext, ErrorCode][] = [
@@ -186,6 +194,9 @@ test('a lack of file descriptors is no bug, in whichever way Node reports it', (
 test('a full disk has its own code wherever a write meets it, but the limit of inotify does not', () => {
   const errorOf = (fields: object): PolycastError => asPolycastError(Object.assign(new Error('no space'), fields))
   assert.equal(errorOf({ code: 'ENOSPC', syscall: 'write' }).code, 'no-space')
-  assert.equal(errorOf({ code: 'EDQUOT', syscall: 'open', path: '/srv/a' }).message, 'The disk that holds /srv/a is full.')
+  assert.equal(
+    errorOf({ code: 'EDQUOT', syscall: 'open', path: '/srv/a' }).message,
+    'The user that writes /srv/a has reached its disk quota.',
+  )
   assert.equal(errorOf({ code: 'ENOSPC', syscall: 'watch' }).code, 'internal')
 })

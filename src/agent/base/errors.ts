@@ -47,6 +47,16 @@ export function noRoom(path: string, neededBytes: number, freeBytes: number): Po
   return fail('no-space', { path, shortage: `: ${formatBytes(neededBytes)} are needed, and ${formatBytes(freeBytes)} are free` })
 }
 
+/** The error of a write that has met a full disk, or the disk quota of its user. */
+export function diskFull(errno: 'ENOSPC' | 'EDQUOT', path: string, cause: unknown): PolycastError {
+  return fail('no-space', errno === 'EDQUOT' ? { path, variant: 'user-quota' } : { path }, cause)
+}
+
+/** `errno` is EMFILE for the limit of this process, and ENFILE for that of the machine. */
+export function tooManyOpenFiles(errno: string, path: string, cause: unknown): PolycastError {
+  return fail('too-many-open-files', { reason: errno, path, ...(errno === 'ENFILE' && { variant: 'machine' }) }, cause)
+}
+
 /** The output of a program as the param `lines`. It begins on a line of its own, and the message adds its last full stop. */
 export function asLines(output: string): string {
   return `\n${output}`.trimEnd().replace(/\.$/, '')
@@ -73,7 +83,7 @@ export function asPolycastError(error: unknown): PolycastError {
 function lackOfSpace(error: unknown): PolycastError | undefined {
   // `watch` reports the limit of inotify with the same code.
   if (!isRecord(error) || (error['code'] !== 'ENOSPC' && error['code'] !== 'EDQUOT') || error['syscall'] === 'watch') return undefined
-  return fail('no-space', { path: typeof error['path'] === 'string' ? error['path'] : 'the files being written' }, error)
+  return diskFull(error['code'], typeof error['path'] === 'string' ? error['path'] : 'the files being written', error)
 }
 
 /** Node reports the lack in three ways: by its code, in the message of a thread that cannot start, and by the bare number in `node:os`. */
@@ -87,7 +97,7 @@ function lackOfDescriptors(error: unknown): PolycastError | undefined {
   )?.[0]
   if (reason === undefined) return undefined
   const call = typeof syscall === 'string' ? `the call ${syscall}` : 'a call of the system'
-  return fail('too-many-open-files', { reason, path: isThread ? 'the start of a thread' : typeof path === 'string' ? path : call }, error)
+  return tooManyOpenFiles(reason, isThread ? 'the start of a thread' : typeof path === 'string' ? path : call, error)
 }
 
 /** An error as it travels in the HTTP API and between nodes. A receiver that has the table needs only `code` and `params`. */

@@ -1,4 +1,5 @@
 /** `polycast cache env`: the variables that point download tools at the agent's cache, as lines for a shell. */
+import { shellWord } from '../../core/lib/escaped-text.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { isOwnHost } from '../client/token.ts'
@@ -33,7 +34,7 @@ export async function cacheEnv(context: Context): Promise<void> {
   // Comments come last: in an `eval` without quotes, a comment swallows all lines after it.
   context.report({ variables, upstreams }, () =>
     formatLines([
-      ...Object.entries(variables).map(([variable, value]) => `export ${variable}='${value.replaceAll("'", String.raw`'\''`)}'`),
+      ...Object.entries(variables).map(([variable, value]) => `export ${variable}=${shellWord(value)}`),
       ...('APT_CONFIG' in variables ? ['# apt needs its variable as root too: sudo -E apt-get …'] : []),
       ...others.map(([upstream, url]) => `# ${upstream}: ${urlOf(upstream)} stands for ${url}`),
     ]),

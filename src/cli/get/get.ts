@@ -164,7 +164,7 @@ async function writeResult(
     return showResult(context, { event: 'done', get: { ...get, result }, result })
   } catch (error) {
     if (signal.aborted) {
-      context.note(`polycast: interrupted; ${path} is as it was, and the content is kept: ${shortId(event.result.contentId)}\n`)
+      context.note(`polycast: interrupted; ${printable(path)} is as it was, and the content is kept: ${shortId(event.result.contentId)}\n`)
       return INTERRUPTED
     }
     if (mayRepeat && target.isUntouched && error instanceof Failure && LOSSES.has(error.body.code)) return undefined

@@ -2,7 +2,7 @@
 import type { SetupReport } from '../../engines/setup.ts'
 import { wordedForEngines } from './engine-failure.ts'
 import { printable } from '../terminal/formatting.ts'
-import { shellWord } from '../tools/completion/completed-commands.ts'
+import { shellWord } from '../../core/lib/escaped-text.ts'
 
 interface SetupOptions {
   readonly runtime?: string
@@ -34,7 +34,7 @@ export async function imageSetup(options: SetupOptions): Promise<number> {
   process.stdout.write(options.json === true ? `${JSON.stringify(report)}\n` : textOf(report, options))
   for (const address of new Set(options.undo === true ? [] : report.engines.map(({ mirror }) => mirror))) {
     const warning = await exposureOf(address)
-    if (warning !== undefined) process.stderr.write(`polycast: ${warning}\n`)
+    if (warning !== undefined) process.stderr.write(`polycast: ${printable(warning)}\n`)
   }
   return 0
 }

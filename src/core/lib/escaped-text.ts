@@ -1,4 +1,4 @@
-/** Makes the text of users and of other machines safe to show inside a message. */
+/** Makes the text of users and of other machines safe inside a message or a command. */
 
 const SHORT_FORMS: Readonly<Record<string, string>> = { '\t': '\\t', '\n': '\\n', '\r': '\\r' }
 
@@ -11,4 +11,9 @@ export function escaped(text: string): string {
     const digits = character.codePointAt(0)!.toString(16).padStart(4, '0')
     return SHORT_FORMS[character] ?? (digits.length > 4 ? `\\u{${digits}}` : `\\u${digits}`)
   })
+}
+
+/** A text as one word of a POSIX shell. */
+export function shellWord(text: string): string {
+  return `'${text.replaceAll("'", String.raw`'\''`)}'`
 }

@@ -1,6 +1,7 @@
 /** Checks that the files in `trust/` are whole, fit together, and can be read by the agent. Otherwise OpenSSL would name no file. */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
+import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { errnoOf, fromErrno } from '../errno.ts'
 import { fail } from '../errors.ts'
 import { readKeyFile } from '../keys/gossip-key-file.ts'
@@ -49,7 +50,8 @@ function firstCertificate(text: string): X509Certificate {
 /** Returns undefined for a missing file. A command of root checks the rights of the directory's owner, who runs the agent. */
 async function readAsAgent(files: TrustFiles, name: TrustFile, isAgent: boolean): Promise<string | undefined> {
   const path = files.path(name)
-  const refuse = (): Error => fail('trust-unreadable', { path, directory: files.directory, data: files.dataDirectory })
+  const refuse = (): Error =>
+    fail('trust-unreadable', { path, directory: shellWord(files.directory), data: shellWord(files.dataDirectory) })
   let text: string
   try {
     text = await readFile(path, 'utf8')

@@ -116,5 +116,5 @@ function mayWrite(parts: Parts, from: Caller, subject: string, written: readonly
 }
 
 function refusal({ name }: Caller): Error {
-  return fail('not-a-seed', { name })
+  return fail('not-a-seed', { name, variant: 'call' })
 }

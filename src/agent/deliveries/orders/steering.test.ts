@@ -94,6 +94,9 @@ test('an undo at a plain member is refused before it begins, unless the members 
 test('a delivery says whether its token could have included the ordering node', async (t) => {
   const { bed, signer } = await secured(t, { seed1: { role: 'seed' }, web1: { role: 'web' } })
   const source = await bed.file('f', Buffer.from('f'))
+  const alone = (token: typeof WIDE): Promise<unknown> => bed.of('seed1').send({ source, selector: 'role=seed' }, false, 0, signer(token))
+  await assert.rejects(alone(WIDE), { code: 'selector-empty', advice: /--here includes it/ })
+  await assert.rejects(alone(NARROW), { code: 'selector-empty', advice: /^List the members/ })
   const shownFor = async (token: typeof WIDE): Promise<unknown> => {
     const { leftOut, isHereForbidden } = (await bed.of('seed1').send({ source, selector: 'all' }, false, 0, signer(token))).info()
     return [leftOut, isHereForbidden]

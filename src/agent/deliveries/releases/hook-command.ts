@@ -1,6 +1,7 @@
 /** Keeps the relative programs of a hook working, although the hook runs in the folder of a release and not in the agent's. */
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { shellWord } from '../../../core/lib/escaped-text.ts'
 
 /** Quoted text, a separator of commands, or a word. */
 const TOKEN = /(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s;&|()<>'"\\])+|[;&|(\n]/gs
@@ -19,7 +20,7 @@ export function anchored(script: string, directory: string): string {
     else if (role === 'program' && !PREFIX.test(token)) expected = INTERPRETER.test(word) ? 'script' : 'argument'
     else if (role === 'script' && !token.startsWith('-')) expected = 'argument'
     const isPath = role === 'script' || (role === 'program' && word.includes('/'))
-    return isPath && !word.startsWith('/') && isFile(resolve(directory, word)) ? `'${directory.replaceAll("'", `'\\''`)}'/${token}` : token
+    return isPath && !word.startsWith('/') && isFile(resolve(directory, word)) ? `${shellWord(directory)}/${token}` : token
   })
 }
 

@@ -176,7 +176,7 @@ export class HeldCopies {
   /** Makes room for a copy, within this node's limit for one topic and within its quota. Errors: quota-exceeded. */
   async #reserve({ head, batches, valueBytes }: KeepParams): Promise<void> {
     const quota = VALUES_SHARE * this.#host.keepBytes
-    if (valueBytes > quota) throw fail('quota-exceeded', { needed: valueBytes, quota, free: quota })
+    if (valueBytes > quota) throw fail('quota-exceeded', { needed: valueBytes, quota, free: quota, variant: 'live-quota' })
     const bytes = batches.reduce((sum, batch) => sum + batch.length, JSON.stringify(head).length + valueBytes)
     await this.#files.reserve(head.epoch, bytes)
   }

@@ -23,7 +23,7 @@ const DEFAULT_PAUSE = '2s'
 export async function watch(context: Context, order: SendOrder, flags: WatchFlags, deliver: Deliver): Promise<number> {
   const reason = whyNotWatched(order, flags)
   if (reason !== undefined) throw await failure('usage', { reason })
-  const tell = (text: string): void => context.note(`polycast: ${text}\n`)
+  const tell = (text: string): void => context.note(`polycast: ${printable(text)}\n`)
   const pauseMs = await milliseconds('--pause', flags.pause ?? DEFAULT_PAUSE)
   const { exclude, copyLinks, allowEmpty, release = false, hook, placing } = order
   const source = new SourceWatch(order.source, {

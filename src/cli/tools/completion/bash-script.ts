@@ -1,5 +1,6 @@
 /** The completion for bash. It needs no helper of the package bash-completion, which many machines lack. */
-import { shellWord, type CompletedCommand, type Values } from './completed-commands.ts'
+import { shellWord } from '../../../core/lib/escaped-text.ts'
+import { type CompletedCommand, type Values } from './completed-commands.ts'
 
 export function bashScript(commands: readonly CompletedCommand[]): string {
   const steps = commands

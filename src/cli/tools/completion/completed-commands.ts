@@ -50,11 +50,6 @@ export async function completedCommands(program: Command): Promise<CompletedComm
   return describe(program, undefined)
 }
 
-/** A text as one word of bash or zsh. */
-export function shellWord(text: string): string {
-  return `'${text.replaceAll("'", String.raw`'\''`)}'`
-}
-
 /** Tables of commands write placeholders in small letters, and the table of options in capitals. A `<path>` is one of other machines. */
 function pathsFor(placeholder: string): Values {
   if (/^dir$/i.test(placeholder)) return 'directories'

@@ -1,5 +1,6 @@
 /** The completion for zsh. The script works as the file `_polycast` in `fpath`, and when it is sourced. */
-import { shellWord, type CompletedCommand, type CompletedFlag, type Values } from './completed-commands.ts'
+import { shellWord } from '../../../core/lib/escaped-text.ts'
+import { type CompletedCommand, type CompletedFlag, type Values } from './completed-commands.ts'
 
 export function zshScript(commands: readonly CompletedCommand[]): string {
   const steps = commands

@@ -298,7 +298,7 @@ function isLostHere({ code, params }: PolycastError): boolean {
 async function checkOutput(output: string): Promise<void> {
   const directory = dirname(output)
   try {
-    if (!(await stat(directory)).isDirectory()) throw fail('dest-missing-directory', { path: directory })
+    if (!(await stat(directory)).isDirectory()) throw fail('dest-missing-directory', { path: directory, variant: 'not-a-directory' })
     await access(directory, constants.W_OK | constants.X_OK)
   } catch (error) {
     throw fromErrno(error, { doing: 'write-dest', path: output })

@@ -69,6 +69,7 @@ test('each refusal names its own cause, also for a limited token', async (t) => 
   const { root, to } = await place(t)
   await assert.rejects(to('/etc/x'), { message: `The destination /etc/x is outside the allowed directories (option dest-roots): ${root}.` })
   await assert.rejects(to('out/x'), { message: /^A symbolic link leads out\/x out of/ })
+  for (const dest of ['file/x', 'file/a/x']) await assert.rejects(to(dest), { message: /root\/file is on the way .* not a directory/ })
   const limited = (dest: string): Promise<unknown> => resolveWithin([root], { dest, name: 'f', createDirectories: false }, ['in'])
   await assert.rejects(limited('other'), { message: /directories: the token may write only below in\.$/ })
   for (const resolve of [to, limited]) {

@@ -169,7 +169,7 @@ export async function checkCanBeWritten(path: string, isTree: boolean | undefine
 async function realDirectory(path: string, realRoot: string, create: boolean): Promise<string> {
   try {
     const real = await realPath(path)
-    if (!(await stat(nativePath(real))).isDirectory()) throw fail('dest-missing-directory', { path })
+    if (!(await stat(nativePath(real))).isDirectory()) throw fail('dest-missing-directory', { path, variant: 'not-a-directory' })
     return real
   } catch (error) {
     if (errnoOf(error) !== 'ENOENT' || !create) {

@@ -317,8 +317,10 @@ export class Orders {
     // Names in the selector are awaited even if they are unknown. With further terms they are not, since an unknown node may not match.
     const awaited = selector.terms.size === 1 ? namesOf(selector) : []
     // An order with a timeout can wait for a named machine that has not joined yet.
-    if (live.length === 0 && !isStanding && (timeoutMs === 0 || awaited.length === 0))
-      throw fail('selector-empty', { selector: order.selector })
+    if (live.length === 0 && !isStanding && (timeoutMs === 0 || awaited.length === 0)) {
+      const wouldHereHelp = down.length === 0 && isReceiver(selector, self, self.name, true) && mayReach(signer?.identity ?? {}, self)
+      throw fail('selector-empty', { selector: order.selector, ...(wouldHereHelp && { variant: 'only-here' }) })
+    }
     if (signer !== undefined) guard?.checkSigner(signer, live, order.placing)
     const names = new Set([...[...live, ...down].map((member) => member.name), ...awaited])
     return { selector, names, timeoutMs }

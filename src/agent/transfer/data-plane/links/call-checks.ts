@@ -37,7 +37,7 @@ export async function makeCall(
   try {
     const { name, identity, send } = await unlessAborted(reach(), abort.signal)
     isReached = true
-    if (needsSeedRole === true && identity?.role !== 'seed') throw fail('not-a-seed', { name })
+    if (needsSeedRole === true && identity?.role !== 'seed') throw fail('not-a-seed', { name, variant: 'call' })
     checkFixedTags(name, identity?.tags, allowedTags)
     return await send(abort.signal)
   } finally {

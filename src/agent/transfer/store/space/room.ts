@@ -107,7 +107,7 @@ export class Room {
     if (isNew || this.#grownBytes <= Math.max(LOOK_AFTER_BYTES, LOOK_AFTER_SHARE * this.#disk.freeBytes)) return
     if (await this.#mayGrow(content)) return
     this.#recede(content, more)
-    throw fail('no-space', { path: this.#options.directory })
+    throw fail('no-space', { path: this.#options.directory, variant: 'keep-free' })
   }
 
   /** Throws `quota-exceeded` if a new content that needs `bytes` would be refused now. Nothing is evicted. */
