@@ -426,7 +426,7 @@ test('-o takes what shells have: descriptors, pipes, a directory with a / at its
   assert.match(await shell(`$get -o ${folder}/`), /folder\/a\.bin: 6 B/)
   assert.equal(await readFile(join(folder, 'a.bin'), 'utf8'), 'hello\n')
   assert.match(await shell(`$get -o ${folder}/none/`), /The directory .*folder\/none.* does not exist/)
-  assert.match(await shell(`$get -o ${file}/x`), /The directory .*file of the destination does not exist/)
+  assert.match(await shell(`$get -o ${file}/x`), /file is on the way to the destination, but .* not a directory/)
   assert.match(await shell('$get -o ""'), /-o needs a path/)
   assert.match(
     await shell('$get -o - >/dev/full; echo $?'),

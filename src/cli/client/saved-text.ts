@@ -1,4 +1,4 @@
-/** Reads the small files that people write by hand, such as tokens, in the encodings and with the line ends that the configuration may have. */
+/** Reads the small files that people write by hand, such as tokens, in any encoding that the configuration may have. */
 import { readFile } from 'node:fs/promises'
 
 /** Rejects with the errors of `readFile`. */

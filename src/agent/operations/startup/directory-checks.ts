@@ -30,7 +30,7 @@ export function isRootInOthers(path: string): boolean {
   return process.getuid?.() === 0 && existsSync(path) && statSync(path).uid !== 0
 }
 
-/** The gossip keys of a secured cluster in base64, if the option gossip-key-file names a file that has none of them. Errors: config-invalid. */
+/** The gossip keys of a secured cluster in base64, if the file of gossip-key-file has none of them. Errors: config-invalid. */
 export function unusedClusterKeys({ dataDirectory, encryptKeyFile: file }: AgentConfig): string[] | undefined {
   const ofCluster = join(dataDirectory, 'trust', 'gossip-keys')
   if (file === '' || file === ofCluster || !statSync(ofCluster, { throwIfNoEntry: false })?.size) return undefined
