@@ -14,3 +14,10 @@ test('a command has as long as it may take, be that more than the 24.8 days of t
   const { result, output } = await run('sleep 0.1; echo over', { timeoutMs: MONTH_MS })
   assert.deepEqual([result, String(output)], ['done', 'over\n'])
 })
+
+test('a command that starts a daemon is done when its shell ends, and the daemon lives on', async () => {
+  const { result, output } = await run('sleep 600 & echo $!', { timeoutMs: 20_000 })
+  assert.equal(result, 'done')
+  // This throws if the daemon is gone.
+  process.kill(Number(String(output)), 'SIGKILL')
+})

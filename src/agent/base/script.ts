@@ -1,9 +1,8 @@
 /**
- * Runs a shell command within bounds: its output is capped, it has a timeout, and it is ended together with all processes that it started.
+ * Runs the shell command of a handler or a hook within bounds: its output is capped, and it has a timeout.
  *
- * For that, the shell leads its own process group. A run is over when its output is closed. So a background process that keeps the output
- * open still belongs to the run, and is ended at the timeout. With `mayStartDaemons` the run is over when the shell ends, and such a
- * process lives on.
+ * A run is over when the shell ends. A daemon that the shell has started lives on, even if it keeps the output open. The shell leads its
+ * own process group, so a run that times out or is stopped is ended together with all processes that it started.
  */
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
@@ -33,8 +32,6 @@ export interface ScriptRun {
   readonly timeoutMs: number
   /** Stops the command early. */
   readonly signal: AbortSignal
-  /** Processes that outlive the shell are left alone, and are not waited for. */
-  readonly mayStartDaemons?: boolean
 }
 
 /** The result of a run. */
@@ -56,7 +53,7 @@ export interface ScriptEnd {
 
 /** Runs a command to its end. Never rejects. */
 export function runScript(run: ScriptRun): Promise<ScriptEnd> {
-  const { script, environment, directory, input, timeoutMs, signal, mayStartDaemons = false } = run
+  const { script, environment, directory, input, timeoutMs, signal } = run
   return new Promise((resolve) => {
     const tail = new Tail()
     let ended: 'timed-out' | 'stopped' | undefined
@@ -77,7 +74,7 @@ export function runScript(run: ScriptRun): Promise<ScriptEnd> {
       timer = setTimeout(() => {
         endGroup(child, 'SIGKILL')
         // A process that has left the group, or belongs to another user, may hold the output for ever.
-        if (mayStartDaemons) finishSoon()
+        finishSoon()
       }, END_GRACE_MS)
     }
     const endsAt = performance.now() + timeoutMs
@@ -109,8 +106,8 @@ export function runScript(run: ScriptRun): Promise<ScriptEnd> {
       isFinished = true
       clearTimeout(timer)
       unlisten()
-      if (mayStartDaemons && ended !== undefined) endGroup(child, 'SIGKILL')
-      if (mayStartDaemons) handOverOutput(child)
+      if (ended !== undefined) endGroup(child, 'SIGKILL')
+      handOverOutput(child)
       failure ??= killedBy !== null ? `it was ended by ${killedBy}` : code === 0 ? undefined : `its exit code is ${code}`
       const result = ended ?? (failure === undefined ? 'done' : 'failed')
       resolve({
@@ -131,7 +128,7 @@ export function runScript(run: ScriptRun): Promise<ScriptEnd> {
     }
     child.on('close', finish)
     child.on('exit', () => {
-      if (mayStartDaemons && ended === undefined) finishSoon()
+      if (ended === undefined) finishSoon()
     })
     const unlisten = onAbort(signal, () => end('stopped'))
   })

@@ -78,7 +78,6 @@ export class ShellHooks implements Hooks {
       input: new Uint8Array(0),
       timeoutMs: settings.timeoutMs,
       signal: abort.signal,
-      mayStartDaemons: true,
     })
     this.#running.set(abort, running)
     const end = await running
