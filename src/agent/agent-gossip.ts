@@ -6,7 +6,8 @@ import type { AgentConfig } from './operations/config/options.ts'
 import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
 import type { MemberPlace } from './transfer/data-plane/links/member-places.ts'
 import { asPolycastError } from './base/errors.ts'
-import { GossipClient } from './cluster/gossip/gossip-client.ts'
+import { GossipClient, type StartGossipOptions } from './cluster/gossip/gossip-client.ts'
+import type { GossipWorkerOptions } from './cluster/gossip/gossip-protocol.ts'
 import { parseHandler } from './cluster/gossip/handlers/handler-spec.ts'
 import { asMember } from './cluster/gossip/gossip-member.ts'
 import { EventHandlers } from './cluster/gossip/handlers/handlers.ts'
@@ -17,7 +18,7 @@ import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
 import type { OwnTags } from './operations/startup/own-tags.ts'
 import { ReachRelay } from './transfer/data-plane/multicast/reach-relay.ts'
 import { gossipSettings } from './operations/config/worker-settings.ts'
-import { within } from './base/waiting.ts'
+import { onAbort, within } from './base/waiting.ts'
 import type { AgentContext } from './agent-context.ts'
 
 /** How long the start waits for the join, so that a ready node usually knows the members. Joining continues afterwards. */
@@ -25,7 +26,7 @@ const JOIN_WAIT_MS = 200
 /** The first pause after a failed attempt to join, ms. */
 const JOIN_RETRY_MS = 500
 
-export interface GossipParts {
+export interface GossipParts extends Pick<GossipWorkerOptions, 'retirement'>, Pick<StartGossipOptions, 'onReturn'> {
   readonly dataPlane: AgentDataPlane
   readonly ownTags: OwnTags
   readonly advertise: string | undefined
@@ -35,14 +36,19 @@ export interface GossipParts {
 }
 
 /** Creates the client, which is not started yet. */
-export function createGossip(context: AgentContext, { dataPlane, ownTags, advertise, access, applyTags }: GossipParts): GossipClient {
+export function createGossip(context: AgentContext, parts: GossipParts): GossipClient {
+  const { dataPlane, ownTags, advertise, access, applyTags, retirement, onReturn } = parts
   const { config, onFatal } = context
   const log = context.log('gossip')
   const gossip = new GossipClient({
     wasRevoked: (name) => access?.orders.revokedForMs(name) !== undefined,
     thread: context.gossipThread,
     version: context.version,
-    worker: gossipSettings(config, { advertise, tags: ownTags.all, swarmPort: dataPlane.swarmPort, isSecured: access !== undefined }),
+    worker: {
+      ...gossipSettings(config, { advertise, tags: ownTags.all, swarmPort: dataPlane.swarmPort, isSecured: access !== undefined }),
+      retirement,
+    },
+    onReturn,
     keepTags: async (tags) => {
       await ownTags.change(tags)
       await applyTags()
@@ -55,12 +61,20 @@ export function createGossip(context: AgentContext, { dataPlane, ownTags, advert
   })
   gossip.onMemberEvent(({ change, member, verdict }) => {
     context.metrics.add('polycast_member_changes_total', 1, { status: asMember(member).status })
-    const fields = { member: member.name, address: member.address, change, by: verdict?.from, source: verdict?.source }
+    const fields = {
+      member: member.name,
+      address: member.address,
+      change,
+      isStopped: member.isStopped,
+      by: verdict?.from,
+      source: verdict?.source,
+    }
     if (change === 'failed') log.warn({ logCode: 'member-dead', ...fields }, `a member: ${change}`)
     else log[change === 'left' ? 'info' : 'debug'](fields, `a member: ${change}`)
   })
   gossip.onLostEvent(() => context.metrics.add('polycast_lost_events_total', 1))
   gossip.onConflict(onFatal)
+  onAbort(context.closing, () => gossip.noteStopping())
   context.onStop('gossip', (options) => gossip.leave(options))
   if (access === undefined) return gossip
   if (config.gossipEncryption !== 'required')

@@ -14,7 +14,7 @@ import type { AgentServices } from './agent-services.ts'
 import type { ApiParts } from './api/http/route.ts'
 
 /** The parts of the API that the agent itself provides. */
-type OwnParts = Pick<ApiParts, 'agent' | 'readiness' | 'trust' | 'seeds' | 'setRates' | 'metrics' | 'tryPort'>
+type OwnParts = Pick<ApiParts, 'status' | 'agent' | 'readiness' | 'trust' | 'seeds' | 'setRates' | 'metrics' | 'tryPort'>
 
 export interface ServedParts {
   readonly gossip: GossipClient

@@ -59,8 +59,8 @@ export interface Agent {
   /** Counts the deliveries and gets that a stop would interrupt. */
   countTransfers(): number
   /**
-   * Leaves the cluster and closes everything, within the option shutdown-timeout. Without `isForGood`, the next start rejoins the cluster
-   * by itself.
+   * Leaves the cluster and closes everything, within the option shutdown-timeout. Without `isForGood`, the machine is still expected, and
+   * its next start rejoins the cluster.
    */
   stop(options?: { readonly isForGood?: boolean }): Promise<void>
 }
@@ -97,6 +97,7 @@ class RunningAgent implements Agent {
   readonly #stops: Map<StoppedPart, Parameters<AgentContext['onStop']>[1]> = new Map()
   readonly #servers: AgentServers
   #dataPlane: AgentDataPlane | undefined
+  #directory: OwnDirectory | undefined
   #ownTags: OwnTags | undefined
   #gossip: GossipClient | undefined
   #services: AgentServices | undefined
@@ -140,6 +141,7 @@ class RunningAgent implements Agent {
       pid: process.pid,
       startedAt: this.#startedAt,
       isSeed: isSeedBy(tags),
+      ...(this.#gossip?.isRetired === true && { isRetired: true }),
       tags: { ...tags },
       addresses: {
         gossip: formatAddress(address, this.#gossip?.self.gossipPort ?? config.gossipPort),
@@ -163,7 +165,7 @@ class RunningAgent implements Agent {
     const seeds = await prepareTrust(config.dataDirectory)
     const material = await readMaterial(config.dataDirectory)
     const certified = material && { hasSeedRole: hasSeedRole(material), fixed: fixedTags(material) }
-    const directory = await OwnDirectory.look(config, log('agent'), certified)
+    const directory = (this.#directory = await OwnDirectory.look(config, log('agent'), certified))
     const ownTags = (this.#ownTags = directory.tags)
     const advertise = context.isAddressGiven || !isUnspecified(config.bind) ? config.advertise : undefined
     const starting = startDataPlane({
@@ -179,7 +181,9 @@ class RunningAgent implements Agent {
     await directory.take()
     const access = material && (await openAccess(context, material))
     const applyTags = (): Promise<void> => this.#setLimits(context.config)
-    const gossip = (this.#gossip = createGossip(context, { dataPlane, ownTags, advertise, access, applyTags }))
+    const retirement = await directory.retirement(access !== undefined)
+    const onReturn = (): Promise<void> => directory.setRetired(false)
+    const gossip = (this.#gossip = createGossip(context, { dataPlane, ownTags, advertise, access, applyTags, retirement, onReturn }))
     const relay = createReachRelay(context, dataPlane, gossip)
     const services = await this.#serve(dataPlane, gossip, relay, access)
     // The handlers start before gossip, so that they miss no event.
@@ -191,7 +195,7 @@ class RunningAgent implements Agent {
       this.#trust?.renewer.renewSoon()
     })
     const starts = gossip.start()
-    const [{ hasBefore }] = await Promise.all([starts, this.#trust?.startTokens(starts)])
+    const [{ hasBefore, given }] = await Promise.all([starts, this.#trust?.startTokens(starts)])
     if (!isUnspecified(gossip.self.address)) await dataPlane.setAddress(gossip.self.address)
     if (config.multicast) relay.start()
     await services.start()
@@ -200,7 +204,7 @@ class RunningAgent implements Agent {
     // Serf's RPC is as powerful as the API, so by default it needs the same token.
     this.#serfRpc = await serveSerfRpc(context, gossip, orApiToken(context, access, config.serfRpcAuthKeyFile))
     this.#readiness = { status: 'ready' }
-    const join = [...new Set([...config.join, ...seeds])]
+    const join = retirement === undefined ? [...new Set([...config.join, ...seeds, ...given])] : []
     const isExpectingMembers = hasBefore || join.length > 0
     this.#resolveJoined(isExpectingMembers ? gossip.met(delay(MEETING_MS, undefined, { ref: false })) : undefined)
     await joinCluster(context, gossip, join)
@@ -234,6 +238,10 @@ class RunningAgent implements Agent {
     const isHandedTo = (seed: string): Promise<boolean> => deliveries.cluster.leadership.isHandedTo(seed)
     const own: ServedParts['own'] = {
       agent: () => this.info,
+      status: async () => {
+        const fullDisk = await (await import('./operations/doctor/full-disks.ts')).fullDiskAmong(machine.directories())
+        return { transfers: this.countTransfers(), ...(fullDisk && { fullDisk }), logCodes: context.logTally.codes() }
+      },
       tryPort: (address, name, timeoutMs) => dataPlane.tryPort(address, name, timeoutMs),
       readiness: () => {
         const failure = dataPlane.failure ?? context.threads.blockages[0]
@@ -309,11 +317,18 @@ class RunningAgent implements Agent {
     return this.#stopping
   }
 
+  /** A seed that expects no other member has no cluster to stay away from. */
+  get #isWholeCluster(): boolean {
+    const expected = this.#gossip?.members().filter(({ status, isStopped }) => status !== 'left' || isStopped) ?? []
+    return this.info.isSeed && expected.every(({ name }) => name === this.#configured.name)
+  }
+
   async #stop(isForGood: boolean): Promise<void> {
     const { log } = this.#options
     const { config } = this.#context
     this.#readiness = { status: 'not-ready', reason: 'it is shutting down' }
     this.#closing.abort()
+    if (isForGood && !this.#isWholeCluster) await this.#directory?.setRetired(true)
     const stopped = new AbortController()
     const late = pause(awakeClock, config.shutdownTimeoutMs, stopped.signal).then(() => 'late')
     for (const part of STOP_ORDER) {

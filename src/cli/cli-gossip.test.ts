@@ -115,7 +115,7 @@ test('query shows answers as they come, and how many there were', async (t) => {
     jsonLines((await run(api, 'query', 'load', '--to', 'name=n2', '--json')).stdout).map(({ event }) => event),
     ['ack', 'response', 'done'],
   )
-  assert.equal((await run(api, 'query', 'load', '--to', 'role')).code, 2)
+  assert.equal((await run(api, 'query', 'load', '--to', 'role=')).code, 2)
 
   api.gossip.outcomes.set('n1', { result: 'failed', reason: 'its exit code is 3', exitCode: 3, complaint: 'no such file' })
   const failed = await run(api, 'query', 'load', '--to', 'role=web')

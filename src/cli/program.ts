@@ -16,7 +16,7 @@ import { addMessages } from './messages/program-messages.ts'
 import { addSecurity } from './security/program-security.ts'
 import { addSend } from './send/program-send.ts'
 import { addTools } from './tools/program-tools.ts'
-import { addUp } from './up/program-up.ts'
+import { addAgentControl, addUp } from './up/program-up.ts'
 import { version } from './package-version.ts'
 
 const GROUPS = {
@@ -24,7 +24,7 @@ const GROUPS = {
   'Deliveries:': [addDeliveries],
   'Container images:': [addImages],
   'Models and packages:': [addCache],
-  'Cluster:': [addCluster],
+  'Cluster:': [addAgentControl, addCluster],
   'Diagnosis:': [addDiagnosis],
   'Messages and streams:': [addMessages, addTopics, addStreams],
   'Security:': [addSecurity],

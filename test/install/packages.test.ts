@@ -171,6 +171,12 @@ test('polycast up on an empty Debian: for a user, and as a service that replaces
   assert.match(await machine.must(`code=0; ${asNobody} || code=$?; test $code = 3`), /An agent of another user is already running here/)
   assert.equal(await show(), running)
 
+  assert.match(await machine.must('polycast restart; polycast status'), /The service polycast has restarted[^]*as the service polycast/)
+  assert.notEqual(await show(), running)
+  assert.match(await machine.must('polycast down; polycast status || test $? = 4'), /has stopped[^]*mine, not running/)
+  assert.match(await show(), /=inactive[^]*=enabled/)
+  assert.match(await machine.must('polycast restart'), /The service polycast has started/)
+
   await machine.must(`systemctl disable --now polycast; echo '# mine' >> ${unit}; systemctl daemon-reload`)
   assert.match((await machine.run('polycast up --no-service')).stderr, /belongs to the service/)
   await machine.must(`polycast up; grep -q '# mine' ${unit}`)

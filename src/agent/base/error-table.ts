@@ -666,7 +666,7 @@ export const ERRORS = {
     status: 409,
   },
   'member-left': {
-    message: 'The member {name} left the cluster or died before the delivery finished.',
+    message: 'The member {name} left the cluster or died before the delivery finished{?stopped}.',
     advice: 'Start its agent again and repeat the delivery: received data is kept.',
     status: 410,
     isRetryable: true,
@@ -683,7 +683,7 @@ export const ERRORS = {
     status: 404,
   },
   'selector-empty': {
-    message: 'The selector {selector} matches no live member.',
+    message: 'The selector {selector} matches no live member{?stopped}.',
     advice: 'List the members and their tags with: polycast members',
     variants: {
       'only-here': {
@@ -817,7 +817,7 @@ export const ERRORS = {
   'not-secured': {
     message: 'This node is not in a secured cluster.',
     advice:
-      'Create one with polycast init, or join one with the command that polycast token create prints on a seed. Then restart the agent.',
+      'Create one with polycast init, or join one with the command that polycast token create prints on a seed. Then run polycast restart.',
     status: 409,
   },
   'not-a-seed': {
@@ -876,12 +876,12 @@ export const ERRORS = {
   'other-cluster': {
     message: 'This machine belongs to another cluster, as {name}. Nothing was changed.',
     advice:
-      'To move it, stop its agent, run polycast join HOST --token TOKEN, and then polycast up. A copy of its current secrets is kept.',
+      'To move it, run polycast leave, then polycast join HOST --token TOKEN, and then polycast up. A copy of its current secrets is kept.',
     status: 409,
   },
   'agent-runs': {
     message: 'An agent is already running at {api}{?process}, and {reason}. Nothing was changed.',
-    advice: 'Stop that agent, and run the command again. If it is the service, run the command with sudo.',
+    advice: 'Stop that agent with polycast down, and run the command again. If it is the service, run the command with sudo.',
     status: 409,
   },
   'port-taken': {
@@ -902,13 +902,23 @@ export const ERRORS = {
   },
   'service-failed': {
     message: 'The service cannot be {doing}: {reason}{?lines}.',
-    advice: 'Fix the cause, and run polycast up again. The whole log: journalctl -u polycast',
+    advice: 'Fix the cause, and run the command again. The whole log: journalctl -u polycast',
     status: 500,
   },
   'agent-not-started': {
     message: 'The agent has not started: {reason}{?lines}.',
-    advice: 'Fix the cause, and run polycast up again. The whole log: {log}',
+    advice: 'Fix the cause, and run the command again. The whole log: {log}',
     status: 500,
+  },
+  'agent-not-stopped': {
+    message: 'The agent was not stopped: {reason}.',
+    advice: 'To stop it, {remedy}.',
+    status: 409,
+  },
+  'agent-not-restarted': {
+    message: 'The agent was not restarted: {reason}.',
+    advice: 'Instead, {remedy}.',
+    status: 409,
   },
   'agent-not-checked': {
     message: 'The agent at {api} may be unable to get deliveries: {reason}.',
@@ -927,7 +937,7 @@ export const ERRORS = {
   'ports-closed': {
     message: 'The agent runs, but {member} cannot reach its {ports} at {address}.',
     advice:
-      'Allow that traffic in the firewalls and security groups, and run polycast up again. If the address is wrong, write "advertise: ADDRESS" into {file}, and run polycast leave first.',
+      'Allow that traffic in the firewalls and security groups, and run polycast up again. If the address is wrong, write "advertise: ADDRESS" into {file}, and run polycast restart first.',
     status: 502,
     exitCode: 3,
     isRetryable: true,
@@ -935,7 +945,7 @@ export const ERRORS = {
   'behind-nat': {
     message: 'This machine is behind NAT: {member} sees it come from {seenAddress}, and cannot reach it at {address}.',
     advice:
-      'Forward the ports {gossipPort} (UDP and TCP) and {swarmPort} (TCP) of {seenAddress} to it, write "advertise: {seenAddress}" into {file}, and run: polycast leave; polycast up. Without forwarded ports it cannot get deliveries: stop it with polycast leave.',
+      'Forward the ports {gossipPort} (UDP and TCP) and {swarmPort} (TCP) of {seenAddress} to it, write "advertise: {seenAddress}" into {file}, and run: polycast restart; polycast up. Without forwarded ports it cannot get deliveries: retire it with polycast leave.',
     status: 502,
     exitCode: 3,
   },

@@ -40,7 +40,7 @@ export const LOG_CODES = {
   'restart-needed': {
     level: 'warn',
     meaning: 'A reload has found changed options that a running agent cannot apply. The field options lists them.',
-    advice: 'Restart the agent to apply them.',
+    advice: 'Apply them with: polycast restart',
     page: 'docs/operating/cluster.md#configure-an-agent',
   },
   'option-obsolete': {
@@ -92,6 +92,18 @@ export const LOG_CODES = {
     level: 'warn',
     meaning: "The agent cannot write its name into the data directory. A clone of this machine would treat this node's orders as its own.",
     advice: 'Check that the disk of the data directory has free space and is writable. Restart the agent before you clone the machine.',
+    page: 'docs/operating/cluster.md#stop-or-remove-a-machine',
+  },
+  'machine-retired': {
+    level: 'warn',
+    meaning: 'The machine was retired by polycast leave. Its agent runs, but is no member and gets no deliveries.',
+    advice: 'To bring it back, run polycast up, or polycast join ADDRESS in a cluster that is not secured. Otherwise disable its service.',
+    page: 'docs/operating/cluster.md#stop-or-remove-a-machine',
+  },
+  'retirement-not-written': {
+    level: 'warn',
+    meaning: 'The mark of a retired machine cannot be written or removed. The next start may rejoin, or stay away, against your wish.',
+    advice: 'Check that the disk of the data directory has free space and is writable. Check the next start with polycast status.',
     page: 'docs/operating/cluster.md#stop-or-remove-a-machine',
   },
   'tags-unreadable': {

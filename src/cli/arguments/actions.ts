@@ -14,12 +14,16 @@ export function standalone(load: () => Promise<(...args: never[]) => Outcome>): 
   }
 }
 
-/** The action of a command that talks to an agent. It takes the context, its arguments, and then its flags. */
+/** The action of a command that talks to an agent. It takes the context, its arguments, and then its flags, with `--to` as a selector. */
 export function withAgent(load: () => Promise<(context: Context, ...args: never[]) => Outcome>, onInterrupt: OnInterrupt = 'fail'): Action {
   return async (...args) => {
     const [run, { withContext }] = await Promise.all([load(), import('../client/context.ts')])
     // Commander passes the command itself last.
     const options = (args.at(-1) as Command).opts()
-    process.exitCode = await withContext(options, onInterrupt, async (context) => (await run(context, ...(args as never[]))) ?? 0)
+    process.exitCode = await withContext(options, onInterrupt, async (context) => {
+      const { to } = options
+      if (typeof to === 'string') options['to'] = await (await import('./selector-flag.ts')).selectorOf(context, to)
+      return (await run(context, ...(args as never[]))) ?? 0
+    })
   }
 }

@@ -1,7 +1,6 @@
 /** Turns `--exclude`, `--include` and `--exclude-from` into the lines of one `.gitignore`, or into plain patterns. */
-import { readFile } from 'node:fs/promises'
-import { buffer } from 'node:stream/consumers'
 import { failure } from '../client/failure.ts'
+import { readInputFile } from './input-file.ts'
 
 /** One of these flags. Their order matters, so they are gathered in one list. */
 export interface RuleFlag {
@@ -32,16 +31,7 @@ export async function patternsOf(flags: readonly RuleFlag[]): Promise<string[]> 
   let patterns: string[] = []
   for (const { flag, value } of flags) {
     if (value.trim() === '' || /[\r\n]/.test(value)) throw await failure('usage', { reason: `--${flag} needs a value of one line.` })
-    patterns = patterns.concat(flag === 'exclude-from' ? rulesIn(await read(value), value) : value)
+    patterns = patterns.concat(flag === 'exclude-from' ? rulesIn(await readInputFile(value), value) : value)
   }
   return patterns
-}
-
-async function read(path: string): Promise<Uint8Array> {
-  try {
-    return await (path === '-' ? buffer(process.stdin) : readFile(path))
-  } catch (error) {
-    const { fromErrno } = await import('../../agent/base/errno.ts')
-    throw fromErrno(error, { doing: 'read-path', path })
-  }
 }

@@ -21,7 +21,9 @@ export function verbose(command: Command): Command {
 
 /** The help text on the syntax of selectors. */
 export const SELECTOR_HELP =
-  'names (name=n1,name=n2) or tags: different tags must all match (role=web,zone=eu), a repeated tag matches either value (role=web,role=db)'
+  'names (web1,web2), a file of names (@FILE) or tags: different tags must all match (role=web,zone=eu), a repeated tag matches either value (role=web,role=db)'
+
+export const REQUIRE_ALL_HELP = 'wait for members that are stopped or dead, for --timeout or else 30s, and fail if one stays away'
 
 /** For flags that may be repeated. */
 export function collect(value: string, before: string[] | undefined): string[] {

@@ -3,6 +3,7 @@ import type { ListedMember } from '../../agent/api/http/schemas/schemas-gossip.t
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { formatRtt, formatTable, formatTime } from '../terminal/formatting.ts'
+import { namesText } from '../terminal/outcome-view.ts'
 import { verdictText } from './verdict-view.ts'
 
 /** The flags of `members`. */
@@ -23,6 +24,8 @@ export async function members(context: Context, options: MembersOptions): Promis
   const list = options.seeds === true ? { ...all, members: all.members.filter(({ isSeed }) => isSeed) } : all
   const table = options.certificates === true ? certificates : options.detailed === true ? detailed : brief
   context.report(list, () => table(list.members))
+  const stopped = list.members.flatMap(({ name, isStopped }) => (isStopped ? name : []))
+  if (stopped.length > 0 && !context.isJson) context.note(`Stopped, and still expected: ${namesText(stopped)}\n`)
 }
 
 async function listRevoked(context: Context): Promise<void> {

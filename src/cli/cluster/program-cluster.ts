@@ -28,10 +28,10 @@ export function addCluster(program: Command): void {
   const joinOpenly = withAgent(async () => (await import('./cluster-commands.ts')).join)
   const joinByToken = standalone(async () => (await import('../security/secure-commands.ts')).joinByToken)
   ownFiles(common(join)).action((...args) => (join.getOptionValue('token') === undefined ? joinOpenly : joinByToken)(...args))
-  apiCommand(program, 'leave', 'leave the cluster and stop the agent').action(
+  apiCommand(program, 'leave', 'retire this machine: it stays away until polycast up').action(
     withAgent(async () => (await import('./cluster-commands.ts')).leave),
   )
-  apiCommand(program, 'forget <name>', 'mark a dead member as having left')
+  apiCommand(program, 'forget <name>', 'retire a member that is dead or stopped')
     .option('--prune', 'remove it from the member list immediately')
     .action(withAgent(async () => (await import('./cluster-commands.ts')).forget))
   apiCommand(program, 'rtt <member> [other]', 'estimate the round-trip time to a member, or between two').action(

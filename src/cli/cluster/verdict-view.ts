@@ -7,10 +7,12 @@ type ProbeEvidence = NonNullable<Verdict['probe']>
 type ProbePath = ProbeEvidence['paths'][number]
 
 /** The text for one member; `now` is for how long ago things were. */
-export function verdictText({ name, status, isSuspect, changedAt, verdict }: MemberVerdict, now: number): string {
+export function verdictText({ name, status, isSuspect, isStopped, changedAt, verdict }: MemberVerdict, now: number): string {
   const since = `since ${formatTime(changedAt)} (${formatDuration(Math.max(0, now - changedAt))})`
   const word = isSuspect ? 'suspect' : status === 'failed' ? 'dead' : status
   const lines = [`${printable(name)}: ${word} ${since}`]
+  if (isStopped === true)
+    lines.push('  It was stopped in order, and is still expected. If it is gone for good, retire it with polycast forget.')
   if (verdict !== undefined) lines.push(...verdictLines(verdict))
   else if (isSuspect || status === 'failed') lines.push('  This node has no evidence: ask one that saw it happen (--api).')
   return lines.map((line) => `${line}\n`).join('')

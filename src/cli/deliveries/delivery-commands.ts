@@ -3,7 +3,7 @@ import type { DeliveryMember, TransferInfo } from '../../agent/deliveries/orders
 import type { Context } from '../client/context.ts'
 import { noticeLine, receiptLines, rolloutLine, stateText, summary, warningLines } from './delivery-view.ts'
 import { explain } from '../client/failure.ts'
-import { formatBytes, formatDuration, formatTable, formatTime, printable } from '../terminal/formatting.ts'
+import { formatBytes, formatDuration, formatTable, formatTime, printable, shortSelector } from '../terminal/formatting.ts'
 import { percent } from '../terminal/live-lines.ts'
 import { findDelivery, listOf } from '../client/find-by-name.ts'
 import { follow } from '../send/send.ts'
@@ -19,7 +19,7 @@ export async function listDeliveries(context: Context, options: { readonly here?
     `${delivery.members.filter(({ receipt }) => receipt?.status === 'done').length}/${delivery.members.length}`,
     delivery.totalBytes === undefined ? '' : formatBytes(delivery.totalBytes),
     formatTime(delivery.createdAt),
-    delivery.selector,
+    shortSelector(delivery.selector),
     delivery.undoes === undefined ? delivery.source : `undo of ${delivery.undoes}`,
     delivery.orderedBy === undefined ? (delivery.origin ?? '') : `${delivery.origin ?? ''} (token ${delivery.orderedBy})`.trim(),
   ])
@@ -63,7 +63,9 @@ export async function showDelivery(context: Context, given: string | undefined):
   const what = delivery.undoes === undefined ? delivery.source : `undo of ${delivery.undoes}`
   const driver = delivery.driver === undefined ? '' : `; ${delivery.driver} has taken it over from ${delivery.origin}`
   const by = delivery.orderedBy === undefined ? '' : `; ordered with the token ${delivery.orderedBy}`
-  context.print(`${printable(what)} to ${printable(delivery.selector)}: ${stateText(delivery)}${limit}${printable(by + driver)}\n`)
+  context.print(
+    `${printable(what)} to ${printable(shortSelector(delivery.selector))}: ${stateText(delivery)}${limit}${printable(by + driver)}\n`,
+  )
   if (delivery.endedAt === undefined) context.print(rolloutLine(delivery.rollout))
   // Members that lack the content come first, because the user looks for them.
   const isDone = ({ receipt }: DeliveryMember): number => (receipt?.status === 'done' ? 1 : 0)

@@ -1,7 +1,7 @@
 /** `polycast releases`: the history of a destination, and the release that each member runs. */
 import type { DestinationInfo, MemberRelease, ReleaseInfo } from '../../agent/deliveries/orders/destinations/destination-info.ts'
 import type { Context } from '../client/context.ts'
-import { count, formatTable, formatTime, printable, shortId } from '../terminal/formatting.ts'
+import { count, formatTable, formatTime, printable, shortId, shortSelector } from '../terminal/formatting.ts'
 import type { DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 
@@ -43,7 +43,7 @@ const RELEASE_COLUMNS = ['RELEASE', 'CONTENT', 'STATE', 'ORDERED', 'TO']
 
 function releaseRow({ id, contentId, state, isDesired, isStanding, lapse, createdAt, selector }: ReleaseInfo): string[] {
   const marks = [state, ...(isDesired ? ['desired'] : []), ...(isStanding ? [lapse === undefined ? 'standing' : 'lapsed'] : [])]
-  return [id, contentId === undefined ? '' : shortId(contentId), marks.join(', '), formatTime(createdAt), selector]
+  return [id, contentId === undefined ? '' : shortId(contentId), marks.join(', '), formatTime(createdAt), shortSelector(selector)]
 }
 
 function details({ dest, releases, members = [] }: DestinationInfo): string {

@@ -2,7 +2,7 @@
 import type { ImageAction, ImageChange, ImageReceipt } from '../../agent/images/distribution/image-info.ts'
 import type { Context } from '../client/context.ts'
 import { explain, Failure, failure } from '../client/failure.ts'
-import { formatBytes, formatTable, printable } from '../terminal/formatting.ts'
+import { formatBytes, formatTable, printable, shortSelector } from '../terminal/formatting.ts'
 
 interface ChangeOptions {
   readonly to?: string
@@ -24,7 +24,7 @@ export function changeImage(action: ImageAction): (context: Context, image: stri
     const errors = members.flatMap(({ error }) => error ?? [])
     if (to === undefined && errors[0] !== undefined) throw new Failure(errors[0])
     if (action !== 'pin' && members.every(({ status }) => status === 'absent')) {
-      const where = `${action === 'unpin' ? 'pinned ' : ''}${to === undefined ? 'on this node' : `on the members of ${to}`}`
+      const where = `${action === 'unpin' ? 'pinned ' : ''}${to === undefined ? 'on this node' : `on the members of ${shortSelector(to)}`}`
       throw await failure('image-not-found', { name: change.image, where })
     }
     context.report(change, () => changeText(change))

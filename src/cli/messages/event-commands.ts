@@ -1,5 +1,6 @@
 /** `polycast event`, `query`, `monitor`: the messages between members. */
 import type { ClusterEvent, EventSent, QueryEvent, ShownBytes } from '../../agent/api/http/schemas/schemas-gossip.ts'
+import type { MemberOutcome } from '../../agent/cluster/gossip/gossip-schemas.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { Failure, failure, INTERRUPTED } from '../client/failure.ts'
@@ -17,6 +18,7 @@ export interface EventOptions {
   readonly report?: boolean
   readonly to?: string
   readonly timeout?: string
+  readonly requireAll?: boolean
 }
 
 /** Runs `event`. */
@@ -28,18 +30,33 @@ export async function event(context: Context, name: string, payload: string | un
     report: options.timeout === undefined ? options.report : true,
     to: options.to,
     timeoutMs: await milliseconds('--timeout', options.timeout),
+    requireAll: options.requireAll,
   }
   const sent = await context.api.json('POST /v1/events', { body })
   const { text, isWell } = sentText(sent, { name, isAimed: options.to !== undefined, isTimed: options.timeout !== undefined })
+  tellStopped(context, sent.stopped, sent.report?.members)
   context.report(sent, () => text)
   return isWell ? 0 : SOME_FAILED
 }
 
-function sentText({ report }: EventSent, view: EventView): { text: string; isWell: boolean } {
+/** Names the stopped members that have no line in the report. */
+function tellStopped(context: Context, stopped: readonly string[] = [], members: readonly MemberOutcome[] = []): void {
+  const listed = new Set(members.map(({ name }) => name))
+  const names = stopped.filter((name) => !listed.has(name))
+  if (names.length > 0 && !context.isJson) context.note(`polycast: Not included, because they are stopped: ${namesText(names)}.\n`)
+}
+
+/** The API calls a stopped member unknown if the selector names it, because older programs know no other outcome for it. */
+function withStopped(members: readonly MemberOutcome[], stopped: readonly string[] = []): MemberOutcome[] {
+  const names = new Set(stopped)
+  return members.map((member) => (names.has(member.name) ? { ...member, outcome: 'stopped' } : member))
+}
+
+function sentText({ report, stopped }: EventSent, view: EventView): { text: string; isWell: boolean } {
   const name = printable(view.name)
   if (report === undefined) return { text: `${name} is sent\n`, isWell: true }
   const { reached, of, missing, members } = report
-  if (members !== undefined) return receiptsOf(members, view)
+  if (members !== undefined) return receiptsOf(withStopped(members, stopped), view)
   // An agent of an earlier version only lists the members that have not got the event.
   const more = missing.length === 0 ? '' : `; missing: ${namesText(missing)}`
   return { text: `${reached} of ${count(of, 'member')} got the event ${name}${more}\n`, isWell: missing.length === 0 }
@@ -51,6 +68,7 @@ export interface QueryOptions {
   readonly ack: boolean
   readonly timeout?: string
   readonly relayFactor?: string
+  readonly requireAll?: boolean
 }
 
 /** Runs `query`: answers as they come, then how many there were. */
@@ -62,6 +80,7 @@ export async function query(context: Context, name: string, payload: string | un
     ack: options.ack ? undefined : false,
     timeoutMs: await milliseconds('--timeout', options.timeout),
     relayFactor: options.relayFactor === undefined ? undefined : await wholeNumber('--relay-factor', options.relayFactor),
+    requireAll: options.requireAll,
   }
   // Closing the connection ends a query early.
   for await (const line of context.api.lines('POST /v1/queries', { body, signal: context.interrupted })) {
@@ -70,6 +89,7 @@ export async function query(context: Context, name: string, payload: string | un
       if (context.isJson) return line.error.exitCode ?? 1
       throw new Failure(line.error)
     }
+    if (line.event === 'done') tellStopped(context, line.stopped, line.members)
     if (!context.isJson) context.print(replyText(line))
     if (line.event === 'done') return isAnswered(line, options.ack) ? 0 : SOME_FAILED
   }
@@ -84,9 +104,9 @@ function isAnswered({ acks, of, members }: Extract<QueryEvent, { event: 'done' }
 function replyText(line: Exclude<QueryEvent, { event: 'error' }>): string {
   if (line.event === 'ack') return ''
   if (line.event === 'done') {
-    const { members, responses, of } = line
+    const { members, stopped, responses, of } = line
     if (members === undefined) return `${responses} of ${count(of, 'member')} answered\n`
-    return answersOf(members).text
+    return answersOf(withStopped(members, stopped)).text
   }
   const from = printable(line.from)
   return valueText(line)

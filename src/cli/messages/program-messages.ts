@@ -1,6 +1,6 @@
 /** The flags and help of the commands for events, queries and state. */
 import type { Command } from 'commander'
-import { SELECTOR_HELP, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
+import { REQUIRE_ALL_HELP, SELECTOR_HELP, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
 import { withAgent } from '../arguments/actions.ts'
 
 /** `event`, `query`, `state`, `monitor`. */
@@ -10,19 +10,23 @@ export function addMessages(program: Command): void {
     .option('--to <selector>', `send it only to these members, and report which received it: ${SELECTOR_HELP}`, oneSelector)
     .option('--report', 'report which members received it, and the results of handlers that end within 5s')
     .option('--timeout <time>', 'like --report, with this wait for handlers: 30s, 5m; one that still runs then counts as failed')
+    .option('--require-all', `${REQUIRE_ALL_HELP}; without --to, like --to all`)
     .addHelpText(
       'after',
-      '\nExit code: 0 sent. With --to, --report or --timeout: 0 every selected member received it, 3 one did not, or a handler failed.',
+      '\nExit code: 0 sent. With --to, --report or --timeout: 0 every selected member received it, 3 one did not, or a handler failed.' +
+        '\nA stopped member is named, and counts only with --require-all or if --to has its name.',
     )
     .action(withAgent(async () => (await import('./event-commands.ts')).event))
   apiCommand(program, 'query <name> [payload]', 'query members; the payload - is standard input')
     .option('--to <selector>', `the members to ask: all (the default), ${SELECTOR_HELP}`, oneSelector)
     .option('--no-ack', 'ask for no acknowledgements')
     .option('--timeout <time>', 'wait for 5s, 1m; the default depends on the size of the cluster')
+    .option('--require-all', REQUIRE_ALL_HELP)
     .option('--relay-factor <n>', 'also relay answers through this many other members')
     .addHelpText(
       'after',
-      '\nExit code: 0 all answered, or their handler succeeded without output (or --no-ack); 3 a member is missing or failed, or nobody answered.',
+      '\nExit code: 0 all answered, or their handler succeeded without output (or --no-ack); 3 a member is missing or failed, or nobody answered.' +
+        '\nA stopped member is named, and counts only with --require-all or if --to has its name.',
     )
     .action(withAgent(async () => (await import('./event-commands.ts')).query, 'handle'))
   addState(program)

@@ -17,15 +17,17 @@ export const DEFAULT_SWARM_PORT = 7947
 
 /** Runs `init`. The last line is the command for all other machines. */
 export async function init(options: SecureOptions & { readonly address?: string }): Promise<number> {
-  const [{ beginCluster, invite, joinLine }, { Issuer }, { ownPlaces }, { makeApiToken }] = await Promise.all([
+  const [{ beginCluster, invite, joinLine }, { Issuer }, { ownPlaces }, { makeApiToken }, { endRetirement }] = await Promise.all([
     import('../../agent/security/trust/secure-node.ts'),
     import('../../agent/base/certificates/issuer.ts'),
     import('../../agent/operations/setup/own-place.ts'),
     import('../../agent/security/access/api-token.ts'),
+    import('../../agent/operations/startup/retirement.ts'),
   ])
   const { config, origins } = await configOf(options)
   const [place] = ownPlaces(config, origins.advertise.source !== 'default', options.address)
-  await beginCluster(config.dataDirectory, options.name ?? config.name, place)
+  await beginCluster(config.dataDirectory, options.name ?? config.name, place, options.address !== undefined)
+  await endRetirement(config.dataDirectory)
   await makeApiToken(config.dataDirectory)
   const { token, expiresAt } = await invite(new Issuer(config.dataDirectory), { role: 'node' })
   const command = joinLine([{ host: place.host, port: place.swarmPort }], token)

@@ -12,6 +12,8 @@ import type { Rotated, TokenOrder } from '../../agent/security/trust/trust-api.t
 const SOME_MISSING = 3
 /** The API refuses longer lifetimes too, but in its own terms. */
 const MAX_TTL_DAYS = 366
+/** A token holds its selector, and has to fit into a header of HTTP. */
+const MAX_LIMIT_CHARACTERS = 1024
 const API_TOKENS: Readonly<Record<string, string>> = {
   admin: 'Token with all rights',
   deliver: 'Token for deliveries',
@@ -46,6 +48,8 @@ export async function createToken(context: Context, options: TokenOptions): Prom
     throw await failure('usage', { reason: `--ttl can be at least 1s and at most ${MAX_TTL_DAYS}d.` })
   if (uses !== undefined && !/^[1-9]\d{0,5}$/.test(uses))
     throw await failure('usage', { reason: `--uses ${uses} is not a positive whole number.` })
+  if (to !== undefined && to.length > MAX_LIMIT_CHARACTERS)
+    throw await failure('usage', { reason: '--to is too long for a token. Give these machines a tag, and limit the token to that tag.' })
   const body = {
     role: role as TokenOrder['role'],
     name,
@@ -64,11 +68,12 @@ export async function createToken(context: Context, options: TokenOptions): Prom
   if (made.missing !== undefined)
     context.note(`only this seed has the token, until one of these is back: ${made.missing.map(printable).join(', ')}\n`)
   const until = `until ${formatTime(made.expiresAt)}`
-  if (made.command === undefined) context.note(`${API_TOKENS[role ?? ''] ?? 'Token'}, valid ${until}. Set it as POLYCAST_TOKEN:\n`)
+  const upLine = made.command?.replace('polycast join', 'polycast up --join')
+  if (upLine === undefined) context.note(`${API_TOKENS[role ?? ''] ?? 'Token'}, valid ${until}. Set it as POLYCAST_TOKEN:\n`)
   else if (process.stdout.isTTY) context.note(`Run this on the new machine, ${until}:\n`)
-  else context.note(`Run this on the new machine, ${until}. With polycast up --join in place of polycast join, it also starts the agent:\n`)
+  else context.note(`Run this on the new machine, ${until}:\n  ${upLine}\nOr, to join without starting the agent:\n`)
   // Scripts read the line of `join`, and expect no agent to start when they run it.
-  const line = process.stdout.isTTY ? made.command?.replace('polycast join', 'polycast up --join') : made.command
+  const line = process.stdout.isTTY ? upLine : made.command
   context.print(`${line ?? made.token}\n`)
 }
 

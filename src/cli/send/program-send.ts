@@ -1,6 +1,6 @@
 /** The flags and help of `polycast send`. */
 import type { Command } from 'commander'
-import { collect, examples, SELECTOR_HELP, verbose, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
+import { collect, examples, REQUIRE_ALL_HELP, SELECTOR_HELP, verbose, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
 import { BATCH_HELP, MAX_FAILED_HELP } from '../deliveries/program-deliveries.ts'
 import { addS3Flags, FRESH_HELP, HEADER_HELP, KEY_HELP, NO_STALE_HELP, STALE_HELP } from '../arguments/program-source.ts'
 import type { RuleFlag } from '../arguments/rule-flags.ts'
@@ -19,6 +19,7 @@ export function addSend(program: Command): void {
     .optionsGroup('Receivers:')
     .requiredOption('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`, oneSelector)
     .option('--here', 'also deliver to this machine, if the selector matches it')
+    .option('--require-all', REQUIRE_ALL_HELP)
     .option('--standing', 'also deliver to members that join later, until it is cancelled or replaced')
     .option('--dest <path>', 'where members write it, below a root that they allow; by default its name')
     .option('--mkdir', 'create directories of --dest that are missing')
@@ -72,6 +73,7 @@ export function addSend(program: Command): void {
     .addHelpText(
       'after',
       '\nExit code: 0 all have it, 3 some or none, or it has paused, 1 the source failed. Ctrl-C cancels the delivery.' +
+        '\nA stopped member is named, and counts only with --require-all or if --to has its name.' +
         '\nSockets, pipes, devices, and files that are deleted while a directory is read are skipped and listed; this is not a failure.',
     )
     .action(async (source: string, options: { to: string }) => {

@@ -10,6 +10,7 @@ import { Context } from '../client/context.ts'
 import type { CommonOptions } from '../client/context.ts'
 import { DeliveryView, noticeLine, warningLines } from '../deliveries/delivery-view.ts'
 import { bytesPerSecond, milliseconds } from '../arguments/duration.ts'
+import { selectorOf } from '../arguments/selector-flag.ts'
 import { absolutePath, isThere } from '../arguments/exact-paths.ts'
 import { failure, hasCode, INTERRUPTED } from '../client/failure.ts'
 import { isOwnHost } from '../client/token.ts'
@@ -31,6 +32,7 @@ export interface SendOptions extends CommonOptions, SourceFlags {
   readonly name?: string
   readonly mkdir?: boolean
   readonly here?: boolean
+  readonly requireAll?: boolean
   readonly id?: string
   readonly detach?: boolean
   readonly upload?: boolean
@@ -62,10 +64,12 @@ export interface SendOptions extends CommonOptions, SourceFlags {
 export async function send(source: string, options: SendOptions): Promise<number> {
   const context = await Context.open(options)
   try {
-    const given = await order(source, options, context.api)
+    const given = await order(source, { ...options, to: await selectorOf(context, options.to) }, context.api)
     await keepKeys(given, options, context)
     if (options.watch === true && options.dryRun === true)
       throw await failure('usage', { reason: '--dry-run cannot be combined with --watch.' })
+    if (options.watch === true && options.requireAll === true)
+      throw await failure('usage', { reason: '--require-all cannot be combined with --watch, which serves each member when it is back.' })
     if (options.watch !== true && options.pause !== undefined) throw await failure('usage', { reason: '--pause needs --watch.' })
     await warnOfIdleFlags(context, given)
     const isListedHere = options.agentPath !== true && options.watch !== true
@@ -242,6 +246,7 @@ async function order(source: string, options: SendOptions, api: Context['api']):
     ...(options.name === undefined ? {} : { name: options.name }),
     ...(options.mkdir === true ? { createDirectories: true } : {}),
     ...(options.here === true ? { here: true } : {}),
+    ...(options.requireAll === true ? { requireAll: true } : {}),
     ...(options.rules === undefined || isHubSource(source)
       ? {}
       : { exclude: await (await import('../arguments/rule-flags.ts')).rulesOf(options.rules) }),

@@ -66,3 +66,12 @@ export function formatRtt(ms: number): string {
 export function compressedText({ wireBytes }: { readonly wireBytes?: number }): string {
   return wireBytes === undefined ? '' : ` as ${formatBytes(wireBytes)} compressed`
 }
+
+const MAX_SELECTOR_COLUMNS = 200
+
+/** A selector for a table or a heading. A long list of names is cut, and its length is given. */
+export function shortSelector(selector: string): string {
+  if (selector.length <= MAX_SELECTOR_COLUMNS) return selector
+  const terms = selector.split(',')
+  return `${terms.slice(0, 2).join(',').slice(0, MAX_SELECTOR_COLUMNS)},… (${terms.length} in all)`
+}

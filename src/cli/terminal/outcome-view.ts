@@ -16,6 +16,7 @@ const TEXTS: Readonly<Record<Exclude<Result, 'answered' | 'received'>, string>> 
   'no-answer': 'no answer',
   unable: 'not told: Serf agents and older versions do not support events with --to',
   dead: 'dead',
+  stopped: 'stopped',
   unknown: 'no such member',
   silent: 'received it, no details (a Serf agent, or an older version)',
   done: 'done, without output',
@@ -46,7 +47,7 @@ export function receiptsOf(members: readonly MemberOutcome[], { name, isAimed, i
   return { text: `${outcomeLines(shown)}${got} of ${count(members.length, 'member')} got the event ${printable(name)}\n`, isWell }
 }
 
-const NOT_HERE: ReadonlySet<Result> = new Set(['lost', 'no-answer', 'unable', 'dead', 'unknown'])
+const NOT_HERE: ReadonlySet<Result> = new Set(['lost', 'no-answer', 'unable', 'dead', 'unknown', 'stopped'])
 
 /** `web1, web2: dead` */
 function outcomeLines(members: readonly MemberOutcome[]): string {

@@ -1,7 +1,7 @@
-/** The flags and help of `polycast up`. */
+/** The flags and help of `polycast up`, `status`, `down` and `restart`. */
 import { Option, type Command } from 'commander'
-import { collect, examples, ownFiles } from '../arguments/shared-flags.ts'
-import { standalone } from '../arguments/actions.ts'
+import { apiCommand, collect, dataFlags, examples, ownFiles } from '../arguments/shared-flags.ts'
+import { standalone, withAgent } from '../arguments/actions.ts'
 
 export function addUp(program: Command): void {
   ownFiles(program.command('up').description('start the agent: create a secured cluster, or join one'))
@@ -30,4 +30,27 @@ export function addUp(program: Command): void {
         '\nExit code: 0 the machine can get deliveries; 3 an agent runs, but no member has reached it.',
     )
     .action(standalone(async () => (await import('./up.ts')).up))
+}
+
+export function addAgentControl(program: Command): void {
+  dataFlags(apiCommand(program, 'status', 'show this agent, its cluster, and what is wrong'))
+    .addHelpText(
+      'after',
+      '\nExit code: 0 all is well or there are only warnings, 3 there is a problem, 4 the agent is down or does not answer.',
+    )
+    .action(standalone(async () => (await import('./status.ts')).status))
+  dataFlags(apiCommand(program, 'down', 'stop the agent; the other members still expect it'))
+    .addHelpText(
+      'after',
+      '\nIt stops the service or any other agent of this machine, and waits for its end. To retire the machine, use polycast leave.' +
+        '\nExit code: 0 no agent runs any more.',
+    )
+    .action(withAgent(async () => (await import('./down.ts')).down, 'handle'))
+  dataFlags(apiCommand(program, 'restart', 'stop the agent, and start it again'))
+    .addHelpText(
+      'after',
+      '\nAn agent other than the service runs in the background afterwards, with the flags and variables that it had.' +
+        '\nAn invalid configuration leaves the agent running. Exit code: 0 the new agent is ready.',
+    )
+    .action(withAgent(async () => (await import('./down.ts')).restart, 'handle'))
 }

@@ -48,7 +48,7 @@ async function ask(question: string, signal: AbortSignal, declined: AbortControl
 function reportOf(result: UpResult, wish: UpWish): string {
   const { api, agent, invitation, seeds = [], problem } = result
   if (agent === undefined) return `An agent of another user is already running here, at ${api}. Nothing was changed.\n`
-  const state = stateLines(result, agent, wish.tag !== undefined)
+  const state = stateLines(result, agent, wish.tag !== undefined || wish.join !== undefined)
   if (wish.token !== undefined && (result.outcome === 'unchanged' || result.outcome === 'started'))
     state.push('The token has changed nothing: its group and tags apply only when a machine joins.')
   if (problem !== undefined) return `${state.map(printable).join('\n')}\n`
@@ -78,14 +78,14 @@ function reportOf(result: UpResult, wish: UpWish): string {
   return paragraphs.flatMap((lines) => (lines.length === 0 ? [] : `${lines.map(printable).join('\n')}\n`)).join('\n')
 }
 
-function stateLines(result: UpResult, { name, pid, isService }: NonNullable<UpResult['agent']>, isTagged: boolean): string[] {
+function stateLines(result: UpResult, { name, pid, isService }: NonNullable<UpResult['agent']>, isChanged: boolean): string[] {
   const { outcome, members = 1, log, reachedBy, problem } = result
   const reach =
     problem !== undefined || outcome === 'begun'
       ? []
       : [reachedBy === undefined ? 'No other member is running, so none has tried its ports.' : `${reachedBy} reaches its ports.`]
   if (outcome === 'unchanged') {
-    const change = isTagged ? '' : ' Nothing was changed.'
+    const change = isChanged ? '' : ' Nothing was changed.'
     return [`The agent ${name} runs here already, as ${isService ? 'the service' : `process ${pid}`}.${change}`, ...reach]
   }
   const headlines = {
@@ -98,6 +98,11 @@ function stateLines(result: UpResult, { name, pid, isService }: NonNullable<UpRe
     problem === undefined ? headlines[outcome] : `${name} is not ready.`,
     ...reach,
     ...(isService ? ['The agent runs as the service polycast. Its log: journalctl -u polycast'] : []),
-    ...(log === undefined ? [] : [`The agent runs in the background until the next boot, or until: kill ${pid}. Its log: ${log}`]),
+    ...(log === undefined
+      ? []
+      : [
+          `The agent runs in the background until the next boot, or until: kill ${pid}. Its log: ${log}`,
+          'polycast down stops it too, and polycast restart restarts it.',
+        ]),
   ]
 }

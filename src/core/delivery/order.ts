@@ -26,6 +26,8 @@ export interface Order {
   /** The rank is from an `OrderClock`. Older agents rank only releases, and by their wall clocks. */
   isRanked?: true
   rollout?: Rollout
+  /** Stopped members are receivers too, and all absent ones are waited for. */
+  requiresAll?: true
   /** Set if the order also serves members that come later. `through` means that all initial members have a receipt. */
   standing?: 'beginning' | 'through'
   /** The release had worked on the initial members of a standing order. */

@@ -136,6 +136,8 @@ test('an agent’s answer to a push/pull is read, and written the same', () => {
     events: Array.from({ length: 512 }, () => undefined),
     queryTime: 1,
     failedMembers: undefined,
+    stoppedMembers: undefined,
+    retiredMembers: undefined,
   })
   assert.ok(!isWireError(state))
   assert.deepEqual(encodeSerfMessage(state), exchange.userState)

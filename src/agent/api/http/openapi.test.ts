@@ -379,6 +379,7 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
   listStreams: async (api) => [await api.ask('GET', '/v1/streams')],
   playStream: async (api) => [await api.ask('GET', '/live/s.ts?from=1m'), await api.ask('GET', '/live/s~1.ts')],
   showSupportData: async (api) => [await api.ask('GET', '/v1/support')],
+  showStatus: async (api) => [await api.ask('GET', '/v1/status')],
   showRates: async (api) => [await api.ask('GET', '/v1/rates')],
   setRates: async (api) => [
     await api.ask('PUT', '/v1/rates', { body: { upload: '20mbit' } }),

@@ -17,7 +17,7 @@ import type { Images } from '../../images/distribution/images.ts'
 import type { Live } from '../../live/loading/live-service.ts'
 import type { SeedChanges } from '../../security/trust/seed-changes.ts'
 import type { TrustOffice } from '../../security/trust/trust-office.ts'
-import type { AgentInfo, Rates, Readiness, SupportData } from './schemas/schemas.ts'
+import type { AgentInfo, AgentStatus, Rates, Readiness, SupportData } from './schemas/schemas.ts'
 import type { WhyService } from '../../operations/why/why-service.ts'
 import type { PlayRules } from './play-listener.ts'
 import type { S3Sources } from '../../deliveries/contents/s3/s3-sources.ts'
@@ -46,6 +46,7 @@ export interface ApiParts {
   /** Makes the agent leave the cluster and stop; returns at once. */
   leave(): void
   agent(): AgentInfo
+  status(): Promise<Omit<AgentStatus, 'readiness'>>
   readiness(): Readiness
   support(): Promise<SupportData>
   /** Resolves when the members are known, or nobody answers for a while after a start. */

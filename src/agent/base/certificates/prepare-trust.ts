@@ -1,15 +1,14 @@
 /** Prepares a node of a secured cluster before it starts, while nothing else uses its files. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { formatAddress } from '../addresses.ts'
 
 /**
- * Lets a seed that was off for long renew its own certificate. Returns the last known gossip addresses of the seeds. Errors:
+ * Lets a seed that was off for long renew its own certificate. Returns the gossip addresses of the seeds. Errors:
  * trust-damaged, trust-unreadable, data-dir-unusable, no-space.
  */
 export async function prepareTrust(dataDirectory: string): Promise<string[]> {
   if (!existsSync(join(dataDirectory, 'trust', 'node.pem'))) return []
-  const [{ Issuer }, { readSeedPlaces }, { checkTrustFiles }] = await Promise.all([
+  const [{ Issuer }, { seedGossipAddresses }, { checkTrustFiles }] = await Promise.all([
     import('./issuer.ts'),
     import('./seed-places.ts'),
     import('./check-trust-files.ts'),
@@ -17,7 +16,5 @@ export async function prepareTrust(dataDirectory: string): Promise<string[]> {
   await checkTrustFiles(dataDirectory, { isAgent: true })
   const issuer = new Issuer(dataDirectory)
   if (await issuer.isSeed()) await issuer.renewOwn()
-  return (await readSeedPlaces(issuer.files))
-    .filter(({ gossipPort }) => gossipPort > 0)
-    .map(({ host, gossipPort }) => formatAddress(host, gossipPort))
+  return seedGossipAddresses(issuer.files)
 }

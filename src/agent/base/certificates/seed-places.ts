@@ -1,4 +1,11 @@
-/** The last known addresses of a secured cluster's seeds. A node asks there for its certificate and for the other members. */
+/**
+ * The addresses of a secured cluster's seeds. A node asks there for its certificate and for the other members.
+ *
+ * The last known addresses are replaced whenever the node learns newer ones. Those that the operator has given are kept apart and for good:
+ * a DNS name or a load balancer still leads to the seeds when all of them have moved.
+ */
+import { asStrings, parseJson } from '../../../core/lib/unknown-values.ts'
+import { formatAddress, parseAddress } from '../addresses.ts'
 import type { TrustFiles } from './trust-files.ts'
 
 export interface SeedPlace {
@@ -8,21 +15,50 @@ export interface SeedPlace {
   readonly swarmPort: number
 }
 
+/** An address that the operator has given, with the port for deliveries. */
+type GivenPlace = { readonly host: string; readonly port: number }
+
 /** Further addresses are dropped; a node never needs that many. */
 const MAX_PLACES = 16
+const USUAL_GOSSIP_PORT = 7946
 
+/** The last known addresses. None if the file is missing or damaged; the agent writes it anew once it has met a seed. */
 export async function readSeedPlaces(files: TrustFiles): Promise<readonly SeedPlace[]> {
-  const text = await files.read('seeds')
-  try {
-    const places: unknown = JSON.parse(text)
-    return Array.isArray(places) ? (places as SeedPlace[]) : []
-  } catch {
-    return [] // The file is missing or damaged. The agent writes it anew once it has met a seed.
-  }
+  const places = parseJson(await files.read('seeds'))
+  return Array.isArray(places) ? (places as SeedPlace[]) : []
 }
 
 /** Stores the addresses, the most useful first. An empty list leaves the stored ones as they are. */
 export async function keepSeedPlaces(files: TrustFiles, places: readonly SeedPlace[]): Promise<void> {
   const text = JSON.stringify(places.slice(0, MAX_PLACES))
   if (places.length > 0 && text !== (await files.read('seeds'))) await files.write('seeds', text)
+}
+
+/** The last known addresses and the given ones in turns, so that a caller which asks only a few gets both kinds. */
+export async function allSeedPlaces(files: TrustFiles): Promise<(SeedPlace & { readonly isGiven?: true })[]> {
+  const [known, places] = await Promise.all([readSeedPlaces(files), readGiven(files, 'given-seeds')])
+  const given = places.flatMap(({ host, port }) => {
+    const alike = known.filter(({ swarmPort }) => swarmPort === port)
+    if (alike.some((place) => place.host === host)) return []
+    // The operator names no port for gossip. Seeds with the same port for deliveries most likely have the same one.
+    return { host, gossipPort: (alike[0] ?? known[0])?.gossipPort ?? USUAL_GOSSIP_PORT, swarmPort: port, isGiven: true as const }
+  })
+  return [...known.flatMap((place, index) => [place, ...given.slice(index, index + 1)]), ...given.slice(known.length)]
+}
+
+/** The addresses at which a node joins the seeds' gossip. */
+export async function seedGossipAddresses(files: TrustFiles): Promise<string[]> {
+  return (await allSeedPlaces(files)).flatMap(({ host, gossipPort }) => (gossipPort > 0 ? formatAddress(host, gossipPort) : []))
+}
+
+/** `given-seeds` has the addresses of `--join`, and `address` the one that the first seed was given for itself. */
+export async function readGiven(files: TrustFiles, file: 'given-seeds' | 'address'): Promise<GivenPlace[]> {
+  return asStrings(parseJson(await files.read(file))).flatMap((address) => parseAddress(address, 1) ?? [])
+}
+
+/** Puts addresses before those that were given earlier. */
+export async function keepGiven(files: TrustFiles, file: 'given-seeds' | 'address', places: readonly GivenPlace[]): Promise<void> {
+  const addresses = [...places, ...(await readGiven(files, file))].map(({ host, port }) => formatAddress(host, port))
+  const text = JSON.stringify([...new Set(addresses)].slice(0, MAX_PLACES))
+  if (places.length > 0 && text !== (await files.read(file))) await files.write(file, text)
 }

@@ -19,6 +19,8 @@ export type TrustFile =
   | 'revoked'
   | 'changed'
   | 'seeds'
+  | 'given-seeds'
+  | 'address'
   | 'key-holders'
   | 'authority.key'
   | 'tokens'

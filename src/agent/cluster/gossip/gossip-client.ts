@@ -59,6 +59,8 @@ export interface StartGossipOptions {
   readonly log: LogFunction
   /** Called if the worker ends by itself. Gossip no longer works after that. */
   readonly onCrash: (error: PolycastError) => void
+  /** Called when a retired node becomes a member again. */
+  readonly onReturn: () => unknown
   /** Whether a name has ever been revoked, in a secured cluster. */
   readonly wasRevoked?: (name: string) => boolean
 }
@@ -107,6 +109,8 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   #before: readonly FormerMember[] = []
   #areAllDecided = false
   #hasLeft = false
+  #hasReturned = false
+  #isStopping = false
   /** Changes of tags run one at a time. */
   readonly #queues = new Queues()
 
@@ -153,6 +157,11 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     return asMember(this.#members.get(this.#options.worker.name)!)
   }
 
+  /** Whether this node was retired in an earlier run, and still stays away. */
+  get isRetired(): boolean {
+    return this.#options.worker.retirement !== undefined && !this.#hasReturned
+  }
+
   members(): Member[] {
     return this.gossipMembers().map((member) => this.#asMember(member))
   }
@@ -191,20 +200,23 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     return this.#moves.add(listener)
   }
 
-  /** Starts the worker. `hasBefore` says that members of a previous run are known; the node rejoins them by itself. */
-  async start(): Promise<{ gossipPort: number; hasBefore: boolean }> {
+  /**
+   * Starts the worker. `hasBefore` says that members of a previous run are known; the node rejoins them by itself. The caller joins the
+   * addresses in `given`, which earlier runs have kept.
+   */
+  async start(): Promise<{ gossipPort: number; hasBefore: boolean; given: readonly string[] }> {
     this.#thread = new WorkerThread<GossipNode>(this.#options.thread, {
       name: 'gossip',
       settings: this.#options.worker,
       owner: { receive: (events) => events.forEach((event) => this.#receive(event)) } satisfies GossipOwner,
       onCrash: (error) => this.#crashed(error),
     })
-    const { port, self, rejoin } = await this.#thread.ready
+    const { port, self, rejoin, given } = await this.#thread.ready
     this.#members.set(self.name, self)
     await this.#call('setState', VERSION_KEY, Buffer.from(this.#options.version))
     this.#before = rejoin
     if (rejoin.length > 0) void this.#rejoin()
-    return { gossipPort: port, hasBefore: rejoin.length > 0 }
+    return { gossipPort: port, hasBefore: rejoin.length > 0, given }
   }
 
   /**
@@ -240,7 +252,9 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     }
   }
 
-  async join(addresses: readonly string[]): Promise<number> {
+  async join(addresses: readonly string[], { isKept = false }: { readonly isKept?: boolean } = {}): Promise<number> {
+    if (this.isRetired) await this.#call('endRetirement')
+    if (isKept) await this.#call('keepAddresses', addresses)
     const outcomes = await this.#joiner.join(addresses)
     const joined = outcomes.filter(({ error, isSelf }) => error === undefined && !isSelf).length
     const failures = outcomes.filter(({ error }) => error !== undefined)
@@ -253,6 +267,11 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   /** Stops joining these addresses. Members that were found through them stay. */
   forgetAddresses(addresses: readonly string[]): void {
     this.#joiner.forget(addresses)
+  }
+
+  /** The handlers end seconds before this node leaves. From now on, senders are told that their event or query was not taken. */
+  noteStopping(): void {
+    this.#isStopping = true
   }
 
   /** Leaves the cluster. Unless it is for good, the next start finds the members again without any address. */
@@ -462,6 +481,9 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
         this.#joiner.retry()
         if (this.#others().length === 0 && this.#before.length > 0) void this.#rejoin()
         return
+      case 'returned':
+        this.#hasReturned = true
+        return void this.#options.onReturn()
       case 'member':
         return this.#memberChanged(message.event)
       case 'recalled': {
@@ -473,6 +495,8 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
         if (this.#largeEvents?.take(message.event) !== true) this.#userEvents.call(message.event)
         return
       case 'query':
+        // The worker has ended if this fails, and the sender then gets no answer.
+        if (this.#isStopping) return void this.explainOutcome(message.query.id, { result: 'stopped' }).catch(() => undefined)
         if (this.#reported.take(message.query)) return
         if (message.query.name === DOCTOR_QUERY) return this.#consultations.call(message.query)
         // The event handlers are one of the listeners.

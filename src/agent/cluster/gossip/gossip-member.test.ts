@@ -24,7 +24,7 @@ function member(name: string, tags: Record<string, string>): GossipMember {
 test("the protocol number comes from an agent's versions, and a Serf agent has none", () => {
   const record = { name: 'n', address: Uint8Array.of(127, 0, 0, 1), port: 7946, status: 'alive', isSuspect: false, incarnation: 1 } as const
   const seen = (tags: Record<string, string>, protocol: number): unknown => {
-    const times = { statusTime: 0, changedAt: 0, lastRttMs: undefined }
+    const times = { isStopped: false, statusTime: 0, changedAt: 0, lastRttMs: undefined }
     const known = memberOf({ ...record, ...times, tags: new Map(Object.entries(tags)), versions: versionsWith(protocol) }, 0)
     return [asMember(known).protocol, known.versions]
   }

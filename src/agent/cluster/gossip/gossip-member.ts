@@ -18,6 +18,7 @@ export function memberOf(member: SerfMember, changedAt: number): GossipMember {
     tags: Object.fromEntries(tags),
     status,
     isSuspect,
+    ...(status === 'left' && member.isStopped && { isStopped: true }),
     incarnation,
     ...(isPolycast ? splitVersions(versions) : { versions: [...versions], protocol: 0 }),
     isPolycast,
@@ -53,7 +54,7 @@ function once<T>(values: Map<string, T>, key: string, value: T): T {
 }
 
 /** A member as selectors, deliveries and `polycast members` see it: without the tag that Polycast sets itself. */
-export function asMember({ name, address, port, tags, status, isSuspect, incarnation, protocol }: GossipMember): Member {
+export function asMember({ name, address, port, tags, status, isSuspect, isStopped, incarnation, protocol }: GossipMember): Member {
   const own = ownTags(tags)
   return {
     name,
@@ -61,6 +62,7 @@ export function asMember({ name, address, port, tags, status, isSuspect, incarna
     gossipPort: port,
     swarmPort: portOf(tags[POLYCAST_TAG]),
     status: status === 'failed' ? 'dead' : status === 'left' ? 'left' : isSuspect ? 'suspect' : 'alive',
+    ...(isStopped && { isStopped }),
     tags: own,
     incarnation,
     isSeed: isSeedBy(own),

@@ -45,7 +45,7 @@ import { memberOf } from './gossip-member.ts'
 import { Outbox } from './outbox.ts'
 import { systemClock } from '../../base/time/clock.ts'
 import { SenderTable } from './examination/sender-table.ts'
-import { isOfCluster, nextGeneration, SnapshotFile, type ClusterMark } from './snapshot-file.ts'
+import { givenIn, isOfCluster, nextGeneration, SnapshotFile, type ClusterMark } from './snapshot-file.ts'
 import { withMulticast } from './examination/doctor-report.ts'
 import { ReachService } from '../../transfer/multicast/reach/reach-service.ts'
 import type {
@@ -66,6 +66,8 @@ const MAX_STREAMS_IN = 128
 /** The most addresses, of those known at the start, whose routes are looked up to choose this node's own address. */
 const MAX_ROUTES = 8
 const MAX_STREAMS_OUT = 256
+/** The most stopped members at which a node looks for its cluster. A group that scales leaves thousands that never come back. */
+const MAX_STOPPED_ASKED = 64
 /** The most log lines per second about unreadable bytes. Further ones are only counted. */
 const MAX_UNREADABLE_LINES = 2
 /** This node's placeholder address while it has no real one. It is never sent to others. */
@@ -100,8 +102,7 @@ export class GossipNode {
   readonly #doctor: Doctor
   #discovery: Discovery | undefined
   #ownAddress: OwnAddress | undefined
-  /** The node leaves only until its next start. */
-  #isComingBack = false
+  #retirement: GossipWorkerOptions['retirement']
   /** Whether another member has been seen since this node got its present address. */
   #hasMet = false
   /** Routes to new members are looked up one at a time, since each lookup takes a socket and the first is usually enough. */
@@ -113,9 +114,10 @@ export class GossipNode {
 
   constructor(options: GossipWorkerOptions, post: (events: readonly GossipWorkerEvent[]) => void) {
     this.#options = options
+    this.#retirement = options.retirement
     this.#outbox = new Outbox({
       clock: { ...systemClock, now: () => this.#clock.now() },
-      write: (lines) => this.#snapshot?.append(lines, () => this.#running.serf.snapshotLines().filter((line) => this.#isKept(line))),
+      write: (lines) => this.#snapshot?.append(lines, () => this.#running.serf.snapshotLines()),
       post,
     })
     onListingFailure(({ code, message }) => {
@@ -145,7 +147,8 @@ export class GossipNode {
       maxStreamsOut: MAX_STREAMS_OUT,
       versionsOf: (node) => this.#driver?.machine.serf.versionsOf(node),
       onInput: (input) => {
-        if (!this.#isOnline) return input.type === 'stream-opened' ? this.#sockets.carryOut({ ...input, type: 'refuse' }) : undefined
+        if (!this.#isOnline || this.#retirement === 'closed')
+          return input.type === 'stream-opened' ? this.#sockets.carryOut({ ...input, type: 'refuse' }) : undefined
         const rest = this.#doctor.take(input)
         if (rest !== undefined) this.#handle(rest)
         // A node that has joined through this one may count on being known here.
@@ -191,10 +194,12 @@ export class GossipNode {
       this.#clock.now(),
     )
     this.#driver = new MachineDriver(machine, this.#clock, (output) => this.#output(output))
-    this.#snapshot?.rewrite(machine.serf.snapshotLines())
+    const given = givenIn(snapshot)
+    this.#snapshot?.keep(given, machine.serf.snapshotLines())
     this.#isOnline = ownAddress.address !== undefined
     this.#driver.flush()
     this.#startFinding = () => {
+      if (!this.#isOnline || this.#retirement !== undefined) return
       const cluster = this.#cluster()
       this.#discovery = startDiscovery(this.#options, cluster, {
         serf: machine.serf,
@@ -206,11 +211,11 @@ export class GossipNode {
       })
       this.#startReach(cluster, generation)
     }
-    if (this.#isOnline) this.#startFinding()
+    this.#startFinding()
     ownAddress.start()
     this.#outbox.flush()
     const rejoin = formerMembers(snapshot).filter((member) => member.name !== name)
-    return { port, self: this.#member(machine.serf.self()), rejoin }
+    return { port, self: this.#member(machine.serf.self()), rejoin, given }
   }
 
   /** Chooses the address to advertise, by the routes to the members: the addresses to join, the former members, and the present ones. */
@@ -246,7 +251,7 @@ export class GossipNode {
   }
 
   #readSnapshot(): readonly string[] {
-    const lines = this.#snapshot?.read() ?? []
+    const lines = this.#retirement === undefined ? (this.#snapshot?.read() ?? []) : []
     if (isOfCluster(lines, this.#mark)) return lines
     this.#log('info', 'the configuration names another cluster than before: the members of that one are forgotten', { ...this.#mark })
     return []
@@ -365,6 +370,7 @@ export class GossipNode {
         return this.#reach?.sendEvent(output.bytes)
       case 'member':
         if (output.change === 'joined' || output.change === 'updated') this.#meeting = this.#meeting.then(() => this.#met(output.member))
+        if (output.change === 'joined' && output.member.name !== this.#options.name) this.endRetirement()
         this.#reach?.membersChanged()
         return this.#outbox.post({
           type: 'member',
@@ -430,7 +436,7 @@ export class GossipNode {
         for (const departed of this.#departures.splice(0)) departed()
         return
       case 'snapshot':
-        if (this.#snapshot !== undefined && this.#isKept(output.line)) this.#outbox.write(output.line)
+        if (this.#snapshot !== undefined) this.#outbox.write(output.line)
         return
       case 'conflict':
         this.#claimant = textOf(output.other)
@@ -457,11 +463,6 @@ export class GossipNode {
       case 'refused':
         return this.#log('debug', 'a member sent an invalid message', { from: output.from, reason: output.reason })
     }
-  }
-
-  /** Keeps `leave` out of the snapshot of a node that is only switched off, so that its next start rejoins. */
-  #isKept(snapshotLine: string): boolean {
-    return !this.#isComingBack || snapshotLine !== 'leave'
   }
 
   /** Asks these nodes, or all, when they last heard this one. */
@@ -498,13 +499,25 @@ export class GossipNode {
     return outcome.error === undefined && !outcome.isSelf && !endpoints.some(isThere) ? { ...outcome, isForwarded: true } : outcome
   }
 
+  /** Notes DNS names for later starts. IP addresses are left out: the members' own are noted, and others may pass to another cluster. */
+  keepAddresses(addresses: readonly string[]): void {
+    const names = addresses.filter((address) => isIP(parseAddress(address, 1)?.host ?? NOWHERE) === 0)
+    if (names.length > 0) this.#snapshot?.keep(names, this.#running.serf.snapshotLines())
+  }
+
+  endRetirement(): void {
+    if (this.#retirement === undefined) return
+    this.#retirement = undefined
+    this.#startFinding()
+    this.#outbox.post({ type: 'returned' })
+  }
+
   /** Tells the others that this node leaves. Unless it is for good, the next start goes back to the present members. */
   leave(isForGood: boolean): Promise<void> {
-    this.#isComingBack = !isForGood
     this.#discovery?.close()
     return new Promise((resolve) => {
       this.#departures.push(resolve)
-      if (this.#departures.length === 1) this.#handle({ type: 'leave' })
+      if (this.#departures.length === 1) this.#handle({ type: 'leave', isStop: !isForGood })
     })
   }
 
@@ -674,10 +687,13 @@ export class GossipNode {
   }
 }
 
-/** The members to rejoin: those that were alive. If there were none, those that had failed, since they may be back. */
+/** The members to rejoin: those that were alive. If there were none, those that had failed or stopped, since they may be back. */
 function formerMembers(snapshot: readonly string[]): FormerMember[] {
-  const { alive, members } = readSnapshot(snapshot, false)
-  const former = alive.size > 0 ? [...alive] : [...members].map(([name, { endpoint }]) => [name, endpoint] as const)
+  const { alive, members, stopped } = readSnapshot(snapshot, false)
+  const former =
+    alive.size > 0
+      ? [...alive]
+      : [...members, ...[...stopped].slice(-MAX_STOPPED_ASKED)].map(([name, { endpoint }]) => [name, endpoint] as const)
   return former.map(([name, endpoint]) => ({ name, address: textOf(endpoint) }))
 }
 

@@ -41,6 +41,8 @@ export interface GossipWorkerOptions {
   readonly cluster: string
   /** Undefined if discovery is off. */
   readonly discovery: DiscoverySettings | undefined
+  /** A retired node looks for no cluster until it is told to join. A `closed` one does not answer other nodes either. */
+  readonly retirement?: 'closed' | 'passive' | undefined
 }
 
 /** How an attempt to join an address ended. */
@@ -70,6 +72,8 @@ export interface GossipReady {
   readonly port: number
   readonly self: GossipMember
   readonly rejoin: readonly FormerMember[]
+  /** The DNS names that commands have told earlier runs to join. */
+  readonly given: readonly string[]
 }
 
 /** The object that the main thread serves to gossip's thread. */
@@ -79,12 +83,14 @@ export interface GossipOwner {
 
 export type GossipWorkerEvent =
   | { readonly type: 'member'; readonly event: MemberEvent }
-  /** A member of the previous run is missing. This is not a member event. */
+  /** A member is listed as failed or stopped, or a stopped one is retired. This is not a member event. */
   | { readonly type: 'recalled'; readonly member: GossipMember }
   /** This node's own entry has changed without a member event: it has a new incarnation after a refutation. */
   | { readonly type: 'self'; readonly self: GossipMember }
   /** This node has a new advertised address, or its first. */
   | { readonly type: 'moved'; readonly address: string }
+  /** This node was retired, and is a member again. */
+  | { readonly type: 'returned' }
   | { readonly type: 'user-event'; readonly event: UserEventRecord }
   | { readonly type: 'query'; readonly query: IncomingQuery }
   | { readonly type: 'notice'; readonly bytes: Uint8Array }

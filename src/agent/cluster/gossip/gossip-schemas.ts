@@ -5,6 +5,8 @@ import type { Inferred } from '../../base/inferred.ts'
 
 export const protocol = z.int().describe("Polycast's protocol number; 0 for an agent of Serf, and for agents before 0.3.0")
 
+export const isStopped = optional(z.literal(true).describe('it has left only until its next start, and is still expected'))
+
 /** A member as Serf describes it, plus the fields that only gossip knows. Its tags include those that Polycast sets. */
 export type GossipMember = Inferred<typeof gossipMember>
 export const gossipMember = z.object({
@@ -14,6 +16,7 @@ export const gossipMember = z.object({
   tags: z.record(text, text),
   status: z.enum(['alive', 'leaving', 'left', 'failed']),
   isSuspect: z.boolean(),
+  isStopped,
   incarnation: z.int(),
   versions: z.array(z.int()).describe("least, greatest and spoken version of memberlist's protocol, then of Serf's"),
   isPolycast: z.boolean(),
@@ -27,9 +30,23 @@ export type MemberOutcome = Inferred<typeof memberOutcome>
 export const memberOutcome = z.object({
   name: text,
   outcome: z
-    .enum(['answered', 'done', 'received', 'no-handler', 'running', 'lost', 'failed', 'silent', 'no-answer', 'unable', 'dead', 'unknown'])
+    .enum([
+      'answered',
+      'done',
+      'received',
+      'no-handler',
+      'running',
+      'lost',
+      'failed',
+      'silent',
+      'no-answer',
+      'unable',
+      'dead',
+      'unknown',
+      'stopped',
+    ])
     .describe(
-      'answered; done: its handlers ended well; received: it has it; no-handler: it has none for it; running: a handler had not ended in time; lost: the payload of the event did not come, or the answer to the question; failed; silent: it has it and cannot say more, as an agent of Serf or of an earlier version; no-answer; unable: events for some members alone are not known there; dead; unknown: no member has that name',
+      'answered; done: its handlers ended well; received: it has it; no-handler: it has none for it; running: a handler had not ended in time; lost: the payload of the event did not come, or the answer to the question; failed; silent: it has it and cannot say more, as an agent of Serf or of an earlier version; no-answer; unable: events for some members alone are not known there; dead; unknown: no member has that name; stopped: only with `requireAll`',
     ),
   reason: optional(text.describe('how it failed')),
   exitCode: optional(z.int().describe('of the handler that failed')),

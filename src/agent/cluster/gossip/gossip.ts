@@ -54,6 +54,8 @@ export interface EventOptions {
   readonly to?: Selector
   /** How long a report waits for handlers to end, ms; 5 s by default. */
   readonly reportMs?: number
+  /** With `to`: members that are away get the event if they are back within `reportMs`, and stopped ones count as missing. */
+  readonly requiresAll?: boolean
 }
 
 /** The report on which members have an event. Serf agents send no receipts and are not counted. */
@@ -65,6 +67,8 @@ export interface EventReport {
   readonly time?: number
   /** The outcome at each member that it was meant for, including this node and members that are down. */
   readonly members?: readonly MemberOutcome[]
+  /** The members that it was meant for, and that are stopped. */
+  readonly stopped?: readonly string[]
 }
 
 export interface QueryOptions {
@@ -112,7 +116,7 @@ export interface Gossip extends Membership {
   onMemberEvent(listener: (event: MemberEvent) => void): () => void
   /** Changes this node's tags, for later starts too, and returns all of them. Rejects with `bad-request` if they are not allowed. */
   changeTags(change: TagsChange): Promise<Readonly<Record<string, string>>>
-  /** Marks a failed member as left. With `isPrune` all members forget it at once, even if it is unknown here. */
+  /** Retires a failed or stopped member. With `isPrune` all members forget it at once, even if it is unknown here. */
   forget(name: string, options: { readonly isPrune: boolean }): Promise<void>
   /** Why a member is not alive; undefined if it is alive or unknown. */
   explain(name: string): Promise<Verdict | undefined>

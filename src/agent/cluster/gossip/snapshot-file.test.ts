@@ -3,7 +3,7 @@ import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync,
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { isOfCluster, nextGeneration, SnapshotFile } from './snapshot-file.ts'
+import { givenIn, isOfCluster, nextGeneration, SnapshotFile } from './snapshot-file.ts'
 
 const MARK = { cluster: 'main', join: ['seed1', 'seed2'] }
 
@@ -69,4 +69,14 @@ test('each start has a higher number, whatever became of the file or the clock',
   writeFileSync(path, 'rubbish')
   assert.equal(nextGeneration(path, 6000, assert.fail), 6000)
   assert.equal(readFileSync(path, 'utf8'), '6000')
+})
+
+test('addresses to join stay in the file when it is rewritten, and count until the node leaves', (t) => {
+  const file = new SnapshotFile(join(directoryFor(t), 'snapshot'), MARK, assert.fail)
+  file.keep(['seed.example.test'], [])
+  file.rewrite(['clock: 3'])
+  assert.deepEqual(givenIn(file.read()), ['seed.example.test'])
+  file.append(['leave'], () => [])
+  file.close()
+  assert.deepEqual(givenIn(file.read()), [])
 })

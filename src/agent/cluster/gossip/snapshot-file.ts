@@ -37,13 +37,22 @@ export function isOfCluster(lines: readonly string[], { cluster, join }: Cluster
   }
 }
 
+/** The addresses that `SnapshotFile.keep` has written, unless the node has left since. */
+export function givenIn(lines: readonly string[]): string[] {
+  return lines.includes('leave') ? [] : lines.flatMap((line) => (line.startsWith(GIVEN) ? line.slice(GIVEN.length) : []))
+}
+
 const REMARK = '# cluster: '
+const GIVEN = '# join: '
+/** Older addresses are dropped. */
+const MAX_GIVEN = 16
 
 export class SnapshotFile {
   readonly #path: string
   readonly #mark: ClusterMark
   readonly #onError: (error: Error) => void
   #descriptor: number | undefined
+  #given: readonly string[] = []
   #bytes = 0
   #compactBytes = MIN_COMPACT_BYTES
 
@@ -75,11 +84,18 @@ export class SnapshotFile {
     }
   }
 
+  /** Replaces the file, and adds addresses to join, which stay in it from then on. */
+  keep(addresses: readonly string[], lines: readonly string[]): void {
+    this.#given = [...new Set([...addresses, ...this.#given])].slice(0, MAX_GIVEN)
+    this.rewrite(lines)
+  }
+
   /** Replaces the file atomically. */
   rewrite(lines: readonly string[]): void {
     try {
       this.close()
-      const text = [`${REMARK}${JSON.stringify(this.#mark)}`, ...lines].map((line) => `${line}\n`).join('')
+      const given = this.#given.map((address) => GIVEN + address)
+      const text = [`${REMARK}${JSON.stringify(this.#mark)}`, ...given, ...lines].map((line) => `${line}\n`).join('')
       writeAsideSync(this.#path, text)
       this.#descriptor = openSync(this.#path, 'a')
       this.#bytes = Buffer.byteLength(text)

@@ -6,7 +6,7 @@
 
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
 
-/** Alive; suspect: silent, may still refute; dead: was suspect for too long; left: said goodbye. */
+/** Alive; suspect: silent, may still refute; dead: was suspect for too long; left: has stopped or retired. */
 export type MemberStatus = 'alive' | 'suspect' | 'dead' | 'left'
 
 /** A node as the membership sees it. */
@@ -17,6 +17,8 @@ export interface Member {
   readonly gossipPort: number
   readonly swarmPort: number
   readonly status: MemberStatus
+  /** It has left only until its next start, and is still expected. */
+  readonly isStopped?: true
   readonly tags: Readonly<Record<string, string>>
   /** Grows whenever the node refutes a claim about itself. The higher one wins. */
   readonly incarnation: number

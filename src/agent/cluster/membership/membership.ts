@@ -29,8 +29,9 @@ export interface Membership {
    * Joins the agents at these gossip addresses (`host` or `host:port`), and retries those that do not answer until `leave` or `close`.
    * Resolves with the number that answered, once the whole list of members is learned from them. This node's own address does not count.
    * Rejects with `join-failed` if no other agent answered, or with `name-conflict` if this node's name belongs to a live agent.
+   * With `isKept`, later starts join the DNS names among them too.
    */
-  join(addresses: readonly string[]): Promise<number>
+  join(addresses: readonly string[], options?: { readonly isKept?: boolean }): Promise<number>
   /** Tells the members that this node leaves, waits for that to be sent, and closes. */
   leave(): Promise<void>
   /** Listens. Rejects with `address-in-use` or `address-unusable`. */

@@ -17,7 +17,11 @@ export interface Selector {
   readonly terms: ReadonlyMap<string, ReadonlySet<string>>
 }
 
-const MAX_SELECTOR_CHARACTERS = 64 * 1024
+/** This is room for 5,000 names of 46 characters. */
+export const MAX_SELECTOR_CHARACTERS: number = 256 * 1024
+/** The most names, and the most characters of a selector, that a message shows. */
+const MAX_SHOWN_NAMES = 20
+const MAX_SHOWN_CHARACTERS = 1000
 
 /** Parses a selector. Errors: selector-invalid. */
 export function parseSelector(text: string): Selector {
@@ -66,6 +70,23 @@ export function isReceiver(selector: Selector, member: Member, sender: string, i
 /** The names that a selector asks for outright: a member of that name is awaited even where it isn't there yet. */
 export function namesOf(selector: Selector): string[] {
   return [...(selector.terms.get('name') ?? [])]
+}
+
+/** The names of the stopped members that a selector means. */
+export function stoppedOf(selector: Selector, members: readonly Member[]): string[] {
+  return members.flatMap((member) => (member.isStopped === true && matches(selector, member) ? member.name : []))
+}
+
+/** The error for a selector that matches no live member. It names the stopped ones. */
+export function noLiveMember(selector: Selector, members: readonly Member[], variant?: 'only-here'): Error {
+  const { text } = selector
+  const stopped = stoppedOf(selector, members).toSorted()
+  const others = stopped.length > MAX_SHOWN_NAMES ? ' and others' : ''
+  return fail('selector-empty', {
+    selector: text.length > MAX_SHOWN_CHARACTERS ? `${text.slice(0, MAX_SHOWN_CHARACTERS)}…` : text,
+    ...(variant && { variant }),
+    ...(stopped.length > 0 && { stopped: `; these are stopped: ${stopped.slice(0, MAX_SHOWN_NAMES).join(', ')}${others}` }),
+  })
 }
 
 function invalid(selector: string, position: number, reason: string): Error {

@@ -63,3 +63,42 @@ test('members that have left are named in a warning at every node, unless they h
   const pruned = await bed.send('seed1', { source, selector: 'role=web' })
   assert.deepEqual(pruned.warnings, ['Not included, because they have left the cluster: n3.'], 'a pruned member is not named')
 })
+
+function stop(bed: Bed, name: string): void {
+  bed.crash(name)
+  bed.cluster.change({ ...bed.cluster.members.get(name)!, status: 'left', isStopped: true })
+}
+
+test('a stopped member is named, and fails a delivery only if that requires all', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'n1', 'n2', 'n3'])
+  const source = await bed.file('f', randomBytes(KIB))
+  stop(bed, 'n2')
+  bed.crash('n3')
+  bed.cluster.setStatus('n3', 'left')
+  const plain = await bed.send('seed1', { source, selector: 'role=web', id: 'plain' })
+  const retired = 'Not included, because they have left the cluster: n3.'
+  assert.deepEqual([plain.state, plain.warnings], ['done', ['Not included, because they are stopped: n2.', retired]])
+  await assert.rejects(bed.of('seed1').send({ source, selector: 'role=web', id: 'plain', requireAll: true }), /without --require-all/)
+  await assert.rejects(bed.of('seed1').send({ source, selector: 'name=n2' }), /matches no live member; these are stopped: n2\./)
+  for (const fields of [{}, { timeoutMs: 120_000 }, { batch: '1', maxFailed: '1' }]) {
+    const strict = await bed.awaited(bed.send('seed1', { source, selector: 'role=web', requireAll: true, ...fields }))
+    assert.deepEqual([strict.state, receiptOf(strict, 'n2').status, strict.warnings], ['partial', 'left', [retired]])
+  }
+})
+
+test('a delivery that requires all waits within its timeout for members that are stopped or long dead, also in batches', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'n1', 'n2'])
+  const source = await bed.file('f', randomBytes(KIB))
+  stop(bed, 'n1')
+  bed.crash('n2')
+  bed.cluster.setStatus('n2', 'dead')
+  await pass(bed.clock, 3_600_000)
+  const order = { source, selector: 'role=web', requireAll: true, timeoutMs: 3_600_000 }
+  const deliveries = [await bed.of('seed1').send(order), await bed.of('seed1').send({ ...order, dest: 'g', batch: '1' })]
+  const states = (): string[] => deliveries.map((delivery) => delivery.info().state)
+  await pass(bed.clock, 120_000)
+  assert.deepEqual(states(), ['running', 'running'])
+  for (const name of ['n1', 'n2']) await bed.start(name, { role: 'web' })
+  await passUntil(bed.clock, () => !states().includes('running'))
+  assert.deepEqual(states(), ['done', 'done'])
+})

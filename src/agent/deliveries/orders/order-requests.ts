@@ -3,6 +3,7 @@
  * Only the API loads the schemas. All other code imports the types.
  */
 import { z } from 'zod'
+import { MAX_SELECTOR_CHARACTERS } from '../../cluster/membership/selector.ts'
 import type { Inferred } from '../../base/inferred.ts'
 import { placingFields } from './delivery-messages.ts'
 import { stepWishes } from './rolling/steps.ts'
@@ -84,7 +85,10 @@ export const undoOrder = z.strictObject({
     text.min(1).max(128).describe('the id of a release, or at least 8 digits of its content id; by default the last good one'),
   ),
   selector: optional(
-    text.min(1).max(65_536).describe('the members, where several groups use the destination; by default those of the release'),
+    text
+      .min(1)
+      .max(MAX_SELECTOR_CHARACTERS)
+      .describe('the members, where several groups use the destination; by default those of the release'),
   ),
   batch: stepWishes.batch,
   maxFailed: stepWishes.maxFailed,
@@ -111,7 +115,7 @@ export const placing = z.strictObject(placingFields)
 export type SendOrder = z.output<typeof sendOrder>
 export const sendOrder = z.strictObject({
   source: text.min(1).max(8192).describe("an absolute path of the agent's machine, a URL, a content id, or name:NAME"),
-  selector: text.min(1).max(65_536).describe('all, or tags and names: role=web,zone=eu'),
+  selector: text.min(1).max(MAX_SELECTOR_CHARACTERS).describe('all, or tags and names: role=web,zone=eu'),
   dest: optional(text.max(4096).describe('path below a root that the receivers allow; the name of the content by default')),
   createDirectories: optional(z.boolean().describe('create directories of the destination that are missing')),
   timeoutMs: optional(timeoutMs),
@@ -140,6 +144,7 @@ export const sendOrder = z.strictObject({
   ),
   dryRun: optional(z.boolean().describe('change nothing: each receipt has a preview')),
   here: optional(z.boolean().describe('this node is a receiver too if the selector matches it')),
+  requireAll: optional(z.boolean().describe('stopped members count too, and all absent members are waited for within the timeout')),
   ...stepWishes,
   standing: optional(z.boolean().describe('members that come later get it too, until it is cancelled or a newer one replaces it')),
   id: optional(orderId),

@@ -45,7 +45,8 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
   const warnings = [
     ...(order.warnings ?? []),
     ...(source.kind === 'path' && order.anewFrom !== undefined ? [READ_AGAIN] : []),
-    ...departedWarning(order),
+    ...absenceWarning(order, order.stopped, `Not included${order.standing === undefined ? '' : ' yet'}, because they are stopped`),
+    ...absenceWarning(order, order.departed, 'Not included, because they have left the cluster'),
     ...revokedWarning(order),
     ...platformWarning(order),
     ...(order.unshared ?? []).map(unsharedWarning),
@@ -76,6 +77,7 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
     timeoutMs: order.timeoutMs,
     ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
     ...(warnings.length === 0 ? {} : { warnings }),
+    ...(order.requiresAll === true && { requiresAll: true }),
     ...(order.leftOut === undefined ? {} : { leftOut: order.leftOut }),
     ...(order.isHereForbidden && { isHereForbidden: true }),
     ...(error === undefined ? {} : { error }),
@@ -90,10 +92,11 @@ function unsharedWarning(path: string): string {
 }
 
 /** A member that was named, or came back in time, has a receipt and needs no warning. */
-function departedWarning({ departed = [], members }: ShownOrder): string[] {
-  const names = departed.slice(0, MAX_DEPARTED).filter((name) => !Object.hasOwn(members, name))
-  const others = departed.length > MAX_DEPARTED ? ' and others' : ''
-  return names.length === 0 ? [] : [`Not included, because they have left the cluster: ${names.toSorted().join(', ')}${others}.`]
+function absenceWarning({ members }: ShownOrder, absent: readonly string[] | undefined, words: string): string[] {
+  if (absent === undefined) return []
+  const names = absent.slice(0, MAX_DEPARTED).filter((name) => !Object.hasOwn(members, name))
+  const others = absent.length > MAX_DEPARTED ? ' and others' : ''
+  return names.length === 0 ? [] : [`${words}: ${names.toSorted().join(', ')}${others}.`]
 }
 
 function revokedWarning({ revoked = [], members }: ShownOrder): string[] {

@@ -1,5 +1,6 @@
 /** Orders to change images, and their receipts. Clients import only the types. */
 import { z } from 'zod'
+import { MAX_SELECTOR_CHARACTERS } from '../../cluster/membership/selector.ts'
 import { optional, text } from '../../base/api-fields.ts'
 import { answer, request } from '../../base/named-objects.ts'
 import type { Inferred } from '../../base/inferred.ts'
@@ -13,7 +14,7 @@ export type ImageChangeOrder = Inferred<typeof imageChangeOrder>
 export const imageChangeOrder = request('ImageChangeOrder', 'An order to remove, pin or unpin an image.', {
   action,
   image: text.min(1).max(1024).describe('as docker takes it; a digest alone means all its tags'),
-  selector: optional(text.min(1).max(65_536).describe('all, or tags and names; by default this node alone')),
+  selector: optional(text.min(1).max(MAX_SELECTOR_CHARACTERS).describe('all, or tags and names; by default this node alone')),
   force: optional(z.boolean().describe('remove it even if it is pinned')),
 })
 

@@ -51,15 +51,15 @@ export const GOSSIP_OPTIONS = {
     default: 86_400_000,
     min: 1000,
     summary: 'how long the agent tries to reconnect to a dead member',
-    doc: 'How long a dead member stays in the list, while the agent tries to reach it again. Raising it heals longer partitions. Lower it where machines come and go under new names, so that the list of failed members gets long.',
+    doc: 'How long a dead or stopped member stays in the list. The agent tries to reach a dead one again meanwhile. Raising it heals longer partitions. Lower it where machines come and go under new names, so that the list of failed members gets long.',
   },
   tombstoneTimeoutMs: {
     key: 'tombstone-timeout',
     kind: 'duration',
     default: 86_400_000,
     min: 1000,
-    summary: 'how long a member that left is remembered',
-    doc: 'How long a member that left stays in the list, and how long keys that were removed from the state of a node are remembered as removed. It must be longer than any member may be partitioned: one that comes back later may revive forgotten members and keys.',
+    summary: 'how long a retired member is remembered',
+    doc: 'How long a retired member stays in the list, and how long keys that were removed from the state of a node are remembered as removed. It must be longer than any member may be partitioned: one that comes back later may revive forgotten members and keys.',
   },
   snapshot: {
     key: 'snapshot',

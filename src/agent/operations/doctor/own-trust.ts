@@ -2,12 +2,12 @@
 import { listAddresses } from '../../base/network/interfaces.ts'
 import { Issuer } from '../../base/certificates/issuer.ts'
 import { introduce } from '../../base/certificates/join-client.ts'
-import { readSeedPlaces } from '../../base/certificates/seed-places.ts'
+import { allSeedPlaces } from '../../base/certificates/seed-places.ts'
 import type { DoctorTrust } from './introductions.ts'
 
 export async function ownTrust(dataDirectory: string): Promise<DoctorTrust> {
   const issuer = new Issuer(dataDirectory, Date.now)
-  const [material, seeds] = await Promise.all([issuer.material(), readSeedPlaces(issuer.files)])
+  const [material, seeds] = await Promise.all([issuer.material(), allSeedPlaces(issuer.files)])
   return {
     seeds: seeds.map(({ host, swarmPort }) => ({ host, port: swarmPort })),
     revokedNames: material.revokedNames ?? new Map(),

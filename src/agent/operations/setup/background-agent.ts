@@ -9,6 +9,8 @@ import type { AgentSettings } from './agent-settings.ts'
 import { ownCommand } from './own-command.ts'
 
 const MAX_SHOWN_CHARACTERS = 2000
+/** A start reads the journal of the data directory, which takes long on a small machine with many contents. */
+export const MAX_START_MS = 120_000
 
 export function logFileIn(dataDirectory: string): string {
   return join(dataDirectory, 'agent.log')

@@ -14,27 +14,25 @@ import { readJoinToken } from '../../base/certificates/join-token.ts'
 import { SYSTEM_CONFIG, SYSTEM_DATA_DIRECTORY } from '../config/config-path.ts'
 import { apiOf } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
-import { logFileIn, startInBackground } from './background-agent.ts'
-import { chooseCluster } from './cluster-choice.ts'
-import { checkPorts, findAgent, isReady, setTags, stopAgent, whileLocked, type LocalAgent } from './local-agent.ts'
+import { logFileIn, MAX_START_MS, startInBackground } from './background-agent.ts'
+import { chooseCluster, givenPlaces } from './cluster-choice.ts'
+import { prepareEntry } from './join-machine.ts'
+import { checkPorts, findAgent, isReady, joinSeeds, setTags, stopAgent, whileLocked, type LocalAgent } from './local-agent.ts'
 import { checkFitness, checkOwner, examineMachine, tagsIn, type Machine } from './machine-state.ts'
 import type { Operator, UpWish } from './operator.ts'
 import { checkReach } from './reach-check.ts'
 import { joinAnew, secureMachine, showToken, type Secured } from './secure-machine.ts'
 import { findStanding, type Standing } from './own-standing.ts'
-import { installService, startService } from './systemd-unit.ts'
+import { installService, SERVICE_LOG, startService } from './systemd-unit.ts'
 import type { AgentInfo } from '../../api/http/schemas/schemas.ts'
 
 const POLL_MS = 100
-/** A start reads the journal of the data directory, which takes long on a small machine with many contents. */
-const MAX_START_MS = 120_000
 /** An agent usually starts or stops within this time. */
 const MAX_SETTLING_MS = 8000
-const SERVICE_LOG = 'journalctl -u polycast'
 
 /** The state of the machine afterwards. It is also the document of `--json`. */
 export interface UpResult {
-  /** `unchanged`: an agent ran already. `promoted`: a token has made it a seed. `started`: a member's agent was stopped. */
+  /** `unchanged`: an agent ran already. `promoted`: a token has made it a seed. `started`: a member was stopped or retired. */
   readonly outcome: 'begun' | 'joined' | 'started' | 'promoted' | 'unchanged'
   readonly api: string
   /** Absent if an agent runs that does not answer this user. */
@@ -72,7 +70,11 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   if (own !== undefined && standing.type === 'member') {
     const isPromoted = (await showToken(standing, machine, wish, operator))?.isPromoted === true
     const info = isPromoted ? await untilReady(config, operator.signal, logFile, { isSeed: true }) : own
-    const outcome = isPromoted ? 'promoted' : 'unchanged'
+    if (own.isRetired === true || wish.join !== undefined) {
+      await prepareEntry(config.dataDirectory, givenPlaces(wish))
+      await joinSeeds(config, own)
+    }
+    const outcome = isPromoted ? 'promoted' : own.isRetired === true ? 'started' : 'unchanged'
     return finish({ outcome, seeds: standing.seeds }, { info, isService: isTheService(own, machine) }, machine, tags, operator.signal)
   }
 
@@ -116,7 +118,8 @@ async function finish(
       config,
       name: info.name,
       seeds,
-      mayBeAlone: info.isSeed && outcome !== 'joined' && outcome !== 'promoted' && seeds.length <= 1,
+      mayBeAlone:
+        info.isSeed && outcome !== 'joined' && outcome !== 'promoted' && seeds.filter(({ isGiven }) => isGiven !== true).length <= 1,
       isRestarted: outcome === 'started',
       file: fileInWords(machine),
       log: isService ? SERVICE_LOG : logFileIn(config.dataDirectory),
@@ -191,7 +194,7 @@ function leaveStranger({ isSecured, info }: LocalAgent, machine: Machine, wish: 
       }
     : {
         reason: 'it is in no secured cluster',
-        remedy: 'stop it with polycast leave, and run polycast up again; for the service, sudo polycast up is enough',
+        remedy: 'stop it with polycast down, and run polycast up again; for the service, sudo polycast up is enough',
       }
   const problem = serialiseError(fail('agent-not-checked', { api, ...words }))
   return { outcome: 'unchanged', api, ...(info === undefined ? {} : { agent: describe(info, isSecured, isService) }), problem }

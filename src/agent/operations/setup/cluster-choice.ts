@@ -12,7 +12,8 @@ const MAX_PLACES = 8
 
 export type ClusterChoice =
   | { readonly type: 'begin' }
-  | { readonly type: 'join'; readonly places: readonly SwarmPlace[]; readonly token: string }
+  /** `isPasted`: the places are from a line that the operator has pasted. */
+  | { readonly type: 'join'; readonly places: readonly SwarmPlace[]; readonly token: string; readonly isPasted?: boolean }
 
 /** For a machine that is in no cluster. Errors: join-token-needed, join-token-damaged, no-seed-found, usage. */
 export async function chooseCluster(wish: UpWish, config: AgentConfig, operator: Operator): Promise<ClusterChoice> {
@@ -37,11 +38,16 @@ export async function chooseCluster(wish: UpWish, config: AgentConfig, operator:
     const named = /\b(?:--)?join (\S+)/.exec(answer)?.[1]
     try {
       readJoinToken(token)
-      return { type: 'join', places: named === undefined ? places : placesIn(named), token }
+      return { type: 'join', places: named === undefined ? places : placesIn(named), token, isPasted: named !== undefined }
     } catch (error) {
       operator.tell(asPolycastError(error).message)
     }
   }
+}
+
+/** The seeds that --join names. Errors: usage. */
+export function givenPlaces({ join }: UpWish): SwarmPlace[] {
+  return join === undefined ? [] : placesIn(join)
 }
 
 /** Reads addresses with commas between them. Errors: usage. */

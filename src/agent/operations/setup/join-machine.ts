@@ -2,20 +2,31 @@
 import { formatAddress, parseAddress } from '../../base/addresses.ts'
 import { checkTrustFiles } from '../../base/certificates/check-trust-files.ts'
 import type { SwarmPlace } from '../../base/certificates/join-client.ts'
+import { keepGiven } from '../../base/certificates/seed-places.ts'
+import { TrustFiles } from '../../base/certificates/trust-files.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import { joinCluster, type Joined, type NameWish } from '../../security/trust/secure-node.ts'
 import { OPTIONS } from '../config/options.ts'
+import { endRetirement } from '../startup/retirement.ts'
 import { whileLocked } from './local-agent.ts'
 import { identityFolder, takeIdentity } from './new-identity.ts'
 
 /** As `joinAt`, and a machine whose secrets are damaged gets new ones. Errors: also data-dir-locked, if its agent still runs. */
 export async function joinOrRepair(directory: string, names: NameWish, places: readonly SwarmPlace[], token: string): Promise<Joined> {
   const fault = await checkTrustFiles(directory, { isAgent: false }).catch((error: unknown) => error)
-  if (!isPolycastError(fault, 'trust-damaged')) return joinAt(directory, names, places, token)
-  return whileLocked(directory, async () => {
-    const joined = await joinAt(await identityFolder(directory), names, places, token)
-    return { ...joined, isNew: true, former: await takeIdentity(directory) }
-  })
+  const repair = async (): Promise<Joined> => {
+    const anew = await joinAt(await identityFolder(directory), names, places, token)
+    return { ...anew, isNew: true, former: await takeIdentity(directory) }
+  }
+  const joined = await (isPolycastError(fault, 'trust-damaged') ? whileLocked(directory, repair) : joinAt(directory, names, places, token))
+  await prepareEntry(directory, places)
+  return joined
+}
+
+/** Makes the next start of a member go to its cluster, also by these addresses from the operator. Errors: data-dir-unusable, no-space. */
+export async function prepareEntry(directory: string, given: readonly SwarmPlace[]): Promise<void> {
+  await keepGiven(new TrustFiles(directory), 'given-seeds', given)
+  await endRetirement(directory)
 }
 
 /** As `joinCluster`, and it notices that the operator has named another of the agent's ports. */

@@ -8,6 +8,8 @@ import { createServer, isIPv6 } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { apiTokenFile } from '../../security/access/api-token.ts'
 import { formatAddress } from '../../base/addresses.ts'
+import { seedGossipAddresses } from '../../base/certificates/seed-places.ts'
+import { TrustFiles } from '../../base/certificates/trust-files.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { deserialiseError, fail, isPolycastError } from '../../base/errors.ts'
 import { awakeClock } from '../../base/time/clock.ts'
@@ -64,6 +66,14 @@ export async function setTags(config: AgentConfig, set: Readonly<Record<string, 
   const answer = await request(config, 'PUT /v1/tags', true, { set })
   if (answer === undefined) throw fail('api-unreachable', { url: apiOf(config), reason: 'it has stopped before the tags were set' })
   if (answer.error !== undefined) throw deserialiseError(answer.error)
+}
+
+/** Has the agent try all known addresses of seeds from now on. The caller checks afterwards whether it has met one. */
+export async function joinSeeds(config: AgentConfig, { addresses: { gossip } }: AgentInfo): Promise<void> {
+  // The agent's own address ends its retirement, even if it knows of no seed.
+  await request(config, 'POST /v1/join', true, {
+    addresses: [gossip, ...(await seedGossipAddresses(new TrustFiles(config.dataDirectory)))],
+  })
 }
 
 /** Makes the agent leave the cluster, and waits until it has given up the data directory. Errors: as `whileLocked`. */

@@ -20,10 +20,7 @@ export interface Machine extends ResolvedConfig {
 
 /** Errors: those of `loadConfig`, service-impossible, usage. */
 export async function examineMachine(wish: UpWish): Promise<Machine> {
-  const variables = OPTION_NAMES.map((name) => environmentName(optionRow(name))).filter((name) => process.env[name] !== undefined)
-  const file = wish.config ?? (process.env['POLYCAST_CONFIG'] || undefined)
-  const isOwn = wish.data !== undefined || variables.length > 0 || (file !== undefined && resolve(file) !== SYSTEM_CONFIG)
-  const service: Service = isOwn
+  const service: Service = hasOwnSettings(wish)
     ? {
         state: 'impossible',
         reason: `a service takes its options from ${SYSTEM_CONFIG}, and not from --data, --config or POLYCAST_ variables`,
@@ -34,6 +31,13 @@ export async function examineMachine(wish: UpWish): Promise<Machine> {
   const resolved = await configOf(settings)
   const fileOfAgent = configFileOf({ ...readArguments(settings.args)!, environment: settings.environment })
   return { ...resolved, settings, service, file: fileOfAgent }
+}
+
+/** Whether flags or variables describe another agent than the machine's usual one. */
+export function hasOwnSettings(wish: Pick<UpWish, 'data' | 'config'>): boolean {
+  const hasVariables = OPTION_NAMES.some((name) => process.env[environmentName(optionRow(name))] !== undefined)
+  const file = wish.config ?? (process.env['POLYCAST_CONFIG'] || undefined)
+  return wish.data !== undefined || hasVariables || (file !== undefined && resolve(file) !== SYSTEM_CONFIG)
 }
 
 /** Refuses a configuration with which the agent would be open to everybody, or could not be found or named as wished. */

@@ -7,11 +7,11 @@ import { requestReach, type SwarmPlace } from '../../base/certificates/join-clie
 import { authorityHash, readJoinToken } from '../../base/certificates/join-token.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import { readMaterial } from '../../base/certificates/read-material.ts'
-import { readSeedPlaces } from '../../base/certificates/seed-places.ts'
+import { allSeedPlaces } from '../../base/certificates/seed-places.ts'
 import { TrustFiles } from '../../base/certificates/trust-files.ts'
 import type { AgentConfig } from '../config/options.ts'
 import { describeOwner, findOriginal, isFromOtherMachine } from '../startup/copied-directory.ts'
-import { placesIn } from './cluster-choice.ts'
+import { givenPlaces } from './cluster-choice.ts'
 import type { UpWish } from './operator.ts'
 
 const MAX_ASKED_SEEDS = 4
@@ -24,8 +24,8 @@ export interface Standing {
    * - `renamed`, `damaged`: it joins with the token and a new key, as a new machine does.
    */
   readonly type: 'outsider' | 'member' | 'shut-out' | 'renamed' | 'damaged'
-  /** The seeds that --join names, and those that the machine remembers. */
-  readonly seeds: readonly SwarmPlace[]
+  /** The seeds that --join names, and those that the machine remembers. An address that was given earlier may be a seed's second one. */
+  readonly seeds: readonly (SwarmPlace & { readonly isGiven?: true })[]
   /** For the operator: the reason why it has to join again, or a doubt about its name. */
   readonly note?: string
 }
@@ -35,7 +35,7 @@ export interface Standing {
  * certificate-lapsed and rename-needs-token.
  */
 export async function findStanding({ dataDirectory, ...config }: AgentConfig, wish: UpWish, isRunning: boolean): Promise<Standing> {
-  const places = [...(wish.join === undefined ? [] : placesIn(wish.join)), ...(await knownSeeds(dataDirectory))]
+  const places = [...givenPlaces(wish), ...(await knownSeeds(dataDirectory))]
   const seeds = [...new Map(places.map((place) => [formatAddress(place.host, place.port), place])).values()]
   const withToken = (type: Standing['type'], error: PolycastError): Standing => {
     if (wish.token === undefined) throw error
@@ -73,10 +73,10 @@ function isTokenOf({ authorities }: TrustMaterial, token: string | undefined): b
   return token === undefined || authorities.some((pem) => authorityHash(pem) === readJoinToken(token).authority)
 }
 
-async function knownSeeds(dataDirectory: string): Promise<SwarmPlace[]> {
+async function knownSeeds(dataDirectory: string): Promise<Standing['seeds']> {
   // `checkTrustFiles` reports a file that cannot be read.
-  const places = await readSeedPlaces(new TrustFiles(dataDirectory)).catch(() => [])
-  return places.map(({ host, swarmPort }) => ({ host, port: swarmPort }))
+  const places = await allSeedPlaces(new TrustFiles(dataDirectory)).catch(() => [])
+  return places.map(({ host, swarmPort, isGiven }) => ({ host, port: swarmPort, ...(isGiven && { isGiven }) }))
 }
 
 /**

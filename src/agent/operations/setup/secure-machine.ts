@@ -7,8 +7,8 @@ import { Issuer } from '../../base/certificates/issuer.ts'
 import type { SwarmPlace } from '../../base/certificates/join-client.ts'
 import { ownPlaces } from './own-place.ts'
 import { beginCluster, invite, placesText, type Joined, type NameWish } from '../../security/trust/secure-node.ts'
-import { lookForSeeds, placesIn, type ClusterChoice } from './cluster-choice.ts'
-import { joinAt } from './join-machine.ts'
+import { givenPlaces, lookForSeeds, placesIn, type ClusterChoice } from './cluster-choice.ts'
+import { joinAt, prepareEntry } from './join-machine.ts'
 import type { Machine } from './machine-state.ts'
 import { identityFolder, takeIdentity } from './new-identity.ts'
 import type { Operator, UpWish } from './operator.ts'
@@ -20,7 +20,7 @@ const WITHOUT_SEED: readonly ErrorCode[] = ['seed-unreachable', 'join-port-wrong
 export interface Secured {
   readonly outcome: 'begun' | 'joined' | 'started'
   /** The seeds that this machine knows of. */
-  readonly seeds: readonly SwarmPlace[]
+  readonly seeds: Standing['seeds']
   readonly invitation?: { readonly command: string; readonly token: string; readonly expiresAt: number }
 }
 
@@ -40,6 +40,7 @@ export async function secureMachine(
 ): Promise<Secured> {
   const secured = choice?.type === 'begin' ? await begin(machine, wish, operator) : await enter(choice, standing, machine, wish, operator)
   await makeApiToken(machine.config.dataDirectory)
+  await prepareEntry(machine.config.dataDirectory, choice?.type === 'join' && choice.isPasted === true ? choice.places : givenPlaces(wish))
   return secured
 }
 
@@ -61,7 +62,7 @@ export async function showToken(standing: Standing, machine: Machine, wish: UpWi
 
 async function begin({ config, origins }: Machine, wish: UpWish, { tell }: Operator): Promise<Secured> {
   const places = ownPlaces(config, origins.advertise.source !== 'default', wish.address)
-  await beginCluster(config.dataDirectory, wish.name ?? config.name, places[0])
+  await beginCluster(config.dataDirectory, wish.name ?? config.name, places[0], wish.address !== undefined)
   if (isLoopback(places[0].host)) tell('This machine has no address that others can reach, so only agents of its own can join.')
   const { token, expiresAt } = await invite(new Issuer(config.dataDirectory), { role: 'node' })
   const seeds = placesText(places.map(({ host, swarmPort }) => ({ host, port: swarmPort })))

@@ -1,4 +1,4 @@
-/** The service polycast.service: finds it, installs the deb's unit where there is none, and starts it. It replaces no file. */
+/** The service polycast.service: finds it, installs the deb's unit where there is none, and starts or stops it. It replaces no file. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { chmod, link, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
@@ -14,6 +14,7 @@ const UNIT = 'polycast.service'
 const UNIT_FILE = `/etc/systemd/system/${UNIT}`
 const NOBODY = 65_534
 const SHOWN_LOG_LINES = 10
+export const SERVICE_LOG = 'journalctl -u polycast'
 
 export type Service =
   | { readonly state: 'impossible'; readonly reason: string }
@@ -96,9 +97,21 @@ export async function startService(isToEnable: boolean): Promise<void> {
     if (isToEnable) await run('systemctl', 'enable', UNIT)
     await run('systemctl', 'restart', UNIT)
   } catch (error) {
-    const log = await run('journalctl', '--unit', UNIT, '--lines', String(SHOWN_LOG_LINES), '--output', 'cat').catch(() => '') // It only adds detail.
+    const log = await serviceLogEnd()
     throw fail('service-failed', { doing: 'started', reason: complaintOf(error), lines: asLines(log) }, error)
   }
+}
+
+/** Resolves when the service has ended. Errors: service-failed. */
+export async function stopService(): Promise<void> {
+  await run('systemctl', 'stop', UNIT).catch((error: unknown) => {
+    throw fail('service-failed', { doing: 'stopped', reason: complaintOf(error) }, error)
+  })
+}
+
+/** The last lines of the service's log; none if they cannot be read. */
+export function serviceLogEnd(): Promise<string> {
+  return run('journalctl', '--unit', UNIT, '--lines', String(SHOWN_LOG_LINES), '--output', 'cat').catch(() => '') // They only add detail.
 }
 
 function shipped(name: string): Promise<string> {

@@ -1,6 +1,6 @@
 /**
- * The part of a data directory that describes the node itself: its owner, and the tags that commands have set. It is read before the
- * directory is locked, because the data plane takes the lock and needs the tags. It is written only afterwards.
+ * The part of a data directory that describes the node itself: its owner, the tags that commands have set, and whether it is retired.
+ * It is read before the directory is locked, because the data plane takes the lock and needs the tags. It is written only afterwards.
  */
 import { join } from 'node:path'
 import type { AgentConfig } from '../config/options.ts'
@@ -9,6 +9,7 @@ import { asPolycastError } from '../../base/errors.ts'
 import { logFunctionOf } from '../../base/monitoring/log.ts'
 import type { Logger } from '../../base/monitoring/log.ts'
 import { OwnTags, type OwnTagsOptions } from './own-tags.ts'
+import { endRetirement, markRetired, readRetirement } from './retirement.ts'
 
 export class OwnDirectory {
   readonly tags: OwnTags
@@ -36,6 +37,32 @@ export class OwnDirectory {
       log: logFunctionOf(log),
     })
     return new OwnDirectory(config, log, original, tags)
+  }
+
+  /**
+   * How a retired node stays away; undefined for any other. The directory must be locked.
+   *
+   * A start by hand with the option `join` brings the node back, and a reboot does not. In a cluster that is not secured, a node
+   * that was started by hand also lets others join it, because `polycast up` does not serve there. A copy is a new machine.
+   */
+  async retirement(isSecured: boolean): Promise<'closed' | 'passive' | undefined> {
+    const { dataDirectory, join: addresses } = this.#config
+    const mark = await readRetirement(dataDirectory)
+    if (mark === undefined) return undefined
+    if (this.#original !== undefined || (mark.isSameBoot && addresses.length > 0)) {
+      await this.setRetired(false)
+      return undefined
+    }
+    this.#log.warn({ logCode: 'machine-retired' }, 'this machine was retired by polycast leave, and stays out of the cluster')
+    return mark.isSameBoot && !isSecured ? 'passive' : 'closed'
+  }
+
+  /** Never rejects. */
+  async setRetired(isRetired: boolean): Promise<void> {
+    await (isRetired ? markRetired : endRetirement)(this.#config.dataDirectory).catch((error: unknown) => {
+      const fields = { logCode: 'retirement-not-written', isRetired, reason: asPolycastError(error).message } as const
+      this.#log.warn(fields, 'the next start may not know whether this machine is retired')
+    })
   }
 
   /** Makes the directory this node's own. It must be locked by now. Errors, only for a copy: data-dir-unusable, no-space. */

@@ -45,9 +45,29 @@ export interface OrderSignature extends OrderTerms {
   readonly bridges?: readonly string[]
 }
 
-export function signOrder(words: OrderWords, terms: OrderTerms, { certificate, key }: Credential, at: number): OrderSignature {
+/** Receivers refuse a signature with a longer selector. */
+const MAX_SIGNED_CHARACTERS = 64 * 1024
+
+export function signOrder(words: OrderWords, given: OrderTerms, { certificate, key }: Credential, at: number): OrderSignature {
+  const selector = signedSelector(given.selector)
+  // The origin may be among the names that are left out.
+  const terms = selector === given.selector ? given : { ...given, selector, here: true }
   const signature = sign('sha256', textOf(words, terms, at), key).toString('base64')
   return { ...terms, at, certificate: certificate.raw.toString('base64'), signature }
+}
+
+/**
+ * A selector as it is signed. One that is too long for every offer is signed without its names. Each receiver still checks the tags and
+ * the signer's limits, and only the order's origin or a seed can present the signature.
+ */
+export function signedSelector(text: string): string {
+  if (text.length <= MAX_SIGNED_CHARACTERS) return text
+  return (
+    text
+      .split(',')
+      .filter((term) => !term.startsWith('name='))
+      .join(',') || 'all'
+  )
 }
 
 /** Returns the signer's certificate if the signature matches exactly this order, else undefined. */

@@ -21,7 +21,7 @@ import { requestRenewal, type SwarmPlace } from '../../base/certificates/join-cl
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import { hasSeedRole } from '../../base/certificates/peer-check.ts'
 import { keepEnrolment } from './secure-node.ts'
-import { keepSeedPlaces, readSeedPlaces } from '../../base/certificates/seed-places.ts'
+import { allSeedPlaces, keepSeedPlaces } from '../../base/certificates/seed-places.ts'
 import type { SeedPlace } from '../../base/certificates/seed-places.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { TRUST_TELL, type Spread } from './trust-messages.ts'
@@ -33,7 +33,7 @@ export interface CertificateRenewerOptions {
    * which all members hear at once. A switch at its own renewal would part it from the members with the same configuration.
    */
   readonly unusedKeys?: readonly string[] | undefined
-  readonly gossip: Pick<GossipClient, 'self' | 'members' | 'forget' | 'replaceKeys' | 'onMemberEvent'>
+  readonly gossip: Pick<GossipClient, 'self' | 'members' | 'forget' | 'replaceKeys' | 'onMemberEvent'> & { readonly isRetired?: boolean }
   readonly dataPlane: Pick<AgentDataPlane, 'setTrust' | 'swarmPort'>
   readonly calls: Pick<Calls, 'call' | 'handle'>
   readonly clock: Clock
@@ -295,7 +295,7 @@ export class CertificateRenewer {
 
   /** The other seeds in random order, so that they share the load. */
   async #seeds(): Promise<SeedPlace[]> {
-    const all = [...(await readSeedPlaces(this.issuer.files)), ...this.#liveSeeds()]
+    const all = [...(await allSeedPlaces(this.issuer.files)), ...this.#liveSeeds()]
     const places = new Map(all.map((place) => [formatAddress(place.host, place.swarmPort), place]))
     const { self } = this.#options.gossip
     places.delete(formatAddress(self.address, self.swarmPort))
@@ -313,6 +313,8 @@ export class CertificateRenewer {
   /** Stores the addresses of the seeds. A seed puts itself first, since it passes this list to joining machines. */
   async #noteSeeds(): Promise<void> {
     const { gossip, dataPlane } = this.#options
+    // A retired seed sees no other one, and needs their addresses to come back.
+    if (gossip.isRetired === true) return
     const isSeed = await this.issuer.isSeed()
     const { address: host, gossipPort } = gossip.self
     const own = isSeed ? [{ host, gossipPort, swarmPort: dataPlane.swarmPort }] : []

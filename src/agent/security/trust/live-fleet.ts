@@ -16,12 +16,12 @@ import { TRUST_GROUPS } from './trust-messages.ts'
 
 export interface LiveFleetParts {
   readonly renewer: Pick<CertificateRenewer, 'issuer' | 'apply' | 'tell'>
-  readonly gossip: Pick<GossipClient, 'goneForMs' | 'members' | 'onMemberEvent' | 'onPruneOfUnlisted'>
+  readonly gossip: Pick<GossipClient, 'forget' | 'goneForMs' | 'members' | 'onMemberEvent' | 'onPruneOfUnlisted'>
   readonly dataPlane: Pick<AgentDataPlane, 'tryPort'>
   readonly calls: Pick<Calls, 'call' | 'handle' | 'member' | 'live' | 'selfName'>
   readonly clock: Clock
   readonly log: Pick<CodedLog, 'debug' | 'info'>
-  /** Gossip drops a member by itself this long after it has left. One that is dropped earlier was pruned. */
+  /** Gossip drops a member by itself this long after it has retired. One that is dropped earlier was pruned. */
   readonly tombstoneTimeoutMs: number
 }
 
@@ -53,9 +53,10 @@ export class LiveFleet implements Fleet {
       if (await renewer.issuer.isSeed()) await names.notePruned(name, now)
     }
     gossip.onPruneOfUnlisted((name) => note(name, notePruned(name)))
-    gossip.onMemberEvent(({ change, member: { name, status, changedAt } }) => {
+    gossip.onMemberEvent(({ change, member: { name, status, isStopped, changedAt } }) => {
+      const isRetired = status === 'left' && isStopped !== true
       if (change === 'joined') note(name, names.noteJoined(name))
-      else if (change === 'reaped' && status === 'left' && clock.now() - changedAt < tombstoneTimeoutMs) note(name, notePruned(name))
+      else if (change === 'reaped' && isRetired && clock.now() - changedAt < tombstoneTimeoutMs) note(name, notePruned(name))
     })
   }
 
@@ -73,12 +74,13 @@ export class LiveFleet implements Fleet {
   }
 
   async replace(name: string, at: number): Promise<void> {
-    const { renewer, clock, log } = this.#parts
+    const { renewer, gossip, calls, clock, log } = this.#parts
     const { issuer } = renewer
     await issuer.inTurn(async () => {
       if (await addRevocations(issuer.files, replacement(name, at))) await renewer.apply()
     })
     log.info({ member: name }, 'a new machine has taken the name of an earlier one, whose certificate has ended')
+    if (calls.member(name)?.isStopped === true) await gossip.forget(name, { isPrune: false }).catch(() => undefined) // It is not listed any more.
     // One round runs at a time, so machines that are replaced together cost few calls to each member.
     if (this.#untold.size === 0) this.#telling = this.#telling.then(() => this.#tell())
     this.#untold.set(name, at)

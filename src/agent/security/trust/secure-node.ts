@@ -23,7 +23,7 @@ import { noteKeyHolders } from '../../base/certificates/key-holders.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import { hasSeedRole, identityOf } from '../../base/certificates/peer-check.ts'
 import { readMaterial } from '../../base/certificates/read-material.ts'
-import { keepSeedPlaces } from '../../base/certificates/seed-places.ts'
+import { keepGiven, keepSeedPlaces } from '../../base/certificates/seed-places.ts'
 import type { SeedPlace } from '../../base/certificates/seed-places.ts'
 import { hashOfSecret } from '../../base/certificates/token-log.ts'
 import type { MadeToken } from '../../base/certificates/token-log.ts'
@@ -38,8 +38,11 @@ export function newGossipKey(): string {
   return randomBytes(GOSSIP_KEY_BYTES).toString('base64')
 }
 
-/** Creates a cluster. `place` is the address of its first seed. Errors: bad-request, already-secured, data-dir-unusable, no-space. */
-export async function beginCluster(dataDirectory: string, name: string, place: SeedPlace): Promise<void> {
+/**
+ * Creates a cluster. `place` is the address of its first seed. If the operator has given it, the commands for later machines name it too.
+ * Errors: bad-request, already-secured, data-dir-unusable, no-space.
+ */
+export async function beginCluster(dataDirectory: string, name: string, place: SeedPlace, isGiven: boolean = false): Promise<void> {
   checkName(name)
   const former = await readMaterial(dataDirectory)
   if (former !== undefined) throw fail('already-secured', { path: new TrustFiles(dataDirectory).directory, name: nameOf(former) })
@@ -57,6 +60,7 @@ export async function beginCluster(dataDirectory: string, name: string, place: S
   await files.write('names', `${name} ${new Date(now).toISOString()}\n`)
   await noteKeyHolders(files, [name])
   await keepSeedPlaces(files, [place])
+  if (isGiven) await keepGiven(files, 'address', [{ host: place.host, port: place.swarmPort }])
   await files.takePlace()
 }
 
@@ -220,7 +224,7 @@ export function joinLine(places: readonly SwarmPlace[], token: string): string {
 
 /** The addresses of seeds, with commas between them. */
 export function placesText(places: readonly SwarmPlace[]): string {
-  return places.map(({ host, port }) => formatAddress(host, port)).join(',')
+  return [...new Set(places.map(({ host, port }) => formatAddress(host, port)))].join(',')
 }
 
 function nameOf({ certificate }: TrustMaterial): string {

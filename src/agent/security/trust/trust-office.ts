@@ -17,6 +17,7 @@ import { revocation } from '../../base/certificates/revocations.ts'
 import { invite, joinLine, newGossipKey, TOKEN_LIFETIME_MS } from './secure-node.ts'
 import type { ListedToken, MadeToken } from '../../base/certificates/token-log.ts'
 import type { Tokens } from './tokens.ts'
+import { readGiven } from '../../base/certificates/seed-places.ts'
 import type { CertificateRenewer } from './certificate-renewer.ts'
 import type { Spread } from './trust-messages.ts'
 import type { NewToken, Revoked, Rotated, TokenOrder } from './trust-api.ts'
@@ -63,7 +64,7 @@ export class TrustOffice {
       const others = this.#otherSeeds().filter(({ status }) => status === 'alive')
       const seeds = [{ ...this.#gossip.self, swarmPort: this.#swarmPort }, ...others].slice(0, MAX_NAMED_SEEDS)
       const places = seeds.map(({ address: host, swarmPort: port }) => ({ host, port }))
-      return { ...made, command: joinLine(places, made.token) }
+      return { ...made, command: joinLine([...(await readGiven(this.#renewer.issuer.files, 'address')), ...places], made.token) }
     }
     if (uses !== undefined) throw fail('bad-request', { reason: 'only a join token can be limited to a number of uses' })
     return this.#createAccessToken(

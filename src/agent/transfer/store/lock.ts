@@ -104,7 +104,9 @@ export async function lockDirectory(directory: string, onLost: () => void, times
 export function findHolder(directory: string): number | undefined {
   const holder = readHolder(join(directory, 'lock'))
   const self = describeSelf(directory)
-  return holder?.bootId === self.bootId && holder.pidNamespace === self.pidNamespace && isProcess(holder) ? holder.pid : undefined
+  if (holder?.bootId !== self.bootId || holder.pidNamespace !== self.pidNamespace) return undefined
+  // A copied lock names the agent of the original directory.
+  return [self.directory, ''].includes(holder.directory) && isProcess(holder) ? holder.pid : undefined
 }
 
 /**

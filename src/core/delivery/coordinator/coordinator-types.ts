@@ -27,12 +27,14 @@ export interface MemberDirectory {
   live(): Iterable<string>
   /** Whether the order's selector matches a known member. */
   isSelected(name: string): boolean
-  /** How long a dead member has been gone, ms. It is 0 for a member that the selector names, which is waited for in any case. */
+  /** How long a dead member has been gone, ms. It is 0 for a member that is waited for in any case, such as one that the selector names. */
   goneForMs(name: string): number
 }
 
 export interface KnownMember {
   readonly status: 'alive' | 'suspect' | 'dead' | 'left'
+  /** It has left only until its next start. */
+  readonly isStopped?: boolean
   readonly address: string
 }
 
@@ -51,7 +53,7 @@ export interface SupplyView {
 export type OwnError =
   | { code: 'cancelled'; params: { reason: string } }
   | { code: 'internal'; params: { reason: string } }
-  | { code: 'member-left'; params: { name: string } }
+  | { code: 'member-left'; params: { name: string; stopped?: string } }
   | { code: 'member-unreachable'; params: { address: string; reason: string } }
   | { code: 'delivery-timeout'; params: { timeoutMs: number; have: number; total: number | string; hint?: string } }
   | { code: 'delivery-partial'; params: Shortfall }

@@ -127,7 +127,7 @@ export class RunningDelivery<Request> {
   }
 
   memberChanged(name: string): void {
-    const { members, supply } = this.#context.options
+    const { members, supply, order } = this.#context.options
     const member = members.get(name)
     const isLive = this.#context.isLive(name)
     if (!isLive && member?.address === supply.trackerAddress()) this.rescue()
@@ -140,6 +140,7 @@ export class RunningDelivery<Request> {
     if (isLive) this.#arrived(recipient)
     else if (this.policy.isThrough) this.#forget(recipient)
     else if (recipient.receipt !== undefined) return
+    else if (order.requiresAll === true && member?.isStopped === true) this.#beginGrace(recipient)
     // An order with a timeout also waits for a member that has left, as it may be rebooting.
     else if (member?.status === 'left' && !this.policy.waitsUntilTimeout) this.#settleAbsent(recipient)
     else this.#beginGrace(recipient)

@@ -27,7 +27,7 @@ const COMMIT_BACKOFF = { firstMs: 500, maxMs: 5_000 }
 export class TurnPolicy<Request> {
   /** Whether members that the selector matches join while it runs. */
   readonly admitsNewcomers: boolean
-  /** Whether absent members are waited for until the order's time is over. Batches cannot wait so long, and a standing order need not. */
+  /** Whether absent members are waited for until the order's time is over. Batches and standing orders do so only if they require all. */
   readonly waitsUntilTimeout: boolean
   /** Whether the order goes on after the last receipt. */
   readonly isStanding: boolean
@@ -45,11 +45,11 @@ export class TurnPolicy<Request> {
   readonly #commands: Request[] = []
 
   constructor(context: CoordinatorContext<Request>, roster: Roster) {
-    const { steps, returnsTo, timeoutMs, rollout, standing } = context.options.order
+    const { steps, returnsTo, timeoutMs, rollout, standing, requiresAll } = context.options.order
     this.#context = context
     this.#roster = roster
     this.admitsNewcomers = steps?.undoes === undefined || returnsTo !== undefined
-    this.waitsUntilTimeout = timeoutMs > 0 && rollout === undefined && standing === undefined
+    this.waitsUntilTimeout = timeoutMs > 0 && (requiresAll === true || (rollout === undefined && standing === undefined))
     this.isStanding = standing !== undefined
     this.#rolling = rollout && { batches: new Batches(roster, steps?.undoes !== undefined), rollout }
     this.#isThrough = standing === 'through'

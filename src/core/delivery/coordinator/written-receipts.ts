@@ -25,7 +25,8 @@ export function absentReceipt(moment: Moment, recipient: Recipient): MemberRecei
   const { name } = recipient
   const member = members.get(name)
   if (member?.status !== 'left') return unreachable(moment, recipient, member === undefined ? 'no member has that name' : 'it is dead')
-  return { ...failedReceipt(moment, recipient, describe({ code: 'member-left', params: { name } })), status: 'left' }
+  const params = member.isStopped === true ? { name, stopped: ': its agent is stopped' } : { name }
+  return { ...failedReceipt(moment, recipient, describe({ code: 'member-left', params })), status: 'left' }
 }
 
 /** For a live member whose port does not answer. */

@@ -50,7 +50,9 @@ const failedMember = record<FailedMember>({
 })
 
 const MESSAGES: { readonly [Type in SerfMessage['type']]: fc.Arbitrary<SerfMessage> } = {
-  leave: fc.tuple(time, anyName, fc.boolean()).map(([at, node, isPrune]) => ({ type: 'leave', time: at, node, isPrune })),
+  leave: fc
+    .tuple(time, anyName, fc.boolean(), fc.constantFrom(true, false, undefined))
+    .map(([at, node, isPrune, isStop]) => ({ type: 'leave', time: at, node, isPrune, isStop })),
   join: fc.tuple(time, anyName).map(([at, node]) => ({ type: 'join', time: at, node })),
   'push-pull': record<SerfState>({
     type: fc.constant('push-pull'),
@@ -61,6 +63,8 @@ const MESSAGES: { readonly [Type in SerfMessage['type']]: fc.Arbitrary<SerfMessa
     events: fc.array(fc.option(eventsAt, { nil: undefined }), { maxLength: 20 }),
     queryTime: time,
     failedMembers: fc.option(fc.array(failedMember, { maxLength: 4 }), { nil: undefined }),
+    stoppedMembers: fc.option(fc.array(failedMember, { maxLength: 4 }), { nil: undefined }),
+    retiredMembers: fc.option(fc.array(anyName, { maxLength: 4 }), { nil: undefined }),
   }),
   'user-event': fc
     .tuple(time, anyName, payload, fc.boolean())
@@ -124,7 +128,7 @@ for (const [type, arbitrary] of Object.entries(MESSAGES)) {
 
 /** One of each, and its bytes as Go's field names, order and widths make them. */
 const WRITTEN: readonly [SerfMessage, string][] = [
-  [{ type: 'leave', time: 3, node: 'n3', isPrune: false }, '0083 a54c54696d65 03 a44e6f6465 a26e33 a55072756e65 c2'],
+  [{ type: 'leave', time: 3, node: 'n3', isPrune: false, isStop: undefined }, '0083 a54c54696d65 03 a44e6f6465 a26e33 a55072756e65 c2'],
   [{ type: 'join', time: 300, node: 'n3' }, '0182 a54c54696d65 cd012c a44e6f6465 a26e33'],
   [
     {
@@ -139,6 +143,8 @@ const WRITTEN: readonly [SerfMessage, string][] = [
       events: [undefined, { time: 1, events: [{ name: 'deploy', payload: NONE }] }],
       queryTime: 1,
       failedMembers: undefined,
+      stoppedMembers: undefined,
+      retiredMembers: undefined,
     },
     `0286 aa4576656e744c54696d65 02 a64576656e7473 92 c0 82 a64576656e7473 91 82 a44e616d65 a66465706c6f79 a75061796c6f6164 c0
      a54c54696d65 01 a54c54696d65 02 ab4c6566744d656d62657273 90 aa51756572794c54696d65 01 ac5374617475734c54696d6573 82 a26e31 01 a26e33 02`,

@@ -33,7 +33,7 @@ import {
   type Kind,
 } from './msgpack-kinds.ts'
 import { MsgpackReader } from './msgpack.ts'
-import type { ConflictResponse, Coordinate, QueryFilter, SerfMessage } from './serf-messages.ts'
+import type { ConflictResponse, Coordinate, LeaveIntent, QueryFilter, SerfMessage, SerfState } from './serf-messages.ts'
 
 /** The first byte of a Serf message. */
 export const SERF_TYPES = {
@@ -83,7 +83,7 @@ const FILTER: Kind<QueryFilter> = {
   write: (writer, filter) => PAYLOAD.write(writer, encodeFilter(filter)),
 }
 
-const LEAVE = struct({ ...INTENT, isPrune: named('Prune', BOOLEAN) })
+const LEAVE = struct<Omit<LeaveIntent, 'type'>>({ ...INTENT, isPrune: named('Prune', BOOLEAN), isStop: named('Stop', optional(BOOLEAN)) })
 const JOIN = struct(INTENT)
 const EVENTS_AT = struct({ time: TIME, events: named('Events', list(struct(EVENT), MAX_EVENTS_AT_ONCE)) })
 const FAILED_MEMBER = struct({
@@ -93,7 +93,7 @@ const FAILED_MEMBER = struct({
   tags: named('Tags', TAGS),
   downMs: named('DownMs', U64),
 })
-const STATE = struct({
+const STATE = struct<Omit<SerfState, 'type'>>({
   time: TIME,
   statusTimes: named('StatusLTimes', dictionary(U64, MAX_STATUS_TIMES, MAX_NAME_BYTES)),
   leftMembers: named('LeftMembers', list(NAME, MAX_STATUS_TIMES)),
@@ -101,6 +101,8 @@ const STATE = struct({
   events: named('Events', list(nullable(EVENTS_AT), MAX_EVENT_SLOTS)),
   queryTime: named('QueryLTime', U64),
   failedMembers: named('FailedMembers', optional(list(FAILED_MEMBER, MAX_STATUS_TIMES))),
+  stoppedMembers: named('StoppedMembers', optional(list(FAILED_MEMBER, MAX_STATUS_TIMES))),
+  retiredMembers: named('RetiredMembers', optional(list(NAME, MAX_STATUS_TIMES))),
 })
 const USER_EVENT = struct({ time: TIME, ...EVENT, canCoalesce: named('CC', BOOLEAN) })
 const OF_QUERY = { time: TIME, id: named('ID', U32), flags: named('Flags', U32), payload: EVENT.payload }

@@ -12,6 +12,8 @@ export interface LeaveIntent {
   readonly node: string
   /** Forget the member at once. */
   readonly isPrune: boolean
+  /** Polycast's own addition: true if the member only stops, false if it retires. Serf and older agents neither send nor pass it on. */
+  readonly isStop?: boolean | undefined
 }
 
 export interface JoinIntent {
@@ -137,6 +139,10 @@ export interface SerfState {
   readonly queryTime: number
   /** Polycast's own addition to a join, which Serf skips. Membership drops failed members, so a newcomer would not hear of them. */
   readonly failedMembers: readonly FailedMember[] | undefined
+  /** The same for the members that have stopped. */
+  readonly stoppedMembers?: readonly FailedMember[] | undefined
+  /** Polycast's own addition: the `leftMembers` that have retired. The others have stopped. Undefined if the sender cannot tell. */
+  readonly retiredMembers?: readonly string[] | undefined
 }
 
 export interface FailedMember {
@@ -144,7 +150,7 @@ export interface FailedMember {
   readonly address: Uint8Array
   readonly port: number
   readonly tags: ReadonlyMap<string, string>
-  /** The time since its failure. */
+  /** The time since it failed or stopped. */
   readonly downMs: number
 }
 

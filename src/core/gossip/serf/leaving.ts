@@ -37,11 +37,12 @@ export class Leaving {
     if (this.#departure !== undefined && now >= this.#departure.at) this.#end(this.#departure.isTold)
   }
 
-  start(now: number): void {
+  /** The snapshot of a member that only stops gets no `leave`, so that its next start rejoins. */
+  start(isStop: boolean, now: number): void {
     if (this.#state.isLeaving) return
     this.#state.isLeaving = true
-    this.#state.emit({ type: 'snapshot', line: 'leave' })
-    this.#isHeard = this.#rules.announceLeave(now)
+    if (!isStop) this.#state.emit({ type: 'snapshot', line: 'leave' })
+    this.#isHeard = this.#rules.announceLeave(isStop, now)
     if (this.#isHeard) this.#leaveAt = now + this.#state.times.broadcastTimeoutMs
     else this.#tellMembership(now)
   }

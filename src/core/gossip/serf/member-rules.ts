@@ -9,6 +9,10 @@
  *
  * Two rules go beyond Serf. A member's own leave message to membership counts as a leave even if its intent was lost. And a member that is
  * pruned while it is leaving is forgotten only once it has gone.
+ *
+ * A Polycast member that has left has either stopped or retired, as its intent says. A stopped one is still expected, and is kept like a
+ * failed one. Serf and older agents do not pass that field on. Without it the member counts as stopped: it is better to name a retired
+ * machine once too often than to overlook one that reboots.
  */
 import { sameEndpoint } from '../swim/endpoint.ts'
 import type { Endpoint, MemberRecord } from '../codec/memberlist-messages.ts'
@@ -22,6 +26,7 @@ interface RecentIntent {
   readonly type: 'join' | 'leave'
   readonly time: number
   readonly at: number
+  readonly isStop: boolean | undefined
 }
 
 /** A missing member from an earlier run of this node. */
@@ -29,7 +34,9 @@ interface RecalledMember {
   readonly name: string
   readonly endpoint: Endpoint
   readonly tags: ReadonlyMap<string, string>
-  /** When it failed, ms. */
+  /** It has stopped, and not failed. */
+  readonly isStopped: boolean
+  /** When it went, ms. */
   readonly since: number
   /** The lowest Lamport time with which it is reported to others. */
   readonly statusTime: number
@@ -70,7 +77,7 @@ export class MemberRules {
       this.#recent.delete(name)
     }
     for (const entry of members.values()) {
-      const keptMs = entry.status === 'failed' ? times.reconnectTimeoutMs : times.tombstoneTimeoutMs
+      const keptMs = entry.status === 'failed' || entry.isStopped ? times.reconnectTimeoutMs : times.tombstoneTimeoutMs
       if (isGone(entry) && entry !== this.#state.self && (now - entry.changedAt > keptMs || now >= entry.pruneAt)) this.#erase(entry)
     }
     this.#reapAt = now + times.reapIntervalMs
@@ -80,25 +87,32 @@ export class MemberRules {
   // ---- members of an earlier run ----
 
   /** The last intent about an unknown member. */
-  wordOf(name: string): Pick<RecentIntent, 'type' | 'time'> | undefined {
+  wordOf(name: string): Omit<RecentIntent, 'at'> | undefined {
     return this.#recent.get(name)
   }
 
-  /** Adds a member that failed some time ago, without reporting a change. It is skipped if it would have been reaped by now. */
-  recall({ name, endpoint, tags, since, statusTime }: RecalledMember, now: number): void {
+  /** Adds a member that failed or stopped some time ago, without reporting a change. It is skipped if it would have been reaped by now. */
+  recall({ name, endpoint, tags, isStopped, since, statusTime }: RecalledMember, now: number): void {
     const known = this.#state.members.get(name)
     if (known !== undefined) known.statusTime = Math.max(known.statusTime, statusTime)
     if (known !== undefined || now - since > this.#state.times.reconnectTimeoutMs) return
     const record = { node: name, ...endpoint, incarnation: 0, versions: undefined, meta: NO_META, state: 'dead' } as const
     const entry = this.#take(record, now)
     entry.tags = tags
-    entry.status = 'failed'
-    entry.changedAt = since
     entry.statusTime = Math.max(entry.statusTime, statusTime)
+    this.#state.memberClock.witness(isStopped ? statusTime : 0)
+    this.relist(entry, isStopped, since)
+  }
+
+  /** Lists a member as stopped or failed since some time, without reporting a change. */
+  relist(entry: Entry, isStopped: boolean, since: number): void {
+    entry.status = isStopped ? 'left' : 'failed'
+    entry.isStopped = isStopped
+    entry.changedAt = since
     this.#state.emit({ type: 'recalled', member: memberOf(entry) })
   }
 
-  /** A member of an earlier run is not missing after all: it has left, or was forgotten. */
+  /** A member of an earlier run is not missing after all: it has retired, or was forgotten. */
   unrecall(name: string): void {
     const entry = this.#state.members.get(name)
     if (entry !== undefined) this.#erase(entry)
@@ -116,20 +130,31 @@ export class MemberRules {
   }
 
   /** Spreads this member's leave intent. Returns whether there is any member to tell. */
-  announceLeave(now: number): boolean {
+  announceLeave(isStop: boolean, now: number): boolean {
     const { memberClock, self } = this.#state
-    const intent: LeaveIntent = { type: 'leave', time: memberClock.next(), node: self.name, isPrune: false }
+    const intent: LeaveIntent = {
+      type: 'leave',
+      time: memberClock.next(),
+      node: self.name,
+      isPrune: false,
+      isStop: isStop || this.#retiring,
+    }
     this.leave(intent, now)
     const isHeard = this.#state.hasAliveOthers()
     if (isHeard) this.#state.spreadIntent(self.name, intent)
     return isHeard
   }
 
-  /** Marks another member, a failed one, as left. */
+  /** Retires another member, a failed or stopped one. */
   forceLeave(node: string, isPrune: boolean, now: number): void {
-    const intent: LeaveIntent = { type: 'leave', time: this.#state.memberClock.next(), node, isPrune }
+    const intent: LeaveIntent = { type: 'leave', time: this.#state.memberClock.next(), node, isPrune, isStop: this.#retiring }
     this.leave(intent, now)
     if (this.#state.hasAliveOthers()) this.#state.spreadIntent(node, intent)
+  }
+
+  /** The field `isStop` of an intent that retires a member. A plain member of Serf leaves it out, as Serf's agents do. */
+  get #retiring(): false | undefined {
+    return this.#state.isPeer(this.#state.self.name) ? false : undefined
   }
 
   // ---- intents ----
@@ -140,27 +165,59 @@ export class MemberRules {
     if (typeof entry === 'boolean') return entry
     entry.statusTime = time
     entry.pruneAt = Infinity
-    if (entry.status === 'leaving' && !(entry === this.#state.self && this.#state.isLeaving)) this.#set('updated', entry, 'alive', now)
+    if (entry.status === 'leaving' && !(entry === this.#state.self && this.#state.isLeaving)) {
+      entry.isStopped = false
+      this.#set('updated', entry, 'alive', now)
+    }
     return true
   }
 
+  /** An intent by gossip. Without a kind, one about a failed member is the forced leave of Serf or of an older agent. */
+  gossipedLeave(intent: LeaveIntent, now: number): boolean {
+    const isForced = intent.isStop === undefined && this.#state.members.get(intent.node)?.status === 'failed'
+    return this.leave(isForced ? { ...intent, isStop: false } : intent, now)
+  }
+
   /** @returns whether the intent is new and should be passed on. */
-  leave({ time, node, isPrune }: LeaveIntent, now: number): boolean {
-    const entry = this.#admit('leave', time, node, now)
-    if (typeof entry === 'boolean') return entry
+  leave({ time, node, isPrune, isStop: told }: LeaveIntent, now: number): boolean {
+    const isStop = isPrune ? false : told
+    const entry = this.#admit('leave', time, node, now, isStop)
+    if (entry === false) return isStop === false && this.#retireAt(time, node)
+    if (entry === true) return true
     if (entry === this.#state.self && !this.#state.isLeaving) {
       this.announceJoin(now)
       return false
     }
     entry.statusTime = time
+    const isFirst = entry.status === 'alive' || entry.status === 'failed'
+    this.#setStopped(entry, isStop ?? (isFirst ? this.#state.isPeer(node) : entry.isStopped))
     if (entry.status === 'alive') this.#set('leaving', entry, 'leaving', now)
     else if (entry.status === 'failed') this.#set('left', entry, 'left', entry.changedAt)
     if (isPrune && entry !== this.#state.self) this.#prune(entry, now)
     return true
   }
 
+  /** A retirement may first arrive without its kind, by way of an older agent. Returns whether this copy of it is news. */
+  #retireAt(time: number, node: string): boolean {
+    const word = this.#recent.get(node)
+    if (word?.type === 'leave' && word.time === time) this.#recent.set(node, { ...word, isStop: false })
+    const entry = this.#state.members.get(node)
+    if (entry === undefined || entry === this.#state.self || !entry.isStopped || entry.statusTime !== time) return false
+    this.#setStopped(entry, false)
+    return true
+  }
+
+  /** Serf knows only that the member has left, so a later change of the kind raises no event. */
+  #setStopped(entry: Entry, isStopped: boolean): void {
+    if (entry.isStopped === isStopped) return
+    entry.isStopped = isStopped
+    if (entry.status !== 'left') return
+    this.#state.emit({ type: 'recalled', member: memberOf(entry) })
+    this.#state.noteDown(entry)
+  }
+
   /** Returns the member's entry if the intent is newer than its status. Otherwise returns whether to pass the intent on. */
-  #admit(type: 'join' | 'leave', time: number, node: string, now: number): Entry | boolean {
+  #admit(type: 'join' | 'leave', time: number, node: string, now: number, isStop?: boolean): Entry | boolean {
     if (!isLamportTime(time) || node.length === 0) {
       this.#state.refusedMessages++
       return false
@@ -171,7 +228,7 @@ export class MemberRules {
     const last = this.#recent.get(node)
     if (last !== undefined && time <= last.time) return false
     this.#recent.delete(node)
-    this.#recent.set(node, { type, time, at: now })
+    this.#recent.set(node, { type, time, at: now, isStop })
     if (this.#recent.size > this.#state.limits.maxIntents) for (const [oldest] of this.#recent) return this.#recent.delete(oldest)
     return true
   }
@@ -181,9 +238,10 @@ export class MemberRules {
   joined(record: MemberRecord, now: number): void {
     const known = this.#state.members.get(record.node)
     const entry = known ?? this.#take(record, now)
-    takeRecord(entry, record)
+    if (known !== undefined) takeRecord(entry, record)
     entry.isSuspect = false
     entry.pruneAt = Infinity
+    if (known !== undefined) entry.isStopped = false
     if (known?.status === 'failed') this.#hooks.returned(known.changedAt, now)
     if (known !== undefined) entry.status = 'alive'
     entry.changedAt = now
@@ -214,7 +272,9 @@ export class MemberRules {
     entry.isSuspect = false
     entry.incarnation = record.incarnation
     const status = hasLeft || entry.status === 'leaving' ? 'left' : 'failed'
-    if (status === 'failed' && entry.statusTime === 0) {
+    // No intent has said why it leaves.
+    if (entry.status === 'alive') entry.isStopped = hasLeft && this.#state.isPeer(entry.name)
+    if ((status === 'failed' || entry.isStopped) && entry.statusTime === 0) {
       // It ended before its join intent arrived. Time 0 would mean "only remembered", so use 1. A forced leave then gets a later time.
       entry.statusTime = 1
       this.#state.memberClock.witness(1)
@@ -231,6 +291,8 @@ export class MemberRules {
     entry.status = intent?.type === 'leave' ? 'leaving' : 'alive'
     entry.statusTime = intent?.time ?? 0
     members.set(entry.name, entry)
+    takeRecord(entry, record)
+    entry.isStopped = intent?.type === 'leave' && (intent.isStop ?? this.#state.isPeer(entry.name))
     return entry
   }
 

@@ -6,27 +6,31 @@
  * Each push/pull brings a time for every member that the sender knows, failed ones included, and a list of those that left. From that:
  *
  * - A member that another knows, and that is not alive, has failed.
- * - A member that has left is dropped.
+ * - A member that has retired is dropped. One that has stopped is listed as such.
  * - A member is also dropped if some sender did not know it and no other did. A sender that has never been in a cluster does not count.
  * - If there is no member to ask, all count as missing until one says otherwise.
  *
  * The others may have restarted too, as after a power failure. So a member that is only remembered is reported with the time 0, which means
  * "never". Such a report neither confirms a member nor drops it.
  *
+ * The members that had stopped are listed at once, with the time of their intent, so any later intent outranks the snapshot. They too are
+ * dropped if some sender did not know them and no other did. Older agents forget them at a restart, and so do not count.
+ *
  * A member without a snapshot learns of the missing ones when it joins. It takes that list only in its first seconds: later, a member that
  * returns from a partition could bring back one that was pruned meanwhile.
  */
 import type { FailedMember, SerfState as ToldState } from '../codec/serf-messages.ts'
+import { isPolycast } from '../polycast-tag.ts'
 import { FIRST_LAMPORT_TIME } from './lamport.ts'
 import type { MemberRules } from './member-rules.ts'
-import type { SerfState } from './serf-state.ts'
+import { hasStopped, type SerfState } from './serf-state.ts'
 import type { SerfMember } from './serf-types.ts'
-import { formerMemberLines, type FormerMember } from './snapshot.ts'
+import { formerMemberLines, type FormerMember, type Snapshot } from './snapshot.ts'
 
 /** How long a restarted member waits for a first push/pull before it counts the others as missing, and then how long for further ones. */
 const ALONE_MS = 2500
 const TOLD_MS = 10_000
-/** The most failed members that a join lists. Those that failed last come first. */
+/** The most failed members that a join lists, and the most stopped ones. Those that went last come first. */
 const MAX_LISTED = 10_000
 
 export class Remembered {
@@ -34,6 +38,8 @@ export class Remembered {
   readonly #rules: MemberRules
   /** The remembered members whose status is still open. */
   readonly #open: Map<string, FormerMember>
+  /** The stopped members that no push/pull has listed yet. */
+  readonly #unconfirmed: Set<string> = new Set()
   /** The members that some push/pull did not list. */
   readonly #unknown: Set<string> = new Set()
   #isTold = false
@@ -41,15 +47,20 @@ export class Remembered {
   #newUntil = Infinity
   #dueAt: number
 
-  constructor(state: SerfState, rules: MemberRules, members: ReadonlyMap<string, FormerMember>, now: number) {
+  constructor(state: SerfState, rules: MemberRules, { members, stopped }: Snapshot, now: number) {
     this.#state = state
     this.#rules = rules
     this.#open = new Map([...members].filter(([name]) => name !== state.self.name))
     this.#dueAt = now + ALONE_MS
+    for (const [name, { downSince, ...member }] of stopped) {
+      if (name === state.self.name || members.has(name)) continue
+      rules.recall({ name, ...member, isStopped: true, since: this.#since(downSince, now) }, now)
+      this.#unconfirmed.add(name)
+    }
   }
 
   nextDeadline(): number {
-    return this.#open.size === 0 ? Infinity : this.#dueAt
+    return this.#open.size + this.#unconfirmed.size === 0 ? Infinity : this.#dueAt
   }
 
   /** The members that are known only from the snapshot so far. */
@@ -68,19 +79,35 @@ export class Remembered {
 
   /** The failed members, for a join; undefined if there are none. Those that are only remembered are left out. */
   failed(now: number): FailedMember[] | undefined {
-    const failed = [...this.#state.members.values()].filter(({ status, statusTime }) => status === 'failed' && statusTime > 0)
-    if (failed.length === 0) return undefined
-    return failed
+    return this.#listed(({ status, statusTime }) => status === 'failed' && statusTime > 0, now)
+  }
+
+  /** The stopped members, for a join; undefined if there are none. */
+  stopped(now: number): FailedMember[] | undefined {
+    return this.#listed(hasStopped, now)
+  }
+
+  #listed(isWanted: (member: SerfMember) => boolean, now: number): FailedMember[] | undefined {
+    const members = [...this.#state.members.values()].filter(isWanted)
+    if (members.length === 0) return undefined
+    return members
       .map(({ name, address, port, tags, changedAt }) => ({ name, address, port, tags, downMs: Math.max(0, Math.round(now - changedAt)) }))
       .sort((a, b) => a.downMs - b.downMs)
       .slice(0, MAX_LISTED)
   }
 
-  /** Takes the status times and the failed members from another member's push/pull. The rest of it must have been merged already. */
-  told({ time, statusTimes, failedMembers: failed = [] }: ToldState, now: number): void {
+  /** Takes the status times and the absent members from another member's push/pull. The rest of it must have been merged already. */
+  told({ time, statusTimes, failedMembers = [], stoppedMembers = [], retiredMembers }: ToldState, now: number): void {
     if (!this.#isTold) this.#dueAt = this.#newUntil = now + TOLD_MS
     this.#isTold = true
-    if (now < this.#newUntil) for (const member of failed) this.#learn(member, now)
+    if (now < this.#newUntil) {
+      for (const member of failedMembers) this.#learn(member, false, statusTimes, now)
+      for (const member of stoppedMembers) this.#learn(member, true, statusTimes, now)
+    }
+    for (const name of this.#unconfirmed) {
+      if (statusTimes.has(name)) this.#unconfirmed.delete(name)
+      else if (time !== FIRST_LAMPORT_TIME && retiredMembers !== undefined) this.#unknown.add(name)
+    }
     if (time !== FIRST_LAMPORT_TIME) for (const name of this.#open.keys()) if (!statusTimes.has(name)) this.#unknown.add(name)
     for (const [name, member] of this.#open) this.#find(name, member, now)
   }
@@ -94,7 +121,13 @@ export class Remembered {
       if (this.#unknown.has(name)) this.#drop(name)
       else this.#recall(name, member, now)
     }
-    if (this.#isTold) this.#open.clear()
+    if (!this.#isTold) return
+    for (const name of this.#unconfirmed) {
+      const entry = this.#state.members.get(name)
+      if (this.#unknown.has(name) && entry !== undefined && hasStopped(entry)) this.#drop(name)
+    }
+    this.#open.clear()
+    this.#unconfirmed.clear()
   }
 
   /** The snapshot's lines for the members whose status is still open. */
@@ -109,12 +142,28 @@ export class Remembered {
     else if (member !== undefined) this.#note(name, member)
   }
 
-  #learn({ name, address, port, tags, downMs }: FailedMember, now: number): void {
-    const { members } = this.#state
-    if (name === '' || address.length === 0 || members.has(name) || this.#rules.wordOf(name)?.type === 'leave') return
-    this.#rules.recall({ name, endpoint: { address, port }, tags, since: now - downMs, statusTime: 1 }, now)
-    const entry = members.get(name)
-    if (entry !== undefined) this.#state.noteFailed(entry)
+  #learn({ name, address, port, tags, downMs }: FailedMember, isStopped: boolean, times: ToldState['statusTimes'], now: number): void {
+    const known = this.#state.members.get(name)
+    const word = this.#rules.wordOf(name)
+    const since = now - downMs
+    if (known !== undefined) {
+      // The merge has taken the sender's time only if it is the later one. The member has then started again, and has failed since.
+      if (isStopped || !hasStopped(known) || known.statusTime !== times.get(name)) return
+      this.#rules.relist(known, false, since)
+    } else {
+      if (name === '' || address.length === 0 || (word?.type === 'leave' && (!isStopped || word.isStop === false))) return
+      this.#rules.recall({ name, endpoint: { address, port }, tags, isStopped, since, statusTime: 1 }, now)
+    }
+    this.#noteDown(name)
+  }
+
+  #noteDown(name: string): void {
+    const entry = this.#state.members.get(name)
+    if (entry !== undefined) this.#state.noteDown(entry)
+  }
+
+  #since(downSince: number | undefined, now: number): number {
+    return downSince === undefined ? now : Math.min(now, this.#state.fromWall(downSince) ?? now)
   }
 
   /** Settles a member's status if it is known by now. */
@@ -123,9 +172,13 @@ export class Remembered {
     const word = this.#rules.wordOf(name)
     if (entry !== undefined && (entry.status !== 'failed' || entry.statusTime > 0)) {
       this.#open.delete(name)
-      if (entry.status === 'failed') this.#state.noteFailed(entry)
-    } else if (word?.type === 'leave') this.#drop(name)
-    else if (word !== undefined && word.time > 0) {
+      if (entry.status === 'failed') this.#state.noteDown(entry)
+    } else if (word?.type === 'leave') {
+      this.#drop(name)
+      if (!(word.isStop ?? isPolycast(member))) return
+      this.#rules.recall({ name, ...member, isStopped: true, since: this.#since(member.downSince, now), statusTime: 1 }, now)
+      this.#noteDown(name)
+    } else if (word !== undefined && word.time > 0) {
       this.#open.delete(name)
       this.#recall(name, member, now)
     }
@@ -133,9 +186,9 @@ export class Remembered {
 
   #recall(name: string, member: FormerMember, now: number): void {
     const { endpoint, tags, downSince } = member
-    const since = downSince === undefined ? now : Math.min(now, this.#state.fromWall(downSince) ?? now)
+    const since = this.#since(downSince, now)
     // The time stays 0 if no other member was asked. Time 1 says that this member knows of the failure.
-    this.#rules.recall({ name, endpoint, tags, since, statusTime: this.#isTold ? 1 : 0 }, now)
+    this.#rules.recall({ name, endpoint, tags, isStopped: false, since, statusTime: this.#isTold ? 1 : 0 }, now)
     const missing = { endpoint, tags, downSince: this.#state.toWall(since), isAsked: member.isAsked && !this.#isTold }
     if (!this.#isTold) this.#open.set(name, missing)
     if (!missing.isAsked) this.#state.noteGone(name)

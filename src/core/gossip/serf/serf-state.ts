@@ -21,7 +21,7 @@ import {
   type SerfOutput,
   type SerfStatus,
 } from './serf-types.ts'
-import { aliveLine, isLineSafe, memberLine } from './snapshot.ts'
+import { aliveLine, isLineSafe, memberLine, stoppedLine } from './snapshot.ts'
 import type { Verdict } from '../swim/verdict.ts'
 
 /** A member in the table. */
@@ -93,8 +93,8 @@ export class SerfState {
     else entry.verdict = verdict ?? entry.verdict
     this.emit({ type: 'member', change, member: memberOf(entry), verdict })
     if (change === 'joined') this.noteAlive(entry)
-    else if (change === 'failed') this.noteFailed(entry)
-    else if (change === 'left' || change === 'reaped') this.noteGone(entry.name)
+    else if (change === 'failed' || change === 'left') this.noteDown(entry)
+    else if (change === 'reaped') this.noteGone(entry.name)
     else if (change === 'updated' && entry.status === 'alive') this.#noteTags(entry)
   }
 
@@ -109,9 +109,10 @@ export class SerfState {
     if (name !== this.self.name && isLineSafe(name)) this.emit({ type: 'snapshot', line: memberLine(name, tags) })
   }
 
-  noteFailed(entry: Entry): void {
+  /** Writes to the snapshot that a member has failed, stopped or retired. */
+  noteDown(entry: Entry): void {
     this.noteGone(entry.name)
-    const line = this.failedLine(entry)
+    const line = this.downLine(entry)
     if (line !== undefined) this.emit({ type: 'snapshot', line })
   }
 
@@ -119,10 +120,13 @@ export class SerfState {
     if (name !== this.self.name && isLineSafe(name)) this.emit({ type: 'snapshot', line: `not-alive: ${name}` })
   }
 
-  /** The snapshot's line for a failed member; undefined if its name is not safe for a line, or there is no wall clock. */
-  failedLine({ name, tags, address, port, changedAt }: Entry): string | undefined {
-    const downSince = this.toWall(changedAt)
-    return downSince === undefined || !isLineSafe(name) ? undefined : memberLine(name, tags, downSince, { address, port })
+  /** The snapshot's line for a failed or stopped member. Others have none, and neither has a failed one without a wall clock. */
+  downLine(entry: Entry): string | undefined {
+    const { name, tags, address, port, status, statusTime, changedAt } = entry
+    if (entry === this.self || !isLineSafe(name)) return undefined
+    const [endpoint, downSince] = [{ address, port }, this.toWall(changedAt)]
+    if (hasStopped(entry)) return stoppedLine(name, { endpoint, tags, downSince, statusTime })
+    return status === 'failed' && downSince !== undefined ? memberLine(name, tags, downSince, endpoint) : undefined
   }
 
   /** Converts this machine's time to ms since 1970, and `fromWall` back; undefined without a wall clock. */
@@ -176,10 +180,15 @@ export class SerfState {
   }
 }
 
+/** Whether a member has left only until its next start. */
+export function hasStopped({ status, isStopped }: SerfMember): boolean {
+  return status === 'left' && isStopped
+}
+
 /** A copy of an entry without its internal fields. */
 export function memberOf(entry: Entry): SerfMember {
-  const { name, address, port, tags, status, isSuspect, incarnation, versions, statusTime, changedAt, lastRttMs } = entry
-  return { name, address, port, tags, status, isSuspect, incarnation, versions, statusTime, changedAt, lastRttMs }
+  const { name, address, port, tags, status, isSuspect, isStopped, incarnation, versions, statusTime, changedAt, lastRttMs } = entry
+  return { name, address, port, tags, status, isSuspect, isStopped, incarnation, versions, statusTime, changedAt, lastRttMs }
 }
 
 /** The status of a member from a `MemberSnapshot`, by its state there. */
@@ -194,6 +203,7 @@ export function newEntry({ node, address, port, incarnation, versions }: Omit<Me
     tags: NO_TAGS,
     status: 'alive',
     isSuspect: false,
+    isStopped: false,
     incarnation,
     versions,
     statusTime: 0,

@@ -17,6 +17,8 @@ export interface SerfMember {
   readonly status: SerfStatus
   /** It is still alive or leaving, but has failed to answer some member's probe. */
   readonly isSuspect: boolean
+  /** It is leaving or has left only until its next start, so it is still expected. */
+  readonly isStopped: boolean
   readonly incarnation: number
   readonly versions: ProtocolVersions | undefined
   /** The Lamport time of the last intent that was applied. */
@@ -42,8 +44,8 @@ export type SerfInput =
       readonly ignoreOldEvents: boolean
       readonly node?: string | undefined
     }
-  /** Leave: announce the intent, then the leave itself. */
-  | { readonly type: 'leave' }
+  /** Leave: announce the intent, then the leave itself. With `isStop` it is only until the next start. */
+  | { readonly type: 'leave'; readonly isStop?: boolean }
   /** Replace all tags of this member. */
   | { readonly type: 'tags'; readonly tags: ReadonlyMap<string, string> }
   /** This member has a new endpoint. */
@@ -67,7 +69,7 @@ export type SerfInput =
    * Answer an incoming query by its `request` number. With `isOutcome` the payload is an outcome, sent only if the asker wants outcomes.
    */
   | { readonly type: 'respond'; readonly request: number; readonly payload: Uint8Array; readonly isOutcome?: boolean }
-  /** Mark a failed member as left. With `isPrune`, forget it at once. */
+  /** Retire a member that has failed or stopped. With `isPrune`, forget it at once. */
   | { readonly type: 'force-leave'; readonly node: string; readonly isPrune: boolean }
   /** An encoded event or query that came by a path other than gossip. */
   | { readonly type: 'spread'; readonly bytes: Uint8Array }
@@ -97,7 +99,7 @@ export type SerfOutput =
   | { readonly type: 'send-stream'; readonly to: Endpoint; readonly node: string | undefined; readonly message: User }
   /** A member, possibly this one, has changed. The verdict says why it is thought to be gone. */
   | { readonly type: 'member'; readonly change: MemberChange; readonly member: SerfMember; readonly verdict: Verdict | undefined }
-  /** A member of an earlier run is missing. It failed before this run, or unseen by it. This is not gossiped as news. */
+  /** A member is listed or changed without an event: it failed or stopped unseen by this run, or it had stopped and is now retired. */
   | { readonly type: 'recalled'; readonly member: SerfMember }
   /** An event, including this member's own. Each is delivered once. */
   | { readonly type: 'event'; readonly event: UserEvent }

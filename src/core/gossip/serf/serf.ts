@@ -109,7 +109,7 @@ export class SerfMachine {
     this.#vivaldi = new Vivaldi(options.random.fork('vivaldi'))
     this.#now = now
     const snapshot = readSnapshot(options.snapshot ?? [], options.rejoinsAfterLeave ?? false)
-    this.#remembered = new Remembered(state, this.#rules, snapshot.members, now)
+    this.#remembered = new Remembered(state, this.#rules, snapshot, now)
     this.#rejoinEndpoints = this.#restore(snapshot)
     assert(tagsProblem(options.tags) === undefined, 'no more tags than the others take')
     this.#swim = new SwimMachine(
@@ -192,14 +192,15 @@ export class SerfMachine {
     const remembered = new Set(this.#remembered.names())
     return [
       ...others.flatMap((entry) => {
-        if (entry.status === 'alive') return [aliveLine(entry.name, entry), memberLine(entry.name, entry.tags)]
-        return entry.status === 'failed' && !remembered.has(entry.name) ? (this.#state.failedLine(entry) ?? []) : []
+        if (entry.status === 'alive' || (entry.status === 'leaving' && entry.isStopped))
+          return [aliveLine(entry.name, entry), memberLine(entry.name, entry.tags)]
+        return remembered.has(entry.name) ? [] : (this.#state.downLine(entry) ?? [])
       }),
       ...this.#remembered.lines(),
       `clock: ${memberClock.time - 1}`,
       `event-clock: ${eventClock.time - 1}`,
       `query-clock: ${queryClock.time - 1}`,
-      ...(isLeaving ? ['leave'] : []),
+      ...(isLeaving && !self.isStopped ? ['leave'] : []),
     ]
   }
 
@@ -306,7 +307,7 @@ export class SerfMachine {
         this.#swim.handle({ type: 'join', endpoints: input.endpoints, node: input.node }, now)
         return undefined
       case 'leave':
-        this.#leaving.start(now)
+        this.#leaving.start(input.isStop === true, now)
         return undefined
       case 'tags':
         return this.#setTags(input.tags, now)
@@ -485,7 +486,7 @@ export class SerfMachine {
         if (this.#rules.join(message, now)) this.#state.spreadIntent(message.node, message)
         return
       case 'leave':
-        if (this.#rules.leave(message, now)) this.#state.spreadIntent(message.node, message)
+        if (this.#rules.gossipedLeave(message, now)) this.#state.spreadIntent(message.node, message)
         return
       case 'user-event':
         return this.#events.received(message, bytes, true)

@@ -23,7 +23,14 @@ test('the last word on each matter counts, and lines that are none do not', () =
 
 test('entries from before a leave count only on request', () => {
   const lines = ['alive: a 10.0.0.7:7946', 'clock: 5', 'leave']
-  assert.deepEqual(readSnapshot(lines, false), { members: new Map(), alive: new Map(), memberTime: 0, eventTime: 0, queryTime: 0 })
+  assert.deepEqual(readSnapshot(lines, false), {
+    members: new Map(),
+    stopped: new Map(),
+    alive: new Map(),
+    memberTime: 0,
+    eventTime: 0,
+    queryTime: 0,
+  })
   assert.equal(readSnapshot(lines, true).alive.size, 1)
   assert.equal(readSnapshot([...lines, aliveLine('b', endpoint)], false).alive.size, 1)
 })

@@ -5,6 +5,7 @@
  *   alive: NAME ADDRESS:PORT | not-alive: NAME | clock: N | event-clock: N | query-clock: N | leave | # remark
  *   # member: {"name", "tags", "downSince"}             after `alive`; downSince (ms since 1970) if it is missing and so are all others
  *   # member: {"name", "tags", "downSince", "address"}  after `not-alive`, for a failed member
+ *   # stopped: {"name", "tags", "downSince", "address", "time"}  after `not-alive`, for a stopped member; time is that of its intent
  *
  * The remarks are Polycast's own. They let a restarted member know which members are missing.
  *
@@ -12,11 +13,15 @@
  * Malformed lines are skipped, since the end of the file may be cut off.
  */
 import { assert } from '../../lib/assert.ts'
+import { isRecord, parseJson } from '../../lib/unknown-values.ts'
 import type { Endpoint } from '../codec/memberlist-messages.ts'
+import { isLamportTime } from './lamport.ts'
 
 export interface Snapshot {
   /** Members that were alive or had failed, by name. */
   readonly members: ReadonlyMap<string, FormerMember>
+  /** Members that had stopped, by name. */
+  readonly stopped: ReadonlyMap<string, StoppedMember>
   /** Members that were alive, by name. */
   readonly alive: ReadonlyMap<string, Endpoint>
   readonly memberTime: number
@@ -34,9 +39,16 @@ export interface FormerMember {
   readonly isAsked: boolean
 }
 
+/** A member that had stopped in an earlier run. */
+export interface StoppedMember extends Omit<FormerMember, 'isAsked'> {
+  /** The Lamport time of its leave. */
+  readonly statusTime: number
+}
+
 /** Further members are not read, since each of them would be tried. */
 const MAX_MEMBERS = 100_000
 const MEMBER = '# member: '
+const STOPPED = '# stopped: '
 const NO_TAGS: ReadonlyMap<string, string> = new Map()
 const LINE =
   /^(?:alive: (?<name>.+) (?<endpoint>\S+)|not-alive: (?<gone>.+)|(?<clock>clock|event-clock|query-clock): (?<time>\d{1,16})|(?<leave>leave))$/
@@ -44,12 +56,15 @@ const LINE =
 /** @param rejoinsAfterLeave whether the lines before a `leave` still count */
 export function readSnapshot(lines: readonly string[], rejoinsAfterLeave: boolean): Snapshot {
   const members = new Map<string, FormerMember>()
+  const stopped = new Map<string, StoppedMember>()
   const times = { clock: 0, 'event-clock': 0, 'query-clock': 0 }
   for (const line of lines) {
     if (line.startsWith(MEMBER)) readMember(line.slice(MEMBER.length), members)
+    if (line.startsWith(STOPPED)) readStopped(line.slice(STOPPED.length), stopped)
     const groups = LINE.exec(line)?.groups
     if (groups === undefined) continue
     const { name, endpoint, gone, clock, time, leave } = groups
+    stopped.delete(name ?? gone ?? '')
     if (name !== undefined) {
       const parsed = parseEndpoint(endpoint!)
       const { tags = NO_TAGS } = members.get(name) ?? {}
@@ -59,29 +74,54 @@ export function readSnapshot(lines: readonly string[], rejoinsAfterLeave: boolea
     else if (clock !== undefined) times[clock as keyof typeof times] = Number(time)
     else if (leave !== undefined && !rejoinsAfterLeave) {
       members.clear()
+      stopped.clear()
       times.clock = times['event-clock'] = times['query-clock'] = 0
     }
   }
   const alive = new Map([...members].flatMap(([name, { endpoint, isAsked }]) => (isAsked ? [[name, endpoint]] : [])))
-  return { members, alive, memberTime: times.clock, eventTime: times['event-clock'], queryTime: times['query-clock'] }
+  return { members, stopped, alive, memberTime: times.clock, eventTime: times['event-clock'], queryTime: times['query-clock'] }
 }
 
 function readMember(json: string, members: Map<string, FormerMember>): void {
-  let told: unknown
-  try {
-    told = JSON.parse(json)
-  } catch {
-    return // truncated, or a remark of another program
-  }
-  if (typeof told !== 'object' || told === null) return
-  const { name, tags, address, downSince } = told as Record<string, unknown>
-  if (typeof name !== 'string' || typeof tags !== 'object' || tags === null) return
-  const isAsked = typeof address !== 'string'
+  const remark = readRemark(json)
+  if (remark === undefined) return
+  const { name, tags, address, downSince } = remark
+  const isAsked = address === undefined
   const endpoint = isAsked ? members.get(name)?.endpoint : parseEndpoint(address)
   if (endpoint === undefined || (!members.has(name) && members.size >= MAX_MEMBERS)) return
-  const since = typeof downSince === 'number' ? downSince : undefined
-  const texts = Object.entries(tags).filter((tag): tag is [string, string] => typeof tag[1] === 'string')
-  members.set(name, { endpoint, tags: new Map(texts), downSince: since, isAsked })
+  members.set(name, { endpoint, tags, downSince, isAsked })
+}
+
+function readStopped(json: string, stopped: Map<string, StoppedMember>): void {
+  const remark = readRemark(json)
+  const endpoint = parseEndpoint(remark?.address ?? '')
+  if (remark === undefined || endpoint === undefined || stopped.size >= MAX_MEMBERS) return
+  stopped.set(remark.name, { endpoint, tags: remark.tags, downSince: remark.downSince, statusTime: remark.time })
+}
+
+interface Remark extends Pick<FormerMember, 'tags' | 'downSince'> {
+  readonly name: string
+  readonly address: string | undefined
+  readonly time: number
+}
+
+/** Undefined for a remark that is truncated, or that another program has written. */
+function readRemark(json: string): Remark | undefined {
+  const told = parseJson(json)
+  const { name, tags, address, downSince, time } = isRecord(told) ? told : {}
+  if (typeof name !== 'string' || !isRecord(tags)) return undefined
+  return {
+    name,
+    tags: new Map(Object.entries(tags).filter((tag): tag is [string, string] => typeof tag[1] === 'string')),
+    address: typeof address === 'string' ? address : undefined,
+    downSince: typeof downSince === 'number' ? downSince : undefined,
+    time: typeof time === 'number' && isLamportTime(time) ? time : 1,
+  }
+}
+
+/** The remark for a stopped member. */
+export function stoppedLine(name: string, { endpoint, tags, downSince, statusTime: time }: StoppedMember): string {
+  return `${STOPPED}${JSON.stringify({ name, tags: Object.fromEntries(tags), downSince, address: formatEndpoint(endpoint), time })}`
 }
 
 /** The remark with a member's tags. For a failed member it also has the endpoint. */

@@ -1,6 +1,6 @@
 /**
  * The Serf layer's part of a push/pull: the time of each member's last intent, the members that have left, the ring of events, and the
- * clocks. A join also has the failed members. docs/specs/04-gossip.md §7.2.
+ * clocks. A join also has the failed and the stopped members. docs/specs/04-gossip.md §7.2.
  */
 import { isWireError } from '../../wire/wire-error.ts'
 import { decodeSerfMessage, encodeSerfMessage } from '../codec/serf-codec.ts'
@@ -12,6 +12,7 @@ import type { SerfState } from './serf-state.ts'
 export function encodeUserState(state: SerfState, events: Events, remembered: Remembered, isJoin: boolean, now: number): Uint8Array {
   const { members, memberClock, eventClock, queryClock } = state
   const entries = [...members.values()]
+  const left = entries.filter(({ status }) => status === 'left')
   return encodeSerfMessage({
     type: 'push-pull',
     time: memberClock.time,
@@ -19,11 +20,13 @@ export function encodeUserState(state: SerfState, events: Events, remembered: Re
       ...remembered.names().map((name) => [name, 0] as const),
       ...entries.map(({ name, statusTime }) => [name, statusTime] as const),
     ]),
-    leftMembers: entries.filter(({ status }) => status === 'left').map(({ name }) => name),
+    leftMembers: left.map(({ name }) => name),
     eventTime: eventClock.time,
     events: events.told(),
     queryTime: queryClock.time,
     failedMembers: isJoin ? remembered.failed(now) : undefined,
+    stoppedMembers: isJoin ? remembered.stopped(now) : undefined,
+    retiredMembers: state.isPeer(state.self.name) ? left.filter(({ isStopped }) => !isStopped).map(({ name }) => name) : undefined,
   })
 }
 
@@ -44,7 +47,11 @@ export function mergeUserState(
   state.eventClock.witness(theirs.eventTime - 1)
   state.queryClock.witness(theirs.queryTime - 1)
   const left = new Set(theirs.leftMembers)
-  for (const node of left) rules.leave({ type: 'leave', time: theirs.statusTimes.get(node) ?? 0, node, isPrune: false }, now)
+  const retired = theirs.retiredMembers && new Set(theirs.retiredMembers)
+  for (const node of left) {
+    const time = theirs.statusTimes.get(node) ?? 0
+    rules.leave({ type: 'leave', time, node, isPrune: false, isStop: retired && !retired.has(node) }, now)
+  }
   for (const [node, time] of theirs.statusTimes) if (!left.has(node)) rules.join({ type: 'join', time, node }, now)
   remembered.told(theirs, now)
   if (ignoresOldEvents) events.ring.raiseMinTime(theirs.eventTime)

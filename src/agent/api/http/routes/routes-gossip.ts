@@ -58,9 +58,16 @@ export const GOSSIP_ROUTES = [
     responses: { 200: json('Its status, and the verdict where there is one.', memberVerdict) },
     errors: ['member-not-found'],
     async handle({ parts, path }) {
-      const { name, status, isSuspect, changedAt } = memberOf(parts.gossip, path.name)
+      const { name, status, isSuspect, isStopped, changedAt } = memberOf(parts.gossip, path.name)
       const verdict = await parts.gossip.explain(name)
-      return ok({ name, status, isSuspect, changedAt, ...(verdict && { verdict }) } satisfies MemberVerdict)
+      return ok({
+        name,
+        status,
+        isSuspect,
+        ...(isStopped && { isStopped }),
+        changedAt,
+        ...(verdict && { verdict }),
+      } satisfies MemberVerdict)
     },
   }),
   route({
@@ -68,9 +75,9 @@ export const GOSSIP_ROUTES = [
     path: '/v1/members/{name}/forget',
     operationId: 'forgetMember',
     role: 'admin',
-    summary: 'Mark a dead member as having left',
+    summary: 'Retire a dead or stopped member',
     description:
-      'It counts as one that left, on all nodes, and is not waited for any more; with `prune` it is forgotten at once, and need not be known here.',
+      'It counts as one that left, on all nodes, and is not expected any more; with `prune` it is forgotten at once, and need not be known here.',
     pathParams: NAME_PARAM,
     body: forgetOrder,
     responses: { 200: json('The others are told.', done) },
@@ -92,7 +99,7 @@ export const GOSSIP_ROUTES = [
     role: 'admin',
     summary: 'Join the cluster of other agents',
     description:
-      'One that answers is enough: it tells of all the others. Those that do not answer are tried again as long as the agent runs.',
+      'One that answers is enough: it tells of all the others. Those that do not answer are tried again as long as the agent runs, and DNS names also after a restart. A retired node becomes a member again.',
     body: joinOrder,
     responses: { 200: json('How many of them answered.', joinResult) },
     errors: ['join-failed', 'name-conflict'],
@@ -100,7 +107,7 @@ export const GOSSIP_ROUTES = [
       for (const address of body.addresses) {
         if (parseAddress(address, 1) === undefined) throw fail('bad-request', { reason: `"${address}" is neither HOST nor HOST:PORT` })
       }
-      return ok({ joined: await parts.gossip.join(body.addresses) })
+      return ok({ joined: await parts.gossip.join(body.addresses, { isKept: true }) })
     },
   }),
   route({
@@ -108,7 +115,7 @@ export const GOSSIP_ROUTES = [
     path: '/v1/leave',
     operationId: 'leave',
     role: 'admin',
-    summary: 'Leave the cluster and stop the agent',
+    summary: 'Retire this machine, and stop its agent',
     responses: { 200: json('It is about to leave: the others are told, then the agent ends.', done) },
     handle({ parts, response }) {
       // Answer first, because leaving stops this server too.

@@ -1,7 +1,8 @@
 /** Routes of the messages that go by gossip: events, queries, the state of each node. */
 import { z } from 'zod'
-import { parseSelector } from '../../../cluster/membership/selector.ts'
+import { noLiveMember, parseSelector, stoppedOf } from '../../../cluster/membership/selector.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
+import { systemClock } from '../../../base/time/clock.ts'
 import { askMembers } from '../../../cluster/gossip/events/ask-members.ts'
 import { MEMBER_KINDS, matchesEvent, parseEventFilter } from '../../../cluster/gossip/handlers/event-filter.ts'
 import type { EventFilter } from '../../../cluster/gossip/handlers/event-filter.ts'
@@ -35,7 +36,6 @@ import {
   stateEvent,
   stateOrder,
 } from '../schemas/schemas-gossip.ts'
-import type { MemberOutcome } from '../../../cluster/gossip/gossip-schemas.ts'
 
 const limit = z
   .string()
@@ -74,22 +74,29 @@ export const MESSAGE_ROUTES = [
     needsMembers: true,
     summary: 'Send an event to all members, or to some',
     description:
-      'Answers once it is on its way; with `report` or `to` when all nodes have sent a receipt or are known not to. A payload that is too long for an event (64 KiB) goes through the swarm.',
+      'Answers once it is on its way; with `report`, `to` or `requireAll` when all nodes have sent a receipt or are known not to. A payload that is too long for an event (64 KiB) goes through the swarm.',
     body: eventOrder,
     maxBodyBytes: MAX_EVENT_BODY_BYTES,
     responses: { 200: json('It is sent.', eventSent) },
     errors: ['selector-invalid', 'selector-empty', 'overloaded', 'no-space', 'quota-exceeded'],
     async handle({ parts, body }) {
+      const requiresAll = body.requireAll === true
+      const selector = parseSelector(body.to ?? 'all')
+      const isAimed = body.to !== undefined || requiresAll
+      if (isAimed || body.report === true) await parts.decided(selector.text)
       const options = {
         canCoalesce: body.coalesce === true,
         wantsReport: body.report === true,
-        ...(body.to === undefined ? {} : { to: parseSelector(body.to) }),
+        ...(isAimed && { to: selector }),
+        ...(requiresAll && { requiresAll }),
         ...(body.timeoutMs === undefined ? {} : { reportMs: body.timeoutMs }),
       }
       const report = await parts.gossip.event(body.name, bytesOf(body), options)
-      if (report === undefined) return ok({ isSent: true } satisfies EventSent)
-      const { time: _time, ...told } = report
-      return ok({ isSent: true, report: told } satisfies EventSent)
+      const stopped = report === undefined ? stoppedOf(selector, parts.gossip.members()) : (report.stopped ?? [])
+      const sent: EventSent = { isSent: true, ...(stopped.length > 0 && { stopped }) }
+      if (report === undefined) return ok(sent)
+      const { time: _time, stopped: _stopped, ...told } = report
+      return ok({ ...sent, report: told } satisfies EventSent)
     },
   }),
   route({
@@ -246,11 +253,15 @@ class Follow<Event extends { event: string }> {
 async function ask(request: RouteRequest<z.output<typeof queryQuery>, QueryOrder>): Promise<RouteReply> {
   const { parts, body, closed } = request
   const selector = parseSelector(body.to ?? 'all')
-  const roll = new RollCall(selector, parts.gossip.members())
-  if (roll.isEmpty) throw fail('selector-empty', { selector: selector.text })
-  const { of } = roll
   const wantsAck = body.ack !== false
-  const called = (): { members?: MemberOutcome[] } => (wantsAck ? { members: roll.members } : {})
+  const requiresAll = body.requireAll === true
+  if (requiresAll && !wantsAck) throw fail('usage', { reason: '--require-all cannot be combined with --no-ack.' })
+  await parts.decided(selector.text)
+  const members = parts.gossip.members()
+  const roll = new RollCall(selector, members, { requiresAll })
+  if (roll.isEmpty) throw noLiveMember(selector, members)
+  const { of } = roll
+  const called = (): Pick<QueryResult, 'members' | 'stopped'> => ({ ...(wantsAck && { members: roll.members }), ...roll.stopped })
   const options: QueryOptions = {
     filters: queryFilters(selector),
     wantsAck,
@@ -260,7 +271,7 @@ async function ask(request: RouteRequest<z.output<typeof queryQuery>, QueryOrder
   }
   const question = { name: body.name, payload: bytesOf(body), options }
   const run = (onReply: (reply: QueryReply) => void): Promise<{ acks: number; responses: number }> =>
-    askMembers(parts.gossip, question, roll, onReply, closed)
+    askMembers({ gossip: parts.gossip, clock: systemClock }, question, roll, onReply, closed)
   if (request.query.reply === 'end') return ok({ ...(await gather(run, of)), ...called() })
 
   // The stream opens with its first line, so that a refused query is answered with an error status.

@@ -4,7 +4,7 @@ import { readValue, Refusal } from '../../../operations/config/option-kinds.ts'
 import { optionRow, type OptionName } from '../../../operations/config/options.ts'
 import { fail } from '../../../base/errors.ts'
 import { json, routesOf, ok } from '../route.ts'
-import { agentInfo, health, rates, ratesChange, readiness, supportData } from '../schemas/schemas.ts'
+import { agentInfo, agentStatus, health, rates, ratesChange, readiness, supportData } from '../schemas/schemas.ts'
 
 const route = routesOf('operation')
 
@@ -20,6 +20,16 @@ export const NODE_ROUTES = [
     summary: 'The node that answers',
     responses: { 200: json('Its name, version, addresses and directories.', agentInfo) },
     handle: ({ parts }) => ok(parts.agent()),
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/status',
+    operationId: 'showStatus',
+    role: 'read',
+    tag: 'cluster',
+    summary: 'The load and the troubles of this node',
+    responses: { 200: json('Its readiness, its transfers, a full disk, and the codes in its log.', agentStatus) },
+    handle: async ({ parts }) => ok({ readiness: parts.readiness(), ...(await parts.status()) }),
   }),
   route({
     method: 'GET',

@@ -1,12 +1,13 @@
 /** The shapes of the gossip routes. Those of gossip-schemas.ts get their names here, in the order of the document. */
 import { z } from 'zod'
+import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
 import type { Accusation, ProbeEvidence, ProbePath, Verdict } from '../../../../core/gossip/swim/verdict.ts'
 import type { TagsChange } from '../../../cluster/membership/member.ts'
 import { MAX_EVENT_BODY_BYTES } from '../../../base/serving/request-body.ts'
 import { answer, register, request } from '../../../base/named-objects.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 import { maybe, milliseconds, optional, text, time } from '../../../base/api-fields.ts'
-import { gossipMember, keyReport, memberOutcome, protocol } from '../../../cluster/gossip/gossip-schemas.ts'
+import { gossipMember, isStopped, keyReport, memberOutcome, protocol } from '../../../cluster/gossip/gossip-schemas.ts'
 import { errorBody } from '../../../cluster/calls/call-fields.ts'
 
 /** Longer than anything that gossip takes, so that gossip refuses an overlong text with its own message. */
@@ -22,6 +23,7 @@ const listedMember = answer('Member', 'A node as this node sees it.', {
   gossipPort: z.int(),
   swarmPort: z.int(),
   status: z.enum(['alive', 'suspect', 'dead', 'left']),
+  isStopped,
   tags: z.record(text, text),
   incarnation: z.int(),
   isSeed: z.boolean(),
@@ -87,6 +89,7 @@ export const memberVerdict = answer('MemberVerdict', "A member's status, and the
   name: text,
   status: z.enum(['alive', 'leaving', 'left', 'failed']),
   isSuspect: z.boolean(),
+  isStopped,
   changedAt: time,
   verdict: optional(verdict),
 })
@@ -97,7 +100,7 @@ export const joinOrder = request('JoinOrder', 'Agents to join.', {
 
 export const joinResult = answer('JoinResult', 'How many agents answered.', { joined: z.int() })
 
-export const forgetOrder = request('ForgetOrder', 'How a dead member is given up.', {
+export const forgetOrder = request('ForgetOrder', 'How a dead or stopped member is retired.', {
   prune: optional(z.boolean().describe('forget it at once, instead of keeping it as one that left')),
 })
 
@@ -124,20 +127,30 @@ const shown = {
 
 register('MemberOutcome', 'The outcome of a query or an event at one member.', memberOutcome)
 
+const requireAll = optional(
+  z.boolean().describe('members that are stopped, dead or unknown are waited for, 30 s by default, and count as missing if they stay away'),
+)
+const stopped = optional(z.array(text).readonly().describe('the members that it was for, and that are stopped'))
+
 export const eventOrder = request('EventOrder', 'An event to send to all members, or to some.', {
   name,
   ...givenUpTo(MAX_EVENT_BODY_BYTES),
   coalesce: optional(z.boolean().describe('of several events with this name in quick succession, handlers need only the last')),
   report: optional(z.boolean().describe('wait for the receipts of all nodes, and for their handlers')),
   to: optional(
-    text.min(1).max(65_536).describe('only these members are told: tags and names, role=web,zone=eu; there is always a report then'),
+    text
+      .min(1)
+      .max(MAX_SELECTOR_CHARACTERS)
+      .describe('only these members are told: tags and names, role=web,zone=eu; there is always a report then'),
   ),
   timeoutMs: optional(z.int().min(1).max(86_400_000).describe('how long a report waits for handlers; 5 s by default')),
+  requireAll,
 })
 
 export type EventSent = Inferred<typeof eventSent>
 export const eventSent = answer('EventSent', 'The event is on its way; a report lists the members that have got it.', {
   isSent: z.literal(true),
+  stopped,
   /** With `report` or `to`: which members got the event, and its outcome at each member that it was for. */
   report: optional(
     z.object({
@@ -184,10 +197,11 @@ export const queryOrder = request('QueryOrder', 'A question to the members of a 
   name,
   ...given,
   /** A selector; `all` by default. */
-  to: optional(text.min(1).max(65_536).describe('all, or tags and names: role=web,zone=eu')),
+  to: optional(text.min(1).max(MAX_SELECTOR_CHARACTERS).describe('all, or tags and names: role=web,zone=eu')),
   ack: optional(z.boolean().describe('every member that it is for acknowledges it; true by default')),
   relayFactor: optional(z.int().min(0).max(255).describe('answers come by way of this many other members as well')),
   timeoutMs: optional(z.int().min(1).max(86_400_000).describe('the default depends on the size of the cluster')),
+  requireAll,
 })
 
 export type QueryAnswer = Inferred<typeof queryAnswer>
@@ -199,6 +213,7 @@ const queryCounts = {
   /** As this node saw them when the query began. */
   of: z.int().describe('live members that it was for'),
   members: optional(z.array(memberOutcome).describe('with acknowledgements: all members that it was for, including those that are down')),
+  stopped,
 }
 
 export type QueryResult = Inferred<typeof queryResult>

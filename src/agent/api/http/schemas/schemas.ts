@@ -32,6 +32,7 @@ export const agentInfo = answer('Agent', 'The node that answers.', {
   pid: z.int(),
   startedAt: time,
   isSeed: z.boolean(),
+  isRetired: optional(z.literal(true).describe('it has left the cluster, and stays away until it is told to join')),
   tags: z.record(text, text),
   /** `host:port` each. */
   addresses: z.object({
@@ -195,4 +196,16 @@ export const readiness = answer('Readiness', 'Whether the node takes orders.', {
   status: z.enum(['ready', 'not-ready']),
   /** Why the node is not ready. */
   reason: optional(text),
+})
+
+export type AgentStatus = Inferred<typeof agentStatus>
+export const agentStatus = answer('AgentStatus', 'The load and the troubles of this node.', {
+  readiness,
+  transfers: z.int().describe('the deliveries and gets that a stop would interrupt'),
+  fullDisk: optional(
+    z.object({ path: text, freeBytes: z.number() }).describe('the data directory or a root of destinations, if its disk is full'),
+  ),
+  logCodes: z
+    .array(z.object({ level: text, code: text, lines: z.int(), ageMs: z.number().describe('the time since the last line') }))
+    .describe('the warnings and errors in the log since the start'),
 })

@@ -142,6 +142,7 @@ export class TestApi {
         rates: () => api.rates,
         setRates: async (rates) => void (api.rates = rates),
         readiness: () => (api.isReady ? { status: 'ready' } : { status: 'not-ready', reason: 'the test says so' }),
+        status: () => Promise.resolve({ transfers: 0, logCodes: [] }),
         support: () => Promise.resolve({ config: 'name: n1\n', log: [] }),
         joined: () => api.joined,
         decided: (selector) => api.decided(selector),

@@ -1,7 +1,12 @@
-/** Asks the members of a selector, in as many queries as their names need, until all have reported an outcome. */
+/**
+ * Asks the members of a selector, in as many queries as their names need, until all have reported an outcome. If all members are required,
+ * each one that comes back in time gets a query of its own.
+ */
 import { encodeSerfMessage } from '../../../../core/gossip/codec/serf-codec.ts'
 import type { QueryFilter } from '../../../../core/gossip/codec/serf-messages.ts'
 import { DEFAULT_SERF_LIMITS } from '../../../../core/gossip/serf/serf-types.ts'
+import type { Clock } from '../../../base/time/clock.ts'
+import { pause } from '../../../base/waiting.ts'
 import type { Gossip, QueryOptions } from '../gossip.ts'
 import { splitFilters } from './query-filter.ts'
 import type { RollCall, QueryReply } from './roll-call.ts'
@@ -12,9 +17,16 @@ export interface Question {
   readonly options: QueryOptions
 }
 
+/** The default timeout if all members are required. A delivery waits as long for a member that is away. */
+export const REQUIRED_MS = 30_000
+/** A member that is back is asked after this time. If a query was still going round, it acknowledges that first, and gets no second one. */
+const RETURN_MS = 500
+/** The most queries for one list of names that are open at once. Members drop a query once 512 later ones have overtaken it. */
+const MAX_OPEN = 256
+
 /** Resolves at the timeout, when `signal` aborts, or when the roll is complete. Errors: bad-request, as `query`. */
 export async function askMembers(
-  gossip: Pick<Gossip, 'self' | 'query'>,
+  { gossip, clock }: { readonly gossip: Pick<Gossip, 'self' | 'members' | 'query'>; readonly clock: Clock },
   { name, payload, options }: Question,
   roll: RollCall,
   onReply: (reply: QueryReply) => void,
@@ -23,26 +35,62 @@ export async function askMembers(
   if (roll.isComplete) return { acks: 0, responses: 0 }
   const { filters = [] } = options
   const fits = (part: readonly QueryFilter[]): boolean =>
+    // The encoder refuses a list that is far too long.
+    namesIn(part).join('').length <= DEFAULT_SERF_LIMITS.maxQueryBytes &&
     queryBytes(gossip.self.name, name, payload, part) <= DEFAULT_SERF_LIMITS.maxQueryBytes
-  // If no split makes the query fit, send it whole, so that gossip refuses it with its own error.
-  const parts = splitFilters(filters, fits) ?? [filters]
   const complete = new AbortController()
-  const counts = await Promise.all(
-    parts.map((part) =>
-      gossip.query(
-        name,
-        payload,
-        { ...options, filters: part },
-        (reply) => {
-          roll.note(reply)
-          onReply(reply)
-          if (roll.isComplete) complete.abort()
-        },
-        AbortSignal.any([signal, complete.signal]),
-      ),
-    ),
-  )
-  return counts.reduce((all, one) => ({ acks: all.acks + one.acks, responses: all.responses + one.responses }))
+  const over = AbortSignal.any([signal, complete.signal])
+  const counts = { acks: 0, responses: 0 }
+  /** With `isQueued` the query ends once its own members have reported, to make room for the next one. */
+  const askPart = async (part: QueryOptions, isQueued: boolean): Promise<void> => {
+    const reported = new AbortController()
+    const hear = (reply: QueryReply): void => {
+      roll.note(reply)
+      onReply(reply)
+      if (roll.isComplete) complete.abort()
+      else if (isQueued && !namesIn(part.filters ?? []).some((node) => roll.isAwaited(node))) reported.abort()
+    }
+    const { acks, responses } = await gossip.query(name, payload, part, hear, AbortSignal.any([over, reported.signal]))
+    counts.acks += acks
+    counts.responses += responses
+  }
+  const ask = async (wanted: readonly QueryFilter[], timing: Pick<QueryOptions, 'timeoutMs'>): Promise<void> => {
+    // A list of thousands of names takes fewer queries without those of absent members.
+    const present = fits(wanted)
+      ? wanted
+      : wanted.map((one) => (one.type === 'nodes' ? { ...one, nodes: one.nodes.filter((node) => roll.isSilent(node)) } : one))
+    // If no split makes the query fit, send it whole, so that gossip refuses it with its own error.
+    const parts = splitFilters(present, fits) ?? [present]
+    const queue = parts.values()
+    const take = async (): Promise<void> => {
+      for (const part of queue) if (!over.aborted) await askPart({ ...options, ...timing, filters: part }, parts.length > MAX_OPEN)
+    }
+    await Promise.all(parts.slice(0, MAX_OPEN).map(take))
+  }
+  if (!roll.requiresAll) return ask(filters, {}).then(() => counts)
+
+  const { timeoutMs = REQUIRED_MS } = options
+  const rounds: Promise<void>[] = []
+  const begin = (wanted: readonly QueryFilter[], leftMs: number): void => {
+    const round = ask(wanted, { timeoutMs: leftMs })
+    // The failure is thrown below, once the wait has ended.
+    round.catch(() => complete.abort())
+    rounds.push(round)
+  }
+  begin(filters, timeoutMs)
+  let returned: string[] = []
+  for (let leftMs = timeoutMs; leftMs > 0 && !over.aborted; leftMs -= RETURN_MS) {
+    const nodes = returned.filter((node) => roll.isSilent(node))
+    if (nodes.length > 0) begin([...filters.filter(({ type }) => type !== 'nodes'), { type: 'nodes', nodes }], leftMs)
+    returned = roll.takeReturned(gossip.members())
+    await pause(clock, Math.min(RETURN_MS, leftMs), over)
+  }
+  await Promise.all(rounds)
+  return counts
+}
+
+function namesIn(filters: readonly QueryFilter[]): string[] {
+  return filters.flatMap((filter) => (filter.type === 'nodes' ? filter.nodes : []))
 }
 
 /** An upper bound for the size of a query of this node, with all its numbers at their largest. */

@@ -26,8 +26,9 @@ const outcome = lazySchema((z) => {
      * - `no-handler`: no handler matches it.
      * - `running`: a handler was still running at the deadline.
      * - `lost`: an event's payload could not be fetched, so it was not delivered; or a query's answer did not arrive.
+     * - `stopped`: the agent is stopping, and has told no handler.
      */
-    result: z.enum(['answered', 'done', 'received', 'no-handler', 'running', 'lost', 'failed']),
+    result: z.enum(['answered', 'done', 'received', 'no-handler', 'running', 'lost', 'failed', 'stopped']),
     /** The reason for a failure, in words. */
     reason: z.exactOptional(text),
     /** Set if the command ended by itself. */

@@ -13,11 +13,11 @@ import type { QueryFilter } from '../../../../core/gossip/codec/serf-messages.ts
 import { OWN_PREFIX } from '../../../../core/gossip/serf/internal-queries.ts'
 import { POLYCAST_TAG } from '../../../../core/gossip/polycast-tag.ts'
 import type { Clock } from '../../../base/time/clock.ts'
-import { parseSelector } from '../../membership/selector.ts'
+import { noLiveMember, parseSelector } from '../../membership/selector.ts'
 import type { Selector } from '../../membership/selector.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { lazySchema, type Accepted, type LazySchema } from '../../../base/lazy-schema.ts'
-import { askMembers } from './ask-members.ts'
+import { askMembers, REQUIRED_MS } from './ask-members.ts'
 import { EventOutcomes } from './event-outcomes.ts'
 import type { EventId } from './event-outcomes.ts'
 import type { EventOptions, EventReport, Gossip, IncomingQuery, UserEventRecord } from '../gossip.ts'
@@ -77,16 +77,17 @@ export class ReportedEvents {
 
   /** Sends an event only to the members of a selector. Errors: selector-empty, bad-request, and as `share`. */
   async send(name: string, payload: Uint8Array, to: Selector, options: EventOptions): Promise<EventReport> {
-    const roll = new RollCall(to, this.#options.gossip.members(), ({ swarmPort }) => swarmPort > 0)
-    if (roll.isEmpty) throw fail('selector-empty', { selector: to.text })
+    const all = this.#options.gossip.members()
+    const roll = new RollCall(to, all, { canTake: ({ swarmPort }) => swarmPort > 0, requiresAll: options.requiresAll === true })
+    if (roll.isEmpty) throw noLiveMember(to, all)
     const flags = { canCoalesce: options.canCoalesce || undefined, wantsReport: options.wantsReport || undefined }
     const event: AimedEvent = { name, ...(await this.#carried(payload)), ...flags }
-    const reportMs = options.reportMs ?? (event.content === undefined ? REPORT_MS : CARRIED_REPORT_MS)
+    const reportMs = options.reportMs ?? (roll.requiresAll ? REQUIRED_MS : event.content === undefined ? REPORT_MS : CARRIED_REPORT_MS)
     await this.#ask(AIMED_QUERY, event, queryFilters(to), roll, reportMs)
     // A member that acknowledged the query without an outcome does not understand it, and has not delivered the event.
     const members = roll.members.map((member) => (member.outcome === 'silent' ? { ...member, outcome: 'unable' as const } : member))
     const missing = members.filter(({ outcome }) => NOT_HERE.has(outcome)).map((member) => member.name)
-    return { reached: members.length - missing.length, of: members.length, missing, members }
+    return { reached: members.length - missing.length, of: members.length, missing, members, ...roll.stopped }
   }
 
   /** Adds each member's outcome to the report of an event that went to all. */
@@ -95,10 +96,11 @@ export class ReportedEvents {
     if (time === undefined) return report
     const isMissing = new Set(missing)
     const members = this.#options.gossip.members().filter(({ swarmPort }) => swarmPort > 0)
-    const roll = new RollCall(parseSelector('all'), members, (member) => !isMissing.has(member.name))
+    const roll = new RollCall(parseSelector('all'), members, { canTake: (member) => !isMissing.has(member.name) })
     await this.#ask(OUTCOME_QUERY, { name, time }, [], roll, reportMs)
     return {
       ...report,
+      ...roll.stopped,
       members: roll.members.map((member) => {
         if (isMissing.has(member.name)) return { name: member.name, outcome: 'no-answer' }
         // The event's own report shows that it arrived. Only the outcome of the handlers is missing.
@@ -124,7 +126,7 @@ export class ReportedEvents {
     // Leave out Serf agents, which would log the query as unknown.
     const known = { type: 'tag', tag: POLYCAST_TAG, expression: '.' } as const
     const options = { filters: [...filters, known], wantsAck: true, wantsOutcome: true, relayFactor: 2, timeoutMs: reportMs }
-    await askMembers(this.#options.gossip, { name, payload, options }, roll, () => undefined, this.#closing.signal)
+    await askMembers(this.#options, { name, payload, options }, roll, () => undefined, this.#closing.signal)
   }
 
   // ---- the members ----
@@ -192,4 +194,4 @@ export class ReportedEvents {
 }
 
 /** The outcomes that mean that a member did not get the event. */
-const NOT_HERE: ReadonlySet<string> = new Set(['lost', 'unable', 'no-answer', 'dead', 'unknown'])
+const NOT_HERE: ReadonlySet<string> = new Set(['lost', 'unable', 'no-answer', 'dead', 'unknown', 'stopped'])

@@ -42,7 +42,7 @@ test('a member reports its own outcome, but nothing hides a failure', () => {
 })
 
 test('it is complete when all that are there have said how it ended, and their answers have come', () => {
-  const roll = new RollCall(parseSelector('role=web'), MEMBERS, ({ name }) => name !== 'web4')
+  const roll = new RollCall(parseSelector('role=web'), MEMBERS, { canTake: ({ name }) => name !== 'web4' })
   roll.note({ type: 'ack', from: 'web1' })
   assert.ok(!roll.isComplete)
   roll.note({ type: 'outcome', from: 'web1', outcome: { result: 'answered' } })

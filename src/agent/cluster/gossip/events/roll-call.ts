@@ -2,9 +2,10 @@
  * Lists the members that a query or an event was meant for, with the outcome at each. It combines the replies with the list of members that
  * should have replied.
  *
- * Members that are down and unknown names are included from the start, so every intended receiver gets a line.
+ * Members that are down and unknown names are included from the start, so every intended receiver gets a line. Stopped members
+ * are listed apart, and count only if all members are required.
  */
-import { matches, namesOf } from '../../membership/selector.ts'
+import { matches, namesOf, stoppedOf } from '../../membership/selector.ts'
 import type { Selector } from '../../membership/selector.ts'
 import type { Member } from '../../membership/member.ts'
 import type { HandlerOutcome } from './handler-outcome.ts'
@@ -13,27 +14,42 @@ import type { MemberOutcome } from '../gossip-schemas.ts'
 /** The replies of one member so far. */
 interface Entry {
   /** The outcome if no reply comes. */
-  readonly expected: 'no-answer' | 'unable' | 'dead' | 'unknown'
+  expected: 'no-answer' | 'unable' | 'dead' | 'unknown' | 'stopped'
   isAcknowledged: boolean
   hasAnswered: boolean
   outcome: HandlerOutcome | undefined
 }
 
+export interface RollOptions {
+  /** No reply is expected from members that it rejects. */
+  readonly canTake?: (member: Member) => boolean
+  /** Members that are dead, stopped or unknown are awaited too. */
+  readonly requiresAll?: boolean
+}
+
 export class RollCall {
+  readonly requiresAll: boolean
+  readonly #selector: Selector
+  readonly #canTake: (member: Member) => boolean
+  readonly #stopped: Set<string>
   readonly #entries = new Map<string, Entry>()
   /** The members from which a reply is still expected. */
   readonly #awaited = new Set<string>()
   /** The number of selected members that were alive at the start. */
   readonly of: number
 
-  /** No reply is expected from members that `canTake` rejects. */
-  constructor(selector: Selector, members: readonly Member[], canTake: (member: Member) => boolean = () => true) {
+  constructor(selector: Selector, members: readonly Member[], { canTake = () => true, requiresAll = false }: RollOptions = {}) {
+    this.requiresAll = requiresAll
+    this.#selector = selector
+    this.#canTake = canTake
+    this.#stopped = new Set(stoppedOf(selector, members))
     const meant = members.filter((member) => member.status !== 'left' && matches(selector, member))
     for (const member of meant) this.#add(member.name, member.status === 'dead' ? 'dead' : canTake(member) ? 'no-answer' : 'unable')
     this.of = meant.filter(({ status }) => status === 'alive').length
     // Check names against all members: the selector's tags may have ruled out a known one.
     const known = new Set(members.flatMap(({ name, status }) => (status === 'left' ? [] : [name])))
     for (const name of namesOf(selector)) if (!known.has(name)) this.#add(name, 'unknown')
+    if (requiresAll) for (const name of this.#stopped) this.#add(name, 'stopped')
   }
 
   /** Whether the selector means no member at all. */
@@ -51,7 +67,44 @@ export class RollCall {
     return [...this.#entries].map(([name, entry]) => ({ name, ...outcomeOf(entry) })).toSorted((a, b) => (a.name < b.name ? -1 : 1))
   }
 
+  /** The selected members that are stopped, as a field of a report. */
+  get stopped(): { stopped?: string[] } {
+    return this.#stopped.size === 0 ? {} : { stopped: [...this.#stopped].toSorted() }
+  }
+
+  isAwaited(name: string): boolean {
+    return this.#awaited.has(name)
+  }
+
+  /** Whether a member is present, and has not replied yet. */
+  isSilent(name: string): boolean {
+    const entry = this.#entries.get(name)
+    return entry?.expected === 'no-answer' && !entry.isAcknowledged && !entry.hasAnswered && entry.outcome === undefined
+  }
+
+  /** Follows the awaited members that have not replied. Returns those that were away and are alive now. */
+  takeReturned(members: readonly Member[]): string[] {
+    const returned: string[] = []
+    for (const member of members) {
+      const { name, status, isStopped } = member
+      const entry = this.#entries.get(name)
+      if (entry === undefined || !this.#awaited.has(name) || entry.isAcknowledged || entry.hasAnswered) continue
+      if (status === 'dead') entry.expected = 'dead'
+      else if (isStopped === true) this.#noteStopped(name)
+      else if (status === 'alive' && entry.expected !== 'no-answer' && matches(this.#selector, member) && this.#canTake(member)) {
+        entry.expected = 'no-answer'
+        this.#stopped.delete(name)
+        returned.push(name)
+      }
+    }
+    return returned
+  }
+
   note(reply: QueryReply): void {
+    if (reply.type === 'outcome' && reply.outcome.result === 'stopped') return this.#noteStopped(reply.from)
+    // The acknowledgement of a stopping member may come after its outcome.
+    if (reply.type === 'ack' && this.#stopped.has(reply.from)) return
+    this.#stopped.delete(reply.from)
     const entry = this.#entries.get(reply.from) ?? this.#add(reply.from, 'no-answer')
     if (reply.type === 'ack') entry.isAcknowledged = true
     else if (reply.type === 'response') entry.hasAnswered = true
@@ -59,10 +112,18 @@ export class RollCall {
     if (entry.outcome !== undefined && (entry.outcome.result !== 'answered' || entry.hasAnswered)) this.#awaited.delete(reply.from)
   }
 
+  #noteStopped(name: string): void {
+    this.#stopped.add(name)
+    this.#awaited.delete(name)
+    if (this.requiresAll) this.#add(name, 'stopped')
+    else if (this.#selector.terms.get('name')?.has(name) === true) this.#add(name, 'unknown')
+    else this.#entries.delete(name)
+  }
+
   #add(name: string, expected: Entry['expected']): Entry {
     const entry: Entry = { expected, isAcknowledged: false, hasAnswered: false, outcome: undefined }
     this.#entries.set(name, entry)
-    if (expected === 'no-answer') this.#awaited.add(name)
+    if (expected === 'no-answer' || (this.requiresAll && expected !== 'unable')) this.#awaited.add(name)
     return entry
   }
 }

@@ -1,6 +1,7 @@
 /** A release or an undo as the history of its destination keeps it: enough to judge it, to show it, and to deliver it again. */
 import { posix } from 'node:path'
 import { z } from 'zod'
+import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
 import { entryOf } from '../../../../core/delivery/destination/release-entry.ts'
 import { bytes, hex, nodeName, time } from '../../../cluster/calls/call-fields.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
@@ -22,10 +23,11 @@ export type History = readonly ArchivedRelease[]
 
 const optional = z.exactOptional
 const text = z.string().max(64 * 1024)
+const selector = z.string().max(MAX_SELECTOR_CHARACTERS)
 
 export type ArchivedRelease = Inferred<typeof archivedRelease>
 export const archivedRelease = z.object({
-  ...{ id: deliveryId, rank: time, selector: text, contentId: hex.optional(), undoes: deliveryId.optional() },
+  ...{ id: deliveryId, rank: time, selector, contentId: hex.optional(), undoes: deliveryId.optional() },
   ...{ verdict: z.enum(['running', 'good', 'failed', 'halted']), isComplete: z.boolean(), isStanding: z.boolean() },
   ...{
     /** The destination, with the content's name appended where the order left that out. */

@@ -21,6 +21,7 @@ import { bytesInCall } from '../../../cluster/records/record-pages.ts'
 import { valueOf } from '../../../cluster/records/record.ts'
 import type { Subject } from '../../../cluster/records/record.ts'
 import type { Reach, Records } from '../../../cluster/records/records.ts'
+import { signedSelector } from '../../../security/access/signed-order.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
 import { headOf, idOf, orderOf } from '../failover/order-records.ts'
 import type { LedOrder } from '../failover/order-records.ts'
@@ -118,7 +119,7 @@ export class ReleaseArchive {
     const { calls, guard, destRoot } = this.#parts
     const { signed, selector, lead } = order
     if (guard === undefined) return true
-    if (signed?.selector !== selector || !isSelector(selector)) return false
+    if (signed?.selector !== signedSelector(selector) || !isSelector(selector)) return false
     const isBelow = (place: string): boolean => isWithin(posix.resolve(destRoot, place), posix.resolve(destRoot, destOf(order)))
     const meant = parseSelector(selector)
     const members = [calls.self, ...calls.others()].filter(

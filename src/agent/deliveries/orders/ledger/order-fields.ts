@@ -4,6 +4,7 @@ import type { Lead } from '../../../../core/delivery/lead.ts'
 import type { Rollout } from '../../../../core/delivery/order.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
 import { bytes, errorBody, hex, nodeName, rules, ticket, time } from '../../../cluster/calls/call-fields.ts'
+import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import type { RecordedSource } from '../../contents/source-name.ts'
 import { deliveryId, fileAttributes, orderSignature, placing } from '../delivery-messages.ts'
@@ -51,7 +52,7 @@ export const shownOrder = z.object({
   id: deliveryId,
   source,
   name: text,
-  selector: text,
+  selector: z.string().max(MAX_SELECTOR_CHARACTERS),
   dest: text,
   /** 0 is no limit. */
   timeoutMs: time,
@@ -68,10 +69,14 @@ export const shownOrder = z.object({
   leftOut: optional(nodeName),
   /** The order's token may not deliver to `leftOut`. */
   isHereForbidden: yes,
-  /** Some of the members that match the selector, but had left the cluster at the time of the order. */
+  /** Some of the members that match the selector, but had retired at the time of the order. */
   departed: optional(z.array(nodeName)),
+  /** The same for stopped members. */
+  stopped: optional(z.array(nodeName)),
   /** The same for revoked machines, which are not in `departed`. */
   revoked: optional(z.array(nodeName)),
+  /** Stopped members are receivers too, and all absent ones are waited for. */
+  requiresAll: yes,
   contentId: optional(hex),
   totalBytes: optional(bytes),
   /** The file's size at the time of the order. It is shown until the file has been read. */

@@ -29,12 +29,12 @@ export function coordinatorOptions(
     members: {
       get(name) {
         const member = calls.member(name)
-        return member && { status: member.status, address: calls.addressOf(member) }
+        return member && { status: member.status, isStopped: member.isStopped === true, address: calls.addressOf(member) }
       },
       live: () => calls.live().map(({ name }) => name),
       isSelected: (name) =>
         name !== order.leftOut && isReceiver(selector, calls.member(name)!, order.lead?.origin ?? calls.selfName, order.here),
-      goneForMs: (name) => (named.has(name) ? 0 : calls.goneForMs(name)),
+      goneForMs: (name) => (named.has(name) || order.requiresAll === true ? 0 : calls.goneForMs(name)),
     },
     supply: {
       state: () => (supply.current instanceof Error ? serialiseError(supply.current) : supply.current === undefined ? 'opening' : 'open'),

@@ -30,7 +30,7 @@ import { isMadeId, newId } from '../ids.ts'
 import type { Outbound, OutboundParts } from './outbound.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
-import { isReceiver, namesOf, parseSelector, type Selector } from '../../../cluster/membership/selector.ts'
+import { isReceiver, namesOf, noLiveMember, parseSelector, type Selector } from '../../../cluster/membership/selector.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
 import type { SourceName } from '../../contents/source-name.ts'
@@ -41,7 +41,7 @@ import type { Outbounds } from './outbounds.ts'
 import { giveNotice } from './receiver-calls.ts'
 import type { Delivery } from './outbounds.ts'
 import { NO_TICKET } from '../delivery-messages.ts'
-import { absentOf } from './absent-members.ts'
+import { absentOf, isRevoked } from './absent-members.ts'
 import { pinnedName } from '../image-kind.ts'
 
 interface Parts extends Pick<OutboundParts, 'ledger' | 'calls' | 'clock' | 'time' | 'guard' | 'dataPlane' | 'ticketSupplier' | 'closing'> {
@@ -241,6 +241,7 @@ export class Orders {
     const { fresh: isFresh = false, staleIfError: mayBeStale = !isFresh } = order
     const placing = isDryRun ? { ...order.placing, dryRun: true as const } : order.placing
     if (isDryRun) delete shape.namedContent
+    const absent = absentOf(this.#parts, order.selector, names)
     const record: OrderRecord = {
       id,
       source: withoutHeaders(source),
@@ -260,7 +261,8 @@ export class Orders {
       ...(order.here === true ? { here: true } : {}),
       ...(!names.has(self.name) && isReceiver(selector, self, self.name, true) ? leftOutOf(self, signer) : {}),
       ...steps,
-      ...(isStanding ? { standing: 'beginning' } : absentOf(this.#parts, order.selector)),
+      ...(isStanding ? { standing: 'beginning', ...(absent.stopped && { stopped: absent.stopped }) } : absent),
+      ...(order.requireAll === true && { requiresAll: true }),
       attempt: 0,
       members: Object.fromEntries([...names].map((name) => [name, null])),
     }
@@ -312,14 +314,19 @@ export class Orders {
     const matching = [...calls.others(), self].filter((member) => isReceiver(selector, member, self.name, order.here))
     const live = matching.filter(isLive)
     // Dead members get a receipt that says so. They still get the delivery if they return before its end.
-    const down = matching.filter(({ status }) => status === 'dead')
+    const requiresAll = order.requireAll === true
+    const down = matching.filter(
+      ({ name, status, isStopped }) => status === 'dead' || (requiresAll && isStopped && !isRevoked(this.#parts, name)),
+    )
     const timeoutMs = order.timeoutMs ?? (isStanding ? 0 : this.#parts.timeoutMs)
     // Names in the selector are awaited even if they are unknown. With further terms they are not, since an unknown node may not match.
     const awaited = selector.terms.size === 1 ? namesOf(selector) : []
     // An order with a timeout can wait for a named machine that has not joined yet.
-    if (live.length === 0 && !isStanding && (timeoutMs === 0 || awaited.length === 0)) {
-      const wouldHereHelp = down.length === 0 && isReceiver(selector, self, self.name, true) && mayReach(signer?.identity ?? {}, self)
-      throw fail('selector-empty', { selector: order.selector, ...(wouldHereHelp && { variant: 'only-here' }) })
+    const canWait = (timeoutMs > 0 && awaited.length > 0) || (requiresAll && down.length > 0)
+    if (live.length === 0 && !isStanding && !canWait) {
+      const isOnlyHere =
+        !matching.some(({ status, isStopped }) => status === 'dead' || isStopped) && isReceiver(selector, self, self.name, true)
+      throw noLiveMember(selector, matching, isOnlyHere && mayReach(signer?.identity ?? {}, self) ? 'only-here' : undefined)
     }
     if (signer !== undefined) guard?.checkSigner(signer, live, order.placing)
     const names = new Set([...[...live, ...down].map((member) => member.name), ...awaited])
@@ -353,7 +360,8 @@ export class Orders {
     const delivery = await known
     const info = delivery.info()
     const other = `the id ${id} belongs to another delivery, of ${loggable(info.source)} to ${info.selector}`
-    if (!isSameTarget(info, order)) throw fail('bad-request', { reason: other })
+    const laxity = order.requireAll === true && info.requiresAll !== true ? ', without --require-all' : ''
+    if (!isSameTarget(info, order)) throw fail('bad-request', { reason: other + laxity })
     const { placing: recorded = {}, choice, name, createDirectories, rateBytesPerSec = 0, steps } = this.#parts.ledger.orders.get(id) ?? {}
     if ((order.rateBytesPerSec ?? 0) !== rateBytesPerSec) throw fail('bad-request', { reason: `${other}, at another rate` })
     const { spare: _spare, dryRun: _dryRun, ...placing } = recorded
@@ -375,6 +383,8 @@ function isSameTarget(info: DeliveryInfo, order: SendOrder): boolean {
   const source = sourceText({ source: withoutHeaders(parseSendSource(order.source)) })
   const { rollout, isStanding } = courseOf(order)
   const isDryRun = order.dryRun === true
+  // The result of a delivery that has left stopped members out says nothing about all of them.
+  if (order.requireAll === true && info.requiresAll !== true) return false
   const asked = [source, order.selector, order.dest ?? '', isDryRun, order.release === true && !isDryRun, order.hook, isStanding]
   const given = [
     // Other nodes of a secured cluster show a URL without its query.

@@ -6,7 +6,7 @@ import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { DeliveryInfo } from '../../../deliveries/orders/delivery-info.ts'
 import { newId } from '../../../deliveries/orders/ids.ts'
 import type { Delivery } from '../../../deliveries/orders/sending/outbounds.ts'
-import { isReceiver, namesOf, parseSelector } from '../../../cluster/membership/selector.ts'
+import { isReceiver, namesOf, noLiveMember, parseSelector } from '../../../cluster/membership/selector.ts'
 import { Queues } from '../../../base/queues.ts'
 import type { Resolved } from '../resolving/image-access.ts'
 import { isSchema1, SCHEMA_1 } from '../oci-manifest.ts'
@@ -144,6 +144,6 @@ export function membersOf(calls: Calls, text: string): string[] {
   const awaited = selector.terms.size === 1 ? namesOf(selector) : []
   const names = [...new Set([...meant.map(({ name }) => name), ...awaited])]
   if (names.length === 0 || (awaited.length === 0 && meant.every(({ status }) => status === 'dead')))
-    throw fail('selector-empty', { selector: text })
+    throw noLiveMember(selector, calls.others())
   return names
 }

@@ -1,5 +1,6 @@
 /** An order to bring an image to the stores of members, as the HTTP API has it. All other code imports only its type. */
 import { z } from 'zod'
+import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
 import { orderId } from '../../../deliveries/orders/order-requests.ts'
 import { optional, text } from '../../../base/api-fields.ts'
 import { request } from '../../../base/named-objects.ts'
@@ -8,7 +9,10 @@ import type { Inferred } from '../../../base/inferred.ts'
 export type PullOrder = Inferred<typeof pullOrder>
 export const pullOrder = request('PullOrder', 'An order to bring an image to the stores of members.', {
   image: text.min(1).max(1024).describe('as docker takes it: nginx:1.27, ghcr.io/team/app@sha256:…'),
-  selector: text.min(1).max(65_536).describe('all, or tags and names: role=web,zone=eu; this node is included if it matches'),
+  selector: text
+    .min(1)
+    .max(MAX_SELECTOR_CHARACTERS)
+    .describe('all, or tags and names: role=web,zone=eu; this node is included if it matches'),
   platforms: optional(
     z
       .array(z.string().regex(/^[\w.-]{1,64}(?:\/[\w.-]{1,64}){0,2}$/))

@@ -1,0 +1,83 @@
+/** Questions to members of which some are stopped, or come back meanwhile. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { pass } from '../../../base/testing/test-time.ts'
+import { pause } from '../../../base/waiting.ts'
+import type { Member } from '../../membership/member.ts'
+import { parseSelector } from '../../membership/selector.ts'
+import type { Gossip } from '../gossip.ts'
+import { askMembers } from './ask-members.ts'
+import { queryFilters } from './query-filter.ts'
+import { RollCall } from './roll-call.ts'
+
+/** A `stopping` member is still listed as alive, and its handlers have ended. */
+type State = 'alive' | 'stopping' | 'stopped' | 'retired' | 'dead'
+
+function ask(states: Record<string, State>, to: string, requiresAll: boolean) {
+  const clock = new ManualClock()
+  const handled: string[] = []
+  const members = (): Member[] =>
+    Object.entries(states).map(([name, state]) => {
+      const status = state === 'stopping' ? 'alive' : state === 'stopped' || state === 'retired' ? 'left' : state
+      return { name, status, tags: {}, ...(state === 'stopped' && { isStopped: true }) } as Member
+    })
+  let queries = 0
+  const query: Gossip['query'] = async (_name, _payload, { filters = [], timeoutMs = 5000 }, onReply, signal) => {
+    queries++
+    for (const { name: from, status } of members()) {
+      if (status !== 'alive' || filters.some((filter) => filter.type === 'nodes' && !filter.nodes.includes(from))) continue
+      if (states[from] === 'alive') handled.push(from)
+      onReply({ type: 'ack', from })
+      onReply({ type: 'outcome', from, outcome: { result: states[from] === 'alive' ? 'done' : 'stopped' } })
+    }
+    await pause(clock, timeoutMs, signal)
+    return { acks: 0, responses: 0 }
+  }
+  const selector = parseSelector(to)
+  const roll = new RollCall(selector, members(), { requiresAll })
+  const question = { name: 'q', payload: new Uint8Array(), options: { filters: queryFilters(selector), timeoutMs: 10_000 } }
+  const gossip = { self: members()[0]!, members, query }
+  const ended = askMembers({ gossip, clock }, question, roll, () => undefined, new AbortController().signal).then(() => ({
+    outcomes: roll.members.map(({ name, outcome }) => `${name} ${outcome}`).join(', '),
+    ...roll.stopped,
+    handled: handled.toSorted(),
+  }))
+  return { clock, ended, queries: () => queries }
+}
+
+test('members that are stopped or stopping are named, and are neither counted nor waited for', async () => {
+  const { ended } = ask({ a: 'alive', b: 'stopped', c: 'stopping', d: 'retired' }, 'all', false)
+  assert.deepEqual(await ended, { outcomes: 'a done', stopped: ['b', 'c'], handled: ['a'] })
+})
+
+test('if all are required, each member that comes back is asked once, and one that stays away is missing', async () => {
+  const states: Record<string, State> = { a: 'alive', b: 'stopped', c: 'stopping', d: 'dead', e: 'stopped', f: 'retired' }
+  const { clock, ended } = ask(states, 'all', true)
+  for (let round = 0; round < 30; round++) {
+    if (round === 4) Object.assign(states, { b: 'alive', c: 'alive', d: 'alive' })
+    await pass(clock, 500)
+  }
+  assert.deepEqual(await ended, { outcomes: 'a done, b done, c done, d done, e stopped', stopped: ['e'], handled: ['a', 'b', 'c', 'd'] })
+})
+
+test('thousands of names that nobody has cost no queries', async () => {
+  const names = ['a', ...Array.from({ length: 5000 }, (_, index) => `host-${index}.zone.example.test`)]
+  const { ended, queries } = ask({ a: 'alive' }, names.map((name) => `name=${name}`).join(','), false)
+  assert.deepEqual([(await ended).handled, queries()], [['a'], 1])
+})
+
+test('a list that takes more queries than may be open reaches each member once, without waiting for a timeout', async () => {
+  const names = Array.from({ length: 2100 }, (_, index) => `${index}-`.padEnd(120, 'x'))
+  const states = Object.fromEntries(names.map((name): [string, State] => [name, 'alive']))
+  const { ended, queries } = ask(
+    states,
+    names
+      .slice(0, 2050)
+      .map((name) => `name=${name}`)
+      .join(','),
+    false,
+  )
+  assert.deepEqual((await ended).handled, names.slice(0, 2050).toSorted())
+  assert.ok(queries() > 256)
+})

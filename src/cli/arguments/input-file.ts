@@ -1,0 +1,13 @@
+/** Reads a file that a flag names. */
+import { readFile } from 'node:fs/promises'
+import { buffer } from 'node:stream/consumers'
+
+/** The path `-` is standard input. Errors: path-not-found, path-not-readable. */
+export async function readInputFile(path: string): Promise<Uint8Array> {
+  try {
+    return await (path === '-' ? buffer(process.stdin) : readFile(path))
+  } catch (error) {
+    const { fromErrno } = await import('../../agent/base/errno.ts')
+    throw fromErrno(error, { doing: 'read-path', path })
+  }
+}

@@ -1,0 +1,71 @@
+/** `polycast down` and `polycast restart`: their reports. The work is done in agent/operations/setup. */
+import type { AgentWish, DownResult } from '../../agent/operations/setup/bring-down.ts'
+import type { Context } from '../client/context.ts'
+import { hasCode, INTERRUPTED } from '../client/failure.ts'
+import { printable } from '../terminal/formatting.ts'
+
+/** An agent that has not answered in this time counts as silent. */
+export const ANSWER_MS = 5000
+
+/** The flags that say which agent is meant. */
+export interface AgentFlags {
+  readonly api?: string
+  readonly data?: string
+  readonly config?: string
+}
+
+/** Runs `down`. */
+export function down(context: Context, flags: AgentFlags): Promise<number> {
+  return run(context, flags, 'bringDown')
+}
+
+/** Runs `restart`. */
+export function restart(context: Context, flags: AgentFlags): Promise<number> {
+  return run(context, flags, 'restart')
+}
+
+/** A data directory or a configuration outranks the address of the API. */
+export function wishOf(context: Context, { api, data, config }: AgentFlags): AgentWish {
+  const isApiNamed = (api ?? process.env['POLYCAST_API']) !== undefined && (data ?? config) === undefined
+  return {
+    ...(data !== undefined && { data }),
+    ...(config !== undefined && { config }),
+    isApiNamed,
+    askApi: () =>
+      context.api.json('GET /v1/agent', { signal: AbortSignal.timeout(ANSWER_MS) }).catch((error: unknown) => {
+        if (isApiNamed || !hasCode(error, 'api-unreachable')) throw error
+        return undefined
+      }),
+  }
+}
+
+async function run(context: Context, flags: AgentFlags, work: 'bringDown' | 'restart'): Promise<number> {
+  const operator = { tell: (line: string) => context.note(`${line}\n`), ask: undefined, signal: context.interrupted }
+  try {
+    const result = await (await import('../../agent/operations/setup/bring-down.ts'))[work](wishOf(context, flags), operator)
+    context.report(result, () =>
+      linesOf(result)
+        .map((line) => `${printable(line)}\n`)
+        .join(''),
+    )
+    return 0
+  } catch (error) {
+    if (!context.interrupted.aborted) throw error
+    context.note('\npolycast: interrupted. An agent that was told to stop still does so; see polycast status.\n')
+    return INTERRUPTED
+  }
+}
+
+function linesOf({ outcome, isService, dataDirectory, isEnabled, isRetired, log }: DownResult): string[] {
+  const agent = isService ? 'The service polycast' : `The agent of ${dataDirectory}`
+  if (outcome === 'restarted' || outcome === 'started')
+    return [
+      `${agent} has ${outcome}.`,
+      ...(log === undefined ? [] : [`It runs in the background. Its log: ${log}`]),
+      ...(isRetired === true ? ['This machine is retired, and stays out of the cluster. polycast up brings it back.'] : []),
+    ]
+  return [
+    outcome === 'unchanged' ? `${agent} is not running.` : `${agent} has stopped. The other members still expect this machine.`,
+    ...(isEnabled === true ? ['It starts again at the next boot, or with polycast up.'] : []),
+  ]
+}

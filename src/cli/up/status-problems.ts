@@ -1,0 +1,112 @@
+/** Decides what `polycast status` reports as wrong. A `problem` changes its exit code, and a `warning` does not. */
+import { version } from '../package-version.ts'
+import { count, formatDuration, formatTime } from '../terminal/formatting.ts'
+import { namesText } from '../terminal/outcome-view.ts'
+import type { Answers, Status } from './status-report.ts'
+
+/** A certificate is renewed when it has 20 days left, so one with less than this has failed to be for long. */
+const CERTIFICATE_MARGIN_MS = 7 * 86_400_000
+/** Older lines of the log are not shown, and of the others only the latest codes. */
+const RECENT_MS = 15 * 60_000
+const MAX_LOG_CODES = 3
+/** These lines of the log have a problem of their own here while their cause lasts. */
+const SAID_OTHERWISE: ReadonlySet<string> = new Set(['member-dead', 'machine-retired', 'join-unanswered'])
+
+type Problem = Status['problems'][number]
+
+/** The problems of an agent that answers, and then its warnings. */
+export async function problemsOf(answers: Answers, cluster: NonNullable<Status['cluster']>, now: number): Promise<Problem[]> {
+  const [{ seedFindings }, { diskFindings }] = await Promise.all([
+    import('../../agent/operations/doctor/seed-findings.ts'),
+    import('../../agent/operations/doctor/full-disks.ts'),
+  ])
+  const { info, members, own } = answers
+  const isSecured = members.some(({ name, certificateExpiresAt }) => name === info.name && certificateExpiresAt !== undefined)
+  const findings = [...diskFindings(info.name, own?.fullDisk), ...(isSecured && info.isRetired !== true ? seedFindings(members) : [])]
+  const all: Problem[] = [
+    ...agentProblems(answers, isSecured, now),
+    ...memberProblems(answers, cluster, isSecured),
+    ...findings.map(({ code, severity, sentence, advice }) =>
+      problem(code, sentence, advice, severity === 'problem' || code === 'no-seed'),
+    ),
+    ...(await logWarnings(answers)),
+  ]
+  return all.toSorted((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
+}
+
+/** The problem of an agent that does not answer. `machine` is undefined if it is another machine's. */
+export function silenceProblem(api: string, machine: Status['machine']): Problem {
+  if (machine === undefined)
+    return problem('agent-silent', `No agent answers at ${api}.`, 'Run polycast status on its machine, without --api.')
+  if (machine.pid !== undefined) {
+    const advice = 'It may be starting or stopping. If its API is elsewhere, give --api. If it hangs, run polycast restart.'
+    return problem('agent-silent', `The agent runs as process ${machine.pid}, and does not answer at ${api}.`, advice)
+  }
+  if (machine.isRetired === true)
+    return problem('agent-down', 'This machine is retired, and its agent is not running.', returnAdvice(machine.isSecured === true))
+  const isUpEnough = machine.isSecured === true || machine.name === undefined
+  const command = isUpEnough ? 'polycast up' : machine.isService ? 'polycast restart' : 'polycast agent, and the flags that it had'
+  return problem('agent-down', 'The agent is not running.', `Start it with ${command}.`)
+}
+
+function* agentProblems({ info, own, members }: Answers, isSecured: boolean, now: number): Generator<Problem> {
+  if (own?.readiness.status === 'not-ready')
+    yield problem('not-ready', `The agent takes no orders: ${own.readiness.reason}`, 'If this lasts, read its log.')
+  if (info.isRetired === true) yield problem('retired', 'This machine is retired, and stays out of the cluster.', returnAdvice(isSecured))
+  const end = members.find(({ name }) => name === info.name)?.certificateExpiresAt ?? Infinity
+  if (end - now < CERTIFICATE_MARGIN_MS) {
+    const advice = 'The agent renews it at a seed, so check that it reaches one: polycast doctor'
+    yield problem('certificate-ending', `Its certificate ${end < now ? 'has ended' : 'ends'} at ${formatTime(end)}.`, advice)
+  }
+  if (info.version !== version()) {
+    const advice = 'After an upgrade, polycast restart starts the installed version.'
+    yield problem('other-version', `The agent runs version ${info.version}, and this command is of ${version()}.`, advice, false)
+  }
+}
+
+function* memberProblems(
+  { info }: Answers,
+  { alive, suspect, dead, stopped }: NonNullable<Status['cluster']>,
+  isSecured: boolean,
+): Generator<Problem> {
+  const subject = (names: readonly string[]): string => `${namesText(names)} ${names.length === 1 ? 'is' : 'are'}`
+  if (dead.length > 0)
+    yield problem(
+      'members-dead',
+      `${subject(dead)} dead.`,
+      'polycast doctor says why. Retire one that is gone for good with polycast forget NAME.',
+    )
+  if (suspect.length > 0) yield problem('members-suspect', `${subject(suspect)} not answering.`, 'polycast doctor says why.', false)
+  if (stopped.length > 0) {
+    const advice = 'Deliveries skip a stopped member, unless they have --require-all. Retire one for good with polycast forget NAME.'
+    yield problem('members-stopped', `${subject(stopped)} stopped, and still expected.`, advice, false)
+  }
+  if (alive.length + suspect.length + dead.length + stopped.length > 1 || info.isRetired === true) return
+  const isFirst = info.isSeed || !isSecured
+  const advice =
+    isFirst && isSecured
+      ? 'To add machines, run polycast token create.'
+      : 'If it should have, run polycast doctor ADDRESS with that of a seed.'
+  yield problem('alone', 'The agent has met no other member.', advice, !isFirst)
+}
+
+async function logWarnings({ own }: Answers): Promise<Problem[]> {
+  const { LOG_CODES } = await import('../../agent/base/log-code-table.ts')
+  const rows: Readonly<Record<string, { readonly meaning: string } | undefined>> = LOG_CODES
+  const recent = (own?.logCodes ?? []).filter(({ code, ageMs }) => ageMs < RECENT_MS && !SAID_OTHERWISE.has(code))
+  return recent
+    .toSorted((a, b) => a.ageMs - b.ageMs)
+    .slice(0, MAX_LOG_CODES)
+    .map(({ code, lines, ageMs }) => {
+      const advice = `${count(lines, 'line')} in its log, the last ${formatDuration(Math.round(ageMs))} ago. See polycast explain ${code}`
+      return problem(code, rows[code]?.meaning ?? `The log has the code ${code}.`, advice, false)
+    })
+}
+
+function returnAdvice(isSecured: boolean): string {
+  return `To bring it back, ${isSecured ? 'run polycast up' : 'start its agent and run polycast join ADDRESS'}.`
+}
+
+function problem(code: string, message: string, advice: string, isProblem: boolean = true): Problem {
+  return { code, severity: isProblem ? 'problem' : 'warning', message, advice }
+}

@@ -1,0 +1,147 @@
+/** Machines that stop, restart and retire, and the commands for that: `down`, `restart`, `leave`, `up` and `status`. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { test } from 'node:test'
+import type { Status } from '#src/cli/up/status-report.js'
+import { Cluster, freePort, nextAddress, runCli, until, type Agent, type CliResult } from '../testing/cluster.ts'
+
+async function statusOf(...flags: string[]): Promise<Status & { code: CliResult['code'] }> {
+  const { code, stdout } = await runCli('status', '--json', ...flags)
+  return { ...(JSON.parse(stdout) as Status), code }
+}
+
+async function seesAs(agent: Agent, name: string, state: string): Promise<void> {
+  await until(`${agent.name} sees ${name} as ${state}`, async () => {
+    const member = (await agent.members()).find((one) => one.name === name)
+    return (member?.isStopped === true ? 'stopped' : member?.status) === state
+  })
+}
+
+/** Ends the agent that a command has left in the background. */
+function killHolder(directory: string): void {
+  const lock = path.join(directory, 'lock')
+  if (existsSync(lock)) process.kill((JSON.parse(readFileSync(lock, 'utf8')) as { pid: number }).pid, 'SIGKILL')
+}
+
+test('a stopped member is named after a restart of the sender, is waited for on request, and is retired by forget', async (t) => {
+  const cluster = await Cluster.open(t)
+  const calls = path.join(cluster.directory, 'calls')
+  const handlers = ['user:reload', 'query:load'].map((filter) => `${filter}=echo $SERF_SELF_NAME $SERF_EVENT | tee -a ${calls}`)
+  const config = await cluster.file('web.yaml', Buffer.from(JSON.stringify({ tags: { role: 'web' }, 'event-handlers': handlers })))
+  const agents = await cluster.startAll(['s', 'n1', 'n2'], (name) => ({ flags: name === 's' ? [] : ['--config', config] }))
+  const [s, n1, n2] = agents as [Agent, Agent, Agent]
+  const commands = [
+    ['send', config],
+    ['event', 'reload'],
+    ['query', 'load'],
+  ]
+  const runAll = (...flags: string[]): Promise<CliResult[]> =>
+    Promise.all(commands.map((words) => s.cli(...words, '--to', 'role=web', ...flags)))
+
+  assert.equal((await n2.cli('down')).code, 0)
+  await n2.exited()
+  await seesAs(s, 'n2', 'stopped')
+  await s.end('SIGTERM')
+  await s.start()
+  await cluster.joined(s, n1)
+  for (const { code, stderr } of await runAll('--timeout', '2m'))
+    assert.deepEqual([code, stderr.includes('are stopped: n2.')], [0, true], stderr)
+  for (const { code, stdout } of await runAll('--require-all', '--timeout', '2s'))
+    assert.deepEqual([code, /^n2.*stopped/m.test(stdout)], [3, true], stdout)
+  const status = await statusOf('--api', s.http)
+  assert.deepEqual([status.code, status.cluster?.alive, status.cluster?.stopped], [0, ['n1', 's'], ['n2']])
+
+  const count = (name: string): number => readFileSync(calls, 'utf8').split(`${name} `).length - 1
+  const before = count('n1')
+  const waiting = runAll('--require-all', '--timeout', '2m')
+  await until('n1 has the event and the query', () => count('n1') >= before + 2)
+  await n2.start()
+  assert.deepEqual(
+    (await waiting).map(({ code }) => code),
+    [0, 0, 0],
+  )
+  await until('n2 has both', () => count('n2') >= 2)
+  assert.equal(count('n2'), 2)
+
+  await n2.end('SIGTERM')
+  await seesAs(n1, 'n2', 'stopped')
+  await n1.cli('forget', 'n2')
+  await seesAs(s, 'n2', 'left')
+  assert.deepEqual(
+    (await runAll('--require-all', '--timeout', '2m')).map(({ code }) => code),
+    [0, 0, 0],
+  )
+})
+
+test('a member in the background restarts, stays away once it is retired, and comes back by up', async (t) => {
+  const data: string[] = []
+  t.after(() => data.forEach(killHolder))
+  const cluster = await Cluster.open(t)
+  const [address, seedData] = [nextAddress(), path.join(cluster.directory, 'data-s')]
+  await runCli('init', '--data', seedData, '--name', 's', '--address', address)
+  const s = await cluster.start('s', { address })
+  const made = await s.cli('token', 'create')
+  const token = /^polycast join \S+ --token (\S+)\n$/.exec(made.stdout)![1]!
+  assert.match(made.stderr, new RegExp(`polycast up --join \\S+ --token ${token}\\n`))
+
+  data.push(path.join(cluster.directory, 'data-n1'))
+  const ports = { 'gossip-port': await freePort(), 'swarm-port': await freePort(), 'http-port': await freePort() }
+  const settings = JSON.stringify({ name: 'n1', data: data[0], bind: nextAddress(), ...ports })
+  const config = ['--config', await cluster.file('n1.yaml', Buffer.from(settings))]
+  const succeed = async (...words: string[]): Promise<void> => {
+    const { code, stdout, stderr } = await runCli(...words, ...config)
+    assert.equal(code, 0, stdout + stderr)
+  }
+  await succeed('up', '--join', s.swarm, '--token', token)
+  await succeed('up', '--join', 'localhost:9')
+  assert.deepEqual(JSON.parse(readFileSync(path.join(data[0]!, 'trust/given-seeds'), 'utf8')), ['localhost:9', s.swarm])
+
+  const { agent } = await statusOf(...config)
+  writeFileSync(config[1]!, 'bind: [')
+  assert.equal((await runCli('restart', '--data', data[0]!)).code, 2)
+  writeFileSync(config[1]!, settings)
+  assert.equal((await statusOf(...config)).agent?.pid, agent!.pid, 'an invalid configuration leaves the agent running')
+  assert.equal((await runCli('restart', '--data', data[0]!)).code, 0)
+  assert.notEqual((await statusOf(...config)).agent!.pid, agent!.pid)
+
+  // Each receiver checks the signed selector, which has no room for so many names.
+  const names = ['N1', ...Array.from({ length: 2500 }, (_, index) => `host-${index}.zone.example.test`)]
+  await seesAs(s, 'n1', 'alive')
+  const list = await cluster.file('hosts', Buffer.from(names.join('\r\n')))
+  const sending = s.startCli('send', list, '--to', `@${list}`)
+  await until('n1 has the file', () => existsSync(path.join(data[0]!, 'files/hosts')))
+  sending.kill('SIGINT')
+  assert.match((await sending.result).stderr, /No member has the names host-0\.zone.* and 2480 more/)
+
+  assert.equal((await runCli('leave', '--api', agent!.addresses.http)).code, 0)
+  await until('n1 has ended', () => !existsSync(path.join(data[0]!, 'lock')))
+  await seesAs(s, 'n1', 'left')
+  const down = await statusOf(...config)
+  assert.deepEqual([down.code, down.state, down.machine?.name, down.machine?.isRetired], [4, 'down', 'n1', true])
+  await succeed('restart')
+  const retired = await statusOf(...config)
+  assert.deepEqual([retired.code, retired.problems[0]?.code, retired.cluster?.alive], [3, 'retired', ['n1']])
+  assert.equal((await s.cli('join', retired.agent!.addresses.gossip)).code, 1, 'no member can pull it back')
+  await succeed('up')
+  await seesAs(s, 'n1', 'alive')
+  await succeed('down')
+  await seesAs(s, 'n1', 'stopped')
+  assert.equal((await statusOf(...config)).machine?.isRetired, false)
+})
+
+test('down signals no process that a copied or stale lock names', async (t) => {
+  const cluster = await Cluster.open(t)
+  const agent = await cluster.start('n1')
+  const copy = path.join(cluster.directory, 'copy')
+  cpSync(agent.dataDirectory, copy, { recursive: true })
+  const lock = JSON.parse(readFileSync(path.join(copy, 'lock'), 'utf8')) as object
+  assert.match((await runCli('down', '--data', copy)).stdout, /is not running/)
+
+  const other = spawn('sleep', ['600'])
+  t.after(() => other.kill())
+  writeFileSync(path.join(copy, 'lock'), JSON.stringify({ ...lock, pid: other.pid, directory: '' }))
+  assert.match((await runCli('down', '--data', copy)).stdout, /is not running/)
+  assert.deepEqual([agent.isRunning, other.signalCode], [true, null])
+})
