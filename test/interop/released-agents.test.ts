@@ -1,14 +1,11 @@
-/** Real agents of the versions 0.1 and 0.2, built from the repository's history, in one cluster with agents of this version. */
+/** Real agents of all released versions, in one cluster with agents of this version. */
 import assert from 'node:assert/strict'
-import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { request, type IncomingMessage } from 'node:http'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { after, test, type TestContext } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { transformSync } from 'rolldown/utils'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { SendOrder } from '#src/agent/deliveries/orders/order-requests.js'
 import { PROTOCOL } from '#src/agent/cluster/membership/protocol.js'
@@ -22,47 +19,8 @@ import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sampleText, sha25
 import { FtpServer } from '#src/agent/transfer/sources/ftp/testing/ftp-server.js'
 import { knowsPublishers, messagesIn, missedIn, publish, subscribe } from '../testing/topic-lines.ts'
 import { Minio, REGION, skipWithoutMinio } from './testing/minio.ts'
-
-const VERSION_0_1 = 'fa99943'
-const VERSION_0_2 = '4762cadf'
-const SECOND_BUILD = '80253fad'
-const ROOT = path.join(import.meta.dirname, '../../..')
-
-function skipWithout(commit: string): string | false {
-  const isHere = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status === 0
-  return !isHere && `NOT RUN: git does not have the commit ${commit} here (a shallow clone, or an archive)`
-}
-
-const builds = mkdtempSync(path.join(tmpdir(), 'polycast-test-'))
-symlinkSync(path.join(ROOT, 'node_modules'), path.join(builds, 'node_modules'))
-after(() => rmSync(builds, { recursive: true }))
-
-/** The program of a released version, with today's dependencies. Its first user builds it. */
-function programOf(commit: string): string {
-  const folder = path.join(builds, commit)
-  if (!existsSync(folder)) build(commit, folder)
-  // In the second build, main.js only starts the bundle.
-  return path.join(folder, 'dist/cli', commit === SECOND_BUILD ? 'command-line.js' : 'main.js')
-}
-
-/** The sources have only erasable syntax. Removing their types takes a tenth of the compiler's CPU. */
-function build(commit: string, folder: string): void {
-  mkdirSync(folder)
-  const archive = `${folder}.tar`
-  execFileSync('git', ['archive', '--output', archive, commit, 'src', 'package.json'], { cwd: ROOT })
-  execFileSync('tar', ['-xf', archive, '-C', folder])
-  // Through a link, the main thread of 0.2 does not get the hash's classes.
-  cpSync(path.join(ROOT, 'node_modules/@napi-rs'), path.join(folder, 'node_modules/@napi-rs'), { recursive: true })
-  for (const name of readdirSync(path.join(folder, 'src'), { recursive: true, encoding: 'utf8' })) {
-    if (!/(?<!\.(?:test|as|d))\.ts$/.test(name)) continue
-    const typescript = { rewriteImportExtensions: true, onlyRemoveTypeImports: true }
-    const { code, errors } = transformSync(name, readFileSync(path.join(folder, 'src', name), 'utf8'), { typescript, tsconfig: false })
-    assert.deepEqual(errors, [], name)
-    const file = path.join(folder, 'dist', name.replace(/ts$/, 'js'))
-    mkdirSync(path.dirname(file), { recursive: true })
-    writeFileSync(file, code)
-  }
-}
+import { upgradeInPlace } from './testing/upgrade-in-place.ts'
+import { programOf, SECOND_BUILD, skipWithout, VERSION_0_1, VERSION_0_2, VERSION_0_3 } from './testing/released-programs.ts'
 
 test('old and new agents deliver to each other, and share events, state and departures', { skip: skipWithout(VERSION_0_1) }, async (t) => {
   const cluster = await Cluster.open(t)
@@ -135,15 +93,15 @@ test('old and new agents deliver to each other, and share events, state and depa
   )
 })
 
-test('agents of all three releases get plain bytes while new ones get compressed ones', { skip: skipWithout(VERSION_0_1) }, async (t) => {
+test('agents before 0.3 get plain bytes while later ones get compressed ones', { skip: skipWithout(VERSION_0_1) }, async (t) => {
   const cluster = await Cluster.open(t)
-  const commits: Record<string, string> = { old1: VERSION_0_1, old2: VERSION_0_2, old3: SECOND_BUILD }
-  const agents = await cluster.startAll(['new1', 'old1', 'new2', 'old2', 'old3'], (name) => ({
+  const commits: Record<string, string> = { old1: VERSION_0_1, old2: VERSION_0_2, old3: SECOND_BUILD, last: VERSION_0_3 }
+  const agents = await cluster.startAll(['new1', 'old1', 'new2', 'old2', 'old3', 'last'], (name) => ({
     flags: ['--upload-rate', '20MB'],
     ...(name in commits && { main: programOf(commits[name]!) }),
   }))
-  const [new1, , new2, , old3] = agents as [Agent, Agent, Agent, Agent, Agent]
-  for (const [sender, ...flags] of [[new1], [new1, '--no-compress'], [old3]] as const) {
+  const [new1, , new2, , old3, last] = agents as [Agent, Agent, Agent, Agent, Agent, Agent]
+  for (const [sender, ...flags] of [[new1], [new1, '--no-compress'], [old3], [last]] as const) {
     const dest = `${sender.name}${flags.join()}`
     const bytes = sampleText(dest, 6 * MIB)
     const sent = await sender.cli('send', await cluster.file(dest, bytes), '--to', 'all', '--id', dest, ...flags)
@@ -151,17 +109,17 @@ test('agents of all three releases get plain bytes while new ones get compressed
     const delivery = await sender.delivery(dest)
     for (const member of agents.filter((agent) => agent !== sender)) {
       assert.equal(await hashOf(member.received(dest)), sha256(bytes))
-      if (member.name in commits || flags.length > 0) assert.equal(receiptOf(delivery, member.name).wireBytes, undefined)
+      if (member.name.startsWith('old') || flags.length > 0) assert.equal(receiptOf(delivery, member.name).wireBytes, undefined)
     }
   }
-  const alone = await new1.send(await cluster.file('alone', sampleText('alone', MIB)), { selector: 'name=new2' })
-  assert.ok(receiptOf(alone, new2.name).wireBytes! < MIB)
+  const alone = await new1.send(await cluster.file('alone', sampleText('alone', MIB)), { selector: 'name=new2,name=last' })
+  for (const { name } of [new2, last]) assert.ok(receiptOf(alone, name).wireBytes! < MIB, name)
   for (const agent of [new1, new2]) assert.equal(await agent.metric('polycast_swarm_dropped_peers_total'), 0)
 })
 
-test('agents of all three releases go on when the trees become a mesh', { skip: skipWithout(VERSION_0_1) }, async (t) => {
+test('agents of all releases go on when the trees become a mesh', { skip: skipWithout(VERSION_0_1) }, async (t) => {
   const cluster = await Cluster.open(t)
-  const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD]
+  const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3]
   const rates: Record<string, string[]> = { origin: ['--upload-rate', '4MiB'], slow: ['--download-rate', '128KiB'] }
   const [origin, slow, ...old] = (await cluster.startAll(['origin', 'slow', ...released], (name) =>
     released.includes(name) ? { main: programOf(name) } : { flags: [...rates[name]!, '--no-multicast'] },
@@ -244,6 +202,11 @@ test('releases of version 0.2 are undone beside its agents, and after the upgrad
   assert.deepEqual([upgraded.code, versions()], [0, ['v1', 'v1']], upgraded.stdout + upgraded.stderr)
   assert.match((await old[1]!.cli('releases', 'app')).stdout, /^v3 .* undone .*\nv2 .* undone .*\nv1 .* good, desired [^]*^2 of 2 members/m)
 })
+
+for (const commit of [SECOND_BUILD, VERSION_0_3])
+  test(`the data directories of ${commit} go on delivering after an upgrade and a chown -R`, { skip: skipWithout(commit) }, (t) =>
+    upgradeInPlace(t, programOf(commit)),
+  )
 
 test('rules of a prefix hold beside agents of version 0.2', { skip: skipWithout(VERSION_0_2) || skipWithoutMinio }, async (t) => {
   const cluster = await Cluster.open(t)

@@ -25,7 +25,7 @@ const ESTIMATES: Readonly<Record<string, number>> = {
   'test/testbed/doctor': 100,
   'test/features/trust': 90,
   'test/features/watch': 90,
-  'test/interop/released-agents': 90,
+  'test/interop/released-agents': 125,
   'test/interop/mirror-engines': 80,
   'test/interop/s3': 80,
   'test/smoke/deliver': 70,
