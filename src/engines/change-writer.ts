@@ -176,7 +176,7 @@ export class Store {
   #host(): OutputHost {
     const list = this.#machine.at(`${this.directory}/${LEFTOVERS}`)
     return {
-      begin: (path) => Promise.resolve(appendFileSync(list, `${path}\n`, { mode: 0o600 })),
+      begin: (paths, flush) => Promise.resolve(appendFileSync(list, `${paths.join('\n')}\n`, { mode: 0o600, flush })),
       end: () => Promise.resolve(),
       isReserved: () => false,
       records: undefined,

@@ -8,7 +8,7 @@ import { test, type TestContext } from 'node:test'
 import { OutputFailure } from './failures.ts'
 import { writeOutput, type OutputOptions, type Written } from './output.ts'
 import { koffi } from './testing/attributes.ts'
-import { mount, SampleHost, temporaryDirectory, treeOf, type Files, type SampleSource } from './testing/sample-source.ts'
+import { mount, SampleHost, stagesOf, temporaryDirectory, treeOf, type Files, type SampleSource } from './testing/sample-source.ts'
 
 interface Bed {
   readonly root: string
@@ -331,12 +331,13 @@ test('a link of the machine that leads to itself is replaced', async (context) =
 })
 
 test('an output that was interrupted between its renames is finished by the next, which counts all of it', async (context) => {
-  const { site, deliver } = makeBed(context)
+  const { site, host, deliver } = makeBed(context)
   await deliver({ a: 'v1', b: 'v1', gone: 'v1', same: 'same' })
   fs.writeFileSync(join(site, 'a'), 'edited')
   const next: Files = { a: 'v2', b: 'v2', new: 'v2', same: 'same' }
   const source = treeOf(next)
-  source.onPlace = () => {
+  source.onRead = () => {
+    if (stagesOf(host).length === 0) return
     // Another process makes a directory at the name that a file is about to get.
     fs.rmSync(join(site, 'b'), { recursive: true, force: true })
     fs.mkdirSync(join(site, 'b', 'full'), { recursive: true })
@@ -373,20 +374,22 @@ test('files of an interrupted output are removed when the next version lacks the
   assert.deepEqual(listed(site), { a: 'v3' })
 })
 
-test('the source is told of each file from its last to its first, then of its final name', async (context) => {
-  const { root, deliver } = makeBed(context)
+test('on a tight disk the source is told of each file from its last to its first, then of its final name', async (context) => {
+  const { root, site, deliver } = makeBed(context)
+  fs.mkdirSync(site)
+  if (!mount(context, site, '-t', 'tmpfs', '-o', 'size=8m', 'tmpfs')) return
   const source = treeOf({ 'a/b': new Uint8Array(5 * 1024 * 1024), 'a/c': 'two', d: 'three' })
   await deliver(source)
   const names = source.places.map((paths) => paths.map((path) => path.slice(root.length).replace(/-[0-9a-f]{8}/, '')))
-  assert.deepEqual(names, [['/.polycast/site/a/c', '/.polycast/site/d'], ['/.polycast/site/a/b'], ['/site/a/b', '/site/a/c', '/site/d']])
+  assert.deepEqual(names, [['/site/.polycast/a/c', '/site/.polycast/d'], ['/site/.polycast/a/b'], ['/site/a/b', '/site/a/c', '/site/d']])
 })
 
 test('names that a file system takes for one are refused before anything changes', async (context) => {
-  const { site, deliver } = makeBed(context)
+  const { site, host, deliver } = makeBed(context)
   await deliver({ a: 'v1' })
-  const source = treeOf({ a: 'v2', b: new Uint8Array(5 * 1024 * 1024) })
-  source.onPlace = (path) => {
-    if (path.endsWith('/b')) fs.writeFileSync(join(path, '..', 'a'), '') // as if `a` were another spelling of `b`
+  const source = treeOf({ a: 'v2', b: 'v2' })
+  source.onRead = () => {
+    for (const stage of stagesOf(host)) fs.writeFileSync(join(stage, 'b'), '') // as if another file had a name with this spelling
   }
   await assert.rejects(deliver(source), refused(/takes the name for that of another/))
   assert.deepEqual(listed(site), { a: 'v1' })
@@ -403,7 +406,7 @@ test('a file that is renamed in its case stays, and two names that are one are r
   if (!mount(context, disk, '-t', 'exfat-fuse', '-o', 'loop', image)) return
   await deliver({ README: 'same', 'Docs/a': 'same' })
   const { files } = await deliver({ readme: 'same', 'docs/a': 'same' })
-  assert.deepEqual(files, { written: 0, unchanged: 2, removed: 0, changedHere: 0 })
+  assert.deepEqual(files, { written: 0, unchanged: 2, removed: 0, changedHere: 0, found: 2 })
   assert.deepEqual(listed(site), { 'docs/': '', 'docs/a': 'same', readme: 'same' })
   await deliver({ Readme: 'new', 'docs/A': 'same' }, { placing: { delete: true } })
   assert.deepEqual(listed(site), { 'docs/': '', 'docs/A': 'same', Readme: 'new' })
@@ -429,6 +432,9 @@ test('new directories keep an inherited set-gid bit, and get their other bits wh
     context.mock.restoreAll()
     syncBuiltinESMExports()
   })
-  await deliver({ 'allowed/page': 'v1', 'refused/deep/page': 'v1' })
-  assert.deepEqual(['allowed', 'refused', 'refused/deep'].map(modeOf), ['2755', '755', '755'])
+  // The umask keeps only the second directory from being made with its bits.
+  const umask = process.umask(0o022)
+  context.after(() => process.umask(umask))
+  await deliver({ 'allowed/page': 'v1', 'made/page': 'v1', refused: { directory: 0o775 } })
+  assert.deepEqual(['allowed', 'made', 'refused'].map(modeOf), ['2755', '2755', '775'])
 })

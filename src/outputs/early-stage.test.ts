@@ -5,11 +5,15 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { MIN_BATCH_ENTRIES } from './disk/file-batches.ts'
 import { EarlyStage } from './early-stage.ts'
+import { readTree } from './open-job.ts'
 import { writeOutput, type OutputOptions } from './output.ts'
-import { mount, previewOf, SampleHost, temporaryDirectory, treeOf, type Files } from './testing/sample-source.ts'
+import { Entries } from './phases/planned-entries.ts'
+import { partPath } from './stage-name.ts'
+import { mount, previewOf, SampleHost, stagesOf, temporaryDirectory, treeOf, type Files } from './testing/sample-source.ts'
 
 const TEXTS = Object.fromEntries(Array.from({ length: 2 * MIN_BATCH_ENTRIES }, (_, index) => [`d${index % 3}/${index}`, `text ${index}`]))
 const FILES: Files = { ...TEXTS, link: { target: 'd0' }, top: 'top', z: 'z'.repeat(5_000_000) }
+const TREE = await readTree(treeOf(FILES))
 const COUNT = Object.keys(FILES).length
 
 function makeBed(context: TestContext) {
@@ -45,7 +49,12 @@ function makeBed(context: TestContext) {
     assert.deepEqual([...host.asides], [])
     return source.readBytesCount > 0
   }
-  const staged = (path: string): string => join([...host.asides][0]!, path)
+  const entries = new Entries(0, TREE, undefined)
+  /** Where an entry is before the stage is completed. */
+  const staged = (path: string): string => {
+    const index = entries.find(path.replace(/^site\//, ''))!
+    return join(stagesOf(host)[0]!, entries.kindAt(index) === 'file' ? partPath(path, index) : path)
+  }
   return { root, site, host, begin, output, staged }
 }
 
@@ -56,6 +65,10 @@ test('files are written out of sight before the last ones have come, at a missin
     const { stage, waiting, finish } = bed.begin()
     await waiting
     assert.equal(fs.readFileSync(bed.staged(exists ? 'd1/1' : 'site/d1/1'), 'utf8'), 'text 1')
+    assert.ok(
+      !fs.readdirSync(bed.root, { recursive: true, encoding: 'utf8' }).some((path) => /\/(top|z|1)$/.test(path)),
+      'no file has its name',
+    )
     assert.match(fs.readdirSync(exists ? bed.site : bed.root).join(), /^\.polycast-[0-9a-f]{8}$/)
     finish()
     assert.equal(await bed.output(stage), false)
@@ -99,9 +112,7 @@ test('an output writes anew if the order, the destination or the staged files ha
     const { stage, finish } = bed.begin()
     finish()
     await stage.tree()
-    const now = context.mock.method(performance, 'now', () => Infinity)
     assert.equal(await bed.output(stage, change(bed) ?? {}), name !== 'nothing', name)
-    now.mock.restore()
   }
 })
 

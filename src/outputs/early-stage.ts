@@ -12,6 +12,7 @@ import { isWithin, namesIn } from './disk/directory.ts'
 import { lookAt } from './disk/look.ts'
 import { shownPath, type Job, type OutputHost, type Step } from './job.ts'
 import { atDestination, readTree, withJob, type Destination, type OutputOptions } from './open-job.ts'
+import { OutputLock } from './locks/output-lock.ts'
 import type { OutputSource } from './output-source.ts'
 import { checkRoom } from './phases/needed-room.ts'
 import { checkFeasible, makePlan } from './phases/plan.ts'
@@ -40,8 +41,6 @@ interface Staged {
 
 /** An entry may take this much room besides its bytes. */
 const BLOCK_BYTES = 4096
-/** Files that have been staged for longer are looked at again before they are taken. A cleaner may have removed some. */
-const MAX_UNCHECKED_MS = 10_000
 
 export class EarlyStage {
   /** The stages that have had their turn, with the real paths of their destinations. */
@@ -51,7 +50,6 @@ export class EarlyStage {
   readonly #source: ArrivingSource
   readonly #room: RoomForStages
   readonly #staged: Promise<Staged | undefined>
-  readonly #begunAt: number = performance.now()
   #isStopped = false
   #isTaken = false
   #letGo: () => void = () => undefined
@@ -100,10 +98,6 @@ export class EarlyStage {
     const termsOf = ({ rights, placing, spared }: Job): unknown => [rights, placing.times, placing.delete === true, spared]
     const [made, wanted] = [staged.steps, steps].map((all) => all.filter(({ action }) => action === 'make')) as [Step[], Step[]]
     if (made.length === 0 || !isDeepStrictEqual([termsOf(staged.job), made], [termsOf(job), wanted])) return undefined
-    // Another directory may have taken the place of the one that holds them.
-    const first = await job.directories.in(made[0]!.home, (home) => lookAt(home.at(staging.pathOf(made[0]!))))
-    const isRecent = performance.now() - this.#begunAt <= MAX_UNCHECKED_MS
-    if (first === undefined || !(isRecent || (await staging.isIntact(made))) || this.#isStopped) return undefined
     this.#isTaken = true
     return staging
   }
@@ -141,8 +135,9 @@ export class EarlyStage {
         if (!(await this.#room.admit(this, steps[0]!.action === 'make' ? place.parent.real : path, bytes))) return
         await checkFeasible(job, plan)
         await checkRoom(job, steps)
-        const staging = new Staging(job)
+        const [staging, lock] = [new Staging(job), new OutputLock(place, options, host)]
         try {
+          if (!(await lock.takeIfFree())) return
           await staging.prepare(steps)
           const home = steps.find(({ action }) => action === 'make')?.home
           if (tree !== undefined && home !== undefined)
@@ -150,7 +145,7 @@ export class EarlyStage {
           await staging.make(steps, true)
           await keep({ job, tree, steps, staging })
         } finally {
-          await staging.close()
+          await staging.close().finally(() => lock.release())
         }
       })
     })

@@ -2,6 +2,7 @@
  * The failures of an output. The caller owns the error table and words the message. This room only names the table's row with its
  * parameters, or the path at which a system call failed.
  */
+import type { TreeEntry } from '../core/content/tree.ts'
 import { errorCode } from '../core/lib/unknown-values.ts'
 
 /** Rows of the table of errors that outputs name, with their params. */
@@ -48,8 +49,34 @@ export function notWritable(path: string, reason: string, cause?: unknown): Outp
   return OutputFailure.refused({ code: 'dest-not-writable', params: { path, reason } }, cause)
 }
 
+/** Another program has removed or changed an entry in a stage. A new try may succeed. */
+export function disturbed(path: string, cause?: unknown): OutputFailure {
+  return notWritable(path, DISTURBED, cause)
+}
+
+/** Whether an error is that of `disturbed`, also after the destination has been changed. */
+export function isDisturbed(error: unknown): boolean {
+  if (!(error instanceof OutputFailure)) return false
+  const { refusal, cause } = error
+  return refusal?.code === 'dest-unfinished'
+    ? isDisturbed(cause)
+    : refusal?.code === 'dest-not-writable' && refusal.params.reason === DISTURBED
+}
+
+const DISTURBED = 'another program removes or changes it while it is staged; make cleaners and jobs skip directories named .polycast-*'
+
 /** The reason given when a file system treats two names of the source as one. */
 export const TAKEN_FOR_ANOTHER = 'its file system takes the name for that of another file of the source'
+
+export const NO_LINKS = 'its file system has no symbolic links'
+
+/** Explains an error of making a name in a private directory, where only the file system can be the cause. */
+export function whyNot(errno: string, kind: TreeEntry['kind']): string | undefined {
+  if (errno === 'EEXIST') return TAKEN_FOR_ANOTHER
+  if (['ENOENT', 'EINVAL', 'EILSEQ', 'ENAMETOOLONG'].includes(errno)) return 'its file system allows no such name'
+  if (kind === 'symlink' && ['EPERM', 'ENOSYS', 'ENOTSUP', 'EOPNOTSUPP'].includes(errno)) return NO_LINKS
+  return undefined
+}
 
 /** The reason given when the ordered owner or rights cannot be set. */
 export const NOT_TO_THEM = 'the user that runs the agent may not give files to that owner or group'

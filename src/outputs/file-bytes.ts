@@ -5,6 +5,7 @@
 import type { FileHandle } from 'node:fs/promises'
 import { crc32 } from 'node:zlib'
 import { withoutZeros } from './disk/holes.ts'
+import { cloneLargeInto } from './disk/shared-blocks.ts'
 import type { Job, FileCopy } from './job.ts'
 import type { OutputSource, Range } from './output-source.ts'
 
@@ -38,6 +39,25 @@ export async function writeNew(handle: FileHandle, source: ByteReader, range: Ra
     await copy?.wrote(at, piece.length)
   }
   return checksum
+}
+
+/**
+ * Fills a new, empty file with the blocks of one of the `similar` files, if that has exactly these bytes, and returns its checksum. The
+ * clone is compared after it was made, because the other file may change at any time.
+ */
+export async function cloneIfEqual(
+  handle: FileHandle,
+  source: ByteReader,
+  range: Range,
+  similar: readonly string[],
+): Promise<number | undefined> {
+  for (const path of similar) {
+    if (!(await cloneLargeInto(handle.fd, path, range.bytes))) continue
+    const checksum = await checksumIfEqual(handle, source, range)
+    if (checksum !== undefined) return checksum
+    await handle.truncate(0)
+  }
+  return undefined
 }
 
 /** Yields, piece by piece, how many bytes `writeNew` would write. */

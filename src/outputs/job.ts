@@ -3,7 +3,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Delivered, DeliveredEntry, DeliveredRecords, Mark } from './delivered.ts'
 import type { Directories, Directory, Roots } from './disk/directory.ts'
-import { runBatchHere, type RunBatch } from './disk/file-batches.ts'
+import { MIN_BATCH_ENTRIES, runBatchHere, type RunBatch } from './disk/file-batches.ts'
 import type { Look } from './disk/look.ts'
 import type { Looks } from './disk/looks.ts'
 import type { Mounts } from './disk/mounts.ts'
@@ -15,9 +15,12 @@ import type { OrderedRights, Rights } from './disk/rights.ts'
 
 /** The memory of a long-running writer, such as the agent. A command that writes one file needs none of it. */
 export interface OutputHost {
-  /** Remembers a path from before it is made until it is renamed or removed, so that the next start can clean up after a crash. */
-  begin(path: string): Promise<void>
-  end(path: string): Promise<void>
+  /**
+   * Remembers paths from before they are made until they are removed, so that the next start can clean up after a crash. With `isDurable`
+   * these paths, and all that it was told before, also survive a power cut.
+   */
+  begin(paths: readonly string[], isDurable: boolean): Promise<void>
+  end(paths: readonly string[]): Promise<void>
   /** Whether a name in a directory (its real path) is one that outputs must not touch. */
   isReserved(realParent: string, name: string): boolean
   readonly records: DeliveredRecords | undefined
@@ -59,6 +62,12 @@ export interface Job {
   /** The record of earlier deliveries to this destination, without the unchanged entries. */
   readonly before: Delivered | undefined
   readonly unchanged: Unchanged
+  /** Set if an existing directory is replaced in one step. */
+  readonly old: OldDirectory | undefined
+  /** See `OutputRequest.similar`. */
+  readonly similar: readonly string[]
+  /** For `PlacedFiles.warnings`. */
+  readonly warnings: string[]
 }
 
 /** The plan for one entry of the content. */
@@ -91,13 +100,26 @@ export interface Step extends PlannedEntry {
   readonly mark: Mark | undefined
 }
 
-export function batchesOf({ host }: Pick<Job, 'host'>): RunBatch {
-  return host.runBatch ?? runBatchHere
+/** The way to run batches for a number of entries. */
+export function batchesOf({ host }: Pick<Job, 'host'>, count: number): RunBatch {
+  return count < MIN_BATCH_ENTRIES ? runBatchHere : (host.runBatch ?? runBatchHere)
+}
+
+/** For each directory that gets new entries, the first step that makes one. */
+export function firstOfEachHome(steps: readonly Step[]): Step[] {
+  const first = new Map<string, Step>()
+  for (const step of steps) if (step.action === 'make' && !first.has(step.home)) first.set(step.home, step)
+  return [...first.values()]
 }
 
 /** Converts a path below the destination to a path below the destination's parent. */
 export function pathIn({ name }: Pick<Job, 'name'>, path: string): string {
   return path === '' ? name : `${name}/${path}`
+}
+
+/** The end of an inner entry's path, from the slash after the step's own. */
+export function pathBelow({ entry }: Step, path: string): string {
+  return entry.path === '' ? `/${path}` : path.slice(entry.path.length)
 }
 
 /** The full path of an entry, for messages. */
@@ -118,6 +140,19 @@ export interface Unchanged {
   /** By their indexes. */
   readonly looks: Looks
   /** Reads their lines of the record. */
+  lines(): AsyncIterable<Uint8Array> | Iterable<Uint8Array>
+}
+
+/** The directory that an output replaces in one step, by the indexes of the content's entries. */
+export interface OldDirectory {
+  /** The entries of the same paths. Those behind a link count as failed looks. */
+  readonly looks: Looks
+  /** The rights of an entry that replaces a file or directory of its kind, if the record knows that one. */
+  rightsAt(index: number): Rights | undefined
+  isChangedAt(index: number): boolean
+  /** It has every entry of the content at the right length, and this member has written none of the files. Another member may have. */
+  readonly mayBeEqual: boolean
+  /** Reads the lines of its record. */
   lines(): AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 }
 

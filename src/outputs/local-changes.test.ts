@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { formatLine } from './delivered.ts'
 import { differencesAt } from './differences.ts'
 import { MIN_BATCH_ENTRIES } from './disk/file-batches.ts'
 import { writeOutput, type OutputOptions } from './output.ts'
@@ -37,11 +38,23 @@ for (const count of [0, MIN_BATCH_ENTRIES]) {
     await deliver({ ...others, edited: file, found: file, here: file, private: file }, { placing: { times: true } })
     for (const name of ['edited', 'here']) editUnseen(join(site, name))
     for (const name of ['edited', 'found', 'private']) fs.chmodSync(join(site, name), 0o600)
-    assert.deepEqual((await differencesAt(site, host.records, true))?.changed.toSorted(), ['edited', 'here'])
+    assert.deepEqual((await differencesAt(site, host.records, 'bytes'))?.changed.toSorted(), ['edited', 'here'])
     assert.deepEqual(await deliver({ ...others, here: 'v2' }), { written: 1, unchanged: count, removed: 2, changedHere: 1 })
     assert.equal(fs.readFileSync(join(site, 'edited'), 'utf8'), '!1')
   })
 }
+
+test('a record without checksums, as version 0.2 wrote it, judges files by their size and mtime', async (context) => {
+  const { site, host, deliver } = makeSite(context)
+  await deliver({ edited: 'v1', touched: 'v1' })
+  const { entries, ...head } = (await host.records.read(site))!
+  const lines = [...entries].map(([path, [entry]]) => Buffer.from(`${formatLine(path, { ...entry!, checksum: undefined })}\n`))
+  await host.records.write(site, head, () => lines, false)
+  fs.linkSync(join(site, 'touched'), join(site, '..', 'snapshot'))
+  fs.writeFileSync(join(site, 'edited'), 'edited')
+  await deliver({ next: 'v2' })
+  assert.deepEqual(fs.readdirSync(site), ['edited', 'next'])
+})
 
 test('a mode follows its source as far as the machine has not chosen it', async (context) => {
   const { site, deliver } = makeSite(context)

@@ -1,7 +1,7 @@
 /**
  * Tells whether the machine has changed an entry since its delivery. Size and mtime usually show that, but an edit may keep both, as in an
  * encrypted container. Such an edit changes the ctime, and so do chmod, chown and a new hard link. So a file with another ctime is read,
- * and compared with its recorded checksum.
+ * and compared with its recorded checksum. Version 0.2 recorded no checksums, so its files are judged by size and mtime, as it did itself.
  */
 import * as fs from 'node:fs'
 import { matchesStamp, type Delivered } from './delivered.ts'
@@ -14,7 +14,7 @@ import type { NativePath } from './native-path.ts'
 
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 
-/** `other`: it was changed, or no delivery wrote it. `unsure`: only its ctime differs, and it is unreadable or has no checksum. */
+/** `other`: it was changed, or no delivery wrote it. `unsure`: only its ctime differs, and it is unreadable. */
 export type Likeness = 'same' | 'other' | 'unsure'
 
 /** Compares the entry `path` of a destination, which was `found` at `at`, with the record. */
@@ -26,7 +26,8 @@ export async function compareWithRecord(record: Delivered | undefined, path: str
   const hasSameCtime = matching.some(({ stamp }) => stamp?.ctimeNs === found.ctimeNs)
   if (hasSameCtime && isReliable(found, record.at)) return 'same'
   const checksums = matching.flatMap(({ checksum }) => checksum ?? [])
-  const checksum = checksums.length === 0 ? undefined : await readChecksum(at, found.bytes)
+  if (checksums.length === 0) return 'same'
+  const checksum = await readChecksum(at, found.bytes)
   if (checksum === undefined) return hasSameCtime ? 'same' : 'unsure'
   return checksums.includes(checksum) ? 'same' : 'other'
 }

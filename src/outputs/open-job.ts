@@ -3,15 +3,17 @@ import { basename, dirname } from 'node:path'
 import { Tree } from '../core/content/tree.ts'
 import { isWireError } from '../core/wire/wire-error.ts'
 import { Directories, Directory, Roots } from './disk/directory.ts'
-import { Mounts } from './disk/mounts.ts'
+import { lookAt } from './disk/look.ts'
+import { isMountedElsewhere, Mounts } from './disk/mounts.ts'
 import { orderedRights } from './disk/rights.ts'
 import { notWritable, OutputFailure } from './failures.ts'
 import { shownPath, type Job, type OutputHost } from './job.ts'
 import type { OutputSource } from './output-source.ts'
 import { followLinks } from './phases/entry-steps.ts'
 import { Entries } from './phases/planned-entries.ts'
-import { divideByChange } from './phases/unchanged.ts'
-import type { OutputRequest } from './placing.ts'
+import { divideByChange, NONE_UNCHANGED } from './phases/unchanged.ts'
+import { readOld } from './phases/whole-directory.ts'
+import type { OutputRequest, Placing } from './placing.ts'
 import { ReadOnly } from './read-only.ts'
 import { deliveredButSpared, spareEntries } from './spared.ts'
 
@@ -19,6 +21,8 @@ import { deliveredButSpared, spareEntries } from './spared.ts'
 export interface OutputOptions extends OutputRequest {
   /** Permission bits that new files don't get, as umask(2). */
   umask?: number
+  /** Called about once a second while another member has the destination's lock. It may throw to end the output. */
+  onWait?: (member: string) => void
 }
 
 export type Destination = Pick<Job, 'parent' | 'name' | 'directories' | 'roots' | 'isRelease'>
@@ -34,22 +38,53 @@ export async function withJob<T>(
 ): Promise<T> {
   const { placing: ordered = {}, spared = [], attributes } = options
   const path = shownPath(place, '')
-  // Replacing the directory whole would lose the spared paths, so it is updated in place with `delete` instead.
-  const placing = ordered.replace === true && spared.length > 0 ? { ...ordered, replace: false, delete: true } : ordered
+  const warnings: string[] = []
+  const mayReplace = options.overwrite === true
+  const isReplacing =
+    ordered.replace === true && tree !== undefined && mayReplace && (await lookAt(place.parent.at(place.name)))?.kind === 'directory'
+  if (isReplacing && (await isMountedElsewhere(path)))
+    warnings.push(
+      `${path} is updated file by file, as with --delete, because a container or a mount would be left with the old, empty directory`,
+    )
+  // Replacing the directory whole would lose the spared paths.
+  const placing = ordered.replace === true && spared.length + warnings.length > 0 ? inPlace(ordered) : ordered
   const rights = await orderedRights(placing, options.umask ?? 0, path)
   const entries = new Entries(source.totalBytes, tree, attributes)
   spareEntries(entries, spared)
-  const known = { ...place, source, host, placing, attributes, spared, rights, entries }
+  const { similar = [] } = options
+  const known = {
+    ...place,
+    source,
+    host,
+    placing,
+    attributes,
+    spared,
+    rights,
+    entries,
+    mayReplace,
+    similar,
+    warnings,
+    mounts: await Mounts.read(),
+  }
   const record = await host.records?.open(path)
   try {
-    const { unchanged, before: all } = await divideByChange(known, record)
-    const before = deliveredButSpared(all, spared)
-    const readOnly = new ReadOnly(place.name, before, entries)
-    const job = { ...known, mayReplace: options.overwrite === true, mounts: await Mounts.read(), before, unchanged, readOnly }
-    return await work(job).finally(() => unchanged.looks.free())
+    const isWhole = isReplacing && placing.replace === true
+    const found = {
+      unchanged: NONE_UNCHANGED,
+      old: undefined,
+      ...(await (isWhole ? readOld(known, record) : divideByChange(known, record))),
+    }
+    const before = deliveredButSpared(found.before, spared)
+    const job = { ...known, ...found, before, readOnly: new ReadOnly(place.name, before, entries) }
+    return await work(job).finally(() => (job.old ?? job.unchanged).looks.free())
   } finally {
     await record?.close()
   }
+}
+
+/** The placing that gives the same files as `replace`, by changing the directory file by file. */
+export function inPlace(placing: Placing = {}): Placing {
+  return { ...placing, replace: false, delete: true }
 }
 
 /** Runs `work` while the destination's parent and the directories below it are open. */

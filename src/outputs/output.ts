@@ -5,6 +5,7 @@
  *
  *   unchanged.ts    sets aside the files that are as the last delivery left them
  *   plan.ts         compares the content with the disk, and refuses changes that could not be finished
+ *   output-lock.ts  keeps other members away from a destination that they share
  *   staging.ts      writes the new files beside their destinations
  *   early-stage.ts  does that while the content still arrives, for a new destination
  *   commit.ts       renames them into place, and removes the files of earlier deliveries that the content lacks
@@ -14,22 +15,28 @@
  * within its parent.
  */
 import { basename, resolve } from 'node:path'
+import type { Tree } from '../core/content/tree.ts'
+import { LockLost } from './locks/destination-lock.ts'
+import { OutputLock } from './locks/output-lock.ts'
 import { Commit } from './phases/commit.ts'
 import { canCopyExtendedAttributes } from './disk/extended-attributes.ts'
 import { EarlyStage } from './early-stage.ts'
-import { errnoName, OutputFailure } from './failures.ts'
+import { errnoName, isDisturbed, OutputFailure } from './failures.ts'
 import { shownPath, type Job, type OutputHost, type Step } from './job.ts'
 import type { NativePath } from './native-path.ts'
-import { atDestination, readTree, withJob, type OutputOptions } from './open-job.ts'
+import { atDestination, inPlace, readTree, withJob, type Destination, type OutputOptions } from './open-job.ts'
 import type { OutputSource, Range } from './output-source.ts'
 import type { PlacedFiles } from './placing.ts'
 import { checkRoom } from './phases/needed-room.ts'
-import { checkFeasible, checkRemovalLimit, makePlan } from './phases/plan.ts'
+import { checkFeasible, checkRemovalLimit, hasChanges, isCurrent, makePlan, type Plan } from './phases/plan.ts'
 import { inherit } from './disk/rights.ts'
-import { setAttributes, Staging } from './phases/staging.ts'
+import { finishFile, Staging } from './phases/staging.ts'
 import { outputTurns } from './place-turns.ts'
 
 export type { OutputOptions } from './open-job.ts'
+
+/** How often an output stages its files if another program removes them. */
+const MAX_TRIES = 3
 
 /** How the bytes came to the destination; `move`: the store's own copy became the file. */
 export type OutputMethod = 'reflink' | 'move' | 'copy'
@@ -57,9 +64,7 @@ export async function writeOutput(
     outputTurns.at(shownPath(place, ''), async () => {
       const early = await EarlyStage.clearWay(shownPath(place, ''), own)
       try {
-        const tree = await early?.tree()
-        const work = (job: Job): Promise<Written> => run(job, tree && early)
-        return await withJob(place, source, tree ?? (await readTree(source)), options, host, work)
+        return await new Output(place, source, options, host, early).write()
       } finally {
         await early?.drop()
       }
@@ -67,20 +72,89 @@ export async function writeOutput(
   )
 }
 
-async function run(job: Job, early?: EarlyStage): Promise<Written> {
-  const { source } = job
-  const plan = await makePlan(job)
-  const { steps } = plan
-  const staged = await early?.take(job, steps)
-  if (early !== undefined && staged === undefined) {
-    // The plan may have met the staging directory.
-    await early.drop()
-    return run(job)
+/** One output, with all its tries. */
+class Output {
+  readonly #place: Destination
+  readonly #source: OutputSource
+  readonly #host: OutputHost
+  readonly #lock: OutputLock
+  #options: OutputOptions
+  #early: EarlyStage | undefined
+  #tree: Tree | undefined
+
+  constructor(place: Destination, source: OutputSource, options: OutputOptions, host: OutputHost, early: EarlyStage | undefined) {
+    this.#place = place
+    this.#source = source
+    this.#host = host
+    this.#lock = new OutputLock(place, options, host)
+    this.#options = options
+    this.#early = early
   }
-  checkRemovalLimit(job, plan)
-  await checkFeasible(job, plan)
-  if (plan.isWhole) job.host.tell({ what: 'replacing', path: shownPath(job, ''), removes: plan.removals.files.count })
+
+  async write(): Promise<Written> {
+    this.#tree = await this.#early?.tree()
+    // A stage without a tree has failed.
+    if (this.#tree === undefined) [this.#early, this.#tree] = [undefined, await readTree(this.#source)]
+    try {
+      for (let disturbances = 0; ; await this.#place.directories.close()) {
+        if (await this.#lock.isTaken()) await this.#lock.take()
+        try {
+          const written = await this.#withJob(this.#options, (job) => this.#try(job))
+          if (written !== undefined) return written
+        } catch (error) {
+          // A plan that was made without the lock may have met the work of another member.
+          const isOvertaken = error instanceof LockLost || (await this.#lock.isTaken())
+          if (!isOvertaken && !(isDisturbed(error) && ++disturbances < MAX_TRIES)) throw error
+        }
+        await this.#early?.drop()
+        this.#early = undefined
+      }
+    } finally {
+      await this.#lock.release()
+    }
+  }
+
+  #withJob<T>(options: OutputOptions, work: (job: Job) => Promise<T>): Promise<T> {
+    return withJob(this.#place, this.#source, this.#tree, options, this.#host, work)
+  }
+
+  /** Undefined if the destination has to be planned again. */
+  async #try(job: Job): Promise<Written | undefined> {
+    const found = job.old?.mayBeEqual === true && this.#options.writer !== undefined ? await this.#keepIfEqual() : undefined
+    if (found !== undefined) return found
+    const plan = await makePlan(job)
+    const staged = await this.#early?.take(job, plan.steps)
+    // The plan may have met the early stage.
+    if (this.#early !== undefined && staged === undefined) return undefined
+    checkRemovalLimit(job, plan)
+    await checkFeasible(job, plan)
+    // A delivery that changes nothing takes no lock, so programs that watch the destination notice nothing.
+    if (hasChanges(job, plan) && (await this.#lock.take()) && (this.#lock.hasWaited || !(await isCurrent(job, plan)))) return undefined
+    try {
+      return await carryOut(job, plan, this.#lock, staged)
+    } catch (error) {
+      // Overlay file systems cannot rename a directory of a lower layer.
+      if (job.old === undefined || errnoName(error) !== 'EXDEV') throw error
+      this.#options = { ...this.#options, placing: inPlace(job.placing) }
+      return undefined
+    }
+  }
+
+  /** Members that share a destination must not each replace it. Undefined if the directory differs from the content in any way. */
+  #keepIfEqual(): Promise<Written | undefined> {
+    return this.#withJob({ ...this.#options, placing: { ...inPlace(this.#options.placing), spare: [] } }, async (job) => {
+      const plan = await makePlan(job).catch(() => undefined) // An entry that is in the way does not hinder a replacement.
+      return plan === undefined || hasChanges(job, plan) ? undefined : carryOut(job, plan, this.#lock)
+    })
+  }
+}
+
+async function carryOut(job: Job, plan: Plan, lock: OutputLock, staged?: Staging): Promise<Written> {
+  const { source } = job
+  const { steps } = plan
+  if (job.old !== undefined) job.host.tell({ what: 'replacing', path: shownPath(job, ''), removes: plan.removals.files.count })
   const staging = staged ?? new Staging(job)
+  const commit = (final: Plan = plan): Promise<PlacedFiles> => new Commit(job, final, staging, lock).run()
   try {
     await staging.prepare(steps)
     if (staged === undefined) await source.detach?.(rangesOf(job, steps, 'make'), false)
@@ -89,20 +163,16 @@ async function run(job: Job, early?: EarlyStage): Promise<Written> {
     const [first] = steps
     // Neither of these ways takes room.
     if (source.treeBytes === 0 && first?.action === 'make') {
-      if (await staging.cloneFile(first)) return { method: 'reflink', files: await new Commit(job, plan, staging).run() }
+      if (await staging.cloneFile(first)) return { method: 'reflink', files: await commit() }
       if (await takeCopy(job, first, staging))
-        return { method: 'move', files: await new Commit(job, { ...plan, steps: [{ ...first, action: 'given' }] }, staging).run() }
+        return { method: 'move', files: await commit({ ...plan, steps: [{ ...first, action: 'given' }] }) }
     }
-    if (staged === undefined) await checkRoom(job, steps).then(() => staging.make(steps))
-    return { method: 'copy', files: await new Commit(job, plan, staging).run() }
-  } catch (error) {
-    // Overlay file systems cannot rename a directory of a lower layer. It is then updated in place with `delete`.
-    if (!plan.isWhole || errnoName(error) !== 'EXDEV') throw error
+    if (staged === undefined) await checkRoom(job, steps, true).then(() => staging.make(steps))
+    return { method: 'copy', files: await commit() }
   } finally {
     await staging.close()
     await job.readOnly.close(job.directories)
   }
-  return run({ ...job, placing: { ...job.placing, replace: false, delete: true } })
 }
 
 function rangesOf({ entries }: Job, steps: readonly Step[], action: Step['action']): Range[] {
@@ -116,7 +186,7 @@ async function takeCopy(job: Job, step: Step, staging: Staging): Promise<boolean
   const give = (model?: NativePath): Promise<boolean> =>
     job.source.giveTo(path, job.mayReplace, async (fd) => {
       if (model !== undefined) inherit(fd, model)
-      setAttributes(job, step, fd, job.parent)
+      finishFile(job, step, fd, job.parent)
     })
   try {
     if (step.found !== undefined) return await give()

@@ -48,6 +48,17 @@ export interface OutputRequest {
   spared?: readonly string[]
   /** The content was fetched for this output a moment ago. Files that the fetch found unchanged are not looked at a second time. */
   followsFetch?: boolean
+  /** Paths that may hold the same files, such as the release before. Equal files share their blocks where the file system can do that. */
+  similar?: readonly string[]
+  /** Set for a member. It takes the destination's lock before it changes anything, because other members may share the destination. */
+  writer?: LockOwner
+}
+
+/** An agent, as the others that share a destination know it. */
+export interface LockOwner {
+  readonly name: string
+  /** Sixteen hex digits. No two running agents have the same, and a restart keeps them. */
+  readonly id: string
 }
 
 /** Counts of a destination's files and symbolic links, by outcome. */
@@ -62,6 +73,14 @@ export interface PlacedFiles {
   changedHere: number
   /** Entries that should have been removed and could not be. The new version is in place all the same. */
   left?: PathList
+  /** The files and directories that more users may read than before. */
+  opened?: PathList
+  /** The unchanged files that were in place although this member had not written them. */
+  found?: number
+  /** The member that was writing to the same destination, for which this one has waited. */
+  writtenBy?: string
+  /** Sentences about anything that was not done as ordered. */
+  warnings?: readonly string[]
 }
 
 /** Paths below a destination. `paths` has only the first ones of a long list. */
@@ -83,6 +102,8 @@ export interface Preview {
   lackingBytes: number
   /** Entries that should be removed and cannot be. */
   left?: PathList
+  /** The files and directories that more users could read than before. */
+  opened?: PathList
 }
 
 /** How an output ended. */

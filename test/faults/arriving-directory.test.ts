@@ -1,7 +1,7 @@
 /** A directory whose files are being staged while they arrive, and whose delivery is interrupted. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
@@ -19,7 +19,7 @@ test('a directory that is staged while it arrives', async (t) => {
     for (let i = 0; i < FILES; i++) await cluster.file(`${name}/${1000 + i}`, bytes.subarray(i * FILE_BYTES, (i + 1) * FILE_BYTES))
     const source = path.join(cluster.directory, name)
     const { id } = await sender.begin(source, { selector: `name=${member.name}`, dest: name })
-    await until('a file is staged', () => beside().some((aside) => existsSync(member.received(`${aside}/${name}/1000`))))
+    await until('a file is staged', () => beside().some((aside) => existsSync(member.received(`${aside}/${name}/.polycast-part-1`))))
     return { id, source }
   }
   const assertEqual = (source: string, name: string): void =>
@@ -32,6 +32,13 @@ test('a directory that is staged while it arrives', async (t) => {
     assert.equal(receiptOf(await sender.ended(id), member.name).files?.written, FILES)
     assertEqual(source, 'killed')
     await until('the staged files are gone', () => beside().length === 0)
+  })
+
+  await t.test('files that a cleaner removes from the stage are fetched again', async () => {
+    const { id, source } = await begin('cleaned')
+    for (const aside of beside()) rmSync(member.received(`${aside}/cleaned/.polycast-part-1`), { force: true })
+    assert.equal((await sender.ended(id)).state, 'done')
+    assertEqual(source, 'cleaned')
   })
 
   await t.test('a cancel removes the staged files, and the next order takes the changed source', async () => {

@@ -27,7 +27,7 @@ const AVAHI = { 'avahi-daemon': 'avahi-daemon', 'avahi-browse': 'avahi-utils', '
 export const STORM_PROGRAMS: Programs = { debian: { ...NAMESPACES, nft: 'nftables', rsync: 'rsync' }, services: {}, conda: {} }
 
 export const INTEROP_PROGRAMS: Programs = {
-  debian: { ...NAMESPACES, ...COMPRESSORS, ...SHELLS },
+  debian: { ...NAMESPACES, ...COMPRESSORS, ...SHELLS, xfs_io: 'xfsprogs', btrfs: 'btrfs-progs' },
   services: { ...ENGINE_HOST, ...ENGINES, ...PLAYERS, ...SERVERS },
   conda: { minio: 'minio-server', hf: 'huggingface_hub hf-xet pip', uv: 'uv' },
 }

@@ -480,6 +480,18 @@ export const ERRORS = {
   'release-missing': {
     message: 'The folder with the content {id} is not below {path}/releases any more, so the node cannot switch to it.',
     advice: 'It was removed, or too many newer releases were waiting there. Send the release again.',
+    variants: {
+      damaged: {
+        message: 'The release {id} is damaged: {?reason}.',
+        advice:
+          'Find out what has removed them, and send the release again. An undo brings missing files only if a live member has them all.',
+      },
+      'not-in-use': {
+        message: 'The release {id} is not in use after its switch: {?reason}.',
+        advice: 'A hook, a person or a newer release has changed the link. If that was not meant, send the release again.',
+      },
+    },
+    details: ['reason'],
     status: 409,
   },
   'release-history-unreadable': {

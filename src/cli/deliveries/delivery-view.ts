@@ -146,17 +146,34 @@ export function receiptLines(isVerbose: boolean, { undoes }: Pick<DeliveryInfo, 
     counts.set(code, before + 1)
     const isExplained = isVerbose || before < MAX_EXPLAINED
     const line = undoes !== undefined && receipt.status === 'done' ? undoLine(receipt) : receiptLine(receipt, isExplained)
-    return line + leftLines(receipt) + (isVerbose || (isExplained && receipt.status !== 'done') ? hookLines(receipt) : '')
+    return (
+      line + leftLines(receipt) + warnedLines(receipt) + (isVerbose || (isExplained && receipt.status !== 'done') ? hookLines(receipt) : '')
+    )
   }
 }
 
-function undoLine({ member, path, previousPath, totalBytes, differingFiles }: Receipt): string {
+function undoLine(receipt: Receipt): string {
+  const { member, path, previousPath, totalBytes, files } = receipt
   const what = previousPath !== undefined && previousPath !== path ? 'switched back' : totalBytes > 0 ? 'delivered' : 'unchanged'
-  const differs = differingFiles === undefined ? '' : `  differs from the release: ${count(differingFiles, 'file')} changed or missing`
-  return `${printable(member)}: done  ${what}${path === undefined ? '' : `  ${printable(path)}`}${differs}\n`
+  const written = totalBytes > 0 && files !== undefined && files.unchanged > 0 ? files.written : 0
+  const repaired = written > 0 ? `  ${count(written, 'file')} repaired` : ''
+  return `${printable(member)}: done  ${what}${path === undefined ? '' : `  ${printable(path)}`}${repaired}${releaseText(receipt)}\n`
 }
 
-/** The most left paths that are shown for one member. */
+function releaseText({ differingFiles, switchedBy }: Receipt): string {
+  const differs = differingFiles === undefined ? '' : `  differs from the release: ${count(differingFiles, 'file')} changed or missing`
+  return `${switchedBy === undefined ? '' : `  switched by ${printable(switchedBy)}`}${differs}`
+}
+
+function warnedLines({ files }: Receipt): string {
+  const { opened, warnings = [] } = files ?? {}
+  const lines = warnings.map((warning) => `  ${printable(warning)}\n`).join('')
+  if (opened === undefined) return lines
+  const head = `  ${opened.count} ${opened.count === 1 ? 'path is' : 'paths are'} now readable by more users; --mode sets other permissions:\n`
+  return lines + head + pathLines('opened', { paths: opened.paths.slice(0, MAX_LEFT_SHOWN), count: opened.count })
+}
+
+/** The most paths of a list that are shown for one member. */
 const MAX_LEFT_SHOWN = 5
 
 function leftLines({ files }: Receipt): string {
@@ -193,7 +210,7 @@ function receiptLine(receipt: Receipt, isExplained: boolean): string {
     const reused = reusedBytes > 0 ? ', the rest was there' : ''
     const path = receipt.path === undefined ? '' : `  ${printable(receipt.path)}`
     const moved = `${formatBytes(receivedBytes)} received${compressedText(receipt)}${reused}${rate}`
-    return `${member}: done  ${formatBytes(totalBytes)} in ${formatDuration(durationMs)} (${moved})${path}${filesText(receipt)}\n`
+    return `${member}: done  ${formatBytes(totalBytes)} in ${formatDuration(durationMs)} (${moved})${path}${filesText(receipt)}${releaseText(receipt)}\n`
   }
   const { error } = receipt
   const reason = error === undefined ? '' : `  ${error.code}${isExplained ? `: ${printable(error.message)}` : ''}`
@@ -202,10 +219,11 @@ function receiptLine(receipt: Receipt, isExplained: boolean): string {
 
 /** Counts the files that a user of the machine may miss: removed ones, and locally changed ones that were replaced. */
 function filesText({ files, path, previousPath }: Receipt): string {
-  const { written = 0, removed = 0, changedHere = 0 } = files ?? {}
+  const { written = 0, removed = 0, changedHere = 0, found = 0, writtenBy } = files ?? {}
   if (written > 0 && previousPath !== undefined && previousPath === path)
     return `  ${count(written, 'file')} of the running release repaired`
   const parts = [
+    ...(writtenBy !== undefined ? [`written by ${printable(writtenBy)}`] : written === 0 && found > 0 ? ['found in place'] : []),
     ...(changedHere > 0 ? [`${count(changedHere, 'file')} changed there replaced`] : []),
     ...(removed > 0 ? [`${count(removed, 'file')} removed`] : []),
   ]
@@ -259,7 +277,11 @@ export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
   const here = leftOut === undefined ? '' : `${printable(leftOut)}: not included, as ${why}\n`
   if (delivery.isDryRun === true) return `${here}${previewSummary(delivery)}${ids}`
   const untidy = members.filter(({ receipt }) => receipt?.files?.left !== undefined).map(({ name }) => name)
-  const notes = (untidy.length === 0 ? '' : `old files could not be removed on ${namesText(untidy)}\n`) + standingLines(delivery)
+  const opened = members.filter(({ receipt }) => receipt?.files?.opened !== undefined).map(({ name }) => name)
+  const notes =
+    (untidy.length === 0 ? '' : `old files could not be removed on ${namesText(untidy)}\n`) +
+    (opened.length === 0 ? '' : `files have become readable by more users on ${namesText(opened)}\n`) +
+    standingLines(delivery)
   if (delivery.undoes !== undefined) {
     const target = delivery.returnsTo === undefined ? '' : `; the release is ${printable(`${delivery.returnsTo} (${delivery.name})`)}`
     return `${printable(delivery.undoes)} is rolled back on ${done} of ${count(members.length, 'member')}${time}${target}\n${notes}${ids}`

@@ -4,6 +4,8 @@ import type { PathList, Preview } from '../../outputs/placing.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 import { count, formatBytes, printable } from '../terminal/formatting.ts'
 
+const NONE: PathList = { count: 0, paths: [] }
+
 export function previewSummary({ members }: DeliveryInfo): string {
   const groups = new Map<string, string[]>()
   for (const { name, receipt } of members) {
@@ -18,7 +20,7 @@ export function previewSummary({ members }: DeliveryInfo): string {
   return `${shown.join('')}dry run: ${done} of ${count(members.length, 'member')} would accept it; nothing was changed\n`
 }
 
-function previewText({ written, replaced, adjusted, removed, unchanged, lackingBytes, left = { count: 0, paths: [] } }: Preview): string {
+function previewText({ written, replaced, adjusted, removed, unchanged, lackingBytes, left = NONE, opened = NONE }: Preview): string {
   const lists = [
     ['write', written],
     ['replace', replaced],
@@ -30,7 +32,8 @@ function previewText({ written, replaced, adjusted, removed, unchanged, lackingB
   if (changes.length === 0) return `up to date, ${count(unchanged, 'file')} unchanged\n`
   const counts = changes.map(([verb, list]) => `${verb} ${count(list.count, 'file')}`).join(', ')
   const head = `would ${counts}; ${unchanged} unchanged; lacks ${formatBytes(lackingBytes)}\n`
-  return head + changes.map(([verb, list]) => pathLines(verb, list)).join('')
+  const wider = opened.count === 0 ? '' : `  these would become readable by more users:\n${pathLines('open', opened)}`
+  return head + changes.map(([verb, list]) => pathLines(verb, list)).join('') + wider
 }
 
 export function pathLines(verb: string, { paths, count: all }: PathList): string {

@@ -15,6 +15,7 @@ import { lookAt } from '../../outputs/disk/look.ts'
 import { Mounts } from '../../outputs/disk/mounts.ts'
 import { isText } from '../../outputs/native-path.ts'
 import { findDestination } from '../../outputs/open-job.ts'
+import { partPath } from '../../outputs/stage-name.ts'
 import { TREE_MEDIA_TYPE } from '../../outputs/tree-bytes.ts'
 import type { CopyTarget } from './arriving-copy.ts'
 
@@ -106,7 +107,7 @@ export class EarlyFile implements CopyTarget {
     // A second Ctrl-C and a closed standard output end the process at once.
     process.on('exit', this.#removeAside)
     const { followCopy } = await import('../../agent/base/files/file-copy.ts')
-    const path = join(aside, name)
+    const path = join(aside, partPath(name, 0))
     const handle = await fs.promises.open(path, 'wx', 0o600)
     this.#opened = { path, handle, copy: followCopy(handle, contentBytes) }
   }

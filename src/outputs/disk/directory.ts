@@ -182,6 +182,14 @@ export class Directories {
     return this.#links.size === 0 && !path.startsWith('/') ? join(this.#top.real, path) : this.in(path, async ({ real }) => real)
   }
 
+  /** Splits a path into a directory that only `in` can open, because a link leads to it, and the plain names below that directory. */
+  anchorOf(path: string): [anchor: string, below: string] {
+    if (path.startsWith('/')) return [path, '']
+    for (let end = this.#links.size === 0 ? 0 : path.length; end > 0; end = path.lastIndexOf('/', end - 1))
+      if (this.#links.has(path.slice(0, end))) return [path.slice(0, end), path.slice(end + 1)]
+    return ['', path]
+  }
+
   /** Closes all directories except the top and those in use. They are reopened when needed. */
   close(): Promise<void> {
     return this.#closeSome(0)

@@ -28,30 +28,33 @@ export class DiskSyncs {
   readonly #run: (fd: number) => Promise<string | undefined>
   /** A directory on each disk, by its device. */
   readonly #disks: Map<number, { readonly handle: fs.promises.FileHandle; readonly path: string }> = new Map()
-  readonly #homes: Set<string> = new Set()
+  readonly #points: Set<string> = new Set()
 
   /** `run` calls `syncDisk`, perhaps in another thread. */
   constructor(run: (fd: number) => Promise<string | undefined>) {
     this.#run = run
   }
 
-  /** Must be called before the first write, because the kernel reports only the failures that come after a descriptor was opened. */
-  async add(home: string, directory: Directory): Promise<void> {
+  /**
+   * Adds the disk that is mounted at `point`, by one of its directories. It must be called before the first write, because the kernel
+   * reports only the failures that come after a descriptor was opened.
+   */
+  async add(point: string, directory: Directory): Promise<void> {
     if (syncfs() === undefined) return
     try {
       const path = directory.at('.')
       const { dev } = await fs.promises.stat(path)
       if (!this.#disks.has(dev) && SYNCED_TYPES.has((await fs.promises.statfs(path)).type >>> 0))
         this.#disks.set(dev, { handle: await fs.promises.open(path, 'r'), path: directory.real })
-      if (this.#disks.has(dev)) this.#homes.add(home)
+      if (this.#disks.has(dev)) this.#points.add(point)
     } catch {
       // A directory may be writable but not readable. Each of its files is then synced by itself.
     }
   }
 
-  /** Whether `sync` makes a directory's files durable. */
-  covers(home: string): boolean {
-    return this.#homes.has(home)
+  /** Whether `sync` makes the files below a mount point durable. */
+  covers(point: string): boolean {
+    return this.#points.has(point)
   }
 
   async sync(): Promise<void> {
@@ -64,6 +67,7 @@ export class DiskSyncs {
   async close(): Promise<void> {
     for (const { handle } of this.#disks.values()) await handle.close()
     this.#disks.clear()
+    this.#points.clear()
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Copies a file's extended attributes (xattr(7)) to the file that replaces it: access control list, SELinux label, capabilities and user
+ * Copies an entry's extended attributes (xattr(7)) to the one that replaces it: access control lists, SELinux label, capabilities and user
  * attributes. Node has no call for them, so this uses koffi, an optional dependency. Without koffi, the new file has only the attributes
  * that it inherits from its directory.
  */
@@ -13,15 +13,20 @@ interface Calls {
   readonly list: (path: Uint8Array, names: Uint8Array | null, room: number) => number
   readonly get: (path: Uint8Array, name: Uint8Array, value: Uint8Array | null, room: number) => number
   readonly set: (fd: number, name: Uint8Array, value: Uint8Array, bytes: number, flags: number) => number
+  readonly remove: (fd: number, name: Uint8Array) => number
 }
 
 /** These attributes are hashes of the old file's bytes, so they are not copied. */
 const OF_BYTES = new Set(['security.ima', 'security.evm'])
+const DEFAULT_LIST = 'system.posix_acl_default'
+const [ACL_USER_OBJ, ACL_GROUP_OBJ, ACL_MASK, ACL_OTHER] = [0x01, 0x04, 0x10, 0x20]
+const ACCESS_LISTS = ['system.posix_acl_access', DEFAULT_LIST]
 
 const attributeCalls = nativeCalls((program): Calls => ({
   list: program.func('llistxattr', 'int64_t', ['void *', 'void *', 'size_t']) as Calls['list'],
   get: program.func('lgetxattr', 'int64_t', ['void *', 'void *', 'void *', 'size_t']) as Calls['get'],
   set: program.func('fsetxattr', 'int', ['int', 'void *', 'void *', 'size_t', 'int']) as Calls['set'],
+  remove: program.func('fremovexattr', 'int', ['int', 'void *']) as Calls['remove'],
 }))
 
 /** Whether the system calls for copying are available. */
@@ -29,26 +34,47 @@ export function canCopyExtendedAttributes(): boolean {
   return attributeCalls() !== undefined
 }
 
-/** Copies the attributes of the file at `path` to the open file `fd`, as far as this user and the file system allow. */
+/**
+ * The bits that a directory's default access control list gives to new directories, or undefined if it has no such list. An entry of the
+ * list has a tag, permissions and an id, in 2, 2 and 4 bytes (linux/posix_acl_xattr.h).
+ */
+export function defaultModeOf(path: string | Buffer): number | undefined {
+  const [from, key] = [Buffer.concat([Buffer.from(path as string), NUL]), Buffer.from(`${DEFAULT_LIST}\0`)]
+  const list = read((into, room) => attributeCalls()?.get(from, key, into, room) ?? -1)
+  if (list === undefined || list.length === 0) return undefined
+  const bits = new Map<number, number>()
+  for (let at = 4; at + 8 <= list.length; at += 8) bits.set(list.readUInt16LE(at), list.readUInt16LE(at + 2))
+  return ((bits.get(ACL_USER_OBJ) ?? 0) << 6) | ((bits.get(ACL_MASK) ?? bits.get(ACL_GROUP_OBJ) ?? 0) << 3) | (bits.get(ACL_OTHER) ?? 0)
+}
+
+/**
+ * Copies the attributes of the entry at `path` to the open entry `fd`, as far as this user and the file system allow. An inherited access
+ * control list that the old entry lacks is removed, because it would let more users in.
+ */
 export function copyExtendedAttributes(path: string | Buffer, fd: number, skipsCapabilities: boolean = false): void {
   const calls = attributeCalls()
   if (calls === undefined) return
   const from = Buffer.concat([Buffer.from(path as string), NUL])
   const names = read((into, room) => calls.list(from, into, room))
-  for (const name of names.toString('latin1').split('\0')) {
+    ?.toString('latin1')
+    .split('\0')
+  if (names === undefined) return
+  for (const name of ACCESS_LISTS) if (!names.includes(name)) calls.remove(fd, Buffer.from(`${name}\0`))
+  for (const name of names) {
     if (name === '' || OF_BYTES.has(name) || (skipsCapabilities && name === 'security.capability')) continue
     const key = Buffer.from(`${name}\0`, 'latin1')
     const value = read((into, room) => calls.get(from, key, into, room))
-    if (value.length > 0) calls.set(fd, key, value, value.length, 0)
+    if (value !== undefined && value.length > 0) calls.set(fd, key, value, value.length, 0)
   }
 }
 
 const NUL = Buffer.alloc(1)
 
-/** Calls once for the size and again for the bytes. Returns no bytes if the call fails or the value grew in between. */
-function read(call: (into: Uint8Array | null, room: number) => number): Buffer {
+/** Calls once for the size and again for the bytes. Undefined if the call fails or the value grew in between. */
+function read(call: (into: Uint8Array | null, room: number) => number): Buffer | undefined {
   const needed = call(null, 0)
-  if (needed <= 0) return Buffer.alloc(0)
+  if (needed <= 0) return needed === 0 ? Buffer.alloc(0) : undefined
   const buffer = Buffer.alloc(needed)
-  return buffer.subarray(0, Math.max(0, call(buffer, needed)))
+  const length = call(buffer, needed)
+  return length < 0 ? undefined : buffer.subarray(0, length)
 }

@@ -17,12 +17,13 @@ const COUNT = 3 * MIN_BATCH_ENTRIES
 const skip = await (async (): Promise<string | false> => {
   const [syncs, directory] = [new DiskSyncs(() => Promise.resolve(undefined)), await Directory.open(tmpdir())]
   await syncs.add('', directory)
+  const isUsed = syncs.covers('')
   await Promise.all([syncs.close(), directory.close()])
-  return !syncs.covers('') && 'NOT RUN: syncfs is not used in the temporary folder'
+  return !isUsed && 'NOT RUN: syncfs is not used in the temporary folder'
 })()
 
-function many(text: string): Record<string, string> {
-  return Object.fromEntries(Array.from({ length: COUNT }, (_, index) => [`d${index % 3}/${index}`, `${text} ${index}`]))
+function many(text: string, count: number = COUNT): Record<string, string> {
+  return Object.fromEntries(Array.from({ length: count }, (_, index) => [`d${index % 3}/${index}`, `${text} ${index}`]))
 }
 
 function makeBed(context: TestContext) {
@@ -69,23 +70,36 @@ test('replaced files keep their rights, and a sync comes before the first rename
   fs.chmodSync(join(bed.site, 'd1/1'), 0o600)
   const { files } = await bed.deliver(many('v2'))
   assert.deepEqual([bed.texts(many('v2')), files.written, fs.statSync(join(bed.site, 'd1/1')).mode & 0o777], [many('v2'), COUNT, 0o600])
-  assert.deepEqual([...new Set(bed.calls)], ['look', 'write', 'sync', 'rename'])
+  assert.deepEqual([...new Set(bed.calls)], ['look', 'inspect', 'create', 'sync', 'lookIn', 'rename'])
   assert.equal((await bed.deliver(many('v2'))).source.readBytesCount, 0)
 })
 
 test('an output that ends between two batches of renames leaves whole files, and the next one finishes it', async (context) => {
   const bed = makeBed(context)
-  await bed.deliver(many('v1'))
+  const count = 1030
+  await bed.deliver(many('v1', count))
   bed.before = () => assert.ok(bed.calls.filter((name) => name === 'rename').length < 2, 'the thread has ended')
-  await assert.rejects(bed.deliver(many('v2')), /the thread has ended/)
-  const versions = Object.values(bed.texts(many(''))).map((text) => text.split(' ')[0])
+  await assert.rejects(bed.deliver(many('v2', count)), /the thread has ended/)
+  const versions = Object.values(bed.texts(many('', count))).map((text) => text.split(' ')[0])
   assert.deepEqual(
     ['v1', 'v2'].map((version) => versions.filter((one) => one === version).length),
-    [(2 * COUNT) / 3, COUNT / 3],
+    [6, 1024],
   )
   bed.before = () => undefined
-  const { files } = await bed.deliver(many('v2'))
-  assert.deepEqual([bed.texts(many('v2')), files.written, files.changedHere], [many('v2'), COUNT, 0])
+  const { files } = await bed.deliver(many('v2', count))
+  assert.deepEqual([bed.texts(many('v2', count)), files.written, files.changedHere], [many('v2', count), count, 0])
+})
+
+test('a change in each of many folders takes one batch of each kind, and equal files stay', { skip }, async (context) => {
+  const bed = makeBed(context)
+  const version = (text: string): Files =>
+    Object.fromEntries(
+      Array.from({ length: 2 * COUNT }, (_, index) => [`${index % 7}/${index >> 1}/${index % 2}`, index % 2 ? 'same' : text]),
+    )
+  await bed.deliver(version('v1'))
+  const { files } = await bed.deliver(version('v2'))
+  assert.deepEqual([bed.texts(version('')), files.written, files.unchanged], [version('v2'), COUNT, COUNT])
+  assert.equal(bed.calls.join(), 'look,look,inspect,mayChange,makeStages,create,sync,lookIn,rename,removeStages,sync')
 })
 
 test('a sync that fails ends the output before the first rename', { skip }, async (context) => {

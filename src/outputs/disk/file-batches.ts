@@ -2,34 +2,61 @@
  * The file system calls for many small files. They are synchronous, which takes a fifth of the CPU of handing each to the thread pool.
  * The agent runs a batch in a thread of its own, so a disk that hangs stops nothing else. Arguments and results are plain data.
  *
- * A batch explains no error. It stops at the first entry that fails, and the caller repeats that one by its ordinary calls.
+ * A batch may work in many directories, so a change in each of a thousand folders takes a few batches and not a thousand. A batch that
+ * changes the disk stops at the first entry that fails.
  */
 import * as fs from 'node:fs'
 import { crc32 } from 'node:zlib'
 import type { Base } from './directory.ts'
 import { syncDisk } from './disk-sync.ts'
 import { withoutZeros } from './holes.ts'
-import { lookOf, type Look } from './look.ts'
+import { HomeCursor } from './home-cursor.ts'
 import { Looks } from './looks.ts'
 import { nativePath } from '../native-path.ts'
+import { createEntry, finishEntry, openDirectory, type NewEntry } from './new-entry.ts'
 import type { Paths } from './path-column.ts'
-import { setRights, setTime, type Rights } from './rights.ts'
+import { STICKY } from './permissions.ts'
+import type { Rights } from './rights.ts'
+import { cloneInto } from './shared-blocks.ts'
 
-const { O_RDONLY, O_WRONLY, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
+const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK, W_OK, X_OK } = fs.constants
 
 /** Fewer entries than this are not worth the start of a thread. */
 export const MIN_BATCH_ENTRIES = 64
 const MAX_LOOKED_PATHS = 2048
 
-export interface NewFile {
+/** An entry's place. No link is followed on the way to `home`, which is a directory below the batch's base. */
+export interface AtHome {
+  readonly home: string
   readonly path: string
-  /** The place of its bytes in the batch's buffer. */
+}
+
+/** The place of a file's bytes in the batch's buffer. */
+interface InBuffer {
   readonly at: number
   readonly bytes: number
-  readonly rights: Rights
-  /** The file that it will replace, whose extended attributes it gets. */
-  readonly replaces: string | undefined
-  readonly modifiedAtUs: number | undefined
+}
+
+export interface EntryToCreate extends AtHome, InBuffer, Omit<NewEntry, 'replaces'> {
+  readonly replaces: AtHome | undefined
+  /** Files that may have the same bytes. The new file shares the blocks of one that does. */
+  readonly similar: readonly string[]
+  readonly isSynced: boolean
+}
+
+/** A file that is to be replaced, unless it has the bytes in the buffer. `bytes` is -1 if its length shows that it differs. */
+export interface FileToInspect extends AtHome, InBuffer {
+  readonly isProgram: boolean
+}
+
+/** The verdicts of `inspect` for a file that differs: a rename can replace it, or it takes a closer look. */
+export const REPLACEABLE = -1
+export const IN_DOUBT = -2
+
+/** The number of entries that a batch has done, and the error of the next one. */
+export interface Done {
+  readonly count: number
+  readonly error?: { readonly message: string; readonly code: string | undefined; readonly syscall: string | undefined }
 }
 
 /** Consecutive bytes of a file. */
@@ -99,7 +126,7 @@ export class FileBatches {
   read({ prefix, shown }: Base, ranges: readonly ReadRange[]): Uint8Array {
     const buffer = new Uint8Array(ranges.reduce((sum, { bytes }) => sum + bytes, 0))
     let filled = 0
-    this.#each(shown, ranges, ({ path, position, bytes }) => {
+    this.#each({ prefix, shown }, ranges, ({ path, position, bytes }) => {
       withFile(prefix + path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK, (fd) => {
         for (const [start, end] = [filled, filled + bytes]; filled < end;) {
           const read = fs.readSync(fd, buffer, filled, end - filled, position + filled - start)
@@ -111,49 +138,79 @@ export class FileBatches {
     return buffer.subarray(0, filled)
   }
 
-  /** Makes private directories, and returns how many. */
-  makeDirectories({ prefix, shown }: Base, paths: readonly string[]): number {
-    return this.#each(shown, paths, (path) => fs.mkdirSync(nativePath(prefix + path), 0o700)).length
-  }
-
-  /** Writes new files in a private directory, and returns their checksums and their rows of `Looks`. A file that fails is removed again. */
-  write(
-    { prefix, shown }: Base,
-    files: readonly NewFile[],
-    buffer: Uint8Array,
-    isSyncedLater: boolean,
-  ): { checksums: number[]; rows: Int32Array } {
-    const looks = new Looks(files.length)
-    let row = 0
-    const checksums = this.#each(shown, files, (file) => {
-      const bytes = buffer.subarray(file.at, file.at + file.bytes)
-      looks.set(row++, writeFile(prefix, file, bytes, isSyncedLater))
-      return crc32(bytes)
+  /** Looks at entries, and returns the rows of `Looks`. */
+  lookIn(base: Base, entries: readonly AtHome[]): Int32Array {
+    const looks = new Looks(entries.length)
+    this.#each(base, entries, ({ home, path }, row, homes) => {
+      const look = (): fs.BigIntStats | undefined | false => statusOrFalse(homes.prefixOf(home) + path)
+      looks.set(row, orElse(look, false))
     })
-    return { checksums, rows: looks.rows(0, files.length) }
+    return looks.rows(0, entries.length)
   }
 
-  /** Gives new directories their rights, and returns how many. */
-  finishDirectories(
-    { prefix, shown }: Base,
-    directories: readonly { readonly path: string; readonly rights: Rights }[],
-    isSyncedLater: boolean,
-  ): number {
-    return this.#each(shown, directories, ({ path, rights }) => {
-      withFile(prefix + path, O_RDONLY | O_DIRECTORY, (fd) => {
-        if (!isSyncedLater) fs.fsyncSync(fd)
-        setRights(fd, rights)
-      })
-    }).length
+  /** For each file: its checksum if it has the bytes in the buffer, and otherwise `REPLACEABLE` or `IN_DOUBT`. */
+  inspect(base: Base, files: readonly FileToInspect[], buffer: Uint8Array): number[] {
+    const verdicts: number[] = []
+    this.#each(base, files, (file, _, homes) => verdicts.push(orElse(() => inspectFile(homes.prefixOf(file.home), file, buffer), IN_DOUBT)))
+    return verdicts
   }
 
-  /** Renames entries, and returns their looks afterwards. */
-  rename({ prefix, shown }: Base, pairs: readonly (readonly [from: string, to: string])[]): (Look | undefined | false)[] {
-    return this.#each(shown, pairs, ([from, to]) => {
-      fs.renameSync(nativePath(prefix + from), nativePath(prefix + to))
-      const stats = statusOrFalse(prefix + to)
-      return stats && lookOf(stats)
+  /** Checks that this user may change the names in each home. */
+  mayChange(base: Base, entries: readonly Pick<AtHome, 'home'>[]): Done {
+    return this.#each(base, entries, ({ home }, _, homes) => fs.accessSync(nativePath(homes.prefixOf(home)), W_OK | X_OK))
+  }
+
+  /** Makes private directories. */
+  makeStages(base: Base, entries: readonly AtHome[]): Done {
+    return this.#each(base, entries, ({ home, path }, _, homes) => fs.mkdirSync(nativePath(homes.prefixOf(home) + path), 0o700))
+  }
+
+  /** Removes empty directories. */
+  removeStages(base: Base, entries: readonly AtHome[]): Done {
+    return this.#each(base, entries, ({ home, path }, _, homes) => fs.rmdirSync(nativePath(homes.prefixOf(home) + path)))
+  }
+
+  /** Creates entries, and returns their rows of `Looks` and the checksums of the files. */
+  create(base: Base, entries: readonly EntryToCreate[], buffer: Uint8Array): Done & { checksums: number[]; rows: Int32Array } {
+    const looks = new Looks(entries.length)
+    const checksums: number[] = []
+    const olds = new HomeCursor(base.prefix)
+    const done = this.#each(base, entries, (entry, row, homes) => {
+      const { kind, rights, target, modifiedAtUs, isFilledLater, replaces: old } = entry
+      const replaces = old && orElse(() => nativePath(olds.prefixOf(old.home) + old.path), undefined)
+      const bytes = buffer.subarray(entry.at, entry.at + entry.bytes)
+      const fill = kind === 'file' ? (fd: number): void => fillFile(fd, bytes, entry.similar) : undefined
+      const path = nativePath(homes.prefixOf(entry.home) + entry.path)
+      looks.set(row, createEntry(path, { kind, rights, target, modifiedAtUs, isFilledLater, replaces }, fill, entry.isSynced))
+      checksums.push(kind === 'file' ? crc32(bytes) : -1)
     })
+    olds.close()
+    return { ...done, checksums, rows: looks.rows(0, done.count) }
+  }
+
+  /** Gives new directories their rights, now that they are filled. */
+  finishDirectories(base: Base, directories: readonly (AtHome & { readonly rights: Rights })[]): Done {
+    return this.#each(base, directories, ({ home, path, rights }, _, homes) => {
+      const fd = openDirectory(nativePath(homes.prefixOf(home) + path))
+      try {
+        finishEntry(fd, { rights })
+      } finally {
+        fs.closeSync(fd)
+      }
+    })
+  }
+
+  /** Renames entries within their homes, and returns their rows of `Looks` afterwards. With `mustBeFree` it replaces nothing. */
+  rename(base: Base, entries: readonly (AtHome & { readonly to: string })[], mustBeFree: boolean): Done & { rows: Int32Array } {
+    const looks = new Looks(entries.length)
+    const done = this.#each(base, entries, ({ home, path, to }, row, homes) => {
+      const prefix = homes.prefixOf(home)
+      if (mustBeFree && fs.lstatSync(nativePath(prefix + to), { throwIfNoEntry: false }) !== undefined)
+        throw Object.assign(new Error('the name is taken'), { code: 'EEXIST', syscall: 'rename' })
+      fs.renameSync(nativePath(prefix + path), nativePath(prefix + to))
+      looks.set(row, statusOrFalse(prefix + to))
+    })
+    return { ...done, rows: looks.rows(0, done.count) }
   }
 
   /** See `syncDisk`. It may take minutes on a busy disk, so it is not watched. */
@@ -161,14 +218,19 @@ export class FileBatches {
     return syncDisk(fd)
   }
 
-  #each<Entry, Result>(shown: string, entries: readonly Entry[], work: (entry: Entry) => Result): Result[] {
-    const results: Result[] = []
+  #each<Entry>({ prefix, shown }: Base, entries: readonly Entry[], work: (entry: Entry, row: number, homes: HomeCursor) => unknown): Done {
+    const homes = new HomeCursor(prefix)
+    let count = 0
+    const next = (): unknown => work(entries[count]!, count, homes)
     try {
-      for (const entry of entries) results.push(this.#watched(shown, () => work(entry)))
-    } catch {
-      // The caller sees that results are missing.
+      for (; count < entries.length; count++) this.#watched(shown, next)
+      return { count }
+    } catch (error) {
+      const { message, code, syscall } = error as NodeJS.ErrnoException
+      return { count, error: { message, code, syscall } }
+    } finally {
+      homes.close()
     }
-    return results
   }
 }
 
@@ -182,29 +244,43 @@ function statusOrFalse(path: string): fs.BigIntStats | undefined | false {
   }
 }
 
-/** Most files get their rights when they are made, which saves two of six calls. */
-function writeFile(prefix: string, file: NewFile, bytes: Uint8Array, isSyncedLater: boolean): fs.BigIntStats {
-  const { path, rights, replaces, modifiedAtUs } = file
-  const isPlain = replaces === undefined && rights.uid === undefined && rights.gid === undefined
-  const write = (fd: number): fs.BigIntStats => {
-    try {
-      writeWithHoles(fd, bytes)
-      const made = isPlain ? fs.fstatSync(fd, { bigint: true }) : undefined
-      const isFinished = made !== undefined && (Number(made.mode) & 0o7777) === rights.mode
-      if (!isFinished) setRights(fd, rights, replaces === undefined ? undefined : nativePath(prefix + replaces))
-      if (modifiedAtUs !== undefined) setTime(fd, modifiedAtUs)
-      if (!isSyncedLater) fs.fsyncSync(fd)
-      return isFinished && isSyncedLater && modifiedAtUs === undefined ? made : fs.fstatSync(fd, { bigint: true })
-    } catch (error) {
-      fs.unlinkSync(nativePath(prefix + path))
-      throw error
-    }
+function orElse<T, Otherwise>(work: () => T, otherwise: Otherwise): T | Otherwise {
+  try {
+    return work()
+  } catch {
+    return otherwise
   }
-  return withFile(prefix + path, O_WRONLY | O_CREAT | O_EXCL, write, isPlain ? rights.mode & 0o777 : 0o600)
 }
 
-function withFile<T>(path: string, flags: number, work: (fd: number) => T, mode?: number): T {
-  const fd = fs.openSync(nativePath(path), flags, mode)
+/** It answers only for the plain case. Any error, and a sticky directory, leave the file to the plan's own calls. */
+function inspectFile(prefix: string, { path, at, bytes, isProgram }: FileToInspect, buffer: Uint8Array): number {
+  const wanted = buffer.subarray(at, at + bytes)
+  if (bytes >= 0 && withFile(prefix + path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK, (fd) => hasBytes(fd, wanted))) return crc32(wanted)
+  if ((fs.statSync(nativePath(prefix)).mode & STICKY) !== 0) return IN_DOUBT
+  fs.accessSync(nativePath(prefix), W_OK | X_OK)
+  // A program is not opened for writing, because starting it at that moment would fail with ETXTBSY.
+  if (isProgram) fs.accessSync(nativePath(prefix + path), W_OK)
+  else withFile(prefix + path, O_RDWR | O_NOFOLLOW | O_NONBLOCK, () => undefined)
+  return REPLACEABLE
+}
+
+function hasBytes(fd: number, bytes: Uint8Array): boolean {
+  const found = Buffer.allocUnsafe(bytes.length + 1)
+  return found.subarray(0, fs.readSync(fd, found, 0, found.length, 0)).equals(bytes)
+}
+
+/** A clone is compared after it was made, because the similar file may change at any time. */
+function fillFile(fd: number, bytes: Uint8Array, similar: readonly string[]): void {
+  for (const path of similar) {
+    if (!cloneInto(fd, path, bytes.length)) continue
+    if (hasBytes(fd, bytes)) return
+    fs.ftruncateSync(fd, 0)
+  }
+  writeWithHoles(fd, bytes)
+}
+
+function withFile<T>(path: string, flags: number, work: (fd: number) => T): T {
+  const fd = fs.openSync(nativePath(path), flags)
   try {
     return work(fd)
   } finally {

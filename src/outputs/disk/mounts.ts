@@ -1,6 +1,6 @@
 /** The mount points that this process sees, from `/proc/self/mountinfo` (proc_pid_mountinfo(5)); none where there is no such file. */
-import { readFile } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { readdir, readFile, readlink } from 'node:fs/promises'
+import { dirname, join, relative } from 'node:path'
 import { isWithin } from './directory.ts'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
 
@@ -13,8 +13,7 @@ export class Mounts {
   }
 
   static async read(): Promise<Mounts> {
-    const table = await readFile('/proc/self/mountinfo').catch(() => Buffer.alloc(0))
-    return new Mounts(parseMountPoints(table))
+    return new Mounts((await readTable('self')).map(({ point }) => point))
   }
 
   /** Whether something is mounted at a real path: a directory, or a single file. */
@@ -22,9 +21,9 @@ export class Mounts {
     return this.#points.has(real)
   }
 
-  /** The nearest mount point at or above a real path. */
+  /** The nearest mount point at or above a real path. Without a table any directory may be one. */
   above(real: string): string {
-    return this.#points.has(real) || real === dirname(real) ? real : this.above(dirname(real))
+    return this.#points.size === 0 || this.#points.has(real) || real === dirname(real) ? real : this.above(dirname(real))
   }
 
   /** The first mount point at or below a real path. */
@@ -34,14 +33,45 @@ export class Mounts {
   }
 }
 
-/** The fifth field of each line; blanks and backslashes in it are written as octal numbers. */
-export function parseMountPoints(table: Uint8Array): string[] {
-  const points: string[] = []
-  for (const line of Buffer.from(table).toString('latin1').split('\n')) {
-    const field = line.split(' ')[4]
-    if (field === undefined) continue
-    const bytes = field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
-    points.push(pathFromBytes(Buffer.from(bytes, 'latin1')))
+/**
+ * Whether a directory, or one below it, is mounted at another place: in a container, or by `mount --bind`. Such a mount stays with the
+ * directory when that is moved away. Only the mounts of processes that this one can see are found.
+ */
+export async function isMountedElsewhere(real: string): Promise<boolean> {
+  const own = (await readTable('self')).filter(({ point }) => isWithin(point, real))
+  // Of several mounts at one point, the last covers the others.
+  const mount = own.toSorted((a, b) => a.point.length - b.point.length).at(-1)
+  if (mount === undefined) return false
+  const inDevice = join(mount.root, relative(mount.point, real))
+  const seen = new Set<string>()
+  for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {
+    const namespace = await readlink(`/proc/${pid}/ns/mnt`).catch(() => pid) // that of another user's process is hidden
+    if (seen.has(namespace)) continue
+    seen.add(namespace)
+    if ((await readTable(pid)).some(({ device, root }) => device === mount.device && isWithin(inDevice, root))) return true
   }
-  return points
+  return false
+}
+
+/** A mount shows the directory `root` of the file system on `device` at `point`. */
+interface Mount {
+  readonly device: string
+  readonly root: string
+  readonly point: string
+}
+
+/** Empty for a process that is gone. In the table, blanks and backslashes are written as octal numbers. */
+async function readTable(pid: string): Promise<Mount[]> {
+  const pathOf = (field: string): string =>
+    pathFromBytes(
+      Buffer.from(
+        field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))),
+        'latin1',
+      ),
+    )
+  const lines = (await readFile(`/proc/${pid}/mountinfo`, 'latin1').catch(() => '')).split('\n')
+  return lines.flatMap((line) => {
+    const [, , device = '', root = '', point] = line.split(' ')
+    return point === undefined ? [] : { device, root: pathOf(root), point: pathOf(point) }
+  })
 }

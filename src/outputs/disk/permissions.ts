@@ -12,7 +12,7 @@ import type { Look } from './look.ts'
 const { W_OK, X_OK, O_DIRECTORY, O_WRONLY } = fs.constants
 /** Linux makes a file without a name with this flag of open(2). */
 const O_TMPFILE = 0o20000000 | O_DIRECTORY
-const STICKY = 0o1000
+export const STICKY = 0o1000
 /** Bits of capabilities(7). */
 const CAP_DAC_OVERRIDE = 1
 const CAP_FOWNER = 3

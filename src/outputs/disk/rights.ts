@@ -25,6 +25,8 @@ export interface OrderedRights {
   readonly isUnprivileged?: true
 }
 
+export const NOT_ORDERED: OrderedRights = { mode: undefined, uid: undefined, gid: undefined, umask: 0 }
+
 /** Resolves the ordered user and group. An unknown name gives an error about `path`. */
 export async function orderedRights(placing: Placing, umask: number, path: string): Promise<OrderedRights> {
   const find = async (database: 'passwd' | 'group', name: string | undefined, noun: string): Promise<number | undefined> => {
@@ -121,7 +123,7 @@ function enterable(mode: number): number {
 }
 
 /**
- * Sets the rights of an open file or directory. With `copyFrom`, it also copies the extended attributes of the replaced file. A user other
+ * Sets the rights of an open file or directory. With `copyFrom`, it also copies the extended attributes of the replaced entry. A user other
  * than root sets as much as it may, and never grants more than was meant.
  */
 export function setRights(fd: number, rights: Rights, copyFrom?: NativePath): void {
@@ -132,8 +134,9 @@ export function setRights(fd: number, rights: Rights, copyFrom?: NativePath): vo
   const hasGroup = isOwned || gid === now.gid || isDone(() => fs.fchownSync(fd, now.uid, gid), false)
   // After the owner, because chown drops capabilities. Before the mode, which limits an access control list.
   if (copyFrom !== undefined) copyExtendedAttributes(copyFrom, fd, rights.isUnprivileged)
-  // The set-gid bit of a directory comes from the one above and hands the group down.
-  const inherited = now.isDirectory() ? now.mode & 0o2000 : 0
+  // The set-gid bit of a directory hands the group down. It comes from the directory that is replaced, or else from the one above.
+  const model = copyFrom !== undefined && now.isDirectory() ? fs.lstatSync(copyFrom, { throwIfNoEntry: false }) : undefined
+  const inherited = now.isDirectory() ? (model ?? now).mode & 0o2000 : 0
   const wanted = rights.isUnprivileged ? rights.mode & ~SET_ID : rights.mode
   const mode = (isOwned ? wanted : hasGroup ? rights.mode & 0o777 : withoutGroup(rights.mode)) | inherited
   const isAsBefore = uid === now.uid && gid === now.gid && copyFrom === undefined
@@ -160,10 +163,9 @@ export function setOwnerOfLink(path: NativePath, { uid, gid, isOwnerOrdered }: R
   isDone(() => fs.lchownSync(path, uid ?? now.uid, gid ?? now.gid), isOwnerOrdered)
 }
 
-/** Sets the mtime of an open file, in microseconds since 1970; by default to now. Only the file's owner may do this. */
-export function setTime(fd: number, modifiedAtUs: number | undefined): void {
-  const now = Date.now() / 1000
-  isDone(() => fs.futimesSync(fd, now, modifiedAtUs === undefined ? now : modifiedAtUs / 1e6), false)
+/** Sets the mtime of an open file, in microseconds since 1970. Only the file's owner may do this. */
+export function setTime(fd: number, modifiedAtUs: number): void {
+  isDone(() => fs.futimesSync(fd, Date.now() / 1000, modifiedAtUs / 1e6), false)
 }
 
 /** The same for a directory or a symbolic link, by its path. */

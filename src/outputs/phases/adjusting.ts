@@ -13,9 +13,16 @@ export function needsChange(
   return !isGiven(entry.kind === 'symlink' ? { ...rights, mode: found.mode } : rights, found)
 }
 
-function isGiven({ mode, uid = -1, gid = -1 }: Rights, found: { mode: number; uid: number; gid: number }): boolean {
+/** Whether an entry has its intended bits, owner and group. */
+export function isGiven({ mode, uid = -1, gid = -1 }: Rights, found: { mode: number; uid: number; gid: number }): boolean {
   // The set-gid bit of a directory is left to the machine.
   return (mode | 0o2000) === (found.mode | 0o2000) && [found.uid, -1].includes(uid) && [found.gid, -1].includes(gid)
+}
+
+/** Whether a step lets more users read a file or a directory than could before. */
+export function isOpenedUp({ entry, found, rights }: Step): boolean {
+  if (found?.kind !== entry.kind || entry.kind === 'symlink' || (found.mode & 0o004) !== 0) return false
+  return (rights.mode & ~found.mode & 0o044) !== 0
 }
 
 /** Compares within a millisecond. A time is set as a floating-point number of seconds, and some file systems round it. */

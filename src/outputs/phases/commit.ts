@@ -6,12 +6,14 @@ import * as fs from 'node:fs'
 import { join, relative } from 'node:path'
 import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { closing } from '../disk/closing.ts'
-import { isTime, needsChange } from './adjusting.ts'
+import { Looks } from '../disk/looks.ts'
+import type { OutputLock } from '../locks/output-lock.ts'
+import { isOpenedUp, isTime, needsChange } from './adjusting.ts'
 import { checksumOf, writeInto, writeSynced } from '../file-bytes.ts'
-import { formatLine, type DeliveredEntry } from '../delivered.ts'
+import { findDelivered, formatLine, type DeliveredEntry } from '../delivered.ts'
 import type { Directory, Base } from '../disk/directory.ts'
 import { exchange } from '../disk/name-exchange.ts'
-import { about, errnoName, goneOrThrow, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
+import { about, disturbed, errnoName, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
 import { batchesOf, shownPath, splitPath, type Job, type Step } from '../job.ts'
 import { lookAt, type Look, type Stamp } from '../disk/look.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
@@ -23,8 +25,8 @@ import type { Plan } from './plan.ts'
 import { remove } from '../removal.ts'
 import type { Removals } from './removals.ts'
 import { setOwnerOfLink, setRights, setTime, setTimeAt } from '../disk/rights.ts'
-import { setAttributes, type Staging } from './staging.ts'
-import { inBatches, listFiles, type StepPlace } from './step-batches.ts'
+import { finishFile, type Staging } from './staging.ts'
+import { inBatchesOr, listFiles, type StepPlace } from './step-batches.ts'
 import { Sweep } from './sweep.ts'
 
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
@@ -39,6 +41,7 @@ export class Commit {
   readonly #removals: Removals
   readonly #staging: Staging
   readonly #sweep: Sweep
+  readonly #lock: OutputLock
   readonly #homes: Set<string> = new Set()
   /** The stamps of the entries that batches have renamed. */
   readonly #renamed: Map<Step, Stamp> = new Map()
@@ -47,7 +50,8 @@ export class Commit {
   #hasChanged = false
   #isBegunRecorded = false
 
-  constructor(job: Job, { steps, removals }: Plan, staging: Staging) {
+  constructor(job: Job, { steps, removals }: Plan, staging: Staging, lock: OutputLock) {
+    this.#lock = lock
     this.#job = job
     this.#steps = steps
     this.#removals = removals
@@ -67,22 +71,29 @@ export class Commit {
   }
 
   async #run(): Promise<void> {
-    const isTree = this.#job.source.treeBytes > 0
+    const { source, old, warnings } = this.#job
+    const { stages } = this.#staging
+    const isTree = source.treeBytes > 0
+    const isGiven = this.#steps[0]?.action === 'given'
+    if (!isGiven) await this.#staging.complete()
     // A single file needs no record in advance. It changes in one step, and its stamp shows whether that happened.
     if (isTree && this.#hasNews()) await this.#note(true)
+    await this.#lock.confirm()
+    if (!isGiven) await this.#staging.check((warning) => warnings.push(warning))
     const places = this.#steps.filter(({ action, below }) => action === 'make' && !below.includes('/'))
-    for (const { action, home } of this.#steps) if (action === 'given') this.#homes.add(home)
+    for (const { home } of places) this.#homes.add(home)
     await this.#placeAll([...places.filter(({ found }) => found === undefined), ...places.filter(({ found }) => found !== undefined)])
     for (const step of this.#steps) {
       if (step.action === 'fill') await this.#in(step, (directory) => this.#fill(directory, step))
       if (step.entry.kind !== 'directory' && needsChange(this.#job, step))
         await this.#in(step, (directory) => this.#adjust(directory, step))
     }
-    const { source } = this.#job
+    // The lock has moved away with the old directory.
+    if (old !== undefined) await this.#lock.release()
     await source.liesIn?.(await listFiles(this.#job, this.#steps, (step) => this.#placeOf(step), this.#staging.stamps), 0)
-    this.#stranded = (await this.#staging.clear()).map((path) => relative(shownPath(this.#job, ''), path))
+    this.#stranded = (await stages.clear()).map((path) => relative(shownPath(this.#job, ''), path))
     if (isTree) await this.#settle()
-    await this.#syncHomes()
+    await stages.syncHomes(this.#homes)
     if (this.#hasNews()) await this.#note(false)
   }
 
@@ -91,19 +102,13 @@ export class Commit {
     return { path: step.below, stamp }
   }
 
-  async #syncHomes(): Promise<void> {
-    const { syncs } = this.#staging
-    const isMany = this.#homes.size >= MIN_BATCH_ENTRIES
-    if (isMany) await syncs.sync()
-    for (const home of this.#homes)
-      if (!isMany || !syncs.covers(home)) await this.#job.directories.in(home, (directory) => directory.sync()).catch(goneOrThrow)
-  }
-
   /** Removes stale files, then gives directories their rights, innermost first. Nothing changes in them after that. */
   async #settle(): Promise<void> {
     await this.#sweep.run()
     for (const home of this.#sweep.homes) this.#homes.add(home)
     this.#hasChanged ||= this.#sweep.removed > 0
+    // The lock lies in the destination, so removing it changes that directory's time.
+    await this.#lock.release()
     await this.#job.readOnly.close(this.#job.directories)
     const hasTimes = this.#job.placing.times === true
     const isUnfinished = (step: Step): boolean => step.record?.kind !== 'entered' && (hasTimes || needsChange(this.#job, step))
@@ -122,16 +127,33 @@ export class Commit {
 
   /** Counts the files by outcome, including those that an interrupted output had written. */
   #count(): PlacedFiles {
-    const files = this.#steps.filter(({ entry }) => entry.kind !== 'directory')
-    const isWritten = (step: Step): boolean => step.action !== 'keep' || step.mark !== undefined || needsChange(this.#job, step)
-    const kept = files.filter((step) => !isWritten(step)).length
-    const { count, directories } = sizeOf(this.#job, this.#steps)
-    const changedHere = files.filter((step) => (step.action === 'keep' ? step.mark === 'changed' : step.isChangedHere)).length
-    const [written, unchanged] = [count - directories - kept, kept + this.#job.unchanged.files]
-    const removed = this.#removals.displacedCount + this.#removals.resumedCount + this.#sweep.removed
-    const left = new PathTally(MAX_LEFT_BYTES)
+    const job = this.#job
+    const [left, opened] = [new PathTally(MAX_LEFT_BYTES), new PathTally(MAX_LEFT_BYTES)]
+    let [kept, found, changedHere] = [0, 0, 0]
+    for (const step of job.old === undefined ? this.#steps : withInner(job, this.#steps)) {
+      const { entry, action, mark } = step
+      if (isOpenedUp(step)) opened.add(entry.path || job.name)
+      if (entry.kind === 'directory') continue
+      if (action === 'keep' ? mark === 'changed' : step.isChangedHere) changedHere++
+      if (action !== 'keep' || mark !== undefined || needsChange(job, step)) continue
+      kept++
+      if (findDelivered(job.before?.entries.get(entry.path) ?? [], step.found!, entry.target) === undefined) found++
+    }
+    const { count, directories } = sizeOf(job, this.#steps)
     for (const path of [...this.#sweep.left, ...this.#stranded]) left.add(path)
-    return { written, unchanged, removed, changedHere, ...(left.count > 0 && { left: left.list() }) }
+    const written = count - directories - kept
+    const { waitedFor } = this.#lock
+    return {
+      written,
+      unchanged: kept + job.unchanged.files,
+      removed: this.#removals.displacedCount + this.#removals.resumedCount + this.#sweep.removed,
+      changedHere,
+      ...(left.count > 0 && { left: left.list() }),
+      ...(opened.count > 0 && { opened: opened.list() }),
+      ...(found > 0 && { found }),
+      ...(written === 0 && waitedFor !== undefined && { writtenBy: waitedFor }),
+      ...(job.warnings.length > 0 && { warnings: job.warnings }),
+    }
   }
 
   #hasNews(): boolean {
@@ -146,26 +168,26 @@ export class Commit {
 
   /** Renames the staged entries into place, in their order. A batch ends before an entry that takes more than a rename. */
   async #placeAll(steps: readonly Step[]): Promise<void> {
-    const oneByOne = async (some: readonly Step[]): Promise<void> => {
-      for (const step of some) await this.#in(step, (directory) => this.#place(directory, step))
-    }
-    const batch = async (base: Base, some: readonly Step[]): Promise<number> => {
+    const one = (step: Step): Promise<void> => this.#in(step, (directory) => this.#place(directory, step))
+    const batch = async (base: Base, some: readonly Step[], homeOf: (step: Step) => string): Promise<number> => {
       const end = some.findIndex(
         ({ isInTheWay, entry, rights }) => isInTheWay || (entry.kind === 'directory' && (rights.mode & 0o200) === 0),
       )
-      const pairs = some.slice(0, end < 0 ? undefined : end).map((step) => [this.#staging.pathOf(step), step.below] as const)
-      const looks = await batchesOf(this.#job)('rename', base, pairs)
-      this.#homes.add(some[0]!.home)
-      this.#hasChanged ||= looks.length > 0
-      for (const [index, look] of looks.entries()) if (look !== false && look !== undefined) this.#renamed.set(some[index]!, look)
-      return looks.length
+      const renames = some
+        .slice(0, end < 0 ? undefined : end)
+        .map((step) => ({ home: homeOf(step), path: this.#staging.pathOf(step), to: step.below }))
+      const { count, rows } = await batchesOf(this.#job, steps.length)('rename', base, renames, false)
+      const looks = new Looks(rows)
+      this.#hasChanged ||= count > 0
+      for (const [row, step] of some.slice(0, count).entries()) if (looks.isFile(row)) this.#renamed.set(step, looks.recordedAt(row)!)
+      return count
     }
-    await (steps.length < MIN_BATCH_ENTRIES ? oneByOne(steps) : inBatches(this.#job, steps, batch, oneByOne))
+    if (steps.length >= MIN_BATCH_ENTRIES) return inBatchesOr(this.#job, steps, batch, one)
+    for (const step of steps) await one(step)
   }
 
   async #place(directory: Directory, step: Step): Promise<void> {
     const { entry, below: name, rights } = step
-    this.#homes.add(step.home)
     const old = step.isInTheWay ? await lookAt(directory.at(name)) : undefined
     await (old === undefined ? this.#rename(directory, step) : this.#displace(directory, step, old))
     this.#hasChanged = true
@@ -179,6 +201,7 @@ export class Commit {
       if (entry.path === '' && !this.#job.mayReplace && entry.kind !== 'directory') await moveToFree(from, directory.at(name))
       else await fs.promises.rename(from, directory.at(name))
     } catch (error) {
+      if (errnoName(error) === 'ENOENT') throw disturbed(shownPath(this.#job, entry.path), error)
       if (entry.path === '' && !this.#job.mayReplace && TAKEN.includes(errnoName(error)))
         throw OutputFailure.refused({ code: 'dest-exists', params: { path: shownPath(this.#job, '') } }, error)
       // The file can only be written in place: it is a mount that the mount table did not list, or another user's file in a directory like
@@ -208,7 +231,7 @@ export class Commit {
   async #renameTwice(directory: Directory, step: Step, old: Look): Promise<void> {
     const { entry, home, below: name } = step
     const [staged, path] = [directory.at(this.#staging.pathOf(step)), directory.at(name)]
-    const aside = directory.at(join(await this.#staging.openOld(home, directory), name))
+    const aside = directory.at(join(await this.#staging.stages.openOld(home, directory), name))
     try {
       await fs.promises.rename(path, aside)
     } catch (error) {
@@ -222,7 +245,7 @@ export class Commit {
       await fs.promises.rename(staged, path)
     } catch (error) {
       await fs.promises.rename(aside, path)
-      throw error
+      throw errnoName(error) === 'ENOENT' ? disturbed(shownPath(this.#job, entry.path), error) : error
     }
   }
 
@@ -234,7 +257,7 @@ export class Commit {
         await writeInto(handle, this.#job.source, { offset, bytes: entry.bytes }, copy)
         this.#hasChanged = true
         this.#staging.checksums[step.index] = await checksumOf(handle, entry.bytes)
-        setAttributes(this.#job, step, handle.fd, directory)
+        finishFile(this.#job, step, handle.fd, directory)
       }),
     )
   }
@@ -295,6 +318,7 @@ export class Commit {
   async *#lines(isBegun: boolean, looked: ReadonlyMap<Step, Stamp | undefined>): AsyncGenerator<Uint8Array, void> {
     const { before, unchanged } = this.#job
     yield* unchanged.lines()
+    if (isBegun) yield* this.#job.old?.lines() ?? []
     const lines: string[] = []
     const take = (): Uint8Array => Buffer.from([...lines.splice(0), ''].join('\n'))
     for (const step of withInner(this.#job, this.#steps)) {

@@ -12,7 +12,7 @@ import { dirname, join, resolve } from 'node:path'
 import type { TreeEntry } from '../../core/content/tree.ts'
 import { closing } from '../disk/closing.ts'
 import { needsChange } from './adjusting.ts'
-import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
+import { IN_DOUBT, MIN_BATCH_ENTRIES, REPLACEABLE } from '../disk/file-batches.ts'
 import { checksumIfEqual } from '../file-bytes.ts'
 import { findDelivered, type DeliveredEntry, type Mark } from '../delivered.ts'
 import { Directory, isWithin, readLink, type Roots } from '../disk/directory.ts'
@@ -23,6 +23,7 @@ import { isSame, lookAt, type Look } from '../disk/look.ts'
 import type { Looks } from '../disk/looks.ts'
 import { nativePath } from '../native-path.ts'
 import { forEachOf, isTurnDue } from '../parallel.ts'
+import { inspectFiles } from './inspection.ts'
 import type { PlannedEntry } from './planned-entries.ts'
 import { lookAtEntries } from './unchanged.ts'
 import { findStaying, type MayGo } from '../removal.ts'
@@ -47,6 +48,7 @@ export async function planSteps(job: Job): Promise<Step[]> {
   const { entries } = job
   const steps: Step[] = []
   let looks: Looks | undefined
+  let verdicts = new Map<number, number>()
   /** `real` is the directory's path if the way to it has no link, so that its entries' looks can be used. */
   const visit = async (siblings: readonly number[], home: string, real?: string): Promise<void> => {
     const own: Step[] = []
@@ -56,7 +58,7 @@ export async function planSteps(job: Job): Promise<Step[]> {
       const planned = entries.at(index)
       const at = { home, below: index === 0 ? job.name : splitPath(planned.entry.path)[1] }
       const isLookedAt = real !== undefined && looks !== undefined && !job.host.isReserved(real, at.below)
-      const step = isLookedAt ? planByLook(job, planned, at, looks!.at(index)) : undefined
+      const step = isLookedAt ? planByLook(job, planned, at, looks!.at(index), verdicts.get(index)) : undefined
       if (step === undefined) others.push([planned, at])
       else own.push(step)
     }
@@ -69,8 +71,10 @@ export async function planSteps(job: Job): Promise<Step[]> {
       const inside = entries.endOf(index) - index - 1
       steps.push(inside > 0 && action !== 'keep' ? { ...step, inner: inside } : step)
       if (inside === 0 || action !== 'keep') continue
-      if (index === 0 && entries.countPlanned() >= MIN_BATCH_ENTRIES && job.host.runBatch !== undefined)
+      if (index === 0 && entries.countPlanned() >= MIN_BATCH_ENTRIES && job.host.runBatch !== undefined) {
         looks = await lookAtEntries(job, (one) => entries.isPlanned(one))
+        verdicts = await inspectFiles(job, looks, (file, found) => isToInspect(job, file, found))
+      }
       const isPlain = (index === 0 || real !== undefined) && record?.kind !== 'entered'
       await visit(entries.childrenOf(index), pathIn(job, entry.path), isPlain ? shownPath(job, entry.path) : undefined)
     }
@@ -81,14 +85,37 @@ export async function planSteps(job: Job): Promise<Step[]> {
   return steps
 }
 
-/** The step for an entry that is missing, a directory or an untouched file. Undefined for any other, which takes more than a look. */
-function planByLook(job: Job, planned: PlannedEntry, place: Place, found: Look | undefined | false): Step | undefined {
+/** Whether the record leaves a file's step open. Mounted files and edits that only a checksum shows are left to `planFile`. */
+function isToInspect(job: Job, file: PlannedEntry, found: Look): boolean {
+  const { path, bytes } = file.entry
+  const ours = findDelivered(job.before?.entries.get(path) ?? [], found)
+  if (job.mounts.has(shownPath(job, path))) return false
+  if (ours?.stamp === undefined) return true
+  return (
+    isSame(found, ours.stamp, job.before?.at ?? 0) &&
+    (ours.rangeId === undefined || ours.rangeId !== job.source.rangeId(file.offset, bytes))
+  )
+}
+
+/**
+ * The step for an entry that is missing, a directory, or a file that is untouched or has the `verdict` of an inspection. Undefined for any
+ * other, which takes a closer look.
+ */
+function planByLook(job: Job, planned: PlannedEntry, place: Place, found: Look | undefined | false, verdict = IN_DOUBT): Step | undefined {
   if (found === undefined) return makeNew(job, planned, place, undefined)
   if (found === false || found.kind !== planned.entry.kind) return undefined
   const known = job.before?.entries.get(planned.entry.path) ?? []
   if (found.kind === 'directory') return keepDirectory(job, planned, place, found, known)
-  const step = found.kind === 'file' ? planByRecord(job, planned, place, found, known) : undefined
-  return step?.action === 'keep' && mayStay(job, step) ? step : undefined
+  if (found.kind !== 'file') return undefined
+  const byRecord = planByRecord(job, planned, place, found, known)
+  if (verdict === REPLACEABLE) return byRecord
+  const step = verdict === IN_DOUBT ? byRecord : keptWith(byRecord, verdict)
+  return step.action === 'keep' && mayStay(job, step) ? step : undefined
+}
+
+/** The step for a file that was read, and has the right bytes. */
+function keptWith(step: Step, checksum: number | undefined): Step {
+  return { ...step, action: 'keep', record: step.record && { ...step.record, checksum } }
 }
 
 /** Whether a file with the right bytes may stay. One with other hard links is written anew, so that those keep their rights and times. */
@@ -214,7 +241,11 @@ function keepDirectory(job: Job, planned: PlannedEntry, place: Place, found: Loo
 }
 
 /** The rights of a file or directory that takes the place of `found`, which is of the same kind. */
-export function rightsOver({ rights, before, attributes }: Job, { path, mode }: TreeEntry, found: Look): Rights {
+export function rightsOver(
+  { rights, before, attributes }: Pick<Job, 'rights' | 'before' | 'attributes'>,
+  { path, mode }: TreeEntry,
+  found: Look,
+): Rights {
   const kind = found.kind === 'directory' ? 'directory' : 'file'
   const known = before?.entries.get(path)?.filter((entry) => entry.kind === kind) ?? []
   // After an interrupted output the record has the old bits and the new ones.
@@ -270,7 +301,7 @@ async function planFile(
   const isToCompare = byRecord.action !== 'keep' && found.bytes === entry.bytes
   const checksum = isToCompare ? await checksumIfRight(directory, name, job, planned) : byRecord.record?.checksum
   const isRight = byRecord.action === 'keep' || checksum !== undefined
-  const kept: Step = { ...byRecord, action: 'keep', record: byRecord.record && { ...byRecord.record, checksum } }
+  const kept = keptWith(byRecord, checksum)
   if (isRight && mayStay(job, kept)) return kept
   const isChangedHere =
     byRecord.isChangedHere || (known.length > 0 && (await compareWithRecord(job.before, entry.path, directory.at(name), found)) === 'other')

@@ -1,11 +1,12 @@
 /**
- * The steps of the entries below a new directory. Nothing is in their way, so each follows from its entry alone. They are made whenever a
- * phase needs them, and a first delivery of millions of files keeps one step in memory.
+ * The steps of the entries below a new directory. Nothing is in their way, so each follows from its entry, and from the columns of
+ * `Job.old` if the directory replaces another. They are made whenever a phase needs them, so millions of files keep one step in memory.
  */
 import type { TreeEntry } from '../../core/content/tree.ts'
 import type { Rights } from '../disk/rights.ts'
-import type { Job, Step } from '../job.ts'
+import { pathBelow, type Job, type Step } from '../job.ts'
 import { makeNew, newRights } from './entry-steps.ts'
+import { stepOverOld } from './whole-directory.ts'
 
 /** The steps with their inner ones, in the content's order or backwards. With `kind`, only those of that kind. */
 export function* withInner(job: Job, steps: readonly Step[], kind?: TreeEntry['kind'], isBackwards = false): Generator<Step, void> {
@@ -24,7 +25,8 @@ export function* withInner(job: Job, steps: readonly Step[], kind?: TreeEntry['k
       const { entry } = planned
       const key = 2 * entry.mode + Number(entry.kind === 'directory')
       if (!rightsByMode.has(key)) rightsByMode.set(key, newRights(job, entry))
-      yield makeNew(job, planned, { home: step.home, below: step.below + pathBelow(step, entry.path) }, undefined, rightsByMode.get(key))
+      const place = { home: step.home, below: step.below + pathBelow(step, entry.path) }
+      yield stepOverOld(job, planned, place) ?? makeNew(job, planned, place, undefined, rightsByMode.get(key))
     }
   }
 }
@@ -41,9 +43,4 @@ export function sizeOf({ entries }: Job, steps: readonly Step[]): { count: numbe
     }
   }
   return size
-}
-
-/** The end of an inner entry's path, from the slash after the step's own. */
-export function pathBelow({ entry }: Step, path: string): string {
-  return entry.path === '' ? `/${path}` : path.slice(entry.path.length)
 }

@@ -3,14 +3,14 @@ import * as fs from 'node:fs'
 import { appendTo } from '../../core/lib/multimaps.ts'
 import { OutputFailure } from '../failures.ts'
 import { solidBytes } from '../file-bytes.ts'
-import { shownPath, type Job, type Step } from '../job.ts'
+import { firstOfEachHome, shownPath, type Job, type Step } from '../job.ts'
 import { sizeOf, withInner } from './inner-steps.ts'
 
 /** ext4 and tmpfs, as statfs(2) names them. Other file systems make inodes as they need them, and only estimate the free ones. */
 const FIXED_INODE_TYPES: ReadonlySet<number> = new Set([0xef53, 0x01021994])
 
-/** Refuses only steps that certainly do not fit. A source without `roomAt` is not checked. */
-export async function checkRoom(job: Job, steps: readonly Step[]): Promise<void> {
+/** Refuses only steps that certainly do not fit. A source without `roomAt` is not checked. Each stage takes an inode, unless it exists. */
+export async function checkRoom(job: Job, steps: readonly Step[], hasStages: boolean = false): Promise<void> {
   const { source, directories, mounts } = job
   if (source.roomAt === undefined) return
   const points = new Map<string, string>()
@@ -24,7 +24,7 @@ export async function checkRoom(job: Job, steps: readonly Step[]): Promise<void>
   for (const made of byPoint.values()) {
     const { count, bytes: neededBytes } = sizeOf(job, made)
     const { home } = made[0]!
-    await checkInodes(job, home, count)
+    await checkInodes(job, home, count + (hasStages ? 0 : firstOfEachHome(made).length))
     if (neededBytes === 0) continue
     const freeBytes = await source.roomAt(await directories.realPathOf(home))
     if (neededBytes <= freeBytes || (await fitWithHoles(job, withInner(job, made, 'file'), freeBytes))) continue

@@ -5,21 +5,27 @@ import type { Directory } from '../disk/directory.ts'
 import type { Look } from '../disk/look.ts'
 import { isOwn, unlinkingIn, whyUnchangeable } from '../disk/permissions.ts'
 import { about, errnoName, NOT_TO_THEM, notWritable } from '../failures.ts'
-import { shownPath, type Job, type Step } from '../job.ts'
+import { batchesOf, firstOfEachHome, shownPath, type Job, type Step } from '../job.ts'
 import { needsChange } from './adjusting.ts'
+import { inBatchesOr } from './step-batches.ts'
 
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 
 export async function checkPermissions(job: Job, steps: readonly Step[]): Promise<void> {
-  const homes = new Set<string>()
   const check = (step: Step, work: (home: Directory) => Promise<void>): Promise<void> =>
     about(shownPath(job, step.entry.path), () => job.directories.in(step.home, work))
+  const homes = firstOfEachHome(steps)
+  await inBatchesOr(
+    job,
+    homes,
+    async (base, some, homeOf) => {
+      const asked = some.map((step) => ({ home: homeOf(step) }))
+      return (await batchesOf(job, homes.length)('mayChange', base, asked)).count
+    },
+    (step) => check(step, (directory) => checkHome(job, directory, step)),
+  )
   for (const step of steps) {
-    const { action, home, below, found, isInTheWay } = step
-    if (action === 'make' && !homes.has(home)) {
-      homes.add(home)
-      await check(step, (directory) => checkChangeable(directory, job.readOnly.mayOpen(home)))
-    }
+    const { action, below, found, isInTheWay } = step
     if (found === undefined) continue
     // A file that cannot be replaced is written in place, which its step has already checked.
     if (action === 'make' && !below.includes('/') && (isInTheWay || found.kind !== 'file'))
@@ -27,6 +33,15 @@ export async function checkPermissions(job: Job, steps: readonly Step[]): Promis
     if (needsChange(job, step) && !isOwn(found) && process.geteuid?.() !== 0)
       await check(step, (directory) => checkAdjustable(job, directory, step, found))
   }
+}
+
+/** A directory is replaced by a rename in its parent. Naming the directory itself would send the operator to the wrong place. */
+async function checkHome(job: Job, directory: Directory, { home }: Step): Promise<void> {
+  await checkChangeable(directory, job.readOnly.mayOpen(home)).catch((error: unknown) => {
+    if (job.old === undefined || errnoName(error) !== 'EACCES') throw error
+    const reason = `--replace swaps it in its parent directory ${directory.real}, which the user that runs the agent may not write`
+    throw notWritable(shownPath(job, ''), `${reason}; --delete updates it in place`, error)
+  })
 }
 
 async function checkChangeable(directory: Directory, mayOpenUp: boolean): Promise<void> {

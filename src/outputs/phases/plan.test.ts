@@ -7,7 +7,7 @@ import { OutputFailure } from '../failures.ts'
 import { writeOutput } from '../output.ts'
 import type { Placing } from '../placing.ts'
 import { asNobody, NOBODY } from '../testing/as-nobody.ts'
-import { mount, previewOf, SampleHost, temporaryDirectory, treeOf, type Files } from '../testing/sample-source.ts'
+import { mount, previewOf, SampleHost, stagesOf, temporaryDirectory, treeOf, type Files } from '../testing/sample-source.ts'
 
 const onlyRoot = { skip: process.getuid?.() !== 0 && 'only root can act as another user' }
 const modeOf = (path: string): number => fs.statSync(path).mode & 0o7777
@@ -104,7 +104,8 @@ test('a failure after the first change says so', async (context) => {
   const [site, host] = [join(temporaryDirectory(context), 'site'), new SampleHost(temporaryDirectory(context))]
   await writeOutput(treeOf({ a: 'v1', b: 'v1' }), site, {}, host)
   const source = treeOf({ a: 'v2', b: 'v2' })
-  source.onPlace = () => {
+  source.onRead = () => {
+    if (stagesOf(host).length === 0) return
     fs.rmSync(join(site, 'b'), { recursive: true })
     fs.mkdirSync(join(site, 'b'))
   }
@@ -138,6 +139,16 @@ test('a lack of inodes is named, also by a dry run', async (context) => {
   await writeOutput(sourceOf(5), site, {}, host)
   const { refusal } = await previewOf(sourceOf(40), site, {}, host)
   const failure = await writeOutput(sourceOf(40), site, { overwrite: true }, host).catch((error: unknown) => error)
-  for (const one of [refusal, failure]) assert.match(JSON.stringify(one), /no-space.*35 inodes are needed, and 1\d are free/)
+  // The output has made its stage by then, and the dry run counts that inode too.
+  assert.match(JSON.stringify(refusal), /no-space.*36 inodes are needed, and 1\d are free/)
+  assert.match(JSON.stringify(failure), /no-space.*35 inodes are needed, and 1\d are free/)
   assert.equal(fs.readdirSync(site).length, 5)
+})
+
+test('replace names the parent directory that the agent may not write, and a plain delivery works there', onlyRoot, (context) => {
+  const { root, deliver, assertRefused } = makeSite(context, {})
+  fs.chownSync(root, 0, 0)
+  fs.chmodSync(root, 0o755)
+  assertRefused({}, { replace: true }, new RegExp(`parent directory ${root}, .*--delete updates it in place`))
+  assert.equal(deliver({ index: 'v2' }, { delete: true }).files?.written, 1)
 })

@@ -3,6 +3,7 @@
  * run, the check for room and the commit use the same plan, so they cannot disagree.
  *
  *   entry-steps.ts        a step for each entry of the content
+ *   inspection.ts         checks many existing files at once, for those steps
  *   inner-steps.ts        the steps below a new directory, which are made on demand
  *   whole-directory.ts    the steps for a directory that is replaced in one step
  *   removals.ts           the entries that go
@@ -10,26 +11,47 @@
  *   needed-room.ts        refuses steps that do not fit on their disk
  */
 import { amountOf } from '../../core/lib/amount.ts'
+import { Looks } from '../disk/looks.ts'
 import { notWritable, OutputFailure } from '../failures.ts'
-import { shownPath, type Job, type Step } from '../job.ts'
+import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
+import { needsChange } from './adjusting.ts'
 import { planSteps } from './entry-steps.ts'
+import { withInner } from './inner-steps.ts'
 import { checkPermissions } from './permission-checks.ts'
 import { planRemovals, type Removals } from './removals.ts'
+import { inBatches } from './step-batches.ts'
 import { planWhole } from './whole-directory.ts'
 
 export interface Plan {
   readonly steps: readonly Step[]
   readonly removals: Removals
-  /** An existing directory is replaced in one step. */
-  readonly isWhole: boolean
 }
 
 /** Changes nothing. Rejects if the content cannot take the place of something that is there. */
 export async function makePlan(job: Job): Promise<Plan> {
-  const whole = job.source.treeBytes > 0 && job.placing.replace === true ? await planWhole(job) : undefined
-  const steps = whole ?? (await planSteps(job))
-  const isWhole = whole !== undefined
-  return { steps, removals: await planRemovals(job, steps, isWhole), isWhole }
+  const steps = await (job.old === undefined ? planSteps(job) : planWhole(job))
+  return { steps, removals: await planRemovals(job, steps) }
+}
+
+/** Whether a plan writes, adjusts or removes anything. */
+export function hasChanges(job: Job, { steps, removals: { stale, others, respellings } }: Plan): boolean {
+  return stale.length + others.length + respellings.length > 0 || steps.some((step) => step.action !== 'keep' || needsChange(job, step))
+}
+
+/** Whether the names that a plan writes to are still as it has found them. */
+export async function isCurrent(job: Job, { steps }: Plan): Promise<boolean> {
+  const written = steps.filter(({ action }) => action !== 'keep')
+  let isSame = true
+  await inBatches(job, written, async (base, some, homeOf) => {
+    const places = some.map((step) => ({ home: homeOf(step), path: step.below }))
+    const looks = new Looks(await batchesOf(job, written.length)('lookIn', base, places))
+    isSame &&= some.every(({ found }, row) => {
+      const now = looks.at(row) || undefined
+      // The lock itself changes the times of a directory.
+      return now?.kind === found?.kind && now?.inode === found?.inode && (now?.kind !== 'file' || now.mtimeNs === found?.mtimeNs)
+    })
+  })
+  return isSame
 }
 
 /** Refuses a plan that removes more files and links than the order allows. A share refers to these together with those that stay. */
@@ -37,8 +59,9 @@ export function checkRemovalLimit(job: Job, { steps, removals }: Plan): void {
   const limit = job.placing.maxDelete
   if (limit === undefined) return
   const removed = removals.files.count
-  const planned = steps.filter(({ entry, found }) => entry.kind !== 'directory' && found !== undefined && found.kind !== 'directory')
-  const files = removed + planned.length + job.unchanged.files
+  let files = removed + job.unchanged.files
+  for (const { entry, found } of job.old === undefined ? steps : withInner(job, steps))
+    if (entry.kind !== 'directory' && found !== undefined && found.kind !== 'directory') files++
   if (removed > amountOf(limit, files))
     throw OutputFailure.refused({ code: 'too-many-removals', params: { path: shownPath(job, ''), removed, files, limit } })
 }

@@ -16,7 +16,7 @@ import { isInRelease } from '../release-links.ts'
 import { ALL_MAY_GO, foreseeRemoval, type MayGo } from '../removal.ts'
 import { isExcluded } from '../spared.ts'
 import { foldedPath, isRespelled, type Respelling } from '../spelling.ts'
-import { isInStage } from '../stage-name.ts'
+import { isInStage, isLockName } from '../stage-name.ts'
 import { mayGoWith } from './entry-steps.ts'
 
 /** All paths are below the destination. */
@@ -47,11 +47,10 @@ export interface Removals {
   readonly excluded: ReadonlyMap<string, readonly DeliveredEntry[]>
 }
 
-/** `isWhole`: the destination is a directory that is replaced in one step. */
-export async function planRemovals(job: Job, steps: readonly Step[], isWhole: boolean): Promise<Removals> {
+export async function planRemovals(job: Job, steps: readonly Step[]): Promise<Removals> {
   const search = new RemovalSearch(job, steps)
-  await search.findDisplaced(isWhole)
-  if (job.source.treeBytes > 0 && !isWhole) {
+  await search.findDisplaced()
+  if (job.source.treeBytes > 0 && job.old === undefined) {
     if (job.placing.delete === true) await search.findOthers()
     await search.findStale()
   }
@@ -84,14 +83,14 @@ class RemovalSearch {
     return { ...this.#found, files: this.#files.list() }
   }
 
-  async findDisplaced(isWhole: boolean): Promise<void> {
+  async findDisplaced(): Promise<void> {
+    const { entries, old } = this.#job
     // The files of a replaced directory that the content has too are not lost.
-    const replaced = isWhole ? this.#steps.filter(({ entry, found }) => entry.kind !== 'directory' && found !== undefined) : []
-    const returning = new Set(replaced.map(({ entry }) => entry.path))
+    const isReturning = (path: string): boolean => old !== undefined && entries.kindAt(entries.find(path) ?? 0) !== 'directory'
     const onStuck = (path: string): void => void this.#found.stranded.push(path)
     for (const { isInTheWay, found, home, below, entry } of this.#steps) {
       if (!isInTheWay || found === undefined) continue
-      const how = { mayGo: ALL_MAY_GO, mayUnlink: () => Promise.resolve(true), onStuck, returning }
+      const how = { mayGo: ALL_MAY_GO, mayUnlink: () => Promise.resolve(true), onStuck, isReturning }
       await this.#job.directories.in(home, (directory) => this.#foresee(directory, below, entry.path, found, how))
     }
     this.#found.displacedCount = this.#files.count
@@ -107,7 +106,7 @@ class RemovalSearch {
       const search = async (directory: Directory): Promise<void> => {
         for (const name of await namesIn(directory.at('.'))) {
           const path = entry.path === '' ? name : `${entry.path}/${name}`
-          const found = job.entries.find(path) !== undefined ? undefined : await lookAt(directory.at(name))
+          const found = job.entries.find(path) !== undefined || isLockName(name) ? undefined : await lookAt(directory.at(name))
           if (found === undefined || (await this.#isRespelled(path))) continue
           const mayGo = mayGoWith(job, path, join(directory.real, name))
           if (!(await mayGo(join(directory.real, name), found))) continue
@@ -156,7 +155,7 @@ class RemovalSearch {
     name: string,
     path: string,
     found: Look,
-    how: { mayGo: MayGo; mayUnlink: MayUnlink; onStuck: (path: string) => void; returning?: ReadonlySet<string> },
+    how: { mayGo: MayGo; mayUnlink: MayUnlink; onStuck: (path: string) => void; isReturning?: (path: string) => boolean },
   ): Promise<unknown> {
     const real = join(directory.real, name)
     const meet = (inside: string, look: Look, isStuck: boolean): void => {
@@ -164,7 +163,7 @@ class RemovalSearch {
       // The delivered files behind a link are found by way of its entry.
       if (this.#unmet.get(below)?.some(({ kind }) => kind === 'entered') !== true) this.#unmet.delete(below)
       if (isStuck) how.onStuck(below)
-      if (look.kind !== 'directory' && how.returning?.has(below) !== true && !isInStage(below)) this.#files.add(below || name)
+      if (look.kind !== 'directory' && how.isReturning?.(below) !== true && !isInStage(below)) this.#files.add(below || name)
     }
     return about(real, () => foreseeRemoval(directory, name, found, how.mayGo, how.mayUnlink, meet))
   }

@@ -1,346 +1,377 @@
 /**
- * Writes the new entries of a plan out of sight: whole, synced and with their rights. Each directory that gets new entries has a temporary
- * private subdirectory, `.polycast-XXXXXXXX`, in which they already have their final names.
+ * Writes the new entries of a plan out of sight, in their stages (stages.ts). It has three steps:
  *
- * So the entries are on the right disk, and inherit the directory's group, default access control list and labels. A name that the file
- * system refuses, or treats as another one, shows up before anything has changed.
+ *   make      creates the entries. Files have temporary names, so a job that searches the disk for `*.csv` finds no half-written one.
+ *   complete  gives the whole and synced files their names. A name that the file system refuses, or treats as another one, shows up here,
+ *             before the destination has changed. A file that replaces another gets its name only at the destination.
+ *   check     looks at all entries just before they are renamed into place, because a cleaner may have removed some.
  *
  * On a tight disk, files are written from the content's last to its first. The source is told of them, so it can truncate its own copy from
  * the end.
  */
-import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { TreeEntry } from '../../core/content/tree.ts'
-import { lookAtAll, MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
-import { writeNew, writeSynced } from '../file-bytes.ts'
-import { syncDirectory, type Base, type Directory } from '../disk/directory.ts'
-import { DiskSyncs } from '../disk/disk-sync.ts'
-import { about, errnoName, NOT_TO_THEM, notWritable, TAKEN_FOR_ANOTHER } from '../failures.ts'
-import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
-import { lookAt } from '../disk/look.ts'
-import { Looks } from '../disk/looks.ts'
-import { Mounts } from '../disk/mounts.ts'
-import { isText, nativePath, type NativePath } from '../native-path.ts'
-import { forEachOf } from '../parallel.ts'
-import { remove } from '../removal.ts'
-import { setOwnerOfLink, setRights, setTime, setTimeAt, type Rights } from '../disk/rights.ts'
 import { closing } from '../disk/closing.ts'
+import type { Directory } from '../disk/directory.ts'
+import { syncDirectory } from '../disk/directory.ts'
+import { MIN_BATCH_ENTRIES, type AtHome, type Done, type EntryToCreate, type RunBatch } from '../disk/file-batches.ts'
+import { lookAt, type Look } from '../disk/look.ts'
+import { Looks } from '../disk/looks.ts'
+import { createEntryInPool, finishEntry } from '../disk/new-entry.ts'
+import type { Rights } from '../disk/rights.ts'
+import { canShareBlocks } from '../disk/shared-blocks.ts'
+import { disturbed, errnoName, isGone, notWritable, OutputFailure, whyNot } from '../failures.ts'
+import { checksumOf, cloneIfEqual, writeNew, writeSynced } from '../file-bytes.ts'
+import { batchesOf, shownPath, splitPath, type Job, type Step } from '../job.ts'
+import type { NativePath } from '../native-path.ts'
+import { forEachOf } from '../parallel.ts'
+import { partPath } from '../stage-name.ts'
+import { isGiven } from './adjusting.ts'
 import { sizeOf, withInner } from './inner-steps.ts'
-import { gather, GROUP_BYTES, groupsOf, inBatches, listFiles, type StepPlace } from './step-batches.ts'
+import { Stages } from './stages.ts'
+import { gather, GROUP_BYTES, groupsOf, inBatches, listFiles, MAX_BATCHED_FILE_BYTES, type StepPlace } from './step-batches.ts'
 
+const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 const FILES_AT_A_TIME = 16
 const GROUPS_AT_A_TIME = 2
 /** Fewer files are written by one thread, because starting a second one costs about as much CPU as writing a thousand. */
 const MIN_SHARED_FILES = 8192
 const MIN_SHARED_BYTES = 8 * GROUP_BYTES
-/** A longer file is written by itself, with the care for the page cache that large contents get. */
-const MAX_BATCHED_FILE_BYTES = 1024 * 1024
+/** A shorter file has at most one block, which is not worth sharing. */
+const MIN_CLONED_BYTES = 4096
+const NO_BYTES = new Uint8Array(0)
 
 /** The staged entries of one output. */
 export class Staging {
-  readonly #job: Job
-  /** The name of the staging directory in each home. */
-  readonly #asides: Map<string, string> = new Map()
-  /** All temporary directories, by the path that the host remembers. */
-  readonly #opened: Map<string, { home: string; name: string }> = new Map()
-  /** The stamps of the files that were made, by their indexes. */
+  readonly stages: Stages
+  /** The looks of the entries that were made, by their indexes. */
   readonly stamps: Looks
-  /** Their checksums; -1 for the other entries. */
+  /** The checksums of the files; -1 for the other entries. */
   readonly checksums: Float64Array
+  readonly #job: Job
   /** Idle buffers for batches. They are shared memory, so another thread gets the bytes without a copy. */
   readonly #buffers: Uint8Array[] = []
-  /** It has disks only if the entries are made in batches. */
-  readonly syncs: DiskSyncs
-  #isBatched = false
+  /** The steps with the action `make`, and their size with the inner ones. */
+  #made: readonly Step[] = []
+  #size: ReturnType<typeof sizeOf> = { count: 0, directories: 0, bytes: 0 }
+  /** The paths whose files may lend their blocks. Empty where the file system cannot share any. */
+  #similar: readonly string[] = []
+  #areFilesNamed = false
 
   constructor(job: Job) {
     this.#job = job
+    this.stages = new Stages(job)
     this.stamps = new Looks(job.entries.count)
     this.checksums = new Float64Array(job.entries.count).fill(-1)
-    this.syncs = new DiskSyncs((fd) => batchesOf(job)('sync', fd))
   }
 
-  /** The path of a step's staged entry, relative to its home. */
-  pathOf({ home, below }: Pick<Step, 'home' | 'below'>): string {
-    return `${this.#asides.get(home) ?? '.'}/${below}`
+  /** The path of a step's staged entry after `complete`, relative to its home. */
+  pathOf(step: Step): string {
+    return isNamedInStage(step) ? `${this.stages.nameIn(step.home)}/${step.below}` : this.#firstPathOf(step)
   }
 
   /** Where the destination is staged, relative to a home. The steps must have this one home, and make all below the destination. */
   prefixIn(home: string): string {
-    return this.pathOf({ home, below: home === '' ? `${this.#job.name}/` : '' })
+    return `${this.stages.nameIn(home)}/${home === '' ? `${this.#job.name}/` : ''}`
   }
 
-  /** Creates all staging directories, so that an unwritable place is found before the first byte is written. */
+  /** Creates the stages. */
   async prepare(steps: readonly Step[]): Promise<void> {
-    for (const { home, action, entry } of steps) {
-      if (action !== 'make' || this.#asides.has(home)) continue
-      await this.#job.directories.in(home, (directory) =>
-        about(shownPath(this.#job, entry.path), async () => {
-          const name = await this.#open(home, directory, '')
-          this.#asides.set(home, name)
-          await this.#tryOwner(directory, name)
-        }),
-      )
-    }
+    this.#made = steps.filter(({ action }) => action === 'make')
+    this.#size = sizeOf(this.#job, this.#made)
+    await this.stages.open(steps, this.#isBatched)
   }
 
-  /** Stages all entries with the action `make`. With `isArriving` the source gets its bytes from the first to the last. */
+  /** Creates all entries with the action `make`. With `isArriving` the source gets its bytes from the first to the last. */
   async make(steps: readonly Step[], isArriving: boolean = false): Promise<void> {
-    const made = steps.filter(({ action }) => action === 'make')
-    const size = sizeOf(this.#job, made)
-    const runBatch = batchesOf(this.#job)
-    this.#isBatched = size.count >= MIN_BATCH_ENTRIES
-    for (const home of this.#isBatched ? this.#asides.keys() : [])
-      await this.#job.directories.in(home, (directory) => this.syncs.add(home, directory))
-    await this.#each(
-      withInner(this.#job, made, 'directory'),
-      (base, some) =>
-        runBatch(
-          'makeDirectories',
-          base,
-          some.map((step) => this.pathOf(step)),
-        ),
-      (path) => fs.promises.mkdir(path, 0o700),
-    )
-    const isShared = size.count >= MIN_SHARED_FILES || size.bytes >= MIN_SHARED_BYTES
-    if (isArriving || (this.#isBatched && !(await this.#isTight())))
-      await forEachOf(groupsOf(withInner(this.#job, made, 'file')), isShared ? GROUPS_AT_A_TIME : 1, (group) => this.#makeGroup(group))
-    else await this.#makeBackwards(steps, made)
-    for (const step of withInner(this.#job, made, 'symlink')) await this.#in(step, (path) => this.#makeLink(path, step))
-    await this.#each(
-      withInner(this.#job, made, 'directory', true),
-      (base, some) =>
-        runBatch(
-          'finishDirectories',
-          base,
-          some.map((step) => ({ path: this.pathOf(step), rights: stagedRights(step) })),
-          this.syncs.covers(some[0]!.home),
-        ),
-      finishDirectory,
-    )
-    await this.syncs.sync()
+    const job = this.#job
+    if (this.#made.length === 0) return
+    const similar = job.old === undefined ? job.similar : [shownPath(job, ''), ...job.similar]
+    if (similar.length > 0 && (await this.#atFirstHome(canShareBlocks))) this.#similar = similar
+    await this.#create(this.#all('directory'))
+    const isShared = this.#size.count >= MIN_SHARED_FILES || this.#size.bytes >= MIN_SHARED_BYTES
+    if (isArriving || !(await this.#isTight()))
+      await forEachOf(groupsOf(this.#all('file')), isShared ? GROUPS_AT_A_TIME : 1, (group) => this.#makeGroup(group))
+    else await this.#makeBackwards(steps)
+    await this.#create(this.#all('symlink'))
+    await this.stages.syncDisks()
   }
 
-  /** Whether all entries are still there, and nobody has touched the files. The steps are as for `prefixIn`. */
-  async isIntact([first]: readonly Step[]): Promise<boolean> {
-    const { entries, directories } = this.#job
-    const { home } = first!
-    const prefix = this.prefixIn(home)
-    const isStaged = (index: number): boolean => index > 0 && entries.isPlanned(index)
-    const paths = { count: entries.count, pathAt: (index: number) => prefix + entries.pathAt(index) }
-    const looks = await directories.in(home, ({ base }) => lookAtAll(batchesOf(this.#job), base, paths, isStaged))
-    for (let index = 0; index < entries.count; index++) {
-      if (!isStaged(index) || looks.isSame(index, this.stamps, index)) continue
-      if (entries.kindAt(index) === 'file' || (looks.at(index) || undefined)?.kind !== entries.kindAt(index)) return false
-    }
-    return true
+  /** Gives the files their names and the directories their rights, and makes that durable. */
+  async complete(): Promise<void> {
+    const job = this.#job
+    if (!this.#areFilesNamed) await this.#name(this.#all('file'))
+    if (this.#size.directories === 0) return
+    await forEachOf(this.#all('directory'), FILES_AT_A_TIME, async (step) => {
+      if (!this.stages.isSyncedWhole(step.home)) await this.#in(step, this.pathOf(step), syncDirectory)
+    })
+    const isUnfinished = (step: Step): boolean => !isGiven(stagedRights(step), this.stamps.at(step.index) as Look)
+    await inBatches(job, filtered(withInner(job, this.#made, 'directory', true), isUnfinished), async (base, some, homeOf) => {
+      const directories = some.map((step) => ({ home: homeOf(step), path: this.pathOf(step), rights: stagedRights(step) }))
+      await this.#checkDone(some, await this.#batches('finishDirectories', base, directories))
+    })
+    await this.stages.syncDisks()
   }
 
-  /** Carries out steps in their order: in batches if there are many, and else one by one. */
-  #each(
-    steps: Iterable<Step>,
-    batch: (base: Base, steps: readonly Step[]) => Promise<number>,
-    one: (path: NativePath, step: Step) => Promise<void>,
-  ): Promise<void> {
-    const rest = async (some: Iterable<Step>): Promise<void> => {
-      for (const step of some) await this.#in(step, (path) => one(path, step))
-    }
-    return this.#isBatched ? inBatches(this.#job, steps, batch, rest) : rest(steps)
-  }
-
-  async #makeFile(step: Step): Promise<void> {
-    const { entry, offset } = step
-    await this.#in(step, (path, home) =>
-      closing(fs.promises.open(path, 'wx', 0o600), async (handle) => {
-        await writeSynced(handle, this.#job, async (copy) => {
-          this.checksums[step.index] = await writeNew(handle, this.#job.source, { offset, bytes: entry.bytes }, copy)
-          setAttributes(this.#job, step, handle.fd, home)
-        })
-        this.stamps.set(step.index, await handle.stat({ bigint: true }))
-      }),
-    )
+  /** Rejects with `disturbed` unless every staged entry is still as it was made. `warn` is told of the first directory without its bits. */
+  async check(warn: (warning: string) => void): Promise<void> {
+    const job = this.#job
+    let hasWarned = false
+    await inBatches(job, withInner(job, this.#made), async (base, some, homeOf) => {
+      const places = some.map((step) => ({ home: homeOf(step), path: this.pathOf(step) }))
+      const looks = new Looks(await this.#batches('lookIn', base, places))
+      for (const [row, step] of some.entries()) {
+        if (looks.isUntouched(row, this.stamps, step.index)) continue
+        const [found, path] = [looks.at(row), shownPath(job, step.entry.path)]
+        // A directory that its source has closed to its owner cannot be looked into, by a cleaner either.
+        if (found === false && (await this.#isClosedOff(step))) continue
+        if (!found || found.kind !== step.entry.kind || (found.kind === 'file' && !(await this.#hasBytes(step, found))))
+          throw disturbed(path)
+        if (hasWarned || found.kind !== 'directory' || (step.rights.mode & 0o055 & ~found.mode) === 0) continue
+        hasWarned = true
+        warn(`${path} has the mode ${octal(found.mode)}, because the agent could not give it ${octal(step.rights.mode)}`)
+      }
+    })
   }
 
   /** Calls `work` with an empty file that has inherited the attributes of the step's directory. Returns false if none can be made. */
   async withModel(step: Step, work: (model: NativePath) => Promise<boolean>): Promise<boolean> {
     return this.#job.directories.in(step.home, async (directory) => {
-      const path = directory.at(this.pathOf(step))
+      const path = directory.at(this.#firstPathOf(step))
       const handle = await fs.promises.open(path, 'wx', 0o600).catch(() => undefined) // writing the real file will report the error
       if (handle === undefined) return false
       await handle.close()
       try {
         return await work(path)
       } finally {
-        await fs.promises.unlink(path)
+        await fs.promises.rm(path, { force: true })
       }
     })
   }
 
   /** Has the source make a file by sharing its blocks; false, and no file, where that is not possible. */
   async cloneFile(step: Step): Promise<boolean> {
-    const path = this.pathOf(step)
-    return this.#job.directories.in(step.home, async (directory) => {
-      if (!isText(path) || !(await this.#job.source.cloneTo(directory.textAt(path)))) return false
-      await closing(fs.promises.open(directory.at(path), 'r+'), async (handle) => {
-        setAttributes(this.#job, step, handle.fd, directory)
+    const path = this.#firstPathOf(step)
+    const isCloned = await this.#job.directories.in(step.home, (directory) => this.#job.source.cloneTo(directory.textAt(path)))
+    if (!isCloned) return false
+    await this.#in(step, path, (at, home) =>
+      closing(fs.promises.open(at, 'r+'), async (handle) => {
+        finishFile(this.#job, step, handle.fd, home)
         await handle.sync()
-      })
-      return true
-    })
-  }
-
-  /** Creates a temporary directory for an old entry that is in the way, and returns its name. */
-  openOld(home: string, directory: Directory): Promise<string> {
-    return this.#open(home, directory, 'old-')
-  }
-
-  /** Removes the temporary directories with everything in them. Returns the real paths of the entries that could not be removed. */
-  async clear(): Promise<string[]> {
-    if (this.#opened.size === 0) return []
-    // Read the mounts again: one may have appeared in an old directory since, and it must not be emptied.
-    const mounts = await Mounts.read()
-    const left: string[] = []
-    for (const [path, { home, name }] of this.#opened) {
-      const stuck = await this.#job.directories.in(home, (directory) => removeAside(directory, name, mounts)).catch(() => [path])
-      if (stuck.length === 0) await this.#job.host.end(path)
-      for (const one of stuck) left.push(one)
-    }
-    this.#opened.clear()
-    this.#asides.clear()
-    return left
+        this.stamps.set(step.index, await handle.stat({ bigint: true }))
+      }),
+    )
+    return true
   }
 
   /** Ends the staging, after a failure too. */
   async close(): Promise<void> {
-    await this.syncs.close()
-    if (this.#opened.size > 0 && (await this.#job.source.mayUnstage?.()) !== false) await this.clear()
-    this.stamps.free()
-  }
-
-  async #open(home: string, directory: Directory, kind: '' | 'old-'): Promise<string> {
-    const name = `.polycast-${kind}${randomBytes(4).toString('hex')}`
-    const path = join(directory.real, name)
-    await this.#job.readOnly.open(home, directory)
-    await this.#job.host.begin(path)
-    this.#opened.set(path, { home, name })
-    await fs.promises.mkdir(directory.at(name), { mode: 0o700 })
-    return name
-  }
-
-  /** Fails before anything is written if this user cannot set the ordered owner. */
-  async #tryOwner(directory: Directory, name: string): Promise<void> {
-    const { uid, gid } = this.#job.rights
-    if (uid === undefined && gid === undefined) return
-    const path = directory.at(name)
-    const before = await fs.promises.lstat(path)
     try {
-      await fs.promises.lchown(path, uid ?? before.uid, gid ?? before.gid)
-      await fs.promises.lchown(path, before.uid, before.gid)
-    } catch (error) {
-      if (errnoName(error) !== 'EPERM') throw error
-      throw notWritable(shownPath(this.#job, ''), NOT_TO_THEM, error)
+      if (!this.stages.isOpen || (await this.#job.source.mayUnstage?.()) === false) return
+      await this.stages.clear()
+      // The output has failed, and its own error says more. The host looks for the stages again later.
+      await this.stages.syncHomes().catch(() => undefined)
+    } finally {
+      await this.stages.close()
+      this.stamps.free()
     }
   }
 
-  async #makeLink(path: NativePath, { entry, rights }: Step): Promise<void> {
-    await fs.promises.symlink(nativePath(entry.target ?? ''), path)
-    setOwnerOfLink(path, rights)
-    if (this.#job.placing.times === true && entry.modifiedAtUs !== undefined) setTimeAt(path, entry.modifiedAtUs)
+  get #isBatched(): boolean {
+    return this.#size.count >= MIN_BATCH_ENTRIES
+  }
+
+  get #batches(): RunBatch {
+    return batchesOf(this.#job, this.#size.count)
+  }
+
+  #all(kind: TreeEntry['kind']): Iterable<Step> {
+    return withInner(this.#job, this.#made, kind)
+  }
+
+  /** The path under which a step's entry is created. */
+  #firstPathOf({ home, below, entry, index }: Step): string {
+    const path = `${this.stages.nameIn(home)}/${below}`
+    return entry.kind === 'file' ? partPath(path, index) : path
   }
 
   /** Writes the files from the last to the first, and tells the source after each group. */
-  async #makeBackwards(steps: readonly Step[], made: readonly Step[]): Promise<void> {
+  async #makeBackwards(steps: readonly Step[]): Promise<void> {
     const { source } = this.#job
     const placeOf = (step: Step): StepPlace | undefined =>
       step.action === 'fill' ? undefined : { path: step.action === 'make' ? this.pathOf(step) : step.below }
     const files = source.liesIn && (await listFiles(this.#job, steps, placeOf, this.stamps))
-    for (const group of groupsOf(withInner(this.#job, made, 'file', true))) {
+    this.#areFilesNamed = true
+    for (const group of groupsOf(withInner(this.#job, this.#made, 'file', true))) {
       await this.#makeGroup(group)
-      await this.syncs.sync()
+      await this.stages.syncDisks()
+      await this.#name(group)
       if (files !== undefined) await source.liesIn?.(files, group[0]!.offset)
     }
   }
 
   async #makeGroup(steps: readonly Step[]): Promise<void> {
     const isSmall = ({ entry }: Step): boolean => this.#isBatched && entry.bytes <= MAX_BATCHED_FILE_BYTES
-    const rest = (some: readonly Step[]): Promise<void> => forEachOf(some, FILES_AT_A_TIME, (step) => this.#makeFile(step))
-    await inBatches(this.#job, steps.filter(isSmall), (base, some) => this.#writeBatch(base, some), rest)
-    await rest(steps.filter((step) => !isSmall(step)))
+    await this.#create(steps.filter(isSmall))
+    const large = steps.filter((step) => !isSmall(step))
+    await forEachOf(large, FILES_AT_A_TIME, (step) => this.#makeLargeFile(step))
   }
 
-  async #writeBatch(base: Base, steps: readonly Step[]): Promise<number> {
+  /** Creates entries of one kind in batches. Files must be those of one group. */
+  #create(steps: Iterable<Step>): Promise<void> {
     const { source, placing } = this.#job
-    const buffer = this.#buffers.pop() ?? new Uint8Array(new SharedArrayBuffer(GROUP_BYTES))
-    const places = await gather(source, steps, buffer)
-    const files = steps.map((step, index) => ({
-      path: this.pathOf(step),
-      at: places[index]!,
-      bytes: step.entry.bytes,
-      rights: step.rights,
-      replaces: isReplacing(step) ? step.below : undefined,
-      modifiedAtUs: placing.times === true ? step.entry.modifiedAtUs : undefined,
-    }))
-    const { checksums, rows } = await batchesOf(this.#job)('write', base, files, buffer, this.syncs.covers(steps[0]!.home))
-    this.#buffers.push(buffer)
-    const stamps = new Looks(rows)
-    for (const [row, checksum] of checksums.entries()) {
-      const { index, offset, entry } = steps[row]!
-      this.stamps.copy(index, stamps, row)
-      this.checksums[index] = checksum
-      source.wrote?.(offset, entry.bytes)
-    }
-    return checksums.length
+    return inBatches(this.#job, steps, async (base, some, homeOf) => {
+      const { kind } = some[0]!.entry
+      const buffer = kind === 'file' ? (this.#buffers.pop() ?? new Uint8Array(new SharedArrayBuffer(GROUP_BYTES))) : NO_BYTES
+      const places = kind === 'file' ? await gather(source, some, buffer) : []
+      const entries = some.map((step, row): EntryToCreate => {
+        const { entry, rights } = step
+        const home = homeOf(step)
+        return {
+          kind,
+          home,
+          path: this.#firstPathOf(step),
+          at: places[row] ?? 0,
+          bytes: kind === 'file' ? entry.bytes : 0,
+          rights,
+          target: entry.target,
+          modifiedAtUs: placing.times === true && kind !== 'directory' ? entry.modifiedAtUs : undefined,
+          isFilledLater: kind === 'directory',
+          replaces: isReplacing(step) ? oldPlaceOf(home, step) : undefined,
+          similar: this.#similarTo(entry),
+          isSynced: kind === 'file' && !this.stages.isSyncedWhole(step.home),
+        }
+      })
+      const done = await this.#batches('create', base, entries, buffer)
+      if (kind === 'file') this.#buffers.push(buffer)
+      const looks = new Looks(done.rows)
+      for (const [row, checksum] of done.checksums.entries()) {
+        const { index, offset, entry } = some[row]!
+        this.stamps.copy(index, looks, row)
+        this.checksums[index] = checksum
+        if (kind === 'file') source.wrote?.(offset, entry.bytes)
+      }
+      await this.#checkDone(some, done)
+    })
+  }
+
+  async #makeLargeFile(step: Step): Promise<void> {
+    const job = this.#job
+    const { entry, offset, index, rights } = step
+    const range = { offset, bytes: entry.bytes }
+    const fill = (handle: fs.promises.FileHandle, finish: () => void): Promise<void> =>
+      writeSynced(handle, job, async (copy) => {
+        const cloned = await cloneIfEqual(handle, job.source, range, this.#similarTo(entry))
+        this.checksums[index] = cloned ?? (await writeNew(handle, job.source, range, copy))
+        finish()
+      })
+    const modifiedAtUs = job.placing.times === true ? entry.modifiedAtUs : undefined
+    const create = (replaces?: NativePath): Promise<void> =>
+      this.#in(step, this.#firstPathOf(step), async (path) => {
+        this.stamps.set(index, await createEntryInPool(path, { kind: 'file', rights, replaces, modifiedAtUs }, fill))
+      })
+    const old = oldPlaceOf(step.home, step)
+    await (isReplacing(step) ? job.directories.in(old.home, (directory) => create(directory.at(old.path))) : create())
+  }
+
+  #similarTo({ path, bytes }: TreeEntry): readonly string[] {
+    return this.#similar.length === 0 || bytes < MIN_CLONED_BYTES ? NO_PATHS : this.#similar.map((similar) => join(similar, path))
+  }
+
+  #name(files: Iterable<Step>): Promise<void> {
+    return inBatches(this.#job, filtered(files, isNamedInStage), async (base, some, homeOf) => {
+      const names = some.map((step) => ({ home: homeOf(step), path: this.#firstPathOf(step), to: this.pathOf(step) }))
+      const done = await this.#batches('rename', base, names, true)
+      const looks = new Looks(done.rows)
+      // A rename changes the ctime. A file that differs in more keeps its first stamp, so that `check` notices it.
+      for (let row = 0; row < done.count; row++)
+        if (looks.isUntouched(row, this.stamps, some[row]!.index)) this.stamps.copy(some[row]!.index, looks, row)
+      await this.#checkDone(some, done)
+    })
+  }
+
+  /** Some file systems change a file's inode number or mtime when it is closed or renamed, so only its bytes can tell. */
+  async #hasBytes(step: Step, found: Look): Promise<boolean> {
+    const checksum = this.checksums[step.index]!
+    if (found.bytes !== step.entry.bytes) return false
+    if (checksum < 0 || (found.mode & 0o400) === 0) return true
+    return this.#in(step, this.pathOf(step), (path) =>
+      closing(fs.promises.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
+        this.stamps.set(step.index, await handle.stat({ bigint: true }))
+        return (await checksumOf(handle, found.bytes)) === checksum
+      }),
+    )
+  }
+
+  #isClosedOff(step: Step): Promise<boolean> {
+    const looking = this.#job.directories.in(step.home, (directory) => lookAt(directory.at(this.pathOf(step))))
+    return looking.then(
+      () => false,
+      (error: unknown) => errnoName(error) === 'EACCES',
+    )
   }
 
   /** Whether the destination's disk is so full that the source may have to truncate its own copy to make room. */
   async #isTight(): Promise<boolean> {
-    const { directories, source } = this.#job
-    const [home = ''] = this.#asides.keys()
-    const disk = await directories.in(home, (directory) => fs.promises.statfs(directory.at('.'))).catch(() => undefined)
-    return disk === undefined || disk.bavail * disk.bsize < 2 * source.totalBytes
+    const disk = await this.#atFirstHome((path) => fs.promises.statfs(path)).catch(() => undefined)
+    return disk === undefined || disk.bavail * disk.bsize < 2 * this.#job.source.totalBytes
   }
 
-  #in(step: Step, work: (path: NativePath, home: Directory) => Promise<void>): Promise<void> {
-    const path = this.pathOf(step)
-    const shown = shownPath(this.#job, step.entry.path)
-    return this.#job.directories.in(step.home, async (directory) => {
-      try {
-        await about(shown, () => work(directory.at(path), directory))
-      } catch (error) {
-        const reason = whyNot(errnoName(error) ?? '', step.entry.kind)
-        throw reason === undefined ? error : notWritable(shown, reason, error)
-      }
-    })
+  #atFirstHome<T>(work: (path: NativePath) => Promise<T>): Promise<T> {
+    return this.#job.directories.in(this.#made[0]!.home, (directory) => work(directory.at('.')))
+  }
+
+  async #checkDone(steps: readonly Step[], { count, error }: Done): Promise<void> {
+    if (error !== undefined) throw await this.#explained(steps[count]!, Object.assign(new Error(error.message), error))
+  }
+
+  /** Runs `work` with a path below the step's home. */
+  #in<T>(step: Step, path: string, work: (path: NativePath, home: Directory) => Promise<T>): Promise<T> {
+    return this.#job.directories
+      .in(step.home, (directory) => work(directory.at(path), directory))
+      .catch(async (error: unknown) => {
+        throw await this.#explained(step, error)
+      })
+  }
+
+  /** A stage is private and begins empty, so an error in it comes from the file system or from a cleaner. */
+  async #explained(step: Step, error: unknown): Promise<unknown> {
+    const [errno, shown] = [errnoName(error), shownPath(this.#job, step.entry.path)]
+    if (errno === undefined || error instanceof OutputFailure) return error
+    // Some file systems answer ENOENT to a name that they do not allow. The file or directory that the call needed is then still there.
+    const needed = step.entry.kind === 'file' ? this.#firstPathOf(step) : dirname(this.#firstPathOf(step))
+    const isThere = (): Promise<unknown> => this.#job.directories.in(step.home, (home) => lookAt(home.at(needed))).catch(() => undefined)
+    if (isGone(error) && (await isThere()) === undefined) return disturbed(shown, error)
+    const reason = whyNot(errno, step.entry.kind)
+    return reason === undefined ? OutputFailure.at(shown, error) : notWritable(shown, reason, error)
   }
 }
 
-/** Explains an error that occurred in an empty private directory, where only the file system can be the cause. */
-function whyNot(errno: string, kind: TreeEntry['kind']): string | undefined {
-  if (errno === 'EEXIST') return TAKEN_FOR_ANOTHER
-  if (['ENOENT', 'EINVAL', 'EILSEQ', 'ENAMETOOLONG'].includes(errno)) return 'its file system allows no such name'
-  if (kind === 'symlink' && ['EPERM', 'ENOSYS', 'ENOTSUP', 'EOPNOTSUPP'].includes(errno)) return 'its file system has no symbolic links'
-  return undefined
+const NO_PATHS: readonly string[] = []
+
+/**
+ * Gives a file that was written by other means its rights and mtime. With `times` it gets the source's mtime, otherwise the current time.
+ */
+export function finishFile({ placing }: Job, step: Step, fd: number, home: Directory): void {
+  const ordered = placing.times === true ? step.entry.modifiedAtUs : undefined
+  const modifiedAtUs = ordered ?? (step.action === 'make' ? Date.now() * 1000 : undefined)
+  finishEntry(fd, { rights: step.rights, replaces: isReplacing(step) ? home.at(step.below) : undefined, modifiedAtUs })
 }
 
-/** Returns the real paths of the entries that stay. */
-async function removeAside(directory: Directory, name: string, mounts: Mounts): Promise<string[]> {
-  const stuck: string[] = []
-  const found = await lookAt(directory.at(name))
-  const mayGo = (path: string): Promise<boolean> => Promise.resolve(!mounts.has(path))
-  if (found !== undefined) await remove(directory, name, found, mayGo, (path) => stuck.push(path))
-  return stuck.length > 0 || (await lookAt(directory.at(name))) === undefined ? stuck : [join(directory.real, name)]
+/** The name of a file that replaces another needs no trial. */
+function isNamedInStage({ entry, below, found }: Step): boolean {
+  return entry.kind !== 'file' || found === undefined || below.includes('/')
 }
 
-function isReplacing({ action, found, below }: Step): boolean {
-  return action === 'make' && found?.kind === 'file' && !below.includes('/')
+function isReplacing({ action, found, entry }: Step): boolean {
+  return action === 'make' && found?.kind === entry.kind && entry.kind !== 'symlink'
 }
 
-/** Sets a written file's rights and mtime. With `times` it gets the source's mtime, otherwise the current time. */
-export function setAttributes({ placing }: Job, step: Step, fd: number, home: Directory): void {
-  setRights(fd, step.rights, isReplacing(step) ? home.at(step.below) : undefined)
-  const wantedUs = placing.times === true ? step.entry.modifiedAtUs : undefined
-  if (wantedUs !== undefined || step.action === 'make') setTime(fd, wantedUs)
+/** Where the entry is that a step replaces, given the step's home. */
+function oldPlaceOf(home: string, { below }: Step): AtHome {
+  const [directory, path] = splitPath(below)
+  return { home: directory === '' ? home : join(home, directory), path }
 }
 
 /** A new directory stays writable until it is renamed, because users other than root need that. */
@@ -348,9 +379,10 @@ function stagedRights({ below, rights }: Step): Rights {
   return below.includes('/') ? rights : { ...rights, mode: rights.mode | 0o200 }
 }
 
-/** Syncs a new directory and sets its rights. */
-async function finishDirectory(path: NativePath, step: Step): Promise<void> {
-  await syncDirectory(path)
-  const opening = fs.promises.open(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY)
-  await closing(opening, async ({ fd }) => setRights(fd, stagedRights(step)))
+function* filtered(steps: Iterable<Step>, isWanted: (step: Step) => boolean): Generator<Step, void> {
+  for (const step of steps) if (isWanted(step)) yield step
+}
+
+function octal(mode: number): string {
+  return (mode & 0o777).toString(8).padStart(4, '0')
 }

@@ -3,44 +3,64 @@ import { join } from 'node:path'
 import type { Base } from '../disk/directory.ts'
 import { FileList } from '../disk/file-list.ts'
 import type { ByteReader } from '../file-bytes.ts'
-import { shownPath, type Job, type Step } from '../job.ts'
+import { pathBelow, shownPath, type Job, type Step } from '../job.ts'
 import type { Stamp } from '../disk/look.ts'
 import { fileStampOf, type Looks } from '../disk/looks.ts'
 import { isTurnDue } from '../parallel.ts'
-import { pathBelow } from './inner-steps.ts'
+import type { PlannedEntry } from './planned-entries.ts'
 
 /** Files are written in groups of up to this size. */
 export const GROUP_BYTES: number = 4 * 1024 * 1024
 const MAX_BATCH_STEPS = 1024
+const MAX_MISSES = 16
+/** A longer file is read and written by itself, with the care for the page cache that large contents get. */
+export const MAX_BATCHED_FILE_BYTES: number = 1024 * 1024
 
-/**
- * Carries out steps in their order, in batches of one home each. `batch` resolves with the number of steps that it has done.
- * `rest` gets the others, and explains their errors.
- */
-export async function inBatches(
-  job: Job,
-  steps: Iterable<Step>,
-  batch: (base: Base, steps: readonly Step[]) => Promise<number>,
-  rest: (steps: readonly Step[]) => Promise<void>,
-): Promise<void> {
-  let some: Step[] = []
+type AtAHome = Pick<Step, 'home'>
+
+/** `homeOf` gives an item's home as a path below `base`. */
+type Batch<Item, Result> = (base: Base, items: readonly Item[], homeOf: (item: AtAHome) => string) => Promise<Result>
+
+/** Hands items to `batch` in their order, many at a time. */
+export async function inBatches<Item extends AtAHome>(job: Job, items: Iterable<Item>, batch: Batch<Item, void>): Promise<void> {
+  const { directories } = job
+  const homeOf = ({ home }: AtAHome): string => directories.anchorOf(home)[1]
+  let [some, anchor]: [Item[], string] = [[], '']
   const flush = async (): Promise<void> => {
-    const done = await job.directories.in(some[0]!.home, (directory) => batch(directory.base, some))
-    if (done < some.length) await rest(some.slice(done))
+    const shown = shownPath(job, '')
+    await directories.in(anchor, ({ base }) => batch(anchor === '' ? { ...base, shown } : base, some, homeOf))
     some = []
   }
-  for (const step of steps) {
-    if (some.length === MAX_BATCH_STEPS || (some.length > 0 && some[0]!.home !== step.home)) await flush()
-    some.push(step)
+  for (const item of items) {
+    const [own] = directories.anchorOf(item.home)
+    if (some.length === MAX_BATCH_STEPS || (some.length > 0 && own !== anchor)) await flush()
+    anchor = own
+    some.push(item)
   }
   if (some.length > 0) await flush()
 }
 
+/** As `inBatches`. `batch` resolves with the number of items that it has done. `one` does the next item, or explains why that fails. */
+export function inBatchesOr<Item extends AtAHome>(
+  job: Job,
+  items: Iterable<Item>,
+  batch: Batch<Item, number>,
+  one: (item: Item) => Promise<void>,
+): Promise<void> {
+  return inBatches(job, items, async (base, some, homeOf) => {
+    for (let next = 0, misses = 0; next < some.length;) {
+      // A directory in which every item fails would otherwise cost a batch for each.
+      if (misses++ < MAX_MISSES) next += await batch(base, some.slice(next), homeOf)
+      if (next < some.length) await one(some[next++]!)
+    }
+  })
+}
+
 /** Cuts files, which come in the content's order or backwards, into groups that are written together. Each is in the content's order. */
-export function* groupsOf(files: Iterable<Step>): Generator<Step[], void> {
-  let group: Step[] = []
+export function* groupsOf<File extends PlannedEntry>(files: Iterable<File>): Generator<File[], void> {
+  let group: File[] = []
   let bytes = 0
-  const inOrder = (): Step[] => (group[0]!.index > group.at(-1)!.index ? group.reverse() : group)
+  const inOrder = (): File[] => (group[0]!.index > group.at(-1)!.index ? group.reverse() : group)
   for (const step of files) {
     if (group.length === MAX_BATCH_STEPS || (group.length > 0 && bytes + step.entry.bytes > GROUP_BYTES)) {
       yield inOrder()
@@ -54,7 +74,7 @@ export function* groupsOf(files: Iterable<Step>): Generator<Step[], void> {
 }
 
 /** Reads the bytes of files into a buffer, and returns the place of each. Neighbours are read from the source at once. */
-export async function gather(source: ByteReader, steps: readonly Step[], buffer: Uint8Array): Promise<number[]> {
+export async function gather(source: ByteReader, steps: readonly PlannedEntry[], buffer: Uint8Array): Promise<number[]> {
   const places: number[] = []
   let [from, to] = [0, 0]
   for (const [index, { offset, entry }] of steps.entries()) {

@@ -12,7 +12,7 @@ import { fileStampOf, Looks } from '../disk/looks.ts'
 import { rightsFor } from '../disk/rights.ts'
 import { isTurnDue } from '../parallel.ts'
 
-const NONE_UNCHANGED: Unchanged = { files: 0, looks: new Looks(), lines: () => [] }
+export const NONE_UNCHANGED: Unchanged = { files: 0, looks: new Looks(), lines: () => [] }
 
 type Place = Pick<Job, 'source' | 'host' | 'placing' | 'rights' | 'spared' | 'parent' | 'name' | 'entries'>
 
@@ -21,8 +21,8 @@ export async function divideByChange(
   job: Place,
   record: OpenRecord | undefined,
 ): Promise<{ unchanged: Unchanged; before: Delivered | undefined }> {
-  const { entries, placing } = job
-  const isSettled = record?.head.isBegun === false && placing.replace !== true && job.spared.length === 0
+  const { entries } = job
+  const isSettled = record?.head.isBegun === false && job.placing.replace !== true && job.spared.length === 0
   if (!isSettled || entries.count < MIN_BATCH_ENTRIES || job.host.runBatch === undefined)
     return { unchanged: NONE_UNCHANGED, before: await record?.parse() }
   const looks = await lookWithSource(job)
@@ -60,7 +60,7 @@ export async function divideByChange(
 export function lookAtEntries(job: Place, isWanted: (index: number) => boolean, looks?: Looks): Promise<Looks> {
   const { entries } = job
   const paths = { count: entries.count, pathAt: (index: number) => pathIn(job, entries.pathAt(index)) }
-  return lookAtAll(batchesOf(job), { ...job.parent.base, shown: shownPath(job, '') }, paths, isWanted, looks)
+  return lookAtAll(batchesOf(job, entries.count), { ...job.parent.base, shown: shownPath(job, '') }, paths, isWanted, looks)
 }
 
 /** Looks at all files and directories. Files that the source has looked at just now are not looked at again. */

@@ -1,58 +1,85 @@
-/** Plans a directory that is replaced in one step. All of it is written anew, and the old directory goes with everything in it. */
-import { join } from 'node:path'
-import type { TreeEntry } from '../../core/content/tree.ts'
-import { findDelivered } from '../delivered.ts'
-import type { Directory } from '../disk/directory.ts'
+/**
+ * Plans a directory that is replaced in one step. All of it is written anew, and the old directory goes with everything in it. Each new
+ * entry gets the rights that it would get if it replaced the old entry of its path by itself.
+ */
+import type { OpenRecord } from '../delivered.ts'
+import { findDelivered, type Delivered } from '../delivered.ts'
+import type { Looks } from '../disk/looks.ts'
+import type { Rights } from '../disk/rights.ts'
 import { checkUnmounted } from '../early-checks.ts'
 import { notWritable } from '../failures.ts'
-import { splitPath, type Job, type Step } from '../job.ts'
-import { lookAt, type Look } from '../disk/look.ts'
-import { makeNew, mayGoWith, rightsOver } from './entry-steps.ts'
-import type { PlannedEntry } from './planned-entries.ts'
+import { shownPath, type Job, type OldDirectory, type Step } from '../job.ts'
 import { findStaying } from '../removal.ts'
-import { closing } from '../disk/closing.ts'
+import { makeNew, mayGoWith, rightsOver, type Place } from './entry-steps.ts'
+import type { PlannedEntry } from './planned-entries.ts'
+import { lookAtEntries } from './unchanged.ts'
 
-/** Undefined where there is no directory to replace. */
-export async function planWhole(job: Job): Promise<Step[] | undefined> {
-  const { parent, name, entries } = job
-  const path = join(parent.real, name)
-  const found = await lookAt(parent.at(name))
-  if (!job.mayReplace || found?.kind !== 'directory') return undefined
-  checkUnmounted(path, job.mounts)
-  const staying = await findStaying(parent, name, found, mayGoWith({ ...job, placing: { ...job.placing, delete: true } }, '', path))
-  if (staying !== undefined) throw notWritable(path, `it is to be replaced whole, and ${staying} in it belongs to the store of this agent`)
-  return closing(parent.child(name), async (old) => {
-    const steps: Step[] = []
-    // Files behind a link are not in the old directory, so only its real directories are looked into.
-    const directories = new Set<string>()
-    for (let index = 0; index < entries.count; index++) {
-      if (!entries.isPlanned(index)) continue
-      const planned = entries.at(index)
-      const { entry } = planned
-      const look = entry.path === '' ? found : directories.has(splitPath(entry.path)[0]) ? await lookBelow(old, entry) : undefined
-      if (look?.kind === 'directory') directories.add(entry.path)
-      steps.push(planAnew(job, planned, look))
+type Known = Omit<Job, 'before' | 'unchanged' | 'old' | 'readOnly'>
+
+/** Looks at the old directory and reads its record into columns. `before` has only the lines of the directory itself. */
+export async function readOld(job: Known, record: OpenRecord | undefined): Promise<Pick<Job, 'old' | 'before'>> {
+  const { entries } = job
+  const looks = await lookAtEntries(job, () => true)
+  // Few entries differ in their rights, so each has only the number of its rights, which count from 1.
+  const numbers = new Uint32Array(entries.count)
+  const distinct = new Map<string, number>()
+  const allRights: Rights[] = []
+  const isChanged = new Uint8Array(entries.count)
+  let hasOwnFiles = false
+  let before: Delivered | undefined
+  const isTrusted = await record?.inParts(async (part) => {
+    before ??= { ...part, entries: new Map([['', part.entries.get('') ?? []]]) }
+    for (const [path, known] of part.entries) {
+      const index = entries.find(path)
+      const found = index === undefined ? undefined : looks.at(index)
+      if (index === undefined || !found || found.kind !== entries.kindAt(index) || found.kind === 'symlink') continue
+      const rights = rightsOver({ ...job, before: part }, entries.at(index).entry, found)
+      const key = JSON.stringify(rights)
+      if (!distinct.has(key)) distinct.set(key, allRights.push(rights))
+      numbers[index] = distinct.get(key)!
+      if (findDelivered(known, found) === undefined) isChanged[index] = 1
+      else hasOwnFiles ||= found.kind === 'file'
     }
-    return steps
   })
-}
-
-function planAnew(job: Job, planned: PlannedEntry, found: Look | undefined): Step {
-  const { entry } = planned
-  const below = entry.path === '' ? job.name : `${job.name}/${entry.path}`
-  const step = makeNew(job, planned, { home: '', below }, found)
-  if (found === undefined || entry.kind === 'symlink' || found.kind !== entry.kind) return { ...step, isInTheWay: entry.path === '' }
-  const known = job.before?.entries.get(entry.path) ?? []
-  const ours = findDelivered(known, found)
-  return {
-    ...step,
-    isInTheWay: entry.path === '',
-    rights: rightsOver(job, entry, found),
-    isChangedHere: known.length > 0 && ours === undefined,
+  if (isTrusted !== true) for (const column of [numbers, isChanged]) column.fill(0)
+  const old: OldDirectory = {
+    looks,
+    rightsAt: (index) => allRights[numbers[index]! - 1],
+    isChangedAt: (index) => isChanged[index] === 1,
+    mayBeEqual: !hasOwnFiles && hasAllEntries(job, looks),
+    lines: () => (isTrusted === true ? record!.without([]) : []),
   }
+  return { old, before: isTrusted === true ? before : undefined }
 }
 
-/** Looks up an entry's path in the old directory; undefined if the lookup fails. */
-async function lookBelow(old: Directory, { path }: TreeEntry): Promise<Look | undefined> {
-  return lookAt(old.at(path)).catch(() => undefined)
+/** The one step that replaces the old directory. */
+export async function planWhole(job: Job): Promise<Step[]> {
+  const { parent, name, entries } = job
+  const path = shownPath(job, '')
+  const place = { home: '', below: name }
+  const top = stepOverOld(job, entries.at(0), place)
+  if (top?.found?.kind !== 'directory') throw notWritable(path, 'another program has just removed or replaced it')
+  checkUnmounted(path, job.mounts)
+  const mayGo = mayGoWith({ ...job, placing: { ...job.placing, delete: true, spare: [] } }, '', path)
+  const staying = await findStaying(parent, name, top.found, mayGo)
+  if (staying !== undefined) throw notWritable(path, `it is to be replaced whole, and ${staying} in it belongs to the store of this agent`)
+  return [{ ...top, inner: entries.count - 1, isInTheWay: true }]
+}
+
+/** The step of an entry whose path the old directory has too. */
+export function stepOverOld(job: Job, planned: PlannedEntry, place: Place): Step | undefined {
+  const { entry, index } = planned
+  const found = job.old?.looks.at(index)
+  if (job.old === undefined || !found) return undefined
+  if (entry.kind === 'symlink' || found.kind !== entry.kind) return makeNew(job, planned, place, found)
+  const step = makeNew(job, planned, place, found, job.old.rightsAt(index) ?? rightsOver(job, entry, found))
+  return job.old.isChangedAt(index) ? { ...step, isChangedHere: true } : step
+}
+
+function hasAllEntries({ entries }: Known, looks: Looks): boolean {
+  for (let index = 0; index < entries.count; index++) {
+    const found = looks.at(index)
+    if (!found || found.kind !== entries.kindAt(index) || (found.kind === 'file' && found.bytes !== entries.bytesAt(index))) return false
+  }
+  return true
 }

@@ -2,7 +2,8 @@
  * Delivers one version of a directory, and kills itself before a chosen call that changes the disk, as a power cut or the OOM killer would.
  * If it gets to the end, it prints the number of such calls.
  */
-import * as fs from 'node:fs'
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { writeOutput } from '../output.ts'
 import { SampleHost, treeOf, versionFiles } from './sample-source.ts'
 
@@ -19,6 +20,12 @@ for (const name of changing) {
   }
   Object.assign(fs.promises, { [name]: counted })
 }
+for (const name of ['mkdirSync', 'renameSync', 'rmdirSync'] as const) {
+  const call = fs[name] as (...args: unknown[]) => unknown
+  const counted = (...args: unknown[]): unknown => (++calls === Number(lastCall) ? process.kill(process.pid, 'SIGKILL') : call(...args))
+  Object.assign(fs, { [name]: counted })
+}
+syncBuiltinESMExports()
 
 await writeOutput(treeOf(versionFiles(Number(version))), dest, { overwrite: true }, new SampleHost(records))
 process.stdout.write(String(calls))

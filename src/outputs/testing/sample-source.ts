@@ -30,6 +30,8 @@ export class SampleSource implements OutputSource {
   readonly places: string[][] = []
   /** Called for each of those files. */
   onPlace: (path: string) => void = () => undefined
+  /** Called before bytes after the tree are read. */
+  onRead: () => void = () => undefined
   readonly #bytes: Uint8Array
 
   constructor(bytes: Uint8Array, treeBytes: number = 0) {
@@ -40,7 +42,10 @@ export class SampleSource implements OutputSource {
   }
 
   readBytes(offset: number, length: number): Promise<Uint8Array> {
-    if (offset >= this.treeBytes) this.readBytesCount += length
+    if (offset >= this.treeBytes) {
+      this.onRead()
+      this.readBytesCount += length
+    }
     return Promise.resolve(this.#bytes.subarray(offset, offset + length))
   }
 
@@ -132,13 +137,13 @@ export class SampleHost implements OutputHost {
     this.records = new DeliveredRecords(directory)
   }
 
-  begin(path: string): Promise<void> {
-    this.asides.add(path)
+  begin(paths: readonly string[]): Promise<void> {
+    for (const path of paths) this.asides.add(path)
     return Promise.resolve()
   }
 
-  end(path: string): Promise<void> {
-    this.asides.delete(path)
+  end(paths: readonly string[]): Promise<void> {
+    for (const path of paths) this.asides.delete(path)
     return Promise.resolve()
   }
 
@@ -149,6 +154,11 @@ export class SampleHost implements OutputHost {
   tell(event: OutputEvent): void {
     this.events.push(event)
   }
+}
+
+/** The real paths of the stages that a host knows. */
+export function stagesOf({ asides }: SampleHost): string[] {
+  return [...asides].filter((path) => !path.includes('.polycast-lock-'))
 }
 
 const mountPoints: string[] = []

@@ -16,6 +16,15 @@ export const placedFiles = z.object({
   removed: count.describe('not in the source any more'),
   changedHere: count.describe('of those written: ones that somebody had changed on the machine since the last delivery'),
   left: optional(pathList.describe('old files that could not be removed; the new version is in place all the same')),
+  opened: optional(pathList.describe('files and directories that more users may read than before')),
+  found: optional(count.describe('of those unchanged: ones that were in place although this member had not written them')),
+  writtenBy: optional(member.describe('another member that shares the destination, and has written the files')),
+  warnings: optional(
+    z
+      .array(unlisted(z.string().max(8192)))
+      .readonly()
+      .describe('anything that was not done as ordered'),
+  ),
 })
 
 export const preview = z.object({
@@ -26,6 +35,7 @@ export const preview = z.object({
   unchanged: count,
   lackingBytes: bytes.describe('bytes that are not in their place yet; fewer may travel'),
   left: optional(pathList.describe('old files that cannot be removed')),
+  opened: optional(pathList.describe('files and directories that more users could read than before')),
 })
 
 /** How a delivery ended for one member. */
@@ -56,7 +66,8 @@ export const receipt = z.object({
   rollbackHook: optional(hookResult),
   /** The command that ran before the switch. */
   beforeHook: optional(hookResult),
-  differingFiles: optional(count.describe('for an undo: the files of the earlier release that are missing or changed in its folder')),
+  differingFiles: optional(count.describe('for a release or an undo: the files of the release that are missing or changed in its folder')),
+  switchedBy: optional(member.describe('another member that shares the destination, and has changed the link current')),
   otherPlatform: optional(
     unlisted(z.string().max(200)).describe("for an image pull: the only platform of the image, if it is not the member's"),
   ),

@@ -15,6 +15,10 @@ export interface Folder {
   readonly form: string
   /** False while it is written for the first time, and from the moment that its removal begins. */
   isWhole: boolean
+  /** The number of its files and links. Versions before 0.4.0 did not note it. */
+  files?: number | undefined
+  /** How many of them were missing when the node last switched away from it. Its hooks or its program have removed those. */
+  missingWhenLeft?: number | undefined
 }
 
 /** A delivery that waits for its switch. */
@@ -23,6 +27,8 @@ export interface Staged {
   readonly folder: string
   isWritten: boolean
   files?: PlacedFiles | undefined
+  /** The members that wait for the switch. There are several if they share the destination. */
+  members?: string[] | undefined
 }
 
 /** One change of `current`. */
@@ -44,6 +50,8 @@ export interface Switch {
   readonly files?: PlacedFiles | undefined
   hook?: HookResult | undefined
   rollbackHook?: HookResult | undefined
+  /** The member that has made it. */
+  member?: string | undefined
 }
 
 /** All lists have their oldest entry first. */
@@ -116,7 +124,9 @@ export const historySchema: LazySchema<History> = lazySchema((z) => {
   const count = z.number().int().min(0)
   const folder = z.string().regex(/^[0-9a-f]{1,12}(-\d+)?$/)
   const left = z.object({ count, paths: z.array(z.string()) }).exactOptional()
-  const files = z.object({ written: count, unchanged: count, removed: count, changedHere: count, left }).optional()
+  const files = z
+    .object({ written: count, unchanged: count, removed: count, changedHere: count, left, writtenBy: z.string().exactOptional() })
+    .optional()
   const hook = z
     .object({
       name: z.string(),
@@ -129,8 +139,17 @@ export const historySchema: LazySchema<History> = lazySchema((z) => {
     .optional()
   return z.object({
     version: z.literal(1),
-    folders: z.array(z.object({ name: folder, contentId: z.string(), form: z.string(), isWhole: z.boolean() })),
-    staged: z.array(z.object({ deliveryId: z.string(), folder, isWritten: z.boolean(), files })),
+    folders: z.array(
+      z.object({
+        name: folder,
+        contentId: z.string(),
+        form: z.string(),
+        isWhole: z.boolean(),
+        files: count.optional(),
+        missingWhenLeft: count.optional(),
+      }),
+    ),
+    staged: z.array(z.object({ deliveryId: z.string(), folder, isWritten: z.boolean(), files, members: z.array(z.string()).optional() })),
     switches: z.array(
       z.object({
         deliveryId: z.string(),
@@ -144,6 +163,7 @@ export const historySchema: LazySchema<History> = lazySchema((z) => {
         files,
         hook,
         rollbackHook: hook,
+        member: z.string().optional(),
       }),
     ),
   })

@@ -11,14 +11,18 @@
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join, relative, resolve, sep } from 'node:path'
+import { DestinationLock, lockNameOf } from '../../../outputs/locks/destination-lock.ts'
+import { closing } from '../../../outputs/disk/closing.ts'
 import { Directory, isWithin, namesIn, O_PATH, readLink, Roots } from '../../../outputs/disk/directory.ts'
 import { lookAt } from '../../../outputs/disk/look.ts'
 import { Mounts } from '../../../outputs/disk/mounts.ts'
+import { createParent } from '../../../outputs/disk/new-entry.ts'
+import { NO_LINKS, notWritable, whyNot } from '../../../outputs/failures.ts'
 import { nativePath, realPath } from '../../../outputs/native-path.ts'
+import type { LockOwner } from '../../../outputs/placing.ts'
 import { CURRENT, HISTORY, RELEASES } from '../../../outputs/release-links.ts'
 import { remove, removeIfEmpty } from '../../../outputs/removal.ts'
-import { rightsFor, setRights } from '../../../outputs/disk/rights.ts'
-import type { OrderedRights } from '../../../outputs/disk/rights.ts'
+import { NOT_ORDERED, type OrderedRights } from '../../../outputs/disk/rights.ts'
 import { fail } from '../../base/errors.ts'
 import { errnoOf, explainError } from '../../base/errno.ts'
 import { replaceFile } from '../../transfer/store/disk/files.ts'
@@ -30,8 +34,6 @@ import type { History } from './history.ts'
 const NEXT = '.polycast-current'
 /** The limits of history.ts keep the file far below this. */
 const MAX_HISTORY_BYTES = 4 * 1024 * 1024
-const DIRECTORY_MODE = 0o755
-const NOT_ORDERED: OrderedRights = { mode: undefined, uid: undefined, gid: undefined, umask: 0 }
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 
 /** The text of the link that leads to a folder. It is relative, so DEST can be moved or mounted elsewhere. */
@@ -44,6 +46,7 @@ export class Layout {
   /** The real path of DEST. */
   readonly path: string
   readonly #dest: Directory
+  #lock: DestinationLock | undefined
 
   private constructor(dest: Directory) {
     this.#dest = dest
@@ -72,8 +75,15 @@ export class Layout {
     return inParent(path, roots, (parent, name) => makeDirectory(parent, name, NOT_ORDERED))
   }
 
-  close(): Promise<void> {
-    return this.#dest.close()
+  /** Waits until no other member works here. The lock lasts until `close`. If it is lost, the methods that write reject with `LockLost`. */
+  async lock(writer: LockOwner, onWait?: (member: string) => void): Promise<void> {
+    this.#lock = new DestinationLock(this.#dest, lockNameOf(''), writer, { onWait })
+    await this.#lock.take()
+  }
+
+  async close(): Promise<void> {
+    await this.#lock?.release()
+    await this.#dest.close()
   }
 
   /** Refuses a destination that is not writable, or in which something else has the name `current` or `releases`. */
@@ -103,8 +113,9 @@ export class Layout {
   }
 
   /** Replaces the history durably. Only the agent's user may read it, since it holds the output of hooks. */
-  writeHistory(history: History): Promise<void> {
-    return replaceFile(this.#dest.textAt(HISTORY), Buffer.from(`${JSON.stringify(history, undefined, 1)}\n`), 0o600)
+  async writeHistory(history: History): Promise<void> {
+    await this.#lock?.confirm()
+    await replaceFile(this.#dest.textAt(HISTORY), Buffer.from(`${JSON.stringify(history, undefined, 1)}\n`), 0o600)
   }
 
   /** The text of `current`; undefined where it is missing or no link. */
@@ -114,10 +125,14 @@ export class Layout {
 
   /** Replaces `current` in one step, durably; without a text the link is removed. */
   async setLink(text: string | undefined): Promise<void> {
+    await this.#lock?.confirm()
     const [current, next] = [this.#dest.at(CURRENT), this.#dest.at(NEXT)]
     if (text !== undefined) {
       await fs.promises.rm(next, { force: true })
-      await fs.promises.symlink(nativePath(text), next)
+      await fs.promises.symlink(nativePath(text), next).catch((error: unknown) => {
+        const reason = whyNot(errnoOf(error) ?? '', 'symlink') === NO_LINKS ? `${NO_LINKS}, and a release needs one` : undefined
+        throw reason === undefined ? error : notWritable(join(this.path, CURRENT), reason, error)
+      })
       await this.#dest.sync()
     }
     await this.#checkLink()
@@ -178,6 +193,7 @@ export class Layout {
   /** Removes a folder with all that is in it, except mounts. True when no directory has the name any more. */
   async removeFolder(folder: string): Promise<boolean> {
     if ((await this.kindOf(folder)) !== 'directory') return true
+    await this.#lock?.confirm()
     const mounts = await Mounts.read()
     return this.#inReleases(async (releases) => {
       const found = await lookAt(releases.at(folder))
@@ -198,7 +214,7 @@ export class Layout {
     const enter = async (parent: Directory, [name, ...rest]: readonly string[]): Promise<T> => {
       if (name === undefined) return work(parent)
       await makeDirectory(parent, name, rights)
-      return closing(await parent.child(name), (child) => enter(child, rest))
+      return closing(parent.child(name), (child) => enter(child, rest))
     }
     return enter(this.#dest, path.split('/'))
   }
@@ -209,26 +225,18 @@ export class Layout {
   }
 
   async #inReleases<T>(work: (releases: Directory) => Promise<T>): Promise<T> {
-    return closing(await this.#dest.child(RELEASES), work)
+    return closing(this.#dest.child(RELEASES), work)
   }
 }
 
 const NOUNS = { file: 'a file', directory: 'a directory', symlink: 'a symbolic link', other: 'a device, pipe or socket' } as const
 
 async function inParent<T>(path: string, roots: readonly string[], work: (parent: Directory, name: string) => Promise<T>): Promise<T> {
-  return closing(await Directory.open(dirname(path)), async (parent) => {
+  return closing(Directory.open(dirname(path)), async (parent) => {
     const allowed = await Roots.find(roots)
     allowed.check(parent.real, path)
     return work(parent, basename(path))
   })
-}
-
-async function closing<T>(directory: Directory, work: (directory: Directory) => Promise<T>): Promise<T> {
-  try {
-    return await work(directory)
-  } finally {
-    await directory.close()
-  }
 }
 
 /** False where the name is free. Errors: release-in-the-way, where something else has it. */
@@ -238,17 +246,7 @@ async function hasDirectory(parent: Directory, name: string): Promise<boolean> {
   throw fail('release-in-the-way', { path: join(parent.real, name), found: NOUNS[kind], wanted: NOUNS.directory })
 }
 
-/** Makes a missing directory durably, with rights that do not depend on the agent's umask. One that is there stays as it is. */
+/** A directory that is there stays as it is. */
 async function makeDirectory(parent: Directory, name: string, ordered: OrderedRights): Promise<void> {
-  if (await hasDirectory(parent, name)) return
-  await fs.promises.mkdir(parent.at(name), DIRECTORY_MODE)
-  const handle = await fs.promises.open(parent.at(name), O_RDONLY | O_NOFOLLOW | fs.constants.O_DIRECTORY)
-  try {
-    const rights = rightsFor(ordered, 'directory', DIRECTORY_MODE, undefined)
-    // A file is still to be written into it, also where the order says --mode 0444.
-    setRights(handle.fd, { ...rights, mode: (rights.mode & 0o777) | 0o700 })
-  } finally {
-    await handle.close()
-  }
-  await parent.sync()
+  if (!(await hasDirectory(parent, name))) await createParent(parent, name, ordered)
 }

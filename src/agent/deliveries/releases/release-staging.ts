@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import type { PlacedFiles, Placing } from '../../../outputs/placing.ts'
 import { plainName } from '../../../outputs/plain-name.ts'
-import { linksOutOf } from '../../../outputs/release-links.ts'
+import { CURRENT, linksOutOf } from '../../../outputs/release-links.ts'
 import { orderedRights } from '../../../outputs/disk/rights.ts'
 import { MAX_STAGED, switchOf, unstage } from './history.ts'
 import type { Folder, Staged } from './history.ts'
@@ -30,7 +30,10 @@ export interface ReleaseOrder {
 }
 
 /** Writes the content to a path: the folder itself for a tree, else a file in it. A folder in use loses none of its other files. */
-export type WriteContent = (path: string, how: { spared: readonly string[]; isInUse: boolean }) => Promise<PlacedFiles | undefined>
+export type WriteContent = (
+  path: string,
+  how: { spared: readonly string[]; isInUse: boolean; similar?: readonly string[] },
+) => Promise<PlacedFiles | undefined>
 
 /** A staged release. */
 export interface StagedRelease {
@@ -46,11 +49,14 @@ const NAME_DIGITS = 12
 export async function stage(site: Site, order: ReleaseOrder, write: WriteContent): Promise<StagedRelease> {
   const { layout, history } = site
   const switched = switchOf(history, order.deliveryId)
-  if (switched !== undefined) return stagedAt(layout.pathOf(switched.to), switched.files)
+  if (switched !== undefined) return stagedAt(site, layout.pathOf(switched.to), switched.files)
   const folder = await chooseFolder(site, order)
   const path = layout.pathOf(linkTo(folder.name))
   const waiting = history.staged.find((one) => one.deliveryId === order.deliveryId && one.folder === folder.name)
-  if (folder.isWhole && waiting?.isWritten === true) return stagedAt(path, waiting.files)
+  if (folder.isWhole && waiting?.isWritten === true) {
+    if (waiting.members?.includes(site.writer.name) === false) await noteStaged(site, order.deliveryId, folder.name, true)
+    return stagedAt(site, path, waiting.files)
+  }
 
   const isInUse = folder.isWhole && (await layout.folderInUse()) === folder.name
   const staged = await noteStaged(site, order.deliveryId, folder.name, isInUse)
@@ -58,16 +64,33 @@ export async function stage(site: Site, order: ReleaseOrder, write: WriteContent
 
   await layout.makeReleases()
   if (!order.isTree) await layout.makeFolder(folder.name, await orderedRights(order.placing ?? {}, 0, path))
-  staged.files = await write(contentPath(path, order), { spared: order.shared?.map(barePath) ?? [], isInUse })
+  const files = await fill(site, folder, order, write)
+  staged.files = files && { ...files, writtenBy: site.writer.name }
   staged.isWritten = true
   folder.isWhole = true
   await layout.writeHistory(history)
-  return stagedAt(path, staged.files)
+  return stagedAt(site, path, staged.files)
+}
+
+/** Writes the content into a folder that is not in use. The caller writes the history. */
+export async function fill({ layout }: Site, folder: Folder, order: ReleaseOrder, write: WriteContent): Promise<PlacedFiles | undefined> {
+  const [path, current] = [linkTo(folder.name), CURRENT].map((link) => contentPath(layout.pathOf(link), order)) as [string, string]
+  const files = await write(path, { spared: order.shared?.map(barePath) ?? [], isInUse: false, similar: [current] })
+  folder.files = files && files.written + files.unchanged
+  folder.missingWhenLeft = undefined
+  return files
 }
 
 /** Records that a delivery waits for its switch, so that its folder is not removed. */
-export async function noteStaged({ layout, history }: Site, deliveryId: string, folder: string, isWritten: boolean): Promise<Staged> {
-  const staged: Staged = { deliveryId, folder, isWritten }
+export async function noteStaged(
+  { layout, history, writer }: Site,
+  deliveryId: string,
+  folder: string,
+  isWritten: boolean,
+): Promise<Staged> {
+  const known = history.staged.find((one) => one.deliveryId === deliveryId && one.folder === folder)
+  const members = [...new Set([...(known?.members ?? []), writer.name])]
+  const staged: Staged = { deliveryId, folder, isWritten, files: known?.files, members }
   unstage(history, deliveryId)
   history.staged = [...history.staged, staged].slice(-MAX_STAGED)
   await layout.writeHistory(history)
@@ -118,6 +141,10 @@ function formOf({ isTree, name, placing = {} }: ReleaseOrder): string {
   return JSON.stringify({ file: isTree ? undefined : plainName(name), mode, owner, group, times: times === true ? times : undefined })
 }
 
-function stagedAt(path: string, files: PlacedFiles | undefined): StagedRelease {
-  return files === undefined ? { path } : { path, files }
+/** The history has the counts of the member that wrote the folder. The others that share it have found the files in place. */
+function stagedAt({ writer }: Site, path: string, files: PlacedFiles | undefined): StagedRelease {
+  if (files === undefined) return { path }
+  const { writtenBy = writer.name, ...own } = files
+  const found = files.written + files.unchanged
+  return { path, files: writtenBy === writer.name ? own : { written: 0, unchanged: found, removed: 0, changedHere: 0, found, writtenBy } }
 }

@@ -2,32 +2,34 @@
  * A receiver's side of releases: a folder per content, a link `current` that changes in one step, a hook after each change, and the way
  * back (docs/specs/18-releases.md). The deliveries decide when a node switches.
  *
- * Calls for one destination run one after the other. Each call can be repeated with the same delivery id, also after a crash.
+ * Calls for one destination run one after the other, also those of several members that share it.
+ * Each call can be repeated with the same delivery id, also after a crash.
  */
 import type { DeliveredRecords } from '../../../outputs/delivered.ts'
+import { LockLost } from '../../../outputs/locks/destination-lock.ts'
 import { orderedRights } from '../../../outputs/disk/rights.ts'
 import { CURRENT } from '../../../outputs/release-links.ts'
 import { Turns } from '../../../outputs/place-turns.ts'
 import type { PlacedFiles } from '../../../outputs/placing.ts'
-import type { ServiceLog } from '../../cluster/calls/member-calls.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import { explainError } from '../../base/errno.ts'
-import type { PolycastError } from '../../base/errors.ts'
 import { wordedFailure } from '../../base/output-failure.ts'
+import { conclude, inUse, type Switched } from './conclusion.ts'
+import { damaged, isAsItRan, stateOf } from './folder-state.ts'
 import { keepOf, switchOf, unfinishedOf, unstage } from './history.ts'
-import type { Folder, Switch } from './history.ts'
+import type { Folder } from './history.ts'
 import type { HookResult } from './hook-result.ts'
-import type { Hooks } from './hooks.ts'
 import { Layout, linkTo } from './release-layout.ts'
-import type { Site } from './site.ts'
-import { folderFor, noteStaged, repair, stage } from './release-staging.ts'
+import { isOthers, type Site } from './site.ts'
+import { fill, folderFor, noteStaged, repair, stage } from './release-staging.ts'
 import type { ReleaseOrder, StagedRelease, WriteContent } from './release-staging.ts'
 import { linkShared } from './shared-paths.ts'
 import type { ReadSamples } from './shared-paths.ts'
-import { contentAt, finishInterrupted, runHook, runSwitch } from './switching.ts'
+import { finishInterrupted, runHook, runSwitch } from './switching.ts'
 import { tidy } from './tidying.ts'
 import { wayBack } from './way-back.ts'
 
+export type { Switched } from './conclusion.ts'
 export type { ReleaseOrder } from './release-staging.ts'
 
 /** Where releases lie. */
@@ -35,25 +37,13 @@ export interface ReleasePlace {
   /** The resolved destination, such as /srv/app. Its parent exists; it may be missing itself. */
   path: string
   roots: readonly string[]
-}
-
-/** How a switch or an undo ended. */
-export interface Switched {
-  /** The folder in use now. */
-  path?: string
-  /** Its content, if the agent made the folder. */
-  contentId?: string
-  /** The folder that was in use before this delivery. */
-  previousPath?: string
-  hook?: HookResult
-  rollbackHook?: HookResult
-  /** hook-failed: the node has switched back. */
-  error?: PolycastError
+  /** See `LockWishes.onWait`. */
+  onWait?: (member: string) => void
 }
 
 /** The result of readying a release for its switch. */
 export interface Readied {
-  /** For the folder in use: the files that were repaired. */
+  /** The files of a folder that had to be repaired. */
   files?: PlacedFiles | undefined
   beforeHook?: HookResult | undefined
 }
@@ -68,13 +58,11 @@ const DEFAULT_KEEP = 3
 
 /** The releases of a node. Errors of all methods: dest-…, no-space, release-in-the-way, release-history-unreadable. */
 export class Releases {
-  readonly #parts: Pick<Site, 'hooks' | 'log'>
-  readonly #records: DeliveredRecords
+  readonly #parts: Omit<Site, 'layout' | 'history'>
   readonly #turns: Turns = new Turns()
 
-  constructor(parts: { hooks: Hooks; log: ServiceLog }, records: DeliveredRecords) {
-    this.#parts = parts
-    this.#records = records
+  constructor({ hooks, log, writer }: Pick<Site, 'hooks' | 'log' | 'writer'>, records: DeliveredRecords) {
+    this.#parts = { hooks, log, writer, records }
   }
 
   /** Refuses a place that cannot hold releases, before anything is fetched. It changes nothing, and waits for no other call. */
@@ -88,13 +76,24 @@ export class Releases {
     return this.#at(place, async (site) => (site !== undefined && (await site.layout.leadsSomewhere(CURRENT)) ? inUse(site) : {}))
   }
 
-  /** Keeps the folder that already has an order's content for its switch. Returns false if there is none, or it is not usable. */
-  reserve(place: ReleasePlace, order: ReleaseOrder, isUsable: (folder: string) => Promise<boolean>): Promise<boolean> {
+  /**
+   * Keeps the folder that already has an order's content for its switch, and returns how many of its files differ. Undefined if there is no
+   * such folder, or if it lacks files. With `isLastResort` nobody can bring those files, so it may lack the ones that it has run without.
+   * Errors: release-missing, for a last resort that lacks more.
+   */
+  reserve(place: ReleasePlace, order: ReleaseOrder, isLastResort: boolean = false): Promise<number | undefined> {
     return this.#inTurn(place, async (site) => {
       const folder = site && (await wholeFolder(site, order))
-      if (site === undefined || folder === undefined || !(await isUsable(site.layout.pathOf(linkTo(folder.name))))) return false
-      if (switchOf(site.history, order.deliveryId) === undefined) await noteStaged(site, order.deliveryId, folder.name, true)
-      return true
+      if (site === undefined || folder === undefined) return undefined
+      const state = await stateOf(site, folder, 'stamps')
+      const isSwitched = switchOf(site.history, order.deliveryId) !== undefined
+      if (state.missing > 0 && !isSwitched) {
+        if (!isLastResort) return undefined
+        if (!isAsItRan(folder, state, (order.hook ?? order.before) !== undefined)) throw damaged(site, folder, state)
+        folder.missingWhenLeft = state.missing
+      }
+      if (!isSwitched) await noteStaged(site, order.deliveryId, folder.name, true)
+      return state.missing + state.changed
     })
   }
 
@@ -103,6 +102,7 @@ export class Releases {
     return this.#inTurn(place, async (site) => {
       const known = site && switchOf(site.history, deliveryId)
       if (site === undefined || known === undefined || known === unfinishedOf(site.history)) return
+      if (isOthers(site, known) && known.state === 'done') return
       // A switch that has worked still tells the way back.
       site.history.switches = site.history.switches.map((one) =>
         one === known ? { ...one, deliveryId: `${deliveryId} (earlier try)` } : one,
@@ -112,8 +112,8 @@ export class Releases {
   }
 
   /**
-   * Readies a staged release for its switch: repairs it if it is in use, links its shared paths, and runs its hook `before`. A failed hook
-   * resolves. Errors: release-missing, shared-path-missing, shutting-down.
+   * Readies a staged release for its switch: repairs it if it is in use or has lost files while it waited, links its shared paths, and runs
+   * its hook `before`. A failed hook resolves. Errors: release-missing, shared-path-missing, shutting-down.
    */
   ready(place: ReleasePlace, order: ReleaseOrder, content: ReleaseContent | undefined): Promise<Readied> {
     return this.#inTurn(place, async (site) => {
@@ -121,16 +121,24 @@ export class Releases {
       const { deliveryId, before: hookName, shared = [], placing = {} } = order
       const { layout, history } = site
       await finishInterrupted(site)
-      if (switchOf(history, deliveryId) !== undefined) return {}
+      const before = (link: string, previous: string | undefined): Promise<HookResult | undefined> =>
+        runHook(site, { deliveryId, hookName, interruptions: 0 }, 'before', link, previous)
+      const known = switchOf(history, deliveryId)
+      // Each member runs its own hooks, also if another one has changed the link that they share.
+      if (known !== undefined)
+        return isOthers(site, known) && known.state === 'done' ? { beforeHook: await before(known.to, known.from) } : {}
       const folder = await wholeFolder(site, order)
       if (folder === undefined) throw missing(place, order)
       const link = linkTo(folder.name)
       const isInUse = (await layout.folderInUse()) === folder.name
       if (isInUse && content === undefined) return {}
-      const files = isInUse && content !== undefined ? await repair(layout.pathOf(link), order, content.write) : undefined
+      const files =
+        isInUse && content !== undefined
+          ? await repair(layout.pathOf(link), order, content.write)
+          : await refill(site, folder, order, content)
       const rights = await orderedRights(placing, 0, layout.path)
-      await linkShared({ layout, rights, records: this.#records, samples: content?.samples ?? async function* () {} }, folder.name, shared)
-      return { files, beforeHook: await runHook(site, { deliveryId, hookName, interruptions: 0 }, 'before', link, await layout.link()) }
+      await linkShared({ layout, rights, records: site.records, samples: content?.samples ?? async function* () {} }, folder.name, shared)
+      return { files, beforeHook: await before(link, await layout.link()) }
     })
   }
 
@@ -138,7 +146,7 @@ export class Releases {
   stage(place: ReleasePlace, order: ReleaseOrder, write: WriteContent): Promise<StagedRelease> {
     return this.#turns.at(place.path, async () => {
       await worded(place, Layout.make(place.path, place.roots))
-      return this.#at(place, async (site) => {
+      return this.#locked(place, async (site) => {
         if (site === undefined) throw fail('dest-missing-directory', { path: place.path })
         await site.layout.check()
         if (order.hook !== undefined && switchOf(site.history, order.deliveryId) === undefined) site.hooks.check(order.hook)
@@ -147,7 +155,7 @@ export class Releases {
           await tidy(site)
           return staged
         } catch (error) {
-          if (!isPolycastError(error, 'shutting-down')) await giveUp(site, order.deliveryId)
+          if (!isPolycastError(error, 'shutting-down') && !(error instanceof LockLost)) await giveUp(site, order.deliveryId)
           throw error
         }
       })
@@ -165,7 +173,8 @@ export class Releases {
       await finishInterrupted(site)
       const { deliveryId, undoes, hook: hookName, keep = DEFAULT_KEEP } = order
       const known = switchOf(history, deliveryId)
-      if (known !== undefined) return conclude(site, known)
+      const hasBefore = order.before !== undefined
+      if (known !== undefined) return conclude(site, known, hasBefore)
       await layout.check()
       const folder = await wholeFolder(site, order)
       if (folder === undefined) throw missing(place, order)
@@ -178,17 +187,24 @@ export class Releases {
       return conclude(
         site,
         await runSwitch(site, { deliveryId, undoes, from: await layout.link(), to: linkTo(folder.name), hookName, keep, files }),
+        hasBefore,
       )
     })
   }
 
   /**
    * Goes back to the release in use before the delivery `undoes`, and runs the hook. It changes nothing where that delivery never switched,
-   * rolled back, or was undone already. Errors: hook-unknown, undo-impossible, shutting-down.
+   * rolled back, or was undone already. `switchedTo` is the folder that this member's receipt for that delivery names.
+   * Errors: hook-unknown, undo-impossible, shutting-down.
    */
   undo(
     place: ReleasePlace,
-    { deliveryId, undoes, hook: hookName }: { deliveryId: string; undoes: string; hook?: string },
+    {
+      deliveryId,
+      undoes,
+      hook: hookName,
+      switchedTo,
+    }: { deliveryId: string; undoes: string; hook?: string; switchedTo?: string | undefined },
   ): Promise<Switched> {
     return this.#inTurn(place, async (site) => {
       if (site === undefined) return {}
@@ -196,7 +212,12 @@ export class Releases {
       const known = switchOf(site.history, deliveryId)
       if (known !== undefined) return conclude(site, known)
       const undone = switchOf(site.history, undoes)
-      if (undone?.state !== 'done') return inUse(site)
+      if (undone?.state !== 'done') {
+        const running = await inUse(site)
+        if (undone !== undefined || switchedTo === undefined || running.path !== switchedTo) return running
+        const reason = 'its release is still in use, and the history there does not say which one ran before'
+        throw fail('undo-impossible', { id: undoes, path: place.path, reason, hint: 'Send the release that is to run, as a new delivery.' })
+      }
       const to = await wayBack(site, undone)
       if (hookName !== undefined) site.hooks.check(hookName)
       const keep = keepOf(site.history)
@@ -219,13 +240,27 @@ export class Releases {
   }
 
   #inTurn<T>(place: ReleasePlace, work: (site: Site | undefined) => Promise<T>): Promise<T> {
-    return this.#turns.at(place.path, () => this.#at(place, work))
+    return this.#turns.at(place.path, () => this.#locked(place, work))
+  }
+
+  /** A member that was frozen may have lost the lock. It then goes on as after a crash, with the history as it is now. */
+  async #locked<T>(place: ReleasePlace, work: (site: Site | undefined) => Promise<T>): Promise<T> {
+    for (;;) {
+      const unlessLost = (site: Site | undefined): Promise<{ result: T } | undefined> =>
+        work(site).then(
+          (result) => ({ result }),
+          (error: unknown) => (error instanceof LockLost ? undefined : Promise.reject(error as Error)),
+        )
+      const done = await this.#at(place, unlessLost, true)
+      if (done !== undefined) return done.result
+    }
   }
 
   /** Does `work` at the opened place; it gets undefined where there is no directory. */
-  async #at<T>(place: ReleasePlace, work: (site: Site | undefined) => Promise<T>): Promise<T> {
+  async #at<T>(place: ReleasePlace, work: (site: Site | undefined) => Promise<T>, isLocking: boolean = false): Promise<T> {
     const layout = await worded(place, Layout.open(place.path, place.roots))
     try {
+      if (isLocking) await layout?.lock(this.#parts.writer, place.onWait)
       return await worded(place, work(layout && { ...this.#parts, layout, history: await layout.readHistory() }))
     } finally {
       await layout?.close()
@@ -242,54 +277,42 @@ async function wholeFolder(site: Site, order: ReleaseOrder): Promise<Folder | un
   return folder?.isWhole === true && (await site.layout.kindOf(folder.name)) === 'directory' ? folder : undefined
 }
 
+/**
+ * Writes a waiting folder again if it has lost files. An undo leaves changed files as they are. Errors: release-missing, those of `write`.
+ */
+async function refill(
+  site: Site,
+  folder: Folder,
+  order: ReleaseOrder,
+  content: ReleaseContent | undefined,
+): Promise<PlacedFiles | undefined> {
+  const isUndo = order.undoes !== undefined
+  const state = await stateOf(site, folder, isUndo ? 'names' : 'stamps')
+  if (state.missing + state.changed === 0) return undefined
+  if (content !== undefined) return fill(site, folder, order, content.write)
+  if (!isAsItRan(folder, state, order.hook !== undefined)) throw damaged(site, folder, state)
+  return undefined
+}
+
 function worded<T>({ path }: ReleasePlace, work: Promise<T>): Promise<T> {
   return work.catch((error: unknown) => {
     throw wordedFailure(error, path)
   })
 }
 
-/** Takes a delivery off the list of those that wait. Never rejects. */
+/** Takes a delivery off the list of those that wait, unless other members wait for it too. Never rejects. */
 async function giveUp(site: Site, deliveryId: string): Promise<void> {
   const { layout, history, log } = site
-  const isStaged = history.staged.some((one) => one.deliveryId === deliveryId)
-  unstage(history, deliveryId)
+  const staged = history.staged.find((one) => one.deliveryId === deliveryId)
+  if (staged !== undefined) staged.members = staged.members?.filter((name) => name !== site.writer.name)
+  if ((staged?.members?.length ?? 0) === 0) unstage(history, deliveryId)
   // Before the history is written: on a full disk the removal makes the room for it.
   await tidy(site)
-  if (!isStaged) return
+  if (staged === undefined) return
   await layout.writeHistory(history).catch((error: unknown) => {
     log.warn(
       { logCode: 'staged-release-left', delivery: deliveryId, dest: layout.path, reason: explainError(error) },
       'a staged release stays in the history',
     )
   })
-}
-
-/** Tidies after a switch that has ended, and says how it ended. */
-async function conclude(site: Site, ended: Switch): Promise<Switched> {
-  await tidy(site)
-  const { from, hook, rollbackHook } = ended
-  const previousPath = from === undefined ? undefined : site.layout.pathOf(from)
-  return {
-    ...(await inUse(site)),
-    ...(previousPath === undefined ? {} : { previousPath }),
-    ...(hook === undefined ? {} : { hook }),
-    ...(rollbackHook === undefined ? {} : { rollbackHook }),
-    ...(hook?.problem === undefined
-      ? {}
-      : { error: fail('hook-failed', { name: hook.name, problem: hook.problem, outcome: outcomeOf(previousPath, rollbackHook) }) }),
-  }
-}
-
-async function inUse(site: Site): Promise<Switched> {
-  const link = await site.layout.link()
-  if (link === undefined) return {}
-  const contentId = contentAt(site, link)
-  return { path: site.layout.pathOf(link), ...(contentId === undefined ? {} : { contentId }) }
-}
-
-function outcomeOf(previousPath: string | undefined, rollbackHook: HookResult | undefined): string {
-  if (previousPath === undefined) return 'there was no release before, so the link current was removed'
-  if (rollbackHook === undefined) return `the release before it, ${previousPath}, could not be started again`
-  const back = `the node switched back to ${previousPath}`
-  return rollbackHook.problem === undefined ? back : `${back}, and there the hook ${rollbackHook.problem}`
 }

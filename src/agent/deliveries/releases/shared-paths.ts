@@ -11,7 +11,8 @@ import type { DeliveredRecords } from '../../../outputs/delivered.ts'
 import { isWithin, namesIn } from '../../../outputs/disk/directory.ts'
 import type { Directory } from '../../../outputs/disk/directory.ts'
 import { lookAt } from '../../../outputs/disk/look.ts'
-import { rightsFor, setRights } from '../../../outputs/disk/rights.ts'
+import { createEntryInPool } from '../../../outputs/disk/new-entry.ts'
+import { rightsFor } from '../../../outputs/disk/rights.ts'
 import type { OrderedRights } from '../../../outputs/disk/rights.ts'
 import { nativePath, realPath } from '../../../outputs/native-path.ts'
 import { CURRENT, RELEASES } from '../../../outputs/release-links.ts'
@@ -250,17 +251,13 @@ async function copy(
   { kind, mode, target = '', pieces }: Pick<TreeEntry, 'kind' | 'mode' | 'target'> & { readonly pieces?: AsyncIterable<Uint8Array> },
   ordered: OrderedRights,
 ): Promise<void> {
-  if (kind === 'symlink') return fs.promises.symlink(nativePath(target), directory.at(path))
-  if (kind === 'directory') await fs.promises.mkdir(directory.at(path), 0o700)
-  const handle = await fs.promises.open(directory.at(path), kind === 'file' ? 'wx' : 'r', 0o600)
-  try {
+  const rights = rightsFor(ordered, kind === 'file' ? kind : 'directory', mode, undefined)
+  const entry = { kind, target, rights: kind === 'file' ? rights : { ...rights, mode: rights.mode | 0o700 } }
+  await createEntryInPool(directory.at(path), entry, async (handle, finish) => {
     if (kind === 'file') for await (const piece of pieces ?? []) await handle.writeFile(piece)
-    const rights = rightsFor(ordered, kind, mode, undefined)
-    setRights(handle.fd, kind === 'file' ? rights : { ...rights, mode: rights.mode | 0o700 })
+    finish()
     await handle.sync()
-  } finally {
-    await handle.close()
-  }
+  })
 }
 
 async function link({ layout, rights }: Sharing, folder: string, path: string): Promise<void> {

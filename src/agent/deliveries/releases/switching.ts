@@ -4,8 +4,9 @@
  *
  * After a crash the history and the link together say which step comes next.
  */
+import { LockLost } from '../../../outputs/locks/destination-lock.ts'
 import { explainError } from '../../base/errno.ts'
-import { addSwitch, markUndone, unfinishedOf, unstage } from './history.ts'
+import { addSwitch, markUndone, unfinishedOf, unstage, type Folder } from './history.ts'
 import type { Switch } from './history.ts'
 import type { HookCall } from './hooks.ts'
 import type { HookResult } from './hook-result.ts'
@@ -17,7 +18,7 @@ const MAX_INTERRUPTIONS = 5
 /** Carries out a new switch to its end. */
 export async function runSwitch(site: Site, wanted: Omit<Switch, 'state' | 'interruptions'>): Promise<Switch> {
   const { layout, history } = site
-  const next: Switch = { ...wanted, state: 'switching', interruptions: 0 }
+  const next: Switch = { ...wanted, state: 'switching', interruptions: 0, member: site.writer.name }
   addSwitch(history, next)
   await layout.writeHistory(history)
   if (next.from !== next.to) await layout.setLink(next.to)
@@ -32,26 +33,37 @@ export async function finishInterrupted(site: Site): Promise<void> {
   if (open === undefined) return
   if (open.state === 'switching' && (await layout.link()) !== open.to) {
     history.switches.pop()
-    return note(site)
+    return noteHistory(site)
   }
   open.interruptions++
-  await note(site)
+  open.member = site.writer.name
+  await noteHistory(site)
   await finish(site, open)
 }
 
 /** The id of the content in the folder that a link's text names; undefined for a folder that the agent did not make. */
-export function contentAt({ layout, history }: Site, link: string): string | undefined {
+export function contentAt(site: Site, link: string): string | undefined {
+  return folderAt(site, link)?.contentId
+}
+
+/** Undefined for a folder that the agent did not make. */
+export function folderAt({ layout, history }: Site, link: string | undefined): Folder | undefined {
   const name = layout.folderOf(link)
-  return history.folders.find((one) => one.name === name)?.contentId
+  return history.folders.find((one) => one.name === name)
+}
+
+/** The action with which the hook of a switch runs. */
+export function actionOf({ undoes, from }: Switch): HookCall['action'] {
+  return undoes === undefined || from === undefined ? 'deliver' : 'undo'
 }
 
 async function finish(site: Site, open: Switch): Promise<void> {
   if (open.state === 'switching') {
-    open.hook = await runHook(site, open, open.undoes === undefined || open.from === undefined ? 'deliver' : 'undo', open.to, open.from)
+    open.hook = await runHook(site, open, actionOf(open), open.to, open.from)
     if (open.hook?.problem === undefined) return end(site, open, 'done')
     open.state = 'returning'
     open.interruptions = 0
-    await note(site)
+    await noteHistory(site)
   }
   const { layout } = site
   const { from, to } = open
@@ -92,7 +104,7 @@ async function end(site: Site, open: Switch, state: 'done' | 'rolled-back'): Pro
   open.state = state
   unstage(history, open.deliveryId)
   if (open.undoes !== undefined && state === 'done') markUndone(history, open.to)
-  await note(site)
+  await noteHistory(site)
   const fields = { delivery: open.deliveryId, dest: layout.path, from: open.from, to: open.to }
   if (state === 'done') log.info(fields, 'switched to a release')
   else
@@ -103,8 +115,9 @@ async function end(site: Site, open: Switch, state: 'done' | 'rolled-back'): Pro
 }
 
 /** Writes the history once the link has changed. A full disk must not keep the node from going back to the release that works. */
-async function note({ layout, history, log }: Site): Promise<void> {
+export async function noteHistory({ layout, history, log }: Site): Promise<void> {
   await layout.writeHistory(history).catch((error: unknown) => {
+    if (error instanceof LockLost) throw error
     log.warn(
       { logCode: 'release-history-not-written', dest: layout.path, reason: explainError(error) },
       'the history of releases could not be written; a hook may run again',

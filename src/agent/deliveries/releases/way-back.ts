@@ -1,11 +1,13 @@
 /** Finds the release before a delivery in a member's own history, for an undo whose coordinator knows no target. */
 import { fail } from '../../base/errors.ts'
+import { isAsItRan, stateOf } from './folder-state.ts'
 import { standingOf } from './history.ts'
 import type { Switch } from './history.ts'
 import type { Site } from './site.ts'
 
 /** The text of the link that takes a delivery back. Errors: undo-impossible. */
-export async function wayBack({ layout, history }: Site, { deliveryId, to, undoes }: Switch): Promise<string> {
+export async function wayBack(site: Site, { deliveryId, to, undoes, hookName }: Switch): Promise<string> {
+  const { layout, history } = site
   const refusal = (reason: string, hint = 'Send the release that is to run, as a new delivery.'): Error =>
     fail('undo-impossible', { id: deliveryId, path: layout.path, reason, hint })
   if (undoes !== undefined) throw refusal('it is an undo itself')
@@ -23,5 +25,8 @@ export async function wayBack({ layout, history }: Site, { deliveryId, to, undoe
   const own = history.folders.find(({ name }) => name === layout.folderOf(from))
   const isThere = own === undefined ? await layout.leadsSomewhere(from) : own.isWhole && (await layout.kindOf(own.name)) === 'directory'
   if (!isThere) throw refusal(`the folder of the release before it, ${layout.pathOf(from)}, is gone`)
+  const state = own && (await stateOf(site, own, 'names'))
+  if (own !== undefined && state !== undefined && !isAsItRan(own, state, hookName !== undefined))
+    throw refusal(`the folder of the release before it, ${layout.pathOf(from)}, lacks ${state.missing} of its ${state.total} files`)
   return from
 }

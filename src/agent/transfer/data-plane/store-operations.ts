@@ -150,12 +150,22 @@ export class StoreOperations extends Forwarder<OfStore> {
     if (!signal.aborted) await stored.stageEarly(dest, request, signal)
   }
 
-  /** Writes a complete content to a path outside of the store: aside, then renamed. */
-  async output(contentId: string, dest: string, request: OutputRequest): Promise<OutputResult> {
+  /**
+   * Writes a complete content to a path outside of the store: aside, then renamed. While another member writes to the same
+   * destination, it waits and tells `onWait`. The signal ends only that wait.
+   */
+  async output(
+    contentId: string,
+    dest: string,
+    ordered: OutputRequest,
+    onWait?: (member: string) => void,
+    signal?: AbortSignal,
+  ): Promise<OutputResult> {
     const stored = this.#store.find(contentId)
     if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
     await this.#requireMemory(stored)
     const begunAt = performance.now()
+    const request = { ...ordered, onWait: (member: string) => (signal?.aborted === true ? signal.throwIfAborted() : onWait?.(member)) }
     const result = await stored.output(dest, request).catch((error: unknown) => {
       // The machine's files that held the content may have changed, and the store may have a second copy.
       const other = isPolycastError(error, 'content-damaged') ? this.#store.find(contentId) : stored

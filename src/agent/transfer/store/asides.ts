@@ -13,12 +13,12 @@ type AsideLog = Pick<OutputHost, 'begin' | 'end'>
 
 /** The asides that were begun and not ended, by this process or an earlier one. */
 export class Asides {
-  readonly #append: (record: JournalRecord) => Promise<void>
+  readonly #append: (record: JournalRecord, isDurable: boolean) => Promise<void>
   readonly #live: Set<string> = new Set()
   readonly #left: Set<string>
 
   /** `left`: the asides that the journal listed at the start. */
-  constructor(left: Iterable<string>, append: (record: JournalRecord) => Promise<void>) {
+  constructor(left: Iterable<string>, append: (record: JournalRecord, isDurable: boolean) => Promise<void>) {
     this.#left = new Set(left)
     this.#append = append
   }
@@ -33,16 +33,14 @@ export class Asides {
     const begun = new Set<string>()
     try {
       return await output({
-        begin: async (path) => {
-          begun.add(path)
-          this.#live.add(path)
-          await this.#append({ t: 'aside', path })
+        begin: async (paths, isDurable) => {
+          for (const path of paths) for (const asides of [begun, this.#live]) asides.add(path)
+          await Promise.all(paths.map((path, index) => this.#append({ t: 'aside', path }, isDurable && index === paths.length - 1)))
         },
-        end: async (path) => {
-          begun.delete(path)
-          this.#live.delete(path)
+        end: async (paths) => {
+          for (const path of paths) for (const asides of [begun, this.#live]) asides.delete(path)
           // A full disk must not stop an output that has changed its destination. The next start then looks for the aside in vain.
-          await this.#append({ t: 'aside-done', path }).catch(unlessNoSpace)
+          await Promise.all(paths.map((path) => this.#append({ t: 'aside-done', path }, false))).catch(unlessNoSpace)
         },
       })
     } finally {
@@ -56,9 +54,10 @@ export class Asides {
   /** Removes the leftovers, as far as possible. */
   async clear(): Promise<void> {
     for (const path of this.#left) {
-      if (!(await clearAside(path))) continue
+      // A lock has the same path each time, and a running output may have taken it over.
+      if (!this.#live.has(path) && !(await clearAside(path))) continue
       this.#left.delete(path)
-      await this.#append({ t: 'aside-done', path })
+      if (!this.#live.has(path)) await this.#append({ t: 'aside-done', path }, false)
     }
   }
 }

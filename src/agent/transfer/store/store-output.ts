@@ -4,7 +4,8 @@
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { namesIn } from '../../../outputs/disk/directory.ts'
+import { clearLock } from '../../../outputs/locks/destination-lock.ts'
+import { namesIn, syncDirectory } from '../../../outputs/disk/directory.ts'
 import { EarlyStage, type ArrivingSource, type RoomForStages } from '../../../outputs/early-stage.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
 import type { OutputHost } from '../../../outputs/job.ts'
@@ -12,6 +13,7 @@ import { writeOutput as write, type OutputOptions, type Written } from '../../..
 import type { OutputSource } from '../../../outputs/output-source.ts'
 import { removeTree } from '../../../outputs/removal.ts'
 import { lookAt } from '../../../outputs/disk/look.ts'
+import { isLockName } from '../../../outputs/stage-name.ts'
 import { followCopy } from '../../base/files/file-copy.ts'
 import { wordedFailure } from '../../base/output-failure.ts'
 
@@ -52,6 +54,7 @@ const MAX_STEM_BYTES = 197
 
 /** Removes a logged aside that a crash left at `path`. A replaced file in it is restored if its name is free. */
 export async function clearAside(path: string): Promise<boolean> {
+  if (isLockName(basename(dirname(path)))) return clearLock(dirname(path), basename(path)).then(() => true)
   const groups = ASIDE_NAME.exec(basename(path))?.groups
   if (groups === undefined) return true // not a name of ours: never touched
   if (groups['old'] !== undefined && (await isThere(path))) {
@@ -64,7 +67,11 @@ export async function clearAside(path: string): Promise<boolean> {
       if (!(await isThere(final))) await fs.promises.rename(nativePath(stem === undefined ? join(path, name) : path), nativePath(final))
     }
   }
-  return removeTree(nativePath(path))
+  if (!(await isThere(path))) return true
+  const isRemoved = await removeTree(nativePath(path))
+  // The journal forgets the aside next, and another power cut must not bring it back.
+  await syncDirectory(nativePath(dirname(path)))
+  return isRemoved
 }
 
 async function isThere(path: string): Promise<boolean> {

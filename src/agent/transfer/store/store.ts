@@ -182,7 +182,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       options.limits?.images ?? 0,
     )
     this.#delivered = new DeliveredRecords(join(directory, 'placed'))
-    this.#asides = new Asides(found.asides, (record) => this.#journal.append(record, false))
+    this.#asides = new Asides(found.asides, (record, isDurable) => this.#journal.append(record, isDurable))
   }
 
   async open(): Promise<void> {
@@ -526,7 +526,9 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
     await this.stageRoom.giveWay(2 * source.totalBytes, early)
     this.looksAhead.forgetAll()
-    return this.#asOutputHost((host) => writeOutput(source, dest, options, host, early)).finally(() => this.looksAhead.forgetAll())
+    const { placedAt = resolve(dest) } = content
+    const request = placedAt === resolve(dest) ? options : { ...options, similar: [placedAt, ...(options.similar ?? [])] }
+    return this.#asOutputHost((host) => writeOutput(source, dest, request, host, early)).finally(() => this.looksAhead.forgetAll())
   }
 
   stageEarly(source: ArrivingSource, dest: string, options: OutputOptions, onBegun: (stage: EarlyStage) => void): Promise<void> {

@@ -1,7 +1,7 @@
 /** Checks after a start that a member still has the files of a standing order. docs/specs/18-releases.md §5. */
 import { join } from 'node:path'
 import { DeliveredRecords } from '../../../../outputs/delivered.ts'
-import { differencesAt } from '../../../../outputs/differences.ts'
+import { differencesAt, type Depth } from '../../../../outputs/differences.ts'
 import type { Differences } from '../../../../outputs/differences.ts'
 import { plainName } from '../../../../outputs/plain-name.ts'
 import { CURRENT } from '../../../../outputs/release-links.ts'
@@ -29,8 +29,8 @@ export async function lossOf(parts: ReceivingParts, { path = '', name, steps, re
   return { member, status: 'failed', error, totalBytes, receivedBytes: 0, reusedBytes: 0, durationMs: 0, at: parts.clock.now() }
 }
 
-export function differencesOf(parts: ReceivingParts, path: string, mayRead?: boolean): Promise<Differences | undefined> {
-  return differencesAt(path, deliveredRecords(parts), mayRead)
+export function differencesOf(parts: ReceivingParts, path: string, depth: Depth = 'names'): Promise<Differences | undefined> {
+  return differencesAt(path, deliveredRecords(parts), depth)
 }
 
 /** The data plane's records of the files that deliveries have written. They are only read here. */

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import * as fs from 'node:fs'
 import { mkdir, mkdtemp, realpath, rm, stat, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -96,6 +97,20 @@ test('missing directories are created only where that is asked for, never throug
   await assert.rejects(to('file/new/x', true), failsWith('dest-missing-directory'))
   await symlink('nowhere/deep', join(root, 'broken'))
   await assert.rejects(to('broken/x', true), { code: 'dest-missing-directory', message: /root\/broken / })
+})
+
+test('created directories are open to all whatever the umask, which can only let a group write too', async (t) => {
+  const { root, to } = await place(t)
+  const before = process.umask()
+  t.after(() => void process.umask(before))
+  for (const [umask, mode] of [
+    [0o077, 0o755],
+    [0o002, 0o775],
+  ] as const) {
+    process.umask(umask)
+    await to(`${umask}/deep/`, true)
+    for (const path of [`${umask}`, `${umask}/deep`]) assert.equal(fs.statSync(join(root, path)).mode & 0o777, mode)
+  }
 })
 
 test('absolute destinations may be below any root, relative ones are below the first', async (t) => {

@@ -5,10 +5,14 @@
  * may lead out of the roots or lie in a release. The resolved path contains no links. The output opens its directory, checks where that
  * really is, and follows no links either (src/outputs).
  */
-import { mkdir, stat } from 'node:fs/promises'
+import { stat } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
 import { pathToBytes } from '../../../../core/lib/path-bytes.ts'
+import { closing } from '../../../../outputs/disk/closing.ts'
 import { Directory, Roots } from '../../../../outputs/disk/directory.ts'
+import { defaultModeOf } from '../../../../outputs/disk/extended-attributes.ts'
+import { createParent } from '../../../../outputs/disk/new-entry.ts'
+import { NOT_ORDERED } from '../../../../outputs/disk/rights.ts'
 import { checkDestination } from '../../../../outputs/early-checks.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
 import { plainName } from '../../../../outputs/plain-name.ts'
@@ -180,8 +184,12 @@ async function realDirectory(path: string, realRoot: string, create: boolean): P
   const parent = await realDirectory(dirname(path), realRoot, create)
   if (parent !== realRoot && !isBelow(realRoot, parent)) return parent
   const made = join(parent, basename(path))
-  await mkdir(nativePath(made)).catch((error: unknown) => {
-    if (errnoOf(error) !== 'EEXIST') throw fromErrno(error, { doing: 'write-dest', path: made })
+  await closing(Directory.open(parent), (above) => {
+    // The umask may let a group write, but must not keep the owner of the delivered files away from them.
+    const mode = defaultModeOf(above.at('./')) ?? 0o755 | (0o777 & ~process.umask())
+    return createParent(above, basename(path), NOT_ORDERED, mode)
+  }).catch((error: unknown) => {
+    throw fromErrno(error, { doing: 'write-dest', path: made })
   })
   // This fails if a link that leads nowhere has the name.
   return realDirectory(made, realRoot, false)

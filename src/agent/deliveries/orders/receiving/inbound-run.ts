@@ -53,6 +53,8 @@ export class InboundRun {
     if (stage === 'queued') return `the delivery ${behind}, which writes to the same destination`
     if (image !== undefined) return 'the layers of the image, from the registry or from other members'
     if (this.#content.isFetching) return this.#parts.dataPlane.waitOf(ticket.swarmId)
+    const { writingMember } = this.#content
+    if (writingMember !== undefined) return `${writingMember}, which shares the destination and is writing to it`
     // A release and an undo run their hook as a part of the switch.
     const isSwitch = stage === 'place' && (steps.isRelease === true || steps.undoes !== undefined)
     const hook = stage === 'before' ? steps.before : stage === 'hook' || isSwitch ? steps.hook : undefined

@@ -5,6 +5,7 @@ import { Receiver } from '../../../../core/delivery/receiver/receiver.ts'
 import type { Consent, Offer, ReceiverInput, ReceiverOutput } from '../../../../core/delivery/receiver/receiver-types.ts'
 import { assert } from '../../../../core/lib/assert.ts'
 import { Random } from '../../../../core/lib/random.ts'
+import { lockOwnerOf } from '../../../../outputs/locks/destination-lock.ts'
 import { holdsReleases } from '../../../../outputs/release-links.ts'
 import { fromErrno } from '../../../base/errno.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
@@ -47,7 +48,7 @@ import { checkPlace } from './place-checks.ts'
 import { errorOf, InboundRun } from './inbound-run.ts'
 import type { ReceivingParts } from './order-kind.ts'
 
-interface Parts extends Omit<ReceivingParts, 'releases' | 'writes'> {
+interface Parts extends Omit<ReceivingParts, 'releases' | 'writes' | 'writer'> {
   /** Deliveries that are received at the same time; more are refused as `overloaded` and offered again by their coordinator. */
   readonly maxInbound: number
   readonly ranks: Ranks
@@ -77,8 +78,8 @@ export class Inbounds {
     let loaded: Promise<Releases> | undefined
     // Most nodes never get a release, so the module is loaded at its first use.
     const releases = (): Promise<Releases> =>
-      (loaded ??= import('../../releases/releases.ts').then(({ Releases }) => new Releases(parts, deliveredRecords(parts))))
-    this.#parts = { ...parts, releases, writes: { count: 0 } }
+      (loaded ??= import('../../releases/releases.ts').then(({ Releases }) => new Releases(this.#parts, deliveredRecords(parts))))
+    this.#parts = { ...parts, releases, writes: { count: 0 }, writer: lockOwnerOf(calls.selfName, parts.dataDirectory) }
     this.#ranks = parts.ranks
     const receiver = new Receiver({
       ledger: ledger.received,

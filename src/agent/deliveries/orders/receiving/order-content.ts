@@ -22,6 +22,8 @@ type ByteCounts = Pick<TransferProgress, 'receivedBytes' | 'savedBytes' | 'multi
 const NO_BYTES: ByteCounts = { receivedBytes: 0, savedBytes: 0, multicastBytes: 0, reusedBytes: 0 }
 /** How long the end of an order waits for its early stage to be removed. */
 const UNSTAGING_MS = 2000
+/** A member that waits for the lock of a destination looks at it more often than this. */
+const WAIT_TOLD_MS = 1500
 
 export class OrderContent {
   readonly parts: ReceivingParts
@@ -38,6 +40,7 @@ export class OrderContent {
   /** The number of writes of all orders when the present fetch began. */
   #writesBeforeFetch = 0
   #staging: Promise<void> | undefined
+  #lastWait: { readonly member: string; readonly at: number } | undefined
 
   constructor(parts: ReceivingParts, record: InboundRecord, signal: AbortSignal) {
     this.parts = parts
@@ -60,8 +63,13 @@ export class OrderContent {
     }
   }
 
-  resolve(): Promise<ReleasePlace> {
-    return resolveWithin(this.parts.destRoots, this.record, this.record.within)
+  /** The other member whose lock at the destination it waits for. */
+  get writingMember(): string | undefined {
+    return this.#lastWait !== undefined && this.parts.clock.now() - this.#lastWait.at < WAIT_TOLD_MS ? this.#lastWait.member : undefined
+  }
+
+  async resolve(): Promise<ReleasePlace> {
+    return { ...(await resolveWithin(this.parts.destRoots, this.record, this.record.within)), onWait: this.#onWait }
   }
 
   /** Returns the destination, if the content will fit there. */
@@ -133,17 +141,19 @@ export class OrderContent {
     { path, roots }: ReleasePlace,
     given: readonly string[],
     keepsOthers: boolean = false,
+    similar: readonly string[] = [],
   ): Promise<PlacedFiles | undefined> {
-    const { isRepair = false } = this.record
-    // Nobody has asked for the repair of a standing order, so it must not undo what has happened on this machine since.
-    const changed = isRepair ? ((await differencesOf(this.parts, path, true))?.changed ?? []) : []
+    // A standing order or an undo brings back missing files. It must not take back the other changes of this machine.
+    const isRepair = this.record.isRepair === true || this.record.steps?.undoes !== undefined
+    const changed = isRepair ? ((await differencesOf(this.parts, path, 'bytes'))?.changed ?? []) : []
     const spared = [...given, ...changed.filter((one) => one !== '')]
-    const { files } = await this.parts.dataPlane.output(contentId, path, {
+    const request = {
+      similar,
       ...this.#requestFor(roots, keepsOthers || isRepair),
       followsFetch: this.parts.writes.count === this.#writesBeforeFetch,
       ...(spared.length === 0 ? {} : { spared }),
-    })
-    return files
+    }
+    return (await this.parts.dataPlane.output(contentId, path, request, this.#onWait, this.signal)).files
   }
 
   /** The signal must have aborted. */
@@ -151,6 +161,11 @@ export class OrderContent {
     this.#hold?.release()
     this.#throttle.close()
     if (this.#staging !== undefined) await within(this.parts.clock, UNSTAGING_MS, this.#staging)
+  }
+
+  readonly #onWait = (member: string): void => {
+    if (this.signal.aborted) throw fail('cancelled', { reason: `the order has ended while ${member} was writing to its destination` })
+    this.#lastWait = { member, at: this.parts.clock.now() }
   }
 
   #requestFor(roots: readonly string[], keepsOthers: boolean): OutputRequest {
@@ -161,6 +176,7 @@ export class OrderContent {
       overwrite: true,
       isRelease: steps?.isRelease === true,
       roots,
+      writer: this.parts.writer,
       ...(attributes === undefined ? {} : { attributes }),
       ...(placing === undefined ? {} : { placing }),
     }

@@ -1,4 +1,5 @@
 /** The kinds of order. They share the receiver's protocol, and differ only in what they fetch and in their final step. */
+import type { LockOwner } from '../../../../outputs/placing.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import type { SteadyTime } from '../../../base/time/steady-time.ts'
@@ -27,6 +28,7 @@ export interface ReceivingParts {
   /** Directories below which deliveries may be written; relative destinations are below the first. */
   readonly destRoots: readonly string[]
   readonly dataDirectory: string
+  readonly writer: LockOwner
   readonly callTimeoutMs: number
   /** In a secured cluster. */
   readonly guard?: OrderGuard | undefined

@@ -2,6 +2,7 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { DeliveredRecords } from '../../../../outputs/delivered.ts'
+import { lockOwnerOf } from '../../../../outputs/locks/destination-lock.ts'
 import { writeOutput } from '../../../../outputs/output.ts'
 import type { PlacedFiles } from '../../../../outputs/placing.ts'
 import { SampleHost, treeOf } from '../../../../outputs/testing/sample-source.ts'
@@ -27,11 +28,12 @@ export class Bed {
   hook: (call: HookCall) => number | Promise<number> = ({ path }) => (versionIn(path).startsWith('bad') ? 1 : 0)
   readonly #host: SampleHost
 
-  constructor(directory: string) {
+  /** Beds with different names are members that share the destination. */
+  constructor(directory: string, name: string = '') {
     const root = join(directory, 'root')
     fs.mkdirSync(root, { recursive: true })
     this.place = { path: join(root, 'app'), roots: [root] }
-    this.#host = new SampleHost(join(directory, 'records'))
+    this.#host = new SampleHost(join(directory, `records${name}`))
     const hooks: Hooks = {
       check: (name) => {
         if (name !== 'restart') throw fail('hook-unknown', { name, known: 'restart' })
@@ -45,8 +47,8 @@ export class Bed {
     const quiet = (): void => undefined
     const warn = (_fields: object, message: string): void => void this.warnings.push(message)
     this.releases = new Releases(
-      { hooks, log: { debug: quiet, info: quiet, warn, error: warn } },
-      new DeliveredRecords(join(directory, 'records')),
+      { hooks, log: { debug: quiet, info: quiet, warn, error: warn }, writer: lockOwnerOf(name, directory) },
+      new DeliveredRecords(join(directory, `records${name}`)),
     )
   }
 
@@ -57,8 +59,9 @@ export class Bed {
 
   /** Writes a source as the data plane would. */
   writer(source: SampleSource, { placing = {} }: Partial<ReleaseOrder> = {}): WriteContent {
-    return async (path, { spared }) =>
-      (await writeOutput(source, path, { overwrite: true, isRelease: true, roots: this.place.roots, placing, spared }, this.#host)).files
+    return async (path, { spared, similar = [] }) =>
+      (await writeOutput(source, path, { overwrite: true, isRelease: true, roots: this.place.roots, placing, spared, similar }, this.#host))
+        .files
   }
 
   stage(version: string, more: Partial<ReleaseOrder> = {}): Promise<{ path: string; files?: PlacedFiles }> {

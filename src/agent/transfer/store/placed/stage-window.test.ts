@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { Tree } from '../../../../core/content/tree.ts'
 import { Random } from '../../../../core/lib/random.ts'
+import { partPath } from '../../../../outputs/stage-name.ts'
 import { until } from '../../../base/testing/test-time.ts'
 import type { Store } from '../store.ts'
 import type { Content } from '../stored-content.ts'
@@ -68,6 +70,11 @@ async function makeBed(context: TestContext, { root = fastDirectory(context), sa
     assert.deepEqual(asides(), [])
   }
   return { directory, site, store, content, abort, write, asides, stagedEnd, begin, receive, assertDelivered }
+}
+
+function stagedPath(aside: string, path: string): string {
+  const tree = Tree.read(SAMPLE.bytes.subarray(0, manifest.treeBytes)) as Tree
+  return join(aside, 'site', partPath(path, tree.indexOf(path)! + 1))
 }
 
 function asidesIn(path: string): string[] {
@@ -155,7 +162,10 @@ test('after a crash the chunks are found in the staged files, also if those have
     const copy = fastDirectory(context)
     copyDataDirectory(bed.directory, copy)
     await bed.store.close()
-    if (isRenamed) fs.renameSync(join(aside, 'site'), bed.site)
+    if (isRenamed) {
+      for (const path of Object.keys(FILES)) fs.renameSync(stagedPath(aside, path), join(aside, 'site', path))
+      fs.renameSync(join(aside, 'site'), bed.site)
+    }
     const content = await contentIn((await openSample(context, copy)).store)
     await assertHolds(content, manifest.knownChunks)
     assert.deepEqual(bed.asides(), [])
@@ -167,7 +177,7 @@ test('chunks in a staged file that another program has removed count as missing,
   const bed = await makeBed(context)
   const { ended } = await bed.begin()
   await bed.receive(MIDDLE)
-  fs.rmSync(join(bed.asides()[0]!, 'site', 'a100'))
+  fs.rmSync(stagedPath(bed.asides()[0]!, 'a100'))
   await assert.rejects(bed.content.read(0, MIDDLE, Buffer.alloc(manifest.chunkOffset(MIDDLE))), { code: 'content-incomplete' })
   await ended
   const { count } = bed.content.have

@@ -10,6 +10,7 @@ import { Tree } from '../../../../core/content/tree.ts'
 import { firstAfter } from '../../../../core/lib/bisect.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
 import type { ReadRange, RunBatch } from '../../../../outputs/disk/file-batches.ts'
+import { partPath } from '../../../../outputs/stage-name.ts'
 import { encodeRecord } from '../../../base/files/file-framing.ts'
 import type { ContentState } from '../content-state.ts'
 import { replaceFile } from '../disk/files.ts'
@@ -41,14 +42,16 @@ export class StagedFiles implements ByteSource {
     let done = 0
     for (let before = -1; done > before && position >= this.#tree.offsetAt(0);) {
       before = done
-      for (const root of this.#roots) if (done < buffer.length) done += await this.#readIn(root, buffer.subarray(done), position + done)
+      // A file has its temporary name first, then its own name in the stage, and then that name at the destination.
+      for (const [index, root] of [this.#roots[0]!, ...this.#roots].entries())
+        if (done < buffer.length) done += await this.#readIn(root, index === 0, buffer.subarray(done), position + done)
     }
     return done
   }
 
   /** Batches take turns, because each that runs takes a thread. */
-  async #readIn(root: string, buffer: Uint8Array, position: number): Promise<number> {
-    const ranges = this.#rangesOf(position, position + buffer.length)
+  async #readIn(root: string, isUnnamed: boolean, buffer: Uint8Array, position: number): Promise<number> {
+    const ranges = this.#rangesOf(position, position + buffer.length, isUnnamed)
     const reading = this.#lastBatch.then(() => this.#runBatch('read', { prefix: join(root, '/'), shown: root }, ranges))
     this.#lastBatch = reading.then(
       () => undefined,
@@ -59,13 +62,14 @@ export class StagedFiles implements ByteSource {
     return bytes.length
   }
 
-  #rangesOf(from: number, to: number): ReadRange[] {
+  #rangesOf(from: number, to: number, isUnnamed: boolean): ReadRange[] {
     const tree = this.#tree
     const ranges: ReadRange[] = []
     let index = firstAfter(tree.count, (other) => tree.offsetAt(other + 1) <= from)
     for (let at = from; at < to && index < tree.count; index++) {
       const bytes = Math.min(to, tree.offsetAt(index + 1)) - at
-      if (bytes > 0) ranges.push({ path: tree.pathAt(index), position: at - tree.offsetAt(index), bytes })
+      const path = isUnnamed ? partPath(tree.pathAt(index), index + 1) : tree.pathAt(index)
+      if (bytes > 0) ranges.push({ path, position: at - tree.offsetAt(index), bytes })
       at += bytes
     }
     return ranges

@@ -23,7 +23,7 @@ export async function fetchAndStage(content: OrderContent): Promise<Fetched> {
   const releases = await parts.releases()
   const order = releaseOrderOf(content, contentId, (await parts.dataPlane.content(contentId))?.mediaType === TREE_MEDIA_TYPE)
   const fetched: ReleaseContent = {
-    write: (path, { spared, isInUse }) => content.write(contentId, { ...place, path }, spared, isInUse),
+    write: (path, { spared, isInUse, similar }) => content.write(contentId, { ...place, path }, spared, isInUse, similar),
     samples: samplesOf(content, order, totalBytes),
   }
   if (record.isRetry === true && record.isPlacing !== true) await releases.forget(place, record.id)

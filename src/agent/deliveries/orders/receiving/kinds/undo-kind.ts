@@ -1,11 +1,20 @@
-/** An undo: a release of an earlier content, which is fetched only by members that lack its folder. docs/specs/18-releases.md §4. */
-import { fail } from '../../../../base/errors.ts'
-import { contentPath } from '../../../releases/release-staging.ts'
+/**
+ * An undo: a release of an earlier content, which is fetched only by members that lack its folder or files in it.
+ * docs/specs/18-releases.md §4.
+ */
+import { fail, isPolycastError } from '../../../../base/errors.ts'
 import { NO_TICKET } from '../../delivery-messages.ts'
-import { differencesOf } from '../audit.ts'
 import type { OrderContent } from '../order-content.ts'
 import type { Fetched, OrderKind, Outcome } from '../order-kind.ts'
 import { abandon, fetchAndStage, outcomeOf, releaseOrderOf, switchStep } from './release-kind.ts'
+
+const UNOBTAINABLE: ReadonlySet<string> = new Set([
+  'content-not-found',
+  'content-incomplete',
+  'content-damaged',
+  'transfer-stalled',
+  'path-changed',
+])
 
 export function undoKind(content: OrderContent): OrderKind {
   const { target } = content.record
@@ -18,25 +27,38 @@ async function returnTo(content: OrderContent, { contentId, isTree }: NonNullabl
   const [place, releases] = await Promise.all([content.resolve(), parts.releases()])
   content.checkSigner(contentId)
   // The folder has had its hook `before` when it was new.
-  const { before: _before, ...order } = releaseOrderOf(content, contentId, isTree)
+  const whole = releaseOrderOf(content, contentId, isTree)
+  const { before: _before, ...order } = whole
   if (record.isRetry === true && record.isPlacing !== true) await releases.forget(place, record.id)
-  const outcome: Outcome = {}
-  const isUsable = async (folder: string): Promise<boolean> => {
-    const { total = 0, missing = 0, changed = [] } = (await differencesOf(parts, contentPath(folder, order))) ?? {}
-    if (missing + changed.length > 0) outcome.differingFiles = missing + changed.length
-    // Hooks may have changed some files on every member, so that nobody has the content any more. The undo must not depend on a repair.
-    return missing === 0 || (missing < total && record.isRetry !== true)
+  const reuse = async (isLastResort: boolean): Promise<Fetched | undefined> => {
+    const differingFiles = await releases.reserve(place, whole, isLastResort)
+    if (differingFiles === undefined) return undefined
+    const step = switchStep(content, place, order)
+    // The look after the switch counts only the missing files.
+    const counted = differingFiles > 0 ? { differingFiles } : {}
+    return { final: { ...step, apply: async (spared) => ({ ...(await step.apply(spared)), ...counted }) } }
   }
-  if (await releases.reserve(place, order, isUsable)) return { outcome, final: switchStep(content, place, order) }
-  if (record.ticket.swarmId === NO_TICKET.swarmId) throw fail('content-not-found', { id: contentId, where: 'here or on any live member' })
-  await content.checkRoom()
-  return fetchAndStage(content)
+  try {
+    const reused = await reuse(false)
+    if (reused !== undefined) return reused
+    if (record.ticket.swarmId === NO_TICKET.swarmId) throw fail('content-not-found', { id: contentId, where: 'here or on any live member' })
+    await content.checkRoom()
+    return await fetchAndStage(content)
+  } catch (error) {
+    // Hooks may have removed the same files on every member, so that nobody has the whole content any more.
+    const reused = content.signal.aborted || !isPolycastError(error) || !UNOBTAINABLE.has(error.code) ? undefined : await reuse(true)
+    if (reused === undefined) throw error
+    return reused
+  }
 }
 
 /** The coordinator knows no earlier release, so the history of the destination decides. */
 async function goBackAlone(content: OrderContent): Promise<Fetched> {
   const { id: deliveryId, steps: { undoes = '', hook } = {} } = content.record
   const [place, releases] = await Promise.all([content.resolve(), content.parts.releases()])
-  const apply = async (): Promise<Outcome> => outcomeOf(await releases.undo(place, { deliveryId, undoes, ...(hook && { hook }) }))
+  const { status, path, previousPath } = content.parts.ledger.inbounds.get(undoes)?.receipt ?? {}
+  const switchedTo = status === 'done' && path !== previousPath ? path : undefined
+  const apply = async (): Promise<Outcome> =>
+    outcomeOf(await releases.undo(place, { deliveryId, undoes, switchedTo, ...(hook && { hook }) }))
   return { final: { place, apply } }
 }

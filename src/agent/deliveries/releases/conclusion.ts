@@ -1,0 +1,105 @@
+/** Says how a switch has ended, after a look at the link `current` and at the files behind it (docs/specs/18-releases.md). */
+import { realPath } from '../../../outputs/native-path.ts'
+import { CURRENT } from '../../../outputs/release-links.ts'
+import type { PolycastError } from '../../base/errors.ts'
+import { fail } from '../../base/errors.ts'
+import { damaged, isAsItRan, stateOf } from './folder-state.ts'
+import type { Switch } from './history.ts'
+import type { HookResult } from './hook-result.ts'
+import { isOthers, type Site } from './site.ts'
+import { actionOf, contentAt, folderAt, noteHistory, runHook } from './switching.ts'
+import { tidy } from './tidying.ts'
+
+/** How a switch or an undo ended. */
+export interface Switched {
+  /** The folder in use now. */
+  path?: string
+  /** Its content, if the agent made the folder. */
+  contentId?: string
+  /** The folder that was in use before this delivery. */
+  previousPath?: string
+  hook?: HookResult
+  rollbackHook?: HookResult
+  /** Another member that shares the destination, and has changed the link. */
+  switchedBy?: string
+  /** The files of the release that its folder lacks, or has with other bytes. */
+  differingFiles?: number
+  /** hook-failed, or release-missing if the look has not found the release in use. */
+  error?: PolycastError
+}
+
+/**
+ * Tidies after a switch that has ended, and says how it ended. If another member has made the switch, this one runs its own hook now,
+ * because its own service has to be restarted too. `hasBefore`: a hook has run in the folder before the switch.
+ */
+export async function conclude(site: Site, ended: Switch, hasBefore: boolean = false): Promise<Switched> {
+  const { layout, history } = site
+  const { from, to, rollbackHook, member } = ended
+  const isLatest = ended === history.switches.at(-1)
+  const isFollowing = isOthers(site, ended) && ended.state === 'done'
+  if (isLatest && ended.state === 'done') await noteLeft(site, ended)
+  await tidy(site)
+  const hook = !isFollowing
+    ? ended.hook
+    : isLatest
+      ? await runHook(site, { ...ended, interruptions: 0 }, actionOf(ended), to, from)
+      : undefined
+  const previousPath = from === undefined ? undefined : layout.pathOf(from)
+  const switched = {
+    ...(await inUse(site)),
+    ...(previousPath === undefined ? {} : { previousPath }),
+    ...(hook === undefined ? {} : { hook }),
+    ...(rollbackHook === undefined ? {} : { rollbackHook }),
+    ...(isOthers(site, ended) && member !== undefined && { switchedBy: member }),
+  }
+  if (hook?.problem !== undefined) {
+    const outcome = isFollowing
+      ? `the link stays, because ${member} shares the destination and runs this release`
+      : (isOthers(site, ended) ? `that was on ${member}, which shares the destination; ` : '') + outcomeOf(previousPath, rollbackHook)
+    return { ...switched, error: fail('hook-failed', { name: hook.name, problem: hook.problem, outcome }) }
+  }
+  // This member has looked when it made the switch, and only repeats its answer.
+  if (!isLatest && !isOthers(site, ended)) return switched
+  return { ...switched, ...(await lookAtResult(site, ended, hasBefore || ended.hookName !== undefined)) }
+}
+
+export async function inUse(site: Site): Promise<Switched> {
+  const link = await site.layout.link()
+  if (link === undefined) return {}
+  const contentId = contentAt(site, link)
+  return { path: site.layout.pathOf(link), ...(contentId === undefined ? {} : { contentId }) }
+}
+
+/** Hooks may remove files on purpose, such as an archive that they unpack. So with hooks, missing files are only reported. */
+async function lookAtResult(site: Site, { to, undoes }: Switch, hasHooks: boolean): Promise<Switched> {
+  const { layout } = site
+  const [wanted, found] = await Promise.all([to, CURRENT].map((link) => realPath(layout.pathOf(link)).catch(() => undefined)))
+  if (found === undefined || found !== wanted) {
+    const reason = `${layout.pathOf(CURRENT)} leads ${found === undefined ? 'nowhere' : `to ${found}`} instead of ${layout.pathOf(to)}`
+    return { error: fail('release-missing', { id: contentAt(site, to) ?? '', path: layout.path, reason, variant: 'not-in-use' }) }
+  }
+  const folder = folderAt(site, to)
+  const state = folder && (await stateOf(site, folder, 'names'))
+  if (folder === undefined || state === undefined || state.missing === 0) return {}
+  const isIntended = hasHooks || (undoes !== undefined && isAsItRan(folder, state, hasHooks))
+  return isIntended ? { differingFiles: state.missing } : { error: damaged(site, folder, state) }
+}
+
+/** Notes how many files the release lacks that has just been left, for an undo that returns to it. */
+async function noteLeft(site: Site, ended: Switch): Promise<void> {
+  const left = ended.from === ended.to || isOthers(site, ended) ? undefined : folderAt(site, ended.from)
+  const state = left && (await stateOf(site, left, 'names'))
+  if (left === undefined || state === undefined || (left.files !== undefined && state.missing === (left.missingWhenLeft ?? 0))) return
+  // A folder that is wholly gone has not run in this state.
+  if ((await site.layout.kindOf(left.name)) !== 'directory') return
+  left.files ??= state.total
+  left.missingWhenLeft = state.missing
+  await noteHistory(site)
+}
+
+function outcomeOf(previousPath: string | undefined, rollbackHook: HookResult | undefined): string {
+  if (previousPath === undefined) return 'there was no release before, so the link current was removed'
+  if (rollbackHook === undefined) return `the release before it, ${previousPath}, could not be started again`
+  const back = `the node switched back to ${previousPath}`
+  return rollbackHook.problem === undefined ? back : `${back}, and there the hook ${rollbackHook.problem}`
+}

@@ -1,0 +1,126 @@
+/**
+ * Creates files, directories and links, and gives them their rights. Everything that a delivery or a get puts on a machine is made here,
+ * so all ways of writing follow the same rules.
+ *
+ * A new entry inherits the group, the default access control list and the labels of the directory that it is made in. An entry that
+ * replaces another one gets these from the old entry instead, and its capabilities too. The umask of the process never applies.
+ */
+import * as fs from 'node:fs'
+import type { TreeEntry } from '../../core/content/tree.ts'
+import { errnoName } from '../failures.ts'
+import { nativePath, type NativePath } from '../native-path.ts'
+import { closing } from './closing.ts'
+import type { Directory } from './directory.ts'
+import { rightsFor, setOwnerOfLink, setRights, setTime, setTimeAt, type OrderedRights, type Rights } from './rights.ts'
+import { makeSubvolumeLike } from './shared-blocks.ts'
+
+const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW } = fs.constants
+const DIRECTORY_FLAGS = O_RDONLY | O_DIRECTORY | O_NOFOLLOW
+
+export interface NewEntry {
+  readonly kind: TreeEntry['kind']
+  readonly rights: Rights
+  /** The file or directory that it will replace. */
+  readonly replaces?: NativePath | undefined
+  /** The text of a link. */
+  readonly target?: string | undefined
+  /** The mtime of a file or a link, in microseconds since 1970. */
+  readonly modifiedAtUs?: number | undefined
+  /**
+   * A directory that is about to be filled. It gets only the attributes that it hands down, and `finishEntry` gives it the rest later.
+   * Its final rights could keep this user from writing to it, and a chmod can cost it the set-gid bit.
+   */
+  readonly isFilledLater?: boolean | undefined
+}
+
+/**
+ * Creates an entry under a free name, and returns its status. `fill` writes a file's bytes. A file that fails is removed again.
+ * Throws errno errors.
+ */
+export function createEntry(path: NativePath, entry: NewEntry, fill?: (fd: number) => void, isSynced: boolean = false): fs.BigIntStats {
+  const { kind, rights, replaces, modifiedAtUs } = entry
+  if (kind === 'symlink') {
+    fs.symlinkSync(nativePath(entry.target ?? ''), path)
+    return finishLink(path, entry)
+  }
+  if (kind === 'directory') {
+    if (replaces === undefined || !makeSubvolumeLike(replaces, path)) fs.mkdirSync(path, firstModeOf(entry) | 0o700)
+    if (entry.isFilledLater === true && replaces === undefined) return fs.lstatSync(path, { bigint: true })
+  }
+  const fd = kind === 'file' ? fs.openSync(path, O_RDWR | O_CREAT | O_EXCL, firstModeOf(entry)) : openDirectory(path)
+  try {
+    fill?.(fd)
+    const made = isPlain(entry) && modifiedAtUs === undefined && !isSynced ? fs.fstatSync(fd, { bigint: true }) : undefined
+    if (made !== undefined && (Number(made.mode) & 0o7777) === rights.mode) return made
+    finishEntry(fd, entry.isFilledLater === true ? { ...entry, rights: { ...rights, uid: undefined, mode: 0o700 } } : entry)
+    if (isSynced) fs.fsyncSync(fd)
+    return fs.fstatSync(fd, { bigint: true })
+  } catch (error) {
+    if (kind === 'file') fs.rmSync(path, { force: true })
+    throw error
+  } finally {
+    fs.closeSync(fd)
+  }
+}
+
+/**
+ * `createEntry` by calls of the thread pool, for a large file and for a thread that must not wait for a disk. `fill` writes a file, then
+ * calls `finish`, and then syncs the file. The caller removes an entry that fails.
+ */
+export async function createEntryInPool(
+  path: NativePath,
+  entry: NewEntry,
+  fill: (handle: fs.promises.FileHandle, finish: () => void) => Promise<void> = async (_, finish) => finish(),
+): Promise<fs.BigIntStats> {
+  const { kind } = entry
+  if (kind === 'symlink') return fs.promises.symlink(nativePath(entry.target ?? ''), path).then(() => finishLink(path, entry))
+  if (kind === 'directory') await fs.promises.mkdir(path, firstModeOf(entry) | 0o700)
+  const opening = kind === 'file' ? fs.promises.open(path, 'wx+', firstModeOf(entry)) : fs.promises.open(path, DIRECTORY_FLAGS)
+  return closing(opening, async (handle) => {
+    await fill(handle, () => finishEntry(handle.fd, entry))
+    return handle.stat({ bigint: true })
+  })
+}
+
+/**
+ * Durably makes a directory that a delivery needs on its way, unless the name is taken. It is open to all users by default, so that the
+ * owner of the delivered files can reach them. It stays writable for its owner, also where the order says --mode 0444.
+ */
+export async function createParent(parent: Directory, name: string, ordered: OrderedRights, mode: number = 0o755): Promise<void> {
+  const rights = rightsFor(ordered, 'directory', mode, undefined)
+  await createEntryInPool(parent.at(name), { kind: 'directory', rights: { ...rights, mode: (rights.mode & 0o777) | 0o700 } }).catch(
+    (error: unknown) => {
+      if (errnoName(error) !== 'EEXIST') throw error
+    },
+  )
+  await parent.sync()
+}
+
+/** Gives an open file or directory its rights and time. Call it after the last write, because a write drops capabilities and set-uid. */
+export function finishEntry(fd: number, { rights, replaces, modifiedAtUs }: Omit<NewEntry, 'kind'>): void {
+  setRights(fd, rights, replaces)
+  if (modifiedAtUs !== undefined) setTime(fd, modifiedAtUs)
+}
+
+/** Opens a directory for `finishEntry`, without following a link. */
+export function openDirectory(path: NativePath): number {
+  return fs.openSync(path, DIRECTORY_FLAGS)
+}
+
+function finishLink(path: NativePath, { rights, modifiedAtUs }: NewEntry): fs.BigIntStats {
+  setOwnerOfLink(path, rights)
+  if (modifiedAtUs !== undefined) setTimeAt(path, modifiedAtUs)
+  return fs.lstatSync(path, { bigint: true })
+}
+
+function isPlain({ replaces, rights }: NewEntry): boolean {
+  return replaces === undefined && rights.uid === undefined && rights.gid === undefined
+}
+
+/**
+ * Most entries get their bits at once. That saves two calls, and also works on file systems that refuse a chmod. The others are private
+ * until they have their owner and group.
+ */
+function firstModeOf(entry: NewEntry): number {
+  return isPlain(entry) ? entry.rights.mode & 0o777 : 0o600
+}

@@ -1,0 +1,134 @@
+/** Members that share a destination take turns, and the lock of a dead one is taken over. */
+import assert from 'node:assert/strict'
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { clearLock, DestinationLock, LockLost, lockNameOf, lockOwnerOf, type LockTimes, type LockWishes } from './destination-lock.ts'
+import { Directory } from '../disk/directory.ts'
+import { writeOutput } from '../output.ts'
+import { outputTurns } from '../place-turns.ts'
+import type { Placing } from '../placing.ts'
+import { SampleHost, SampleSource, temporaryDirectory, treeOf, versionFiles } from '../testing/sample-source.ts'
+
+/** The beat is too slow to come by itself, so a holder is as good as frozen. */
+const FROZEN: LockTimes = { beatMs: 1e6, deadMs: 1e6, graceMs: 1e6 }
+
+async function makeBed(context: TestContext) {
+  const root = temporaryDirectory(context)
+  const directory = await Directory.open(root)
+  context.after(() => directory.close())
+  const lockOf = (name: string, wishes: LockWishes = {}) =>
+    new DestinationLock(directory, lockNameOf('site'), lockOwnerOf(name, ''), { times: FROZEN, ...wishes })
+  return { root, lockOf }
+}
+
+test('only one of many members has the lock at a time, and nothing is left of it', async (context) => {
+  const { root, lockOf } = await makeBed(context)
+  let holders = 0
+  const work = async (name: string): Promise<void> => {
+    const lock = lockOf(name, { times: { ...FROZEN, beatMs: 5, graceMs: 0 } })
+    assert.deepEqual([await lock.take(), ++holders], ['taken', 1])
+    await lock.confirm()
+    holders--
+    await lock.release()
+  }
+  await Promise.all(Array.from({ length: 20 }, (_, index) => work(`web${index}`)))
+  assert.deepEqual(fs.readdirSync(root), [])
+})
+
+test('a silent holder loses the lock, and learns that when it goes on', async (context) => {
+  const { lockOf } = await makeBed(context)
+  const [frozen, next] = [lockOf('wéb.1'), lockOf('web2', { times: { ...FROZEN, deadMs: 20 } })]
+  assert.deepEqual([await frozen.take(), await next.take(), next.waitedFor], ['taken', 'taken', 'wéb.1'])
+  await assert.rejects(frozen.confirm(), LockLost)
+  await frozen.release()
+  await next.confirm()
+  await next.release()
+})
+
+test('a holder that renews its lock keeps it, and the waiting member can give up', async (context) => {
+  const { root, lockOf } = await makeBed(context)
+  const holder = lockOf('web1')
+  await holder.take()
+  let looks = 0
+  const onWait = (): void => {
+    const lock = join(root, lockNameOf('site'))
+    const [entry = ''] = fs.readdirSync(lock)
+    fs.renameSync(join(lock, entry), join(lock, entry.replace(/\.\d+\./, `.${++looks}.`)))
+    if (looks === 4) throw new Error('cancelled')
+  }
+  await assert.rejects(lockOf('web2', { onWait, times: { ...FROZEN, deadMs: 1 } }).take(), /cancelled/)
+  await holder.release()
+})
+
+test('an agent takes over its own lock from before a crash at once, and clears only its own', async (context) => {
+  const { root, lockOf } = await makeBed(context)
+  const lives = [lockOf('web1'), lockOf('web1')]
+  for (const life of lives) assert.equal(await life.take(), 'taken')
+  await clearLock(join(root, lockNameOf('site')), lockOwnerOf('web2', '').id)
+  await lives[1]!.confirm()
+  await clearLock(join(root, lockNameOf('site')), lockOwnerOf('web1', '').id)
+  assert.deepEqual(fs.readdirSync(root), [])
+  for (const life of lives) await life.release()
+})
+
+test('a member that still fetches neither waits for the lock nor keeps it from one that could write', async (context) => {
+  const { lockOf } = await makeBed(context)
+  const [early, ready] = [lockOf('web1', { givesWay: true }), lockOf('web2', { times: { ...FROZEN, graceMs: 20 } })]
+  assert.deepEqual([await early.take(), await ready.take(), await lockOf('web3', { givesWay: true }).take()], ['taken', 'taken', 'busy'])
+  for (const lock of [early, ready]) await lock.release()
+})
+
+test('a file with the name of the lock does not block the destination for good', async (context) => {
+  const { root, lockOf } = await makeBed(context)
+  fs.writeFileSync(join(root, lockNameOf('site')), 'mine')
+  assert.equal(await lockOf('web1', { times: { ...FROZEN, deadMs: 20 } }).take(), 'impossible')
+  assert.equal(fs.readFileSync(join(root, lockNameOf('site')), 'utf8'), 'mine')
+})
+
+/** Writes as a member on another machine would. The outputs of one process would otherwise take turns by themselves. */
+function makeMembers(context: TestContext) {
+  context.mock.method(outputTurns, 'at', (_: string, work: () => Promise<unknown>) => work())
+  const site = join(temporaryDirectory(context), 'site')
+  const members = ['web1', 'web2', 'web3'].map((name) => ({
+    writer: lockOwnerOf(name, ''),
+    host: new SampleHost(temporaryDirectory(context)),
+  }))
+  const deliver = (source: () => SampleSource, placing: Placing = {}) =>
+    Promise.all(
+      members.map(async ({ writer, host }) => (await writeOutput(source(), site, { overwrite: true, placing, writer }, host)).files),
+    )
+  return { site, members, deliver }
+}
+
+for (const placing of [{}, { delete: true }, { replace: true }]) {
+  test(`of members that share a directory, one writes and the others find it done, with ${JSON.stringify(placing)}`, async (context) => {
+    const { site, members, deliver } = makeMembers(context)
+    for (const version of [1, 2, 3]) {
+      const results = await deliver(() => treeOf(versionFiles(version)), placing)
+      const [writer, ...others] = results.toSorted((a, b) => b.written - a.written)
+      assert.equal(writer!.written, version === 1 || 'replace' in placing ? 12 : 8)
+      for (const { written, unchanged, found = 0 } of others) assert.deepEqual([written, unchanged, found >= 8], [0, 12, true])
+      const names = fs.readdirSync(site, { recursive: true, encoding: 'utf8' }).filter((path) => path.includes('/'))
+      assert.deepEqual(names.toSorted(), Object.keys(versionFiles(version)).toSorted())
+    }
+    assert.deepEqual([fs.readdirSync(join(site, '..')), members.flatMap(({ host }) => [...host.asides])], [['site'], []])
+  })
+}
+
+test('of members that share a file, one writes it', async (context) => {
+  const { deliver } = makeMembers(context)
+  for (const text of ['v1', 'v2'])
+    assert.deepEqual(
+      (await deliver(() => new SampleSource(Buffer.from(text)))).map(({ written }) => written).toSorted((a, b) => a - b),
+      [0, 0, 1],
+    )
+})
+
+test('a delivery that changes nothing takes no lock, so the destination is not touched', async (context) => {
+  const { site, deliver } = makeMembers(context)
+  await deliver(() => treeOf({ a: 'v1' }))
+  fs.utimesSync(site, 1, 1)
+  await deliver(() => treeOf({ a: 'v1' }))
+  assert.equal(fs.statSync(site).mtimeMs, 1000)
+})

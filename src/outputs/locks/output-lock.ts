@@ -1,0 +1,93 @@
+/**
+ * Finds and takes the lock of an output's destination (destination-lock.ts). The lock of an existing directory lies in that directory,
+ * because it may be the mount point of the shared disk. Any other lock lies beside the destination.
+ */
+import { join } from 'node:path'
+import { DestinationLock, lockNameOf } from './destination-lock.ts'
+import { Directory } from '../disk/directory.ts'
+import { lookAt } from '../disk/look.ts'
+import type { OutputHost } from '../job.ts'
+import type { Destination, OutputOptions } from '../open-job.ts'
+
+export class OutputLock {
+  /** The member that had the lock when this one last waited. */
+  waitedFor: string | undefined
+  /** Whether the last `take` had to wait. */
+  hasWaited = false
+  readonly #place: Destination
+  readonly #options: OutputOptions
+  readonly #host: OutputHost
+  #held: { readonly lock: DestinationLock; readonly directory: Directory; readonly aside: string; readonly inode: string } | undefined
+  #isImpossible = false
+
+  constructor(place: Destination, options: OutputOptions, host: OutputHost) {
+    this.#place = place
+    this.#options = options
+    this.#host = host
+    // A release is written under the lock of the directory that holds all releases.
+    this.#isImpossible = options.writer === undefined || place.isRelease
+  }
+
+  /** Whether somebody has the lock that this output has not taken. */
+  async isTaken(): Promise<boolean> {
+    if (this.#isImpossible || this.#held !== undefined) return false
+    const { parent, name } = this.#place
+    const places = [lockNameOf(name), `${name}/${lockNameOf('')}`]
+    const looks = await Promise.all(places.map((path) => lookAt(parent.at(path)).catch(() => undefined))) // a file has no entries
+    return looks.some((look) => look !== undefined)
+  }
+
+  /** Waits for the lock. Returns true if it was not held before, so that earlier looks at the destination may be outdated. */
+  async take(): Promise<boolean> {
+    return (await this.#take(false)) === 'taken'
+  }
+
+  /** For an early stage. Returns false if another member has the lock. */
+  async takeIfFree(): Promise<boolean> {
+    return (await this.#take(true)) !== 'busy'
+  }
+
+  /** Rejects with `LockLost` if the lock was taken away. */
+  async confirm(): Promise<void> {
+    await this.#held?.lock.confirm().catch((error: unknown) => this.release().then(() => Promise.reject(error as Error)))
+  }
+
+  async release(): Promise<void> {
+    const held = this.#held
+    this.#held = undefined
+    if (held === undefined) return
+    await held.lock.release()
+    await held.directory.close()
+    await this.#host.end([held.aside])
+  }
+
+  async #take(givesWay: boolean): Promise<'taken' | 'busy' | 'as-before'> {
+    const { parent, name } = this.#place
+    const { writer, onWait } = this.#options
+    if (this.#isImpossible || writer === undefined) return 'as-before'
+    this.hasWaited = false
+    // The member that had the lock may have made or replaced the directory, and so have moved the lock's place.
+    for (let result: 'taken' | 'as-before' = 'as-before'; ; result = 'taken') {
+      const found = await lookAt(parent.at(name))
+      const inode = found?.kind === 'directory' ? found.inode : ''
+      if (this.#held?.inode === inode) return result
+      await this.release()
+      const directory = await (inode === '' ? Directory.open(parent.textAt('')) : parent.child(name))
+      const lockName = lockNameOf(inode === '' ? name : '')
+      const lock = new DestinationLock(directory, lockName, writer, { givesWay, onWait })
+      const aside = join(directory.real, lockName, writer.id)
+      this.#held = { lock, directory, aside, inode }
+      const taking = this.#host.begin([aside], false).then(() => lock.take())
+      const state = await taking.catch((error: unknown) => this.release().then(() => Promise.reject(error as Error)))
+      this.hasWaited ||= lock.waitedFor !== undefined
+      this.waitedFor = lock.waitedFor ?? this.waitedFor
+      if (state === 'taken') continue
+      await this.release()
+      if (state === 'busy') return state
+      const now = await lookAt(parent.at(name))
+      if ((now?.kind === 'directory' ? now.inode : '') !== inode) continue
+      this.#isImpossible = true
+      return this.hasWaited ? 'taken' : 'as-before'
+    }
+  }
+}

@@ -1,0 +1,107 @@
+/** Other programs remove or change the files in a stage, as cleaners and import jobs do. */
+import assert from 'node:assert/strict'
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
+import { isDisturbed } from '../failures.ts'
+import { writeOutput } from '../output.ts'
+import type { Placing } from '../placing.ts'
+import { SampleHost, SampleSource, stagesOf, temporaryDirectory, treeOf, type Files } from '../testing/sample-source.ts'
+
+function filesOf(text: string, count: number): Record<string, string> {
+  return Object.fromEntries(Array.from({ length: count }, (_, index) => [`day/${index}.csv`, `${text} ${index}`]))
+}
+
+function pathsIn(directory: string): string[] {
+  return fs.readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((path) => join(directory, path))
+}
+
+/** `disturb` gets the staged files after the record is begun, which is the last moment before they are looked at. */
+function makeBed(context: TestContext, disturb: (files: string[], stage: string) => void) {
+  const [site, host] = [join(temporaryDirectory(context), 'site'), new SampleHost(temporaryDirectory(context))]
+  const deliver = (files: Files | SampleSource, placing: Placing = {}) =>
+    writeOutput(files instanceof SampleSource ? files : treeOf(files), site, { overwrite: true, placing }, host)
+  const write = host.records.write.bind(host.records)
+  const bed = { site, host, deliver, tries: 0, disturbedTries: 0 }
+  host.records.write = async (dest, head, ...rest) => {
+    await write(dest, head, ...rest)
+    if (!head.isBegun || bed.tries++ >= bed.disturbedTries) return
+    const [stage = ''] = stagesOf(host)
+    disturb(
+      pathsIn(stage).filter((path) => fs.statSync(path).isFile()),
+      stage,
+    )
+  }
+  return bed
+}
+
+const DISTURBANCES: Record<string, (files: string[], stage: string) => void> = {
+  'removes a file': ([file]) => fs.rmSync(file!),
+  'empties a file': ([file]) => fs.truncateSync(file!),
+  'overwrites a file at the same length': ([file]) => {
+    fs.writeFileSync(file!, 'x', { flag: 'r+' })
+    fs.utimesSync(file!, 1, 1)
+  },
+  'removes the stage': (_, stage) => fs.rmSync(stage, { recursive: true }),
+}
+
+for (const [what, disturb] of Object.entries(DISTURBANCES)) {
+  test(`the files are staged again if another program ${what}, and the output fails if it always does`, async (context) => {
+    for (const [count, placing] of [
+      [2, {}],
+      [MIN_BATCH_ENTRIES, {}],
+      [2, { replace: true }],
+    ] as const) {
+      const bed = makeBed(context, disturb)
+      const texts = (): Files =>
+        Object.fromEntries(Object.keys(filesOf('', count)).map((path) => [path, fs.readFileSync(join(bed.site, path), 'utf8')]))
+      for (const version of ['first', 'second']) {
+        Object.assign(bed, { tries: 0, disturbedTries: 1 })
+        const { files } = await bed.deliver(filesOf(version, count), placing)
+        assert.deepEqual([texts(), files.written, files.changedHere, bed.tries], [filesOf(version, count), count, 0, 2])
+      }
+      bed.disturbedTries = Infinity
+      await assert.rejects(bed.deliver(filesOf('third', count), placing), isDisturbed)
+      assert.deepEqual([texts(), [...bed.host.asides], pathsIn(bed.site).length], [filesOf('second', count), [], count + 1])
+    }
+  })
+}
+
+test('a staged file whose time alone has changed is taken', async (context) => {
+  const bed = makeBed(context, ([file]) => fs.utimesSync(file!, 1, 1))
+  bed.disturbedTries = 1
+  await bed.deliver(filesOf('first', 2))
+  assert.equal(bed.tries, 1)
+})
+
+test('no file has its name while files are being written, and a stage that is removed meanwhile is made again', async (context) => {
+  const bed = makeBed(context, () => undefined)
+  const source = treeOf({ 'a.csv': Buffer.alloc(5_000_000, 'a'), 'b/c.csv': Buffer.alloc(5_000_000, 'c') })
+  let reads = 0
+  source.onRead = () => {
+    const [stage = ''] = stagesOf(bed.host)
+    assert.deepEqual(fs.existsSync(stage) ? pathsIn(stage).filter((path) => path.endsWith('.csv')) : [], [])
+    if (reads++ === 0) fs.rmSync(stage, { recursive: true })
+  }
+  await bed.deliver(source)
+  assert.deepEqual(
+    ['a.csv', 'b/c.csv'].map((path) => fs.statSync(join(bed.site, path)).size),
+    [5_000_000, 5_000_000],
+  )
+})
+
+test('the host durably knows each stage before it exists, and forgets it only when it is gone', async (context) => {
+  const bed = makeBed(context, () => undefined)
+  await bed.deliver({ 'a/1': 'v1', 'b/1': 'v1' })
+  const calls: unknown[] = []
+  Object.assign(bed.host, {
+    begin: async (paths: string[], isDurable: boolean) => void calls.push(['begin', paths.map((path) => fs.existsSync(path)), isDurable]),
+    end: async (paths: string[]) => void calls.push(['end', paths.map((path) => fs.existsSync(path))]),
+  })
+  await bed.deliver({ 'a/1': 'v2', 'b/1': 'v2' })
+  assert.deepEqual(calls, [
+    ['begin', [false, false], true],
+    ['end', [false, false]],
+  ])
+})
