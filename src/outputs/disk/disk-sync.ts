@@ -13,12 +13,18 @@ import { nativeCalls } from './native-calls.ts'
 const SYNCED_TYPES: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x9123683e, 0xf2f52010, 0x01021994])
 
 const syncfs = nativeCalls((program, koffi) => {
-  const call = program.func('syncfs', 'int', ['int']) as (fd: number) => number
-  return (fd: number) => (call(fd) === 0 ? undefined : getSystemErrorName(-koffi.errno()))
+  const call = program.func('syncfs', 'int', ['int'])
+  return (fd: number) =>
+    new Promise<string | undefined>((resolve, reject) => {
+      call.async(fd, (error: Error | null, result: number) => {
+        if (error !== null) reject(error)
+        else resolve(result === 0 ? undefined : getSystemErrorName(-koffi.errno()))
+      })
+    })
 }, reportsFailures)
 
-/** Syncs the file system of an open file, which blocks. Returns the name of the error, if there is one. */
-export function syncDisk(fd: number): string | undefined {
+/** Syncs the file system of an open file, in the thread pool. Resolves with the name of the error, if there is one. */
+export async function syncDisk(fd: number): Promise<string | undefined> {
   const call = syncfs()
   return call === undefined ? 'ENOSYS' : call(fd)
 }
@@ -30,7 +36,7 @@ export class DiskSyncs {
   readonly #disks: Map<number, { readonly handle: fs.promises.FileHandle; readonly path: string }> = new Map()
   readonly #points: Set<string> = new Set()
 
-  /** `run` calls `syncDisk`, perhaps in another thread. */
+  /** `run` calls `syncDisk`. */
   constructor(run: (fd: number) => Promise<string | undefined>) {
     this.#run = run
   }

@@ -70,7 +70,7 @@ export interface ReadRange {
 export type RunBatch = <Name extends keyof FileBatches>(
   name: Name,
   ...args: Parameters<FileBatches[Name]>
-) => Promise<ReturnType<FileBatches[Name]>>
+) => Promise<Awaited<ReturnType<FileBatches[Name]>>>
 
 /** Runs batches in the calling thread, for a command that has nothing else to do. */
 export const runBatchHere: RunBatch = async (name, ...args) => Reflect.apply(here[name], here, args)
@@ -213,8 +213,8 @@ export class FileBatches {
     return { ...done, rows: looks.rows(0, done.count) }
   }
 
-  /** See `syncDisk`. It may take minutes on a busy disk, so it is not watched. */
-  sync(fd: number): string | undefined {
+  /** See `syncDisk`. It does not block, so it needs no thread of its own. */
+  sync(fd: number): Promise<string | undefined> {
     return syncDisk(fd)
   }
 

@@ -115,7 +115,7 @@ export class Layout {
   /** Replaces the history durably. Only the agent's user may read it, since it holds the output of hooks. */
   async writeHistory(history: History): Promise<void> {
     await this.#lock?.confirm()
-    await replaceFile(this.#dest.textAt(HISTORY), Buffer.from(`${JSON.stringify(history, undefined, 1)}\n`), 0o600)
+    await replaceFile(this.#dest.textAt(HISTORY), Buffer.from(`${JSON.stringify(history, undefined, 1)}\n`))
   }
 
   /** The text of `current`; undefined where it is missing or no link. */

@@ -93,7 +93,7 @@ export class DataNode {
     this.#strangers = new Strangers(options.dataDirectory, askSelf, node.log)
     this.#lanes = this.#makeLanes()
     const sessions = (this.sessions = new SwarmSessions(node, this.#lanes))
-    this.#fileThreads = new FileThreads({ stallTimeoutMs: options.stallTimeoutMs, now })
+    this.#fileThreads = new FileThreads({ stallTimeoutMs: options.stallTimeoutMs, now }, options.dataDirectory)
     const trees = new TreeInputs({ ...node, threads: this.#fileThreads, maxFiles: options.maxDirectoryFiles })
     this.fetching = new Fetching({ ...node, trees, sessions })
     const parts = { ...node, trees, sessions, fetching: this.fetching }

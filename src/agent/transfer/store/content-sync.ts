@@ -1,6 +1,9 @@
 /**
  * Makes one content durable, and recovers it at the next start. Unless the store was closed cleanly, each chunk that the side file of a
  * partial content claims is verified before it enters `have`.
+ *
+ * The side files of a content that lies in files of the machine, or is about to, are not synced. Those files are the machine's own and are
+ * verified on every read, so a power cut can only make the store forget the content. Syncing would take ten calls for each delivery.
  */
 import * as fs from 'node:fs'
 import { dirname } from 'node:path'
@@ -69,14 +72,15 @@ export class ContentSync<Content extends ContentCore> {
     content.takeFields(manifest)
     await content.writesEnded()
     const ownBytes = placements[0]?.start ?? content.totalBytes ?? 0
-    const stamp = await this.#syncAll(ownBytes).catch(content.onDiskError)
+    const isKept = content.isPinned || (content.placedAt === undefined && content.dest === undefined)
+    const stamp = await this.#syncAll(ownBytes, isKept).catch(content.onDiskError)
     content.checkUsable()
     if (!content.isComplete) throw content.incomplete() // a reader has dropped chunks during the sync
     if (stamp.bytes !== ownBytes) throw content.damage(`its data file has ${stamp.bytes} bytes instead of ${ownBytes}`)
     content.takenBytes = diskBytes(content.directory)
     content.stamp = stamp
     try {
-      await this.#host.record(content, true)
+      await this.#host.record(content, isKept)
     } catch (error) {
       content.stamp = undefined
       throw error
@@ -101,13 +105,29 @@ export class ContentSync<Content extends ContentCore> {
     return claims === undefined && !this.#isRecoveryUnsaved && content.loans.isEmpty ? readStamp(content.path) : undefined
   }
 
-  /** Makes all files of a complete content durable, and returns the stamp of its data file. */
-  async #syncAll(ownBytes: number): Promise<FileStamp> {
+  /** Makes the manifest and the directory durable, for a content that has to outlast a power cut after all. Rejects with errno errors. */
+  async keep(): Promise<void> {
+    await Promise.all([this.#content.load().manifestFile.sync(), this.#syncDirectories()])
+  }
+
+  #syncDirectories(): Promise<unknown> {
+    const { directory } = this.#content
+    return Promise.all([directory, dirname(directory)].map(syncDirectory))
+  }
+
+  /** Saves all files of a complete content, and returns the stamp of its data file. Bytes that are read unverified are always synced. */
+  async #syncAll(ownBytes: number, isKept: boolean): Promise<FileStamp> {
     const content = this.#content
-    const { manifestFile, haveFile } = content.load()
+    const { manifestFile, haveFile, manifest } = content.load()
     if ((await readStamp(content.path)).bytes > ownBytes) await shortenFile(content.path, ownBytes) // another program has extended it
-    const directories = [content.directory, dirname(content.directory)].map(syncDirectory)
-    await Promise.all([content.location.save(), content.pages.finish(), manifestFile.finish(content), haveFile.flush(), ...directories])
+    const hasOnlyTree = content.placedAt !== undefined && ownBytes <= manifest.treeBytes
+    await Promise.all([
+      content.location.save(),
+      isKept || !hasOnlyTree ? content.pages.finish() : undefined,
+      manifestFile.finish(content, isKept),
+      haveFile.flush(),
+      isKept ? this.#syncDirectories() : undefined,
+    ])
     return readStamp(content.path)
   }
 

@@ -6,7 +6,7 @@
  *   file    record*            (base/file-framing.ts)
  *   record  JSON, one of `JournalRecord`; the first is `store`; `content` replaces all earlier records of that content
  *
- * At the start the journal is replayed and then rewritten. base/record-log.ts does the writing.
+ * At the start the journal is replayed, and rewritten unless it is short and exact. base/record-log.ts does the writing.
  */
 import { dirname } from 'node:path'
 import { isRecord, parseJson } from '../../../core/lib/unknown-values.ts'
@@ -77,6 +77,8 @@ export const STORE_VERSION = 1
 const FORMAT: JournalRecord = { t: 'store', version: STORE_VERSION }
 /** A shorter journal is not rewritten while the store is open. */
 const MIN_LONG_BYTES = 4 * 1024 * 1024
+/** A longer journal is rewritten whenever the store is opened. */
+const MAX_CONTINUED_BYTES = 256 * 1024
 
 /** Replays the journal at `path`; one that isn't there is empty. Throws `data-dir-unusable` for one of a later version. */
 export function readJournal(path: string): JournalState {
@@ -139,12 +141,18 @@ export interface Journal extends Pick<RecordLog, 'close'> {
 /**
  * Opens the journal and rewrites it from `snapshot`, which returns records for the whole current state. On a full disk the old journal is
  * continued after `validBytes`. A node must start on a full disk, or nobody could free space through it.
+ * `isExact`: the store was closed cleanly, and all its contents are as the journal says. Waking from a rest then takes no sync.
  */
-export async function openJournal(path: string, validBytes: number, snapshot: () => JournalRecord[]): Promise<Journal> {
+export async function openJournal(
+  path: string,
+  validBytes: number,
+  snapshot: () => JournalRecord[],
+  isExact: boolean = false,
+): Promise<Journal> {
   const records = (): JournalRecord[] => [FORMAT, ...snapshot()]
   const log = await RecordLog.resume(path, STORE_FRAMING, validBytes)
   try {
-    await log.rewrite(records())
+    if (!isExact || validBytes > MAX_CONTINUED_BYTES) await log.rewrite(records())
   } catch (error) {
     if (!isPolycastError(error, 'no-space') || validBytes === 0) {
       await log.close()

@@ -19,7 +19,7 @@
  * ID is the swarm id in hex. A directory belongs to the store when its name has that form. Others are left alone.
  *
  * A restart trusts nothing that it finds. A manifest is checked by hash and signature. A content counts as complete when the journal says
- * so and its data file has the recorded length and modification time. The journal says so only after data and manifest were synced.
+ * so and its data file has the recorded length and modification time. The journal says so only after the data file was synced.
  * Every other content is partial. Each chunk that `have` claims is verified by hash, unless the store was closed cleanly and the file's
  * stamp has not changed since. If the journal is lost, the contents are found again in this way. A content without a readable manifest is
  * removed.
@@ -201,7 +201,12 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       this.report({ type: 'failed', doing: `look at ${id}`, error })
     }
     await removeUnfinished(this.directory, ['journal'])
-    this.#journal = await openJournal(join(this.directory, 'journal'), validBytes, () => this.#snapshot())
+    const { clean, contents } = this.#found
+    const isExact =
+      clean?.size === 0 &&
+      found.contents.length === contents.size &&
+      found.contents.every(({ id, stamp }) => contents.has(id) && stamp !== undefined)
+    this.#journal = await openJournal(join(this.directory, 'journal'), validBytes, () => this.#snapshot(), isExact)
     this.leftoversCleared = this.#clearLeftovers(found)
     this.#background = this.#settle(found)
     this.#inBackground('check the contents found at the start', this.settled())
@@ -521,7 +526,11 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       giveTo: handover.giveTo.bind(handover),
       liesIn: handover.liesIn.bind(handover),
       takeRecentLooks: () => content.location.takeRecentLooks(),
-      detach: (ranges, isRequired) => content.location.copyLoans(ranges, isRequired),
+      async detach(ranges, isRequired) {
+        // A power cut in the middle of such a change leaves two versions, and the next start must be able to finish it from this disk.
+        const isStepwise = ranges.length > (isRequired ? 0 : 1)
+        await Promise.all([content.location.copyLoans(ranges, isRequired), isStepwise ? content.keep() : undefined])
+      },
       roomAt: handover.roomAt.bind(handover),
     }
     await this.stageRoom.giveWay(2 * source.totalBytes, early)
@@ -644,6 +653,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       // A pinned content needs its own copy, independent of the files that were made from it.
       // A source that is still being read would go on leaving its chunks in place, so its copy is made when it is complete.
       if (isPinned && (content.stamp !== undefined || !content.isHeld)) await content.location.reclaim()
+      if (isPinned && content.stamp !== undefined) await content.keep()
       await this.record(content, true)
     } catch (error) {
       content.isPinned = wasPinned

@@ -513,8 +513,14 @@ export class Content implements StoredContent, ContentCore {
     this.takenBytes = diskBytes(this.directory)
     if (this.stamp !== undefined) this.stamp = await readStamp(this.path)
     this.#host.relocated(this)
+    if (placements.length === 0) await this.keep().catch(unlessNoSpace)
     // Without this record the next start finds the bytes as it does after a crash.
-    await this.#host.record(this, true).catch(unlessNoSpace)
+    await this.#host.record(this, placements.length === 0).catch(unlessNoSpace)
+  }
+
+  /** See `ContentSync.keep`. */
+  keep(): Promise<void> {
+    return this.#sync.keep().catch(this.onDiskError)
   }
 
   /** See `ContentSync.settle`. */

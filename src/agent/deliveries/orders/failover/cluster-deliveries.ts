@@ -3,6 +3,7 @@ import type { Command } from '../../../../core/delivery/leadership/leadership-ty
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { isAbsent, isHelpedByTicket } from '../../../../core/delivery/receipt.ts'
 import { formatAddress, isLoopback } from '../../../base/addresses.ts'
+import { onAbort } from '../../../base/waiting.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { DeliveryInfo, LapsedOrder } from '../delivery-info.ts'
@@ -27,6 +28,8 @@ export class ClusterDeliveries {
   readonly leadership: LeadershipDriver
   readonly #parts: Parts
   readonly #lookup: Lookup
+  /** The answers of `node.api` by member. One holds until that member changes, as it does when its agent restarts. */
+  readonly #apiPlaces = new Map<string, ApiPlace>()
 
   constructor(parts: Parts) {
     const { calls, apiPlace } = parts
@@ -38,6 +41,10 @@ export class ClusterDeliveries {
       hindranceOf: (id) => this.leadership.hindranceOf(id),
     })
     this.#lookup = new Lookup({ ...parts, listing })
+    onAbort(
+      parts.closing,
+      calls.onChange(({ name }) => this.#apiPlaces.delete(name)),
+    )
     if (apiPlace !== undefined) calls.handle(NODE_API, () => Promise.resolve(apiPlace()))
   }
 
@@ -125,7 +132,9 @@ export class ClusterDeliveries {
     const others = records.replicas.of(subjectOf(id)).filter(({ name }) => name !== calls.selfName)
     const urls = others.map(async (member) => {
       // A replica that does not answer is left out.
-      const place = await calls.call(member, NODE_API, {}, { timeoutMs, signal }).catch(() => undefined)
+      const place =
+        this.#apiPlaces.get(member.name) ?? (await calls.call(member, NODE_API, {}, { timeoutMs, signal }).catch(() => undefined))
+      if (place !== undefined) this.#apiPlaces.set(member.name, place)
       const isNear = place !== undefined && isLoopback(place.host) && isLoopback(member.address)
       if (place === undefined || (place.host !== 'member' && !isNear)) return []
       return [`${place.isTls ? 'https' : 'http'}://${formatAddress(isNear ? place.host : member.address, place.port)}`]

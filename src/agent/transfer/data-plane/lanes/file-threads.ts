@@ -1,22 +1,52 @@
 /**
  * The threads that work on many small files. They run the code of lanes, but have a pool of their own, and each job gets an idle or a new
  * thread. So a disk that hangs stops only the delivery that uses it.
+ *
+ * Starting a thread and warming up its code costs more than a few thousand small files do. So the first batches run in the data plane's own
+ * thread, if they work on the store's disk. That thread calls this disk synchronously anyway (store/disk/disk-pace.ts).
  */
-import type { RunBatch } from '../../../../outputs/disk/file-batches.ts'
+import * as fs from 'node:fs'
+import type { Base } from '../../../../outputs/disk/directory.ts'
+import { runBatchHere, type EntryToCreate, type RunBatch } from '../../../../outputs/disk/file-batches.ts'
+import { nativePath } from '../../../../outputs/native-path.ts'
 import { laneFailure, LanePool, type LanePoolOptions, type LaneThread } from './lane-pool.ts'
 
 /** Further jobs share these threads. */
 const MAX_THREADS = 16
+/** Batches run without a thread until they have taken this long together. */
+const OWN_BUDGET_MS = 500
+/** The budget is whole again after this long without a batch. */
+const IDLE_MS = 2000
 
 export class FileThreads {
   readonly pool: LanePool
+  readonly #dataDirectory: string
+  readonly #now: () => number
+  #spentMs = 0
+  #lastBatchAt = -Infinity
 
-  constructor(options: Omit<LanePoolOptions, 'threads'>) {
+  constructor(options: Omit<LanePoolOptions, 'threads'>, dataDirectory: string) {
     this.pool = new LanePool({ ...options, threads: MAX_THREADS })
+    this.#dataDirectory = dataDirectory
+    this.#now = options.now
   }
 
   /** Errors: disk-stalled, thread-stuck, lane-failed, shutting-down. */
-  readonly runBatch: RunBatch = (name, ...args) => this.with((thread) => thread.part('batches').call(name, ...(args as never)) as never)
+  readonly runBatch: RunBatch = async (name, ...args): Promise<never> => {
+    if (name === 'sync') return runBatchHere(name, ...args) as Promise<never>
+    if (this.#now() - this.#lastBatchAt > IDLE_MS) this.#spentMs = 0
+    try {
+      const syncsEach = name === 'create' && (args[1] as readonly EntryToCreate[]).some(({ isSynced }) => isSynced)
+      if (this.#spentMs >= OWN_BUDGET_MS || syncsEach || !(await this.#isOnOwnDisk(args[0] as Base)))
+        return await this.with((thread) => thread.part('batches').call(name, ...(args as never)) as never)
+      const begunAt = this.#now()
+      const result = runBatchHere(name, ...args) as Promise<never>
+      this.#spentMs += this.#now() - begunAt
+      return await result
+    } finally {
+      this.#lastBatchAt = this.#now()
+    }
+  }
 
   /** Holds a thread while `work` runs. */
   async with<T>(work: (thread: LaneThread) => Promise<T>): Promise<T> {
@@ -28,5 +58,17 @@ export class FileThreads {
     } finally {
       lease.release()
     }
+  }
+
+  /** The looks are calls of the thread pool, so the event loop also turns between two batches. */
+  async #isOnOwnDisk({ prefix, shown }: Base): Promise<boolean> {
+    const deviceOf = (path: string): Promise<number | undefined> =>
+      fs.promises.stat(nativePath(path)).then(
+        ({ dev }) => dev,
+        () => undefined,
+      )
+    // A destination may not exist yet, or may be a mount point.
+    const [own, there] = await Promise.all([deviceOf(this.#dataDirectory), deviceOf(shown).then((dev) => dev ?? deviceOf(prefix))])
+    return own !== undefined && own === there
   }
 }

@@ -101,9 +101,13 @@ export async function writeFully(fd: number, buffers: readonly Uint8Array[], pos
 
 /**
  * Replaces a file atomically by `bytes`, which may come in pieces. Even after a power loss it is either the whole old file or the whole new
- * one. A kill may leave a temporary file beside it.
+ * one. Without `isDurable` that holds only for the end of the process. A kill may leave a temporary file beside it.
  */
-export async function replaceFile(path: string, bytes: Uint8Array | Iterable<Uint8Array>, mode?: number): Promise<void> {
+export async function replaceFile(
+  path: string,
+  bytes: Uint8Array | Iterable<Uint8Array>,
+  { mode, isDurable = true }: { mode?: number; isDurable?: boolean } = {},
+): Promise<void> {
   const fill = async ({ fd }: fs.promises.FileHandle): Promise<void> => {
     let position = 0
     for (const piece of bytes instanceof Uint8Array ? [bytes] : bytes) {
@@ -113,8 +117,8 @@ export async function replaceFile(path: string, bytes: Uint8Array | Iterable<Uin
       position += piece.length
     }
   }
-  await writeAside(path, fill, { mode })
-  await syncDirectory(nativePath(dirname(path)))
+  await writeAside(path, fill, { mode, isDurable })
+  if (isDurable) await syncDirectory(nativePath(dirname(path)))
 }
 
 /** Whether a file has other hard links. Those belong to the machine: versions up to 0.1 delivered files as links to the store's. */

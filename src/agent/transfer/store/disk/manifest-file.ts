@@ -103,18 +103,18 @@ export class ManifestFile {
     }
   }
 
-  /** Brings a complete manifest durably into its shortest form. */
-  async finish(label: ContentLabel): Promise<void> {
+  /** Brings a complete manifest into its shortest form. */
+  async finish(label: ContentLabel, isDurable: boolean = true): Promise<void> {
     const manifest = this.#manifest
     assert(manifest.isComplete, 'a manifest that is complete')
     if (manifest.header === undefined) {
       await this.save()
-      return this.#file.sync()
+      return isDurable ? this.#file.sync() : undefined
     }
     const pages: Uint8Array[] = []
     for (let first = 0; first < manifest.knownChunks; first += CHUNKS_PER_PAGE)
       pages.push(tagged(PAGE, manifest.page(first / CHUNKS_PER_PAGE) as Uint8Array))
-    await this.#file.replace([this.#beginning(), encodeLabel(label), tagged(SEAL, manifest.sealBytes() as Uint8Array), ...pages])
+    await this.#file.replace([this.#beginning(), encodeLabel(label), tagged(SEAL, manifest.sealBytes() as Uint8Array), ...pages], isDurable)
   }
 
   /** Syncs the saved parts to the disk. */

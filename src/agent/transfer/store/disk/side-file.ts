@@ -62,13 +62,13 @@ export class SideFile {
     return promise
   }
 
-  /** Replaces all records, durably. */
-  replace(bodies: readonly Uint8Array[]): Promise<void> {
+  /** Replaces all records. */
+  replace(bodies: readonly Uint8Array[], isDurable: boolean = true): Promise<void> {
     this.#waiting = undefined
     this.#hurry()
     return this.#enqueue(async () => {
       const bytes = Buffer.concat(bodies.map((body) => encodeRecord(body)))
-      await replaceFile(this.#path, bytes)
+      await replaceFile(this.#path, bytes, { isDurable })
       this.#bytes = bytes.length
     })
   }

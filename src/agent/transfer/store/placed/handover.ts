@@ -13,7 +13,6 @@ import { dirname, join } from 'node:path'
 import { errorCode } from '../../../../core/lib/unknown-values.ts'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
-import { syncDirectory } from '../../../../outputs/disk/directory.ts'
 import { cloneFile, closeFile, hasOtherNames, openFile, replaceFile, shortenFile, syncFile } from '../disk/files.ts'
 import { freeBytes, freeingLater, isSameDisk, writableBytes } from '../space/free-space.ts'
 import type { ContentState } from '../content-state.ts'
@@ -78,10 +77,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     } finally {
       await closeFile(fd)
     }
-    await content.relocate([placement], real, async () => {
-      await closeFile(await openFile(content.path, 'wx'))
-      await syncDirectory(content.directory)
-    })
+    await content.relocate([placement], real, async () => closeFile(await openFile(content.path, 'wx')))
     this.#isSettled = true
     return true
   }
@@ -117,7 +113,9 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     await savePlacements(this.#places, all)
     // A directory's tree would have to be copied, and a tight disk may have no room for that.
     const shorten = (isHeld: boolean): Promise<void> =>
-      isHeld && manifest.treeBytes === 0 ? replaceFile(content.path, new Uint8Array(0)) : shortenFile(content.path, manifest.treeBytes)
+      isHeld && manifest.treeBytes === 0
+        ? replaceFile(content.path, new Uint8Array(0), { isDurable: false })
+        : shortenFile(content.path, manifest.treeBytes)
     await content.relocate(all, at, () => freeingLater(content.path, shorten))
   }
 

@@ -49,10 +49,13 @@ export function decodePlacements(bodies: readonly Uint8Array[], totalBytes: numb
   return lists.filter((files) => isWhole(files, totalBytes)).map((files) => new Placement(files))
 }
 
-/** Durably replaces the side file, or removes it if there are no placements. Rejects with errno errors. */
+/**
+ * Replaces the side file, or removes it if there are no placements. It is not synced: if a power cut takes it, the store only lacks those
+ * chunks. Rejects with errno errors.
+ */
 export async function savePlacements(path: string, placements: readonly Placement[]): Promise<void> {
   if (placements.length === 0) return fs.promises.rm(path, { force: true })
-  await replaceFile(path, recordsOf(placements))
+  await replaceFile(path, recordsOf(placements), { isDurable: false })
 }
 
 function* recordsOf(placements: readonly Placement[]): Generator<Uint8Array, void> {
