@@ -21,6 +21,8 @@ export interface OutputHost {
    */
   begin(paths: readonly string[], isDurable: boolean): Promise<void>
   end(paths: readonly string[]): Promise<void>
+  /** The remembered paths of the locks that this agent had wanted before its crash, and did not hold any more at its start. */
+  readonly lostLocks?: () => Promise<ReadonlySet<string>>
   /** Whether a name in a directory (its real path) is one that outputs must not touch. */
   isReserved(realParent: string, name: string): boolean
   readonly records: DeliveredRecords | undefined
@@ -150,6 +152,7 @@ export interface OldDirectory {
   /** The rights of an entry that replaces a file or directory of its kind, if the record knows that one. */
   rightsAt(index: number): Rights | undefined
   isChangedAt(index: number): boolean
+  readonly hasOwnFiles: boolean
   /** It has every entry of the content at the right length, and this member has written none of the files. Another member may have. */
   readonly mayBeEqual: boolean
   /** Reads the lines of its record. */

@@ -21,14 +21,14 @@ import { OutputLock } from './locks/output-lock.ts'
 import { Commit } from './phases/commit.ts'
 import { canCopyExtendedAttributes } from './disk/extended-attributes.ts'
 import { EarlyStage } from './early-stage.ts'
-import { errnoName, isDisturbed, OutputFailure } from './failures.ts'
+import { errnoName, isDisturbed, notWritable, OutputFailure } from './failures.ts'
 import { shownPath, type Job, type OutputHost, type Step } from './job.ts'
 import type { NativePath } from './native-path.ts'
 import { atDestination, inPlace, readTree, withJob, type Destination, type OutputOptions } from './open-job.ts'
 import type { OutputSource, Range } from './output-source.ts'
 import type { PlacedFiles } from './placing.ts'
 import { checkRoom } from './phases/needed-room.ts'
-import { checkFeasible, checkRemovalLimit, hasChanges, isCurrent, makePlan, type Plan } from './phases/plan.ts'
+import { checkFeasible, checkRemovalLimit, hasChanges, isCurrent, makePlan, meetsOthersFiles, type Plan } from './phases/plan.ts'
 import { inherit } from './disk/rights.ts'
 import { finishFile, Staging } from './phases/staging.ts'
 import { outputTurns } from './place-turns.ts'
@@ -104,6 +104,8 @@ class Output {
         } catch (error) {
           // A plan that was made without the lock may have met the work of another member.
           const isOvertaken = error instanceof LockLost || (await this.#lock.isTaken())
+          // A member that has taken the lock over may also have removed this one's stage.
+          if (isDisturbed(error)) await this.#lock.confirm().catch(() => undefined)
           if (!isOvertaken && !(isDisturbed(error) && ++disturbances < MAX_TRIES)) throw error
         }
         await this.#early?.drop()
@@ -130,6 +132,8 @@ class Output {
     await checkFeasible(job, plan)
     // A delivery that changes nothing takes no lock, so programs that watch the destination notice nothing.
     if (hasChanges(job, plan) && (await this.#lock.take()) && (this.#lock.hasWaited || !(await isCurrent(job, plan)))) return undefined
+    if (hasChanges(job, plan) && meetsOthersFiles(job, plan) && (await this.#lock.wasAway()))
+      throw notWritable(shownPath(job, ''), 'another member has written to it while this one was away, perhaps a newer version; send again')
     try {
       return await carryOut(job, plan, this.#lock, staged)
     } catch (error) {
@@ -193,7 +197,8 @@ async function takeCopy(job: Job, step: Step, staging: Staging): Promise<boolean
     // The moved file must get the attributes that its directory hands down. If these cannot be copied, write a new file instead.
     return canCopyExtendedAttributes() && (await staging.withModel(step, give))
   } catch (error) {
-    if (['EBUSY', 'EPERM', 'EACCES'].includes(errnoName(error) ?? '')) return false // the copying path will succeed or report the error
+    // A cleaner may have removed the model. The copying path will succeed, or report the error.
+    if (['EBUSY', 'EPERM', 'EACCES', 'ENOENT'].includes(errnoName(error) ?? '')) return false
     if (errnoName(error) !== 'EEXIST') throw error
     throw OutputFailure.refused({ code: 'dest-exists', params: { path: shownPath(job, '') } }, error)
   }

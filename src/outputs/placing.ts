@@ -52,6 +52,8 @@ export interface OutputRequest {
   similar?: readonly string[]
   /** Set for a member. It takes the destination's lock before it changes anything, because other members may share the destination. */
   writer?: LockOwner
+  /** An earlier life of the agent had begun this order. */
+  isResumed?: boolean
 }
 
 /** An agent, as the others that share a destination know it. */

@@ -132,3 +132,18 @@ test('a delivery that changes nothing takes no lock, so the destination is not t
   await deliver(() => treeOf({ a: 'v1' }))
   assert.equal(fs.statSync(site).mtimeMs, 1000)
 })
+
+test('a member that was away while the others went on finds the same version done, and does not overwrite a newer one', async (context) => {
+  const { site, members, deliver } = makeMembers(context)
+  await deliver(() => treeOf({ a: 'v1' }))
+  const { writer, host } = members[0]!
+  const lostLocks = async (): Promise<Set<string>> => new Set([join(site, lockNameOf(''), writer.id)])
+  const resume = () =>
+    writeOutput(treeOf({ a: 'v2' }), site, { overwrite: true, writer, isResumed: true }, Object.assign(host, { lostLocks }))
+  const others = (text: string) => writeOutput(treeOf({ a: text }), site, { overwrite: true, writer: members[1]!.writer }, members[1]!.host)
+  await others('v2')
+  assert.equal((await resume()).files.found, 1)
+  await others('v3')
+  await assert.rejects(resume(), (error) => /while this one was away/.test(JSON.stringify(error)))
+  assert.equal(fs.readFileSync(join(site, 'a'), 'utf8'), 'v3')
+})

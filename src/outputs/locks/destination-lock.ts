@@ -66,6 +66,8 @@ export class LockLost extends Error {}
 export class DestinationLock {
   /** The last other member that was seen to have it. */
   waitedFor: string | undefined
+  /** Whether this process stood still for `deadMs` while it waited. */
+  wasFrozen = false
   readonly #parent: Directory
   readonly #name: string
   readonly #writer: LockOwner
@@ -98,7 +100,9 @@ export class DestinationLock {
       if (state === 'freed') continue
       if (this.#wishes.givesWay === true) return 'busy'
       this.#wishes.onWait?.(this.waitedFor ?? 'another member')
+      const sleptAt = performance.now()
       await sleep(pauseMs * (0.5 + Math.random() / 2))
+      this.wasFrozen ||= performance.now() - sleptAt > pauseMs + this.#times.deadMs
       pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS, this.#times.beatMs)
     }
   }
@@ -203,16 +207,21 @@ export class DestinationLock {
   }
 }
 
-/** Removes the entry that a crash of the agent `id` has left in the lock at `path`, and the lock itself if it is empty then. */
-export async function clearLock(path: string, id: string): Promise<void> {
+/**
+ * Removes the entry that a crash of the agent `id` has left in the lock at `path`, and the lock itself if it is empty then. Returns false
+ * if the agent has no entry: another member has taken the lock over, or the agent was still waiting for it.
+ */
+export async function clearLock(path: string, id: string): Promise<boolean> {
   const lock = await closing(Directory.open(dirname(path)), (parent) => parent.child(basename(path))).catch(() => undefined)
-  if (lock === undefined) return
+  if (lock === undefined) return false
+  const own = (await namesIn(lock.at('.')).catch(() => [])).filter((entry) => entry.startsWith(`${id}.`))
   try {
-    for (const entry of await namesIn(lock.at('.'))) if (entry.startsWith(`${id}.`)) await fs.promises.rmdir(lock.at(entry))
+    for (const entry of own) await fs.promises.rmdir(lock.at(entry))
     await fs.promises.rmdir(nativePath(path))
   } catch {
     // Another member has the lock by now, or will take it over.
   } finally {
     await lock.close()
   }
+  return own.length > 0
 }

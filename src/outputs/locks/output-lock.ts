@@ -19,6 +19,7 @@ export class OutputLock {
   readonly #host: OutputHost
   #held: { readonly lock: DestinationLock; readonly directory: Directory; readonly aside: string; readonly inode: string } | undefined
   #isImpossible = false
+  #wasAway = false
 
   constructor(place: Destination, options: OutputOptions, host: OutputHost) {
     this.#place = place
@@ -49,7 +50,20 @@ export class OutputLock {
 
   /** Rejects with `LockLost` if the lock was taken away. */
   async confirm(): Promise<void> {
-    await this.#held?.lock.confirm().catch((error: unknown) => this.release().then(() => Promise.reject(error as Error)))
+    await this.#held?.lock.confirm().catch(async (error: unknown) => {
+      this.#wasAway = true
+      await this.release()
+      throw error
+    })
+  }
+
+  /** Whether this member was dead or frozen while the others went on without it. They may have written a newer version since. */
+  async wasAway(): Promise<boolean> {
+    const { writer, isResumed } = this.#options
+    if (this.#wasAway || writer === undefined || isResumed !== true) return this.#wasAway
+    const { parent, name } = this.#place
+    const lost = (await this.#host.lostLocks?.()) ?? new Set()
+    return [lockNameOf(name), join(name, lockNameOf(''))].some((lock) => lost.has(join(parent.real, lock, writer.id)))
   }
 
   async release(): Promise<void> {
@@ -79,6 +93,7 @@ export class OutputLock {
       this.#held = { lock, directory, aside, inode }
       const taking = this.#host.begin([aside], false).then(() => lock.take())
       const state = await taking.catch((error: unknown) => this.release().then(() => Promise.reject(error as Error)))
+      this.#wasAway ||= lock.wasFrozen
       this.hasWaited ||= lock.waitedFor !== undefined
       this.waitedFor = lock.waitedFor ?? this.waitedFor
       if (state === 'taken') continue

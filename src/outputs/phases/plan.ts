@@ -11,6 +11,7 @@
  *   needed-room.ts        refuses steps that do not fit on their disk
  */
 import { amountOf } from '../../core/lib/amount.ts'
+import { findDelivered } from '../delivered.ts'
 import { Looks } from '../disk/looks.ts'
 import { notWritable, OutputFailure } from '../failures.ts'
 import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
@@ -36,6 +37,13 @@ export async function makePlan(job: Job): Promise<Plan> {
 /** Whether a plan writes, adjusts or removes anything. */
 export function hasChanges(job: Job, { steps, removals: { stale, others, respellings } }: Plan): boolean {
   return stale.length + others.length + respellings.length > 0 || steps.some((step) => step.action !== 'keep' || needsChange(job, step))
+}
+
+/** Whether the destination has a file of the content that this member has not written. */
+export function meetsOthersFiles({ old, before }: Job, { steps }: Plan): boolean {
+  const isOthers = ({ entry, found }: Step): boolean =>
+    found?.kind === 'file' && findDelivered(before?.entries.get(entry.path) ?? [], found) === undefined
+  return old === undefined ? steps.some(isOthers) : !old.hasOwnFiles
 }
 
 /** Whether the names that a plan writes to are still as it has found them. */

@@ -8,12 +8,12 @@ import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import type { Directory } from '../disk/directory.ts'
-import { type Base } from '../disk/directory.ts'
+import type { Base } from '../disk/directory.ts'
 import { DiskSyncs } from '../disk/disk-sync.ts'
 import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { lookAt } from '../disk/look.ts'
 import { Mounts } from '../disk/mounts.ts'
-import { about, errnoName, goneOrThrow, NOT_TO_THEM, notWritable } from '../failures.ts'
+import { about, disturbed, errnoName, goneOrThrow, isGone, NOT_TO_THEM, notWritable } from '../failures.ts'
 import { batchesOf, firstOfEachHome, shownPath, type Job, type Step } from '../job.ts'
 import type { NativePath } from '../native-path.ts'
 import { forEachOf } from '../parallel.ts'
@@ -184,11 +184,12 @@ export class Stages {
   async #tryOwner(path: NativePath): Promise<void> {
     const { uid, gid } = this.#job.rights
     if (uid === undefined && gid === undefined) return
-    const before = await fs.promises.lstat(path)
     try {
+      const before = await fs.promises.lstat(path)
       await fs.promises.lchown(path, uid ?? before.uid, gid ?? before.gid)
       await fs.promises.lchown(path, before.uid, before.gid)
     } catch (error) {
+      if (isGone(error)) throw disturbed(shownPath(this.#job, ''), error)
       if (errnoName(error) !== 'EPERM') throw error
       throw notWritable(shownPath(this.#job, ''), NOT_TO_THEM, error)
     }

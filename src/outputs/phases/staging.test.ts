@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { closing } from '../disk/closing.ts'
 import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { isDisturbed } from '../failures.ts'
+import type { OutputSource } from '../output-source.ts'
 import { writeOutput } from '../output.ts'
 import type { Placing } from '../placing.ts'
 import { SampleHost, SampleSource, stagesOf, temporaryDirectory, treeOf, type Files } from '../testing/sample-source.ts'
@@ -89,6 +91,19 @@ test('no file has its name while files are being written, and a stage that is re
     ['a.csv', 'b/c.csv'].map((path) => fs.statSync(join(bed.site, path)).size),
     [5_000_000, 5_000_000],
   )
+})
+
+test('a file is copied if a cleaner removes the empty file from which the moved one was to inherit', async (context) => {
+  const bed = makeBed(context, () => undefined)
+  const source = new SampleSource(Buffer.from('new'))
+  const giveTo: OutputSource['giveTo'] = async (_path, _replaces, prepare) => {
+    if (bed.tries++ > 0) return false
+    fs.rmSync(stagesOf(bed.host)[0]!, { recursive: true })
+    await closing(fs.promises.open(join(temporaryDirectory(context), 'data'), 'w'), ({ fd }) => prepare(fd))
+    return false
+  }
+  await bed.deliver(Object.assign(source, { giveTo }))
+  assert.equal(fs.readFileSync(bed.site, 'utf8'), 'new')
 })
 
 test('the host durably knows each stage before it exists, and forgets it only when it is gone', async (context) => {

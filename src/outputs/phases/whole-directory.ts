@@ -46,6 +46,7 @@ export async function readOld(job: Known, record: OpenRecord | undefined): Promi
     looks,
     rightsAt: (index) => allRights[numbers[index]! - 1],
     isChangedAt: (index) => isChanged[index] === 1,
+    hasOwnFiles,
     mayBeEqual: !hasOwnFiles && hasAllEntries(job, looks),
     lines: () => (isTrusted === true ? record!.without([]) : []),
   }

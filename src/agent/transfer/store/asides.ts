@@ -3,6 +3,9 @@
  * An aside is in the journal from before it is made until it is renamed or removed. So gc, or a start after a crash, can remove leftovers.
  * Nothing else outside of the data directory is ever removed.
  */
+import { basename, dirname } from 'node:path'
+import { clearLock } from '../../../outputs/locks/destination-lock.ts'
+import { isLockName } from '../../../outputs/stage-name.ts'
 import { unlessNoSpace } from '../../base/errno.ts'
 import type { JournalRecord } from './journal.ts'
 import type { OutputHost } from '../../../outputs/job.ts'
@@ -13,6 +16,8 @@ type AsideLog = Pick<OutputHost, 'begin' | 'end'>
 
 /** The asides that were begun and not ended, by this process or an earlier one. */
 export class Asides {
+  /** See `OutputHost.lostLocks`. */
+  readonly lostLocks: Set<string> = new Set()
   readonly #append: (record: JournalRecord, isDurable: boolean) => Promise<void>
   readonly #live: Set<string> = new Set()
   readonly #left: Set<string>
@@ -55,9 +60,15 @@ export class Asides {
   async clear(): Promise<void> {
     for (const path of this.#left) {
       // A lock has the same path each time, and a running output may have taken it over.
-      if (!this.#live.has(path) && !(await clearAside(path))) continue
+      if (!this.#live.has(path) && !(await this.#clear(path))) continue
       this.#left.delete(path)
       if (!this.#live.has(path)) await this.#append({ t: 'aside-done', path }, false)
     }
+  }
+
+  async #clear(path: string): Promise<boolean> {
+    if (!isLockName(basename(dirname(path)))) return clearAside(path)
+    if (!(await clearLock(dirname(path), basename(path)))) this.lostLocks.add(path)
+    return true
   }
 }

@@ -4,7 +4,6 @@
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { clearLock } from '../../../outputs/locks/destination-lock.ts'
 import { namesIn, syncDirectory } from '../../../outputs/disk/directory.ts'
 import { EarlyStage, type ArrivingSource, type RoomForStages } from '../../../outputs/early-stage.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
@@ -13,7 +12,6 @@ import { writeOutput as write, type OutputOptions, type Written } from '../../..
 import type { OutputSource } from '../../../outputs/output-source.ts'
 import { removeTree } from '../../../outputs/removal.ts'
 import { lookAt } from '../../../outputs/disk/look.ts'
-import { isLockName } from '../../../outputs/stage-name.ts'
 import { followCopy } from '../../base/files/file-copy.ts'
 import { wordedFailure } from '../../base/output-failure.ts'
 
@@ -54,7 +52,6 @@ const MAX_STEM_BYTES = 197
 
 /** Removes a logged aside that a crash left at `path`. A replaced file in it is restored if its name is free. */
 export async function clearAside(path: string): Promise<boolean> {
-  if (isLockName(basename(dirname(path)))) return clearLock(dirname(path), basename(path)).then(() => true)
   const groups = ASIDE_NAME.exec(basename(path))?.groups
   if (groups === undefined) return true // not a name of ours: never touched
   if (groups['old'] !== undefined && (await isThere(path))) {

@@ -533,6 +533,8 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       },
       roomAt: handover.roomAt.bind(handover),
     }
+    // The locks of an earlier life must be judged before this output takes one of them.
+    if (options.isResumed === true) await this.leftoversCleared
     await this.stageRoom.giveWay(2 * source.totalBytes, early)
     this.looksAhead.forgetAll()
     const { placedAt = resolve(dest) } = content
@@ -552,6 +554,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     return this.#asides.during((log) =>
       work({
         ...log,
+        lostLocks: () => this.leftoversCleared.then(() => this.#asides.lostLocks),
         records: this.#delivered,
         runBatch: this.runBatch,
         isReserved: (parent, name) => this.#isOwn(parent, name),

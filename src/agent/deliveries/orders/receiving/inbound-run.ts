@@ -29,10 +29,10 @@ export class InboundRun {
   #beforeHook: Receipt['beforeHook']
   #isPlaced = false
 
-  constructor(parts: ReceivingParts, record: InboundRecord) {
+  constructor(parts: ReceivingParts, record: InboundRecord, isResumed: boolean = false) {
     this.#parts = parts
     this.#record = record
-    this.#content = new OrderContent(parts, record, this.#abort.signal)
+    this.#content = new OrderContent(parts, record, this.#abort.signal, isResumed)
     this.#kind = kindOf(this.#content)
     // This comes first. After a restart most of the content may be here already, and the store must not evict it.
     this.#endDelivery = parts.dataPlane.beginDelivery(record.ticket.swarmId, record.rateBytesPerSec ?? 0, record.isUncompressed)

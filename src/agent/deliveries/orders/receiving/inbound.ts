@@ -233,7 +233,7 @@ export class Inbounds {
       case 'begin': {
         const { id, origin } = output.record
         if (output.isResumed) log.info({ delivery: id, origin: origin.name }, 'resuming a delivery that was interrupted')
-        return void this.#runs.set(output.run, new InboundRun(this.#parts, output.record))
+        return void this.#runs.set(output.run, new InboundRun(this.#parts, output.record, output.isResumed))
       }
       case 'step': {
         const about = { run: output.run, step: output.step.name }

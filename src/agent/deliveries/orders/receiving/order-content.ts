@@ -34,6 +34,7 @@ export class OrderContent {
   /** Whether it waits for the data plane to bring the content. */
   isFetching = false
   readonly #throttle: Throttle
+  readonly #isResumed: boolean
   #hold: TransferHold | undefined
   /** The bytes of the fetches before the present one. */
   #earlier: ByteCounts | undefined
@@ -42,7 +43,8 @@ export class OrderContent {
   #staging: Promise<void> | undefined
   #lastWait: { readonly member: string; readonly at: number } | undefined
 
-  constructor(parts: ReceivingParts, record: InboundRecord, signal: AbortSignal) {
+  constructor(parts: ReceivingParts, record: InboundRecord, signal: AbortSignal, isResumed: boolean) {
+    this.#isResumed = isResumed
     this.parts = parts
     this.record = record
     this.signal = signal
@@ -149,6 +151,7 @@ export class OrderContent {
     const spared = [...given, ...changed.filter((one) => one !== '')]
     const request = {
       similar,
+      isResumed: this.#isResumed,
       ...this.#requestFor(roots, keepsOthers || isRepair),
       followsFetch: this.parts.writes.count === this.#writesBeforeFetch,
       ...(spared.length === 0 ? {} : { spared }),
