@@ -135,6 +135,8 @@ export interface Sighting {
   readonly occasion: 'receipt' | 'meanwhile' | 'end'
   /** The files are those of the release in use. */
   readonly isRelease: boolean
+  /** All members write to this one destination. */
+  readonly isShared?: true
   readonly files: Hashes
 }
 

@@ -1,6 +1,6 @@
 /** Checks the files that were seen at the destinations against the orders for them. */
-import { EDITED, type Hashes, type History, type Order, type Sighting, type SourceFacts } from '../history.ts'
-import { coordinatorsOf, effectOf, faultsAmong, isBefore, overlaps } from './causes.ts'
+import { EDITED, type Hashes, type History, type Order, type Outcome, type Sighting, type SourceFacts } from '../history.ts'
+import { coordinatorsOf, effectOf, faultsAmong, isBefore, namesOf, overlaps } from './causes.ts'
 import type { Violation } from './violation.ts'
 
 type Version = SourceFacts['versions'][number]
@@ -26,12 +26,13 @@ export function areSame(a: Hashes, b: Hashes): boolean {
 /** Each file must be of an order that the member has done, or of one that is not older. A release, and every end, is of one version. */
 function complaintAbout(history: History, orders: readonly Order[], sighting: Sighting): string | undefined {
   const { at, member, files, occasion } = sighting
-  const done = orders.filter(
-    ({ receipts: { [member]: receipt } }) => receipt !== undefined && receipt.error === undefined && receipt.at <= at,
-  )
+  // The files at a shared destination are there for all as soon as one member has written them.
+  const writers = sighting.isShared === true ? namesOf(history) : [member]
+  const isDone = (receipt: Outcome | undefined): boolean => receipt !== undefined && receipt.error === undefined && receipt.at <= at
+  const done = orders.filter(({ receipts }) => writers.some((name) => isDone(receipts[name])))
   const due = orders
     .filter((order) => order.from <= at && !done.some((other) => isBefore(order, other)))
-    .filter((order) => !(occasion === 'end' && isCalledOff(history, order, member)))
+    .filter((order) => !(occasion === 'end' && writers.every((name) => isCalledOff(history, order, name))))
     .flatMap(({ source }) => source.versions)
   const edits = history.edits.filter((edit) => edit.place === sighting.place && edit.member === member && edit.at <= at)
   // An order that repeats an id joins that delivery, and gets the receipts that it has already.

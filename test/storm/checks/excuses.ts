@@ -40,6 +40,8 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'bad-request': [secondOrigin],
   'quota-exceeded': [fullQuota],
   'no-space': [fullDisk],
+  'dest-not-writable': [overtakenOnSharedDisk],
+  'release-missing': [overtakenOnSharedDisk],
   'path-changed': [spoiledSource],
   'path-not-found': [spoiledSource],
   'source-changed': [spoiledSource],
@@ -79,6 +81,13 @@ function shortTimeout({ order }: Failed): string | undefined {
 function newerOrder({ history, order, span }: Failed): string | undefined {
   const rivals = history.orders.filter((other) => other.place === order.place && other.id !== order.id && other.from <= span.to!)
   return rivals.some((other) => !isBefore(other, order)) ? 'a newer order' : undefined
+}
+
+/** Other members have written a newer order to the destination that all share, while this one was away. */
+function overtakenOnSharedDisk(failed: Failed): string | undefined {
+  const { history, order, member, span } = failed
+  const isShared = history.sightings.some(({ place, isShared }) => place === order.place && isShared === true)
+  return isShared && faultsAmong(history, [member]).some((fault) => isDown(fault) && overlaps(fault, span)) ? newerOrder(failed) : undefined
 }
 
 /** A member refuses an id that it has from another node. The check `once` asks why two nodes have run it. */

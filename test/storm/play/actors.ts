@@ -8,6 +8,7 @@ import { Scene } from '../scenes/scene.ts'
 import type { StormOptions } from '../storm-options.ts'
 import type { World } from '../world/world.ts'
 import { between, chance, Deck, pause } from './chance.ts'
+import { cleanerOf } from './cleaner.ts'
 import { FAULTS, SANDBOX_FAULTS } from './faults.ts'
 import type { Messaging } from './messaging.ts'
 
@@ -65,6 +66,7 @@ export async function playStorm(world: World, messaging: Messaging, options: Sto
     ...Array.from({ length: USERS }, (_, index) => actor(`user ${index}`, 800, play)),
     ...Array.from({ length: STRIKERS }, (_, index) => actor(`striker ${index}`, faultPauseMs, strike)),
     actor('owner', 2000, (own) => meddle(world, own)),
+    actor('cleaner', 200, cleanerOf(world)),
     actor('collector', 8000, (own) => collect(world, own)),
     actor('observer', 160, () => observe(world)),
   ])
@@ -79,10 +81,10 @@ async function playScene(world: World, deck: Deck<string>): Promise<void> {
   await SCENES[card]!(new Scene(world, `${card}${number}`, random))
 }
 
-/** Files of a release are left alone: an undo keeps changed files, and only counts them. */
+/** Files of a release are left alone: an undo keeps changed files, and only counts them. So are files that all members share. */
 function meddle({ places, fleet }: World, random: Random): void {
   const [place, member] = [places.at(-between(random, 1, RECENT_PLACES)), random.pick(fleet.members)]
-  if (place === undefined || place.isRelease) return
+  if (place === undefined || place.isRelease || place.sharedPath !== undefined) return
   const files = Object.keys(place.look(member, 'meanwhile'))
   if (files.length > 0) place.meddle(member, random.pick(files), chance(random, 0.6) ? 'edits' : 'deletes')
 }

@@ -13,6 +13,8 @@ export const SCENES: Readonly<Record<string, (scene: Scene) => Promise<void>>> =
   race,
   twins: (scene) => twins(scene),
   undo: releaseAndUndo,
+  nfs: (scene) => series(scene, true),
+  'nfs-undo': (scene) => releaseAndUndo(scene, true),
   large,
   ...Object.fromEntries(MISHAPS.map((mishap) => [mishap, (scene: Scene) => unlucky(scene, mishap)])),
   get: gets,

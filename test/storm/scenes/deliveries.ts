@@ -14,9 +14,9 @@ import { PLAIN, send, type Mishap } from './send.ts'
 const LARGE_BYTES = 130 * MIB
 
 /** Versions of one source go to one destination, one after the other. */
-export async function series(scene: Scene): Promise<void> {
+export async function series(scene: Scene, isShared: boolean = false): Promise<void> {
   const { random } = scene
-  const [place, source, usual] = [scene.newPlace(), scene.newSource(), scene.anySeed()]
+  const [place, source, usual] = [scene.newPlace(false, isShared), scene.newSource(), scene.anySeed()]
   for (let left = between(random, 2, 4); left > 0 && !scene.isOver; left--) {
     const fields =
       source.kind === 'tree' ? random.pick([undefined, { placing: { delete: true } }, { placing: { replace: true } }]) : undefined
@@ -64,8 +64,8 @@ export async function twins(scene: Scene, idAt: (id: string, index: number) => s
 }
 
 /** A good release, a second one of any fate, and the undo of that at any seed. */
-export async function releaseAndUndo(scene: Scene): Promise<void> {
-  const [place, source] = [scene.newPlace(true), scene.newSource('tree')]
+export async function releaseAndUndo(scene: Scene, isShared: boolean = false): Promise<void> {
+  const [place, source] = [scene.newPlace(true, isShared), scene.newSource('tree')]
   const good = await send(scene, place, source, { ...PLAIN, timeoutMs: TIMEOUT_MS, fields: releaseFields(scene.random) })
   if (good.result === undefined || good.result.error !== undefined || scene.isOver) return
   const next = scene.newSource('tree', scene.newVersion('tree', source.version))

@@ -1,4 +1,5 @@
 /** A scene is one story of a user, such as a release and its undo. This class gives it names, sources, destinations and random numbers. */
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Random } from '#src/core/lib/random.js'
 import type { Member } from '../world/member.ts'
@@ -34,8 +35,9 @@ export class Scene {
     return this.random.pick(this.world.fleet.seeds)
   }
 
-  newPlace(isRelease: boolean = false): Place {
-    const place = new Place(this.world.recorder, this.newName('d'), isRelease)
+  newPlace(isRelease: boolean = false, isShared: boolean = false): Place {
+    const name = this.newName('d')
+    const place = new Place(this.world.recorder, name, isRelease, isShared ? join(this.world.fleet.networkDisk, name) : undefined)
     this.world.places.push(place)
     return place
   }

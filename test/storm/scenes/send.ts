@@ -44,7 +44,16 @@ export async function send(scene: Scene, place: Place, source: Source, wishes: W
   const [mishapMs, canceller] = [random.pick([0, 50, 300, 1000]), scene.anySeed()]
 
   const release = await source.holdStill()
-  const body = { id, source: source.location, selector: 'all', dest: place.name, here, timeoutMs, rateBytesPerSec, staleIfError: false }
+  const body = {
+    id,
+    source: source.location,
+    selector: 'all',
+    dest: place.sharedPath ?? place.name,
+    here,
+    timeoutMs,
+    rateBytesPerSec,
+    staleIfError: false,
+  }
   const giving =
     way === 'command'
       ? byCommand((hear) => at.command(wordsOf(body), hear))

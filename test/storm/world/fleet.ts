@@ -1,5 +1,5 @@
 /** The secured cluster of a storm: three seeds, two plain members, and a sixth that may join later. */
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import type { LOG_CODES } from '#src/agent/base/log-code-table.js'
@@ -48,6 +48,8 @@ export class Fleet {
   readonly members: Member[] = []
   /** The disks that can fill up, by their members' names. */
   readonly disks: Map<string, string> = new Map()
+  /** A second root of destinations, which all members have in common. */
+  readonly networkDisk: string
   readonly #parts: FleetParts
   readonly #secured: SecuredCluster
   readonly #made: Member[] = []
@@ -55,6 +57,8 @@ export class Fleet {
 
   constructor(parts: FleetParts) {
     this.#parts = parts
+    this.networkDisk = path.join(parts.directory, 'network-disk')
+    mkdirSync(this.networkDisk)
     this.#secured = new SecuredCluster(parts)
     parts.recorder.history.faults.push(this.#absence)
   }
@@ -115,6 +119,7 @@ export class Fleet {
     const hosted = ['--http-bind', '0.0.0.0', '--insecure', '--multicast-use', setup.prefersMulticast === true ? 'always' : 'auto']
     const flags = [
       ...[...FLAGS, ...this.#parts.flags, ...(sandbox === undefined ? [] : hosted)],
+      ...['--dest-root', path.join(dataDirectory, 'files'), '--dest-root', this.networkDisk],
       ...['--quota', `${quotaBytes / MIB}MiB`, '--mirror', `${address}:0`, '--cache-bind', `${address}:0`],
     ]
     const member = new Member(new Agent(name, address, { dataDirectory, launcher, flags, join: join.map(({ agent }) => agent) }), recorder)

@@ -14,19 +14,22 @@ const EDIT_MARK = Buffer.from('EDITED BY ITS OWNER')
 export class Place {
   readonly name: string
   readonly isRelease: boolean
+  /** Set if all members have this one directory, as on a network disk. */
+  readonly sharedPath: string | undefined
   readonly #recorder: Recorder
   readonly #lastSeen = new Map<Member, Hashes>()
   /** By the path and the status of a file, so that an unchanged file is read once. */
   readonly #hashes = new Map<string, string>()
 
-  constructor(recorder: Recorder, name: string, isRelease: boolean) {
+  constructor(recorder: Recorder, name: string, isRelease: boolean, sharedPath?: string) {
+    this.sharedPath = sharedPath
     this.#recorder = recorder
     this.name = name
     this.isRelease = isRelease
   }
 
   pathOn(member: Member): string {
-    return member.agent.received(this.name)
+    return this.sharedPath ?? member.agent.received(this.name)
   }
 
   /** Gives the files that a member has, and records them. Between its receipts only a change is recorded. */
@@ -34,7 +37,15 @@ export class Place {
     const files = this.#snapshot(path.join(this.pathOn(member), this.isRelease ? 'current' : ''))
     if (occasion !== 'meanwhile' || !areSame(files, this.#lastSeen.get(member) ?? {})) {
       const { name: place, isRelease } = this
-      this.#recorder.history.sightings.push({ at: this.#recorder.now(), place, member: member.name, occasion, isRelease, files })
+      this.#recorder.history.sightings.push({
+        at: this.#recorder.now(),
+        place,
+        member: member.name,
+        occasion,
+        isRelease,
+        files,
+        ...(this.sharedPath !== undefined && { isShared: true }),
+      })
     }
     this.#lastSeen.set(member, files)
     return files
