@@ -92,6 +92,8 @@ export interface Order extends Span {
   readonly isHurried?: boolean
   /** It waits for members that are down. */
   readonly hasTimeout?: boolean
+  /** It has `--require-all`. */
+  readonly requiresAll?: boolean
   /** It was given after the storm, to show that the cluster works again. */
   readonly isAfterwards?: boolean
   acceptedAt?: number
@@ -125,6 +127,8 @@ export interface Result {
   readonly contentId?: string | undefined
   /** Left out for an order by the API. */
   readonly exitCode?: number | undefined
+  /** The members that a warning names as stopped. */
+  readonly stopped?: readonly string[] | undefined
 }
 
 /** The files at a destination of one member. */

@@ -91,7 +91,11 @@ describe('destinations', () => {
 
 describe('results', () => {
   const { m: _, ...others } = v1.receipts
-  const omitting = { orders: [{ ...v1, receipts: others }] }
+  const naming = { ...v1, receipts: others, result: { stopped: ['m'] } }
+  const omitting = { orders: [naming] }
+  const stop = { faults: [fault('restart', 'm', 90, 120)] }
+  fires('done', 'a stopped member is left out, and not named', { orders: [{ ...naming, result: {} }], ...stop }, omitting)
+  fires('done', 'a stopped member is left out, though all are required', { orders: [{ ...naming, requiresAll: true }], ...stop }, omitting)
   fires(
     'done',
     'a member that is down is left out',

@@ -44,7 +44,7 @@ function liesOf(history: History, order: Order): string[] {
   const selected = order.kind === 'get' ? [order.at] : namesOf(history).filter((name) => name !== order.at || order.here === true)
   return selected.flatMap((name) => {
     const receipt = order.receipts[name]
-    if (receipt === undefined) return mayBeUnknown(history, order, name) ? [] : [`${order.id} is done, and has left out ${name}`]
+    if (receipt === undefined) return mayBeLeftOut(history, order, name) ? [] : [`${order.id} is done, and has left out ${name}`]
     return receipt.error === undefined ? [] : [`${order.id} is done, though ${name} has failed with ${receipt.error.code}`]
   })
 }
@@ -57,10 +57,16 @@ function mayHaveStood(history: History, order: Order): boolean {
   return order.isStanding === true && faultsAmong(history, [order.at]).some((fault) => isDown(fault) && overlaps(fault, order))
 }
 
-/** A member that has left or not joined is not selected, and word of its arrival takes a moment. A dead member is selected. */
-function mayBeUnknown(history: History, order: Order, member: string): boolean {
+/**
+ * A member that has not joined is not selected, and word of its arrival takes a moment. A dead member is selected. A stopped one may be
+ * left out unless the order requires all, and a send has to name it.
+ */
+function mayBeLeftOut(history: History, order: Order, member: string): boolean {
+  const mayBeStopped = order.requiresAll !== true && (order.kind === 'undo' || order.result?.stopped?.includes(member) === true)
   const faults = faultsAmong(history, [member, ...coordinatorsOf(history, order)])
-  const absences = faults.filter(({ kind, at, from }) => at === member && (kind === 'restart' || kind === 'absent') && from <= order.to!)
+  const absences = faults.filter(
+    ({ kind, at, from }) => at === member && ((kind === 'restart' && mayBeStopped) || kind === 'absent') && from <= order.to!,
+  )
   return absences.some(({ to = Infinity }) => calmMs(to, order.from, faults) < RECOVERY_MS)
 }
 

@@ -42,6 +42,8 @@ export async function send(scene: Scene, place: Place, source: Source, wishes: W
   const way =
     fields === undefined ? random.pick(['api', 'api', 'api', 'api', 'command', source.kind === 'url' ? 'api' : 'detached']) : 'api'
   const [mishapMs, canceller] = [random.pick([0, 50, 300, 1000]), scene.anySeed()]
+  // Orders with one id must be alike, and a standing order is meant to go on without stopped members.
+  const requireAll = wishes.id === undefined && fields?.standing !== true && chance(random, 0.4)
 
   const release = await source.holdStill()
   const body = {
@@ -52,6 +54,7 @@ export async function send(scene: Scene, place: Place, source: Source, wishes: W
     here,
     timeoutMs,
     rateBytesPerSec,
+    requireAll,
     staleIfError: false,
   }
   const giving =
@@ -74,8 +77,9 @@ export async function send(scene: Scene, place: Place, source: Source, wishes: W
     isRolling: fields?.batch !== undefined,
     isStanding: fields?.standing === true,
     hasTimeout: timeoutMs > 0,
+    requiresAll: requireAll,
   }
-  const how = JSON.stringify({ bytes: source.facts.bytes, way, here, rateBytesPerSec, timeoutMs, ...fields })
+  const how = JSON.stringify({ bytes: source.facts.bytes, way, here, rateBytesPerSec, timeoutMs, requireAll, ...fields })
   const order = await runOrder(world, {
     facts: { id, kind: 'send', source: source.facts, ...traits },
     place,
@@ -92,10 +96,13 @@ export async function send(scene: Scene, place: Place, source: Source, wishes: W
   return order
 }
 
-function wordsOf(order: Required<Pick<SendOrder, 'id' | 'source' | 'dest' | 'here' | 'timeoutMs' | 'rateBytesPerSec'>>): string[] {
+function wordsOf(
+  order: Required<Pick<SendOrder, 'id' | 'source' | 'dest' | 'here' | 'timeoutMs' | 'rateBytesPerSec' | 'requireAll'>>,
+): string[] {
   return [
     ...['send', order.source, '--id', order.id, '--to', 'all', '--dest', order.dest, '--no-stale-if-error'],
     ...(order.here ? ['--here'] : []),
+    ...(order.requireAll ? ['--require-all'] : []),
     ...(order.timeoutMs > 0 ? ['--timeout', `${order.timeoutMs}ms`] : []),
     ...(order.rateBytesPerSec > 0 ? ['--rate', `${order.rateBytesPerSec / MIB}MiB/s`] : []),
   ]
