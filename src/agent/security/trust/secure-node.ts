@@ -224,7 +224,7 @@ export function joinLine(places: readonly SwarmPlace[], token: string): string {
 
 /** The addresses of seeds, with commas between them. */
 export function placesText(places: readonly SwarmPlace[]): string {
-  return [...new Set(places.map(({ host, port }) => formatAddress(host, port)))].join(',')
+  return places.map(({ host, port }) => formatAddress(host, port)).join(',')
 }
 
 function nameOf({ certificate }: TrustMaterial): string {

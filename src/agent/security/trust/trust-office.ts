@@ -64,7 +64,9 @@ export class TrustOffice {
       const others = this.#otherSeeds().filter(({ status }) => status === 'alive')
       const seeds = [{ ...this.#gossip.self, swarmPort: this.#swarmPort }, ...others].slice(0, MAX_NAMED_SEEDS)
       const places = seeds.map(({ address: host, swarmPort: port }) => ({ host, port }))
-      return { ...made, command: joinLine([...(await readGiven(this.#renewer.issuer.files, 'address')), ...places], made.token) }
+      // The address of --address may be a DNS name, or the outer one of a NAT.
+      const given = (await readGiven(this.#renewer.issuer.files, 'address')).filter(({ host }) => places.every((one) => one.host !== host))
+      return { ...made, command: joinLine([...places, ...given], made.token) }
     }
     if (uses !== undefined) throw fail('bad-request', { reason: 'only a join token can be limited to a number of uses' })
     return this.#createAccessToken(

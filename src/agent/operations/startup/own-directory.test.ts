@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import type { Logger } from '../../base/monitoring/log.ts'
+import type { AgentConfig } from '../config/options.ts'
+import { OwnDirectory } from './own-directory.ts'
+
+test('a retired machine stays away, and the option join brings it back only before a reboot', async (t) => {
+  const dataDirectory = await mkdtemp(join(tmpdir(), 'polycast-retired-'))
+  t.after(() => rm(dataDirectory, { recursive: true }))
+  const log = { warn: () => undefined, info: () => undefined } as unknown as Logger
+  const start = (...addresses: string[]): Promise<OwnDirectory> =>
+    OwnDirectory.look({ dataDirectory, name: 'n1', tags: {}, join: addresses } as unknown as AgentConfig, log)
+  const [plain, joining] = [await start(), await start('seed')]
+  await plain.take()
+  await plain.setRetired(true)
+  assert.deepEqual([await plain.retirement(true), await plain.retirement(false)], ['closed', 'passive'])
+  assert.deepEqual([await joining.retirement(true), await plain.retirement(true)], [undefined, undefined])
+  await writeFile(join(dataDirectory, 'gossip', 'retired'), 'the id of an earlier boot')
+  assert.equal(await joining.retirement(false), 'closed')
+})

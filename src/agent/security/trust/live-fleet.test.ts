@@ -1,0 +1,35 @@
+/** Stopped members, as a seed that passes names on sees them. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ManualClock } from '../../base/testing/manual-clock.ts'
+import { Listeners } from '../../base/listeners.ts'
+import { LiveFleet, type LiveFleetParts } from './live-fleet.ts'
+import type { MachineNames } from './machine-names.ts'
+
+function fleetOf(): { fleet: LiveFleet; events: Listeners<object>; retired: string[] } {
+  const [events, retired] = [new Listeners<object>(), [] as string[]]
+  const nothing = (): undefined => undefined
+  const parts = {
+    renewer: { issuer: { isSeed: async () => true, inTurn: async () => undefined, signedState: async () => ({}) }, tell: nothing },
+    gossip: { forget: async (name: string) => retired.push(name), onMemberEvent: events.add.bind(events), onPruneOfUnlisted: nothing },
+    calls: { handle: nothing, live: () => [], member: (name: string) => ({ isStopped: name === 'stopped' }) },
+    clock: new ManualClock(),
+    log: { debug: nothing, info: nothing },
+    tombstoneTimeoutMs: Infinity,
+  }
+  return { fleet: new LiveFleet(parts as unknown as LiveFleetParts), events, retired }
+}
+
+test('a stopped member is retired when another machine takes its name', async () => {
+  const { fleet, retired } = fleetOf()
+  for (const name of ['stopped', 'dead']) await fleet.replace(name, 0)
+  assert.deepEqual(retired, ['stopped'])
+})
+
+test('a stopped member that is forgotten before tombstone-timeout was not pruned, and keeps its name', async () => {
+  const { fleet, events } = fleetOf()
+  const firstPruned = new Promise((notePruned) => fleet.serve({ notePruned } as unknown as MachineNames))
+  events.call({ change: 'reaped', member: { name: 'stopped', status: 'left', isStopped: true, changedAt: 0 } })
+  events.call({ change: 'reaped', member: { name: 'pruned', status: 'left', changedAt: 0 } })
+  assert.equal(await firstPruned, 'pruned')
+})
