@@ -50,3 +50,10 @@ test('it is complete when all that are there have said how it ended, and their a
   roll.note({ type: 'response', from: 'web1', payload: new Uint8Array() })
   assert.ok(roll.isComplete)
 })
+
+test('a required member that acknowledges and then goes down has failed, and is not asked again', () => {
+  const roll = new RollCall(parseSelector('name=web1'), MEMBERS, { requiresAll: true })
+  roll.note({ type: 'ack', from: 'web1' })
+  roll.takeReturned([{ ...MEMBERS[0]!, status: 'dead' }])
+  assert.deepEqual([roll.takeReturned(MEMBERS), roll.members[0]?.outcome, roll.isComplete], [[], 'failed', true])
+})

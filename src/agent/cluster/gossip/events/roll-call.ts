@@ -20,6 +20,8 @@ interface Entry {
   outcome: HandlerOutcome | undefined
 }
 
+const WENT_DOWN: HandlerOutcome = { result: 'failed', reason: 'the member went down before it reported' }
+
 export interface RollOptions {
   /** No reply is expected from members that it rejects. */
   readonly canTake?: (member: Member) => boolean
@@ -82,14 +84,17 @@ export class RollCall {
     return entry?.expected === 'no-answer' && !entry.isAcknowledged && !entry.hasAnswered && entry.outcome === undefined
   }
 
-  /** Follows the awaited members that have not replied. Returns those that were away and are alive now. */
+  /** Follows the awaited members. Returns those that were away and are alive now. */
   takeReturned(members: readonly Member[]): string[] {
     const returned: string[] = []
     for (const member of members) {
       const { name, status, isStopped } = member
       const entry = this.#entries.get(name)
-      if (entry === undefined || !this.#awaited.has(name) || entry.isAcknowledged || entry.hasAnswered) continue
-      if (status === 'dead') entry.expected = 'dead'
+      if (entry === undefined || !this.#awaited.has(name) || entry.hasAnswered) continue
+      if (entry.isAcknowledged) {
+        // Its handler may have begun, so it is not asked again.
+        if (status === 'dead' || status === 'left') this.note({ type: 'outcome', from: name, outcome: WENT_DOWN })
+      } else if (status === 'dead') entry.expected = 'dead'
       else if (isStopped === true) this.#noteStopped(name)
       else if (status === 'alive' && entry.expected !== 'no-answer' && matches(this.#selector, member) && this.#canTake(member)) {
         entry.expected = 'no-answer'
