@@ -28,7 +28,7 @@ function killHolder(directory: string): void {
 test('a stopped member is named after a restart of the sender, is waited for on request, and is retired by forget', async (t) => {
   const cluster = await Cluster.open(t)
   const calls = path.join(cluster.directory, 'calls')
-  const handlers = ['user:reload', 'query:load'].map((filter) => `${filter}=echo $SERF_SELF_NAME $SERF_EVENT | tee -a ${calls}`)
+  const handlers = ['user:reload', 'query:load'].map((filter) => `${filter}=echo $SERF_SELF_NAME $(cat) | tee -a ${calls}`)
   const config = await cluster.file('web.yaml', Buffer.from(JSON.stringify({ tags: { role: 'web' }, 'event-handlers': handlers })))
   const agents = await cluster.startAll(['s', 'n1', 'n2'], (name) => ({ flags: name === 's' ? [] : ['--config', config] }))
   const [s, n1, n2] = agents as [Agent, Agent, Agent]
@@ -53,10 +53,11 @@ test('a stopped member is named after a restart of the sender, is waited for on 
   const status = await statusOf('--api', s.http)
   assert.deepEqual([status.code, status.cluster?.alive, status.cluster?.stopped], [0, ['n1', 's'], ['n2']])
 
-  const count = (name: string): number => readFileSync(calls, 'utf8').split(`${name} `).length - 1
-  const before = count('n1')
+  const count = (name: string): number => readFileSync(calls, 'utf8').split(`${name} awaited`).length - 1
+  // The payload tells these from earlier messages, which a starting agent may still get.
+  for (const words of commands.slice(1)) words.push('awaited')
   const waiting = runAll('--require-all', '--timeout', '2m')
-  await until('n1 has the event and the query', () => count('n1') >= before + 2)
+  await until('n1 has the event and the query', () => count('n1') >= 2)
   await n2.start()
   assert.deepEqual(
     (await waiting).map(({ code }) => code),

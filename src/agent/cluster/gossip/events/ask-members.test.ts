@@ -25,12 +25,20 @@ function ask(states: Record<string, State>, to: string, requiresAll: boolean) {
   let queries = 0
   const query: Gossip['query'] = async (_name, _payload, { filters = [], timeoutMs = 5000 }, onReply, signal) => {
     queries++
-    for (const { name: from, status } of members()) {
-      if (status !== 'alive' || filters.some((filter) => filter.type === 'nodes' && !filter.nodes.includes(from))) continue
-      if (states[from] === 'alive') handled.push(from)
-      onReply({ type: 'ack', from })
-      onReply({ type: 'outcome', from, outcome: { result: states[from] === 'alive' ? 'done' : 'stopped' } })
+    const reached = new Set<string>()
+    const spread = (): void => {
+      for (const { name: from, status } of members()) {
+        if (status !== 'alive' || reached.has(from) || filters.some((filter) => filter.type === 'nodes' && !filter.nodes.includes(from)))
+          continue
+        reached.add(from)
+        if (states[from] === 'alive') handled.push(from)
+        onReply({ type: 'ack', from })
+        onReply({ type: 'outcome', from, outcome: { result: states[from] === 'alive' ? 'done' : 'stopped' } })
+      }
     }
+    spread()
+    // The trees also bring a query to the nodes that start soon after it.
+    clock.schedule(4000, spread)
     await pause(clock, timeoutMs, signal)
     return { acks: 0, responses: 0 }
   }

@@ -19,8 +19,10 @@ export interface Question {
 
 /** The default timeout if all members are required. A delivery waits as long for a member that is away. */
 export const REQUIRED_MS = 30_000
-/** A member that is back is asked after this time. If a query was still going round, it acknowledges that first, and gets no second one. */
+/** The members that are back are looked for at this interval. */
 const RETURN_MS = 500
+/** A member that was asked as it went down may still get that query when it is back. It has this long to acknowledge, or gets another. */
+const CATCH_UP_MS = 6000
 /** The most queries for one list of names that are open at once. Members drop a query once 512 later ones have overtaken it. */
 const MAX_OPEN = 256
 
@@ -71,18 +73,31 @@ export async function askMembers(
 
   const { timeoutMs = REQUIRED_MS } = options
   const rounds: Promise<void>[] = []
-  const begin = (wanted: readonly QueryFilter[], leftMs: number): void => {
-    const round = ask(wanted, { timeoutMs: leftMs })
+  const asked = new Set<string>()
+  const begin = (nodes: readonly string[], leftMs: number, isByName: boolean = true): void => {
+    if (nodes.length === 0) return
+    for (const node of nodes) asked.add(node)
+    const round = ask(isByName ? [...filters.filter(({ type }) => type !== 'nodes'), { type: 'nodes', nodes }] : filters, {
+      timeoutMs: leftMs,
+    })
     // The failure is thrown below, once the wait has ended.
     round.catch(() => complete.abort())
     rounds.push(round)
   }
-  begin(filters, timeoutMs)
-  let returned: string[] = []
+  // A node that starts gets the queries of the last seconds, so the first one must not match the absent members.
+  const awaited = roll.members.map((member) => member.name).filter((node) => roll.isAwaited(node))
+  const present = awaited.filter((node) => roll.isSilent(node))
+  begin(present, timeoutMs, present.length < awaited.length)
+  /** By member that is back: the time that is left when it is asked. */
+  const due = new Map<string, number>()
   for (let leftMs = timeoutMs; leftMs > 0 && !over.aborted; leftMs -= RETURN_MS) {
-    const nodes = returned.filter((node) => roll.isSilent(node))
-    if (nodes.length > 0) begin([...filters.filter(({ type }) => type !== 'nodes'), { type: 'nodes', nodes }], leftMs)
-    returned = roll.takeReturned(gossip.members())
+    for (const node of roll.takeReturned(gossip.members())) due.set(node, leftMs - (asked.has(node) ? CATCH_UP_MS : 0))
+    const nodes = [...due].flatMap(([node, dueMs]) => (leftMs <= dueMs ? node : []))
+    for (const node of nodes) due.delete(node)
+    begin(
+      nodes.filter((node) => roll.isSilent(node)),
+      leftMs,
+    )
     await pause(clock, Math.min(RETURN_MS, leftMs), over)
   }
   await Promise.all(rounds)
