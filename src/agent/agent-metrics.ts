@@ -6,6 +6,7 @@ import type { GossipClient } from './cluster/gossip/gossip-client.ts'
 import type { HttpServerOptions } from './api/http/api-server.ts'
 import type { startImages } from './images/distribution/start-images.ts'
 import type { LazyMetrics } from './base/monitoring/lazy-metrics.ts'
+import { processBudget } from './base/memory/memory-budget.ts'
 import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
 import type { AgentContext } from './agent-context.ts'
 import type { LiveService } from './live/loading/live-service.ts'
@@ -77,6 +78,9 @@ export async function renderMetrics(context: AgentContext, parts: MeasuredParts)
   const metrics = await context.metrics.made()
   metrics.applyStats(await dataPlane.stats())
   metrics.set('polycast_threads_blocked', context.threads.blockages.length)
+  metrics.set('polycast_memory_budget_bytes', processBudget.capacityBytes)
+  metrics.set('polycast_memory_reserved_bytes', processBudget.reservedBytes)
+  metrics.set('polycast_memory_waiting', processBudget.waiting)
   metrics.set('polycast_deliveries_running', deliveries.stats().outbound)
   metrics.applyStats(await gossip.gossipStats())
   metrics.applyStats(await live.stats())

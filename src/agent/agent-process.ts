@@ -8,6 +8,7 @@ import type { ResolvedConfig } from './operations/config/resolve.ts'
 import { asPolycastError } from './base/errors.ts'
 import { explainError } from './base/errno.ts'
 import type { PolycastError } from './base/errors.ts'
+import { limitGarbage } from './base/threads/garbage-limit.ts'
 import { collectAtRest } from './base/threads/rest-collector.ts'
 import type { Agent } from './agent.ts'
 import { startGossipThread } from './cluster/gossip/gossip-thread.ts'
@@ -98,6 +99,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
   manager.ready()
   manager.keepAlive()
   collectAtRest()
+  limitGarbage()
   options.onReady()
   hangups.follow(async () => {
     manager.reloading()

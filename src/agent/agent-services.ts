@@ -2,6 +2,7 @@
 import type { AgentAccess } from './security/access/agent-access.ts'
 import { isLoopback } from './base/addresses.ts'
 import { BoardService } from './operations/board/board-service.ts'
+import { processBudget } from './base/memory/memory-budget.ts'
 import { systemClock } from './base/time/clock.ts'
 import { systemUptime } from './base/time/steady-time.ts'
 import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
@@ -138,6 +139,7 @@ async function startHttpCache(context: AgentContext, { node, contents }: NodeSer
     freeBytes: () => freeBytes(config.dataDirectory),
     clock: systemClock,
     log: context.log('cache'),
+    budget: processBudget,
     observer: cacheObserver(context.metrics, board),
   })
 }

@@ -1,8 +1,10 @@
 /** Agents under the smallest memory limit that the manual allows. The kernel kills one that takes more. */
 import assert from 'node:assert/strict'
-import { createHash } from 'node:crypto'
-import { statfsSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { createHash, randomBytes } from 'node:crypto'
+import { mkdirSync, statfsSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
+import { basename, join } from 'node:path'
 import { test } from 'node:test'
 import { MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { Cluster, hashOf, MIB, sampleBytes, sha256 } from '../testing/cluster.ts'
@@ -41,4 +43,22 @@ test('agents with 192 MiB pull an image and exchange a file at the same time, ea
   assert.deepEqual(pulled, [...digests, ...digests])
   assert.equal(delivery.state, 'done', JSON.stringify(delivery))
   assert.equal(await hashOf(agents[1]!.received('large')), sha256(bytes))
+})
+
+test('agents with 192 MiB send each other twelve directories at once', { skip }, async (t) => {
+  const cluster = await Cluster.open(t)
+  const limits = new Map(['a', 'b'].map((name) => [name, new MemoryLimit(`many-${name}`, LIMIT_BYTES)]))
+  t.after(() => limits.forEach((limit) => limit.remove()))
+  const agents = await cluster.startAll([...limits.keys()], (name) => ({ launcher: limits.get(name)!.launcher }))
+  const sources = Array.from({ length: 12 }, (_, index) => join(cluster.directory, `service-${index}`))
+  for (const source of sources) {
+    mkdirSync(source)
+    writeFileSync(join(source, 'app.jar'), randomBytes(8 * MIB))
+    for (let file = 0; file < 100; file++) writeFileSync(join(source, `${file}`), randomBytes(60_000))
+  }
+  const deliveries = await Promise.all(sources.map((source, index) => agents[index % 2]!.send(source, { selector: 'all' })))
+  for (const [index, source] of sources.entries()) {
+    assert.equal(deliveries[index]!.state, 'done', JSON.stringify(deliveries[index]))
+    execFileSync('diff', ['-r', source, agents[1 - (index % 2)]!.received(basename(source))])
+  }
 })

@@ -140,7 +140,7 @@ export const ROOMS: readonly Room[] = [
   },
   agentRoom(
     'base',
-    'shared by all rooms of the agent: the tables of errors and log codes, clocks, waiting, the driver of machines, addresses, small logs on disk',
+    'shared by all rooms of the agent: the tables of errors and log codes, clocks, waiting, the budget of memory, the driver of machines, addresses, small logs on disk',
   ),
   agentRoom('threads', 'starts worker threads, carries calls between them, and ends those that hang'),
   agentRoom('monitoring', 'the log, and the table of metrics', 'threads'),

@@ -45,6 +45,13 @@ export const ERRORS = {
   'too-little-memory': {
     message: '{path} has {count} files and directories, and the memory limit of {memory} allows {limit}.',
     advice: 'Give that machine or its control group about 500 bytes more for each further file, or send the directory in parts.',
+    variants: {
+      changes: {
+        message:
+          'The delivery would change or remove {count} entries of {path} one by one, and the memory limit of {memory} allows {limit}.',
+        advice: 'Send it with --replace or --release, or give that machine or its control group 4 KB more for each further entry.',
+      },
+    },
     status: 413,
   },
   'rules-unusable': {

@@ -70,6 +70,11 @@ export const METRICS = {
     help: 'Transfer threads that stopped answering and were replaced, by their kind.',
   },
   polycast_threads_blocked: { help: 'Transfer threads that stay in one system call, as on a dead disk.' },
+  polycast_memory_budget_bytes: {
+    help: "Memory that transfers and the cache's indexes may reserve together: the limit, less a fixed part.",
+  },
+  polycast_memory_reserved_bytes: { help: 'The part of that budget which is reserved.' },
+  polycast_memory_waiting: { help: 'Readings, fetches, outputs and indexes that wait because that budget is spent.' },
   polycast_certificate_expiry_timestamp_seconds: {
     help: 'When the certificate of this node expires, in seconds since 1970; 0 in a cluster that is not secured.',
   },

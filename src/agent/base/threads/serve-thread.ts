@@ -1,5 +1,6 @@
 /** The worker's end of a thread. `WorkerThread` is the owner's end. */
 import { parentPort } from 'node:worker_threads'
+import { limitGarbage } from './garbage-limit.ts'
 import { LifeSigns } from './life-signs.ts'
 import { collectAtRest } from './rest-collector.ts'
 import { ThreadPort, type Remote } from './thread-port.ts'
@@ -25,4 +26,5 @@ export function serveThread<Settings, Owner>(make: (settings: Settings, owner: R
   }
   const port = new ThreadPort(parentPort!, opener)
   collectAtRest()
+  limitGarbage()
 }

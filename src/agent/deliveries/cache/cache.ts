@@ -13,6 +13,8 @@ import { isLoopbackHost } from '../../base/serving/guard.ts'
 import { parseRanges } from '../../base/serving/range-header.ts'
 import { readBody } from '../../base/serving/request-body.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
+import type { Budget } from '../../base/memory/memory-budget.ts'
+import { Reservation } from '../../base/memory/reservation.ts'
 import { onAbort } from '../../base/waiting.ts'
 import { askedHeaders, forFirstBytes, isWholeRange, namesIn, without } from './cache-headers.ts'
 import { readTarget, refused, type CacheTarget } from './cache-target.ts'
@@ -35,6 +37,7 @@ export interface CacheObserver {
 export interface CacheOptions extends LargeFilesParts {
   readonly upstreams: readonly Upstream[]
   readonly observer: CacheObserver
+  readonly budget: Budget
   /** Only this machine reaches the cache, so a request with another host name comes from a web page. */
   readonly isLoopback: boolean
 }
@@ -85,7 +88,11 @@ export class Cache {
       const gave: Exchange['gave'] = (from, bytes) => observer.gave(upstream, from, bytes)
       // An upstream's page must not run as a page of this machine.
       response.setHeader('content-security-policy', 'sandbox')
-      await this.#answer({ request, response, target, headers, left, turn: turnOf(response, left), gave })
+      const asked = { request, response, target, headers, left, turn: turnOf(response, left), gave }
+      const { index } = target
+      if (index !== undefined) await this.#withMemory(asked, (exchange) => this.#indexes.requireLink(exchange, index))
+      const body = request.method === 'POST' ? await readQuery(request) : undefined
+      await this.#withMemory(asked, (exchange) => this.#answer(exchange, body))
       if (!response.writableEnded) status = 499
     } catch (raw) {
       const error = asPolycastError(raw)
@@ -116,11 +123,14 @@ export class Cache {
     return target
   }
 
-  async #answer(exchange: Exchange): Promise<void> {
+  async #withMemory(asked: Omit<Exchange, 'memory'>, attempt: (exchange: Exchange) => Promise<void>): Promise<void> {
+    const memory = new Reservation(this.#options.budget)
+    await memory.run(() => attempt({ ...asked, memory }), asked.left).finally(() => memory.release())
+  }
+
+  async #answer(exchange: Exchange, body: Buffer | undefined): Promise<void> {
     const { request, target, headers, left } = exchange
     const method = request.method as Question['method']
-    if (target.index !== undefined) await this.#indexes.requireLink(exchange, target.index)
-    const body = method === 'POST' ? await readQuery(request) : undefined
     const isIndexWanted = wantsIndex(exchange)
     const plain: Question = { method, headers: isIndexWanted ? forIndex(headers) : headers, body }
     const mayShare = method !== 'POST' && !namesIn(headers['cache-control']).includes('no-store') && !isShortRange(headers['range'])
@@ -164,7 +174,7 @@ export class Cache {
     if (head.status !== 200 || !isIndex(exchange, got.answer)) return passOn(exchange, head, got)
     const headers = without(head.headers, ['content-length', 'content-encoding', 'content-md5', 'content-digest', 'accept-ranges'])
     if (request.method === 'HEAD') return passOn(exchange, { status: 200, headers }, got)
-    sendWhole(exchange, { status: 200, headers }, await this.#indexes.read(target, got.answer))
+    await this.#indexes.send(exchange, { status: 200, headers }, got.answer)
   }
 
   /** A signal that aborts when a connection closes. An answer that waits for its turn has no event for that. */

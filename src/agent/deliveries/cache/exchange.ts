@@ -1,5 +1,6 @@
 /** One request to the cache with its response. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Reservation } from '../../base/memory/reservation.ts'
 import type { RequestHeaders } from './cache-headers.ts'
 import type { CacheTarget } from './cache-target.ts'
 
@@ -16,6 +17,8 @@ export interface Exchange {
   readonly left: AbortSignal
   /** Resolves when the earlier answers on the connection are over, or the client has left. apt sends requests without waiting for them. */
   readonly turn: Promise<void>
+  /** For an index. If it refuses, the upstream is asked again once the memory is there. */
+  readonly memory: Reservation
   /** Counts bytes of the body. */
   readonly gave: (from: CacheOrigin, bytes: number) => void
 }

@@ -4,7 +4,7 @@
  * Only the places that these formats define count as links. The cache serves the files that indexes link to, and the authors of packages
  * control much of the other text.
  */
-import { isRecord, parseJson } from '../../../core/lib/unknown-values.ts'
+import { JsonCursor } from './json-cursor.ts'
 
 /** Gives the new address for a link. `isFile` is false for a link to another index. Undefined leaves the link as it is. */
 export type Relink = (url: URL, isFile: boolean) => string | undefined
@@ -14,11 +14,21 @@ const DISTRIBUTION = /\.(?:whl|egg|zip|tgz|tbz|txz|tar(?:\.(?:gz|bz2|xz|lz|lzma|
 const TAG = /<(a|base)\s(?:"[^"]{0,8192}"|'[^']{0,8192}'|[^"'<>]){1,8192}>/gi
 const ATTRIBUTE = /([^\s=<>"']+)\s*=\s*("[^"]*"|'[^']*'|[^\s>]+)/g
 const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }
+/** A page is searched in pieces of at most this length. A longer tag is no link. */
+const PAGE_PIECE_BYTES = 256 * 1024
+const LAST_TAG = /^[^]+(?=<(?:a|base)\s)/i
 
-/** Replaces the links of a page, which is read with one character for each byte. */
-export function relinkPage(page: string, pageUrl: URL, relink: Relink): string {
+/** A link to a file in a document, with the offsets of its string. */
+interface FoundLink {
+  readonly text: string
+  readonly start: number
+  readonly end: number
+}
+
+/** Yields a page with its links replaced, piece by piece. */
+export function* relinkPage(page: Buffer, pageUrl: URL, relink: Relink): Generator<Uint8Array, void> {
   let base = pageUrl
-  return page.replaceAll(TAG, (tag: string, name: string) =>
+  const relinkTag = (tag: string, name: string): string =>
     tag.replaceAll(ATTRIBUTE, (attribute: string, key: string, value: string) => {
       const url = key.toLowerCase() === 'href' ? linkTo(attributeText(value), base) : undefined
       if (url === undefined) return attribute
@@ -27,29 +37,50 @@ export function relinkPage(page: string, pageUrl: URL, relink: Relink): string {
       const isFile = DISTRIBUTION.test(url.pathname)
       const address = isBase || !(isFile || url.pathname.endsWith('/')) ? undefined : relink(url, isFile)
       return address === undefined ? attribute : `${key}="${address.replaceAll('&', '&amp;').replaceAll('"', '%22')}"`
-    }),
-  )
-}
-
-/** Replaces the links in a parsed index of pip or npm. Returns whether it has changed. */
-export function relinkDocument(document: unknown, documentUrl: URL, relink: Relink): boolean {
-  if (!isRecord(document)) return false
-  const { meta, files, versions } = document
-  const ofPip = isRecord(meta) && 'api-version' in meta && Array.isArray(files) ? (files as unknown[]) : []
-  // npm has a document for all versions of a package, and one for each.
-  const ofNpm = [document, ...(isRecord(versions) ? Object.values(versions) : [])].map((one) => (isRecord(one) ? one['dist'] : undefined))
-  const replace = (holder: unknown, key: string): boolean => {
-    const link = isRecord(holder) ? holder[key] : undefined
-    const url = typeof link === 'string' ? linkTo(link, documentUrl) : undefined
-    const address = url && relink(url, true)
-    return address !== undefined && Reflect.set(holder as object, key, address)
+    })
+  for (let at = 0; at < page.length;) {
+    // With one character for each byte, any encoding stays as it is.
+    let text = page.toString('latin1', at, at + PAGE_PIECE_BYTES)
+    // The last tag may be cut off, or only its first letters may be there. It is left to the next piece.
+    if (at + text.length < page.length) text = LAST_TAG.exec(text)?.[0] ?? text.slice(0, -'<base'.length)
+    at += text.length
+    yield Buffer.from(text.replaceAll(TAG, relinkTag), 'latin1')
   }
-  return [...ofPip.map((file) => replace(file, 'url')), ...ofNpm.map((dist) => replace(dist, 'tarball'))].includes(true)
 }
 
-/** Parses an index in JSON; undefined if it is none. */
-export function parseDocument(bytes: Buffer): unknown {
-  return parseJson(new TextDecoder().decode(bytes))
+/** Yields an index of pip or npm with its links replaced, piece by piece. All other bytes stay as they are. */
+export function* relinkDocument(document: Buffer, documentUrl: URL, relink: Relink): Generator<Uint8Array, void> {
+  let at = 0
+  for (const { text, start, end } of linksIn(document)) {
+    const url = linkTo(text, documentUrl)
+    const address = url && relink(url, true)
+    if (address === undefined) continue
+    yield document.subarray(at, start)
+    yield Buffer.from(JSON.stringify(address))
+    at = end
+  }
+  yield document.subarray(at)
+}
+
+function* linksIn(document: Buffer): Generator<FoundLink, void> {
+  // pip's mark may follow its files, and a text that is not one whole value stays as it is. So a first pass looks at all of it.
+  const first = new JsonCursor(document)
+  let isOfPip = false
+  for (const key of first.keys()) if (key === 'meta') for (const name of first.keys()) isOfPip ||= name === 'api-version'
+  if (!first.isAtEnd) return
+  const json = new JsonCursor(document)
+  function* linkAt(wanted: string): Generator<FoundLink, void> {
+    for (const key of json.keys()) {
+      const link = key === wanted ? json.text() : undefined
+      if (link !== undefined) yield { ...link, end: json.at }
+    }
+  }
+  for (const key of json.keys()) {
+    if (key === 'files' && isOfPip) for (const _ of json.items()) yield* linkAt('url')
+    // npm has a document for all versions of a package, and one for each.
+    if (key === 'dist') yield* linkAt('tarball')
+    if (key === 'versions') for (const _ of json.keys()) for (const name of json.keys()) if (name === 'dist') yield* linkAt('tarball')
+  }
 }
 
 function linkTo(link: string, base: URL): URL | undefined {

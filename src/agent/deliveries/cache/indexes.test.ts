@@ -1,9 +1,12 @@
 /** The indexes of pip and npm through the cache: their links lead back to it, and only linked files are served from elsewhere. */
 import assert from 'node:assert/strict'
+import http from 'node:http'
 import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import * as fc from 'fast-check'
+import { isRecord } from '../../../core/lib/unknown-values.ts'
+import { until } from '../../base/testing/test-time.ts'
 import { answer, inTurn, serve, type Handler } from '../../transfer/sources/testing/unruly-server.ts'
 import { readTarget } from './cache-target.ts'
 import { relinkDocument, relinkPage } from './index-links.ts'
@@ -12,10 +15,15 @@ import { parseUpstream, type Upstream } from './upstream.ts'
 
 const HTML = { headers: { accept: 'text/html' } }
 const JSON_INDEX = { headers: { accept: 'application/json', 'accept-encoding': 'br, gzip' } }
+const BASE = new URL('http://index.invalid/a/')
 const SEEDED = { seed: 20, numRuns: 500 }
 
 function text(body: string | Buffer, type: string, more = {}): Handler {
   return serve({ bytes: Buffer.from(body), headers: { 'content-type': type, ...more } })
+}
+
+function joined(pieces: Iterable<Uint8Array>): string {
+  return Buffer.concat([...pieces]).toString()
 }
 
 function hrefs(page: Buffer): string[] {
@@ -100,16 +108,94 @@ test("npm's audit is passed on with its body", async (t) => {
 
 test('fuzz: any text is a page or a document, and stays as it is where no link is replaced', () => {
   const parts = fc.constantFrom('<a ', '<base ', 'href=', '"', "'", '>', ' ', 'x.whl', '/', 'http://h', '&#99999;', '&amp;', '\u00ff', '%')
-  const base = new URL('http://index.invalid/a/')
   fc.assert(
-    fc.property(fc.array(parts, { maxLength: 40 }), (page) => relinkPage(page.join(''), base, () => undefined) === page.join('')),
+    fc.property(
+      fc.array(parts, { maxLength: 40 }),
+      (page) => joined(relinkPage(Buffer.from(page.join('')), BASE, () => undefined)) === page.join(''),
+    ),
     SEEDED,
   )
-  const values = fc.anything({ key: fc.constantFrom('meta', 'api-version', 'files', 'url', 'versions', 'dist', 'tarball') })
-  fc.assert(
-    fc.property(values, (document) => !relinkDocument(document, base, () => undefined)),
-    SEEDED,
+  const tokens = fc.constantFrom(
+    '{',
+    '}',
+    '[',
+    ']',
+    ',',
+    ':',
+    '"',
+    '\\',
+    ' ',
+    '1',
+    '"dist"',
+    '"versions"',
+    '"tarball"',
+    '"files"',
+    '"meta"',
   )
+  const staysSame = (text: string): boolean => joined(relinkDocument(Buffer.from(text), BASE, () => undefined)) === text
+  fc.assert(
+    fc.property(fc.array(tokens, { maxLength: 30 }), (text) => staysSame(text.join(''))),
+    { ...SEEDED, numRuns: 5000 },
+  )
+})
+
+test('fuzz: a document gets new links in the very places that its parsed form has', () => {
+  const other = fc.jsonValue({ maxDepth: 2 })
+  const link = fc.constantFrom('a.tgz', 'b "\\ü.whl')
+  const object = (fields: Record<string, fc.Arbitrary<unknown>>) =>
+    fc.oneof({ arbitrary: fc.record({ before: other, ...fields, url2: link }, { requiredKeys: [] }), weight: 6 }, other)
+  const dist = object({ tarball: fc.oneof(link, fc.integer(), fc.constant(null)) })
+  const documents = object({
+    files: fc.array(object({ url: link }), { maxLength: 3 }),
+    dist,
+    versions: fc.dictionary(fc.string(), object({ dist, own: object({ dist }) }), { maxKeys: 3 }),
+    meta: object({ 'api-version': other }),
+  })
+  const property = fc.property(documents, fc.constantFrom(0, 2), (document, indent) => {
+    const text = JSON.stringify(document, undefined, indent)
+    const expected = Object(JSON.parse(text)) as Record<string, Record<string, Record<string, unknown>> | undefined>
+    const replace = (holder: unknown, key: string): void => {
+      if (isRecord(holder) && typeof holder[key] === 'string') Reflect.set(holder, key, 'new')
+    }
+    if ('api-version' in Object(expected['meta'])) for (const file of Object.values(expected['files'] ?? {})) replace(file, 'url')
+    for (const one of [expected, ...Object.values(expected['versions'] ?? {})]) replace(one?.['dist'], 'tarball')
+    assert.deepEqual(Object(JSON.parse(joined(relinkDocument(Buffer.from(text), BASE, () => 'new')))), expected)
+  })
+  fc.assert(property, SEEDED)
+})
+
+test('a document that is cut off, or has more after its end, stays as it is', () => {
+  const whole = '{"dist":{"tarball":"a.tgz"},"b":"c"}'
+  for (const text of [whole.slice(0, -1), whole.slice(0, -2), `${whole}\n${whole}`])
+    assert.equal(joined(relinkDocument(Buffer.from(text), BASE, () => 'new')), text)
+})
+
+test('a long page has all its links replaced, wherever its pieces end', () => {
+  for (let shift = 0; shift < 24; shift++) {
+    const page = `${' '.repeat(256 * 1024 - shift)}<a href="a.whl">a</a>${'<A x="<4" href="b.whl">b</A>'.repeat(shift === 0 ? 20_000 : 1)}`
+    assert.ok(joined(relinkPage(Buffer.from(page), BASE, () => 'new')) === page.replaceAll(/\w\.whl/g, 'new'), `shift ${shift}`)
+  }
+})
+
+test('large indexes wait for memory, a small one does not, and a client that leaves gives up its place', async (t) => {
+  const server = await serverFor(t)
+  const document = JSON.stringify({ readme: 'x'.repeat(9 * 2 ** 20), dist: { tarball: 'a.tgz' } })
+  server.on('/plain', text(document, 'application/json'))
+  server.on('/packed', text(gzipSync(document), 'application/json', { 'content-encoding': 'gzip' }))
+  server.on('/endless', (_, response) => response.setHeader('content-type', 'application/json').write(document, () => response.end()))
+  server.on('/small', text('{}', 'application/json'))
+  const cache = await cacheFor(t, { r: server.url('/') })
+  const [other, { budget }] = [cache.budget.claim(), cache]
+  await other.waitFor(14 * 2 ** 20)
+  const answers = ['plain', 'packed', 'endless'].map((name) => cache.ask(`/r/${name}`, JSON_INDEX))
+  const leaving = http.get(`${cache.origin}/r/plain`, JSON_INDEX).on('error', () => undefined)
+  await until(() => budget.waiting === 4)
+  assert.equal(String((await cache.ask('/r/small', JSON_INDEX)).body), '{}')
+  leaving.destroy()
+  await until(() => budget.waiting === 3)
+  other.release()
+  for (const { body } of await Promise.all(answers)) assert.ok(String(body) === document.replace('a.tgz', `${cache.origin}/r/a.tgz`))
+  await until(() => budget.reservedBytes === 0)
 })
 
 test('fuzz: no target leads out of its upstream, except as a link that has to be checked', () => {

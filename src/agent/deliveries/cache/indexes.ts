@@ -4,23 +4,24 @@
  * A file on another server is served only if an index of the upstream links to it. The links of recent indexes are remembered; for any
  * other link its index is read again.
  */
-import { promisify } from 'node:util'
-import { gunzip } from 'node:zlib'
+import { parseJson } from '../../../core/lib/unknown-values.ts'
 import { fail } from '../../base/errors.ts'
+import { affordable } from '../../base/process-limits.ts'
 import { remember } from '../../base/remember.ts'
 import type { HttpAnswer } from '../../transfer/sources/http-request.ts'
 import { decodePercent, mediaTypeFrom, showUrl } from '../../transfer/sources/location.ts'
-import { readUpTo } from '../../transfer/sources/read-up-to.ts'
 import { forWholeFile, namesIn, type RequestHeaders } from './cache-headers.ts'
 import { linkPathFor, pathFor, refused, type CacheTarget } from './cache-target.ts'
 import type { Exchange } from './exchange.ts'
 import { isHubListing, removeXetHashes } from './hub.ts'
-import { parseDocument, relinkDocument, relinkPage, type Relink } from './index-links.ts'
-import { bodyOf, type UpstreamClient } from './upstream-client.ts'
+import { freeIndex, maxIndexBytes, readIndex, sendIndex } from './index-body.ts'
+import { relinkDocument, relinkPage, type Relink } from './index-links.ts'
+import type { AnswerHead } from './passed-answer.ts'
+import type { UpstreamClient } from './upstream-client.ts'
 
-/** The largest indexes of npm have about a third of this, unpacked. */
-const MAX_INDEX_BYTES = 128 * 1024 * 1024
-const MAX_LINKS = 50_000
+const MAX_LINKS = affordable(50_000)
+/** A list of the hub is parsed, which takes this many times its length. */
+const PARSED_TIMES = 6
 const PACKAGE_MANAGER = /\b(?:pip|uv|npm|pnpm|yarn|bun|poetry|pdm)\//i
 const ANY_INDEX = 'application/vnd.npm.install-v1+json, application/vnd.pypi.simple.v1+json, application/json;q=0.9, text/html;q=0.8'
 
@@ -40,7 +41,7 @@ export function isIndex({ target: { url, index, isProxied }, headers }: Exchange
   const isText = /[/+](?:html|json)$/.test(mediaTypeFrom(answer.headers['content-type']))
   if (!isText || (answer.status !== 200 && answer.status !== 206) || index !== undefined) return false
   if (isHubListing(url)) return true
-  if (isProxied || answer.headers['x-repo-commit'] !== undefined || Number(answer.headers['content-length']) > MAX_INDEX_BYTES) return false
+  if (isProxied || answer.headers['x-repo-commit'] !== undefined || Number(answer.headers['content-length']) > maxIndexBytes()) return false
   // A file that is downloaded by its name stays as it is. But packages and pages of links may have such names too.
   const isForPackages = /vnd\.(?:npm|pypi)/.test(headers['accept'] ?? '') || PACKAGE_MANAGER.test(headers['user-agent'] ?? '')
   return (isForPackages && namesIndexType(headers)) || !/\.(?:html?|json)$/i.test(url.pathname)
@@ -54,27 +55,14 @@ export class Indexes {
     this.#client = client
   }
 
-  /** Reads an index, and returns it unpacked and with its links replaced. Errors: source-failed, cancelled. */
-  async read(target: CacheTarget, answer: HttpAnswer, onLink?: (link: string) => void): Promise<Buffer> {
-    const bytes = await unpacked(answer)
-    const relink: Relink = (url, isFile) => {
-      const path = pathFor(target, url)
-      if (path !== undefined) return target.clientOrigin + path
-      if (!isFile) return undefined
-      const link = linkName(target, url)
-      remember(this.#links, link, true, MAX_LINKS)
-      onLink?.(link)
-      return target.clientOrigin + linkPathFor(target, url)
-    }
-    if (mediaTypeFrom(answer.headers['content-type']).endsWith('html'))
-      return Buffer.from(relinkPage(bytes.toString('latin1'), answer.url, relink), 'latin1')
-    const document = parseDocument(bytes)
-    const isChanged = isHubListing(target.url) ? removeXetHashes(document) : relinkDocument(document, answer.url, relink)
-    return isChanged ? Buffer.from(JSON.stringify(document)) : bytes
+  /** Sends an index to the client, unpacked and with its links replaced. Errors: those of `readIndex`. */
+  send(exchange: Exchange, head: AnswerHead, answer: HttpAnswer): Promise<void> {
+    return this.#with(exchange, exchange.target, answer, (pieces) => sendIndex(exchange, head, pieces))
   }
 
-  /** Resolves if the target's index links to it. Errors: cache-refused, source-…, cancelled. */
-  async requireLink({ target, headers, left }: Exchange, indexUrl: URL): Promise<void> {
+  /** Resolves if the target's index links to it. Errors: cache-refused, source-…, and those of `readIndex`. */
+  async requireLink(exchange: Exchange, indexUrl: URL): Promise<void> {
+    const { target, headers, left } = exchange
     const wanted = linkName(target, target.url)
     let isLinked = this.#links.has(wanted)
     if (isLinked) return
@@ -88,8 +76,48 @@ export class Indexes {
         ? fail('source-failed', { url: showUrl(target.url), reason })
         : refused(target.url, reason)
     }
-    await this.read(index, answer, (link) => (isLinked ||= link === wanted))
+    const onLink = (link: string): void => void (isLinked ||= link === wanted)
+    await this.#with(
+      exchange,
+      index,
+      answer,
+      async (pieces) => {
+        for (const _ of pieces);
+      },
+      onLink,
+    )
     if (!isLinked) throw refused(target.url, `the index ${showUrl(indexUrl)} does not link to it`)
+  }
+
+  /** Holds an index while `use` goes through its pieces. The links are replaced, and remembered, as it does so. */
+  async #with(
+    { memory, turn }: Exchange,
+    target: CacheTarget,
+    answer: HttpAnswer,
+    use: (pieces: Iterable<Uint8Array>) => Promise<void>,
+    onLink?: (link: string) => void,
+  ): Promise<void> {
+    const relink: Relink = (url, isFile) => {
+      const path = pathFor(target, url)
+      if (path !== undefined) return target.clientOrigin + path
+      if (!isFile) return undefined
+      const link = linkName(target, url)
+      remember(this.#links, link, true, MAX_LINKS)
+      onLink?.(link)
+      return target.clientOrigin + linkPathFor(target, url)
+    }
+    // An earlier answer on this connection may need the memory that this one would hold.
+    await turn
+    const bytes = await readIndex(answer, memory)
+    try {
+      if (mediaTypeFrom(answer.headers['content-type']).endsWith('html')) return await use(relinkPage(bytes, answer.url, relink))
+      if (!isHubListing(target.url)) return await use(relinkDocument(bytes, answer.url, relink))
+      await memory.need(PARSED_TIMES * bytes.length)
+      const listing = parseJson(new TextDecoder().decode(bytes))
+      await use([removeXetHashes(listing) ? Buffer.from(JSON.stringify(listing)) : bytes])
+    } finally {
+      freeIndex(bytes)
+    }
   }
 }
 
@@ -100,15 +128,4 @@ function namesIndexType(headers: RequestHeaders): boolean {
 /** Clients encode a link anew, and ask for a wheel's metadata beside it (PEP 658). A query may be a signature that changes each time. */
 function linkName({ upstream }: CacheTarget, { origin, pathname }: URL): string {
   return `${upstream.name} ${origin}${decodePercent(pathname).replace(/\.metadata$/, '')}`
-}
-
-async function unpacked(answer: HttpAnswer): Promise<Buffer> {
-  const unreadable = (reason: string, cause?: unknown): Error => fail('source-failed', { url: showUrl(answer.url), reason }, cause)
-  const bytes = await readUpTo(bodyOf(answer), MAX_INDEX_BYTES)
-  if (bytes.length > MAX_INDEX_BYTES) throw unreadable(`the index is longer than ${MAX_INDEX_BYTES} bytes`)
-  const coding = answer.headers['content-encoding']?.toLowerCase() ?? 'identity'
-  if (coding === 'identity') return bytes
-  return promisify(gunzip)(bytes, { maxOutputLength: MAX_INDEX_BYTES }).catch((error: unknown) => {
-    throw unreadable(`the index is not in gzip, or is longer than ${MAX_INDEX_BYTES} bytes unpacked`, error)
-  })
 }

@@ -50,6 +50,8 @@ export interface PathOptions {
   readonly isFresh?: boolean | undefined
   /** Set where the path may have changed since it was ordered. */
   readonly again?: ReadingAgain | undefined
+  /** Ends a wait for memory. */
+  readonly signal?: AbortSignal
 }
 
 export interface ReadingAgain {
@@ -125,11 +127,11 @@ export class ContentPublisher {
     if (known !== undefined) return this.ofContent({ ...known, name })
     const directory = before === undefined && !isRead ? this.#parts.known.knownPath(path) : undefined
     const input = { path, hasTimes: placing?.times === true, choice, ...(isKept ? { isKept } : {}), ...(isFresh ? { isFresh } : {}) }
-    const changed = await this.#publishSteady(input, name, directory?.stamp, again)
+    const changed = await this.#publishSteady(input, name, directory?.stamp, options)
     // This looks at every file of the last version, so it is asked only for a directory that is unchanged.
     const last = changed === undefined ? await this.complete(directory!.contentId) : undefined
     if (last !== undefined) return this.ofContent({ ...last, name })
-    const publication = changed ?? (await this.#publishSteady(input, name, undefined, again))!
+    const publication = changed ?? (await this.#publishSteady(input, name, undefined, options))!
     publication.sealed
       .then(async ({ contentId, version }) => {
         const after = before === undefined ? undefined : await stampOf(path)
@@ -208,14 +210,19 @@ export class ContentPublisher {
     return this.#ends.get(swarmId)
   }
 
-  async #publish(input: PublishInput, options: PublishOptions): Promise<Publication> {
-    return this.#begun(await this.#parts.dataPlane.publish(input, this.#withReceivers(options)))
+  async #publish(input: PublishInput, options: PublishOptions, signal?: AbortSignal): Promise<Publication> {
+    return this.#begun(await this.#parts.dataPlane.publish(input, this.#withReceivers(options), signal))
   }
 
   /** Undefined if the source still has the version `held`. */
-  async #publishIfChanged(input: PublishInput, held: string | undefined, options: PublishOptions): Promise<Publication | undefined> {
-    if (held === undefined) return this.#publish(input, options)
-    const changed = await this.#parts.dataPlane.publishIfChanged(input, held, this.#withReceivers(options))
+  async #publishIfChanged(
+    input: PublishInput,
+    held: string | undefined,
+    options: PublishOptions,
+    signal?: AbortSignal,
+  ): Promise<Publication | undefined> {
+    if (held === undefined) return this.#publish(input, options, signal)
+    const changed = await this.#parts.dataPlane.publishIfChanged(input, held, this.#withReceivers(options), signal)
     return changed && this.#begun(changed)
   }
 
@@ -225,14 +232,19 @@ export class ContentPublisher {
   }
 
   /** Tries again while a path is changing. A short one is read before any node hears of it, so its first reading may fail here too. */
-  async #publishSteady(input: PathInput, name: string, held: string | undefined, again?: ReadingAgain): Promise<Publication | undefined> {
+  async #publishSteady(
+    input: PathInput,
+    name: string,
+    held: string | undefined,
+    { again, signal }: PathOptions,
+  ): Promise<Publication | undefined> {
     const { time } = this.#parts
     const { orderedAt = Date.now(), deadline = Infinity } = again ?? {}
     // The last attempt ends before the order does, so that the order's error names the cause.
     const lastAt = Math.min(time.now() + PATIENCE_MS, deadline - 2 * STEADY_MS)
     for (let reading = 1; ; reading++) {
       try {
-        return await this.#publishIfChanged(reading === 1 && again === undefined ? input : { ...input, orderedAt }, held, { name })
+        return await this.#publishIfChanged(reading === 1 && again === undefined ? input : { ...input, orderedAt }, held, { name }, signal)
       } catch (error) {
         const { code, params } = asPolycastError(error)
         if (code !== 'path-changed' || 'isFinal' in params || reading === MAX_READINGS || time.now() >= lastAt) throw error

@@ -26,8 +26,8 @@ const MAX_IN_VAIN = 12
 const BACKOFF = { firstMs: 100, maxMs: 5_000 }
 
 export class ProviderFollower {
-  /** The last transfer waits for this node's disk, so another provider would not help. */
-  isWaitingForDisk = false
+  /** The last transfer waits for this node's disk or memory, so another provider would not help. */
+  isHeldUpHere = false
   readonly #parts: Parts
   /** Rises whenever bytes arrive. */
   #progress = 0
@@ -58,12 +58,12 @@ export class ProviderFollower {
   /** As `Transfers.join`, and notes the progress. Bytes that were here before the transfer do not count. */
   join(ticket: Ticket, options: FetchOptions, onProgress?: ProgressListener): TransferHold {
     let have = Infinity
-    this.isWaitingForDisk = false
-    const note: ProgressListener = (progress, isWaitingForDisk) => {
-      this.isWaitingForDisk = isWaitingForDisk
+    this.isHeldUpHere = false
+    const note: ProgressListener = (progress, isHeldUpHere) => {
+      this.isHeldUpHere = isHeldUpHere
       if (progress.haveBytes > have) this.#progress++
       have = progress.haveBytes
-      onProgress?.(progress, isWaitingForDisk)
+      onProgress?.(progress, isHeldUpHere)
     }
     return this.#parts.transfers.join(ticket, note, options)
   }

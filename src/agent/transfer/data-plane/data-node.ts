@@ -5,7 +5,9 @@
 import { randomBytes } from 'node:crypto'
 import { formatAddress } from '../../base/addresses.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'
+import { maxKeptEntries } from '../../base/directory-memory.ts'
 import { fail } from '../../base/errors.ts'
+import { budgetThrough } from '../../base/memory/thread-claims.ts'
 import type { DataPlaneStats } from '../../base/monitoring/metrics.ts'
 import { NodeSessions } from '../multicast/session/session-client.ts'
 import type { Store, StoreEvent } from '../store/contract.ts'
@@ -250,6 +252,10 @@ export class DataNode {
       multicast: settings.isOn ? { settings, sessions: new NodeSessions(), findings, shares, reached: [], keys: [] } : undefined,
       passes: trust && new SwarmPasses(name, trust.key, earlier.passes),
       calls: new LinkCalls(name, (...call) => this.#serve(...call)),
+      budget: budgetThrough({
+        hold: (...claim) => this.#owner.call('holdMemory', ...claim),
+        release: (id) => this.#owner.tell('releaseMemory', id),
+      }),
       store: () => this.#store,
       address: () => (options.advertise === '' ? '' : formatAddress(options.advertise, options.swarmPort)),
       linkRates: () => this.linkRates(),
@@ -320,6 +326,7 @@ export class DataNode {
     this.publishing.stopUnwanted((id) => this.sessions.isWanted(id))
     this.sessions.tick()
     this.#waits.tick()
+    this.#openStore?.freeLists(maxKeptEntries())
   }
 
   #storeEvent(event: StoreEvent): void {

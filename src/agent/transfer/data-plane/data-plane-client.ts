@@ -82,15 +82,20 @@ export class AgentDataPlane extends PlaneThread {
 
   /**
    * Reads a path or URL into the store while others may fetch it. Every call reads its source. Orders for one URL share a reading
-   * one level up, in `UrlResolver`, which knows how fresh each order needs the content to be.
+   * one level up, in `UrlResolver`, which knows how fresh each order needs the content to be. The signal ends only a wait for memory.
    */
-  async publish(input: PublishInput, options: PublishOptions): Promise<PublishedContent> {
-    return (await this.#publish(input, options))!
+  async publish(input: PublishInput, options: PublishOptions, signal?: AbortSignal): Promise<PublishedContent> {
+    return (await this.#publish(input, options, signal))!
   }
 
   /** Like `publish` for a URL or a directory, but returns undefined if that still has the version `held`. The source is asked only once. */
-  publishIfChanged(input: PublishInput, held: string, options: PublishOptions = {}): Promise<PublishedContent | undefined> {
-    return this.#publish(input, { ...options, held })
+  publishIfChanged(
+    input: PublishInput,
+    held: string,
+    options: PublishOptions = {},
+    signal?: AbortSignal,
+  ): Promise<PublishedContent | undefined> {
+    return this.#publish(input, { ...options, held }, signal)
   }
 
   /** Publishes bytes while this node produces them. An error of the producer ends the content. */
@@ -106,7 +111,11 @@ export class AgentDataPlane extends PlaneThread {
     return (await published)!
   }
 
-  #publish(input: PublishInput | NextPiece, options: PublishOptions & { readonly held?: string }): Promise<PublishedContent | undefined> {
+  #publish(
+    input: PublishInput | NextPiece,
+    options: PublishOptions & { readonly held?: string },
+    signal?: AbortSignal,
+  ): Promise<PublishedContent | undefined> {
     return new Promise((resolve, reject) => {
       let onOtherVersion = (): void => undefined
       const otherVersion = new Promise<void>((noted) => (onOtherVersion = noted))
@@ -120,7 +129,8 @@ export class AgentDataPlane extends PlaneThread {
       const { onVerified, signAgain } = 'url' in input ? input : {}
       const sent = 'url' in input ? { ...input, onVerified: undefined, signAgain: undefined } : input
       const ended = repeatIfStuck(
-        () => this.part('publishing').call('publish', sent, options, onBegun, onOtherVersion, onVerified, signAgain && lend(signAgain)),
+        () =>
+          this.part('publishing').call('publish', sent, options, onBegun, onOtherVersion, onVerified, signAgain && lend(signAgain), signal),
         (tries) => mayRepeat && tries < 2,
       )
       // Once the content has begun, neither has an effect. A failure that nobody awaits then counts as handled.
@@ -137,8 +147,8 @@ export class AgentDataPlane extends PlaneThread {
   /** Fetches a content through the swarm into the store. */
   fetch(ticket: Ticket, options: FetchOptions = {}): Transfer {
     const listeners = new Set<ProgressListener>()
-    const onProgress: ProgressListener = (progress, isWaitingForDisk) => {
-      for (const listener of listeners) listener(progress, isWaitingForDisk)
+    const onProgress: ProgressListener = (progress, isHeldUpHere) => {
+      for (const listener of listeners) listener(progress, isHeldUpHere)
     }
     const abort = new AbortController()
     const done = repeatIfStuck(() => this.part('fetching').call('fetch', ticket, options, onProgress, abort.signal))

@@ -1,5 +1,6 @@
 /** The settings of the data plane's thread, and the calls that it may make to the main thread. Its own calls are those of `DataNode`. */
 import type { LogFunction } from '../../base/coded-log.ts'
+import type { ThreadClaims } from '../../base/memory/thread-claims.ts'
 import type { RateMode } from '../../../core/multicast/packets/session-types.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import type { StoreLimits } from '../store/contract.ts'
@@ -76,4 +77,6 @@ export interface DataNodeOwner {
   /** Answers a call of another node. */
   serve(method: string, params: unknown, from: Caller): Promise<unknown>
   readonly log: LogFunction
+  readonly holdMemory: ThreadClaims['hold']
+  readonly releaseMemory: ThreadClaims['release']
 }

@@ -1,5 +1,6 @@
 /** The parts of a data node that most of its other parts need. `DataNode` makes them. */
 import type { LogFunction } from '../../base/coded-log.ts'
+import type { Budget } from '../../base/memory/memory-budget.ts'
 import type { DataPlaneStats } from '../../base/monitoring/metrics.ts'
 import type { Store } from '../store/contract.ts'
 import type { WorkerOptions } from './data-plane-protocol.ts'
@@ -26,6 +27,7 @@ export interface NodeParts {
   /** Undefined outside a secured cluster. */
   readonly passes: SwarmPasses | undefined
   readonly calls: LinkCalls
+  readonly budget: Budget
   readonly store: () => Store
   /** The address at which others reach this node; empty while it has none. */
   readonly address: () => string

@@ -50,8 +50,8 @@ export interface TransferProgress {
   peers: number
 }
 
-/** `isWaitingForDisk`: chunks have come that are not written or synced yet, so a pause is not the fault of other nodes. */
-export type ProgressListener = (progress: TransferProgress, isWaitingForDisk: boolean) => void
+/** `isHeldUpHere`: the transfer waits for this node's disk or memory, so a pause is not the fault of other nodes. */
+export type ProgressListener = (progress: TransferProgress, isHeldUpHere: boolean) => void
 
 /** The result of a transfer. */
 export interface CompletedTransfer extends Readonly<

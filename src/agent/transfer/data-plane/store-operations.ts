@@ -8,6 +8,7 @@ import { requireRoom } from '../store/space/free-space.ts'
 import type { SwarmDetail, SwarmUnderWay, Ticket } from './plane-types.ts'
 import type { ContentInfo } from '../store/content-info.ts'
 import type { TransferParts } from './sessions/fetching.ts'
+import { OutputMemory } from './buffers/output-memory.ts'
 import { manifestOf } from './content-heads.ts'
 import type { LanePool } from './lanes/lane-pool.ts'
 import type { OutputRequest, OutputResult } from './output-request.ts'
@@ -28,10 +29,12 @@ type OfStore = Pick<Store, 'contents' | 'pin' | 'unpin' | 'setImageBase' | 'remo
 export class StoreOperations extends Forwarder<OfStore> {
   readonly #host: StoreOperationsHost
   readonly #checkedAt: WeakMap<StoredContent, number> = new WeakMap()
+  readonly #memory: OutputMemory
 
   constructor(host: StoreOperationsHost) {
     super(async (method, ...args) => Reflect.apply(host.store()[method], host.store(), args))
     this.#host = host
+    this.#memory = new OutputMemory(host)
   }
 
   /** Finds by content id, growing id, or a unique prefix of at least 8 hex digits. */
@@ -141,18 +144,20 @@ export class StoreOperations extends Forwarder<OfStore> {
 
   /**
    * Stages the files of a directory that is being fetched, for an `output` with the same arguments. That pays only at a new destination
-   * with room to spare, and nothing is done elsewhere. Resolves once an output has taken the files, or the signal has had them removed.
+   * with room and memory to spare, and nothing is done elsewhere. Resolves once an output has taken the files, or the signal has had
+   * them removed.
    */
   async stageEarly(swarmId: string, dest: string, request: OutputRequest, signal: AbortSignal): Promise<void> {
     const stored = await this.#joined(swarmId, signal)
     if (stored === undefined) return
     await this.#requireMemory(stored, signal)
-    if (!signal.aborted) await stored.stageEarly(dest, request, signal)
+    const fetched = Promise.allSettled([this.#host.sessions.get(swarmId)?.completed(signal)])
+    await this.#memory.forStage(stored, fetched, async () => (signal.aborted ? undefined : stored.stageEarly(dest, request, signal)))
   }
 
   /**
    * Writes a complete content to a path outside of the store: aside, then renamed. While another member writes to the same
-   * destination, it waits and tells `onWait`. The signal ends only that wait.
+   * destination, it waits and tells `onWait`. The signal ends only that wait, and one for memory.
    */
   async output(
     contentId: string,
@@ -164,8 +169,12 @@ export class StoreOperations extends Forwarder<OfStore> {
     const stored = this.#store.find(contentId)
     if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
     await this.#requireMemory(stored)
-    const begunAt = performance.now()
     const request = { ...ordered, onWait: (member: string) => (signal?.aborted === true ? signal.throwIfAborted() : onWait?.(member)) }
+    return this.#memory.forOutput(stored, dest, request, () => this.#write(contentId, stored, dest, request), signal)
+  }
+
+  async #write(contentId: string, stored: StoredContent, dest: string, request: OutputRequest): Promise<OutputResult> {
+    const begunAt = performance.now()
     const result = await stored.output(dest, request).catch((error: unknown) => {
       // The machine's files that held the content may have changed, and the store may have a second copy.
       const other = isPolycastError(error, 'content-damaged') ? this.#store.find(contentId) : stored

@@ -7,6 +7,7 @@ import { brotliCompressSync, constants, gzipSync } from 'node:zlib'
 import { GROUP_HEADER_BYTES } from '../../../core/layers/difference-format.ts'
 import { rebuilt, someFiles, tarOf } from '../../../core/layers/testing/tar-fixture.ts'
 import { Random } from '../../../core/lib/random.ts'
+import { MemoryBudget } from '../../base/memory/memory-budget.ts'
 import { LayerDifferences, type LayerPiece } from './layer-differences.ts'
 
 const files = someFiles(new Random(1), 300, 30_000)
@@ -179,4 +180,12 @@ test('jobs end with the threads', async () => {
   await ended
   controller.abort()
   await assert.rejects(all(other.make(piecesOf(older), piecesOf(newer), { maxBytes: Infinity, signal: never })), { code: 'shutting-down' })
+})
+
+test('a job does not wait for memory that is not free', async () => {
+  const budget = new MemoryBudget(() => 2 ** 26)
+  await budget.claim().waitFor(2 ** 26)
+  const short = new LayerDifferences({ directory, keepFreeBytes: 0 }, budget)
+  await assert.rejects(all(short.make(piecesOf(older), piecesOf(newer), { maxBytes: 1, signal: never })), { code: 'overloaded' })
+  await assert.rejects(all(short.apply(piecesOf(older), piecesOf(newer), { blobBytes: 1, signal: never })), { code: 'overloaded' })
 })

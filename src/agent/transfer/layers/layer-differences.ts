@@ -4,8 +4,12 @@
  *
  * Blobs are streamed in order, and are never in memory as a whole. An input learns from its iterator's `return` that no more of it is
  * needed. The older blob is taken apart in a folder on the disk, where it needs up to one and a half times its own size while the job runs.
+ *
+ * A job does not wait for memory. The transfer that it serves holds some already, and can do without a difference.
  */
 import { fail } from '../../base/errors.ts'
+import { processBudget, type Budget } from '../../base/memory/memory-budget.ts'
+import { Reservation } from '../../base/memory/reservation.ts'
 import { memoryBytes } from '../../base/process-limits.ts'
 import type { LayerPiece } from './apply-difference.ts'
 import { LayerThread } from './layer-thread.ts'
@@ -13,8 +17,11 @@ import type { Scratch } from './older-layer.ts'
 
 export type { LayerPiece } from './apply-difference.ts'
 
-/** Layers that are rebuilt at a time: as many as `image pull` brings at once. Each takes about 20 MB of memory. */
+/** Layers that are rebuilt at a time: as many as `image pull` brings at once. */
 const MAX_APPLIED = 4
+/** The memory of one job. */
+const APPLYING_BYTES = 24 * 2 ** 20
+const MAKING_BYTES = 48 * 2 ** 20
 /** The two threads and their jobs need up to 150 MB beside the transfers. */
 const MIN_MEMORY_BYTES = 384 * 2 ** 20
 
@@ -26,23 +33,26 @@ export function canAffordDifferences(): boolean {
 export class LayerDifferences {
   readonly #making: LayerThread
   readonly #applying: LayerThread
+  readonly #budget: Budget
 
-  constructor(scratch: Scratch) {
+  constructor(scratch: Scratch, budget: Budget = processBudget) {
+    this.#budget = budget
     this.#making = new LayerThread(scratch)
     this.#applying = new LayerThread(scratch)
   }
 
   /**
    * Yields the difference from one blob to another, in pieces that can be sent on as they come. One difference is made at a time; others
-   * wait. Throws `difference-impossible` if a blob is no gzip, or the difference would exceed `maxBytes`. The newer blob then travels
-   * whole.
+   * wait. Throws `difference-impossible` if a blob is no gzip, or the difference would exceed `maxBytes`. It throws `overloaded` if the
+   * memory is not free. The newer blob then travels whole.
    */
   async *make(
     older: AsyncIterable<Uint8Array>,
     newer: AsyncIterable<Uint8Array>,
     { maxBytes, signal }: { readonly maxBytes: number; readonly signal: AbortSignal },
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    for await (const { bytes } of this.#making.run({ kind: 'make', maxBytes }, [older, newer], signal)) yield bytes
+    const pieces = () => this.#making.run({ kind: 'make', maxBytes }, [older, newer], signal)
+    for await (const { bytes } of this.#holding(MAKING_BYTES, pieces)) yield bytes
   }
 
   /**
@@ -50,19 +60,31 @@ export class LayerDifferences {
    *
    * The caller must verify each piece against the blob's chunks, and fetch wrong or missing pieces elsewhere. A damaged or wrong older blob
    * spoils only the pieces that depend on it; later pieces keep their right offsets. Throws `difference-damaged` if the rebuild cannot go
-   * on, `difference-impossible` if its maker has given it up, and `overloaded` if too many layers are being rebuilt. The caller then
-   * fetches the rest.
+   * on, `difference-impossible` if its maker has given it up, and `overloaded` if too many layers are being rebuilt or the
+   * memory is not free. The caller then fetches the rest.
    */
   async *apply(
     older: AsyncIterable<Uint8Array>,
     difference: AsyncIterable<Uint8Array>,
     { blobBytes, signal }: { readonly blobBytes: number; readonly signal: AbortSignal },
   ): AsyncGenerator<LayerPiece, void, undefined> {
-    if (this.#applying.jobs >= MAX_APPLIED) throw fail('overloaded', { reason: `${MAX_APPLIED} layers are being put together` })
-    yield* this.#applying.run({ kind: 'apply', blobBytes }, [older, difference], signal)
+    yield* this.#holding(APPLYING_BYTES, () => {
+      if (this.#applying.jobs >= MAX_APPLIED) throw fail('overloaded', { reason: `${MAX_APPLIED} layers are being put together` })
+      return this.#applying.run({ kind: 'apply', blobBytes }, [older, difference], signal)
+    })
   }
 
   async close(): Promise<void> {
     await Promise.all([this.#making.close(), this.#applying.close()])
+  }
+
+  async *#holding(bytes: number, job: () => AsyncIterable<LayerPiece>): AsyncGenerator<LayerPiece, void, undefined> {
+    const memory = new Reservation(this.#budget)
+    try {
+      await memory.need(bytes)
+      yield* job()
+    } finally {
+      memory.release()
+    }
   }
 }

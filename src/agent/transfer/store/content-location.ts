@@ -4,7 +4,7 @@
  *
  * Reads of the data file are not verified. So all work that fills, trims, truncates or gives away that file takes turns (`inTurn`).
  */
-import { truncate } from 'node:fs/promises'
+import { rm, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Manifest } from '../../../core/content/manifest.ts'
 import { FileList } from '../../../outputs/disk/file-list.ts'
@@ -16,7 +16,7 @@ import { hasOtherNames } from './disk/files.ts'
 import { isDiskTight } from './space/free-space.ts'
 import { Handover } from './placed/handover.ts'
 import type { LooksAhead, TimedLooks } from './placed/looks-ahead.ts'
-import { findChanged, makePathsReal, placedBytes, type Placement } from './placed/placement.ts'
+import { findChanged, makePathsReal, placedBytes, Placement } from './placed/placement.ts'
 import { readPlacements, savePlacements } from './placed/places-file.ts'
 import { checkChunks, chunksOf, readVerified, runsOf, type ByteSource } from './verification.ts'
 import type { ContentState } from './content-state.ts'
@@ -34,8 +34,9 @@ export class ContentLocation {
   readonly #content: LocatedContent
   readonly #host: Host
   readonly #sideFile: string
-  /** Files that the store's copy was read from. */
-  #origin: { readonly path: string; readonly files: FileList } | undefined
+  readonly #originFile: string
+  /** Files that the store's copy was read from. Without `files` their list is in `#originFile`. */
+  #origin: { readonly path: string; files: FileList | undefined } | undefined
   /** The last looks at files that this content may be written over. */
   #recent: (RecentLooks & { readonly validUntil: number; readonly timer: NodeJS.Timeout }) | undefined
   #reclaiming: Promise<void> | undefined
@@ -45,6 +46,7 @@ export class ContentLocation {
     this.#content = content
     this.#host = host
     this.#sideFile = join(content.directory, 'places')
+    this.#originFile = join(content.directory, 'origin')
   }
 
   /** Whether `leaveAt` has named the files that the store's copy was read from. */
@@ -87,17 +89,33 @@ export class ContentLocation {
     const origin = this.#origin
     this.#origin = undefined
     if (origin === undefined || content.isRemoved || content.stamp === undefined || content.isHeld || content.isPinned) return
-    const files = origin.files.withoutEmpty()
-    if ((await findChanged(files, this.#host.runBatch)).changed.length > 0) return
+    const files = origin.files?.withoutEmpty() ?? (await this.#takeOriginFile())
+    if (files === undefined || (await findChanged(files, this.#host.runBatch)).changed.length > 0) return
     await makePathsReal(files)
     const handover = new Handover(content)
     await this.inTurn(async () => (content.isHeld || content.isPinned || content.isRemoved ? undefined : handover.end(origin.path, files)))
   }
 
+  /** The number of files in the long lists of a loaded content. */
+  get listedFiles(): number {
+    return this.#content.load().placements.reduce((sum, { loadedFiles }) => sum + loadedFiles, this.#origin?.files?.count ?? 0)
+  }
+
   /**
-   * Frees the lists of files of a version that another has replaced. Its session keeps it loaded for a while, and hardly reads it. Without
-   * its side file, the chunks count as missing.
+   * `unloadLists`, unless they were used since the last call. The list of `leaveAt` goes to the disk. If that fails, it rejects with an
+   * errno error, and the store keeps its copy.
    */
+  async freeLists(): Promise<void> {
+    const { placements } = this.#content.load()
+    if (!placements.some(({ isUsed }) => isUsed)) this.unloadLists()
+    for (const placement of placements) placement.isUsed = false
+    const files = this.#origin?.files?.withoutEmpty()
+    if (files === undefined || files.count === 0) return
+    this.#origin!.files = undefined
+    await this.inTurn(() => savePlacements(this.#originFile, [new Placement(files)]))
+  }
+
+  /** Frees the lists of files until they are needed again. Without its side file, the chunks then count as missing. */
   unloadLists(): void {
     const content = this.#content
     if (content.stamp === undefined) return
@@ -219,6 +237,14 @@ export class ContentLocation {
     clearTimeout(recent?.timer)
     this.#recent = undefined
     return recent !== undefined && performance.now() < recent.validUntil ? recent : undefined
+  }
+
+  #takeOriginFile(): Promise<FileList | undefined> {
+    return this.inTurn(async () => {
+      const [placement] = readPlacements(this.#originFile, this.#content.totalBytes ?? 0)
+      await rm(this.#originFile, { force: true })
+      return placement?.files
+    })
   }
 
   /** Keeps looks for an output while they are valid. So a delivery that brings little looks at each file once. */

@@ -11,6 +11,7 @@ import type { LooksAhead } from './placed/looks-ahead.ts'
 import type { StageRoom } from './space/stage-room.ts'
 import type { PlacedSource } from './placed/placed-source.ts'
 import type { PresentChunks } from './placed/present-chunks.ts'
+import type { DeliveredRecords } from '../../../outputs/delivered.ts'
 import type { ContentLocation } from './content-location.ts'
 
 /** How a store is opened. */
@@ -86,6 +87,8 @@ export interface Store {
   hasUnknownFiles(path: string, wantedBytes: number): Promise<boolean>
   /** Looks at the files that were last written to a path, for an order that is about to come. Resolves with their number. */
   lookAhead(path: string, orderId: string): Promise<number>
+  /** The records of the files that outputs have written. */
+  readonly delivered: Pick<DeliveredRecords, 'open'>
   readonly looksAhead: Pick<LooksAhead, 'claim'>
   readonly stageRoom: Pick<StageRoom, 'giveWay'>
   /**
@@ -93,6 +96,8 @@ export interface Store {
    * evicted, collected, replaced or merged with a twin meanwhile. `remove` still takes it, since an operator asks for that.
    */
   need(id: string): () => void
+  /** Takes unused lists of files of complete contents out of memory, but for those of the newest one and `maxFiles` in all. */
+  freeLists(maxFiles: number): void
   /** Removes a content. One that is pinned or in use needs `force`. */
   remove(id: string, options?: { force?: boolean }): Promise<void>
   pin(id: string): Promise<void>

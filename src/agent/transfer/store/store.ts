@@ -116,7 +116,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   /** Set once the contents have been found. */
   #journal!: Journal
   readonly #asides: Asides
-  readonly #delivered: DeliveredRecords
+  readonly delivered: DeliveredRecords
   readonly #index: ContentIndex = new ContentIndex()
   readonly #found: JournalState
   readonly #table: ContentTable = new ContentTable()
@@ -181,7 +181,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       },
       options.limits?.images ?? 0,
     )
-    this.#delivered = new DeliveredRecords(join(directory, 'placed'))
+    this.delivered = new DeliveredRecords(join(directory, 'placed'))
     this.#asides = new Asides(found.asides, (record, isDurable) => this.#journal.append(record, isDurable))
   }
 
@@ -429,6 +429,16 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
   }
 
+  freeLists(maxFiles: number): void {
+    let files = 0
+    for (const content of [...this.#loaded].reverse()) {
+      const listed = content.isLoaded && content.stamp !== undefined && !content.isHandingOver ? content.location.listedFiles : 0
+      if (listed > 0 && files > 0 && files + listed > maxFiles)
+        this.#inBackground(`save the list of ${content.id}`, content.location.freeLists())
+      else files += listed
+    }
+  }
+
   changed(content: Content): void {
     if (!this.#table.has(content.id) || content.isRemoved) return
     this.#table.update(content)
@@ -555,7 +565,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       work({
         ...log,
         lostLocks: () => this.leftoversCleared.then(() => this.#asides.lostLocks),
-        records: this.#delivered,
+        records: this.delivered,
         runBatch: this.runBatch,
         isReserved: (parent, name) => this.#isOwn(parent, name),
         tell: (event) => this.report({ type: 'output', ...event }),

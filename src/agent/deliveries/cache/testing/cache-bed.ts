@@ -1,6 +1,7 @@
 /** A cache on a free port for tests, with real upstream servers and a fake in place of the cluster. */
 import http, { type IncomingHttpHeaders } from 'node:http'
 import type { TestContext } from 'node:test'
+import { MemoryBudget } from '../../../base/memory/memory-budget.ts'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import { FakeSupply } from '../../contents/testing/fake-supply.ts'
 import type { HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
@@ -29,6 +30,8 @@ export interface CacheBed {
   readonly contents: Map<string, { bytes: Uint8Array; mediaType: string }>
   readonly clock: ManualClock
   readonly disk: { freeBytes: number }
+  /** It has 16 MiB. */
+  readonly budget: MemoryBudget
   /** The bytes that clients got, by their origin. */
   readonly given: Record<string, number>
   readonly logCodes: string[]
@@ -46,6 +49,7 @@ export async function cacheFor(t: TestContext, upstreams: Record<string, string 
   const [supply, clock, logCodes] = [new FakeSupply(), new ManualClock(), [] as string[]]
   const given: Record<string, number> = {}
   const disk = { freeBytes: Infinity }
+  const budget = new MemoryBudget(() => 16 * 2 ** 20)
   const contents: CacheBed['contents'] = new Map()
   const facts = { state: 'complete', name: '', chunkCount: 1, pinned: false, createdAt: 0, usedAt: 0, path: '' } as const
   const keep = (fields: object): void => void ('logCode' in fields && logCodes.push(String(fields.logCode)))
@@ -54,6 +58,7 @@ export async function cacheFor(t: TestContext, upstreams: Record<string, string 
     upstreams: Object.entries(upstreams).map(([name, url]) => `${name}=${String(url)}`),
     source: { retries: 1, retryPauseMs: 1, ...source },
     supply,
+    budget,
     dataPlane: {
       contents: async () =>
         [...contents].map(([id, { bytes, mediaType }]) => ({ ...facts, id, mediaType, totalBytes: bytes.length, haveBytes: bytes.length })),
@@ -66,7 +71,17 @@ export async function cacheFor(t: TestContext, upstreams: Record<string, string 
   })
   t.after(() => cache.close(0))
   const origin = `http://${cache.address}`
-  return { origin, supply, contents, clock, disk, given, logCodes, ask: (target, asked) => ask(origin, target.replace(origin, ''), asked) }
+  return {
+    origin,
+    supply,
+    contents,
+    clock,
+    disk,
+    budget,
+    given,
+    logCodes,
+    ask: (target, asked) => ask(origin, target.replace(origin, ''), asked),
+  }
 }
 
 function ask(origin: string, path: string, { method = 'GET', headers = {}, body }: Asked = {}): Promise<Got> {

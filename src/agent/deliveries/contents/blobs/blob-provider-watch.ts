@@ -25,7 +25,7 @@ export async function untilProviderLost(
   { digest, provider, isWhole, isRebuilding }: Watched,
   signal: AbortSignal,
 ): Promise<void> {
-  const isBusyHere = (): boolean => isRebuilding() || follower.isWaitingForDisk
+  const isBusyHere = (): boolean => isRebuilding() || follower.isHeldUpHere
   while (!signal.aborted) {
     // While bytes arrive, there is no need to ask whether the provider is alive.
     if (!(await follower.isStillFor(STILL_MS, signal))) continue

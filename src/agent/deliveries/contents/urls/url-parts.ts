@@ -135,8 +135,8 @@ export class UrlParts {
     const transfer = dataPlane.fetch(lent)
     let last = { haveBytes: 0, at: clock.now() }
     let isOver = false
-    transfer.onProgress(({ haveBytes }, isWaitingForDisk) => {
-      if (haveBytes > last.haveBytes || isWaitingForDisk) last = { haveBytes, at: clock.now() }
+    transfer.onProgress(({ haveBytes }, isHeldUpHere) => {
+      if (haveBytes > last.haveBytes || isHeldUpHere) last = { haveBytes, at: clock.now() }
     })
     const ended = transfer.done
       .then(({ contentId }) => protect(contentId))

@@ -4,6 +4,7 @@ import type { Failure, RunStage, Step, StepResult } from '../../../../core/deliv
 import { assert } from '../../../../core/lib/assert.ts'
 import { deserialiseError, fail, isPolycastError, serialiseError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
+import { orForMemory } from '../../../base/memory/memory-budget.ts'
 import type { Receipt } from '../delivery-info.ts'
 import type { InboundRecord } from '../ledger/ledger-records.ts'
 import { wantedPath } from './destination.ts'
@@ -58,7 +59,7 @@ export class InboundRun {
     // A release and an undo run their hook as a part of the switch.
     const isSwitch = stage === 'place' && (steps.isRelease === true || steps.undoes !== undefined)
     const hook = stage === 'before' ? steps.before : stage === 'hook' || isSwitch ? steps.hook : undefined
-    return hook === undefined ? `the disk of ${path ?? wantedPath(this.#record)}` : `the hook ${hook}`
+    return hook === undefined ? `the disk of ${path ?? wantedPath(this.#record)}${orForMemory()}` : `the hook ${hook}`
   }
 
   /** Stops the step under way, and releases the content. */

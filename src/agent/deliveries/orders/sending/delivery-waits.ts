@@ -4,6 +4,7 @@
  */
 import type { MemberProgress } from '../../../../core/delivery/coordinator/coordinator-types.ts'
 import { someNames } from '../../../../core/lib/quantities.ts'
+import { orForMemory } from '../../../base/memory/memory-budget.ts'
 import { within } from '../../../base/waiting.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Node } from '../../../cluster/node/node.ts'
@@ -14,6 +15,11 @@ type Parts = Pick<Node, 'dataPlane' | 'calls' | 'clock'>
 
 const MAX_ASKED = 5
 const ASK_MS = 3000
+
+/** The notice of an order whose source is not open yet. */
+export function openingNotice(): string {
+  return `Waiting for the source to answer${orForMemory()}.`
+}
 
 /** `open` are the members without a receipt. Never rejects. */
 export async function explainDelivery(parts: Parts, order: OrderRecord, open: readonly MemberProgress[]): Promise<string | undefined> {

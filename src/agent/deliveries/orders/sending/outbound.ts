@@ -20,7 +20,7 @@ import type { LedgerRecord, OrderRecord } from '../ledger/ledger-records.ts'
 import { validityOf } from '../order-words.ts'
 import { infoOf, lastEventOf, progressOf, shownRollout, shownTotal, tellSoFar } from '../receivers.ts'
 import { coordinatorOptions } from './coordinator-options.ts'
-import { explainDelivery } from './delivery-waits.ts'
+import { explainDelivery, openingNotice } from './delivery-waits.ts'
 import { Followers } from './followers.ts'
 import { callReceiver } from './receiver-calls.ts'
 import type { ReceiverCallParts } from './receiver-calls.ts'
@@ -54,8 +54,6 @@ export interface DeliveryObserver {
   receipt(receipt: Receipt): void
   ended(delivery: DeliveryInfo): void
 }
-
-const OPENING_NOTICE = 'Waiting for the source to answer.'
 
 type Request = (answer: Answer) => void
 
@@ -377,7 +375,7 @@ export class Outbound {
 
   get #shownNotice(): { notice?: string } {
     const { opening, ended } = this.order
-    const sentences = [this.#coordinator.notice, opening && !ended ? OPENING_NOTICE : this.#standstill.notice]
+    const sentences = [this.#coordinator.notice, opening && !ended ? openingNotice() : this.#standstill.notice]
     const notice = sentences.filter((sentence) => sentence !== undefined).join(' ')
     return notice === '' ? {} : { notice }
   }
@@ -389,7 +387,7 @@ export class Outbound {
       this.#standstill.stop()
       return undefined
     }
-    if (this.order.opening !== undefined) return OPENING_NOTICE
+    if (this.order.opening !== undefined) return openingNotice()
     if (this.#supply.isSought) return 'Waiting for the source, or for a member that has the content.'
     return explainDelivery(this.#parts, this.order, open)
   }

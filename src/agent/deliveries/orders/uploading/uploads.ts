@@ -7,6 +7,8 @@ import { basename } from 'node:path'
 import { HASH_BYTES } from '../../../../core/content/primitives.ts'
 import { formatBytes } from '../../../../core/lib/quantities.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
+import { processBudget } from '../../../base/memory/memory-budget.ts'
+import { Reservation } from '../../../base/memory/reservation.ts'
 import { refuseSecrets } from '../../../base/keys/own-secrets.ts'
 import type { Remote } from '../../../base/threads/thread-port.ts'
 import { onAbort, within } from '../../../base/waiting.ts'
@@ -195,9 +197,13 @@ export class Uploads {
     if (this.#bodyBytes > 0 && this.#bodyBytes + body.bytes > MAX_BODY_BYTES)
       throw fail('overloaded', { reason: `it is reading ${formatBytes(this.#bodyBytes)} of uploads` })
     this.#bodyBytes += body.bytes
+    const memory = new Reservation(processBudget)
     try {
+      // The pieces of a body are joined into a copy.
+      await memory.need(2 * body.bytes)
       return await use(await body.read())
     } finally {
+      memory.release()
       this.#bodyBytes -= body.bytes
     }
   }

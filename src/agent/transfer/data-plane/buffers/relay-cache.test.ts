@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { spareMemoryBytes } from '../../../base/process-limits.ts'
 import { RelayCache } from './relay-cache.ts'
 import { Payload } from './slabs.ts'
 
@@ -37,4 +38,17 @@ test('the same range again changes nothing', () => {
   assert.equal(cache.get(0, 1), first)
   cache.clear()
   assert.equal(cache.get(0, 1), undefined)
+})
+
+test('the caches of a thread have a limit together, and the one that was added to longest ago gives way', () => {
+  const huge = (): Payload => new Payload({ length: Math.floor(spareMemoryBytes() / 15) } as Uint8Array)
+  const caches = [0, 1, 2].map(() => new RelayCache(Infinity))
+  for (const cache of caches) {
+    cache.add(0, 1, huge())
+    cache.written(0)
+  }
+  assert.deepEqual(
+    caches.map((cache) => cache.take(0, 1) !== undefined),
+    [false, true, true],
+  )
 })

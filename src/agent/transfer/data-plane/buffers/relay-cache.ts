@@ -2,7 +2,9 @@
  * Chunks that have just come, kept for those they are passed on to, so that relaying reads nothing from disk.
  *
  * An entry stays at least until it is written; beyond that the oldest go first when there are more bytes than allowed.
+ * Peers are served without a claim on the budget of memory, so the caches of a thread also have a limit together.
  */
+import { spareMemoryBytes } from '../../../base/process-limits.ts'
 import type { Payload } from './slabs.ts'
 
 interface Entry {
@@ -11,7 +13,12 @@ interface Entry {
   isWritten: boolean
 }
 
+const MAX_THREAD_BYTES = spareMemoryBytes() / 6
+
 export class RelayCache {
+  static #threadBytes = 0
+  /** The caches of this thread that have entries. The last one was added to last. */
+  static readonly #filled: Set<RelayCache> = new Set()
   readonly #maxBytes: number
   readonly #entries: Map<number, Entry> = new Map()
   #bytes = 0
@@ -25,15 +32,21 @@ export class RelayCache {
     const existing = this.#entries.get(firstChunk)
     if (existing !== undefined) return payload.release()
     this.#entries.set(firstChunk, { count, payload, isWritten: false })
-    this.#bytes += payload.bytes.length
-    this.#shrink()
+    RelayCache.#filled.delete(this)
+    RelayCache.#filled.add(this)
+    this.#count(payload.bytes.length)
+    this.#shrinkTo(this.#maxBytes)
+    for (const cache of RelayCache.#filled) {
+      if (RelayCache.#threadBytes <= MAX_THREAD_BYTES) return
+      cache.#shrinkTo(cache.#bytes - RelayCache.#threadBytes + MAX_THREAD_BYTES)
+    }
   }
 
   written(firstChunk: number): void {
     const entry = this.#entries.get(firstChunk)
     if (entry === undefined) return
     entry.isWritten = true
-    if (this.#bytes > this.#maxBytes) this.#shrink()
+    if (this.#bytes > this.#maxBytes) this.#shrinkTo(this.#maxBytes)
   }
 
   /** The payload of exactly this range, if it is cached. The caller gets one use of it. */
@@ -47,22 +60,28 @@ export class RelayCache {
     const entry = this.#entries.get(firstChunk)
     if (entry?.count !== count) return undefined
     this.#entries.delete(firstChunk)
-    this.#bytes -= entry.payload.bytes.length
+    this.#count(-entry.payload.bytes.length)
     return entry.payload
   }
 
   clear(): void {
     for (const entry of this.#entries.values()) entry.payload.release()
     this.#entries.clear()
-    this.#bytes = 0
+    this.#count(-this.#bytes)
   }
 
-  #shrink(): void {
+  #count(bytes: number): void {
+    this.#bytes += bytes
+    RelayCache.#threadBytes += bytes
+    if (this.#entries.size === 0) RelayCache.#filled.delete(this)
+  }
+
+  #shrinkTo(bytes: number): void {
     for (const [firstChunk, entry] of this.#entries) {
-      if (this.#bytes <= this.#maxBytes) return
+      if (this.#bytes <= bytes) return
       if (!entry.isWritten) continue
       this.#entries.delete(firstChunk)
-      this.#bytes -= entry.payload.bytes.length
+      this.#count(-entry.payload.bytes.length)
       entry.payload.release()
     }
   }

@@ -9,10 +9,14 @@ import * as fs from 'node:fs'
 import type { Base } from '../../../../outputs/disk/directory.ts'
 import { runBatchHere, type EntryToCreate, type RunBatch } from '../../../../outputs/disk/file-batches.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
+import { spareMemoryBytes } from '../../../base/process-limits.ts'
 import { laneFailure, LanePool, type LanePoolOptions, type LaneThread } from './lane-pool.ts'
 
 /** Further jobs share these threads. */
 const MAX_THREADS = 16
+/** Under a memory limit there is a thread for each this many spare bytes. It takes a third of them. */
+const BYTES_PER_THREAD = 32 * 1024 * 1024
+const MIN_THREADS = 2
 /** Batches run without a thread until they have taken this long together. */
 const OWN_BUDGET_MS = 500
 /** The budget is whole again after this long without a batch. */
@@ -26,7 +30,8 @@ export class FileThreads {
   #lastBatchAt = -Infinity
 
   constructor(options: Omit<LanePoolOptions, 'threads'>, dataDirectory: string) {
-    this.pool = new LanePool({ ...options, threads: MAX_THREADS })
+    const threads = Math.min(MAX_THREADS, Math.max(MIN_THREADS, Math.floor(spareMemoryBytes() / BYTES_PER_THREAD)))
+    this.pool = new LanePool({ ...options, threads })
     this.#dataDirectory = dataDirectory
     this.#now = options.now
   }

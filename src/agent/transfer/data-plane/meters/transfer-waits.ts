@@ -21,6 +21,7 @@ export class TransferWaits {
     const { sessions, fetching, uploadLimit } = this.#host
     const asked = fetching.askedTrackers.get(swarmId)
     if (asked !== undefined) return silentTracker(asked)
+    if (fetching.lacksMemory(swarmId)) return 'memory, which other transfers have reserved'
     const session = sessions.get(swarmId)
     if (session === undefined) return fetching.joining(swarmId) && 'the disk, which is searched for chunks that are here already'
     const isAwaited = session.trackedPeers().some(({ isComplete }) => !isComplete)

@@ -2,13 +2,16 @@
 import { stat } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { MAX_TOTAL_BYTES } from '../../../../core/content/index.ts'
+import { listBytes } from '../../../base/directory-memory.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
+import { Reservation } from '../../../base/memory/reservation.ts'
 import { rethrow } from '../../../base/errno.ts'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
 import { openFileSource } from '../../sources/file-source.ts'
 import { DEFAULT_MEDIA_TYPE } from '../../sources/location.ts'
+import { readingBytes } from '../buffers/memory-needs.ts'
 import { headOf } from '../content-heads.ts'
 import type { PublishedContent, PublishInput, PublishOptions, Ticket, UrlInput } from '../plane-types.ts'
 import { ingest } from './ingest.ts'
@@ -16,6 +19,7 @@ import { SourceMeter } from '../meters/source-meter.ts'
 import type { OpenedInput } from './opened-input.ts'
 import { UrlInputs, type UrlOrder } from './url-inputs.ts'
 import type { TransferParts } from '../sessions/fetching.ts'
+import type { Session } from '../sessions/session.ts'
 
 /** Gives the next piece of a content that the main thread produces; undefined at its end. */
 export type NextPiece = () => Promise<Uint8Array | undefined>
@@ -25,6 +29,13 @@ export type BegunContent = Omit<PublishedContent, 'sealed'>
 
 /** How long a reading continues while nobody wants it. The node that ordered it may need time to connect. */
 const UNWANTED_MS = 10_000
+/** After a longer wait for memory a path may hold a half-written successor. It is then read only if it is finished. */
+const MAX_UNCHECKED_WAIT_MS = 10_000
+
+/** One attempt to open a source. */
+interface Opening extends UrlOrder {
+  readonly memory: Reservation
+}
 
 export class Publishing {
   readonly #host: TransferParts
@@ -55,7 +66,7 @@ export class Publishing {
   /**
    * Calls `onBegun` once others may fetch the content, and resolves when the whole source was read.
    * If the source still has the version `held`, it resolves with undefined and never calls `onBegun`.
-   * For `onVerified` and `signAgain` see `UrlInput`.
+   * For `onVerified` and `signAgain` see `UrlInput`. The signal ends only a wait for memory, because others may share a reading.
    */
   async publish(
     input: PublishInput | NextPiece,
@@ -64,29 +75,38 @@ export class Publishing {
     onOtherVersion: () => void = () => undefined,
     onVerified?: UrlInput['onVerified'],
     signAgain?: UrlInput['signAgain'],
+    signal?: AbortSignal,
   ): Promise<Awaited<PublishedContent['sealed']> | undefined> {
-    const abort = new AbortController()
-    const meter = new SourceMeter()
-    const isForImages = options.isForImages === true
+    const memory = new Reservation(this.#host.budget)
+    const orderedAt = Date.now()
+    let session: Session | undefined
+    const attempt = async (): Promise<Awaited<PublishedContent['sealed']> | undefined> => {
+      const [abort, meter] = [new AbortController(), new SourceMeter()]
+      const opening = { held, isForImages: options.isForImages === true, onOtherVersion, meter, memory, signal: abort.signal }
+      const isLate = 'path' in input && memory.waitedMs > MAX_UNCHECKED_WAIT_MS
+      try {
+        const opened = await this.#open('url' in input ? { ...input, signAgain } : isLate ? { orderedAt, ...input } : input, opening)
+        if (opened === undefined) return undefined
+        return await this.#read({ ...opened, stream: { ...opened.stream, onVerified } }, { ...options, meter, abort }, (begun, giving) => {
+          session = giving
+          onBegun(begun)
+        })
+      } finally {
+        // The source holds files or a connection until it is read, and lanes do not read its stream.
+        abort.abort()
+      }
+    }
     try {
-      const opened = await this.#open('url' in input ? { ...input, signAgain } : input, {
-        held,
-        isForImages,
-        onOtherVersion,
-        meter,
-        signal: abort.signal,
-      })
-      return opened && (await this.#read({ ...opened, stream: { ...opened.stream, onVerified } }, { ...options, meter, abort }, onBegun))
+      return await memory.run(attempt, signal)
     } finally {
-      // The source holds files or a connection until it is read, and lanes do not read its stream.
-      abort.abort()
+      void Promise.resolve(session?.readAhead.drain()).then(() => memory.release())
     }
   }
 
   async #read(
     { stream, location, version, onSealed }: OpenedInput,
     { isForImages, name, receivers, meter, abort }: PublishOptions & { meter: SourceMeter; abort: AbortController },
-    onBegun: (content: BegunContent) => void,
+    onBegun: (content: BegunContent, session: Session) => void,
   ): PublishedContent['sealed'] {
     if ((stream.totalBytes ?? 0) > MAX_TOTAL_BYTES)
       throw fail('source-failed', { url: location, reason: `it has ${stream.totalBytes} bytes, and a content may have ${MAX_TOTAL_BYTES}` })
@@ -102,7 +122,7 @@ export class Publishing {
     const { diskBytes, warnings = [] } = stream
     const ticket: Ticket = { swarmId, trackers: [this.#host.address()], name: named.name, header: headOf(stored.manifest, swarmId)! }
     if (diskBytes !== undefined) ticket.diskBytes = diskBytes
-    onBegun({ ticket, warnings, ...(begun === undefined ? {} : { version: begun }) })
+    onBegun({ ticket, warnings, ...(begun === undefined ? {} : { version: begun }) }, session)
     try {
       const end = await sealed
       await onSealed?.(end.contentId)
@@ -116,23 +136,35 @@ export class Publishing {
     }
   }
 
-  async #open(input: PublishInput | NextPiece, order: UrlOrder): Promise<OpenedInput | undefined> {
-    if ('url' in input) return this.#urls.open(input, order)
-    const { held, signal } = order
-    if ('path' in input) return this.#openPath(input, held, signal)
-    const chunks = piecesOf(input, signal)
+  async #open(input: PublishInput | NextPiece, opening: Opening): Promise<OpenedInput | undefined> {
+    if ('url' in input) return this.#openUrl(input, opening)
+    if ('path' in input) return this.#openPath(input, opening)
+    // The producer has reserved the memory, and must not wait for more.
+    const chunks = piecesOf(input, opening.signal)
     const stream = { totalBytes: undefined, treeBytes: 0, name: 'stream', mediaType: DEFAULT_MEDIA_TYPE, chunks, isUrgent: true }
     return { stream, location: 'a content that this node produces' }
   }
 
+  /**
+   * A source that has to wait for memory is opened again afterwards, because its server would not wait. Some URLs work only once. So the
+   * memory comes first, unless the URL is known to work again.
+   */
+  async #openUrl(input: UrlInput, opening: Opening): Promise<OpenedInput | undefined> {
+    const { held, memory } = opening
+    const { threads } = this.#host.options
+    const worksAgain = input.isReusable === true || (held ?? input.digest ?? input.version ?? input.listing) !== undefined
+    if (!worksAgain || input.bytes !== undefined) await memory.need(readingBytes(input.bytes ?? Infinity, threads))
+    const opened = await this.#urls.open(input, opening)
+    const lists = listBytes(input.listing?.files.length ?? 0)
+    if (opened !== undefined) await memory.needOnly(lists + readingBytes(opened.stream.totalBytes ?? Infinity, threads))
+    return opened
+  }
+
   /** Undefined where a directory is as it was when it had the version that is held. */
-  async #openPath(
-    input: Extract<PublishInput, { path: string }>,
-    held: string | undefined,
-    signal: AbortSignal,
-  ): Promise<OpenedInput | undefined> {
+  async #openPath(input: Extract<PublishInput, { path: string }>, { held, memory, signal }: Opening): Promise<OpenedInput | undefined> {
     const stats = await stat(nativePath(input.path)).catch(rethrow('read-path', input.path))
-    if (stats.isDirectory()) return this.#host.trees.open(input, held, signal)
+    if (stats.isDirectory()) return this.#host.trees.open(input, held, memory, signal)
+    await memory.need(readingBytes(stats.size, this.#host.options.threads))
     const { files, ...file } = await openFileSource(input.path, signal)
     const diskBytes = stats.blocks * 512 < stats.size ? stats.blocks * 512 : undefined
     const origin = { path: input.path, isKept: input.isKept === true, files: FileList.of(files), marks: files.map(({ marks }) => marks) }

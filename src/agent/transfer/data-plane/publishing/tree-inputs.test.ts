@@ -6,6 +6,7 @@ import * as fs from 'node:fs'
 import os from 'node:os'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { partPath } from '../../../../outputs/stage-name.ts'
 import { maxEntriesInMemory } from '../../../base/directory-memory.ts'
 import { until } from '../../../base/testing/test-time.ts'
 import { useBundledThreads } from '../../../base/threads/testing/bundled-threads.ts'
@@ -24,6 +25,8 @@ import { openTree } from './tree-source.ts'
 const FILES = 1100
 const FILE_BYTES = 4000
 const FEW_BYTES = (FILES * FILE_BYTES) / 8
+/** The last file of the tree, while it is in its stage. */
+const LAST_STAGED = partPath('got/6/993', FILES + 7)
 
 function assertHas(found: object | undefined, wanted: object): void {
   assert.deepEqual(found, { ...found, ...wanted })
@@ -111,8 +114,8 @@ test('files are staged while they are fetched, and go if the order ends first', 
     const [fetched, abort] = [bed.fetch(ticket), new AbortController()]
     const staging = bed.receiver.node.contents.stageEarly(ticket.swarmId, bed.dest, { overwrite: true }, abort.signal)
     await fetched
-    await until(() => beside().some((name) => fs.existsSync(join(dirname(bed.dest), name, 'got/6/993'))))
-    const inode = fs.statSync(join(dirname(bed.dest), beside()[0]!, 'got/6/993')).ino
+    await until(() => beside().some((name) => fs.existsSync(join(dirname(bed.dest), name, LAST_STAGED))))
+    const inode = fs.statSync(join(dirname(bed.dest), beside()[0]!, LAST_STAGED)).ino
     if (isCancelled) abort.abort()
     else assertHas(await bed.output(contentId), { written: FILES })
     await staging
@@ -138,7 +141,7 @@ test('a stage needs ample room, also on a disk that compresses, and gives way to
   await contents.remove(contentId, { force: true })
   freeBytes = 40 * FILES * FILE_BYTES
   const staging = stage()
-  await until(() => beside().some((name) => fs.existsSync(join(dirname(bed.dest), name, 'got/6/993'))))
+  await until(() => beside().some((name) => fs.existsSync(join(dirname(bed.dest), name, LAST_STAGED))))
   const other = join(bed.receiver.directory, 'other')
   fs.writeFileSync(other, '')
   fs.truncateSync(other, freeBytes / 2)
@@ -304,4 +307,19 @@ test('each end refuses a directory that its memory cannot hold, and takes one th
   await allow(entries)
   assert.equal((await list()).files.count, FILES)
   assertHas(await bed.output(contentId), { written: FILES })
+})
+
+test('a receiver refuses more changes in place than its memory can hold, but takes them with --replace', async (t) => {
+  const bed = await openBed(t)
+  const { contents } = bed.receiver.node
+  await bed.deliver()
+  // Each chunk has a changed file, so all files are planned.
+  for (let index = 0; index < FILES; index++) bed.write(index, FILE_BYTES + 1)
+  const { ticket, contentId } = await bed.publish()
+  await bed.fetch(ticket)
+  t.mock.method(os, 'totalmem', () => 8 * 2000 * 1000)
+  await until(() => maxEntriesInMemory() === 4000)
+  const refusal = { code: 'too-little-memory', message: /would change or remove 1100 entries .* allows 723/ }
+  await assert.rejects(bed.output(contentId), refusal)
+  assert.equal((await contents.output(contentId, bed.dest, { overwrite: true, placing: { replace: true } })).files?.written, FILES)
 })

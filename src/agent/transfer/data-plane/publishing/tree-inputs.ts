@@ -5,14 +5,16 @@ import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import type { LogFunction } from '../../../base/coded-log.ts'
 import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
+import type { Reservation } from '../../../base/memory/reservation.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import type { Store } from '../../store/contract.ts'
 import { placeSource } from '../../store/placed/placed-source.ts'
 import { PresentChunks } from '../../store/placed/present-chunks.ts'
-import type { Remote } from '../../../base/threads/thread-port.ts'
+import { lend, type Remote } from '../../../base/threads/thread-port.ts'
 import { blake3 } from '../blake3.ts'
 import { discard } from '../buffers/discard.ts'
+import { readingBytes } from '../buffers/memory-needs.ts'
 import type { PublishInput } from '../plane-types.ts'
 import { newLaneId } from '../lanes/content-lanes.ts'
 import type { FileThreads } from '../lanes/file-threads.ts'
@@ -29,6 +31,7 @@ export interface TreeInputsHost {
   readonly store: () => Store
   readonly log: LogFunction
   readonly maxFiles: number
+  readonly options: { readonly threads: number }
 }
 
 interface OpenTree {
@@ -58,6 +61,7 @@ export class TreeInputs {
   async open(
     input: Extract<PublishInput, { path: string }>,
     held: string | undefined,
+    memory: Reservation,
     signal: AbortSignal,
   ): Promise<OpenedInput | undefined> {
     const { path, choice, hasTimes = false, isKept = false, isFresh = false, orderedAt } = input
@@ -73,11 +77,13 @@ export class TreeInputs {
       openFiles: this.#openFiles,
       isFresh: isFresh || isKept,
     }
-    let [tree] = await Promise.all([this.#list(request, signal), collectLists(this.#lastCount)])
+    let [tree] = await Promise.all([this.#list(request, memory, signal), collectLists(this.#lastCount)])
     this.#lastCount = tree.files.count
     if (held !== undefined && tree.listed.version === held) return undefined
     const known = await this.#place(path, tree)
-    if (known === undefined && tree.listed.cut !== undefined) tree = await this.#list({ ...request, isFresh: true }, signal)
+    if (known === undefined && tree.listed.cut !== undefined) tree = await this.#list({ ...request, isFresh: true }, memory, signal)
+    if (known === undefined)
+      await memory.needOnly(tree.listed.memoryBytes + readingBytes(tree.listed.totalBytes, this.#host.options.threads))
     const { totalBytes, treeBytes, name, warnings, marks, version } = tree.listed
     const origin = { path, isKept, files: tree.files, marks, tree: tree.listed.tree }
     return {
@@ -108,12 +114,15 @@ export class TreeInputs {
     })
   }
 
-  #list(request: TreeRequest, signal: AbortSignal): Promise<OpenTree> {
+  #list(request: TreeRequest, memory: Reservation, signal: AbortSignal): Promise<OpenTree> {
     const id = newLaneId()
+    // The reading's memory is asked for too, so that a listing is rarely made in vain.
+    const needMemory = lend((bytes: number) => memory.need(bytes + readingBytes(Infinity, 0)))
     const listing = new Promise<OpenTree>((resolve, reject) => {
-      this.#withReader((reader) =>
-        reader.call('open', id, request, ({ files, ...listed }) => resolve({ id, reader, listed, files: new FileList(files) }), signal),
-      ).catch((error: PolycastError) => {
+      this.#withReader((reader) => {
+        const onListed = ({ files, ...listed }: ListedTree): void => resolve({ id, reader, listed, files: new FileList(files) })
+        return reader.call('open', id, request, onListed, signal, needMemory)
+      }).catch((error: PolycastError) => {
         // A thread that was ended has not taken its files off the count.
         if (['disk-stalled', 'thread-stuck', 'lane-failed'].includes(error.code)) this.#openFiles = newCounter()
         reject(error)

@@ -50,9 +50,15 @@ export class TreeReader {
   }
 
   /** Lists a directory, tells `onListed`, and knows it by `id` until the signal aborts. Errors: those of `openTree`. */
-  async open(id: number, request: TreeRequest, onListed: (tree: ListedTree) => void, signal: AbortSignal): Promise<void> {
+  async open(
+    id: number,
+    request: TreeRequest,
+    onListed: (tree: ListedTree) => void,
+    signal: AbortSignal,
+    needMemory?: ListOptions['needMemory'],
+  ): Promise<void> {
     const index = new SentIndex(request.indexes, request.path, this.#system.watched)
-    const options = { ...request, system: this.#system, signal }
+    const options = { ...request, system: this.#system, signal, needMemory }
     const changed = request.isFresh || !index.exists ? undefined : await this.#readChanges(request.path, index, options)
     const stream = changed?.stream ?? (await openTree(request.path, options))
     const { fileBytes, source } = stream

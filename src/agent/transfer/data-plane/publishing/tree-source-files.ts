@@ -16,6 +16,7 @@ import { affordable, openFilesLimit } from '../../../base/process-limits.ts'
 import type { QuickFiles } from '../../sources/quick-files.ts'
 import { COARSE_TICK_MS } from '../../sources/source-file.ts'
 import { isUntouched, marksOfOpen, marksOfWhole, readSteadily, readWhole, type WholeFile } from '../../sources/steady-file.ts'
+import { discard } from '../buffers/discard.ts'
 
 /** Files up to this length are read as they are listed. */
 const SMALL_BYTES = 64 * 1024
@@ -51,11 +52,17 @@ export class ListedFiles {
   #heldBytesLeft = MAX_HELD_BYTES
   /** Small files are read into this, one after the other. */
   #room: Uint8Array = new Uint8Array(0)
+  readonly #rooms: Uint8Array[] = []
 
   /** `openFiles` is one counter, shared by all threads. */
   constructor(system: QuickFiles, openFiles: Int32Array) {
     this.#system = system
     this.#openFiles = openFiles
+  }
+
+  /** The memory of the small files that were read. */
+  get heldBytes(): number {
+    return MAX_HELD_BYTES - this.#heldBytesLeft
   }
 
   /** Adds a file that is known by its status alone. It is opened if its turn comes. */
@@ -78,7 +85,7 @@ export class ListedFiles {
           return (index = isUntouched(seen, stats) ? this.#addOpen(path, fd, stats) : undefined)
         }
         // One byte more shows a file that is longer than its file system says.
-        if (this.#room.length <= bytes) this.#room = Buffer.allocUnsafeSlow(PART_BYTES)
+        if (this.#room.length <= bytes) this.#rooms.push((this.#room = Buffer.allocUnsafeSlow(PART_BYTES)))
         const isRead = readSync(fd, this.#room, 0, bytes + 1, 0) === bytes
         const stats = fstatSync(fd, { bigint: true })
         if (!isRead || !isUntouched(seen, stats)) return undefined
@@ -154,6 +161,7 @@ export class ListedFiles {
   /** Releases all held bytes and descriptors. */
   close(): void {
     for (const index of this.#held.keys()) this.#release(index)
+    for (const room of this.#rooms.splice(0)) discard(room)
   }
 
   #add(path: string, bytes: number, stats: BigIntStats, marks: number | undefined, held: Uint8Array | number | undefined): number {

@@ -8,9 +8,10 @@ import { readlink, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { TreeWriter, type TreeEntry } from '../../../../core/content/tree.ts'
 import { pathFromBytes } from '../../../../core/lib/path-bytes.ts'
-import { maxEntriesInMemory, tooLittleMemory } from '../../../base/directory-memory.ts'
+import { listBytes, maxEntriesInMemory, tooLittleMemory } from '../../../base/directory-memory.ts'
 import { fail } from '../../../base/errors.ts'
 import { errnoOf, fromErrno } from '../../../base/errno.ts'
+import { UNCOUNTED_BYTES } from '../../../base/memory/reservation.ts'
 import { IGNORE_FILE, type SourceChoice } from '../../../base/source-choice.ts'
 import type { Look } from '../../../../outputs/disk/look.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
@@ -33,6 +34,8 @@ export interface ListOptions {
   readonly system?: QuickFiles
   /** Counts the files that are held open, for all listings that are given it. */
   readonly openFiles?: Int32Array
+  /** Is asked before the listing takes more memory, with the new total. A rejection ends the listing. */
+  readonly needMemory?: ((bytes: number) => Promise<void>) | undefined
   readonly signal: AbortSignal
 }
 
@@ -67,6 +70,7 @@ export class Listing {
   readonly #way: string[] = []
   /** The first entry whose time is before 1970, and the number of further ones. */
   #early: { readonly path: string; more: number } | undefined
+  #allowedBytes = UNCOUNTED_BYTES
   #directories = 0
   #leftOut = 0
   #hasExcluded = false
@@ -106,6 +110,11 @@ export class Listing {
     return encoded
   }
 
+  /** The memory that it takes so far. */
+  get memoryBytes(): number {
+    return listBytes(this.#tree.count) + this.files.heldBytes
+  }
+
   /** One sentence for each entry that was left out, with the reason, and one each about outward links, early times and a lack of files. */
   get warnings(): string[] {
     const more = this.#leftOut - this.#warnings.length
@@ -126,6 +135,7 @@ export class Listing {
         throw fail('too-many-files', { path: this.#root, limit: maxFiles })
       if (this.#tree.count > this.#maxEntries) throw tooLittleMemory(this.#root, `more than ${this.#maxEntries}`)
       if (this.#tree.problem !== undefined) throw this.#notATree(this.#tree.problem)
+      if (this.memoryBytes > this.#allowedBytes) await this.#options.needMemory?.((this.#allowedBytes *= 2))
     }
   }
 

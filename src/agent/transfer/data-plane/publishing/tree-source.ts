@@ -19,6 +19,8 @@ export interface TreeStream {
   readonly name: string
   /** When the listing began, ms since 1970. */
   readonly listedAt: number
+  /** The memory of its lists, and of the bytes that the listing has read. */
+  readonly memoryBytes: number
   /** The tree's files in its order; empty if the delivered bytes of some cannot be read from them again. */
   readonly files: FileList
   /** All files and directories, for `requireFinished`. */
@@ -56,6 +58,7 @@ export async function openTree(path: string, options: ListOptions): Promise<Tree
       tree,
       name: basename(root),
       listedAt,
+      memoryBytes: listing.memoryBytes,
       files,
       source: { files: listed.list, directories: listing.directories, emptyAt: listing.isSuspectEmpty ? root : undefined },
       marks: listed.marks,

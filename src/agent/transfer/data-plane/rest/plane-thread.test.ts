@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import type { Worker } from 'node:worker_threads'
+import { processBudget } from '../../../base/memory/memory-budget.ts'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import { until } from '../../../base/testing/test-time.ts'
 import { useBundledThreads } from '../../../base/threads/testing/bundled-threads.ts'
@@ -258,7 +259,7 @@ function lastThread(t: TestContext): () => number {
 }
 
 for (const restMs of [600_000, 0]) {
-  test(`with a rest after ${restMs} ms, a stuck thread is replaced, and its fetch, watch and counters go on`, async (t) => {
+  test(`with a rest after ${restMs} ms, a stuck thread is replaced, and its fetch, watch and counters go on, and its memory is free`, async (t) => {
     const origin = await open(t, 'origin')
     const bytes = randomBytes(2_000_000)
     const ticket = await publish(origin, bytes)
@@ -270,6 +271,7 @@ for (const restMs of [600_000, 0]) {
     const transfer = plane.fetch(ticket)
     await new Promise((resolve) => transfer.onProgress(({ haveBytes }) => haveBytes > 0 && resolve(undefined)))
     const received = (await plane.stats())['link.receivedBytes']
+    assert.ok(processBudget.reservedBytes > 0)
     await hang(threadId(), PROMISE_LOOP)
     const faster = plane.setLimits(loopbackSettings('unused', 'a'))
     const stats = plane.stats()
@@ -282,6 +284,7 @@ for (const restMs of [600_000, 0]) {
     const [{ contentId }] = await Promise.all([transfer.done, faster, call, closed, until(() => reports > 0)])
     assert.deepEqual(Buffer.from(await plane.read(contentId, 0, bytes.length)), bytes)
     assert.ok((await plane.stats())['link.receivedBytes'] >= bytes.length)
+    await until(() => processBudget.reservedBytes === 0)
     assert.equal((await origin.plane.tryPort(node.address, 'a', CALL.timeoutMs)).result, 'answered')
     await assert.rejects(open(t, 'b', { dataDirectory: join(node.directory, 'data') }), { code: 'data-dir-locked' })
   })

@@ -11,6 +11,8 @@
 import type { Worker } from 'node:worker_threads'
 import { formatAddress } from '../../../base/addresses.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../../base/errors.ts'
+import { processBudget } from '../../../base/memory/memory-budget.ts'
+import { ThreadClaims } from '../../../base/memory/thread-claims.ts'
 import { returnFreeMemory } from '../../../base/threads/free-memory.ts'
 import { RestingThread } from '../../../base/threads/resting-thread.ts'
 import { SpareWorker } from '../../../base/threads/spare-worker.ts'
@@ -282,10 +284,15 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
       const settings: NodeSettings = { ...this.#settings, isClaimed: true, isHosted: this.#isHosted, saved: this.#saved }
       // A call of another node puts off the rest, because more are likely to follow.
       const serve: DataNodeOwner['serve'] = (...call) => this.use(() => this.#options.serve(...call))
-      const watched = { watch: { stallTimeoutMs: settings.stallTimeoutMs, clock }, onStuck: () => this.#replace(), onCrash }
-      const thread: Thread = new WorkerThread(this.#spare.take(), { name: 'data', settings, owner: { log, serve }, ...watched })
+      const claims = new ThreadClaims(processBudget)
+      const owner: DataNodeOwner = { log, serve, holdMemory: claims.hold.bind(claims), releaseMemory: claims.release.bind(claims) }
+      const watched = { watch: { stallTimeoutMs: settings.stallTimeoutMs, clock }, onStuck: () => this.#replace(claims), onCrash }
+      const thread: Thread = new WorkerThread(this.#spare.take(), { name: 'data', settings, owner, ...watched })
       this.#thread = thread
-      void thread.exited.then(() => (this.#thread = undefined))
+      void thread.exited.then(() => {
+        this.#thread = undefined
+        claims.close()
+      })
       thread.remote.tell('setMulticast', ...this.#multicast)
       const places = Array.from(this.#places, ([name, address]) => ({ name, address }))
       thread.part('places').tell('note', places)
@@ -313,7 +320,9 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   }
 
   /** Starts the successor of a stuck thread at once, which clears away half-written outputs. It counts on from the last figures. */
-  #replace(): void {
+  #replace(claims: ThreadClaims): void {
+    // A thread in a system call may never exit.
+    claims.close()
     this.#saved = { ...(this.#saved ?? INITIAL_STATE), stats: this.#lastStats }
     this.#isSavedOutdated = true
     this.#resting.lose()

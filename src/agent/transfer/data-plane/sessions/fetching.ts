@@ -4,7 +4,9 @@
  */
 import type { Manifest } from '../../../../core/content/index.ts'
 import { fail } from '../../../base/errors.ts'
-import type { Caller, CompletedTransfer, FetchOptions, ProgressListener, Ticket } from '../plane-types.ts'
+import { Reservation } from '../../../base/memory/reservation.ts'
+import { fetchingBytes } from '../buffers/memory-needs.ts'
+import type { Caller, CompletedTransfer, FetchOptions, ProgressListener, Ticket, TransferProgress } from '../plane-types.ts'
 import { headOf, manifestOf } from '../content-heads.ts'
 import type { TreeInputs } from '../publishing/tree-inputs.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
@@ -23,10 +25,21 @@ export type TransferParts = FetchingHost & { readonly fetching: Fetching }
 /** A shorter content is fetched sooner than the files at its destination are read. */
 const MIN_SURVEYED_BYTES = 1024 * 1024
 
+const NO_PROGRESS: TransferProgress = {
+  haveBytes: 0,
+  totalBytes: undefined,
+  receivedBytes: 0,
+  savedBytes: 0,
+  multicastBytes: 0,
+  reusedBytes: 0,
+  peers: 0,
+}
+
 interface RunningTransfer {
   readonly swarmId: string
   readonly joining: Promise<Session>
   readonly onProgress: ProgressListener
+  readonly memory: Reservation
   /** Set once `joining` has resolved. */
   session?: Session
 }
@@ -62,14 +75,17 @@ export class Fetching {
     onProgress: ProgressListener,
     signal: AbortSignal,
   ): Promise<CompletedTransfer | undefined> {
-    const transfer: RunningTransfer = { swarmId: ticket.swarmId, joining: this.join(ticket, options, signal), onProgress }
+    const memory = new Reservation(this.#host.budget)
+    // A transfer that waits has no session yet. So no peer depends on it, and it cannot stall.
+    const joining = memory.run(() => this.join(ticket, options, signal, memory), signal)
+    const transfer: RunningTransfer = { swarmId: ticket.swarmId, joining, onProgress, memory }
     this.#transfers.add(transfer)
     this.#host.wake()
     try {
       const session = await transfer.joining
       transfer.session = session
       // A session that is finished already got its bytes for an earlier transfer.
-      const before = session.isFinished ? session.progress() : { receivedBytes: 0, savedBytes: 0, multicastBytes: 0, reusedBytes: 0 }
+      const before = session.isFinished ? session.progress() : NO_PROGRESS
       const stopUsing = session.use()
       try {
         await session.completed(signal)
@@ -97,12 +113,13 @@ export class Fetching {
       }
     } finally {
       this.#transfers.delete(transfer)
+      memory.release()
     }
   }
 
   /** The session of a ticket's swarm: the running one, or a new one. Errors: content-not-found, and those of the store. */
-  async join(ticket: Ticket, { isForImages, dest }: FetchOptions, signal: AbortSignal): Promise<Session> {
-    const { sessions, passes, store, address } = this.#host
+  async join(ticket: Ticket, { isForImages, dest }: FetchOptions, signal: AbortSignal, memory?: Reservation): Promise<Session> {
+    const { sessions, passes, store, address, options } = this.#host
     const { swarmId, pass, multicastWaitMs } = ticket
     const trackers = ticket.trackers.filter((tracker) => tracker !== address())
     const isNewPass = pass !== undefined && passes?.has(swarmId, pass) === false
@@ -117,12 +134,14 @@ export class Fetching {
     if (!isHere && !isUnderWay && trackers.length === 0 && ticket.trackers.length > 0) throw sessions.notHere(swarmId)
     if (stored !== undefined) {
       if (!isHere && !isUnderWay) {
+        await memory?.need(fetchingBytes(stored.manifest, options.threads))
         await stored.location.readyForFetch(dest)
         stored.setDestination({ dest, present: await this.#survey(dest, stored.manifest, signal) })
       }
       return sessions.open(stored, false, trackers, { swarmId, multicastWaitMs })
     }
     const manifest = told ?? (await this.#manifestBy(ticket, trackers, signal))
+    await memory?.need(fetchingBytes(manifest, options.threads))
     const present = await this.#survey(dest, manifest, signal)
     const created = await store().create(manifest, { name: ticket.name, diskBytes: ticket.diskBytes, isForImages, dest, present })
     return sessions.open(created, false, trackers, { swarmId, multicastWaitMs })
@@ -133,6 +152,11 @@ export class Fetching {
     return [...this.#transfers].find((transfer) => transfer.swarmId === swarmId && transfer.session === undefined)?.joining
   }
 
+  /** Whether a transfer of this swarm waits for memory. */
+  lacksMemory(swarmId: string): boolean {
+    return [...this.#transfers].some((transfer) => transfer.swarmId === swarmId && transfer.memory.isWaiting)
+  }
+
   /** Whether `tick` has anything to do. */
   get isBusy(): boolean {
     return this.#transfers.size > 0
@@ -140,8 +164,10 @@ export class Fetching {
 
   /** Reports the progress of each transfer. */
   tick(): void {
-    for (const { session, onProgress } of this.#transfers)
+    for (const { session, onProgress, memory } of this.#transfers) {
       if (session !== undefined) onProgress(session.progress(), session.isWaitingForDisk)
+      else if (memory.isWaiting) onProgress(NO_PROGRESS, true)
+    }
   }
 
   /** The head of a content, in base64. A caller without the swarm's pass gets the same error as for a content that is not here. */

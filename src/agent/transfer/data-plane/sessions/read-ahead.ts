@@ -59,11 +59,8 @@ export class ReadAhead {
     // A peer clears a chunk a round trip after it was read. The second round trip lets the rate grow.
     const leadBytes = blockBytes + 2 * (tripMs ?? 0) * bytesPerMs
     this.#creditMs = Math.min(GRACE_MS, this.#creditMs + (1000 * blockBytes) / QUICK_BYTES_PER_SEC)
-    if (this.isOn && this.#sending.unsentBytes() > leadBytes) {
-      const limitMs = tripMs === undefined ? GRACE_MS / 2 : this.#creditMs
-      const { readers } = (this.#wait ??= { leadBytes, since: now, timer: setTimeout(() => this.end(), limitMs), readers: [] })
-      await new Promise<void>((resolve) => readers.push(resolve))
-    }
+    if (this.isOn && this.#sending.unsentBytes() > leadBytes)
+      await this.#waitForPeers(leadBytes, tripMs === undefined ? GRACE_MS / 2 : this.#creditMs)
     this.#freeBefore(++this.#blocks - KEPT_BLOCKS + 1)
   }
 
@@ -88,11 +85,23 @@ export class ReadAhead {
     else this.#goOn()
   }
 
+  /** For the end of the reading. Resolves when no run is kept any more: the peers have taken them, or have been too slow. */
+  async drain(): Promise<void> {
+    if (this.#runs.size > 0) await this.#waitForPeers(0, GRACE_MS)
+    this.end()
+  }
+
   /** Frees the kept runs. The reading waits no more. */
   end(): void {
     this.#isOver = true
     this.#freeBefore(Infinity)
     this.#goOn()
+  }
+
+  #waitForPeers(leadBytes: number, limitMs: number): Promise<void> {
+    this.#wait ??= { leadBytes, since: performance.now(), timer: setTimeout(() => this.end(), limitMs), readers: [] }
+    const { readers } = this.#wait
+    return new Promise((resolve) => readers.push(resolve))
   }
 
   #freeBefore(firstBlock: number): void {

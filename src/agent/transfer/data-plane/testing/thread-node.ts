@@ -3,6 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
+import { MemoryBudget } from '../../../base/memory/memory-budget.ts'
+import { ThreadClaims } from '../../../base/memory/thread-claims.ts'
 import type { Remote } from '../../../base/threads/thread-port.ts'
 import { DataNode } from '../data-node.ts'
 import type { DataNodeOwner, WorkerOptions } from '../data-plane-protocol.ts'
@@ -14,15 +16,22 @@ export interface TestNode {
   readonly address: string
   readonly directory: string
   readonly logged: string[]
+  readonly budget: MemoryBudget
+  /** The capacity of the budget, which a test may change. */
+  readonly memory: { bytes: number }
 }
 
-/** An owner that keeps the log and answers no call. */
-export function ownerOf(logged: string[]): Remote<DataNodeOwner> {
+/** An owner that keeps the log and the budget, and answers no call of another node. */
+export function ownerOf(logged: string[], budget: MemoryBudget = new MemoryBudget(() => Infinity)): Remote<DataNodeOwner> {
+  const claims = new ThreadClaims(budget)
   const tell = (method: string, ...args: unknown[]): void => {
+    if (method === 'releaseMemory') claims.release(args[0] as number)
     // On a busy machine any swarm may become a mesh.
     if (method === 'log' && !String(args[1]).endsWith('becomes a mesh')) logged.push(args[1] as string)
   }
-  return { call: () => new Promise(() => undefined), tell }
+  const call = (method: string, ...args: unknown[]): Promise<never> =>
+    method === 'holdMemory' ? (claims.hold(...(args as Parameters<ThreadClaims['hold']>)) as never) : new Promise(() => undefined)
+  return { call, tell }
 }
 
 export async function openNode(
@@ -33,12 +42,14 @@ export async function openNode(
 ): Promise<TestNode> {
   const directory = await mkdtemp(join(parent, 'polycast-node-'))
   const logged: string[] = []
-  const node = new DataNode({ ...loopbackSettings(join(directory, 'data'), name), ...settings }, ownerOf(logged))
+  const memory = { bytes: Infinity }
+  const budget = new MemoryBudget(() => memory.bytes)
+  const node = new DataNode({ ...loopbackSettings(join(directory, 'data'), name), ...settings }, ownerOf(logged, budget))
   t.after(async () => {
     await node.close()
     await rm(directory, { recursive: true, force: true })
   })
-  return { node, address: `127.0.0.1:${(await node.start()).swarmPort}`, directory, logged }
+  return { node, address: `127.0.0.1:${(await node.start()).swarmPort}`, directory, logged, budget, memory }
 }
 
 export function fetch({ node }: TestNode, ticket: Ticket, signal: AbortSignal = new AbortController().signal): Promise<CompletedTransfer> {

@@ -2,8 +2,9 @@
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import type { Socket } from 'node:net'
 import { readInto } from '../../../base/files/read-into.ts'
+import { affordable } from '../../../base/process-limits.ts'
 import { onAbort } from '../../../base/waiting.ts'
-import { Connections, requestHead, type ConnectionOptions } from '../connections.ts'
+import { Connections, MAX_HEAD_BYTES, requestHead, type ConnectionOptions } from '../connections.ts'
 import { toldFailure, TransientError } from '../network-failure.ts'
 import type { Proxy } from '../proxy.ts'
 import { parseHead, type AnswerHead } from './answer-head.ts'
@@ -30,7 +31,7 @@ interface Running {
 }
 
 /** Holds the longest head, and still fits into the processor's cache. */
-const BUFFER_BYTES = 1024 * 1024
+const BUFFER_BYTES = Math.max(MAX_HEAD_BYTES + 64 * 1024, affordable(1024 * 1024))
 /** Bytes wait in the buffer for this long at most, if more follow. */
 const HAND_ON_MS = 50
 /** One read at a limited rate takes the bytes of `HAND_ON_MS`, and at least these. */

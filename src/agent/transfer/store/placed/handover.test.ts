@@ -5,9 +5,11 @@ import { join } from 'node:path'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import { test, type TestContext } from 'node:test'
 import { isPolycastError } from '../../../base/errors.ts'
+import { until } from '../../../base/testing/test-time.ts'
 import { Handover } from './handover.ts'
 import {
   copyDataDirectory,
+  fastDirectory,
   makeSample,
   makeTreeSample,
   mountDisk,
@@ -289,6 +291,35 @@ test('the copy of a sent directory goes when nobody uses it any more, unless its
     await store.close()
     assert.equal(fs.statSync(join(content.directory, 'data')).size, hasChanged ? sample.bytes.length : sample.manifest.treeBytes)
   }
+})
+
+test('the lists of older directories leave the memory, and are read again when they are needed', async (context) => {
+  const { store } = await openSample(context, fastDirectory(context))
+  const send = async (seed: string) => {
+    const files = Object.fromEntries(Array.from({ length: 1024 }, (_, index) => [`${1000 + index}`, randomBytes(seed + index, 9)]))
+    const sample = makeTreeSample(
+      Object.keys(files).map((path) => ({ kind: 'file', path, mode: 0o644, bytes: 0 })),
+      files,
+    )
+    const [content, out] = [(await put(store, sample)) as Content, fastDirectory(context)]
+    for (const [name, bytes] of Object.entries(files)) fs.writeFileSync(join(out, name), bytes)
+    const release = content.hold()
+    content.location.leaveAt(out, listOf(sample, out, files))
+    return { sample, content, release }
+  }
+  const [older, newer] = [await send('older'), await send('newer')]
+  const listedFiles = (): number[] => [older, newer].map(({ content }) => content.location.listedFiles)
+  store.freeLists(2048)
+  assert.deepEqual(listedFiles(), [1024, 1024])
+  store.freeLists(1)
+  assert.deepEqual(listedFiles(), [0, 1024])
+  older.release()
+  await until(() => older.content.placedAt !== undefined)
+  await older.content.location.inTurn(() => older.content.location.freeLists())
+  assert.deepEqual(listedFiles(), [1024, 1024], 'a list that was just used stays')
+  await older.content.location.freeLists()
+  assert.deepEqual(listedFiles(), [0, 1024])
+  assert.ok(await isReadable(store, older.sample))
 })
 
 test('the files of a chunk are opened once for several nearby reads', async (context) => {

@@ -30,6 +30,8 @@ const MAX_SMALL_FILE_BYTES = 64 * 1024
 export class Placement {
   /** The offset of a file's first byte. Earlier bytes are in the store. */
   readonly start: number
+  /** Set by each use of the list. */
+  isUsed = true
   /** The list, or a way to read it again. */
   #files: FileList | (() => FileList)
   readonly #fds: Map<number, number>
@@ -48,12 +50,18 @@ export class Placement {
 
   /** Their looks are as they were when the files last had the right bytes. */
   get files(): FileList {
+    this.isUsed = true
     return typeof this.#files === 'function' ? (this.#files = this.#files()) : this.#files
+  }
+
+  /** The number of files that `unload` would free. */
+  get loadedFiles(): number {
+    return typeof this.#files === 'function' || this.#files.count < MIN_UNLOADED_FILES ? 0 : this.#files.count
   }
 
   /** Frees a long list until it is needed again. */
   unload(read: () => FileList): void {
-    if (typeof this.#files !== 'function' && this.#files.count >= MIN_UNLOADED_FILES) this.#files = read
+    if (this.loadedFiles > 0) this.#files = read
   }
 
   /** Whether its files are so many and so small on average that opening them costs more than their bytes. */

@@ -6,7 +6,9 @@ import { nativePath, realPath } from '../../../../../outputs/native-path.ts'
 import { plainName } from '../../../../../outputs/plain-name.ts'
 import { previewOutput, type PreviewRequest } from '../../../../../outputs/dry-run/preview.ts'
 import { CURRENT, RELEASES } from '../../../../../outputs/release-links.ts'
-import { requireMemoryFor } from '../../../../base/directory-memory.ts'
+import { listBytes, requireMemoryFor } from '../../../../base/directory-memory.ts'
+import { processBudget } from '../../../../base/memory/memory-budget.ts'
+import { Reservation } from '../../../../base/memory/reservation.ts'
 import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../../base/errors.ts'
 import { wordedFailure } from '../../../../base/output-failure.ts'
 import { orCancelled } from '../../../contents/content-fetcher.ts'
@@ -27,12 +29,19 @@ const MAX_FINGERPRINTS_BYTES = 256 * 1024 * 1024
 /** Errors: those with which the delivery would be refused, content-damaged. A plan that would be refused keeps its preview. */
 export async function fetchAndPreview(content: OrderContent): Promise<Fetched> {
   const { parts, record, signal } = content
-  return { outcome: await orCancelled(previewFor(parts, record, await content.fetch()), signal) }
+  const fetched = await content.fetch()
+  const memory = new Reservation(processBudget, true)
+  const previewed = memory.run(() => previewFor(parts, record, fetched, memory), signal).finally(() => memory.release())
+  return { outcome: await orCancelled(previewed, signal) }
 }
 
-async function previewFor(parts: ReceivingParts, record: InboundRecord, content: Sealed): Promise<Outcome> {
+async function previewFor(parts: ReceivingParts, record: InboundRecord, content: Sealed, memory: Reservation): Promise<Outcome> {
+  await memory.need(content.totalBytes)
   const prints = await readFingerprints(parts, content)
-  requireMemoryFor(record.name, prints.tree?.count ?? 0)
+  const entries = prints.tree?.count ?? 0
+  requireMemoryFor(record.name, entries)
+  // A dry run plans every entry, but carries out none.
+  await memory.need(content.totalBytes + listBytes(entries, entries / 2))
   const { path, dest, request } = await chooseDestination(parts, record, prints.treeBytes > 0)
   await checkShared(path, record.steps?.shared ?? [], prints.tree ?? [])
   const { attributes } = record

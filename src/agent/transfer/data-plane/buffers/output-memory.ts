@@ -1,0 +1,91 @@
+/**
+ * Reserves the memory for writing directories. An early stage only saves time, so it does not wait for memory: it begins only if that is
+ * free. Its output takes the reservation over.
+ */
+import { TREE_HEAD_BYTES, treeEntryCount } from '../../../../core/content/tree.ts'
+import { listBytes, requireMemoryForChanges } from '../../../base/directory-memory.ts'
+import { Reservation } from '../../../base/memory/reservation.ts'
+import { spareMemoryBytes } from '../../../base/process-limits.ts'
+import { systemClock } from '../../../base/time/clock.ts'
+import { within } from '../../../base/waiting.ts'
+import type { StoredContent } from '../../store/contract.ts'
+import { countChanges } from '../../store/placed/planned-changes.ts'
+import { blake3 } from '../blake3.ts'
+import type { NodeParts } from '../node-parts.ts'
+import type { OutputRequest } from '../output-request.ts'
+import { likelyListBytes, writingBytes } from './memory-needs.ts'
+
+/** A stage has written its last files within this time after its fetch. Its output may come much later, as in a rolling delivery. */
+const STAGING_MS = 10_000
+/** With more spare memory than this, the changes of a directory are counted only if they might not fit. Counting takes time. */
+const AMPLE_BYTES = 512 * 2 ** 20
+
+type Host = Pick<NodeParts, 'budget' | 'store'>
+
+export class OutputMemory {
+  readonly #host: Host
+  /** By the id of the content in the store. */
+  readonly #stages: Map<string, Reservation> = new Map()
+
+  constructor(host: Host) {
+    this.#host = host
+  }
+
+  /** Runs `stage`, and holds its memory until a while after `fetched` has resolved. Rejects with `overloaded` if the memory is not free. */
+  async forStage({ id, manifest }: StoredContent, fetched: Promise<unknown>, stage: () => Promise<void>): Promise<void> {
+    if (manifest.treeBytes === 0 || this.#stages.has(id)) return
+    const memory = new Reservation(this.#host.budget)
+    const release = (): void => void (this.#stages.get(id) === memory && this.#take(id)?.release())
+    this.#stages.set(id, memory)
+    const staged = memory.need(writingBytes(manifest.expectedBytes ?? Infinity) + likelyListBytes(manifest)).then(stage)
+    void fetched.then(() => within(systemClock, STAGING_MS, Promise.allSettled([staged])).then(release))
+    await staged.finally(release)
+  }
+
+  /** Runs `write` once its memory is there. The signal ends only the wait. Errors: too-little-memory, cancelled. */
+  async forOutput<T>(
+    stored: StoredContent,
+    dest: string,
+    request: OutputRequest,
+    write: () => Promise<T>,
+    signal?: AbortSignal,
+  ): Promise<T> {
+    const { treeBytes, knownBytes } = stored.manifest
+    if (treeBytes === 0) return write()
+    const entries = treeEntryCount(await stored.readBytes(0, TREE_HEAD_BYTES))
+    const changes = await this.#changesAt(dest, stored, entries, request)
+    const memory = this.#take(stored.id) ?? new Reservation(this.#host.budget, true)
+    try {
+      await memory.run(() => memory.need(writingBytes(knownBytes) + listBytes(entries, changes)), signal)
+      return await write()
+    } finally {
+      memory.release()
+    }
+  }
+
+  /** The most entries that an output will change or remove in place. Errors: too-little-memory. */
+  async #changesAt(dest: string, stored: StoredContent, entries: number, request: OutputRequest): Promise<number> {
+    const isReplacedWhole = request.placing?.replace === true && (request.spared ?? []).length === 0
+    const record = isReplacedWhole ? undefined : await this.#host.store().delivered.open(dest)
+    if (record === undefined) return 0
+    try {
+      if (spareMemoryBytes() > Math.max(AMPLE_BYTES, listBytes(entries, entries))) return entries
+      const { manifest } = stored
+      const changes = await countChanges(
+        record,
+        { manifest, encodedTree: await stored.readBytes(0, manifest.treeBytes), hash: blake3 },
+        request,
+      )
+      requireMemoryForChanges(dest, entries, changes)
+      return changes
+    } finally {
+      await record.close()
+    }
+  }
+
+  #take(id: string): Reservation | undefined {
+    const memory = this.#stages.get(id)
+    this.#stages.delete(id)
+    return memory
+  }
+}
