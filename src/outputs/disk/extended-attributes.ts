@@ -55,17 +55,36 @@ export function copyExtendedAttributes(path: string | Buffer, fd: number, skipsC
   const calls = attributeCalls()
   if (calls === undefined) return
   const from = Buffer.concat([Buffer.from(path as string), NUL])
-  const names = read((into, room) => calls.list(from, into, room))
-    ?.toString('latin1')
-    .split('\0')
+  const names = namesOf(calls, from)
   if (names === undefined) return
   for (const name of ACCESS_LISTS) if (!names.includes(name)) calls.remove(fd, Buffer.from(`${name}\0`))
   for (const name of names) {
-    if (name === '' || OF_BYTES.has(name) || (skipsCapabilities && name === 'security.capability')) continue
+    if (OF_BYTES.has(name) || (skipsCapabilities && name === 'security.capability')) continue
     const key = Buffer.from(`${name}\0`, 'latin1')
     const value = read((into, room) => calls.get(from, key, into, room))
     if (value !== undefined && value.length > 0) calls.set(fd, key, value, value.length, 0)
   }
+}
+
+/** All attributes of an entry as one text; undefined if they cannot be read. */
+export function describeAttributes(path: string | Buffer): string | undefined {
+  const calls = attributeCalls()
+  const from = Buffer.concat([Buffer.from(path as string), NUL])
+  const valueOf = (name: string): string | undefined =>
+    read((into, room) => calls!.get(from, Buffer.from(`${name}\0`, 'latin1'), into, room))?.toString('hex')
+  return (
+    calls &&
+    namesOf(calls, from)
+      ?.map((name) => `${name}=${valueOf(name)}`)
+      .join()
+  )
+}
+
+function namesOf(calls: Calls, path: Buffer): string[] | undefined {
+  return read((into, room) => calls.list(path, into, room))
+    ?.toString('latin1')
+    .split('\0')
+    .slice(0, -1)
 }
 
 const NUL = Buffer.alloc(1)

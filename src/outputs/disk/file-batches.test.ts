@@ -4,6 +4,7 @@ import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { koffi, readableBy } from '../testing/attributes.ts'
 import { Directory } from './directory.ts'
 import { DiskSyncs } from './disk-sync.ts'
 import { errnoName, OutputFailure } from '../failures.ts'
@@ -99,8 +100,34 @@ test('a change in each of many folders takes one batch of each kind, and equal f
   await bed.deliver(version('v1'))
   const { files } = await bed.deliver(version('v2'))
   assert.deepEqual([bed.texts(version('')), files.written, files.unchanged], [version('v2'), COUNT, COUNT])
-  assert.equal(bed.calls.join(), 'look,look,inspect,mayChange,makeStages,create,sync,lookIn,rename,removeStages,sync')
+  assert.equal(bed.calls.join(), 'look,look,inspect,mayChange,inheritances,create,sync,lookIn,rename,sync')
 })
+
+test(
+  'folders share a stage only if they hand down the same, and stale files go in batches unless they were edited',
+  { skip },
+  async (context) => {
+    const bed = makeBed(context)
+    const version = (name: string): Files => Object.fromEntries(Array.from({ length: COUNT }, (_, index) => [`${index}/${name}`, name]))
+    await bed.deliver(version('old'))
+    fs.writeFileSync(join(bed.site, '9/old'), 'edited')
+    const list = readableBy(33)
+    const hasList = koffi?.set(join(bed.site, '7'), 'system.posix_acl_default', list) === true
+    let stages = 0
+    bed.before = (name) => {
+      if (name === 'create')
+        stages = fs.readdirSync(bed.site, { recursive: true, encoding: 'utf8' }).filter((path) => /-[0-9a-f]{8}$/.test(path)).length
+    }
+    const { files } = await bed.deliver(version('new'))
+    assert.deepEqual(
+      [bed.texts(version('new')), files.removed, fs.readdirSync(join(bed.site, '9'))],
+      [version('new'), COUNT - 1, ['new', 'old']],
+    )
+    assert.deepEqual([stages, bed.calls.filter((name) => name === 'unlink').length], [hasList ? 2 : 1, 1])
+    const listed = ['6', '7', '8'].map((folder) => koffi!.get(join(bed.site, folder, 'new'), 'system.posix_acl_access').length > 0)
+    assert.deepEqual(listed, [false, hasList, false])
+  },
+)
 
 test('a sync that fails ends the output before the first rename', { skip }, async (context) => {
   const bed = makeBed(context)

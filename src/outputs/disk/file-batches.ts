@@ -11,8 +11,10 @@ import type { Base } from './directory.ts'
 import { syncDisk } from './disk-sync.ts'
 import { withoutZeros } from './holes.ts'
 import { HomeCursor } from './home-cursor.ts'
+import { inheritanceOf } from './inheritance.ts'
+import type { Stamp } from './look.ts'
 import { Looks } from './looks.ts'
-import { nativePath } from '../native-path.ts'
+import { nativePath, type NativePath } from '../native-path.ts'
 import { createEntry, finishEntry, openDirectory, type NewEntry } from './new-entry.ts'
 import type { Paths } from './path-column.ts'
 import { STICKY } from './permissions.ts'
@@ -160,6 +162,26 @@ export class FileBatches {
     return this.#each(base, entries, ({ home }, _, homes) => fs.accessSync(nativePath(homes.prefixOf(home)), W_OK | X_OK))
   }
 
+  /** `inheritanceOf` each home. Undefined also for one that this user may not change. */
+  inheritances(base: Base, entries: readonly Pick<AtHome, 'home'>[]): (string | undefined)[] {
+    const found: (string | undefined)[] = []
+    const of = (prefix: NativePath): string | undefined => {
+      fs.accessSync(prefix, W_OK | X_OK)
+      return inheritanceOf(prefix)
+    }
+    this.#each(base, entries, ({ home }, _, homes) => found.push(orElse(() => of(nativePath(homes.prefixOf(home))), undefined)))
+    return found
+  }
+
+  /** Removes files. It stops at one that has been touched since it had its `ctimeNs`. */
+  unlink(base: Base, files: readonly (AtHome & Pick<Stamp, 'ctimeNs'>)[]): Done {
+    return this.#each(base, files, ({ home, path, ctimeNs }, _, homes) => {
+      const file = nativePath(homes.prefixOf(home) + path)
+      if (String(fs.lstatSync(file, { bigint: true }).ctimeNs) !== ctimeNs) throw new Error('the file has changed')
+      fs.unlinkSync(file)
+    })
+  }
+
   /** Makes private directories. */
   makeStages(base: Base, entries: readonly AtHome[]): Done {
     return this.#each(base, entries, ({ home, path }, _, homes) => fs.mkdirSync(nativePath(homes.prefixOf(home) + path), 0o700))
@@ -200,16 +222,18 @@ export class FileBatches {
     })
   }
 
-  /** Renames entries within their homes, and returns their rows of `Looks` afterwards. With `mustBeFree` it replaces nothing. */
-  rename(base: Base, entries: readonly (AtHome & { readonly to: string })[], mustBeFree: boolean): Done & { rows: Int32Array } {
+  /** Renames entries, and returns their rows of `Looks` afterwards. With `mustBeFree` it replaces nothing. */
+  rename(base: Base, entries: readonly (AtHome & { readonly to: AtHome })[], mustBeFree: boolean): Done & { rows: Int32Array } {
     const looks = new Looks(entries.length)
+    const targets = new HomeCursor(base.prefix)
     const done = this.#each(base, entries, ({ home, path, to }, row, homes) => {
-      const prefix = homes.prefixOf(home)
-      if (mustBeFree && fs.lstatSync(nativePath(prefix + to), { throwIfNoEntry: false }) !== undefined)
+      const target = (to.home === home ? homes : targets).prefixOf(to.home) + to.path
+      if (mustBeFree && fs.lstatSync(nativePath(target), { throwIfNoEntry: false }) !== undefined)
         throw Object.assign(new Error('the name is taken'), { code: 'EEXIST', syscall: 'rename' })
-      fs.renameSync(nativePath(prefix + path), nativePath(prefix + to))
-      looks.set(row, statusOrFalse(prefix + to))
+      fs.renameSync(nativePath(homes.prefixOf(home) + path), nativePath(target))
+      looks.set(row, statusOrFalse(target))
     })
+    targets.close()
     return { ...done, rows: looks.rows(0, done.count) }
   }
 

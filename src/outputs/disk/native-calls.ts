@@ -25,3 +25,15 @@ export function nativeCalls<Calls>(bind: BindCalls<Calls>, isUsable: () => boole
   }
   return () => (loaded ??= { calls: process.platform === 'linux' && isUsable() ? load() : undefined }).calls
 }
+
+type Call = ReturnType<ReturnType<typeof Koffi.load>['func']>
+
+/** ioctl(2), with a number or with a structure as its argument. */
+export const ioctls: () => { readonly withNumber: Call; readonly withBytes: Call } | undefined = nativeCalls(
+  (program) => ({
+    withNumber: program.func('ioctl', 'int', ['int', 'unsigned long', 'long']),
+    withBytes: program.func('ioctl', 'int', ['int', 'unsigned long', 'void *']),
+  }),
+  // Other architectures encode the requests or their arguments differently.
+  () => ['x64', 'arm64', 'riscv64', 'loong64'].includes(process.arch),
+)

@@ -4,7 +4,7 @@
  */
 import * as fs from 'node:fs'
 import { nativePath, type NativePath } from '../native-path.ts'
-import { nativeCalls } from './native-calls.ts'
+import { ioctls } from './native-calls.ts'
 
 const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 /** As statfs(2) names them. */
@@ -15,15 +15,6 @@ const BTRFS_IOC_SUBVOL_CREATE = 0x5000940e
 const SUBVOLUME_INODE = 256
 /** The size of `struct btrfs_ioctl_vol_args`, and the offset of the name in it. */
 const [VOLUME_ARGS_BYTES, NAME_AT] = [4096, 8]
-
-const ioctls = nativeCalls(
-  (program) => ({
-    withNumber: program.func('ioctl', 'int', ['int', 'unsigned long', 'long']),
-    withBytes: program.func('ioctl', 'int', ['int', 'unsigned long', 'void *']),
-  }),
-  // Other architectures encode the numbers of requests differently.
-  () => ['x64', 'arm64', 'riscv64', 'loong64', 's390x'].includes(process.arch),
-)
 
 /** Whether files in a directory may be able to share blocks. */
 export async function canShareBlocks(directory: NativePath): Promise<boolean> {

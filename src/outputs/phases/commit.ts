@@ -169,13 +169,15 @@ export class Commit {
   /** Renames the staged entries into place, in their order. A batch ends before an entry that takes more than a rename. */
   async #placeAll(steps: readonly Step[]): Promise<void> {
     const one = (step: Step): Promise<void> => this.#in(step, (directory) => this.#place(directory, step))
-    const batch = async (base: Base, some: readonly Step[], homeOf: (step: Step) => string): Promise<number> => {
+    const batch = async (base: Base, some: readonly Step[], homeOf: (item: Pick<Step, 'home'>) => string): Promise<number> => {
       const end = some.findIndex(
         ({ isInTheWay, entry, rights }) => isInTheWay || (entry.kind === 'directory' && (rights.mode & 0o200) === 0),
       )
-      const renames = some
-        .slice(0, end < 0 ? undefined : end)
-        .map((step) => ({ home: homeOf(step), path: this.#staging.pathOf(step), to: step.below }))
+      const renames = some.slice(0, end < 0 ? undefined : end).map((step) => ({
+        home: homeOf(this.#staging.homeOf(step)),
+        path: this.#staging.pathOf(step),
+        to: { home: homeOf(step), path: step.below },
+      }))
       const { count, rows } = await batchesOf(this.#job, steps.length)('rename', base, renames, false)
       const looks = new Looks(rows)
       this.#hasChanged ||= count > 0
@@ -197,9 +199,10 @@ export class Commit {
   async #rename(directory: Directory, step: Step): Promise<void> {
     const { entry, below: name } = step
     try {
-      const from = directory.at(this.#staging.pathOf(step))
-      if (entry.path === '' && !this.#job.mayReplace && entry.kind !== 'directory') await moveToFree(from, directory.at(name))
-      else await fs.promises.rename(from, directory.at(name))
+      const move = entry.path === '' && !this.#job.mayReplace && entry.kind !== 'directory' ? moveToFree : fs.promises.rename
+      await this.#job.directories.in(this.#staging.homeOf(step).home, (from) =>
+        move(from.at(this.#staging.pathOf(step)), directory.at(name)),
+      )
     } catch (error) {
       if (errnoName(error) === 'ENOENT') throw disturbed(shownPath(this.#job, entry.path), error)
       if (entry.path === '' && !this.#job.mayReplace && TAKEN.includes(errnoName(error)))

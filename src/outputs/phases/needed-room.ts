@@ -5,6 +5,7 @@ import { OutputFailure } from '../failures.ts'
 import { solidBytes } from '../file-bytes.ts'
 import { firstOfEachHome, shownPath, type Job, type Step } from '../job.ts'
 import { sizeOf, withInner } from './inner-steps.ts'
+import { MIN_SHARING_HOMES } from './stages.ts'
 
 /** ext4 and tmpfs, as statfs(2) names them. Other file systems make inodes as they need them, and only estimate the free ones. */
 const FIXED_INODE_TYPES: ReadonlySet<number> = new Set([0xef53, 0x01021994])
@@ -24,7 +25,8 @@ export async function checkRoom(job: Job, steps: readonly Step[], hasStages: boo
   for (const made of byPoint.values()) {
     const { count, bytes: neededBytes } = sizeOf(job, made)
     const { home } = made[0]!
-    await checkInodes(job, home, count + (hasStages ? 0 : firstOfEachHome(made).length))
+    const homes = firstOfEachHome(made).length
+    await checkInodes(job, home, count + (hasStages ? 0 : homes < MIN_SHARING_HOMES ? homes : 1))
     if (neededBytes === 0) continue
     const freeBytes = await source.roomAt(await directories.realPathOf(home))
     if (neededBytes <= freeBytes || (await fitWithHoles(job, withInner(job, made, 'file'), freeBytes))) continue

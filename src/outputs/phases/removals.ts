@@ -18,6 +18,7 @@ import { isExcluded } from '../spared.ts'
 import { foldedPath, isRespelled, type Respelling } from '../spelling.ts'
 import { isInStage, isLockName } from '../stage-name.ts'
 import { mayGoWith } from './entry-steps.ts'
+import { inspectStale } from './inspection.ts'
 
 /** All paths are below the destination. */
 export interface Removals {
@@ -123,7 +124,14 @@ class RemovalSearch {
     const { before, source, directories } = this.#job
     await this.#followEntered()
     const isResuming = before?.isBegun === true && before.content === source.id
+    const removable = await inspectStale(this.#job, this.#unmet)
     for (const [path, entries] of [...this.#unmet].reverse()) {
+      const found = removable.get(path)
+      if (found !== undefined && this.#spellingOf(path) === undefined) {
+        this.#found.stale.push({ path, found })
+        this.#files.add(path)
+        continue
+      }
       const isFile = entries.some(({ kind }) => kind === 'file' || kind === 'symlink')
       const [home] = splitPath(pathIn(this.#job, path))
       const state = await directories

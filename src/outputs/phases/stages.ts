@@ -1,6 +1,7 @@
 /**
  * The stages of one output. Each directory that gets new entries has one: a temporary private subdirectory, `.polycast-XXXXXXXX`. So the
- * staged entries are on the right disk, and inherit the directory's group, default access control list and labels.
+ * staged entries are on the right disk, and inherit the directory's group, default access control list and labels. Directories that
+ * get only files, and hand down the same, share one stage. Making and removing a thousand stages would cost more than the files do.
  *
  * The host knows of a stage from before it is made until its removal is on the disk, so none outlives a crash or a power cut.
  */
@@ -18,9 +19,11 @@ import { batchesOf, firstOfEachHome, shownPath, type Job, type Step } from '../j
 import type { NativePath } from '../native-path.ts'
 import { forEachOf } from '../parallel.ts'
 import { remove } from '../removal.ts'
-import { inBatchesOr } from './step-batches.ts'
+import { inBatches, inBatchesOr } from './step-batches.ts'
 
 const SYNCS_AT_A_TIME = 16
+/** Fewer directories have a stage each. */
+export const MIN_SHARING_HOMES = 16
 
 interface Stage {
   readonly home: string
@@ -32,6 +35,7 @@ interface Stage {
 export class Stages {
   readonly #job: Job
   readonly #byHome: Map<string, Stage> = new Map()
+  readonly #sharing: Set<string> = new Set()
   /** The stages that may exist, and the directories for old entries. */
   #open: Stage[] = []
   /** Those that are gone, perhaps not yet durably. */
@@ -54,14 +58,36 @@ export class Stages {
     return this.#byHome.get(home)?.name ?? '.'
   }
 
+  /** The directory that holds the stage of a home. */
+  homeOf(home: string): string {
+    return this.#byHome.get(home)?.home ?? home
+  }
+
+  isShared(home: string): boolean {
+    return this.#sharing.has(home)
+  }
+
   /**
    * Makes the stages that the steps lack, so that an unwritable place is found before the first byte is written. With `isMany` their disks
-   * are synced whole, where that is possible.
+   * are synced whole, where that is possible. With `mayShare` one stage may serve several homes.
    */
-  async open(steps: readonly Step[], isMany: boolean): Promise<void> {
+  async open(steps: readonly Step[], { isMany, mayShare }: { isMany: boolean; mayShare: boolean }): Promise<void> {
     const job = this.#job
-    const first = firstOfEachHome(steps).filter(({ home }) => !this.#byHome.has(home))
-    for (const { home } of first) this.#byHome.set(home, await this.#name(home, ''))
+    const lacking = firstOfEachHome(steps).filter(({ home }) => !this.#byHome.has(home))
+    if (isMany) await this.#addDisks(lacking.map(({ home }) => home))
+    const kinds = mayShare && lacking.length >= MIN_SHARING_HOMES ? await this.#kindsOf(lacking, steps) : new Map<string, string>()
+    const shared = new Map<string | undefined, Stage>()
+    const first: Step[] = []
+    for (const step of lacking) {
+      const { home } = step
+      const kind = kinds.get(home)
+      const stage = shared.get(kind) ?? (await this.#name(home, ''))
+      this.#byHome.set(home, stage)
+      if (stage.home === home) first.push(step)
+      if (kind === undefined) continue
+      shared.set(kind, stage)
+      this.#sharing.add(home)
+    }
     await this.#begin(first.map(({ home }) => this.#byHome.get(home)!))
     const makeOne = (step: Step, isFirstOfDisk: boolean = false): Promise<void> =>
       job.directories.in(step.home, (directory) =>
@@ -79,7 +105,6 @@ export class Stages {
       else await makeOne(step, true)
       disks.add(point)
     }
-    if (isMany) await this.#addDisks(first.map(({ home }) => home))
     const makeSome = async (base: Base, some: readonly Step[], homeOf: (step: Step) => string): Promise<number> => {
       const stages = some.map((step) => ({ home: homeOf(step), path: this.nameIn(step.home) }))
       return (await batchesOf(job, rest.length)('makeStages', base, stages)).count
@@ -110,6 +135,7 @@ export class Stages {
     const stages = this.#open
     this.#open = []
     this.#byHome.clear()
+    this.#sharing.clear()
     const left: string[] = []
     const removeEmpty = async (base: Base, some: readonly Stage[], homeOf: (stage: Stage) => string): Promise<number> => {
       const places = some.map((stage) => ({ home: homeOf(stage), path: stage.name }))
@@ -145,6 +171,26 @@ export class Stages {
 
   close(): Promise<void> {
     return this.#syncs.close()
+  }
+
+  /** For each home that may share a stage, a text that is equal among those that may share one. */
+  async #kindsOf(homes: readonly Step[], steps: readonly Step[]): Promise<Map<string, string>> {
+    const job = this.#job
+    const unfit = new Set(
+      steps.filter(({ action, entry, isInTheWay }) => action === 'make' && (entry.kind !== 'file' || isInTheWay)).map(({ home }) => home),
+    )
+    const fit = homes.filter(({ home }) => !unfit.has(home) && this.isSyncedWhole(home) && job.directories.anchorOf(home)[0] === '')
+    const kinds = new Map<string, string>()
+    await inBatches(job, fit, async (base, some) => {
+      const found = await batchesOf(job, fit.length)(
+        'inheritances',
+        base,
+        some.map(({ home }) => ({ home })),
+      )
+      for (const [row, { home }] of some.entries())
+        if (found[row] !== undefined) kinds.set(home, `${this.#points.get(home)}\0${found[row]}`)
+    })
+    return kinds
   }
 
   async #name(home: string, kind: '' | 'old-'): Promise<Stage> {

@@ -57,6 +57,7 @@ export class Staging {
   #size: ReturnType<typeof sizeOf> = { count: 0, directories: 0, bytes: 0 }
   /** The paths whose files may lend their blocks. Empty where the file system cannot share any. */
   #similar: readonly string[] = []
+  #isTight = false
   #areFilesNamed = false
 
   constructor(job: Job) {
@@ -66,9 +67,14 @@ export class Staging {
     this.checksums = new Float64Array(job.entries.count).fill(-1)
   }
 
-  /** The path of a step's staged entry after `complete`, relative to its home. */
+  /** The path of a step's staged entry after `complete`, below the directory `homeOf` that step. */
   pathOf(step: Step): string {
-    return isNamedInStage(step) ? `${this.stages.nameIn(step.home)}/${step.below}` : this.#firstPathOf(step)
+    return this.#isNamedInStage(step) ? `${this.stages.nameIn(step.home)}/${step.below}` : this.#firstPathOf(step)
+  }
+
+  /** The directory that holds a step's stage. */
+  homeOf({ home }: Step): Pick<Step, 'home'> {
+    return { home: this.stages.homeOf(home) }
   }
 
   /** Where the destination is staged, relative to a home. The steps must have this one home, and make all below the destination. */
@@ -80,7 +86,8 @@ export class Staging {
   async prepare(steps: readonly Step[]): Promise<void> {
     this.#made = steps.filter(({ action }) => action === 'make')
     this.#size = sizeOf(this.#job, this.#made)
-    await this.stages.open(steps, this.#isBatched)
+    this.#isTight = this.#made.length > 0 && (await this.#isDiskTight())
+    await this.stages.open(steps, { isMany: this.#isBatched, mayShare: !this.#isTight })
   }
 
   /** Creates all entries with the action `make`. With `isArriving` the source gets its bytes from the first to the last. */
@@ -91,7 +98,7 @@ export class Staging {
     if (similar.length > 0 && (await this.#atFirstHome(canShareBlocks))) this.#similar = similar
     await this.#create(this.#all('directory'))
     const isShared = this.#size.count >= MIN_SHARED_FILES || this.#size.bytes >= MIN_SHARED_BYTES
-    if (isArriving || !(await this.#isTight()))
+    if (isArriving || !this.#isTight)
       await forEachOf(groupsOf(this.#all('file')), isShared ? GROUPS_AT_A_TIME : 1, (group) => this.#makeGroup(group))
     else await this.#makeBackwards(steps)
     await this.#create(this.#all('symlink'))
@@ -119,7 +126,7 @@ export class Staging {
     const job = this.#job
     let hasWarned = false
     await inBatches(job, withInner(job, this.#made), async (base, some, homeOf) => {
-      const places = some.map((step) => ({ home: homeOf(step), path: this.pathOf(step) }))
+      const places = some.map((step) => ({ home: homeOf(this.homeOf(step)), path: this.pathOf(step) }))
       const looks = new Looks(await this.#batches('lookIn', base, places))
       for (const [row, step] of some.entries()) {
         if (looks.isUntouched(row, this.stamps, step.index)) continue
@@ -190,6 +197,11 @@ export class Staging {
     return withInner(this.#job, this.#made, kind)
   }
 
+  /** The name of a file that replaces another needs no trial. Neither does one in a shared stage, whose file system takes every name. */
+  #isNamedInStage({ entry, home, below, found }: Step): boolean {
+    return entry.kind !== 'file' || below.includes('/') || (found === undefined && !this.stages.isShared(home))
+  }
+
   /** The path under which a step's entry is created. */
   #firstPathOf({ home, below, entry, index }: Step): string {
     const path = `${this.stages.nameIn(home)}/${below}`
@@ -227,10 +239,9 @@ export class Staging {
       const places = kind === 'file' ? await gather(source, some, buffer) : []
       const entries = some.map((step, row): EntryToCreate => {
         const { entry, rights } = step
-        const home = homeOf(step)
         return {
           kind,
-          home,
+          home: homeOf(this.homeOf(step)),
           path: this.#firstPathOf(step),
           at: places[row] ?? 0,
           bytes: kind === 'file' ? entry.bytes : 0,
@@ -238,7 +249,7 @@ export class Staging {
           target: entry.target,
           modifiedAtUs: placing.times === true && kind !== 'directory' ? entry.modifiedAtUs : undefined,
           isFilledLater: kind === 'directory',
-          replaces: isReplacing(step) ? oldPlaceOf(home, step) : undefined,
+          replaces: isReplacing(step) ? oldPlaceOf(homeOf(step), step) : undefined,
           similar: this.#similarTo(entry),
           isSynced: kind === 'file' && !this.stages.isSyncedWhole(step.home),
         }
@@ -280,15 +291,23 @@ export class Staging {
   }
 
   #name(files: Iterable<Step>): Promise<void> {
-    return inBatches(this.#job, filtered(files, isNamedInStage), async (base, some, homeOf) => {
-      const names = some.map((step) => ({ home: homeOf(step), path: this.#firstPathOf(step), to: this.pathOf(step) }))
-      const done = await this.#batches('rename', base, names, true)
-      const looks = new Looks(done.rows)
-      // A rename changes the ctime. A file that differs in more keeps its first stamp, so that `check` notices it.
-      for (let row = 0; row < done.count; row++)
-        if (looks.isUntouched(row, this.stamps, some[row]!.index)) this.stamps.copy(some[row]!.index, looks, row)
-      await this.#checkDone(some, done)
-    })
+    return inBatches(
+      this.#job,
+      filtered(files, (step) => this.#isNamedInStage(step)),
+      async (base, some, homeOf) => {
+        const names = some.map((step) => ({
+          home: homeOf(step),
+          path: this.#firstPathOf(step),
+          to: { home: homeOf(step), path: this.pathOf(step) },
+        }))
+        const done = await this.#batches('rename', base, names, true)
+        const looks = new Looks(done.rows)
+        // A rename changes the ctime. A file that differs in more keeps its first stamp, so that `check` notices it.
+        for (let row = 0; row < done.count; row++)
+          if (looks.isUntouched(row, this.stamps, some[row]!.index)) this.stamps.copy(some[row]!.index, looks, row)
+        await this.#checkDone(some, done)
+      },
+    )
   }
 
   /** Some file systems change a file's inode number or mtime when it is closed or renamed, so only its bytes can tell. */
@@ -305,7 +324,7 @@ export class Staging {
   }
 
   #isClosedOff(step: Step): Promise<boolean> {
-    const looking = this.#job.directories.in(step.home, (directory) => lookAt(directory.at(this.pathOf(step))))
+    const looking = this.#job.directories.in(this.homeOf(step).home, (directory) => lookAt(directory.at(this.pathOf(step))))
     return looking.then(
       () => false,
       (error: unknown) => errnoName(error) === 'EACCES',
@@ -313,7 +332,7 @@ export class Staging {
   }
 
   /** Whether the destination's disk is so full that the source may have to truncate its own copy to make room. */
-  async #isTight(): Promise<boolean> {
+  async #isDiskTight(): Promise<boolean> {
     const disk = await this.#atFirstHome((path) => fs.promises.statfs(path)).catch(() => undefined)
     return disk === undefined || disk.bavail * disk.bsize < 2 * this.#job.source.totalBytes
   }
@@ -326,10 +345,10 @@ export class Staging {
     if (error !== undefined) throw await this.#explained(steps[count]!, Object.assign(new Error(error.message), error))
   }
 
-  /** Runs `work` with a path below the step's home. */
+  /** Runs `work` with a path below the directory that holds the step's stage. */
   #in<T>(step: Step, path: string, work: (path: NativePath, home: Directory) => Promise<T>): Promise<T> {
     return this.#job.directories
-      .in(step.home, (directory) => work(directory.at(path), directory))
+      .in(this.homeOf(step).home, (directory) => work(directory.at(path), directory))
       .catch(async (error: unknown) => {
         throw await this.#explained(step, error)
       })
@@ -341,7 +360,8 @@ export class Staging {
     if (errno === undefined || error instanceof OutputFailure) return error
     // Some file systems answer ENOENT to a name that they do not allow. The file or directory that the call needed is then still there.
     const needed = step.entry.kind === 'file' ? this.#firstPathOf(step) : dirname(this.#firstPathOf(step))
-    const isThere = (): Promise<unknown> => this.#job.directories.in(step.home, (home) => lookAt(home.at(needed))).catch(() => undefined)
+    const isThere = (): Promise<unknown> =>
+      this.#job.directories.in(this.homeOf(step).home, (home) => lookAt(home.at(needed))).catch(() => undefined)
     if (isGone(error) && (await isThere()) === undefined) return disturbed(shown, error)
     const reason = whyNot(errno, step.entry.kind)
     return reason === undefined ? OutputFailure.at(shown, error) : notWritable(shown, reason, error)
@@ -357,11 +377,6 @@ export function finishFile({ placing }: Job, step: Step, fd: number, home: Direc
   const ordered = placing.times === true ? step.entry.modifiedAtUs : undefined
   const modifiedAtUs = ordered ?? (step.action === 'make' ? Date.now() * 1000 : undefined)
   finishEntry(fd, { rights: step.rights, replaces: isReplacing(step) ? home.at(step.below) : undefined, modifiedAtUs })
-}
-
-/** The name of a file that replaces another needs no trial. */
-function isNamedInStage({ entry, below, found }: Step): boolean {
-  return entry.kind !== 'file' || found === undefined || below.includes('/')
 }
 
 function isReplacing({ action, found, entry }: Step): boolean {

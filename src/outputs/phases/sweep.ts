@@ -5,14 +5,16 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import type { Directory } from '../disk/directory.ts'
-import { isSame, lookAt, type Look } from '../disk/look.ts'
+import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
+import { isReliable, isSame, lookAt, type Look } from '../disk/look.ts'
 import { errnoName, isGone } from '../failures.ts'
-import { pathIn, shownPath, splitPath, type Job } from '../job.ts'
+import { batchesOf, pathIn, shownPath, splitPath, type Job } from '../job.ts'
 import { compareWithRecord } from '../local-changes.ts'
 import { remove, removeIfEmpty } from '../removal.ts'
 import { respell } from '../spelling.ts'
 import { mayGoWith } from './entry-steps.ts'
 import type { Removals } from './removals.ts'
+import { inBatchesOr } from './step-batches.ts'
 
 export class Sweep {
   /** Files and links that are gone. */
@@ -34,7 +36,29 @@ export class Sweep {
 
   async run(): Promise<void> {
     const { stale, others, respellings } = this.#removals
-    for (const { path, found } of stale) await this.#at(path, (parent, name, now) => this.#removeStale(parent, name, path, now, found))
+    const removeOne = ({ path, found }: Removals['stale'][number]): Promise<void> =>
+      this.#at(path, (parent, name, now) => this.#removeStale(parent, name, path, now, found))
+    // A link on the way may be gone by now, which only the calls for one entry forgive.
+    const isBatched = ({ path, found }: Removals['stale'][number]): boolean =>
+      this.#job.directories.anchorOf(pathIn(this.#job, path))[0] === '' &&
+      stale.length >= MIN_BATCH_ENTRIES &&
+      found.kind === 'file' &&
+      isReliable(found, Date.now())
+    const rest = stale.filter((entry) => !isBatched(entry))
+    const files = stale.filter(isBatched).map((file) => ({ ...file, home: splitPath(pathIn(this.#job, file.path))[0] }))
+    await inBatchesOr(
+      this.#job,
+      files,
+      async (base, some, homeOf) => {
+        const places = some.map((file) => ({ home: homeOf(file), path: splitPath(file.path)[1], ctimeNs: file.found.ctimeNs }))
+        const { count } = await batchesOf(this.#job, files.length)('unlink', base, places)
+        for (const { home } of some.slice(0, count)) this.homes.add(home)
+        this.removed += count
+        return count
+      },
+      removeOne,
+    )
+    for (const entry of rest) await removeOne(entry)
     for (const path of others) await this.#at(path, (parent, name, now) => this.#removeOther(parent, name, path, now))
     for (const respelling of respellings) await respell(this.#job, respelling)
     if (this.#kept > 0) this.#job.host.tell({ what: 'kept', path: shownPath(this.#job, ''), files: this.#kept })

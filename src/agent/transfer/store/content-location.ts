@@ -193,10 +193,10 @@ export class ContentLocation {
   }
 
   /**
-   * Copies the borrowed chunks of some ranges into the data file, durably. So an output that a crash has interrupted can be finished from
+   * Copies the borrowed chunks of some ranges into the data file. So an output that a crash has interrupted can be finished from
    * this disk alone. On a tight disk it is done only with `isRequired`. Errors: content-incomplete, and those of the data directory.
    */
-  async copyLoans(ranges: readonly Range[], isRequired: boolean): Promise<void> {
+  async copyLoans(ranges: readonly Range[], isRequired: boolean, isDurable: boolean = true): Promise<void> {
     const content = this.#content
     const { manifest, haveFile } = content.load()
     if (content.loans.isEmpty || ranges.length === 0 || (!isRequired && (await isDiskTight(content.directory, manifest)))) return
@@ -212,7 +212,7 @@ export class ContentLocation {
           content.loans.remove(chunk)
         }
       }
-      await Promise.all([content.pages.sync(), haveFile.flush().then(() => haveFile.sync())])
+      await Promise.all([content.pages.sync(), haveFile.flush().then(() => (isDurable ? haveFile.sync() : undefined))])
     } catch (error) {
       throw fromErrno(error, { doing: 'data-dir', path: content.path })
     }

@@ -539,7 +539,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       async detach(ranges, isRequired) {
         // A power cut in the middle of such a change leaves two versions, and the next start must be able to finish it from this disk.
         const isStepwise = ranges.length > (isRequired ? 0 : 1)
-        await Promise.all([content.location.copyLoans(ranges, isRequired), isStepwise ? content.keep() : undefined])
+        await Promise.all([content.location.copyLoans(ranges, isRequired, isStepwise), isStepwise ? content.keep() : undefined])
       },
       roomAt: handover.roomAt.bind(handover),
     }

@@ -18,7 +18,7 @@ const MAX_THREADS = 16
 const BYTES_PER_THREAD = 32 * 1024 * 1024
 const MIN_THREADS = 2
 /** Batches run without a thread until they have taken this long together. */
-const OWN_BUDGET_MS = 500
+const OWN_BUDGET_MS = 1500
 /** The budget is whole again after this long without a batch. */
 const IDLE_MS = 2000
 
