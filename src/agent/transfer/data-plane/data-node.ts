@@ -33,6 +33,7 @@ import { LiveParts } from './live/live-parts.ts'
 import { MemberPlaces } from './links/member-places.ts'
 import { makeCall, type CalledNode, type OutgoingCall } from './links/call-checks.ts'
 import { LinkCalls } from './links/link-calls.ts'
+import { KeepingAside } from './publishing/keeping-aside.ts'
 import { Publishing } from './publishing/publishing.ts'
 import { RateLimit } from './rates/rate-limit.ts'
 import { StoreOperations } from './store-operations.ts'
@@ -79,6 +80,7 @@ export class DataNode {
   readonly #lanes: NodeLanes
   readonly #fileThreads: FileThreads
   readonly #waits: TransferWaits
+  readonly #keepingAside: KeepingAside = new KeepingAside()
   readonly #strangers: Strangers
   readonly #progress: BusyInterval = new BusyInterval(() => this.#tick(), {
     everyMs: PROGRESS_MS,
@@ -325,6 +327,7 @@ export class DataNode {
     this.fetching.tick()
     this.publishing.stopUnwanted((id) => this.sessions.isWanted(id))
     this.sessions.tick()
+    for (const session of this.sessions.all()) this.#keepingAside.tick(session)
     this.#waits.tick()
     this.#openStore?.freeLists(maxKeptEntries())
   }

@@ -7,6 +7,7 @@ import { test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { filesIdle, gate, until } from '../../base/testing/test-time.ts'
 import { TICK_MS } from '../sources/source-file.ts'
+import { KeptBytes } from '../store/placed/kept-bytes.ts'
 import { Content } from '../store/stored-content.ts'
 import type { Ticket } from './data-plane.ts'
 import type { Link } from './links/link.ts'
@@ -114,6 +115,8 @@ test('a tracker whose file is overwritten sends its receivers away, also if it h
 })
 
 test('a publication whose file is overwritten just before its end fails as path-changed', async (t) => {
+  // An old file that no program has open is not kept aside.
+  t.mock.method(KeptBytes, 'of', async () => undefined)
   const origin = await openNode(t, 'origin')
   const path = await fileOf(origin, 'one', randomBytes(2 * MIB))
   const finishing = t.mock.method(Content.prototype, 'finish', async function (this: Content) {

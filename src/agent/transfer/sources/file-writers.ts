@@ -15,18 +15,19 @@ import { unwatched, type Watched } from './watched-call.ts'
 /** `unknown`: no writer was found, but there may be one that this process cannot see. */
 export type WriterState = 'open' | 'closed' | 'unknown'
 
-const [F_SETSIG, F_SETLEASE, F_RDLCK] = [10, 1024, 0]
+const [F_SETSIG, F_SETLEASE, F_RDLCK, F_UNLCK] = [10, 1024, 0, 2]
 /** NFS, CIFS and SMB2, by the magic numbers of statfs(2). Their writers may be on other machines. */
 const SHARED_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x6969, 0xff534d42, 0xfe534d42])
 
-/** The lease ends when the descriptor is closed. */
+/** The lease is given back at once, because a writer would have to wait for it. */
 const lease = fromCLibrary((program, koffi) => {
   const fcntl = program.func('fcntl', 'int', ['int', 'int', 'int'])
   return (fd: number): WriterState => {
     // A writer that comes meanwhile makes the kernel send a signal. The default one, SIGIO, would end the agent. SIGURG is ignored.
     if (fcntl(fd, F_SETSIG, constants.signals.SIGURG) !== 0) return 'unknown'
-    if (fcntl(fd, F_SETLEASE, F_RDLCK) === 0) return 'closed'
-    return koffi.errno() === constants.errno.EAGAIN ? 'open' : 'unknown'
+    if (fcntl(fd, F_SETLEASE, F_RDLCK) !== 0) return koffi.errno() === constants.errno.EAGAIN ? 'open' : 'unknown'
+    fcntl(fd, F_SETLEASE, F_UNLCK)
+    return 'closed'
   }
 })
 
@@ -52,6 +53,17 @@ export function isClosed(path: string): boolean {
   } catch {
     return false // It has lost its name, so nothing is known.
   }
+}
+
+/** Whether the kernel knows of a writer of an open file. It is quick, and means nothing on a shared disk. */
+export function isOpenForWriting(fd: number): boolean {
+  return lease()?.(fd) === 'open'
+}
+
+/** Whether the writers of a path may be on other machines. It does not block, and is true if that cannot be told. */
+export async function isOnSharedDisk(path: string): Promise<boolean> {
+  const disk = await fs.promises.statfs(nativePath(path)).catch(() => undefined)
+  return disk === undefined || SHARED_FILE_SYSTEMS.has(disk.type)
 }
 
 function askKernel(path: string): WriterState {

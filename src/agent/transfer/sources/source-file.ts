@@ -10,6 +10,8 @@ export const TICK_MS = 25
 export const COARSE_TICK_MS = 2_500
 /** A source that has changed since its order must stay the same for this long before it is read again. */
 export const STEADY_MS = 1_000
+/** A file that has changed within this time is likely to change again during its delivery. */
+export const RECENT_MS = 30_000
 
 /** A file that holds a range of a content, starting at the file's first byte. */
 export interface SourceFile {

@@ -3,13 +3,14 @@ import type { RunBatch } from '../../../outputs/disk/file-batches.ts'
 import type { ArrivingSource, EarlyStage } from '../../../outputs/early-stage.ts'
 import type { OpenFiles } from './disk/data-file.ts'
 import type { Handover } from './placed/handover.ts'
+import type { KeepingHost } from './placed/kept-bytes.ts'
 import type { LooksAhead } from './placed/looks-ahead.ts'
 import type { ManifestChecks } from './disk/manifest-file.ts'
 import type { OutputOptions, Written } from './store-output.ts'
 import type { StoreEvent } from './contract.ts'
 
 /** The store as its contents see it. */
-export interface ContentHost<Content> {
+export interface ContentHost<Content> extends KeepingHost {
   readonly checks: ManifestChecks
   readonly files: OpenFiles
   readonly runBatch: RunBatch

@@ -15,6 +15,7 @@ import type { ContentPages } from './content-pages.ts'
 import { hasOtherNames } from './disk/files.ts'
 import { isDiskTight } from './space/free-space.ts'
 import { Handover } from './placed/handover.ts'
+import { KeptBytes, type KeepingHost } from './placed/kept-bytes.ts'
 import type { LooksAhead, TimedLooks } from './placed/looks-ahead.ts'
 import { findChanged, makePathsReal, placedBytes, Placement } from './placed/placement.ts'
 import { readPlacements, savePlacements } from './placed/places-file.ts'
@@ -26,6 +27,7 @@ type LocatedContent = ContentState & { readonly pages: ContentPages }
 interface Host {
   readonly runBatch: RunBatch
   readonly looksAhead: LooksAhead
+  readonly keeping: KeepingHost
   /** Makes room in the store for the content's own copy. */
   reserve(): Promise<void>
 }
@@ -39,6 +41,9 @@ export class ContentLocation {
   #origin: { readonly path: string; files: FileList | undefined } | undefined
   /** The last looks at files that this content may be written over. */
   #recent: (RecentLooks & { readonly validUntil: number; readonly timer: NodeJS.Timeout }) | undefined
+  #kept: KeptBytes | undefined
+  /** By path, the stamps of changed files that were verified beside `#kept`. */
+  readonly #excused: Map<string, string> = new Map()
   #reclaiming: Promise<void> | undefined
   #lastTurn: Promise<unknown> = Promise.resolve()
 
@@ -70,12 +75,37 @@ export class ContentLocation {
   sources(): ByteSource[] {
     const { data, loans, pages } = this.#content
     const placed = this.#content.load().placements.map((placement) => placedBytes(data, placement, this.#host.runBatch))
-    return [...placed, ...(loans.isEmpty ? [] : [loans]), data].map((source) => ({
+    return [...placed, ...(this.#kept?.sources(data) ?? []), ...(loans.isEmpty ? [] : [loans]), data].map((source) => ({
       read(buffer, position) {
         pages.used(position, buffer.length)
         return source.read(buffer, position)
       },
     }))
+  }
+
+  /** The bytes of restless files that are kept aside for the running deliveries. */
+  get kept(): KeptBytes | undefined {
+    return this.#kept
+  }
+
+  /** Takes over kept bytes of the first placement. They are dropped when no order needs the content, or nothing holds it. */
+  keepAside(kept: KeptBytes | undefined): void {
+    if (this.#kept === undefined && this.#content.isHeld) this.#kept = kept
+    else void kept?.giveWay()
+  }
+
+  /** Keeps all restless files of a complete content aside that are not kept yet. Never rejects. */
+  async keepAllAside(): Promise<void> {
+    const { manifest, placements } = this.#content.load()
+    if (placements[0] === undefined) return
+    if (this.#kept === undefined) this.keepAside(await KeptBytes.of(placements[0], this.#host.keeping))
+    await this.#kept?.keepRest(manifest, placedBytes(this.#content.data, placements[0], this.#host.runBatch))
+  }
+
+  dropKept(): void {
+    void this.#kept?.giveWay()
+    this.#kept = undefined
+    this.#excused.clear()
   }
 
   /** Records that the bytes were read from these files. Once the content is unused, the store drops its copy if the files are unchanged. */
@@ -179,14 +209,22 @@ export class ContentLocation {
 
   /**
    * Verifies the changed files of a placement, and resolves with the number of their chunks that are gone.
-   * If none is gone, the files' current looks are saved.
+   * If none is gone, the files' current looks are saved. That is not done beside kept bytes, which may have stood in for them.
    */
   async check(manifest: Manifest, placement: Placement): Promise<number> {
     const { files } = placement
-    const { looks, changed } = this.#keep(files, await this.#host.looksAhead.lookNow(files))
+    const { looks, changed: all } = this.#keep(files, await this.#host.looksAhead.lookNow(files))
+    const kept = this.#kept
+    const stampOf = (index: number): string => (looks.isFile(index) ? Object.values(looks.stampAt(index)).join() : '')
+    const changed = kept === undefined ? all : all.filter((index) => this.#excused.get(files.pathAt(index)) !== stampOf(index))
     if (changed.length === 0) return 0
+    const stamps = kept === undefined ? [] : changed.map((index) => [files.pathAt(index), stampOf(index)] as const)
     const { bad } = await this.#content.verify(changed.map((index) => chunksOf(manifest, files.offsetAt(index), files.bytesAt(index))))
     if (bad.length > 0) return bad.length
+    if (kept !== undefined) {
+      if (kept === this.#kept) for (const stamp of stamps) this.#excused.set(...stamp)
+      return 0
+    }
     for (const index of changed) if (typeof looks.at(index) === 'object') files.looks.copy(index, looks, index)
     await this.save()
     return 0

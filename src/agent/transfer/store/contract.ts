@@ -90,7 +90,7 @@ export interface Store {
   /** The records of the files that outputs have written. */
   readonly delivered: Pick<DeliveredRecords, 'open'>
   readonly looksAhead: Pick<LooksAhead, 'claim'>
-  readonly stageRoom: Pick<StageRoom, 'giveWay'>
+  readonly stageRoom: Pick<StageRoom, 'admit' | 'giveWay'>
   /**
    * Keeps the content of a swarm id or content id until the returned function is called, also one that is not here yet. It is not
    * evicted, collected, replaced or merged with a twin meanwhile. `remove` still takes it, since an operator asks for that.
@@ -203,7 +203,7 @@ export interface StoredContent {
    */
   checkUnchanged(): Promise<boolean>
   /** Moves the bytes between the store and files of the machine. */
-  readonly location: Pick<ContentLocation, 'reclaim' | 'readyForFetch' | 'leaveAt'>
+  readonly location: Pick<ContentLocation, 'reclaim' | 'readyForFetch' | 'leaveAt' | 'kept' | 'keepAside' | 'keepAllAside'>
   /** Gives a partial content the destination of a further fetch. */
   setDestination(destination: Pick<NewContent, 'dest' | 'present'>): void
   /** Marks the content as used now. Eviction takes the least recently used contents first. */

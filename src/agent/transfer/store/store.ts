@@ -269,7 +269,10 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     const end = this.#needs.add(id)
     return () => {
       end()
-      for (const content of this.#table.ofEitherId(id)) this.released(content)
+      for (const content of this.#table.ofEitherId(id)) {
+        if (!this.isNeeded(content)) content.location.dropKept()
+        this.released(content)
+      }
     }
   }
 

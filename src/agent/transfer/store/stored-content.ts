@@ -110,7 +110,12 @@ export class Content implements StoredContent, ContentCore {
     this.#host = host
     this.#sync = new ContentSync<Content>(this, host)
     this.#output = new ContentOutput<Content>(this, host, this.#sync)
-    this.location = new ContentLocation(this, { runBatch: host.runBatch, looksAhead: host.looksAhead, reserve: () => host.reserve(this) })
+    this.location = new ContentLocation(this, {
+      runBatch: host.runBatch,
+      looksAhead: host.looksAhead,
+      reserve: () => host.reserve(this),
+      keeping: host,
+    })
     this.#writes = new WriteQueue(
       (buffers, position) => this.data.write(buffers, position),
       (buffers, position) => this.data.writeNow(buffers, position),
@@ -542,6 +547,7 @@ export class Content implements StoredContent, ContentCore {
   }
 
   #closePlacedFiles(): void {
+    this.location.dropKept()
     for (const placement of [...this.#left.splice(0), ...(this.#files?.placements ?? [])]) placement.letGo()
   }
 

@@ -104,3 +104,14 @@ async function readOrNothing(source: ByteSource, buffer: Uint8Array, position: n
     return 0
   }
 }
+
+/** The first bytes of a content as a place to read from. */
+export function inMemory(bytes: Uint8Array): ByteSource {
+  return {
+    read: async (buffer, position) => {
+      const part = bytes.subarray(position, position + buffer.length)
+      buffer.set(part)
+      return part.length
+    },
+  }
+}

@@ -61,11 +61,21 @@ export class BlockCutter {
       )
       // Where the write does not block, the disk works while this thread hashes.
       const written = copy && this.#tools.write(copy, cut, before.offset)
+      const aside = block.aside && this.#writeAside(block.aside, cut, before.offset)
       const hashes = this.#hash(before.firstChunk, lengths, memory, start)
       await written
-      return { lengths, hashes, readMs }
+      return { lengths, hashes, readMs, isAside: (await aside) === true }
     } finally {
       memory.release()
+    }
+  }
+
+  async #writeAside(file: WritableFile, bytes: Uint8Array, position: number): Promise<boolean> {
+    try {
+      await this.#tools.write(file, bytes, position)
+      return true
+    } catch {
+      return false // The delivery goes on from the source's files.
     }
   }
 

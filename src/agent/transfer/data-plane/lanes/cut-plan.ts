@@ -22,6 +22,8 @@ export interface Block {
   readonly rangesFrom: number
   /** `run`: an unfinished run waits for the next block. `chunk`: only an unfinished chunk does. `byte`: nothing waits, as at the end. */
   readonly endsWith: 'run' | 'chunk' | 'byte'
+  /** Set if its chunks are kept aside. A failure to write them is no error. */
+  readonly aside?: WritableFile | undefined
 }
 
 /** The entries of the chunks that a lane has hashed. */
@@ -30,6 +32,8 @@ export interface CutBlock {
   readonly hashes: Uint8Array
   /** The time that reading the block took. */
   readonly readMs: number
+  /** They were written to the block's `aside`. */
+  readonly isAside: boolean
 }
 
 /** The most bytes before a block that can belong to its first run. */

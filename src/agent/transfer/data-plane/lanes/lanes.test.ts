@@ -20,6 +20,7 @@ import { ReadAhead } from '../sessions/read-ahead.ts'
 import { SessionIntake } from '../sessions/session-intake.ts'
 import type { Session } from '../sessions/session.ts'
 import { ClusterTrust } from '../testing/cluster-trust.ts'
+import { KeptBytes } from '../../store/placed/kept-bytes.ts'
 import { fetch, openNode, type TestNode } from '../testing/thread-node.ts'
 import { MIN_LANE_CONTENT_BYTES } from './content-lanes.ts'
 import { descriptors } from './descriptors.ts'
@@ -201,6 +202,8 @@ test('a kept directory is copied into the store by the lanes, and a file that on
 })
 
 test('a file that is rewritten while lanes read it, or before they send it, fails with path-changed', { skip }, async (t) => {
+  // An old file that no program has open is not kept aside.
+  t.mock.method(KeptBytes, 'of', async () => undefined)
   const bed = new Bed(t)
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
   const early = await bed.publish(origin)

@@ -226,9 +226,12 @@ export class BlockIngest {
     this.#starvedSince = undefined
     this.#onDealt?.()
 
-    if (this.#session.stored.placedAt !== undefined) await meter.held(this.#session.readAhead.turn(blockBytes), this.#threads)
-    if (abort.signal.aborted) return
-    const cut = await (this.#held?.lanes[lane]!.remote.call('cut', this.#held.id, block) ?? this.#cutHere(block))
+    const { stored, readAhead } = this.#session
+    if (stored.placedAt !== undefined) await meter.held(readAhead.turn(blockBytes), this.#threads)
+    const aside = await stored.location.kept?.fileFor(rangesFrom, end, readAhead.isOn)
+    if (abort.signal.aborted) return aside?.release()
+    const dealt = { ...block, aside: aside?.file }
+    const cut = await (this.#held?.lanes[lane]!.remote.call('cut', this.#held.id, dealt) ?? this.#cutHere(dealt)).finally(aside?.release)
     if (abort.signal.aborted) return
     meter.took(0, cut.readMs / this.#threads)
     this.#early.set(block.number, { ...cut, lane })
@@ -252,6 +255,7 @@ export class BlockIngest {
   #append(): void {
     const author = this.#author
     for (let cut; (cut = this.#early.get(this.#appendedBlocks)) !== undefined; this.#early.delete(this.#appendedBlocks++)) {
+      if (cut.isAside) this.#session.stored.location.kept?.noteKept(author.manifest.knownChunks + author.pendingChunks, cut.lengths.length)
       for (const [index, length] of cut.lengths.entries()) {
         const chunk = author.manifest.knownChunks + author.pendingChunks
         if (index === 0 || chunk % this.#plan.runChunks === 0) this.#session.lanes.content.passed(chunk, cut.lane)

@@ -9,7 +9,7 @@ import { requireSteady } from '../../sources/steady-file.ts'
 import type { WritableFile } from '../../store/disk/file-ranges.ts'
 import { readableFile } from '../../store/disk/files.ts'
 import { placedBytes, placedRanges, type Placement } from '../../store/placed/placement.ts'
-import { checkChunks, chunksOf, type ByteSource } from '../../store/verification.ts'
+import { checkChunks, chunksOf, inMemory, type ByteSource } from '../../store/verification.ts'
 import { SlabQueue } from '../buffers/slab-queue.ts'
 import { MIN_LANE_CONTENT_BYTES, type HeldLanes } from '../lanes/content-lanes.ts'
 import { laneFailure } from '../lanes/lane-pool.ts'
@@ -22,11 +22,11 @@ import { BlockIngest, type BlockInput } from './block-ingest.ts'
 const MIN_AVERAGE_FILE_BYTES = 1024 * 1024
 
 /**
- * Whether the cutters should read a content's files themselves. Not those of a short directory: as a stream its small files come from the
- * listing, so they may change while the large ones are read.
+ * Whether the cutters should read a content's files themselves. Not those of a directory that is short or in use: as a stream its
+ * small files come from the listing, so they may change while the large ones are read.
  */
-export function suitsFiles(totalBytes: number | undefined, { files, tree }: Origin): boolean {
-  if (totalBytes === undefined || files.count === 0) return false
+export function suitsFiles(totalBytes: number | undefined, { files, tree, isInUse }: Origin): boolean {
+  if (totalBytes === undefined || files.count === 0 || isInUse === true) return false
   return tree === undefined || totalBytes >= Math.max(MIN_LANE_CONTENT_BYTES, files.count * MIN_AVERAGE_FILE_BYTES)
 }
 
@@ -150,15 +150,5 @@ async function requireUnchanged(
       return (await checkChunks(manifest, [bytes], [range], onChecked, () => !isSame || signal.aborted)) && isSame
     }
     await requireSteady(readableFile(placement.fdOf(placed)!), file, isSameAgain).catch(rethrow('read-path', file.path))
-  }
-}
-
-function inMemory(bytes: Uint8Array): ByteSource {
-  return {
-    read: async (buffer, position) => {
-      const part = bytes.subarray(position, position + buffer.length)
-      buffer.set(part)
-      return part.length
-    },
   }
 }

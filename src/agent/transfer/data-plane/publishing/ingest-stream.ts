@@ -2,6 +2,7 @@
 import type { Manifest } from '../../../../core/content/index.ts'
 import type { FileList } from '../../../../outputs/disk/file-list.ts'
 import type { Download } from '../../sources/ranges/download-target.ts'
+import type { KeptBytes } from '../../store/placed/kept-bytes.ts'
 import type { PlacedSource } from '../../store/placed/placed-source.ts'
 import type { VerifiedContent } from '../plane-types.ts'
 import type { SourceMeter } from '../meters/source-meter.ts'
@@ -31,7 +32,7 @@ export interface IngestStream {
   /** Set if the bytes come from files of this machine. */
   readonly origin?: Origin | undefined
   /** Set for a directory whose chunks are known. Its bytes stay in its files, and `chunks` is not read. */
-  readonly known?: { readonly manifest: Manifest; readonly source: PlacedSource } | undefined
+  readonly known?: { readonly manifest: Manifest; readonly source: PlacedSource; readonly kept: KeptBytes | undefined } | undefined
 }
 
 export interface Origin {
@@ -41,6 +42,8 @@ export interface Origin {
   readonly marks: readonly (number | undefined)[]
   /** The encoded tree of a directory. */
   readonly tree?: Uint8Array
+  /** See `TreeStream`. */
+  readonly isInUse?: boolean
   /** The store keeps a copy. Otherwise the bytes may stay in the files. */
   readonly isKept: boolean
 }

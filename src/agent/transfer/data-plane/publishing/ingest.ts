@@ -10,6 +10,7 @@ import { averageChunkBytes, buildSealed, type Manifest, type ManifestAuthor } fr
 import { toHex } from '../../../../core/lib/bytes.ts'
 import { fail } from '../../../base/errors.ts'
 import type { StoredContent, Store } from '../../store/contract.ts'
+import { KeptBytes } from '../../store/placed/kept-bytes.ts'
 import { openSource } from '../../store/placed/placed-source.ts'
 import { readUpTo } from '../../sources/read-up-to.ts'
 import { blake3 } from '../blake3.ts'
@@ -65,19 +66,24 @@ async function ingestWhole(stream: Reading, store: Store, begin: Begin): Promise
 
 async function ingestKnown(
   { name, origin }: Reading,
-  { manifest, source }: NonNullable<IngestStream['known']>,
+  { manifest, source, kept }: NonNullable<IngestStream['known']>,
   store: Store,
   begin: Begin,
 ): Promise<Ingested> {
-  const stored = await store.create(manifest, { name, source }).catch((error: unknown) => {
+  const letGo = (): void => {
     source.placement.letGo()
+    void kept?.giveWay()
+  }
+  const stored = await store.create(manifest, { name, source }).catch((error: unknown) => {
+    letGo()
     throw error
   })
   const isNew = stored.manifest === manifest
-  if (!isNew) source.placement.letGo()
+  if (!isNew) letGo()
   return completeAtOnce(stored, manifest, begin, async () => {
     // Another transfer has begun the same content just now, so the directory has to be read as a stream.
     if (!isNew) throw fail('path-changed', { path: source.path })
+    stored.location.keepAside(kept)
     await stored.writeTree(origin!.tree!)
     stored.noteWritten(0, manifest.knownChunks)
   })
@@ -107,6 +113,7 @@ async function ingestGrowing(stream: Reading, store: Store, begin: Begin): Promi
   const source = origin?.isKept === true ? undefined : opened
   // The store closes the files that a content is placed in.
   const close = (): void => (source === undefined ? opened?.placement.letGo() : undefined)
+  const kept = source && (await KeptBytes.of(source.placement, store))
   const stored = await store
     .create(author.manifest, { name: stream.name, source, isForImages: stream.isForImages })
     .catch((error: unknown) => {
@@ -114,6 +121,7 @@ async function ingestGrowing(stream: Reading, store: Store, begin: Begin): Promi
       throw error
     })
   const session = begin(stored, stored.id)
+  stored.location.keepAside(kept)
   const stopUsing = session.use()
   const read = (): Promise<void> => {
     if (download !== undefined) return ingestDownload(stream, download, author, session)

@@ -9,9 +9,12 @@ import type { Reservation } from '../../../base/memory/reservation.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import type { Store } from '../../store/contract.ts'
+import { KeptBytes } from '../../store/placed/kept-bytes.ts'
+import { placedBytes } from '../../store/placed/placement.ts'
 import { placeSource } from '../../store/placed/placed-source.ts'
 import { PresentChunks } from '../../store/placed/present-chunks.ts'
 import { lend, type Remote } from '../../../base/threads/thread-port.ts'
+import { inMemory } from '../../store/verification.ts'
 import { blake3 } from '../blake3.ts'
 import { discard } from '../buffers/discard.ts'
 import { readingBytes } from '../buffers/memory-needs.ts'
@@ -84,8 +87,8 @@ export class TreeInputs {
     if (known === undefined && tree.listed.cut !== undefined) tree = await this.#list({ ...request, isFresh: true }, memory, signal)
     if (known === undefined)
       await memory.needOnly(tree.listed.memoryBytes + readingBytes(tree.listed.totalBytes, this.#host.options.threads))
-    const { totalBytes, treeBytes, name, warnings, marks, version } = tree.listed
-    const origin = { path, isKept, files: tree.files, marks, tree: tree.listed.tree }
+    const { totalBytes, treeBytes, name, warnings, marks, version, isInUse } = tree.listed
+    const origin = { path, isKept, isInUse, files: tree.files, marks, tree: tree.listed.tree }
     return {
       stream: { totalBytes, treeBytes, name, warnings, mediaType: TREE_MEDIA_TYPE, origin, known, chunks: partsOf(tree, signal) },
       location: path,
@@ -132,13 +135,19 @@ export class TreeInputs {
   }
 
   /** The manifest and the placement of a directory whose chunks are known. Undefined if it has to be read after all. */
-  async #place(path: string, { listed: { cut, totalBytes, treeBytes }, files }: OpenTree): Promise<IngestStream['known']> {
+  async #place(path: string, { listed: { cut, totalBytes, treeBytes, tree }, files }: OpenTree): Promise<IngestStream['known']> {
     if (cut === undefined) return undefined
     const manifest = buildSealed(cut, { averageBytes: averageChunkBytes(totalBytes), mediaType: TREE_MEDIA_TYPE, treeBytes, hash: blake3 })
     const existing = this.#host.store().find(toHex(manifest.swarmId))
     if (existing !== undefined && !(await isWhole(existing))) return undefined
     const source = await placeSource(path, files, cut.changedFiles)
-    return source && { manifest, source }
+    if (source === undefined) return undefined
+    const kept = existing === undefined ? await KeptBytes.of(source.placement, this.#host.store()) : undefined
+    if ((await kept?.keepNewest(manifest, placedBytes(inMemory(tree), source.placement))) !== false) return { manifest, source, kept }
+    // A file has changed again. A stream takes it from the listing, which reads it at one moment.
+    source.placement.letGo()
+    await kept?.giveWay()
+    return undefined
   }
 
   async #remember({ id, reader, listed }: OpenTree, contentId: string): Promise<void> {

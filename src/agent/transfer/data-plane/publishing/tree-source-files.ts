@@ -45,6 +45,8 @@ export class ListedFiles {
   marks: (number | undefined)[] = []
   /** False if a file's length is not the one that its file system reports. Its bytes cannot be read from it again then. */
   areAllThere = true
+  /** See `TreeStream`. */
+  isInUse = false
   readonly #system: QuickFiles
   readonly #openFiles: Int32Array
   /** The bytes or the descriptors of some files. */
@@ -183,6 +185,7 @@ export class ListedFiles {
   #addWhole(path: string, { bytes, stats }: WholeFile): number | undefined {
     if (!stats.isFile()) return undefined
     this.#heldBytesLeft -= bytes.length + HOLDING_BYTES
+    this.isInUse ||= Date.now() - Number(stats.mtimeMs) < COARSE_TICK_MS && wasEdited(stats)
     this.areAllThere &&= Number(stats.size) === bytes.length
     return this.#add(path, bytes.length, stats, marksOfWhole(bytes), bytes)
   }

@@ -21,6 +21,8 @@ export interface TreeStream {
   readonly listedAt: number
   /** The memory of its lists, and of the bytes that the listing has read. */
   readonly memoryBytes: number
+  /** A small file has just been rewritten in place, as a running program does with its status. */
+  readonly isInUse: boolean
   /** The tree's files in its order; empty if the delivered bytes of some cannot be read from them again. */
   readonly files: FileList
   /** All files and directories, for `requireFinished`. */
@@ -59,6 +61,7 @@ export async function openTree(path: string, options: ListOptions): Promise<Tree
       name: basename(root),
       listedAt,
       memoryBytes: listing.memoryBytes,
+      isInUse: listed.isInUse,
       files,
       source: { files: listed.list, directories: listing.directories, emptyAt: listing.isSuspectEmpty ? root : undefined },
       marks: listed.marks,

@@ -11,9 +11,12 @@ import { freeBytes } from './free-space.ts'
 /** Other programs fill the disk too, so it is checked this often while there are stages. */
 const LOOK_MS = 1000
 
+/** An early stage, or the kept bytes of a source, which are a second copy too. */
+type Stage = Pick<EarlyStage, 'ended' | 'giveWay'>
+
 export class StageRoom implements RoomForStages {
   readonly #promisedBytes: () => number
-  readonly #stages: Map<EarlyStage, { readonly path: string; readonly bytes: number }> = new Map()
+  readonly #stages: Map<Stage, { readonly path: string; readonly bytes: number }> = new Map()
   readonly #looks: BusyInterval = new BusyInterval(() => void this.giveWay(0), { everyMs: LOOK_MS, isBusy: () => this.#stages.size > 0 })
 
   /** `promisedBytes` gives the bytes that the running fetches still have to write. */
@@ -21,7 +24,7 @@ export class StageRoom implements RoomForStages {
     this.#promisedBytes = promisedBytes
   }
 
-  admit(stage: EarlyStage, path: string, bytes: number): Promise<boolean> {
+  admit(stage: Stage, path: string, bytes: number): Promise<boolean> {
     // It counts before the disk is asked, so that stages that begin together see each other.
     this.#stages.set(stage, { path, bytes })
     const leave = (): void => {

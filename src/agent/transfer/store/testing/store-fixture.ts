@@ -171,6 +171,15 @@ export function mountExt4(context: TestContext, image: string, bytes: number): s
   return mount(context, ['-t', 'ext4', '-o', 'loop,errors=continue', image])
 }
 
+/** As `mountExt4`, for a file system whose files can share blocks. It has the least size that XFS allows. */
+export function mountXfs(context: TestContext): string | undefined {
+  const image = join(temporaryDirectory(context), 'image')
+  fs.writeFileSync(image, '')
+  fs.truncateSync(image, 300 * 2 ** 20)
+  spawnSync('mkfs.xfs', ['-q', '-m', 'reflink=1', image]) // if this fails, so does the mount
+  return mount(context, ['-t', 'xfs', '-o', 'loop', image])
+}
+
 function mount(context: TestContext, what: readonly string[]): string | undefined {
   const path = fs.mkdtempSync(join(tmpdir(), 'polycast-disk-'))
   const { status, stderr, error } = spawnSync('mount', [...what, path], { encoding: 'utf8' })
