@@ -1,4 +1,4 @@
-/** The values that the main thread and the data plane's thread exchange. Code outside this folder imports them from `data-plane.ts`. */
+/** The values that the main thread and the data plane's thread exchange. Code outside this folder imports the types from `data-plane.ts`. */
 import type { SourceTls } from '../sources/source-tls.ts'
 import type { SourceChoice } from '../../base/source-choice.ts'
 import type { Listing, SignObjects } from '../sources/kinds/listed-source.ts'
@@ -48,6 +48,17 @@ export interface TransferProgress {
   /** Bytes of chunks taken from other contents of this node's store. */
   reusedBytes: number
   peers: number
+}
+
+/** The progress of a transfer that has not begun. */
+export const NO_PROGRESS: TransferProgress = {
+  haveBytes: 0,
+  totalBytes: undefined,
+  receivedBytes: 0,
+  savedBytes: 0,
+  multicastBytes: 0,
+  reusedBytes: 0,
+  peers: 0,
 }
 
 /** `isHeldUpHere`: the transfer waits for this node's disk or memory, so a pause is not the fault of other nodes. */

@@ -4,6 +4,7 @@ import { access, lstat, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { Clock } from '../../../base/time/clock.ts'
 import type { DataPlane, TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
+import { NO_PROGRESS } from '../../../transfer/data-plane/plane-types.ts'
 import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../base/errors.ts'
 import { errnoOf, fromErrno } from '../../../base/errno.ts'
 import { Standstill } from '../../../base/time/standstill.ts'
@@ -50,15 +51,7 @@ export class RunningGet implements Get {
   #lastWork: string | undefined
   /** When it was ordered, by the steady time. */
   readonly #since: number
-  #progress: TransferProgress = {
-    haveBytes: 0,
-    totalBytes: undefined,
-    receivedBytes: 0,
-    savedBytes: 0,
-    multicastBytes: 0,
-    reusedBytes: 0,
-    peers: 0,
-  }
+  #progress: TransferProgress = NO_PROGRESS
   /** Aborts when the content of the last fetch is no longer needed. */
   #keeping = new AbortController()
   #arrivingId: string | undefined

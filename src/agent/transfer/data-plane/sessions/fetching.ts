@@ -6,7 +6,7 @@ import type { Manifest } from '../../../../core/content/index.ts'
 import { fail } from '../../../base/errors.ts'
 import { Reservation } from '../../../base/memory/reservation.ts'
 import { fetchingBytes } from '../buffers/memory-needs.ts'
-import type { Caller, CompletedTransfer, FetchOptions, ProgressListener, Ticket, TransferProgress } from '../plane-types.ts'
+import { NO_PROGRESS, type Caller, type CompletedTransfer, type FetchOptions, type ProgressListener, type Ticket } from '../plane-types.ts'
 import { headOf, manifestOf } from '../content-heads.ts'
 import type { TreeInputs } from '../publishing/tree-inputs.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
@@ -24,16 +24,6 @@ export type TransferParts = FetchingHost & { readonly fetching: Fetching }
 
 /** A shorter content is fetched sooner than the files at its destination are read. */
 const MIN_SURVEYED_BYTES = 1024 * 1024
-
-const NO_PROGRESS: TransferProgress = {
-  haveBytes: 0,
-  totalBytes: undefined,
-  receivedBytes: 0,
-  savedBytes: 0,
-  multicastBytes: 0,
-  reusedBytes: 0,
-  peers: 0,
-}
 
 interface RunningTransfer {
   readonly swarmId: string
