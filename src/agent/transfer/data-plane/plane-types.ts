@@ -1,4 +1,4 @@
-/** The values that the main thread and the data plane's thread exchange. Code outside this folder imports the types from `data-plane.ts`. */
+/** The values that the main thread and the data plane's thread exchange. Other folders import the types from `data-plane.ts`. */
 import type { SourceTls } from '../sources/source-tls.ts'
 import type { SourceChoice } from '../../base/source-choice.ts'
 import type { Listing, SignObjects } from '../sources/kinds/listed-source.ts'
