@@ -366,3 +366,26 @@ test('chunks that a crash left without their entries are not believed when these
   await later.settled()
   assert.equal(later.find(content.id)!.have.count, 2)
 })
+
+test('a store that was closed in order opens without rewriting its journal, and rewrites it after a crash', async (context) => {
+  const directory = fastDirectory(context)
+  const journal = join(directory, 'journal')
+  const sample = makeEvenSample(randomBytes('complete', 500), 100)
+  const first = await openStore({ ...OPTIONS, directory })
+  const content = await first.create(sample.manifest, { name: 'c' })
+  await content.write(0, 5, partsOf(sample, 0, 5))
+  await content.finish()
+  const crashed = fs.readFileSync(journal)
+  await first.close()
+  const isRewritten = async (): Promise<boolean> => {
+    const before = fs.statSync(journal).ino
+    const store = await openStore({ ...OPTIONS, directory })
+    const after = fs.statSync(journal).ino
+    await checkServed(store, sample, 'opened again')
+    await store.close()
+    return after !== before
+  }
+  assert.deepEqual([await isRewritten(), await isRewritten()], [false, false])
+  fs.writeFileSync(journal, crashed)
+  assert.equal(await isRewritten(), true)
+})

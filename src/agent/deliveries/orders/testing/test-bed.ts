@@ -12,6 +12,7 @@ import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import type { ServiceLog } from '../../../cluster/calls/member-calls.ts'
 import { filesIdle, passUntil } from '../../../base/testing/test-time.ts'
 import type { Deliveries, DeliveriesOptions } from '../deliveries.ts'
+import type { ApiPlace } from '../failover/failover-messages.ts'
 import type { SendOrder } from '../order-requests.ts'
 import type { DeliveryInfo, Receipt } from '../delivery-info.ts'
 import { FakeCluster } from '../../contents/testing/fake-cluster.ts'
@@ -62,6 +63,8 @@ export class Bed {
   readonly images: Map<string, DeliveriesOptions['images']> = new Map()
   /** In place of etcd, for nodes that start from now on. */
   decisions: Decisions | undefined
+  /** Answers for a node where its HTTP API listens. */
+  apiPlace: (name: string) => ApiPlace = () => ({ host: 'member', port: 7948, isTls: false })
   readonly #crashed: TestNode[] = []
 
   constructor(directory: string) {
@@ -101,6 +104,7 @@ export class Bed {
       {
         guard: this.guards.get(name),
         decisions: this.decisions,
+        apiPlace: () => this.apiPlace(name),
         images: () => (this.images.get(name) ?? noImages)(),
         hooks: new ShellHooks(() => ({ hooks: this.hooks.get(name) ?? [], timeoutMs: 60_000, environment: process.env })),
         multicast: { minReceivers: 2, isAlwaysUsed: true, isReached: (member) => this.reached.has(member), wanted: () => undefined },

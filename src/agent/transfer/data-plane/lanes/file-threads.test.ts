@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { temporaryDirectory } from '../../store/testing/store-fixture.ts'
+import { FileThreads } from './file-threads.ts'
+
+test('batches on the store’s disk run without a thread until they have taken long, and those on another disk always get one', async (t) => {
+  const directory = temporaryDirectory(t)
+  let [now, stepMs] = [0, 0]
+  const open = () => {
+    const threads = new FileThreads({ stallTimeoutMs: 600_000, now: () => (now += stepMs) }, directory)
+    t.after(() => threads.pool.close())
+    return threads
+  }
+  const look = (threads: FileThreads, place: string) => threads.runBatch('look', { prefix: `${place}/`, shown: place }, 'a', '\0')
+
+  const own = open()
+  for (let batch = 0; batch < 10; batch++) await look(own, directory)
+  assert.equal(own.pool.count, 0)
+  stepMs = 400
+  for (let batch = 0; batch < 10; batch++) await look(own, directory)
+  assert.equal(own.pool.count, 1)
+
+  stepMs = 0
+  const other = open()
+  await look(other, '/dev')
+  assert.equal(other.pool.count, 1)
+})
