@@ -155,3 +155,15 @@ test('the chunks that a failed output has truncated from the data file are missi
   await givenUp
   assert.deepEqual(content.have.ranges(), [[0, 16]])
 })
+
+test('a content that is collected while it is being created keeps the open files of its source', async (context) => {
+  const { store } = await openSample(context, temporaryDirectory(context))
+  const path = join(fs.realpathSync(temporaryDirectory(context)), 'source')
+  fs.writeFileSync(path, SAMPLE.bytes)
+  const source = await openSource(path, listOf(path))
+  const inner = store as unknown as { record: (...args: unknown[]) => Promise<void> }
+  const record = inner.record.bind(store)
+  context.mock.method(inner, 'record', (...args: unknown[]) => record(...args).then(() => store.gc()), { times: 1 })
+  await store.create(SAMPLE.manifest, { name: 'source', source })
+  assert.notEqual(source?.placement.fdOf(0), undefined)
+})

@@ -229,6 +229,16 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   }
 
   async create(manifest: Manifest, info: NewContent): Promise<StoredContent> {
+    // Nobody holds a new content yet. Its eviction would close the files of its source, which the caller is about to read.
+    const endNeed = this.#needs.add(toHex(manifest.swarmId))
+    try {
+      return await this.#findOrCreate(manifest, info)
+    } finally {
+      endNeed()
+    }
+  }
+
+  async #findOrCreate(manifest: Manifest, info: NewContent): Promise<StoredContent> {
     this.checkUsable()
     const id = toHex(manifest.swarmId)
     const contentId = manifest.contentId()
@@ -245,8 +255,8 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       await content.manifestGrew()
       content.touch()
     }
-    // Nobody holds the content yet, so it may have been evicted or collected meanwhile.
-    return content.isRemoved ? this.create(manifest, info) : content
+    // A command may have removed it meanwhile.
+    return content.isRemoved ? this.#findOrCreate(manifest, info) : content
   }
 
   async hasUnknownFiles(path: string, wantedBytes: number): Promise<boolean> {
