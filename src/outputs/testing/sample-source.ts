@@ -42,6 +42,7 @@ export class SampleSource implements OutputSource {
   }
 
   readBytes(offset: number, length: number): Promise<Uint8Array> {
+    if (length > 0 && offset + length > this.totalBytes) return Promise.reject(new RangeError('a read beyond the end of the content'))
     if (offset >= this.treeBytes) {
       this.onRead()
       this.readBytesCount += length

@@ -1,9 +1,10 @@
 /** The operations on the contents of this node's store. Each public method is also one of `DataPlane`, in the main thread. */
-import { MIN_ENTRY_BYTES, TREE_HEAD_BYTES, treeEntryCount } from '../../../core/content/tree.ts'
+import { MIN_ENTRY_BYTES, TREE_HEAD_BYTES } from '../../../core/content/tree.ts'
 import { maxEntriesInMemory, requireMemoryFor } from '../../base/directory-memory.ts'
 import { unlessAborted } from '../../base/waiting.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
+import { readEntryCount } from './entry-count.ts'
 import { requireRoom } from '../store/space/free-space.ts'
 import type { SwarmDetail, SwarmUnderWay, Ticket } from './plane-types.ts'
 import type { ContentInfo } from '../store/content-info.ts'
@@ -200,7 +201,7 @@ export class StoreOperations extends Forwarder<OfStore> {
   async #requireMemory(stored: StoredContent, arriving?: AbortSignal): Promise<void> {
     if (stored.manifest.treeBytes <= MIN_ENTRY_BYTES * maxEntriesInMemory()) return
     if (arriving !== undefined) await this.#host.sessions.bringing(stored)?.arrivals.wait(0, TREE_HEAD_BYTES, arriving)
-    requireMemoryFor(stored.info().name, treeEntryCount(await stored.readBytes(0, TREE_HEAD_BYTES)))
+    requireMemoryFor(stored.info().name, await readEntryCount(stored))
   }
 
   /** As `#find`, for one of many long reads. Those verify their chunks anyway, and a check looks at every file of a directory. */

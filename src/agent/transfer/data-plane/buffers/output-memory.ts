@@ -2,13 +2,13 @@
  * Reserves the memory for writing directories. An early stage only saves time, so it does not wait for memory: it begins only if that is
  * free. Its output takes the reservation over.
  */
-import { TREE_HEAD_BYTES, treeEntryCount } from '../../../../core/content/tree.ts'
 import { listBytes, requireMemoryForChanges } from '../../../base/directory-memory.ts'
 import { Reservation } from '../../../base/memory/reservation.ts'
 import { spareMemoryBytes } from '../../../base/process-limits.ts'
 import { systemClock } from '../../../base/time/clock.ts'
 import { within } from '../../../base/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
+import { readEntryCount } from '../entry-count.ts'
 import { countChanges } from '../../store/placed/planned-changes.ts'
 import { blake3 } from '../blake3.ts'
 import type { NodeParts } from '../node-parts.ts'
@@ -52,7 +52,7 @@ export class OutputMemory {
   ): Promise<T> {
     const { treeBytes, knownBytes } = stored.manifest
     if (treeBytes === 0) return write()
-    const entries = treeEntryCount(await stored.readBytes(0, TREE_HEAD_BYTES))
+    const entries = await readEntryCount(stored)
     const changes = await this.#changesAt(dest, stored, entries, request)
     const memory = this.#take(stored.id) ?? new Reservation(this.#host.budget, true)
     try {

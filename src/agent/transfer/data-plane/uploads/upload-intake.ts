@@ -6,12 +6,12 @@
  */
 import { randomBytes } from 'node:crypto'
 import { HASH_BYTES, isWireError, toHex } from '../../../../core/content/index.ts'
-import { TREE_HEAD_BYTES, treeEntryCount } from '../../../../core/content/tree.ts'
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { equalBytes } from '../../../../core/lib/bytes.ts'
 import { fail } from '../../../base/errors.ts'
 import { Queues } from '../../../base/queues.ts'
 import type { StoredContent } from '../../store/contract.ts'
+import { readEntryCount } from '../entry-count.ts'
 import { decompress } from '../compression/compressed-bytes.ts'
 import { isCodecMissing, loggedCodec } from '../compression/zstd.ts'
 import { isWhole } from '../sessions/swarm-sessions.ts'
@@ -136,14 +136,13 @@ export class UploadIntake {
   /** Makes the content durable, once the client has shown all of it. Errors: bad-request, too-many-files, content-incomplete, no-space. */
   async finish(id: string): Promise<void> {
     const { stored, account } = this.#planned(id)
-    const { manifest, have } = stored
+    const { have } = stored
     if (!account.settled.isFull())
       throw fail('bad-request', { reason: `chunk ${account.settled.nextClear(0)} was neither sent nor proved` })
     for (const [chunk, original] of account.originals) if (!have.has(chunk)) await stored.write(chunk, 1, [await stored.read(original, 1)])
     const maxFiles = this.#host.options.maxDirectoryFiles
     // The limit counts files and directories separately.
-    if (treeEntryCount(await stored.readBytes(0, Math.min(manifest.treeBytes, TREE_HEAD_BYTES))) > 2 * maxFiles)
-      throw fail('too-many-files', { path: stored.info().name, limit: maxFiles })
+    if ((await readEntryCount(stored)) > 2 * maxFiles) throw fail('too-many-files', { path: stored.info().name, limit: maxFiles })
     await stored.finish()
     stored.touch()
   }
