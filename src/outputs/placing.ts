@@ -79,7 +79,7 @@ export interface PlacedFiles {
   opened?: PathList
   /** The unchanged files that were in place although this member had not written them. */
   found?: number
-  /** The member that was writing to the same destination, for which this one has waited. */
+  /** For a release: the other member that has written its folder, as the shared history says. An output itself cannot know that. */
   writtenBy?: string
   /** Sentences about anything that was not done as ordered. */
   warnings?: readonly string[]

@@ -147,3 +147,35 @@ test('a member that was away while the others went on finds the same version don
   await assert.rejects(resume(), (error) => /while this one was away/.test(JSON.stringify(error)))
   assert.equal(fs.readFileSync(join(site, 'a'), 'utf8'), 'v3')
 })
+
+test('a replaced directory goes although a waiting member makes its lock there during the removal', async (context) => {
+  const { site, members } = makeMembers(context)
+  const { writer, host } = members[0]!
+  const replace = (text: string) => writeOutput(treeOf({ a: text }), site, { overwrite: true, placing: { replace: true }, writer }, host)
+  await replace('v1')
+  const old = await Directory.open(site)
+  context.after(() => old.close())
+  const late = new DestinationLock(old, lockNameOf(''), members[1]!.writer, { times: FROZEN })
+  const { rmdir } = fs.promises
+  let state: string | undefined
+  context.mock.method(fs.promises, 'rmdir', async (path: fs.PathLike) => {
+    if (String(path).endsWith('/site')) state ??= await late.take()
+    return rmdir(path)
+  })
+  const { files } = await replace('v2')
+  await late.release()
+  assert.deepEqual([state, files.left, fs.readdirSync(join(site, '..')), [...host.asides]], ['taken', undefined, ['site'], []])
+})
+
+test('a member does not take the last holder of the lock for the writer', async (context) => {
+  const { site, members } = makeMembers(context)
+  const [first, holder, last] = [members[0]!, members[1]!, members[2]!]
+  await writeOutput(treeOf({ a: 'v1' }), site, { writer: first.writer }, first.host)
+  const directory = await Directory.open(site)
+  context.after(() => directory.close())
+  const lock = new DestinationLock(directory, lockNameOf(''), holder.writer, { times: FROZEN })
+  await lock.take()
+  const options = { overwrite: true, writer: last.writer, onWait: () => void lock.release() }
+  const { files } = await writeOutput(treeOf({ a: 'v1' }), site, options, last.host)
+  assert.deepEqual([files.found, files.writtenBy], [1, undefined])
+})

@@ -10,8 +10,6 @@ import type { OutputHost } from '../job.ts'
 import type { Destination, OutputOptions } from '../open-job.ts'
 
 export class OutputLock {
-  /** The member that had the lock when this one last waited. */
-  waitedFor: string | undefined
   /** Whether the last `take` had to wait. */
   hasWaited = false
   readonly #place: Destination
@@ -95,7 +93,6 @@ export class OutputLock {
       const state = await taking.catch((error: unknown) => this.release().then(() => Promise.reject(error as Error)))
       this.#wasAway ||= lock.wasFrozen
       this.hasWaited ||= lock.waitedFor !== undefined
-      this.waitedFor = lock.waitedFor ?? this.waitedFor
       if (state === 'taken') continue
       await this.release()
       if (state === 'busy') return state

@@ -142,7 +142,6 @@ export class Commit {
     const { count, directories } = sizeOf(job, this.#steps)
     for (const path of [...this.#sweep.left, ...this.#stranded]) left.add(path)
     const written = count - directories - kept
-    const { waitedFor } = this.#lock
     return {
       written,
       unchanged: kept + job.unchanged.files,
@@ -151,7 +150,6 @@ export class Commit {
       ...(left.count > 0 && { left: left.list() }),
       ...(opened.count > 0 && { opened: opened.list() }),
       ...(found > 0 && { found }),
-      ...(written === 0 && waitedFor !== undefined && { writtenBy: waitedFor }),
       ...(job.warnings.length > 0 && { warnings: job.warnings }),
     }
   }

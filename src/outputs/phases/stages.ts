@@ -24,6 +24,8 @@ import { inBatches, inBatchesOr } from './step-batches.ts'
 const SYNCS_AT_A_TIME = 16
 /** Fewer directories have a stage each. */
 export const MIN_SHARING_HOMES = 16
+/** How often the removal of a stage begins anew because entries have appeared in it. After that it is left to the host. */
+const MAX_REMOVAL_PASSES = 16
 
 interface Stage {
   readonly home: string
@@ -242,11 +244,18 @@ export class Stages {
   }
 }
 
-/** Returns the real paths of the entries that stay. */
+/**
+ * Returns the real paths of the entries that stay. A replaced directory may get new entries during its removal: a member that shares the
+ * destination still has it open, and makes its lock there before it sees the new directory.
+ */
 async function removeStage(directory: Directory, name: string, mounts: Mounts): Promise<string[]> {
   const stuck: string[] = []
-  const found = await lookAt(directory.at(name))
   const mayGo = (path: string): Promise<boolean> => Promise.resolve(!mounts.has(path))
-  if (found !== undefined) await remove(directory, name, found, mayGo, (path) => stuck.push(path))
-  return stuck.length > 0 || (await lookAt(directory.at(name))) === undefined ? stuck : [join(directory.real, name)]
+  for (let passes = 0; stuck.length === 0; passes++) {
+    const found = await lookAt(directory.at(name))
+    if (found === undefined) break
+    if (passes === MAX_REMOVAL_PASSES) return [join(directory.real, name)]
+    await remove(directory, name, found, mayGo, (path) => stuck.push(path))
+  }
+  return stuck
 }

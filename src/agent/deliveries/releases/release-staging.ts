@@ -146,5 +146,7 @@ function stagedAt({ writer }: Site, path: string, files: PlacedFiles | undefined
   if (files === undefined) return { path }
   const { writtenBy = writer.name, ...own } = files
   const found = files.written + files.unchanged
-  return { path, files: writtenBy === writer.name ? own : { written: 0, unchanged: found, removed: 0, changedHere: 0, found, writtenBy } }
+  // The first member may have found the folder whole, too.
+  const named = files.written > 0 && { writtenBy }
+  return { path, files: writtenBy === writer.name ? own : { written: 0, unchanged: found, removed: 0, changedHere: 0, found, ...named } }
 }

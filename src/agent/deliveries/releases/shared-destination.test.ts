@@ -72,3 +72,11 @@ test('a member without a record of the folder still finds that it lacks files', 
   fs.rmSync(`${first.folderOf('v1')}/lib`, { recursive: true })
   await assert.rejects(second.undo('v2'), /lacks 1 of its 2 files/)
 })
+
+test('a member that has found the folder whole is not named as its writer', async (context) => {
+  const [first, second, third] = makeMembers(context)
+  for (const version of ['v1', 'v2']) await first.deliver(version)
+  await second.stage('v1', { deliveryId: 'again' })
+  const { files } = await third.stage('v1', { deliveryId: 'again' })
+  assert.deepEqual([files?.found, files?.writtenBy], [2, undefined])
+})
