@@ -85,7 +85,7 @@ test('the dashboard', async (all) => {
     await a.api('POST', '/v1/deliveries?reply=end', { source, selector: 'all', name: MARKUP, dest: 'in/app', createDirectories: true })
     await shows(panel(page, 'Delivery'), '1 of 2 has it')
     assert.equal(await page.locator('.delivery h2 bdi').textContent(), MARKUP)
-    await shows(panel(page, 'Failures'), /1 node dest-\S+ The /)
+    await shows(panel(page, 'Failures'), /1 node dest-missing-directory \S+ is on the way to the destination, but .* is not a directory/)
     await shows(panel(page, 'Bytes saved'), /Its source gave \d/)
     await page.getByRole('group', { name: 'us: 0 of 1 done, 1 failed' }).waitFor()
 
