@@ -59,6 +59,12 @@ test('a list gives the same names however it is saved', async () => {
   assert.deepEqual(await namesInList(Buffer.from('web1 web2\n'), 'f'), ['web1', 'web2'])
 })
 
+test('a semicolon begins a comment, unless it follows a name at once', async () => {
+  const text = '; web3\n;web4\n\t; web5, web6\nweb1 ; replaces web7\nweb2;db1; db2\n'
+  assert.deepEqual(await namesInList(Buffer.from(text), 'f'), ['web1', 'web2', 'db1', 'db2'])
+  await assert.rejects(namesInList(Buffer.from('; web3\n'), 'f'), /The list f has no names/)
+})
+
 test('a list that is empty or has other things than names is refused with its line', async () => {
   await assert.rejects(namesInList(Buffer.from('# none\n\n'), 'f'), /The list f has no names/)
   await assert.rejects(namesInList(Buffer.from('web1\nweb2 replaces web7\n'), 'f'), /Line 2 of f has "web2 replaces web7"/)

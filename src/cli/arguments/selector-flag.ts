@@ -9,6 +9,8 @@ import { namesText } from '../terminal/outcome-view.ts'
 import { readInputFile } from './input-file.ts'
 
 const NAME = /^[\w.-]{1,128}$/
+/** As in INI files, a semicolon begins a comment at the start of a line or after a space. Straight after a name it separates entries. */
+const COMMENT = /(?:#|(?:^|\s);).*/s
 const MEMBERS_MS = 5000
 
 /** A selector with a `=` stays as it is. Names that no member has are reported. Errors: usage, path-not-found, path-not-readable. */
@@ -27,9 +29,9 @@ export async function selectorOf(context: Context, to: string): Promise<string> 
   return selector
 }
 
-/** The names in a list as people save it: one or several on a line, with comments after `#`. `path` is for messages. Errors: usage. */
+/** The names in a list as people save it: one or several on a line, and comments. `path` is for messages. Errors: usage. */
 export async function namesInList(bytes: Uint8Array, path: string): Promise<string[]> {
-  const lines = (await decode(bytes, path)).split('\n').map((line) => line.replace(/#.*/s, '').trim())
+  const lines = (await decode(bytes, path)).split('\n').map((line) => line.replace(COMMENT, '').trim())
   // In a list of several lines, a further word is more likely a remark or another column than a name.
   const isOneLine = lines.filter((line) => line !== '').length === 1
   const names: string[][] = []
