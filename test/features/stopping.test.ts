@@ -19,10 +19,15 @@ async function seesAs(agent: Agent, name: string, state: string): Promise<void> 
   })
 }
 
+function holderOf(directory: string): number | undefined {
+  const lock = path.join(directory, 'lock')
+  return existsSync(lock) ? (JSON.parse(readFileSync(lock, 'utf8')) as { pid: number }).pid : undefined
+}
+
 /** Ends the agent that a command has left in the background. */
 function killHolder(directory: string): void {
-  const lock = path.join(directory, 'lock')
-  if (existsSync(lock)) process.kill((JSON.parse(readFileSync(lock, 'utf8')) as { pid: number }).pid, 'SIGKILL')
+  const pid = holderOf(directory)
+  if (pid !== undefined) process.kill(pid, 'SIGKILL')
 }
 
 test('a stopped member is named after a restart of the sender, is waited for on request, and is retired by forget', async (t) => {
@@ -145,4 +150,37 @@ test('down signals no process that a copied or stale lock names', async (t) => {
   writeFileSync(path.join(copy, 'lock'), JSON.stringify({ ...lock, pid: other.pid, directory: '' }))
   assert.match((await runCli('down', '--data', copy)).stdout, /is not running/)
   assert.deepEqual([agent.isRunning, other.signalCode], [true, null])
+})
+
+test('status, down and restart take no other agent for the one that was named', async (t) => {
+  const cluster = await Cluster.open(t)
+  const [n1, n2] = [await cluster.start('n1'), await cluster.start('n2')]
+  const broken = await cluster.file('broken.yaml', Buffer.from('bind: ['))
+  for (const command of ['status', 'down', 'restart'])
+    for (const file of [broken, path.join(cluster.directory, 'missing.yaml')]) {
+      const { code, stdout, stderr } = await n1.cli(command, '--config', file)
+      assert.deepEqual([code, stdout, stderr.includes(file)], [2, '', true], stderr)
+    }
+  const status = await statusOf('--data', n2.dataDirectory, '--api', n1.http)
+  assert.deepEqual([status.code, status.state, status.agent], [4, 'silent', undefined])
+  assert.deepEqual([n1.isRunning, n2.isRunning], [true, true])
+})
+
+test('restart and down stop a frozen agent in order', async (t) => {
+  const data: string[] = []
+  t.after(() => data.forEach(killHolder))
+  const cluster = await Cluster.open(t)
+  const agent = await cluster.start('n1')
+  data.push(agent.dataDirectory)
+  const succeed = async (command: string): Promise<void> => {
+    const { code, stderr } = await runCli(command, '--data', agent.dataDirectory)
+    assert.deepEqual([code, stderr.includes('is killed')], [0, false], stderr)
+  }
+  agent.signal('SIGSTOP')
+  assert.match((await agent.cli('restart')).stderr, /does not answer at .*\n.*with --data/)
+  await succeed('restart')
+  await agent.exited()
+  process.kill(holderOf(agent.dataDirectory)!, 'SIGSTOP')
+  await succeed('down')
+  assert.equal(holderOf(agent.dataDirectory), undefined)
 })

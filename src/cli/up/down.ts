@@ -1,7 +1,7 @@
 /** `polycast down` and `polycast restart`: their reports. The work is done in agent/operations/setup. */
 import type { AgentWish, DownResult } from '../../agent/operations/setup/bring-down.ts'
 import type { Context } from '../client/context.ts'
-import { hasCode, INTERRUPTED } from '../client/failure.ts'
+import { failure, hasCode, INTERRUPTED } from '../client/failure.ts'
 import { printable } from '../terminal/formatting.ts'
 
 /** An agent that has not answered in this time counts as silent. */
@@ -31,11 +31,17 @@ export function wishOf(context: Context, { api, data, config }: AgentFlags): Age
     ...(data !== undefined && { data }),
     ...(config !== undefined && { config }),
     isApiNamed,
-    askApi: () =>
-      context.api.json('GET /v1/agent', { signal: AbortSignal.timeout(ANSWER_MS) }).catch((error: unknown) => {
+    askApi: () => {
+      const signal = AbortSignal.timeout(ANSWER_MS)
+      return context.api.json('GET /v1/agent', { signal }).catch(async (error: unknown) => {
+        if (isApiNamed && signal.aborted) {
+          const reason = `it does not answer at ${context.api.url}, so its process is not known`
+          throw await failure('agent-not-stopped', { reason, remedy: 'run the command on its machine, with --data and its data directory' })
+        }
         if (isApiNamed || !hasCode(error, 'api-unreachable')) throw error
         return undefined
-      }),
+      })
+    },
   }
 }
 

@@ -37,7 +37,11 @@ export async function problemsOf(answers: Answers, cluster: NonNullable<Status['
 /** The problem of an agent that does not answer. `machine` is undefined if it is another machine's. */
 export function silenceProblem(api: string, machine: Status['machine']): Problem {
   if (machine === undefined)
-    return problem('agent-silent', `No agent answers at ${api}.`, 'Run polycast status on its machine, without --api.')
+    return problem(
+      'agent-silent',
+      `No agent answers at ${api}.`,
+      'Run polycast status on its machine, without --api. Give --data if its data directory is not the usual one.',
+    )
   if (machine.pid !== undefined) {
     const advice = 'It may be starting or stopping. If its API is elsewhere, give --api. If it hangs, run polycast restart.'
     return problem('agent-silent', `The agent runs as process ${machine.pid}, and does not answer at ${api}.`, advice)

@@ -15,16 +15,23 @@ const IS_SILENT = 4
 export async function status(flags: AgentFlags & CommonOptions): Promise<number> {
   const first = await Context.open(flags)
   const wish = wishOf(first, flags)
-  const { findOwnAgent } = await import('../../agent/operations/setup/bring-down.ts')
+  const [{ findOwnAgent }, { hasOwnSettings }] = await Promise.all([
+    import('../../agent/operations/setup/bring-down.ts'),
+    import('../../agent/operations/setup/machine-state.ts'),
+  ])
   let fault: unknown
   const local = await findOwnAgent(wish).catch((error: unknown) => void (fault = error))
+  if (local === undefined && !wish.isApiNamed && hasOwnSettings(wish)) {
+    // The usual address tells nothing about an agent that was named and cannot be found.
+    first.close()
+    throw fault
+  }
   const api = wish.isApiNamed || flags.api !== undefined || local === undefined ? undefined : await apiOf(local, flags)
   first.close()
   const context = await Context.open(api === undefined ? flags : { ...flags, api })
   try {
-    // With --data, the agent that answers at the usual address may be another one.
     const isDown = local !== undefined && local.holder === undefined && (local.service?.pid ?? 0) === 0
-    const answers = isDown ? undefined : await ask(context)
+    const answers = isDown ? undefined : await ask(context, local)
     if (context.interrupted.aborted) return INTERRUPTED
     const report =
       answers === undefined
@@ -52,11 +59,12 @@ async function apiOf({ holder, service }: OwnAgent, flags: AgentFlags): Promise<
   return resolved === undefined || resolved.config.httpPort === 0 ? undefined : addressOf(resolved.config)
 }
 
-/** Undefined if the agent does not answer. Errors: those of the API, such as token-needed. */
-async function ask({ api, interrupted }: Context): Promise<Answers | undefined> {
+/** Undefined if the agent does not answer, or another one answers at its address. Errors: those of the API, such as token-needed. */
+async function ask({ api, interrupted }: Context, local: OwnAgent | undefined): Promise<Answers | undefined> {
   const signal = AbortSignal.any([interrupted, AbortSignal.timeout(ANSWER_MS)])
   try {
     const info = await api.json('GET /v1/agent', { signal })
+    if (local?.directory !== undefined && info.pid !== machineOf(local).pid && info.dataDirectory !== local.directory) return undefined
     const [{ members }, own] = await Promise.all([
       api.json('GET /v1/members', { signal }),
       api

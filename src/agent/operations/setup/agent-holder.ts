@@ -5,6 +5,7 @@
  * Commands such as `polycast restore` hold the lock too, and are told from an agent by their command line.
  */
 import { readlinkSync, statSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { readSystemFile } from '../../base/process-limits.ts'
 import { findHolder } from '../../transfer/store/lock.ts'
@@ -65,6 +66,16 @@ export async function startOf({ pid, args }: AgentHolder): Promise<{ settings: A
   // The variables of this command must not reach the agent.
   const environment = { ...Object.fromEntries(Object.keys(process.env).map((name) => [name, undefined])), ...variablesOf(pid) }
   return { settings: { args, environment }, config: (await loadConfig({ ...given, environment })).config }
+}
+
+/** Whether the agent's --config or POLYCAST_CONFIG names this file. True if its arguments cannot be read. */
+export function isStartedWith({ pid, args }: AgentHolder, file: string): boolean {
+  const given = args && readArguments(args)
+  if (given === undefined) return true
+  const named = given.file ?? variablesOf(pid)['POLYCAST_CONFIG']
+  if (!named) return false
+  const [own, other] = [resolve(linkOf(pid, 'cwd') ?? '/', named), file].map((path) => statSync(path, { throwIfNoEntry: false }))
+  return own !== undefined && own.dev === other?.dev && own.ino === other.ino
 }
 
 /** The reason why this command could not start the agent again as it runs now, with the remedy. */

@@ -1,6 +1,7 @@
 /**
  * `polycast down` and `polycast restart`: stop this machine's agent in order, and start it again. The service is left to systemd. Any other
  * agent gets SIGTERM, which every version takes as a stop, and only after it was found to hold its data directory.
+ * It is treated as systemd treats a service: SIGCONT follows for a frozen agent, and SIGKILL for one that outlasts its timeouts.
  */
 import { createReadStream, existsSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -10,10 +11,11 @@ import { fail, isPolycastError } from '../../base/errors.ts'
 import { awakeClock } from '../../base/time/clock.ts'
 import { pause } from '../../base/waiting.ts'
 import { certifiedName } from '../../base/certificates/certified-name.ts'
+import { SYSTEM_CONFIG } from '../config/config-path.ts'
 import { OPTIONS } from '../config/options.ts'
 import { lastOwner } from '../startup/copied-directory.ts'
 import { readRetirement } from '../startup/retirement.ts'
-import { findAgentHolder, isRunning, restartObstacle, startOf, type AgentHolder } from './agent-holder.ts'
+import { findAgentHolder, isRunning, isStartedWith, restartObstacle, startOf, type AgentHolder } from './agent-holder.ts'
 import { configOf, type AgentSettings } from './agent-settings.ts'
 import { logFileIn, MAX_START_MS, startInBackground } from './background-agent.ts'
 import { whileLocked } from './local-agent.ts'
@@ -25,6 +27,8 @@ import type { AgentInfo } from '../../api/http/schemas/schemas.ts'
 const POLL_MS = 100
 /** A stop may take this much longer than the agent's own timeouts allow. */
 const STOP_MARGIN_MS = 30_000
+/** A killed process that takes longer than this to end hangs in the kernel. */
+const KILL_MS = 10_000
 /** The operator is told about a stop that takes longer than this. */
 const SLOW_STOP_MS = 10_000
 
@@ -60,7 +64,7 @@ export interface DownResult {
   readonly log?: string
 }
 
-/** Changes nothing. Errors: agent-not-stopped, data-dir-unusable, those of the configuration and of the API. */
+/** Changes nothing. Errors: agent-not-stopped, data-dir-unusable, usage, those of the configuration and of the API. */
 export async function findOwnAgent(wish: AgentWish): Promise<OwnAgent> {
   const found = await findService()
   const service = found.state === 'installed' ? found : undefined
@@ -80,7 +84,7 @@ export async function findOwnAgent(wish: AgentWish): Promise<OwnAgent> {
     const resolved = service.settings && (await configOf(service.settings).catch(() => undefined))
     return { directory: resolved?.config.dataDirectory, service }
   }
-  const directory = wish.data === undefined ? (await examineMachine(wish)).config.dataDirectory : resolve(wish.data)
+  const directory = wish.data === undefined ? await configuredDirectory(wish) : resolve(wish.data)
   const holder = findAgentHolder(directory)
   if (holder !== undefined) return described(directory, holder)
   const info = await wish.askApi().catch((error: unknown) => (isUsual ? Promise.reject(error) : undefined))
@@ -119,6 +123,17 @@ export async function restart(wish: AgentWish, operator: Operator): Promise<Down
     ...((await isRetired()) && { isRetired: true }),
     ...(service === undefined && { log: logFileIn(directory!) }),
   }
+}
+
+/** A file that names no data directory gives the usual one, in which an agent with another file may run. */
+async function configuredDirectory(wish: AgentWish): Promise<string> {
+  const { config, origins, file } = await examineMachine(wish)
+  const directory = config.dataDirectory
+  if (file === undefined || file === SYSTEM_CONFIG || origins.dataDirectory.source !== 'default') return directory
+  const holder = findAgentHolder(directory)
+  if (holder === undefined || isStartedWith(holder, file)) return directory
+  const reason = `${file} names no data directory, and the agent of ${directory} was not started with that file. Name the agent with --data.`
+  throw fail('usage', { reason })
 }
 
 async function restartInBackground(directory: string, holder: AgentHolder | undefined, wish: AgentWish, operator: Operator): Promise<void> {
@@ -160,25 +175,41 @@ async function usualSettings(directory: string, wish: AgentWish): Promise<AgentS
 
 async function stopHolder(holder: AgentHolder, { tell, signal }: Operator): Promise<void> {
   const { pid } = holder
-  // The timeouts only limit the wait, so the defaults will do if the configuration has a fault.
+  // A fault in the configuration must not keep the operator from stopping the agent.
   const config = (await startOf(holder).catch(() => undefined))?.config
   const limitMs = (config?.drainTimeoutMs ?? 0) + (config?.shutdownTimeoutMs ?? OPTIONS.shutdownTimeoutMs.default) + STOP_MARGIN_MS
   signal.throwIfAborted()
+  sendSignal(holder, 'SIGTERM')
+  sendSignal(holder, 'SIGCONT')
+  if (await endsWithin(holder, SLOW_STOP_MS, signal)) return
+  tell('The agent is still stopping. It waits for transfers for as long as drain-timeout says.')
+  if (await endsWithin(holder, limitMs - SLOW_STOP_MS, signal)) return
+  // Without its timeouts, an agent that hangs cannot be told from one that waits for transfers.
+  if (config === undefined)
+    throw fail('agent-not-stopped', { reason: `its process ${pid} has not ended after SIGTERM`, remedy: `run: kill -9 ${pid}` })
+  tell(`The agent has not ended in time, so its process ${pid} is killed.`)
+  sendSignal(holder, 'SIGKILL')
+  if (await endsWithin(holder, KILL_MS, signal)) return
+  const remedy = 'bring back the disk that it waits for, thaw its control group, or reboot'
+  throw fail('agent-not-stopped', { reason: `its process ${pid} has not ended after SIGKILL`, remedy })
+}
+
+function sendSignal(holder: AgentHolder, name: NodeJS.Signals): void {
   try {
-    if (isRunning(holder)) process.kill(pid, 'SIGTERM')
+    if (isRunning(holder)) process.kill(holder.pid, name)
   } catch (error) {
-    if (errnoOf(error) !== 'ESRCH')
-      throw fail('agent-not-stopped', { reason: `its process ${pid} belongs to another user`, remedy: 'run the command with sudo' }, error)
+    if (errnoOf(error) === 'ESRCH') return // It has ended just now.
+    const reason = `its process ${holder.pid} belongs to another user`
+    throw fail('agent-not-stopped', { reason, remedy: 'run the command with sudo' }, error)
   }
-  let isTold = false
-  for (const startedAt = performance.now(); isRunning(holder); await pause(awakeClock, POLL_MS, signal)) {
+}
+
+async function endsWithin(holder: AgentHolder, ms: number, signal: AbortSignal): Promise<boolean> {
+  for (const endsAt = performance.now() + ms; isRunning(holder); await pause(awakeClock, POLL_MS, signal)) {
     signal.throwIfAborted()
-    const tookMs = performance.now() - startedAt
-    if (tookMs > limitMs)
-      throw fail('agent-not-stopped', { reason: `its process ${pid} has not ended after SIGTERM`, remedy: `run: kill -9 ${pid}` })
-    if (tookMs > SLOW_STOP_MS && !isTold) tell('The agent is still stopping. It waits for transfers for as long as drain-timeout says.')
-    isTold = tookMs > SLOW_STOP_MS
+    if (performance.now() > endsAt) return false
   }
+  return true
 }
 
 /** An agent in another container, or on another machine with the same disk, shows only by its lock. */
