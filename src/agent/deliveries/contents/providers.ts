@@ -1,6 +1,7 @@
 /** Finds the provider of a source's content, for gets and deliveries alike. To get the next one, a caller names those that have failed. */
 import { fail } from '../../base/errors.ts'
 import { ownTimeWarnings } from '../../transfer/sources/early-times.ts'
+import { ownWriterWarnings } from '../../transfer/sources/open-sources.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { openedHere, renamed, type Opened, type ContentLocator } from './content-locator.ts'
 import type { PathOptions, ContentPublisher } from './content-publisher.ts'
@@ -36,8 +37,9 @@ export async function findProvider(
   const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
   if (source.kind === 'path') {
     const opened = openedHere(await publisher.path(source.path, { ...options, isFresh: freshness.isFresh }))
-    const early = placing?.times === true ? await ownTimeWarnings(source.path) : []
-    return early.length === 0 ? opened : { ...opened, warnings: [...(opened.warnings ?? []), ...early] }
+    // A file that is known is not read again, so its reading could not give these warnings.
+    const own = [...(await ownWriterWarnings(source.path)), ...(placing?.times === true ? await ownTimeWarnings(source.path) : [])]
+    return own.length === 0 ? opened : { ...opened, warnings: [...(opened.warnings ?? []), ...own] }
   }
   if (source.kind === 'url') {
     const open = async (source: UrlSource) => ({ ...(await locator.url(source, { ...freshness, avoid, signal })), source })

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { utimes } from 'node:fs/promises'
+import { open, utimes } from 'node:fs/promises'
 import test from 'node:test'
 import type { DataPlane, PublishedContent, PublishInput } from '../../transfer/data-plane/data-plane.ts'
 import { fail } from '../../base/errors.ts'
@@ -131,3 +131,19 @@ test('an order with --times warns of a file from before 1970, also when the file
     `--times cannot keep dates before 1970, so ${source} is dated 1970-01-01 on the members.`,
   ])
 })
+
+test(
+  'an order warns of a file that is open for writing, also when the file is known',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const bed = await Bed.open(t, ['n1', 'n2'])
+    const source = await bed.file('dump', Buffer.from('x'))
+    const reader = await open(source, 'r')
+    t.after(() => reader.close())
+    assert.equal((await bed.send('n1', { source, selector: 'all' })).warnings, undefined)
+    const writer = await open(source, 'a')
+    t.after(() => writer.close())
+    const { state, warnings } = await bed.send('n1', { source, selector: 'all' })
+    assert.deepEqual([state, warnings], ['done', [`${source} is open for writing, so the members may get it half written.`]])
+  },
+)

@@ -7,6 +7,7 @@ import {
   lutimes,
   mkdir,
   mkdtemp,
+  open,
   readdir,
   readFile,
   readlink,
@@ -240,7 +241,8 @@ test('while files come and go, those that stay are delivered', async (t) => {
       const tree = decodeTree((await bytesOf(stream)).subarray(0, stream.treeBytes))
       assert.ok(!isWireError(tree))
       assert.equal(tree.filter(({ path }) => path.startsWith('keep')).length, 50)
-      for (const warning of stream.warnings) assert.match(warning, /gone\d.* was left out: it was deleted while the directory was read\.$/)
+      for (const warning of stream.warnings)
+        assert.match(warning, /gone\d.* (was left out: it was deleted while the directory was read|is open for writing, .*)\.$/)
     }
   } finally {
     isOver = true
@@ -329,6 +331,21 @@ test('the files that a delivery is staging in a directory are not sent with it',
     ['d', usersFolder, usersFile],
   )
   assert.deepEqual(warnings, [`${join(folder, stage)} was left out: a delivery to this machine stages its files in it.`])
+})
+
+test('files that are open for writing get one warning, also among many', { skip: process.platform !== 'linux' }, async (t) => {
+  const folder = await folderFor(t)
+  for (let index = 0; index < 300; index++) await writeFile(join(folder, `f${index}`), 'x')
+  const writers = [await open(join(folder, 'empty'), 'w'), await open(join(folder, 'f299'), 'a')]
+  await writers[1]!.write('y')
+  // Files of one tick of the clock have the same time of change.
+  const last = (await stat(join(folder, 'f298'), { bigint: true })).ctimeNs
+  for (const writer of writers) while ((await writer.stat({ bigint: true })).ctimeNs <= last) await writer.chmod(0o644)
+  const { warnings, version } = await opened(folder)
+  await Promise.all(writers.map((writer) => writer.close()))
+  assert.match(warnings.join('\n'), /^\S+\/(empty|f299) and 1 more are open for writing, so the members may get them half written\.$/)
+  assert.equal(version, undefined, 'the next order lists the directory again, and warns too')
+  assert.deepEqual((await opened(folder)).warnings, [])
 })
 
 test('dates before 1970 get one warning, and only where times are kept', async (t) => {

@@ -8,6 +8,7 @@ import { basename, resolve } from 'node:path'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import { untilCancelled } from '../../sources/cancel.ts'
 import type { ListedSource } from '../../sources/finished-source.ts'
+import { writerWarnings } from '../../sources/open-sources.ts'
 import { isSettled } from '../../sources/source-file.ts'
 import { Listing, type ListOptions } from './tree-source-listing.ts'
 
@@ -29,7 +30,7 @@ export interface TreeStream {
   readonly source: ListedSource
   /** For some of `files`, by their indexes: see `marksOf` in steady-file.ts. */
   readonly marks: readonly (number | undefined)[]
-  /** One sentence for each entry that was left out, with the reason, and one about the links that lead outside. */
+  /** One sentence for each entry that was left out, with the reason, and one each about links that lead outside and about writers. */
   readonly warnings: readonly string[]
   /** The same as long as nothing in the directory changes; undefined where that cannot be told, or there is a warning. */
   readonly version: string | undefined
@@ -53,7 +54,7 @@ export async function openTree(path: string, options: ListOptions): Promise<Tree
     if (fileOrder !== undefined) listed.reorder(fileOrder)
     const totalBytes = listed.list.lineUp(tree.length)
     const files = listed.areAllThere ? listed.list : new FileList()
-    const { warnings } = listing
+    const warnings = [...listing.warnings, ...(await writerWarnings(root, listed.list, options.system?.watched))]
     return {
       totalBytes,
       treeBytes: tree.length,

@@ -12,6 +12,7 @@ import { nativePath } from '../../../../outputs/native-path.ts'
 import { fromErrno, rethrow } from '../../../base/errno.ts'
 import { fail } from '../../../base/errors.ts'
 import { ownTimeWarnings } from '../../sources/early-times.ts'
+import { ownWriterWarnings } from '../../sources/open-sources.ts'
 import { openFileSource } from '../../sources/file-source.ts'
 import { isUntouched } from '../../sources/steady-file.ts'
 import { blake3 } from '../blake3.ts'
@@ -50,7 +51,7 @@ export class UploadSource {
     const found = await stat(nativePath(path)).catch(rethrow('read-path', path))
     const attributes = { mode: found.mode & 0o777, modifiedAtMs: Math.max(0, found.mtimeMs) }
     const listed = await streamOf(path, found.isDirectory(), options)
-    const warnings = [...listed.warnings, ...(options.hasTimes ? await ownTimeWarnings(path) : [])]
+    const warnings = [...listed.warnings, ...(await ownWriterWarnings(path)), ...(options.hasTimes ? await ownTimeWarnings(path) : [])]
     return new UploadSource(path, attributes, options, { ...listed, warnings })
   }
 
