@@ -8,6 +8,11 @@ import type { GivenOrder } from './written-places.ts'
 
 type AfterWrite = (failure: Failure | undefined) => void
 
+/**
+ * The entries that must survive a power cut. An accepted offer is one of them: its coordinator waits for the receipt from then on, and
+ * gossip does not tell it of a restart that is over before anybody misses the node.
+ */
+const SYNCED: ReadonlySet<string> = new Set(['inbound', 'inbound-placing', 'inbound-receipt'])
 const RETRY: Backoff = { firstMs: 250, maxMs: 30_000 }
 /** A receiver stops calling a coordinator that has not answered for so long. */
 export const GIVE_UP_MS: number = 7 * 24 * 3_600_000
@@ -37,7 +42,7 @@ export class ReceiverContext<Terms, Receipt> {
     const write = this.nextNumber()
     this.options.ledger.apply(entry)
     this.#writes.set(write, { id, waiting: then === undefined ? [] : [then] })
-    this.outputs.push({ type: 'record', write, id, entry, isSynced: entry.t === 'inbound-placing' || entry.t === 'inbound-receipt' })
+    this.outputs.push({ type: 'record', write, id, entry, isSynced: SYNCED.has(entry.t) })
   }
 
   recorded(write: number, failure: Failure | undefined): void {

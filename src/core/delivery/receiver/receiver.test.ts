@@ -344,3 +344,13 @@ test('a standing order repairs a loss after a later order has returned to its co
   assert.equal(script.steps, 'prepare fetch verify before place finish')
   assert.ok(script.of('record').every(({ entry }) => entry.t !== 'written'))
 })
+
+test('an offer is accepted only once a power cut cannot take it back, and its fetch does not wait for that', () => {
+  const script = new Script('record')
+  script.offer()
+  const [first] = script.of('record')
+  assert.deepEqual([first?.entry.t, first?.isSynced, script.reply], ['inbound', true, undefined])
+  assert.match(script.steps, /^prepare fetch/)
+  script.release()
+  assert.deepEqual(script.reply, { state: 'running' })
+})
