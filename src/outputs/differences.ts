@@ -5,6 +5,7 @@ import { findDelivered } from './delivered.ts'
 import type { Delivered, DeliveredEntry, DeliveredRecords, OpenRecord } from './delivered.ts'
 import { lookAt } from './disk/look.ts'
 import { readLink } from './disk/directory.ts'
+import { errnoName } from './failures.ts'
 import { splitPath } from './job.ts'
 import { compareWithRecord } from './local-changes.ts'
 import { nativePath } from './native-path.ts'
@@ -16,20 +17,25 @@ export interface Differences {
   readonly missing: number
   /** Their paths below the destination. */
   readonly changed: readonly string[]
+  /** The files and directories in whose place is a link that leads nowhere. */
+  readonly dangling: readonly string[]
+  /** The files that were delivered as executable and that their owner cannot execute any more, with the bits that they were given. */
+  readonly unrunnable: ReadonlyMap<string, number>
 }
 
 /**
- * How closely it looks. `names` only lists directories, so it is quick and finds no changed files. `stamps` compares sizes and mtimes.
- * `bytes` also finds the edits that have kept both.
+ * How closely it looks. `names` lists directories and looks only at links and programs, so it is quick and finds no changed files.
+ * `stamps` compares sizes and mtimes. `bytes` also finds the edits that have kept both.
  */
 export type Depth = 'names' | 'stamps' | 'bytes'
 
 const LOOKS_AT_ONCE = 16
 const MAX_LISTINGS = 64
+const OWNER_EXECUTES = 0o100
 
 /**
- * Undefined if there is no record. A link in the place of a file or a directory is no difference: hooks put links to the machine's own
- * settings and data there.
+ * Undefined if there is no record. A link in the place of a file or a directory is no difference if it leads somewhere: hooks put links
+ * to the machine's own settings and data there.
  */
 export async function differencesAt(dest: string, records: DeliveredRecords, depth: Depth = 'stamps'): Promise<Differences | undefined> {
   const record = await records.open(dest)
@@ -37,7 +43,7 @@ export async function differencesAt(dest: string, records: DeliveredRecords, dep
 }
 
 async function compare(dest: string, record: OpenRecord, depth: Depth): Promise<Differences | undefined> {
-  const counts = { total: 0, missing: 0, changed: [] as string[] }
+  const counts = { total: 0, missing: 0, changed: [] as string[], unrunnable: new Map<string, number>() }
   const links = new Set<string>()
   const isBehindLink = (path: string): boolean => path !== '.' && (links.has(path) || isBehindLink(dirname(path)))
   // A name that cannot be looked at is as good as missing.
@@ -53,18 +59,26 @@ async function compare(dest: string, record: OpenRecord, depth: Depth): Promise<
     // A file system that ignores case may list the name in another spelling.
     return (await listing).get(name) ?? look(path).then((found) => found && found.kind === 'symlink')
   }
+  const dangling: string[] = []
   const findLinks = (part: Delivered): Promise<void> =>
     forEachOf(part.entries, LOOKS_AT_ONCE, async ([path, entries]) => {
-      if (isDirectory(entries) && (await isLink(path)) === true) links.add(path)
+      if (entries.some(({ kind }) => kind === 'symlink') || (await isLink(path)) !== true) return
+      if (isDirectory(entries)) links.add(path)
+      if (await leadsNowhere(join(dest, path))) dangling.push(path)
     })
   const count = (part: Delivered): Promise<void> =>
     forEachOf(part.entries, LOOKS_AT_ONCE, async ([path, entries]) => {
       if (isDirectory(entries) || isBehindLink(dirname(path))) return
       counts.total++
-      if (depth === 'names') return void (counts.missing += Number((await isLink(path)) === undefined))
+      const isProgram = entries.every(({ kind, givenMode = 0 }) => kind === 'file' && (givenMode & OWNER_EXECUTES) !== 0)
+      if (depth === 'names' && !isProgram) return void (counts.missing += Number((await isLink(path)) === undefined))
       const found = await look(path)
       if (found === undefined) return void counts.missing++
-      if (found.kind === 'symlink' && entries.every(({ kind }) => kind !== 'symlink')) return
+      // A file with its first ctime has never had the bit, because its file system keeps no modes.
+      const isTouched = entries.every(({ stamp }) => stamp?.ctimeNs !== found.ctimeNs)
+      if (isProgram && isTouched && found.kind === 'file' && (found.mode & OWNER_EXECUTES) === 0)
+        counts.unrunnable.set(path, entries[0]!.givenMode!)
+      if (depth === 'names' || (found.kind === 'symlink' && entries.every(({ kind }) => kind !== 'symlink'))) return
       const at = nativePath(join(dest, path))
       const isChanged =
         depth === 'bytes'
@@ -72,7 +86,16 @@ async function compare(dest: string, record: OpenRecord, depth: Depth): Promise<
           : findDelivered(entries, found, found.kind === 'symlink' ? await readLink(at) : undefined) === undefined
       if (isChanged) counts.changed.push(path)
     })
-  return (await record.inParts(findLinks)) && (await record.inParts(count)) ? counts : undefined
+  if (!(await record.inParts(findLinks)) || !(await record.inParts(count))) return undefined
+  return { ...counts, dangling: dangling.filter((path) => !isBehindLink(dirname(path))) }
+}
+
+/** A target that is closed to this user may well be there. */
+function leadsNowhere(path: string): Promise<boolean> {
+  return fs.promises.stat(nativePath(path)).then(
+    () => false,
+    (error: unknown) => ['ENOENT', 'ENOTDIR', 'ELOOP'].includes(errnoName(error) ?? ''),
+  )
 }
 
 function isDirectory(entries: readonly DeliveredEntry[]): boolean {

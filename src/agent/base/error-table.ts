@@ -455,6 +455,14 @@ export const ERRORS = {
   'release-in-the-way': {
     message: '{path} is {found}, but releases need {wanted} at that path.',
     advice: 'Nothing was changed there. Move it away, or give another --dest.',
+    variants: {
+      'shared-link': {
+        message: 'Nothing can be created through the link {path}: {?reason}.',
+        advice:
+          'The node has not switched. Let the link lead to a directory of its own below dest-roots, or create the shared paths there.',
+      },
+    },
+    details: ['reason'],
     status: 409,
   },
   'dest-is-root': {
@@ -471,6 +479,12 @@ export const ERRORS = {
   'shared-path-missing': {
     message: 'The shared path {path} does not exist: {reason}.',
     advice: 'The node has not switched. Create the file there. For a directory that starts empty, end its --shared path with a slash.',
+    variants: {
+      'other-disk': {
+        message: 'The shared path {path} does not exist: {reason}.',
+        advice: 'The node has not switched. Stop the application, copy its files to shared with cp -a, and send the release again.',
+      },
+    },
     status: 409,
   },
   'delivered-files-missing': {
@@ -491,7 +505,7 @@ export const ERRORS = {
       damaged: {
         message: 'The release {id} is damaged: {?reason}.',
         advice:
-          'Find out what has removed them, and send the release again. An undo brings missing files only if a live member has them all.',
+          'Find out what has damaged it, and send the release again. An undo brings missing files only if a live member has them all.',
       },
       'not-in-use': {
         message: 'The release {id} is not in use after its switch: {?reason}.',

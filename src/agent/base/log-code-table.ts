@@ -595,6 +595,13 @@ export const LOG_CODES = {
     advice: 'Fix the cause in the field reason, such as a mount or a file of another user in the folder.',
     page: 'docs/operating/releases.md',
   },
+  'release-files-rescued': {
+    level: 'warn',
+    meaning:
+      'An old release had files of the application at a shared path, which shared lacks or has with other bytes. They are moved aside.',
+    advice: 'Compare the directory in the field path with shared, take what you need, and remove it.',
+    page: 'docs/operating/releases.md',
+  },
 
   // Container images.
   'mirror-address-unusable': {

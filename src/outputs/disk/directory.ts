@@ -132,9 +132,14 @@ export class Roots {
     return new Roots([], [real])
   }
 
+  /** Whether a real directory is a root or lies below one. */
+  has(real: string): boolean {
+    return this.#real.some((root) => isWithin(root, real))
+  }
+
   /** Refuses a directory that is neither a root nor below one. `path` is the requested path, for the error. */
   check(real: string, path: string): void {
-    if (this.#real.some((root) => isWithin(root, real))) return
+    if (this.has(real)) return
     if (this.#given.length === 0) throw notWritable(path, `there is a link that leads out of ${this.#real.join()}`)
     throw OutputFailure.refused({ code: 'dest-outside-root', params: { path, roots: this.#given.join(', '), variant: 'link' } })
   }

@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { treeOf } from '../../../outputs/testing/sample-source.ts'
 import { fastDirectory } from '../../transfer/store/testing/store-fixture.ts'
 import type { ReleaseOrder } from './release-staging.ts'
+import type { Switched } from './releases.ts'
 import { Bed, versionOf } from './testing/bed.ts'
 
 async function bedWith(context: TestContext, ...versions: string[]): Promise<Bed> {
@@ -76,4 +78,73 @@ test('an undo fails if its release is still in use and the history has lost the 
   fs.rmSync(bed.at('.polycast-releases.json'))
   const undoing = bed.releases.undo(bed.place, { deliveryId: 'undo', undoes: 'v2', switchedTo: bed.folderOf('v2') })
   await assert.rejects(undoing, { code: 'undo-impossible' })
+})
+
+const PROGRAM = treeOf({ version: 'v1', run: { mode: 0o755, text: '#!/bin/sh' }, 'lib/same': 'always' })
+const modeOfRun = (bed: Bed): number => fs.statSync(bed.at('current/run')).mode & 0o777
+const programOrder = (bed: Bed, deliveryId: string): ReleaseOrder =>
+  bed.order('v1', { deliveryId, contentId: PROGRAM.id, ...(deliveryId === 'undo' && { undoes: 'v2' }) })
+
+/** Takes the steps of a member. An undo writes the content only if the folder cannot be used as it is. */
+async function sendProgram(bed: Bed, deliveryId: string): Promise<Switched & { isFetched: boolean }> {
+  const order = programOrder(bed, deliveryId)
+  const isFetched = order.undoes === undefined || (await bed.releases.reserve(bed.place, order)) === undefined
+  const content = isFetched ? { write: bed.writer(PROGRAM), samples: async function* () {} } : undefined
+  if (content !== undefined) await bed.releases.stage(bed.place, order, content.write)
+  await bed.releases.ready(bed.place, order, content)
+  return { ...(await bed.releases.switchTo(bed.place, order)), isFetched }
+}
+
+/** The kernel's clock has coarse steps, and only a new ctime shows a chmod. */
+function takeBit(folder: string): void {
+  const ctimeOf = (): bigint => fs.statSync(join(folder, 'run'), { bigint: true }).ctimeNs
+  for (const before = ctimeOf(); ctimeOf() === before;) fs.chmodSync(join(folder, 'run'), 0o640)
+}
+
+function breakLink(folder: string, path: string): void {
+  fs.rmSync(join(folder, path), { recursive: true })
+  fs.symlinkSync('../../nowhere', join(folder, path))
+}
+
+for (const [way, isInUse] of [
+  ['undo', false],
+  ['undo', true],
+  ['again', false],
+  ['again', true],
+] as const) {
+  test(`a lost executable bit and a link that leads nowhere are repaired: ${way}, in use: ${isInUse}`, async (context) => {
+    for (const path of [undefined, 'lib/same', 'lib']) {
+      const bed = await bedWith(context)
+      const { path: folder = '' } = await sendProgram(bed, 'v1')
+      if (!isInUse) await bed.deliver('v2')
+      takeBit(folder)
+      if (path !== undefined) breakLink(folder, path)
+      const { error, differingFiles } = await sendProgram(bed, way)
+      const text = fs.readFileSync(bed.at('current/lib/same'), 'utf8')
+      assert.deepEqual([error, differingFiles, modeOfRun(bed), text], [undefined, undefined, 0o750, 'always'])
+    }
+  })
+}
+
+test('without the content an undo gives an executable bit back, and fails for a link that leads nowhere', async (context) => {
+  const bed = await bedWith(context)
+  const { path: folder = '' } = await sendProgram(bed, 'v1')
+  await bed.deliver('v2')
+  takeBit(folder)
+  assert.deepEqual([(await bed.undo('v2')).error, modeOfRun(bed)], [undefined, 0o750])
+  await bed.deliver('v3')
+  breakLink(folder, 'run')
+  await assert.rejects(bed.releases.reserve(bed.place, programOrder(bed, 'undo'), true), /leads nowhere in the place of run/)
+  await assert.rejects(bed.undo('v3'), /leads nowhere in the place of run/)
+})
+
+test('the modes and links that a hook has left are no damage', async (context) => {
+  const bed = await bedWith(context)
+  bed.hook = ({ path }) => (takeBit(path), breakLink(path, 'lib/same'), 0)
+  const sent = await sendProgram(bed, 'v1')
+  bed.hook = () => 0
+  await bed.deliver('v2')
+  const { error, differingFiles, isFetched } = await sendProgram(bed, 'undo')
+  assert.deepEqual([sent.error, sent.differingFiles, error, differingFiles], [undefined, undefined, undefined, undefined])
+  assert.deepEqual([isFetched, modeOfRun(bed)], [false, 0o640])
 })

@@ -3,7 +3,7 @@ import { realPath } from '../../../outputs/native-path.ts'
 import { CURRENT } from '../../../outputs/release-links.ts'
 import type { PolycastError } from '../../base/errors.ts'
 import { fail } from '../../base/errors.ts'
-import { damaged, isAsItRan, stateOf } from './folder-state.ts'
+import { damaged, isAsItRan, lostIn, noteAltered, stateOf } from './folder-state.ts'
 import type { Switch } from './history.ts'
 import type { HookResult } from './hook-result.ts'
 import { isOthers, type Site } from './site.ts'
@@ -70,7 +70,7 @@ export async function inUse(site: Site): Promise<Switched> {
   return { path: site.layout.pathOf(link), ...(contentId === undefined ? {} : { contentId }) }
 }
 
-/** Hooks may remove files on purpose, such as an archive that they unpack. So with hooks, missing files are only reported. */
+/** Hooks may remove files on purpose, such as an archive that they unpack, or change modes. So with hooks the look fails no release. */
 async function lookAtResult(site: Site, { to, undoes }: Switch, hasHooks: boolean): Promise<Switched> {
   const { layout } = site
   const [wanted, found] = await Promise.all([to, CURRENT].map((link) => realPath(layout.pathOf(link)).catch(() => undefined)))
@@ -80,9 +80,16 @@ async function lookAtResult(site: Site, { to, undoes }: Switch, hasHooks: boolea
   }
   const folder = folderAt(site, to)
   const state = folder && (await stateOf(site, folder, 'names'))
-  if (folder === undefined || state === undefined || state.missing === 0) return {}
-  const isIntended = hasHooks || (undoes !== undefined && isAsItRan(folder, state, hasHooks))
-  return isIntended ? { differingFiles: state.missing } : { error: damaged(site, folder, state) }
+  if (folder === undefined || state === undefined) return {}
+  const isKnown = folder.alteredByHooks !== undefined
+  const altered = state.dangling.length + state.unrunnable.size
+  const isNews = altered > 0 || folder.alteredByHooks?.length !== 0
+  if (hasHooks && isNews && (await noteAltered(site, folder))) await noteHistory(site)
+  const differingFiles = hasHooks && (isKnown || undoes === undefined) ? state.missing : lostIn(state) + state.unrunnable.size
+  if (differingFiles === 0) return {}
+  const isIntended =
+    hasHooks || ((!isKnown || altered === 0) && (state.missing === 0 || (undoes !== undefined && isAsItRan(folder, state, false))))
+  return isIntended ? { differingFiles } : { error: damaged(site, folder, state) }
 }
 
 /** Notes how many files the release lacks that has just been left, for an undo that returns to it. */

@@ -1,13 +1,16 @@
 /**
- * Looks at the files in the folder of a release. A cleaner or a person may have removed some since they were written, and a receipt must
- * not say `done` for such a folder.
+ * Looks at the files in the folder of a release. A cleaner or a person may have removed or spoilt some since they were written, and a
+ * receipt must not say `done` for such a folder.
  */
 import * as fs from 'node:fs'
-import { join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
 import { parseJson } from '../../../core/lib/unknown-values.ts'
 import { differencesAt, type Depth } from '../../../outputs/differences.ts'
+import { closing } from '../../../outputs/disk/closing.ts'
+import { NOT_ORDERED } from '../../../outputs/disk/rights.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
+import { explainError } from '../../base/errno.ts'
 import type { PolycastError } from '../../base/errors.ts'
 import { fail } from '../../base/errors.ts'
 import type { Folder } from './history.ts'
@@ -19,29 +22,105 @@ export interface FolderState {
   readonly total: number
   readonly missing: number
   readonly changed: number
+  /** As in `Differences`, by their paths below the folder, and without those that its hooks have left so. */
+  readonly dangling: readonly string[]
+  readonly unrunnable: ReadonlyMap<string, number>
 }
+
+/** The length of all paths in `Folder.alteredByHooks`. It keeps the history small. */
+const MAX_ALTERED_LENGTH = 8192
+const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 
 /** A member that shares the destination may have no record of the folder. It can then only count the files. */
 export async function stateOf({ layout, records }: Site, folder: Folder, depth: Depth): Promise<FolderState> {
   const path = layout.pathOf(linkTo(folder.name))
   const { file = '' } = (parseJson(folder.form) ?? {}) as { file?: string }
   const differences = await differencesAt(join(path, file), records, depth)
-  if (differences !== undefined) return { ...differences, changed: differences.changed.length }
-  const { files: total = 0 } = folder
-  return { total, missing: total === 0 ? 0 : Math.max(0, total - (await countFiles(path))), changed: 0 }
+  if (differences === undefined) {
+    const { files: total = 0 } = folder
+    const missing = total === 0 ? 0 : Math.max(0, total - (await countFiles(path)))
+    return { total, missing, changed: 0, dangling: [], unrunnable: new Map() }
+  }
+  const intended = new Set(folder.alteredByHooks)
+  const unrunnable = [...differences.unrunnable].map(([below, mode]) => [join(file, below), mode] as const)
+  return {
+    ...differences,
+    changed: differences.changed.length,
+    dangling: differences.dangling.map((below) => join(file, below)).filter((one) => !intended.has(one)),
+    unrunnable: new Map(unrunnable.filter(([one]) => !intended.has(one))),
+  }
+}
+
+/** The number of names that only the content can bring back. */
+export function lostIn({ missing, dangling }: FolderState): number {
+  return missing + dangling.length
+}
+
+/**
+ * Gives programs their executable bits back, which takes no content. All other bits and the owner stay as the machine has set them.
+ * Errors: release-missing.
+ */
+export async function restorePrograms(site: Site, folder: Folder): Promise<void> {
+  const { layout } = site
+  for (const [below, given] of (await stateOf(site, folder, 'names')).unrunnable) {
+    const path = join(linkTo(folder.name), below)
+    const restore = async (handle: fs.promises.FileHandle): Promise<void> => {
+      const { mode, nlink } = await handle.stat()
+      if (nlink > 1) throw new Error('it has other hard links, which would change with it')
+      // Set-uid and set-gid go, because the bytes may be somebody else's by now.
+      await handle.chmod((mode & 0o777) | 0o100 | (given & ((mode & 0o044) >> 2)))
+      await handle.sync()
+    }
+    await layout
+      .inDirectory(dirname(path), NOT_ORDERED, (parent) =>
+        closing(fs.promises.open(parent.at(basename(path)), O_RDONLY | O_NOFOLLOW | O_NONBLOCK), restore),
+      )
+      .catch((error: unknown) => {
+        // A hook may have taken the bit, and have given the file to another user.
+        if (folder.alteredByHooks === undefined) return
+        throw damagedFor(
+          site,
+          folder,
+          `${layout.pathOf(path)} has lost its executable bit, and cannot get it back (${explainError(error)})`,
+        )
+      })
+  }
+}
+
+/** Notes how hooks have left a folder that was repaired before they ran. Returns whether the history has to be written. */
+export async function noteAltered(site: Site, folder: Folder): Promise<boolean> {
+  const { dangling, unrunnable } = await stateOf(site, { ...folder, alteredByHooks: [] }, 'names')
+  const [before, paths] = [folder.alteredByHooks, [...dangling, ...unrunnable.keys()].toSorted()]
+  folder.alteredByHooks = paths.join().length > MAX_ALTERED_LENGTH ? undefined : paths
+  return JSON.stringify(before) !== JSON.stringify(folder.alteredByHooks)
 }
 
 /**
  * Whether a folder lacks only files that it lacked already when it was last in use. An undo may return to it if nobody has the content any
  * more. Earlier versions did not count those files, so a folder of theirs passes if it has any file and hooks may have removed the others.
+ * Links that lead nowhere pass only if it is unknown whether hooks have made them.
  */
-export function isAsItRan({ files, missingWhenLeft }: Folder, { total, missing }: FolderState, hasHooks: boolean): boolean {
+export function isAsItRan(
+  { files, missingWhenLeft, alteredByHooks }: Folder,
+  { total, missing, dangling }: FolderState,
+  hasHooks: boolean,
+): boolean {
+  if (dangling.length > 0 && alteredByHooks !== undefined) return false
   return missing <= (missingWhenLeft ?? (files === undefined && hasHooks ? Math.max(0, total - 1) : 0))
 }
 
-/** The error for a folder that lacks files. */
-export function damaged({ layout }: Site, folder: Folder, { total, missing }: FolderState): PolycastError {
-  const reason = `${layout.pathOf(linkTo(folder.name))} lacks ${missing} of its ${total} files`
+/** Completes a sentence that begins with the damaged folder. */
+export function damageOf({ total, missing, dangling: [link], unrunnable: [program] }: FolderState): string {
+  if (missing > 0) return `lacks ${missing} of its ${total} files`
+  return link === undefined ? `has ${program?.[0]} without its executable bit` : `has a link that leads nowhere in the place of ${link}`
+}
+
+/** The error for a damaged folder. */
+export function damaged(site: Site, folder: Folder, state: FolderState): PolycastError {
+  return damagedFor(site, folder, `${site.layout.pathOf(linkTo(folder.name))} ${damageOf(state)}`)
+}
+
+function damagedFor({ layout }: Site, folder: Folder, reason: string): PolycastError {
   return fail('release-missing', { id: folder.contentId, path: layout.path, reason, variant: 'damaged' })
 }
 

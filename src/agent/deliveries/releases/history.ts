@@ -19,6 +19,13 @@ export interface Folder {
   files?: number | undefined
   /** How many of them were missing when the node last switched away from it. Its hooks or its program have removed those. */
   missingWhenLeft?: number | undefined
+  /**
+   * The paths that its hooks have left without their executable bit, or as a link that leads nowhere. These are no damage. Undefined if
+   * they are unknown: an earlier version has made the folder, or they are too many.
+   */
+  alteredByHooks?: string[] | undefined
+  /** The paths that have become shared since the folder was made. It may have files of its own there. */
+  shared?: string[] | undefined
 }
 
 /** A delivery that waits for its switch. */
@@ -147,6 +154,8 @@ export const historySchema: LazySchema<History> = lazySchema((z) => {
         isWhole: z.boolean(),
         files: count.optional(),
         missingWhenLeft: count.optional(),
+        alteredByHooks: z.array(z.string()).optional(),
+        shared: z.array(z.string()).optional(),
       }),
     ),
     staged: z.array(z.object({ deliveryId: z.string(), folder, isWritten: z.boolean(), files, members: z.array(z.string()).optional() })),

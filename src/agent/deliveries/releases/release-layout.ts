@@ -4,10 +4,11 @@
  *     DEST/current                    a link to the release in use
  *     DEST/releases/NAME              a folder per content
  *     DEST/shared/PATH                the files that all releases link to
+ *     DEST/rescued/NAME/PATH          the application's files from a removed folder (own-files.ts)
  *     DEST/.polycast-releases.json    the history
  *
  * DEST is opened once and checked against the roots. All writes and removals go through the opened directory and follow no link, so a
- * link that somebody swaps in leads them nowhere.
+ * link that somebody swaps in leads them nowhere. Only `shared` may be a link, to a directory below the roots.
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join, relative, resolve, sep } from 'node:path'
@@ -30,6 +31,7 @@ import { textOf } from '../../base/files/text-file.ts'
 import { emptyHistory, historySchema } from './history.ts'
 import type { History } from './history.ts'
 
+export const SHARED = 'shared'
 /** The new link, until it is renamed. */
 const NEXT = '.polycast-current'
 /** The limits of history.ts keep the file far below this. */
@@ -46,9 +48,11 @@ export class Layout {
   /** The real path of DEST. */
   readonly path: string
   readonly #dest: Directory
+  readonly #roots: readonly string[]
   #lock: DestinationLock | undefined
 
-  private constructor(dest: Directory) {
+  private constructor(dest: Directory, roots: readonly string[]) {
+    this.#roots = roots
     this.#dest = dest
     this.path = dest.real
   }
@@ -56,7 +60,7 @@ export class Layout {
   /** Opens a destination; undefined where there is no directory. */
   static async open(path: string, roots: readonly string[]): Promise<Layout | undefined> {
     try {
-      return await inParent(path, roots, async (parent, name) => new Layout(await parent.child(name)))
+      return await inParent(path, roots, async (parent, name) => new Layout(await parent.child(name), roots))
     } catch (error) {
       if (errnoOf(error) === 'ENOENT' || errnoOf(error) === 'ENOTDIR') return undefined
       throw error
@@ -213,10 +217,32 @@ export class Layout {
   async inDirectory<T>(path: string, rights: OrderedRights, work: (directory: Directory) => Promise<T>): Promise<T> {
     const enter = async (parent: Directory, [name, ...rest]: readonly string[]): Promise<T> => {
       if (name === undefined) return work(parent)
+      if (parent === this.#dest && name === SHARED && (await lookAt(parent.at(name)))?.kind === 'symlink')
+        return closing(this.#followShared(), (child) => enter(child, rest))
       await makeDirectory(parent, name, rights)
       return closing(parent.child(name), (child) => enter(child, rest))
     }
     return enter(this.#dest, path.split('/'))
+  }
+
+  async #followShared(): Promise<Directory> {
+    const refusal = (reason: string): Error =>
+      fail('release-in-the-way', {
+        path: join(this.path, SHARED),
+        found: NOUNS.symlink,
+        wanted: NOUNS.directory,
+        reason,
+        variant: 'shared-link',
+      })
+    const roots = await Roots.find(this.#roots)
+    const shared = await this.#dest.linked(SHARED).catch((error: unknown) => {
+      throw refusal(`it leads to no directory (${explainError(error)})`)
+    })
+    const { real } = shared
+    const isAmongReleases = isWithin(real, this.path) || isWithin(join(this.path, RELEASES), real)
+    if (roots.has(real) && !isAmongReleases) return shared
+    await shared.close()
+    throw refusal(`it leads to ${real}, ${isAmongReleases ? 'where releases are removed' : `which is not below ${this.#roots.join(', ')}`}`)
   }
 
   async #checkLink(): Promise<void> {

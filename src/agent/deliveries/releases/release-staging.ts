@@ -4,6 +4,7 @@ import type { PlacedFiles, Placing } from '../../../outputs/placing.ts'
 import { plainName } from '../../../outputs/plain-name.ts'
 import { CURRENT, linksOutOf } from '../../../outputs/release-links.ts'
 import { orderedRights } from '../../../outputs/disk/rights.ts'
+import { restorePrograms } from './folder-state.ts'
 import { MAX_STAGED, switchOf, unstage } from './history.ts'
 import type { Folder, Staged } from './history.ts'
 import { linkTo } from './release-layout.ts'
@@ -62,6 +63,8 @@ export async function stage(site: Site, order: ReleaseOrder, write: WriteContent
   const staged = await noteStaged(site, order.deliveryId, folder.name, isInUse)
   if (isInUse) return { path }
 
+  // An output takes a missing bit for the machine's choice, and would record it as that.
+  if (folder.isWhole) await restorePrograms(site, folder)
   await layout.makeReleases()
   if (!order.isTree) await layout.makeFolder(folder.name, await orderedRights(order.placing ?? {}, 0, path))
   const files = await fill(site, folder, order, write)
@@ -97,9 +100,17 @@ export async function noteStaged(
   return staged
 }
 
-/** Restores the missing and changed files of the folder in use. The links that lead out of it stay, because the application uses them. */
-export async function repair(folder: string, order: ReleaseOrder, write: WriteContent): Promise<PlacedFiles | undefined> {
-  const links = await linksOutOf(folder)
+/**
+ * Restores the missing and changed files of the folder in use. The links that lead out of it stay, because the application uses them.
+ * Only the `dangling` ones give way to the content's files.
+ */
+export async function repair(
+  folder: string,
+  dangling: readonly string[],
+  order: ReleaseOrder,
+  write: WriteContent,
+): Promise<PlacedFiles | undefined> {
+  const links = (await linksOutOf(folder)).filter((link) => !dangling.includes(link))
   if (!order.isTree && links.includes(plainName(order.name))) return undefined
   const spared = order.isTree ? [...links, ...(order.shared?.map(barePath) ?? [])] : []
   return write(contentPath(folder, order), { spared, isInUse: true })
@@ -130,7 +141,7 @@ async function chooseFolder(site: Site, order: ReleaseOrder): Promise<Folder> {
   for (let number = 1; ; number++) {
     const name = number === 1 ? prefix : `${prefix}-${number}`
     if (history.folders.some((one) => one.name === name) || (await layout.kindOf(name)) !== undefined) continue
-    const folder = { name, contentId: order.contentId, form: formOf(order), isWhole: false }
+    const folder = { name, contentId: order.contentId, form: formOf(order), isWhole: false, alteredByHooks: [] }
     history.folders.push(folder)
     return folder
   }

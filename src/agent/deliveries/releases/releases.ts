@@ -15,7 +15,7 @@ import { fail, isPolycastError } from '../../base/errors.ts'
 import { explainError } from '../../base/errno.ts'
 import { wordedFailure } from '../../base/output-failure.ts'
 import { conclude, inUse, type Switched } from './conclusion.ts'
-import { damaged, isAsItRan, stateOf } from './folder-state.ts'
+import { damaged, isAsItRan, lostIn, restorePrograms, stateOf } from './folder-state.ts'
 import { keepOf, switchOf, unfinishedOf, unstage } from './history.ts'
 import type { Folder } from './history.ts'
 import type { HookResult } from './hook-result.ts'
@@ -23,7 +23,8 @@ import { Layout, linkTo } from './release-layout.ts'
 import { isOthers, type Site } from './site.ts'
 import { fill, folderFor, noteStaged, repair, stage } from './release-staging.ts'
 import type { ReleaseOrder, StagedRelease, WriteContent } from './release-staging.ts'
-import { linkShared } from './shared-paths.ts'
+import { noteShared } from './own-files.ts'
+import { barePath, linkShared } from './shared-paths.ts'
 import type { ReadSamples } from './shared-paths.ts'
 import { finishInterrupted, runHook, runSwitch } from './switching.ts'
 import { tidy } from './tidying.ts'
@@ -45,6 +46,8 @@ export interface ReleasePlace {
 export interface Readied {
   /** The files of a folder that had to be repaired. */
   files?: PlacedFiles | undefined
+  /** Sentences about files of the running release that the new one will not see. */
+  warnings?: readonly string[]
   beforeHook?: HookResult | undefined
 }
 
@@ -87,13 +90,13 @@ export class Releases {
       if (site === undefined || folder === undefined) return undefined
       const state = await stateOf(site, folder, 'stamps')
       const isSwitched = switchOf(site.history, order.deliveryId) !== undefined
-      if (state.missing > 0 && !isSwitched) {
+      if (lostIn(state) > 0 && !isSwitched) {
         if (!isLastResort) return undefined
         if (!isAsItRan(folder, state, (order.hook ?? order.before) !== undefined)) throw damaged(site, folder, state)
         folder.missingWhenLeft = state.missing
       }
       if (!isSwitched) await noteStaged(site, order.deliveryId, folder.name, true)
-      return state.missing + state.changed
+      return lostIn(state) + state.changed
     })
   }
 
@@ -131,14 +134,17 @@ export class Releases {
       if (folder === undefined) throw missing(place, order)
       const link = linkTo(folder.name)
       const isInUse = (await layout.folderInUse()) === folder.name
-      if (isInUse && content === undefined) return {}
+      await restorePrograms(site, folder)
       const files =
         isInUse && content !== undefined
-          ? await repair(layout.pathOf(link), order, content.write)
+          ? await repair(layout.pathOf(link), (await stateOf(site, folder, 'names')).dangling, order, content.write)
           : await refill(site, folder, order, content)
+      if (isInUse && content === undefined) return {}
       const rights = await orderedRights(placing, 0, layout.path)
-      await linkShared({ layout, rights, records: site.records, samples: content?.samples ?? async function* () {} }, folder.name, shared)
-      return { files, beforeHook: await before(link, await layout.link()) }
+      await noteShared(site, shared.map(barePath))
+      const sharing = { layout, rights, records: site.records, samples: content?.samples ?? async function* () {} }
+      const warnings = await linkShared(sharing, folder.name, shared)
+      return { files, ...(warnings.length > 0 && { warnings }), beforeHook: await before(link, await layout.link()) }
     })
   }
 
@@ -195,7 +201,7 @@ export class Releases {
   /**
    * Goes back to the release in use before the delivery `undoes`, and runs the hook. It changes nothing where that delivery never switched,
    * rolled back, or was undone already. `switchedTo` is the folder that this member's receipt for that delivery names.
-   * Errors: hook-unknown, undo-impossible, shutting-down.
+   * Errors: hook-unknown, undo-impossible, release-missing, shutting-down.
    */
   undo(
     place: ReleasePlace,
@@ -288,7 +294,7 @@ async function refill(
 ): Promise<PlacedFiles | undefined> {
   const isUndo = order.undoes !== undefined
   const state = await stateOf(site, folder, isUndo ? 'names' : 'stamps')
-  if (state.missing + state.changed === 0) return undefined
+  if (lostIn(state) + state.changed === 0) return undefined
   if (content !== undefined) return fill(site, folder, order, content.write)
   if (!isAsItRan(folder, state, order.hook !== undefined)) throw damaged(site, folder, state)
   return undefined

@@ -1,7 +1,7 @@
 /** Shared paths, and the repair of the release in use. */
 import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
-import { dirname } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { mount, temporaryDirectory, treeOf } from '../../../outputs/testing/sample-source.ts'
 import { fastDirectory } from '../../transfer/store/testing/store-fixture.ts'
@@ -194,4 +194,71 @@ test('a file that is private through a directory above it stays so in shared', a
   await release(bed, 'two', 'v2', ['config/settings.env', 'storage/'])
   const modes = ['config', 'storage/private'].map((path) => fs.statSync(bed.at('shared', path)).mode & 0o777)
   assert.deepEqual([modes, read(bed.at('shared/storage/private/2026/invoice'))], [[0o700, 0o700], 'secret'])
+})
+
+test("the application's files outlive their release if shared has others of the same names", async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  await release(bed, 'one', 'v1')
+  const running = fs.realpathSync(bed.at('current'))
+  for (const path of ['storage/upload', 'storage/shop.db', '.env']) {
+    put(join(running, path), 'old')
+    put(bed.at('shared', path), 'new')
+  }
+  for (const folder of [running, bed.at('shared')]) put(join(folder, 'storage/equal'), 'equal')
+  const { warnings } = await release(bed, 'two', 'v2', ['storage/', '.env', 'config/'])
+  assert.match(warnings?.join() ?? '', /own version of storage.* and 2 more; that goes to rescued/)
+  put(join(running, 'storage/late'), 'old')
+  for (const version of ['v3', 'v4', 'v5']) await release(bed, version, version)
+  const rescued = bed.at('rescued', basename(running))
+  const paths = ['.env', 'storage/late', 'storage/shop.db', 'storage/upload']
+  assert.deepEqual(fs.readdirSync(bed.at('rescued')), [basename(running)])
+  assert.deepEqual(fs.readdirSync(rescued, { recursive: true, encoding: 'utf8' }).toSorted(), [...paths, 'storage'].toSorted())
+  for (const path of paths) assert.equal(read(join(rescued, path)), 'old')
+  assert.deepEqual(
+    [fs.existsSync(running), read(bed.at('shared/storage/upload')), fs.statSync(rescued).mode & 0o777],
+    [false, 'new', 0o700],
+  )
+})
+
+test('a file that a link has replaced in the running release outlives it, and the folder stays until it is saved', async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  await release(bed, 'one', 'v1')
+  const running = fs.realpathSync(bed.at('current'))
+  put(join(running, '.env'), 'old')
+  put(bed.at('shared/.env'), 'new')
+  put(bed.at('rescued'), 'in the way')
+  for (const version of ['v1', 'v2', 'v3', 'v4']) await release(bed, version, version, ['.env'])
+  assert.deepEqual([fs.existsSync(running), bed.warnings.at(-1)], [true, 'an old release could not be removed'])
+  fs.rmSync(bed.at('rescued'))
+  await release(bed, 'five', 'v5', ['.env'])
+  const rescued = bed.at('rescued', basename(running))
+  assert.deepEqual([fs.existsSync(running), fs.readdirSync(rescued).map((name) => read(join(rescued, name)))], [false, ['old']])
+})
+
+test('shared may be a link to a directory below the roots, but not into a release', async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  await release(bed, 'one', 'v1')
+  put(bed.at('current/storage/upload'), 'a picture')
+  fs.symlinkSync('current/config', bed.at('shared'))
+  await assert.rejects(release(bed, 'two', 'v2', ['storage/']), { code: 'release-in-the-way', message: /where releases are removed/ })
+  fs.rmSync(bed.at('shared'))
+  fs.mkdirSync(bed.at('../data'))
+  fs.symlinkSync('../data', bed.at('shared'))
+  await release(bed, 'three', 'v2', ['storage/', 'log/'])
+  for (const folder of ['current', '../data']) assert.equal(read(bed.at(folder, 'storage/upload')), 'a picture')
+})
+
+test("shared on another file system gets copies of delivered files, and the application's files are refused", async (context) => {
+  const bed = new Bed(temporaryDirectory(context))
+  await release(bed, 'one', 'v1')
+  fs.mkdirSync(bed.at('shared'))
+  if (!mount(context, bed.at('shared'), '-t', 'tmpfs', 'tmpfs')) return
+  await release(bed, 'two', 'v2', ['config/'])
+  assert.equal(fs.realpathSync(bed.at('current/config/settings.env')), bed.at('shared/config/settings.env'))
+  put(bed.at('current/storage/shop.db'), 'all orders')
+  await assert.rejects(release(bed, 'three', 'v3', ['storage/']), { code: 'shared-path-missing', message: /has written .*shop\.db/ })
+  assert.deepEqual(fs.readdirSync(bed.at('current')).toSorted(), ['config', 'storage', 'version'])
+  fs.cpSync(bed.at('current/storage'), bed.at('shared/storage'), { recursive: true })
+  assert.equal((await release(bed, 'four', 'v3', ['storage/'])).warnings, undefined)
+  assert.equal(read(bed.at('current/storage/shop.db')), 'all orders')
 })

@@ -8,7 +8,8 @@ import * as fs from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import type { TreeEntry } from '../../../core/content/tree.ts'
 import type { DeliveredRecords } from '../../../outputs/delivered.ts'
-import { isWithin, namesIn } from '../../../outputs/disk/directory.ts'
+import { closing } from '../../../outputs/disk/closing.ts'
+import { isWithin, namesIn, readLink } from '../../../outputs/disk/directory.ts'
 import type { Directory } from '../../../outputs/disk/directory.ts'
 import { lookAt } from '../../../outputs/disk/look.ts'
 import { createEntryInPool } from '../../../outputs/disk/new-entry.ts'
@@ -19,7 +20,8 @@ import { CURRENT, RELEASES } from '../../../outputs/release-links.ts'
 import { removeTree } from '../../../outputs/removal.ts'
 import { errnoOf, explainError } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
-import { linkTo } from './release-layout.ts'
+import { isOwnEntry, REPLACED, RESCUED, unsharedFiles } from './own-files.ts'
+import { linkTo, SHARED } from './release-layout.ts'
 import type { Layout } from './release-layout.ts'
 
 /** The entries of a content at and below a path, each directory before its entries. */
@@ -32,12 +34,9 @@ export interface Sharing {
   readonly records: DeliveredRecords
 }
 
-const SHARED = 'shared'
 /** A copy, until it is whole. */
 const UNFINISHED = '.polycast-copy'
 const NOT_IN_RELEASE = 'the release does not have it either'
-/** Begins the new name of a release's own entry that a link has replaced. It may hold data, so it stays as long as its release does. */
-const REPLACED = '.polycast-replaced-'
 
 /** A shared path as it is below a release: without the slash that marks a directory. */
 export function barePath(path: string): string {
@@ -62,9 +61,10 @@ export async function checkShared(dest: string, paths: readonly string[], entrie
   }
 }
 
-/** Errors: shared-path-missing, release-in-the-way. */
-export async function linkShared(sharing: Sharing, folder: string, paths: readonly string[]): Promise<void> {
+/** Returns a warning if the running release has files of its own that stay unshared. Errors: shared-path-missing, release-in-the-way. */
+export async function linkShared(sharing: Sharing, folder: string, paths: readonly string[]): Promise<string[]> {
   const { layout } = sharing
+  const unshared = new Set<string>()
   const running = await layout.folderInUse()
   for (const given of paths) {
     const path = barePath(given)
@@ -72,9 +72,14 @@ export async function linkShared(sharing: Sharing, folder: string, paths: readon
     if (running !== undefined) {
       await finishMove(sharing, running, path)
       await keepOwnFiles(sharing, running, path)
+      for (const file of await unsharedFiles(sharing, running, path)) unshared.add(file)
     }
     await link(sharing, folder, path)
   }
+  const [first] = unshared
+  if (first === undefined) return []
+  const files = unshared.size === 1 ? first : `${first} and ${unshared.size - 1} more`
+  return [`${SHARED} lacks the running release's own version of ${files}; that goes to ${RESCUED}/${running} when its release is removed`]
 }
 
 /** Whether DEST/shared has a path. Errors: shared-path-missing. */
@@ -104,6 +109,11 @@ function missing(dest: string, path: string, reason: string): Error {
   return fail('shared-path-missing', { path: join(dest, SHARED, path), reason })
 }
 
+function onOtherDisk(layout: Layout, folder: string, file: string, top: string, cause: unknown): Error {
+  const reason = `the application has written ${layout.pathOf(join(linkTo(folder), file))}, which cannot be moved to another file system`
+  return fail('shared-path-missing', { path: layout.pathOf(join(SHARED, top)), reason, variant: 'other-disk' }, cause)
+}
+
 async function provide(sharing: Sharing, running: string | undefined, staged: string, given: string): Promise<void> {
   const { layout, rights, samples } = sharing
   const path = barePath(given)
@@ -116,10 +126,12 @@ async function provide(sharing: Sharing, running: string | undefined, staged: st
     const folder = layout.pathOf(linkTo(owner))
     if (!(await hasOwn(layout.path, folder, path))) continue
     return inShared(owner, (shared) =>
-      move(sharing, owner, path, shared).catch((error: unknown) => {
-        throw errnoOf(error) === 'EXDEV'
-          ? missing(layout.path, path, `${join(folder, path)} cannot be moved to another file system`)
-          : error
+      move(sharing, owner, path, shared).catch(async (error: unknown) => {
+        if (errnoOf(error) !== 'EXDEV') throw error
+        // A copy of a file that the application is writing would be torn or outdated.
+        const [written] = owner === running ? await unsharedFiles(sharing, owner, path) : []
+        if (written !== undefined) throw onOtherDisk(layout, owner, written, path, error)
+        await layout.inDirectory(dirname(join(linkTo(owner), path)), rights, (own) => copyOver(own, shared, basename(path)))
       }),
     )
   }
@@ -160,7 +172,10 @@ function move({ layout, rights }: Sharing, owner: string, path: string, shared: 
     await fs.promises.rm(parent.at(nextLinkOf(name)), { force: true })
     await fs.promises.symlink(nativePath(targetOf(layout, owner, path)), parent.at(nextLinkOf(name)))
     await parent.sync()
-    await fs.promises.rename(parent.at(name), shared.at(name))
+    await fs.promises.rename(parent.at(name), shared.at(name)).catch(async (error: unknown) => {
+      if (errnoOf(error) === 'EXDEV') await fs.promises.rm(parent.at(nextLinkOf(name)))
+      throw error
+    })
     await fs.promises.rename(parent.at(nextLinkOf(name)), parent.at(name))
     await parent.sync()
   })
@@ -207,6 +222,7 @@ async function keepOwnFiles(sharing: Sharing, running: string, top: string): Pro
             return errnoOf(error) === 'EEXIST' ? undefined : copyOver(own, shared, basename(path))
           })
           .catch((error: unknown) => {
+            if (errnoOf(error) === 'EXDEV') throw onOtherDisk(layout, running, path, path, error)
             const reason = `${join(folder, path)} would be lost with its release, and cannot be linked there (${explainError(error)})`
             throw fail('shared-path-missing', { path: layout.pathOf(join(SHARED, path)), reason }, error)
           }),
@@ -215,18 +231,31 @@ async function keepOwnFiles(sharing: Sharing, running: string, top: string): Pro
   }
 }
 
-/** Copies a file with its owner and permissions. */
+/** Copies a file or a directory with its owners and permissions. It gets its name when it is whole. */
 async function copyOver(from: Directory, to: Directory, name: string): Promise<void> {
-  const handle = await fs.promises.open(from.at(name), fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW)
-  try {
-    const { mode, uid, gid } = await handle.stat()
-    const pieces = handle.createReadStream({ autoClose: false })
-    await removeTree(to.at(UNFINISHED))
-    await copy(to, UNFINISHED, { kind: 'file', mode: mode & 0o777, pieces }, { mode: undefined, uid, gid, umask: 0 })
-    await fs.promises.rename(to.at(UNFINISHED), to.at(name))
-  } finally {
-    await handle.close()
+  await removeTree(to.at(UNFINISHED))
+  await copyEntry(from, name, to, UNFINISHED)
+  await fs.promises.rename(to.at(UNFINISHED), to.at(name))
+}
+
+async function copyEntry(from: Directory, name: string, to: Directory, newName: string): Promise<void> {
+  const found = await lookAt(from.at(name))
+  if (found === undefined || found.kind === 'other') return
+  const { kind, uid, gid } = found
+  const [mode, rights] = [found.mode & 0o777, { mode: undefined, uid, gid, umask: 0 }]
+  if (kind === 'symlink') return copy(to, newName, { kind, mode, target: await readLink(from.at(name)) }, rights)
+  if (kind === 'file') {
+    return closing(fs.promises.open(from.at(name), fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK), (handle) =>
+      copy(to, newName, { kind, mode, pieces: handle.createReadStream({ autoClose: false }) }, rights),
+    )
   }
+  await copy(to, newName, { kind, mode }, rights)
+  await closing(from.child(name), (source) =>
+    closing(to.child(newName), async (target) => {
+      for (const inside of await namesIn(source.at('.'))) await copyEntry(source, inside, target, inside)
+      await target.sync()
+    }),
+  )
 }
 
 /** Whether a path of a release leads to the same path in DEST/shared, by its own link or by one above it. */
@@ -238,11 +267,6 @@ async function isLinked(layout: Layout, folder: string, path: string): Promise<b
 /** The text of the link from a release to a shared path. */
 function targetOf(layout: Layout, folder: string, path: string): string {
   return relative(layout.pathOf(dirname(join(linkTo(folder), path))), layout.pathOf(join(SHARED, path)))
-}
-
-/** Whether something is at a path, and no link is at it or on the way. */
-async function isOwnEntry(path: string): Promise<boolean> {
-  return (await existingPath(path)) === path
 }
 
 async function copy(

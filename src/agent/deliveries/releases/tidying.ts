@@ -2,6 +2,7 @@
 import { explainError } from '../../base/errno.ts'
 import { keepOf, standingOf } from './history.ts'
 import type { Folder } from './history.ts'
+import { rescueFiles } from './own-files.ts'
 import type { Site } from './site.ts'
 
 /** The release in use and the one before it. */
@@ -44,9 +45,11 @@ async function neededFolders({ layout, history }: Site): Promise<Set<string | un
   return new Set([...kept, ...linked, ...history.staged.map(({ folder }) => folder)])
 }
 
-async function isRemoved({ layout, log }: Site, { name }: Folder): Promise<boolean> {
+async function isRemoved(site: Site, folder: Folder): Promise<boolean> {
+  const [{ layout, log }, { name }] = [site, folder]
   let reason = 'something is mounted in it, or a program writes to it'
   try {
+    await rescueFiles(site, folder)
     if (await layout.removeFolder(name)) return true
   } catch (error) {
     reason = explainError(error)

@@ -1,11 +1,11 @@
 /** Finds the release before a delivery in a member's own history, for an undo whose coordinator knows no target. */
 import { fail } from '../../base/errors.ts'
-import { isAsItRan, stateOf } from './folder-state.ts'
+import { damageOf, isAsItRan, restorePrograms, stateOf } from './folder-state.ts'
 import { standingOf } from './history.ts'
 import type { Switch } from './history.ts'
 import type { Site } from './site.ts'
 
-/** The text of the link that takes a delivery back. Errors: undo-impossible. */
+/** The text of the link that takes a delivery back. Errors: undo-impossible, release-missing. */
 export async function wayBack(site: Site, { deliveryId, to, undoes, hookName }: Switch): Promise<string> {
   const { layout, history } = site
   const refusal = (reason: string, hint = 'Send the release that is to run, as a new delivery.'): Error =>
@@ -27,6 +27,7 @@ export async function wayBack(site: Site, { deliveryId, to, undoes, hookName }: 
   if (!isThere) throw refusal(`the folder of the release before it, ${layout.pathOf(from)}, is gone`)
   const state = own && (await stateOf(site, own, 'names'))
   if (own !== undefined && state !== undefined && !isAsItRan(own, state, hookName !== undefined))
-    throw refusal(`the folder of the release before it, ${layout.pathOf(from)}, lacks ${state.missing} of its ${state.total} files`)
+    throw refusal(`the folder of the release before it, ${layout.pathOf(from)}, ${damageOf(state)}`)
+  if (own !== undefined) await restorePrograms(site, own)
   return from
 }

@@ -1,6 +1,7 @@
 /** A release: it is staged in a folder of its own before its turn, so that the final step is only the switch. docs/specs/18-releases.md. */
 import { Tree, TREE_MEDIA_TYPE } from '../../../../../core/content/tree.ts'
 import { isWireError } from '../../../../../core/wire/wire-error.ts'
+import type { PlacedFiles } from '../../../../../outputs/placing.ts'
 import { findTreeBytes } from '../../../../../outputs/tree-bytes.ts'
 import { fail, serialiseError } from '../../../../base/errors.ts'
 import type { ReleaseContent, ReleaseOrder, ReleasePlace, Switched } from '../../../releases/releases.ts'
@@ -10,6 +11,7 @@ import type { OrderContent } from '../order-content.ts'
 import type { Fetched, FinalStep, OrderKind, Outcome } from '../order-kind.ts'
 
 const READ_BYTES = 4 * 1024 * 1024
+const NO_FILES: PlacedFiles = { written: 0, unchanged: 0, removed: 0, changedHere: 0 }
 
 export function releaseKind(content: OrderContent): OrderKind {
   return { prepare: async () => (await content.checkRoom()).path, fetch: () => fetchAndStage(content), abandon: () => abandon(content) }
@@ -28,17 +30,24 @@ export async function fetchAndStage(content: OrderContent): Promise<Fetched> {
   }
   if (record.isRetry === true && record.isPlacing !== true) await releases.forget(place, record.id)
   const { files } = await releases.stage(place, order, fetched.write)
-  return { outcome: files === undefined ? {} : { files }, final: switchStep(content, place, order, fetched) }
+  return { outcome: files === undefined ? {} : { files }, final: switchStep(content, place, order, fetched, files) }
 }
 
 /** The final step for a folder that is staged. */
-export function switchStep({ parts }: OrderContent, place: ReleasePlace, order: ReleaseOrder, fetched?: ReleaseContent): FinalStep {
+export function switchStep(
+  { parts }: OrderContent,
+  place: ReleasePlace,
+  order: ReleaseOrder,
+  fetched?: ReleaseContent,
+  staged?: PlacedFiles,
+): FinalStep {
   const { contentId } = order
   return {
     place,
     contentId,
     async before() {
-      const { files, beforeHook } = await (await parts.releases()).ready(place, order, fetched)
+      const { files: placed = staged, warnings, beforeHook } = await (await parts.releases()).ready(place, order, fetched)
+      const files = warnings === undefined ? placed : { ...NO_FILES, ...placed, warnings: [...(placed?.warnings ?? []), ...warnings] }
       const outcome = { ...(files && { files }), ...(beforeHook && { beforeHook }) }
       if (beforeHook?.problem === undefined) return outcome
       const error = fail('hook-failed', { name: beforeHook.name, problem: beforeHook.problem, outcome: 'the node has not switched' })
