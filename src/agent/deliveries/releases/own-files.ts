@@ -28,7 +28,7 @@ export async function noteShared({ layout, history }: Site, paths: readonly stri
   if (lacking.length > 0) await layout.writeHistory(history)
 }
 
-/** The files and links at or below a path of a folder that no delivery has written so, and that DEST/shared lacks or has with other bytes. */
+/** The files and links at or below a path of a folder that no delivery wrote so, and that DEST/shared does not have too. */
 export async function unsharedFiles({ layout, records }: Pick<Site, 'layout' | 'records'>, name: string, top: string): Promise<string[]> {
   const folder = layout.pathOf(linkTo(name))
   if (!(await isOwnEntry(join(folder, top)))) return []
