@@ -3,12 +3,15 @@
  * whole group. Output is kept and not printed: the caller decides whether to show it.
  */
 import { spawn } from 'node:child_process'
+import { statSync } from 'node:fs'
 
 export interface ChildOptions {
   readonly cwd: string
   /** Changes to the variables of this process; undefined removes one. */
   readonly env?: Readonly<Record<string, string | undefined>>
   readonly limitMs: number
+  /** The child writes to this file as it gets on. It is over its limit too once the file has not grown for `limitMs`. */
+  readonly progress?: { readonly file: string; readonly limitMs: number }
   /** It gets a core only while no other process wants one. */
   readonly isBackground?: boolean
 }
@@ -32,6 +35,9 @@ const OUTPUT_LIMIT = 400_000
  * own priority is lowered too. Other systems have only `nice`.
  */
 const AT_LOWEST_PRIORITY = '{ echo 19 >/proc/self/autogroup; chrt --idle --pid 0 $$; } 2>/dev/null; exec nice -n 19 "$0" "$@"'
+
+/** A file of progress is looked at this many times within its limit. */
+const LOOKS_PER_LIMIT = 30
 
 const groups = new Set<number>()
 const backgroundGroups = new Set<number>()
@@ -74,20 +80,33 @@ export async function runChild(command: string, args: readonly string[], options
     })
   }
   let isOverLimit = false
-  const timer = setTimeout(() => {
+  const end = (): void => {
     isOverLimit = true
     killGroup(pid)
-  }, options.limitMs)
+  }
+  const timer = setTimeout(end, options.limitMs)
+  const watch = options.progress && whenStalled(options.progress, end)
   const closed = new Promise<void>((resolve) => child.once('close', () => resolve()))
   const status = await new Promise<number>((resolve) => {
     child.once('exit', (code) => resolve(code ?? 128))
   })
   clearTimeout(timer)
+  clearInterval(watch)
   const leftProcesses = killGroup(pid)
   await closed
   groups.delete(pid)
   backgroundGroups.delete(pid)
   return { status, output, ms: performance.now() - startedAt, isOverLimit, leftProcesses: leftProcesses && !isOverLimit }
+}
+
+function whenStalled({ file, limitMs }: NonNullable<ChildOptions['progress']>, onStalled: () => void): NodeJS.Timeout {
+  let [knownBytes, idleLooks] = [0, 0]
+  return setInterval(() => {
+    const bytes = statSync(file, { throwIfNoEntry: false })?.size ?? 0
+    idleLooks = bytes > knownBytes ? 0 : idleLooks + 1
+    knownBytes = bytes
+    if (idleLooks === LOOKS_PER_LIMIT) onStalled()
+  }, limitMs / LOOKS_PER_LIMIT)
 }
 
 /** @returns whether the group had a process left. */

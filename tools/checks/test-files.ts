@@ -18,8 +18,11 @@ import { FOREGROUND } from './turns.ts'
 /** The agents of these files fill two cores by themselves. Beside other tests they would starve, and take their peers for lost. */
 const ALONE = ['test/faults/blobs.test.ts', 'test/storm/storm.test.ts']
 
-/** The longest that one process of tests may take, in milliseconds; tests that go on for as long as they are told have that beside it. */
-const PROCESS_LIMIT_MS = 15 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)
+/**
+ * A process in which no test ends for this long hangs. Its whole time would not tell, because that grows with the machine's load.
+ * Tests that go on for as long as they are told have that time beside it.
+ */
+const STALL_LIMIT_MS = 15 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)
 
 /** Only these tests reach a registry. */
 const INSTALL_FOLDERS = ['test/install/', 'test/kubernetes/']
@@ -130,7 +133,8 @@ async function runTests(context: Context, run: TestRun): Promise<PartResult> {
         ...(INSTALL_FOLDERS.some((folder) => run.label.startsWith(folder)) ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
         ...(run.isWhole ? { [WHOLE_VARIABLE]: '1' } : {}),
       },
-      limitMs: Math.min(PROCESS_LIMIT_MS, remainingMs),
+      limitMs: remainingMs,
+      progress: { file: records, limitMs: STALL_LIMIT_MS },
     })
     return summarise(context, run, child, await readRecords(records))
   } finally {
