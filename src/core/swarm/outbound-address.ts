@@ -1,0 +1,15 @@
+/**
+ * The swarm address of an outbound member, which nobody outside its site can dial (docs/specs/22-outbound.md §5).
+ *
+ * Its own address would not tell it from other members, since every site has 192.168.1.10. So the address is made of its name.
+ */
+
+const SUFFIX = '.outbound:1'
+
+export function outboundAddress(name: string): string {
+  return name + SUFFIX
+}
+
+export function isOutboundAddress(address: string): boolean {
+  return address.endsWith(SUFFIX)
+}
