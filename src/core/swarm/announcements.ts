@@ -135,7 +135,7 @@ export class Announcements {
     const newest = this.#log.at(-2) ?? 0
     const end = this.#base + this.#log.length
     const waiting = [...this.#state.neighbours.values()].filter(
-      (one) => !one.isOrigin && one.logPosition < end && !one.announced.has(newest),
+      (one) => !one.isOrigin && !one.isOutbound && one.logPosition < end && !one.announced.has(newest),
     )
     const count = Math.floor(this.#dueNeighbours)
     this.#state.random.shuffle(waiting).sort((a, b) => a.logPosition - b.logPosition)
@@ -203,7 +203,7 @@ export class Announcements {
     const slowPeers = this.#slowPeers(now)
     const lostPeers = this.#lostPeers
     const key = `${haveBytes} ${isDone} ${lateStripes.join()} ${slowPeers.join()} ${sentBytes}`
-    if (key === this.#lastKey && lostPeers.length === 0) return
+    if (key === this.#lastKey && lostPeers.length === 0 && !this.#awaitsSupplier()) return
     this.#lostPeers = []
     this.#lastKey = key
     this.#announcedAt = now
@@ -221,6 +221,13 @@ export class Announcements {
         ...(isMesh && { sentBytes, ...this.#nearPeer() }),
       },
     })
+  }
+
+  /** The tracker has no timers. It notices that a supplier sends nothing only if the outbound peer keeps announcing. */
+  #awaitsSupplier(): boolean {
+    if (!this.#state.isOutbound) return false
+    const { from, to } = this.#state.wantedSpan()
+    return from < to
   }
 
   /** One of the neighbours in other subnets that seem to be at this site. */
@@ -246,7 +253,8 @@ export class Announcements {
     let pushed = 0
     const children: Neighbour[] = []
     for (const neighbour of this.#state.neighbours.values()) {
-      if (!neighbour.isChild) continue
+      // The line of an outbound site says nothing about the trees.
+      if (!neighbour.isChild || neighbour.isOutbound !== this.#state.isOutbound) continue
       // A child that has not cleared the waiting runs is not slow.
       if (neighbour.hasFresh() && neighbour.fresh[neighbour.freshHead]! >= neighbour.clearTo) continue
       children.push(neighbour)

@@ -4,6 +4,7 @@
  * The record only keeps data and small sums. The parts of the peer machine make the decisions.
  */
 import { Bitfield } from '../lib/bitfield.ts'
+import { isOutboundAddress } from './outbound-address.ts'
 import type { Ranges } from './ranges.ts'
 
 /** A subscription as the neighbour stated it, in its own geometry. */
@@ -27,7 +28,9 @@ export class Neighbour {
   readonly id: string
   /** `host:port` of its swarm port, where known. */
   readonly address: string | undefined
-  /** It is the content's origin. */
+  /** It relays only within its own site, so the chunks that it has are of no use to other peers. */
+  readonly isOutbound: boolean
+  /** It is the content's origin, or the supplier of this peer's outbound site. */
   isOrigin = false
   /** The plan says that it is at another site. */
   isRemote = false
@@ -115,6 +118,7 @@ export class Neighbour {
   constructor(id: string, address: string | undefined, chunks: number) {
     this.id = id
     this.address = address
+    this.isOutbound = isOutboundAddress(address ?? '')
     this.announced = new Bitfield(chunks)
     this.served = new Bitfield(chunks)
   }

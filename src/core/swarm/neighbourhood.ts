@@ -7,6 +7,7 @@ import type { Announcements } from './announcements.ts'
 import { Contacts } from './contacts.ts'
 import { MAX_NAMED_PEERS, type NamedPeer, type PlanMessage } from './frames.ts'
 import { Neighbour } from './neighbour.ts'
+import { isOutboundAddress } from './outbound-address.ts'
 import type { PeerState } from './peer-state.ts'
 import { siteOf } from './planning/sites.ts'
 
@@ -17,6 +18,8 @@ export class Neighbourhood {
   readonly #left: (neighbour: Neighbour, now: number) => void
   /** In a mesh, the peers that the plan places at this site. */
   #local: ReadonlySet<string> | undefined
+  /** The number of outbound neighbours. */
+  #outbound = 0
 
   /** @param left called when a neighbour has been removed */
   constructor(state: PeerState, announcements: Announcements, left: (neighbour: Neighbour, now: number) => void) {
@@ -26,8 +29,12 @@ export class Neighbourhood {
     this.#left = left
   }
 
-  /** The most neighbours. The origin of a mesh also has room for the peers that it feeds. */
+  /** The most neighbours. The origin of a mesh also has room for the peers that it feeds, and every peer for outbound ones. */
   get limit(): number {
+    return this.#places + Math.min(this.#outbound, this.#state.limits.outboundNeighbours)
+  }
+
+  get #places(): number {
     const { limits, isFeeding } = this.#state
     return limits.maxNeighbours + (isFeeding ? limits.fedNeighbours : 0)
   }
@@ -45,7 +52,8 @@ export class Neighbourhood {
     if (neighbours.has(id)) this.down(id, now)
     // Refusing the origin would also end the contact with its tracker.
     const isNeeded = this.#state.isMesh && this.#contacts.isOrigin(id)
-    if (neighbours.size >= this.limit && !this.#makeRoom(now) && !isNeeded) {
+    const hasOwnPlace = isOutboundAddress(address ?? '') && this.#outbound < this.#state.limits.outboundNeighbours
+    if (neighbours.size >= this.limit && !hasOwnPlace && !this.#makeRoom(now) && !isNeeded) {
       this.#state.send(id, { type: 'close', reason: `${this.limit} neighbours are the limit, and all are in use` })
       return undefined
     }
@@ -56,6 +64,7 @@ export class Neighbourhood {
     if (this.#state.isMesh) neighbour.beginMesh()
     neighbour.activeAt = now
     neighbours.set(id, neighbour)
+    if (neighbour.isOutbound) this.#outbound++
     this.#announcements.tellAll(neighbour)
     return neighbour
   }
@@ -88,6 +97,7 @@ export class Neighbourhood {
   #remove(neighbour: Neighbour, now: number): void {
     const { neighbours, availability } = this.#state
     neighbours.delete(neighbour.id)
+    if (neighbour.isOutbound) this.#outbound--
     if (!neighbour.isOrigin) availability.remove(neighbour.announced, this.#state.contentEnd())
     this.#left(neighbour, now)
   }
@@ -147,7 +157,8 @@ export class Neighbourhood {
   nameOthers(): void {
     const { neighbours, random } = this.#state
     const live: NamedPeer[] = []
-    for (const { id, address, isOrigin } of neighbours.values()) if (address !== undefined && !isOrigin) live.push({ id, address })
+    for (const { id, address, isOrigin, isOutbound } of neighbours.values())
+      if (address !== undefined && !isOrigin && !isOutbound) live.push({ id, address })
     for (const neighbour of neighbours.values()) {
       const others = random.shuffle(live.filter((peer) => peer.id !== neighbour.id)).slice(0, MAX_NAMED_PEERS)
       if (others.length > 0) this.#state.send(neighbour.id, { type: 'peers', peers: others })
@@ -160,7 +171,7 @@ export class Neighbourhood {
   dismissIdle(now: number): void {
     const { neighbours, limits } = this.#state
     for (const neighbour of neighbours.values()) {
-      if (neighbours.size * 2 <= this.limit) return
+      if (this.limit - neighbours.size >= this.#places / 2) return
       if (now - neighbour.activeAt >= limits.idleNeighbourMs && this.#isIdle(neighbour)) this.#dismiss(neighbour, now)
     }
   }
@@ -169,7 +180,7 @@ export class Neighbourhood {
   #makeRoom(now: number): boolean {
     let idlest: Neighbour | undefined
     for (const neighbour of this.#state.neighbours.values()) {
-      if (this.#isIdle(neighbour) && neighbour.activeAt < (idlest?.activeAt ?? Infinity)) idlest = neighbour
+      if (!neighbour.isOutbound && this.#isIdle(neighbour) && neighbour.activeAt < (idlest?.activeAt ?? Infinity)) idlest = neighbour
     }
     if (idlest !== undefined) this.#dismiss(idlest, now)
     return idlest !== undefined

@@ -11,6 +11,7 @@ import type { ContentView } from './content-view.ts'
 import type { SwarmMessage } from './frames.ts'
 import type { Ranges } from './ranges.ts'
 import type { Neighbour } from './neighbour.ts'
+import { isOutboundAddress } from './outbound-address.ts'
 import { Pace } from './pace.ts'
 import { DEFAULT_PEER_LIMITS, LIVE_PEER_LIMITS, type PeerLimits, type PeerOptions, type PeerOutput } from './peer-types.ts'
 import { Timers } from '../lib/timers.ts'
@@ -22,6 +23,8 @@ export class PeerState {
   readonly limits: PeerLimits
   readonly content: ContentView
   readonly random: Random
+  /** Only the peers of its own site can dial this one. */
+  readonly isOutbound: boolean
   /** Chunks that are here. */
   readonly have: Bitfield
   readonly neighbours: Map<string, Neighbour> = new Map()
@@ -57,6 +60,7 @@ export class PeerState {
     this.limits = { ...DEFAULT_PEER_LIMITS, ...(options.isLive === true ? LIVE_PEER_LIMITS : {}), ...options.limits }
     this.content = options.content
     this.random = options.random
+    this.isOutbound = isOutboundAddress(options.address)
     this.have = have
     this.runChunks = options.content.runChunks
     this.availability = new Availability(this.runChunks)

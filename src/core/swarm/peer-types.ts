@@ -98,6 +98,8 @@ export interface PeerLimits {
   readonly maxNeighbours: number
   /** The origin of a mesh takes this many more, for the peers that it feeds. */
   readonly fedNeighbours: number
+  /** Up to this many outbound neighbours do not count against those limits. A supplier has two for each of its sites. */
+  readonly outboundNeighbours: number
   /**
    * How often new chunks are announced to neighbours that request nothing, ms. Shorter: late runs are noticed sooner, at the cost of more
    * frames.
@@ -152,6 +154,7 @@ export interface PeerLimits {
 export const DEFAULT_PEER_LIMITS: PeerLimits = {
   maxNeighbours: 64,
   fedNeighbours: DEFAULT_TRACKER_LIMITS.maxFed,
+  outboundNeighbours: 8192,
   haveIntervalMs: 200,
   fastHaveIntervalMs: 20,
   tickMs: 100,

@@ -247,15 +247,21 @@ export class SwarmPeer {
       have.count > 0
         ? Math.max(1, Math.floor(((uplink?.limitBytes ?? Infinity) / UPLINK_PARTS) * (have.count / this.#haveBytes)))
         : Infinity
-    const mostAsked = this.#handOut?.maySendAsked(neighbour, now) === false ? 0 : Math.min(partChunks, mostChunks)
+    const { handOut, seeding } = this.#originFor(neighbour)
+    const mostAsked = handOut?.maySendAsked(neighbour, now) === false ? 0 : Math.min(partChunks, mostChunks)
     const range =
-      this.#seeding === undefined
-        ? takeNext(neighbour, have, content.knownChunks, runChunks, this.#handOut?.holdFrom(now), mostAsked, mostChunks)
-        : this.#seeding.next(neighbour, now, mostChunks, uplink?.waitMs)
+      seeding === undefined
+        ? takeNext(neighbour, have, content.knownChunks, runChunks, handOut?.holdFrom(now), mostAsked, mostChunks)
+        : seeding.next(neighbour, now, mostChunks, uplink?.waitMs)
     if (range === undefined) neighbour.isOffered = false
     else if (this.#state.isMesh && this.#seeding === undefined) this.#sentInMesh(neighbour, range, uplink?.waitMs ?? 0, now)
-    else this.#handOut?.sent(range, now)
+    else handOut?.sent(range, now)
     return range
+  }
+
+  /** The origin's parts that apply to a neighbour. An outbound one is served in full, and its chunks do not count as handed out. */
+  #originFor({ isOutbound }: Neighbour): { readonly handOut?: HandOut | undefined; readonly seeding?: SuperSeeding | undefined } {
+    return isOutbound ? {} : { handOut: this.#handOut, seeding: this.#seeding }
   }
 
   #sentInMesh(to: Neighbour, { firstChunk, count }: ChunkRange, waitMs: number, now: number): void {
@@ -307,7 +313,8 @@ export class SwarmPeer {
     // The plan waits behind a window of data. Until the peer answers it, the origin would send the same runs to it and to its successor.
     let mask = 0
     plan.parents.forEach((parent, stripe) => (mask |= plan.peers[parent]?.id === this.options.id ? 1 << stripe : 0))
-    if (this.#seeding === undefined || mask === 0) this.#state.neighbours.get(to)?.narrow(mask)
+    const neighbour = this.#state.neighbours.get(to)
+    if (this.#seeding === undefined || mask === 0 || neighbour?.isOutbound === true) neighbour?.narrow(mask)
   }
 
   #changeRuns(runChunks: number, now: number): void {
@@ -409,6 +416,7 @@ export class SwarmPeer {
 
   #theirHave(neighbour: Neighbour, ranges: Ranges, now: number): void {
     const { availability, pace } = this.#state
+    const { handOut, seeding } = this.#originFor(neighbour)
     const isFirst = neighbour.announced.count === 0
     const seenRuns = availability.seenRuns
     const end = ranges.length === 0 ? 0 : ranges[ranges.length - 2]! + ranges[ranges.length - 1]!
@@ -421,7 +429,7 @@ export class SwarmPeer {
     for (let i = 0; i < ranges.length; i += 2) {
       const first = ranges[i]!
       const count = ranges[i + 1]!
-      this.#handOut?.elsewhere(first, count)
+      handOut?.elsewhere(first, count)
       if (neighbour.isOrigin) neighbour.announced.setRange(first, count)
       else availability.announce(neighbour.announced, first, count, chunks, now)
       if (neighbour.isOrigin && this.isMesh)
@@ -430,7 +438,7 @@ export class SwarmPeer {
     neighbour.drySearches = 0
     // The origin announces runs when it has room for them.
     if (neighbour.isOrigin) neighbour.pausedUntil = 0
-    this.#seeding?.announced(neighbour, ranges, now)
+    seeding?.announced(neighbour, ranges, now)
     if (ranges.length > 0) pace.begun(now)
     if (!isFirst) pace.announced(availability.seenRuns - seenRuns, now)
     if (!this.isDone) this.#downloads.announced(now)
@@ -461,8 +469,9 @@ export class SwarmPeer {
     this.#children = this.#children.filter((child) => child !== neighbour)
     if (mask !== 0) {
       this.#children.push(neighbour)
-      if (this.#handOut !== undefined) withhold(this.#state, this.#handOut.released, neighbour)
-      if (neighbour.isOlder) this.#seeding?.withhold(neighbour, this.#seeding.released.ranges().flat())
+      const { handOut, seeding } = this.#originFor(neighbour)
+      if (handOut !== undefined) withhold(this.#state, handOut.released, neighbour)
+      if (neighbour.isOlder) seeding?.withhold(neighbour, seeding.released.ranges().flat())
     }
     neighbour.manifestFrom = manifestFrom
     if (manifestFrom >= 0) this.#manifest.sendTo(neighbour)
@@ -549,7 +558,7 @@ export class SwarmPeer {
     this.#announcements.gained(firstChunk, count, now)
     for (const child of this.#children) {
       if (child === from || child.subscription === undefined) continue
-      if (this.#seeding === undefined) pushFresh(child, child.subscription, firstChunk, count, now)
+      if (this.#seeding === undefined || child.isOutbound) pushFresh(child, child.subscription, firstChunk, count, now)
       if (!child.isOffered) this.#state.offer(child)
       else if (child.hasFresh()) this.#announcements.checkChild(child, now)
     }

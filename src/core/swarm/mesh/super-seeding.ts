@@ -145,7 +145,7 @@ export class SuperSeeding {
   #isOutranked(neighbour: Neighbour, isWaiting: (other: Neighbour) => boolean): boolean {
     const rank = this.ranks.get(neighbour.id) ?? 0
     for (const other of rank === 0 ? [] : this.#state.neighbours.values())
-      if (other.isOffered && isWaiting(other) && (this.ranks.get(other.id) ?? 0) < rank) return true
+      if (other.isOffered && !other.isOutbound && isWaiting(other) && (this.ranks.get(other.id) ?? 0) < rank) return true
     return false
   }
 
@@ -202,7 +202,7 @@ export class SuperSeeding {
     if (have.count !== this.#haveCount) this.#grownAt = now
     this.#earlierCount = this.#haveCount
     this.#haveCount = have.count
-    const subscribers = [...neighbours.values()].filter(({ isChild }) => isChild)
+    const subscribers = [...neighbours.values()].filter(({ isChild, isOutbound }) => isChild && !isOutbound)
     const spread = subscribers.reduce((sum, { announced }) => sum + announced.count, 0) / subscribers.length / this.released.count
     const young = this.#hidden.findIndex(({ at }) => now - at < (spread < BEHIND_SHARE ? BEHIND_PATIENCE : 1) * this.#patienceMs)
     const due = this.#mayRepeat(now) && now - this.#multicastAt > MULTICAST_MS ? this.#hidden.splice(0, young < 0 ? Infinity : young) : []

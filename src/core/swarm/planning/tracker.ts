@@ -5,15 +5,19 @@
  * cost the least, but give every peer the same load, so they suit only equal links. A mesh (`mesh-plan.ts`) lets each link carry what it
  * can. A swarm begins with trees, and becomes a mesh for good as soon as one peer cannot carry its load, or they leave capacity unused.
  * A live content stays in its trees, which have the least delay, and an overloaded peer becomes a leaf.
+ * Outbound peers are in neither plan. They get the content from those peers, by a plan of their own (`outbound-plan.ts`).
  *
  * The tracker holds nothing that the peers cannot tell it again: a restarted tracker plans from the announcements that come in. Peers go on
  * without it in the meantime. docs/specs/02-swarm.md §6.
  */
 import type { AnnounceMessage } from '../frames.ts'
+import { isOutboundAddress } from '../outbound-address.ts'
 import { HeadStarts } from './head-starts.ts'
 import { MeshPlan } from './mesh-plan.ts'
+import { OutboundPlan } from './outbound-plan.ts'
+import { STALE_RUNS } from './site-suppliers.ts'
 import { FAR_MS, siteOf } from './sites.ts'
-import type { StripeForest } from './stripe-forest.ts'
+import type { ForestNode, StripeForest } from './stripe-forest.ts'
 import { DEFAULT_TRACKER_LIMITS } from './tracker-types.ts'
 import type { Probe, TrackedPeer, TrackerInput, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 import { TreePlan } from './tree-plan.ts'
@@ -30,6 +34,7 @@ export class SwarmTracker {
   readonly #trees: TreePlan
   readonly #probes: TreeProbes
   readonly #headStarts: HeadStarts
+  readonly #outbound: OutboundPlan
   readonly #canMesh: boolean
   /** Once there is a mesh, the trees are no longer kept up. */
   #mesh: MeshPlan | undefined
@@ -49,6 +54,7 @@ export class SwarmTracker {
     this.#trees = new TreePlan(options, this.#limits)
     this.#probes = new TreeProbes(this.#trees.forest)
     this.#headStarts = new HeadStarts(options.runBytes)
+    this.#outbound = new OutboundPlan(options)
   }
 
   get isMesh(): boolean {
@@ -99,12 +105,12 @@ export class SwarmTracker {
         this.#remove(input.id)
         break
       case 'covered':
-        this.#covered = new Set([...input.ids].filter((id) => this.#peers.has(id)))
+        this.#covered = new Set([...input.ids].filter((id) => this.#peers.has(id) && !this.#outbound.has(id)))
         break
     }
     const plan = this.#mesh ?? this.#trees
     plan.cover(this.#covered)
-    for (const output of plan.takePlans(now)) this.#outputs.push(output)
+    for (const output of [...plan.takePlans(now), ...this.#outbound.takePlans()]) this.#outputs.push(output)
   }
 
   #announce(id: string, message: AnnounceMessage, originSentBytes: number, now: number): void {
@@ -114,13 +120,25 @@ export class SwarmTracker {
     const peer = { id, address, zone, haveBytes: message.haveBytes, isComplete: message.isComplete || known?.isComplete === true }
     this.#peers.set(id, peer)
     if (known === undefined) this.#place(peer)
+    if (isOutboundAddress(address)) return this.#outbound.reported(peer, message, now)
+    if (!this.#distrusted.has(id)) this.#outbound.suppliers.note(peer)
     if (this.#mesh !== undefined) return this.#mesh.reported(id, message, now)
-    if (this.#headStarts.isBehind(peer, originSentBytes, this.#trees.lag.periodMs, now) && this.#mayEndTrees(now)) return this.#becomeMesh()
+    const isBehind = this.#headStarts.isBehind(peer, originSentBytes, this.#trees.lag.periodMs, now)
+    if (isBehind && this.#mayEndTrees(now) && !this.#isDueToSites(this.forest().nodes.get(id)!)) return this.#becomeMesh()
     if (known === undefined && zone === '' && this.#canMesh) this.#noteSubnet(id, siteOf(address, ''))
     if (this.#farSubnets.size === MANY_FAR_SUBNETS && this.#probes.isHeldUp && this.#mayProbe(now)) return this.#becomeMesh()
-    const strained = this.#trees.reported(id, message, now)
+    const strained = this.#trees.reported(id, message, now).filter((node) => !this.#isDueToSites(node))
     if (!this.#canMesh) for (const node of strained) this.#trees.makeLeaf(node)
     else if (strained.length > 0 && !this.#trees.lag.isStarved(now)) this.#becomeMesh()
+  }
+
+  /** Whether a peer and its children lag by no more than the bytes that went to outbound sites. A mesh would not bring those back. */
+  #isDueToSites(node: ForestNode): boolean {
+    const { givenBytes } = this.#outbound.suppliers
+    if (givenBytes === undefined) return false
+    const leastBytes = Math.min(...[node, ...node.children.flatMap((some) => [...some])].map(({ haveBytes }) => haveBytes))
+    const mostBytes = leastBytes + givenBytes + STALE_RUNS * this.#options.runBytes
+    return [...this.forest().nodes.values()].every(({ haveBytes }) => haveBytes <= mostBytes)
   }
 
   #noteSubnet(id: string, subnet: string): void {
@@ -139,18 +157,26 @@ export class SwarmTracker {
 
   #becomeMesh(): void {
     this.#mesh = new MeshPlan(this.#options, this.#limits.maxFed)
-    for (const peer of this.#options.random.shuffle(this.peers())) this.#place(peer)
+    for (const peer of this.#options.random.shuffle(this.peers().filter(({ id }) => !this.#outbound.has(id)))) this.#place(peer)
   }
 
   #place(peer: TrackedPeer): void {
-    const plan = this.#mesh ?? this.#trees
+    const plan = this.#planFor(peer)
     plan.add(peer)
     if (this.#distrusted.has(peer.id)) plan.exclude(peer.id)
   }
 
   #remove(id: string): void {
     this.#headStarts.forget(id)
-    if (this.#peers.delete(id)) (this.#mesh ?? this.#trees).remove(id)
+    const peer = this.#peers.get(id)
+    if (peer === undefined) return
+    this.#peers.delete(id)
+    this.#planFor(peer).remove(id)
+    this.#outbound.suppliers.remove(id)
+  }
+
+  #planFor({ address }: TrackedPeer): OutboundPlan | MeshPlan | TreePlan {
+    return isOutboundAddress(address) ? this.#outbound : (this.#mesh ?? this.#trees)
   }
 
   /** Names the accused to nobody as a neighbour. It still gets the content, because the accusation may be false. */
@@ -158,7 +184,7 @@ export class SwarmTracker {
     if (!this.#peers.has(id) || !this.#peers.has(from) || this.#distrusted.has(id) || this.#distrusted.size >= this.#limits.maxPeers) return
     if ([...this.#distrusted.values()].filter((accuser) => accuser === from).length >= MAX_ACCUSATIONS) return
     this.#distrusted.set(id, from)
-    const plan = this.#mesh ?? this.#trees
-    plan.exclude(id)
+    this.#planFor(this.#peers.get(id)!).exclude(id)
+    this.#outbound.suppliers.remove(id)
   }
 }

@@ -4,6 +4,7 @@
  */
 import { Random } from '../../../../core/lib/random.ts'
 import { withoutMesh, type AnnounceMessage, type SwarmMessage } from '../../../../core/swarm/frames.ts'
+import { isOutboundAddress } from '../../../../core/swarm/outbound-address.ts'
 import type { PeerOutput } from '../../../../core/swarm/peer-types.ts'
 import type { Probe, TrackerInput, TrackerOutput } from '../../../../core/swarm/planning/tracker-types.ts'
 import { SwarmTracker } from '../../../../core/swarm/planning/tracker.ts'
@@ -129,7 +130,10 @@ export class SessionPeers {
     this.#links.set(link.name, link)
     host.linkChanged(this.#session, link)
     this.#session.compression.tell(link)
-    peer.handle({ type: 'neighbour-up', id: link.name, tripMs: link.tripMs, isOlder: !link.readsMesh }, host.now())
+    // The machine knows an outbound neighbour by its address. The plan gives it the addresses of the others.
+    const address = link.remote?.address ?? ''
+    const up = { type: 'neighbour-up', id: link.name, tripMs: link.tripMs, isOlder: !link.readsMesh } as const
+    peer.handle(isOutboundAddress(address) ? { ...up, address } : up, host.now())
   }
 
   /** The peer `from` says that the peer `id` sent it wrong bytes. Returns whether this has changed the tracker's mind. */

@@ -1,0 +1,205 @@
+/**
+ * Plans the outbound peers, which can dial ordinary peers and their own site, but which nobody else can dial.
+ *
+ * The machines of a site stand in a row. The first two are its roots: each gets one stripe from the site's supplier (`site-suppliers.ts`),
+ * and passes it to the other root and down a tree over the rest of the row. A machine that falls behind or fails its children changes
+ * places with a leaf. A machine that cannot reach the others becomes a row of its own. A plan is always dialled by the child, and names
+ * no outbound peer of another site. docs/specs/22-outbound.md §6.
+ */
+import type { AnnounceMessage, PeerAddress, PlanMessage } from '../frames.ts'
+import { Feed, SiteSuppliers, STALE_RUNS } from './site-suppliers.ts'
+import type { TrackedPeer, TrackerOptions, TrackerOutput } from './tracker-types.ts'
+
+/** With two roots, a slow one shows by falling behind the other, which keeps the line full meanwhile. */
+const STRIPES = 2
+/** An inner machine sends its stripe to this many pairs of machines, and so sends this many copies. */
+const PAIRS = 4
+
+interface Machine {
+  peer: TrackedPeer
+  row: Row
+  /** It has failed a child, or was accused. */
+  isSuspect: boolean
+  /** The machines of its site that it has failed to reach. */
+  readonly lost: Set<Machine>
+  /** The peers of its last plan, as a text; empty if it needs a plan in any case. */
+  planned: string
+}
+
+class Row extends Feed {
+  readonly machines: Machine[] = []
+}
+
+export class OutboundPlan {
+  readonly suppliers: SiteSuppliers
+  readonly #options: TrackerOptions
+  readonly #machines: Map<string, Machine> = new Map()
+  /** Each site's row, and its machines that have rows of their own. */
+  readonly #sites: Map<string, { readonly row: Row; readonly apart: Set<Machine> }> = new Map()
+  readonly #changed: Set<Row> = new Set()
+
+  constructor(options: TrackerOptions) {
+    this.#options = options
+    this.suppliers = new SiteSuppliers(options, (feed) => this.#changed.add(feed as Row))
+  }
+
+  has(id: string): boolean {
+    return this.#machines.has(id)
+  }
+
+  add(peer: TrackedPeer): void {
+    const site = this.#sites.get(peer.zone) ?? { row: new Row(peer.zone), apart: new Set() }
+    this.#sites.set(peer.zone, site)
+    const machine: Machine = { peer, row: site.row, isSuspect: false, lost: new Set(), planned: '' }
+    this.#machines.set(peer.id, machine)
+    this.#enter(machine, site.row)
+  }
+
+  remove(id: string): void {
+    const machine = this.#machines.get(id)!
+    const { row, apart } = this.#sites.get(machine.peer.zone)!
+    this.#machines.delete(id)
+    this.#leave(machine)
+    apart.delete(machine)
+    for (const other of row.machines) other.lost.delete(machine)
+    for (const other of apart) {
+      if (!other.lost.delete(machine) || other.lost.size > 0) continue
+      // The machines that it could not reach were down, so the site does not isolate it.
+      apart.delete(other)
+      this.#leave(other)
+      this.#enter(other, row)
+    }
+    if (row.machines.length + apart.size === 0) this.#sites.delete(row.zone)
+  }
+
+  /** The machine passes nothing on any more, if another can take its place. */
+  exclude(id: string): void {
+    const machine = this.#machines.get(id)!
+    machine.isSuspect = true
+    this.#changed.add(machine.row)
+    this.#demote(machine)
+  }
+
+  reported(peer: TrackedPeer, { lateStripes, lostPeers, slowPeers }: AnnounceMessage, now: number): void {
+    const machine = this.#machines.get(peer.id)!
+    const { row } = machine
+    if (peer.isComplete && !machine.peer.isComplete) this.#changed.add(row)
+    machine.peer = peer
+    const late = lateStripes.flatMap((stripe) => this.#parentOf(row, row.machines.indexOf(machine), stripe) ?? [])
+    const lost = lostPeers.flatMap((id) => this.#machines.get(id) ?? []).filter((other) => other.peer.zone === peer.zone)
+    for (const other of lost) machine.lost.add(other)
+    for (const other of [...late, ...lost, ...(slowPeers.includes(peer.id) ? [machine] : [])]) this.exclude(other.peer.id)
+    if (lost.length > 0) this.#changed.add(row)
+    if (this.#isBehind(machine)) this.#demote(machine)
+    if (row.supplier !== undefined && lostPeers.includes(row.supplier.id)) {
+      machine.planned = ''
+      this.suppliers.lost(row)
+    }
+    if (machine !== row.machines[0]) return
+    row.haveBytes = peer.haveBytes
+    if (!peer.isComplete) this.suppliers.measure(row, now)
+  }
+
+  /** The plans that have changed since the last call. */
+  takePlans(): TrackerOutput[] {
+    const outputs: TrackerOutput[] = []
+    for (const row of this.#changed) {
+      this.#separate(row)
+      const needsSupplier = row.machines.slice(0, STRIPES).some(({ peer }, at) => !peer.isComplete && !this.#parentOf(row, at, at))
+      if (!needsSupplier) this.suppliers.release(row)
+      else if (row.supplier === undefined) this.suppliers.assign(row)
+      for (const [at, machine] of row.machines.entries()) {
+        if (machine.peer.isComplete) continue
+        const message = this.#planOf(row, at)
+        const planned = JSON.stringify([message.parents, message.peers.map(({ id }) => id)])
+        if (planned !== machine.planned) outputs.push({ type: 'plan', to: machine.peer.id, message })
+        machine.planned = planned
+      }
+      this.#changed.delete(row)
+    }
+    return outputs
+  }
+
+  /**
+   * The plan calls the supplier an origin, so that the machines ask it only as a last resort. Otherwise a root would take the other
+   * root's runs for late as soon as the supplier has them, and fetch them a second time.
+   */
+  #planOf(row: Row, at: number): PlanMessage {
+    const { originId, originAddress, runChunks } = this.#options
+    const peers: PeerAddress[] = []
+    const index = ({ id, address }: Pick<PeerAddress, 'id' | 'address'>, isOrigin: boolean): number => {
+      const found = peers.findIndex((other) => other.id === id)
+      return found >= 0 ? found : peers.push({ id, address, isOrigin }) - 1
+    }
+    const supplier = row.supplier === undefined ? -1 : index(row.supplier, true)
+    index({ id: originId, address: originAddress }, true)
+    const parents = Array.from({ length: STRIPES }, (_, stripe) => {
+      const parent = this.#parentOf(row, at, stripe)
+      return parent === undefined ? supplier : index(parent.peer, false)
+    })
+    return { type: 'plan', runChunks, stripes: STRIPES, parents, peers }
+  }
+
+  /** The parent of the machine at a place in the row; undefined for the supplier. A complete root stands in for the supplier. */
+  #parentOf({ machines }: Row, at: number, stripe: number): Machine | undefined {
+    if (stripe >= STRIPES) return undefined
+    if (at >= STRIPES) return machines[STRIPES * Math.floor((Math.floor(at / STRIPES) - 1) / PAIRS) + stripe]
+    const other = machines[1 - at]
+    return at !== stripe || (other?.peer.isComplete === true && !other.isSuspect) ? other : undefined
+  }
+
+  // ---- places ----
+
+  #enter(machine: Machine, row: Row): void {
+    machine.row = row
+    if (row.machines.push(machine) === 1) row.haveBytes = machine.peer.haveBytes
+    this.#changed.add(row)
+    // A machine that brings the content with it should not wait for a root to report.
+    if (machine.peer.isComplete && !row.machines.slice(0, STRIPES).some(({ peer }) => peer.isComplete)) this.#demote(row.machines[0]!)
+  }
+
+  #leave(machine: Machine): void {
+    const { row } = machine
+    this.#demote(machine)
+    this.#swap(machine, row.machines.at(-1)!)
+    row.machines.pop()
+    this.#changed.add(row)
+  }
+
+  /** Gives a row of its own to each machine that has lost two others, or a parent that nobody can replace. */
+  #separate(row: Row): void {
+    const isCutOff = ({ lost }: Machine, at: number): boolean =>
+      lost.size >= STRIPES || [...lost].some((one) => one === this.#parentOf(row, at, 0) || one === this.#parentOf(row, at, 1))
+    const site = this.#sites.get(row.zone)
+    if (site?.row !== row) return
+    for (let machine = row.machines.find(isCutOff); machine !== undefined; machine = row.machines.find(isCutOff)) {
+      this.#leave(machine)
+      this.#enter(machine, new Row(row.zone))
+      site.apart.add(machine)
+    }
+  }
+
+  #isBehind({ peer, row }: Machine): boolean {
+    const aheadBytes = peer.haveBytes + STALE_RUNS * this.#options.runBytes
+    return row.machines.some((other) => !other.isSuspect && other.peer.haveBytes > aheadBytes)
+  }
+
+  /** If the machine has children, the leaf with the most bytes takes its place. That leaf must not be behind it, or suspect. */
+  #demote(machine: Machine): void {
+    const { machines } = machine.row
+    const inner = STRIPES * Math.max(1, Math.ceil((Math.ceil(machines.length / STRIPES) - 1) / PAIRS))
+    if (machines.indexOf(machine) >= inner) return
+    const leaves = machines.slice(inner).filter(({ isSuspect }) => !isSuspect)
+    const best = leaves.sort((a, b) => b.peer.haveBytes - a.peer.haveBytes)[0]
+    if (best !== undefined && (machine.isSuspect || best.peer.haveBytes > machine.peer.haveBytes)) this.#swap(machine, best)
+  }
+
+  #swap(one: Machine, other: Machine): void {
+    const { row } = one
+    const [at, otherAt] = [row.machines.indexOf(one), row.machines.indexOf(other)]
+    row.machines[at] = other
+    row.machines[otherAt] = one
+    if (at === 0) row.mark = undefined
+    this.#changed.add(row)
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Chooses the supplier of each outbound site: the ordinary peer, or the origin, from which the site gets its copy.
+ *
+ * Nothing is known about the suppliers at first, so each gets the same number of sites. Later the sites' rates tell what a supplier can
+ * give, and a site moves to one that would give it clearly more. docs/specs/22-outbound.md §6.
+ */
+import { isOutboundAddress } from '../outbound-address.ts'
+import type { TrackedPeer, TrackerOptions } from './tracker-types.ts'
+
+/** A site's rate is measured over this time. Each move doubles the time, up to `MAX_PERIOD_MS`, because the site's own line may be slow. */
+const PERIOD_MS = 1500
+const MAX_PERIOD_MS = 12_000
+/** A site moves if another supplier promises this many times the rate. */
+const GAIN = 1.25
+/** Reports of progress may be this many runs old. */
+export const STALE_RUNS = 64
+
+export interface Supplier {
+  readonly id: string
+  readonly address: string
+  haveBytes: number
+  /** The number of its sites, and the sum of their rates in bytes per ms. */
+  sites: number
+  rate: number
+  /** The rate of its last site; undefined if it has had none. */
+  lastRate: number | undefined
+}
+
+/** The supply of one site. */
+export class Feed {
+  readonly zone: string
+  supplier: Supplier | undefined
+  /** The bytes of the site's first machine. */
+  haveBytes = 0
+  /** Bytes per ms in the last period; 0 until the first period with this supplier ends. */
+  rate = 0
+  periodMs: number = PERIOD_MS
+  /** The start of the current period. */
+  mark: { readonly at: number; readonly bytes: number } | undefined
+  /** The suppliers that the site has failed to reach, or that have refused it. */
+  readonly lost: Set<Supplier> = new Set()
+
+  constructor(zone: string) {
+    this.zone = zone
+  }
+}
+
+export class SiteSuppliers {
+  readonly #origin: Supplier
+  /** The site of an origin that is outbound itself. */
+  readonly #home: string | undefined
+  readonly #staleBytes: number
+  /** The ordinary peers, without the origin. */
+  readonly #peers: Map<string, Supplier> = new Map()
+  /** The sites that have a supplier. */
+  readonly #feeds: Set<Feed> = new Set()
+  readonly #moved: (feed: Feed) => void
+  /** The best rate that any site has had. */
+  #bestRate = 0
+
+  /** @param moved called when a site has got another supplier */
+  constructor({ originId, originAddress, originZone, runBytes }: TrackerOptions, moved: (feed: Feed) => void) {
+    this.#origin = { id: originId, address: originAddress, haveBytes: Infinity, sites: 0, rate: 0, lastRate: undefined }
+    this.#home = isOutboundAddress(originAddress) ? originZone : undefined
+    this.#staleBytes = STALE_RUNS * runBytes
+    this.#moved = moved
+  }
+
+  /** The bytes of the sites that ordinary peers supply; undefined if they supply none. */
+  get givenBytes(): number | undefined {
+    const given = [...this.#feeds].filter(({ supplier }) => supplier !== this.#origin)
+    return given.length === 0 ? undefined : given.reduce((sum, { haveBytes }) => sum + haveBytes, 0)
+  }
+
+  /** Notes an ordinary peer's progress. A new peer takes over its share of the sites that are not ahead of it. */
+  note({ id, address, haveBytes }: TrackedPeer): void {
+    const known = this.#peers.get(id)
+    if (known !== undefined) return void (known.haveBytes = haveBytes)
+    const added = { id, address, haveBytes, sites: 0, rate: 0, lastRate: undefined }
+    this.#peers.set(id, added)
+    for (const feed of this.#feeds) {
+      if (feed.zone === this.#home) continue
+      const isOnThinOrigin = this.#home !== undefined && feed.supplier === this.#origin
+      if (isOnThinOrigin || (this.#isLevel(added, feed) && this.#loadOf(feed.supplier!) > added.sites + 1)) this.#move(feed, added)
+    }
+  }
+
+  /** An ordinary peer supplies no site any more. */
+  remove(id: string): void {
+    const supplier = this.#peers.get(id)
+    if (supplier === undefined) return
+    this.#peers.delete(id)
+    for (const feed of this.#feeds) {
+      feed.lost.delete(supplier)
+      if (feed.supplier === supplier) this.assign(feed)
+    }
+  }
+
+  /** Gives a site the supplier with the fewest sites, if possible one that is not behind it. */
+  assign(feed: Feed): void {
+    const all = this.#candidates(feed)
+    const level = all.filter((one) => this.#isLevel(one, feed))
+    const isBetter = (one: Supplier, best: Supplier): boolean =>
+      (this.#loadOf(one) - this.#loadOf(best) || best.haveBytes - one.haveBytes) < 0
+    this.#move(
+      feed,
+      (level.length > 0 ? level : all).reduce((best, one) => (isBetter(one, best) ? one : best)),
+    )
+  }
+
+  /** A site needs no supplier any more. */
+  release(feed: Feed): void {
+    const { supplier } = feed
+    if (supplier === undefined) return
+    this.#setRate(feed, 0)
+    supplier.sites--
+    feed.supplier = feed.mark = undefined
+    this.#feeds.delete(feed)
+  }
+
+  /** A site has lost its supplier. It gets the origin again if there is no other. */
+  lost(feed: Feed): void {
+    feed.lost.add(feed.supplier!)
+    this.assign(feed)
+  }
+
+  /** Ends a site's period if that is due, and then moves the site if another supplier promises more. */
+  measure(feed: Feed, now: number): void {
+    const { supplier, haveBytes } = feed
+    const { at, bytes } = (feed.mark ??= { at: now, bytes: haveBytes })
+    if (supplier === undefined || now - at < feed.periodMs) return
+    feed.mark = { at: now, bytes: haveBytes }
+    this.#setRate(feed, Math.max(0, haveBytes - bytes) / (now - at))
+    supplier.lastRate = feed.rate
+    this.#bestRate = Math.max(this.#bestRate, feed.rate)
+    const others = this.#candidates(feed).filter((one) => one !== supplier && this.#isLevel(one, feed))
+    // With a single supplier in use, only a try tells whether the supplier or the line is the limit.
+    const untriedRate = others.some(({ sites, lastRate }) => sites > 0 || lastRate !== undefined) ? this.#bestRate : Infinity
+    const promiseOf = ({ sites, rate, lastRate }: Supplier): number => (sites > 0 ? rate / (sites + 1) : (lastRate ?? untriedRate))
+    const best = others.reduce((most, one) => (promiseOf(one) > promiseOf(most) ? one : most), supplier)
+    if (best === supplier || promiseOf(best) <= GAIN * Math.max(feed.rate, supplier.rate / supplier.sites)) return
+    feed.periodMs = Math.min(MAX_PERIOD_MS, 2 * feed.periodMs)
+    this.#move(feed, best)
+  }
+
+  /** An outbound origin supplies its own site, and other sites only if no ordinary peer can. */
+  #candidates({ zone, lost }: Feed): Supplier[] {
+    const peers = [...this.#peers.values()].filter((one) => !lost.has(one))
+    const mayUseOrigin = !lost.has(this.#origin) && (this.#home === undefined || zone === this.#home)
+    if (peers.length === 0 || (mayUseOrigin && zone === this.#home)) return [this.#origin]
+    return mayUseOrigin ? [...peers, this.#origin] : peers
+  }
+
+  #isLevel(supplier: Supplier, feed: Feed): boolean {
+    return supplier.haveBytes + this.#staleBytes >= feed.haveBytes
+  }
+
+  /** The origin also sends a copy to the ordinary peers. */
+  #loadOf(supplier: Supplier): number {
+    return supplier.sites + (supplier === this.#origin ? 1 : 0)
+  }
+
+  #move(feed: Feed, to: Supplier): void {
+    this.release(feed)
+    feed.supplier = to
+    to.sites++
+    this.#feeds.add(feed)
+    this.#moved(feed)
+  }
+
+  #setRate(feed: Feed, rate: number): void {
+    feed.supplier!.rate += rate - feed.rate
+    feed.rate = rate
+  }
+}
