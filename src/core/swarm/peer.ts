@@ -339,7 +339,9 @@ export class SwarmPeer {
     this.#manifest.prefer(neighbour, now)
     const wantsManifest = this.#manifest.isWantedFrom(neighbour)
     if (mask === neighbour.mask && wantsManifest === neighbour.isManifestParent) return
-    this.#announcements.tell(neighbour)
+    // A complete neighbour gets no announcements. A site often returns to such a supplier, which would then send the chunks again.
+    if (state.isOutbound && (mask & ~neighbour.mask) !== 0 && state.isFull(neighbour)) this.#announcements.tellAll(neighbour)
+    else this.#announcements.tell(neighbour)
     neighbour.mask = mask
     neighbour.isManifestParent = wantsManifest
     state.send(neighbour.id, {

@@ -7,19 +7,22 @@
  * no outbound peer of another site. docs/specs/22-outbound.md §6.
  */
 import type { AnnounceMessage, PeerAddress, PlanMessage } from '../frames.ts'
-import { Feed, SiteSuppliers, STALE_RUNS } from './site-suppliers.ts'
+import { Feed, SiteSuppliers } from './site-suppliers.ts'
 import type { TrackedPeer, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 
 /** With two roots, a slow one shows by falling behind the other, which keeps the line full meanwhile. */
 const STRIPES = 2
 /** An inner machine sends its stripe to this many pairs of machines, and so sends this many copies. */
 const PAIRS = 4
+/** A machine is behind if another has this many more runs. Fewer may be on their way to it. */
+const BEHIND_RUNS = 32
 
 interface Machine {
   peer: TrackedPeer
   row: Row
   /** It has failed a child, or was accused. */
   isSuspect: boolean
+  isBehind: boolean
   /** The machines of its site that it has failed to reach. */
   readonly lost: Set<Machine>
   /** The peers of its last plan, as a text; empty if it needs a plan in any case. */
@@ -50,7 +53,7 @@ export class OutboundPlan {
   add(peer: TrackedPeer): void {
     const site = this.#sites.get(peer.zone) ?? { row: new Row(peer.zone), apart: new Set() }
     this.#sites.set(peer.zone, site)
-    const machine: Machine = { peer, row: site.row, isSuspect: false, lost: new Set(), planned: '' }
+    const machine: Machine = { peer, row: site.row, isSuspect: false, isBehind: false, lost: new Set(), planned: '' }
     this.#machines.set(peer.id, machine)
     this.#enter(machine, site.row)
   }
@@ -90,12 +93,17 @@ export class OutboundPlan {
     for (const other of lost) machine.lost.add(other)
     for (const other of [...late, ...lost, ...(slowPeers.includes(peer.id) ? [machine] : [])]) this.exclude(other.peer.id)
     if (lost.length > 0) this.#changed.add(row)
-    if (this.#isBehind(machine)) this.#demote(machine)
+    const leadBytes = row.machines.reduce((most, other) => (other.isSuspect ? most : Math.max(most, other.peer.haveBytes)), 0)
+    // Nothing is on its way to a machine without a plan.
+    const isBehind = leadBytes > peer.haveBytes + (machine.planned === '' ? 0 : BEHIND_RUNS * this.#options.runBytes)
+    if (isBehind !== machine.isBehind) this.#changed.add(row)
+    machine.isBehind = isBehind
+    if (isBehind) this.#demote(machine)
     if (row.supplier !== undefined && lostPeers.includes(row.supplier.id)) {
       machine.planned = ''
       this.suppliers.lost(row)
     }
-    if (machine !== row.machines[0]) return
+    if (peer.haveBytes < leadBytes) return
     row.haveBytes = peer.haveBytes
     if (!peer.isComplete) this.suppliers.measure(row, now)
   }
@@ -140,12 +148,14 @@ export class OutboundPlan {
     return { type: 'plan', runChunks, stripes: STRIPES, parents, peers }
   }
 
-  /** The parent of the machine at a place in the row; undefined for the supplier. A complete root stands in for the supplier. */
+  /** The parent of the machine at a place in the row; undefined for the supplier. */
   #parentOf({ machines }: Row, at: number, stripe: number): Machine | undefined {
     if (stripe >= STRIPES) return undefined
     if (at >= STRIPES) return machines[STRIPES * Math.floor((Math.floor(at / STRIPES) - 1) / PAIRS) + stripe]
     const other = machines[1 - at]
-    return at !== stripe || (other?.peer.isComplete === true && !other.isSuspect) ? other : undefined
+    if (at !== stripe || other === undefined) return other
+    // A root that is behind would fetch runs that the site has already. So the other root takes both stripes.
+    return !other.isSuspect && (other.peer.isComplete || (machines[at]!.isBehind && !other.isBehind)) ? other : undefined
   }
 
   // ---- places ----
@@ -179,11 +189,6 @@ export class OutboundPlan {
     }
   }
 
-  #isBehind({ peer, row }: Machine): boolean {
-    const aheadBytes = peer.haveBytes + STALE_RUNS * this.#options.runBytes
-    return row.machines.some((other) => !other.isSuspect && other.peer.haveBytes > aheadBytes)
-  }
-
   /** If the machine has children, the leaf with the most bytes takes its place. That leaf must not be behind it, or suspect. */
   #demote(machine: Machine): void {
     const { machines } = machine.row
@@ -199,7 +204,6 @@ export class OutboundPlan {
     const [at, otherAt] = [row.machines.indexOf(one), row.machines.indexOf(other)]
     row.machines[at] = other
     row.machines[otherAt] = one
-    if (at === 0) row.mark = undefined
     this.#changed.add(row)
   }
 }

@@ -12,6 +12,8 @@ const PERIOD_MS = 1500
 const MAX_PERIOD_MS = 12_000
 /** A site moves if another supplier promises this many times the rate. */
 const GAIN = 1.25
+/** A supplier that waits for the content is taken to have this many times its rate. */
+const WAITING_TIMES = 2
 /** Reports of progress may be this many runs old. */
 export const STALE_RUNS = 64
 
@@ -22,8 +24,11 @@ export interface Supplier {
   /** The number of its sites, and the sum of their rates in bytes per ms. */
   sites: number
   rate: number
-  /** The rate of its last site; undefined if it has had none. */
-  lastRate: number | undefined
+  /** The rate that departed sites have left, and that its other sites have not taken up yet. */
+  leftRate: number
+  isTried: boolean
+  /** Its sites have caught up with it, so its uplink is not their limit. */
+  isWaiting: boolean
 }
 
 /** The supply of one site. */
@@ -60,7 +65,7 @@ export class SiteSuppliers {
 
   /** @param moved called when a site has got another supplier */
   constructor({ originId, originAddress, originZone, runBytes }: TrackerOptions, moved: (feed: Feed) => void) {
-    this.#origin = { id: originId, address: originAddress, haveBytes: Infinity, sites: 0, rate: 0, lastRate: undefined }
+    this.#origin = { id: originId, address: originAddress, haveBytes: Infinity, sites: 0, rate: 0, leftRate: 0, isTried: false, isWaiting: false }
     this.#home = isOutboundAddress(originAddress) ? originZone : undefined
     this.#staleBytes = STALE_RUNS * runBytes
     this.#moved = moved
@@ -72,11 +77,15 @@ export class SiteSuppliers {
     return given.length === 0 ? undefined : given.reduce((sum, { haveBytes }) => sum + haveBytes, 0)
   }
 
+  noteOrigin(haveBytes: number): void {
+    this.#origin.haveBytes = haveBytes
+  }
+
   /** Notes an ordinary peer's progress. A new peer takes over its share of the sites that are not ahead of it. */
   note({ id, address, haveBytes }: TrackedPeer): void {
     const known = this.#peers.get(id)
     if (known !== undefined) return void (known.haveBytes = haveBytes)
-    const added = { id, address, haveBytes, sites: 0, rate: 0, lastRate: undefined }
+    const added = { id, address, haveBytes, sites: 0, rate: 0, leftRate: 0, isTried: false, isWaiting: false }
     this.#peers.set(id, added)
     for (const feed of this.#feeds) {
       if (feed.zone === this.#home) continue
@@ -112,6 +121,7 @@ export class SiteSuppliers {
   release(feed: Feed): void {
     const { supplier } = feed
     if (supplier === undefined) return
+    supplier.leftRate += feed.rate
     this.#setRate(feed, 0)
     supplier.sites--
     feed.supplier = feed.mark = undefined
@@ -130,15 +140,19 @@ export class SiteSuppliers {
     const { at, bytes } = (feed.mark ??= { at: now, bytes: haveBytes })
     if (supplier === undefined || now - at < feed.periodMs) return
     feed.mark = { at: now, bytes: haveBytes }
-    this.#setRate(feed, Math.max(0, haveBytes - bytes) / (now - at))
-    supplier.lastRate = feed.rate
-    this.#bestRate = Math.max(this.#bestRate, feed.rate)
+    const rate = Math.max(0, haveBytes - bytes) / (now - at)
+    supplier.leftRate = Math.max(0, supplier.leftRate - Math.max(0, rate - feed.rate)) * (1 - 1 / supplier.sites)
+    supplier.isWaiting = supplier.haveBytes < haveBytes + this.#staleBytes
+    this.#setRate(feed, rate)
+    this.#bestRate = Math.max(this.#bestRate, rate)
+    // A site that is about to have everything gains nothing by a move.
+    if (haveBytes + rate * PERIOD_MS >= this.#origin.haveBytes) return
     const others = this.#candidates(feed).filter((one) => one !== supplier && this.#isLevel(one, feed))
     // With a single supplier in use, only a try tells whether the supplier or the line is the limit.
-    const untriedRate = others.some(({ sites, lastRate }) => sites > 0 || lastRate !== undefined) ? this.#bestRate : Infinity
-    const promiseOf = ({ sites, rate, lastRate }: Supplier): number => (sites > 0 ? rate / (sites + 1) : (lastRate ?? untriedRate))
+    const untriedRate = others.some(({ isTried }) => isTried) ? this.#bestRate : Infinity
+    const promiseOf = (one: Supplier): number => (one.isTried ? capacityOf(one) / (one.sites + 1) : untriedRate)
     const best = others.reduce((most, one) => (promiseOf(one) > promiseOf(most) ? one : most), supplier)
-    if (best === supplier || promiseOf(best) <= GAIN * Math.max(feed.rate, supplier.rate / supplier.sites)) return
+    if (best === supplier || promiseOf(best) <= GAIN * Math.max(feed.rate, capacityOf(supplier) / supplier.sites)) return
     feed.periodMs = Math.min(MAX_PERIOD_MS, 2 * feed.periodMs)
     this.#move(feed, best)
   }
@@ -164,6 +178,7 @@ export class SiteSuppliers {
     this.release(feed)
     feed.supplier = to
     to.sites++
+    to.isTried = true
     this.#feeds.add(feed)
     this.#moved(feed)
   }
@@ -172,4 +187,9 @@ export class SiteSuppliers {
     feed.supplier!.rate += rate - feed.rate
     feed.rate = rate
   }
+}
+
+/** The rate that a supplier is thought to have for all its sites, bytes per ms. */
+function capacityOf({ rate, leftRate, isWaiting }: Supplier): number {
+  return (rate + leftRate) * (isWaiting ? WAITING_TIMES : 1)
 }

@@ -89,6 +89,7 @@ export class SwarmTracker {
       case 'announce':
         if (input.origin !== undefined) for (const part of [this.#trees.lag, this.#probes]) part.note(input.origin, now)
         if (input.origin !== undefined) this.#mesh?.originSent(input.origin.sentBytes, now)
+        if (input.origin !== undefined) this.#outbound.suppliers.noteOrigin(input.origin.haveBytes)
         this.#announce(input.from, input.message, input.origin?.sentBytes ?? Infinity, now)
         break
       case 'probed':
