@@ -13,7 +13,9 @@ import { asMember } from './cluster/gossip/gossip-member.ts'
 import { EventHandlers } from './cluster/gossip/handlers/handlers.ts'
 import { runScript } from './base/script.ts'
 import { logFunctionOf } from './base/monitoring/log.ts'
-import type { Member } from './cluster/membership/member.ts'
+import { isLive } from './cluster/calls/member-calls.ts'
+import { swarmAddressOf, type Member } from './cluster/membership/member.ts'
+import { hasFeature } from './cluster/membership/protocol.ts'
 import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
 import type { OwnTags } from './operations/startup/own-tags.ts'
 import { ReachRelay } from './transfer/data-plane/multicast/reach-relay.ts'
@@ -26,7 +28,7 @@ const JOIN_WAIT_MS = 200
 /** The first pause after a failed attempt to join, ms. */
 const JOIN_RETRY_MS = 500
 
-export interface GossipParts extends Pick<GossipWorkerOptions, 'retirement'>, Pick<StartGossipOptions, 'onReturn'> {
+export interface GossipParts extends Pick<GossipWorkerOptions, 'retirement' | 'isOutbound'>, Pick<StartGossipOptions, 'onReturn'> {
   readonly dataPlane: AgentDataPlane
   readonly ownTags: OwnTags
   readonly advertise: string | undefined
@@ -37,7 +39,7 @@ export interface GossipParts extends Pick<GossipWorkerOptions, 'retirement'>, Pi
 
 /** Creates the client, which is not started yet. */
 export function createGossip(context: AgentContext, parts: GossipParts): GossipClient {
-  const { dataPlane, ownTags, advertise, access, applyTags, retirement, onReturn } = parts
+  const { dataPlane, ownTags, advertise, access, applyTags, retirement, onReturn, isOutbound = false } = parts
   const { config, onFatal } = context
   const log = context.log('gossip')
   const gossip = new GossipClient({
@@ -47,6 +49,7 @@ export function createGossip(context: AgentContext, parts: GossipParts): GossipC
     worker: {
       ...gossipSettings(config, { advertise, tags: ownTags.all, swarmPort: dataPlane.swarmPort, isSecured: access !== undefined }),
       retirement,
+      isOutbound,
     },
     onReturn,
     keepTags: async (tags) => {
@@ -88,9 +91,19 @@ export function createGossip(context: AgentContext, parts: GossipParts): GossipC
 
 /** Passes the members' swarm addresses from gossip to the data plane. */
 function tellPlaces(dataPlane: AgentDataPlane, gossip: GossipClient): void {
-  const placeOf = ({ name, address, swarmPort }: Member): MemberPlace => ({ name, address: formatAddress(address, swarmPort) })
   gossip.onChange((member) => dataPlane.noteMembers([placeOf(member)]))
   dataPlane.noteMembers(gossip.members().map(placeOf))
+}
+
+function placeOf(member: Member): MemberPlace {
+  const { name, address, swarmPort, protocol, outbound } = member
+  const lanAddress = formatAddress(address, swarmPort)
+  return {
+    name,
+    address: swarmAddressOf(member),
+    ...(!hasFeature(protocol, 'outbound-members') && { isOlder: true }),
+    ...(outbound && { outbound: { seed: outbound.seed, site: outbound.site, lanAddress, isLive: isLive(member) } }),
+  }
 }
 
 /** Passes gossip's knowledge of multicast reach on to the data plane and the deliveries. */

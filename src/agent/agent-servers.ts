@@ -12,6 +12,7 @@ import type { AgentContext, StoppedPart } from './agent-context.ts'
 import { requestObserver } from './agent-metrics.ts'
 import type { AgentServices } from './agent-services.ts'
 import type { ApiParts } from './api/http/route.ts'
+import { unseenFindings } from './operations/doctor/outbound-findings.ts'
 
 /** The parts of the API that the agent itself provides. */
 type OwnParts = Pick<ApiParts, 'status' | 'agent' | 'readiness' | 'trust' | 'seeds' | 'setRates' | 'metrics' | 'tryPort'>
@@ -92,7 +93,9 @@ function apiParts(context: AgentContext, { gossip, services, access, doctor, own
     isStopping: () => context.closing.aborted,
     doctor: async (target) => ({
       ...(await (await doctor()).examine(target)),
-      ...(target === undefined && access !== undefined ? { cluster: seedFindings(gossip.members()) } : {}),
+      ...(target === undefined && access !== undefined
+        ? { cluster: [...seedFindings(gossip.members()), ...unseenFindings(gossip.members())] }
+        : {}),
     }),
     rates: () => ({ upload: context.config.uploadRateBytesPerSec, download: context.config.downloadRateBytesPerSec }),
     openapi: async () => {

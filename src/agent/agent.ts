@@ -47,6 +47,7 @@ import { AgentServers, type ServedParts } from './agent-servers.ts'
 import { openAgentServices } from './agent-services.ts'
 import type { AgentServices } from './agent-services.ts'
 import { AgentTrust, openAccess, orApiToken } from './agent-trust.ts'
+import { connectStandingLinks, outboundSettings } from './agent-outbound.ts'
 
 /** A running node. */
 export interface Agent {
@@ -134,6 +135,7 @@ class RunningAgent implements Agent {
     const { apiPort, play } = this.#servers
     const address = this.#gossip?.self.address ?? config.bind
     const tags = this.#gossip?.self.tags ?? config.tags
+    const [outbound, linkProblem] = [this.#gossip?.self.outbound, this.#gossip?.linkProblem]
     return {
       name: config.name,
       version,
@@ -142,6 +144,8 @@ class RunningAgent implements Agent {
       startedAt: this.#startedAt,
       isSeed: isSeedBy(tags),
       ...(this.#gossip?.isRetired === true && { isRetired: true }),
+      ...(outbound && { outbound }),
+      ...(linkProblem !== undefined && { linkProblem }),
       tags: { ...tags },
       addresses: {
         gossip: formatAddress(address, this.#gossip?.self.gossipPort ?? config.gossipPort),
@@ -168,8 +172,9 @@ class RunningAgent implements Agent {
     const directory = (this.#directory = await OwnDirectory.look(config, log('agent'), certified))
     const ownTags = (this.#ownTags = directory.tags)
     const advertise = context.isAddressGiven || !isUnspecified(config.bind) ? config.advertise : undefined
+    const outbound = await outboundSettings(config, material)
     const starting = startDataPlane({
-      worker: dataPlaneSettings(config, { advertise, tags: ownTags.all, trust: material }),
+      worker: { ...dataPlaneSettings(config, { advertise, tags: ownTags.all, trust: material }), outbound },
       semiSpaceBytes: config.workerSemiSpaceBytes,
       log: logFunctionOf(log('data-plane')),
       onCrash: context.onFatal,
@@ -183,7 +188,10 @@ class RunningAgent implements Agent {
     const applyTags = (): Promise<void> => this.#setLimits(context.config)
     const retirement = await directory.retirement(access !== undefined)
     const onReturn = (): Promise<void> => directory.setRetired(false)
-    const gossip = (this.#gossip = createGossip(context, { dataPlane, ownTags, advertise, access, applyTags, retirement, onReturn }))
+    const isOutbound = outbound !== undefined
+    const gossipParts = { dataPlane, ownTags, advertise, access, applyTags, retirement, onReturn, isOutbound }
+    const gossip = (this.#gossip = createGossip(context, gossipParts))
+    connectStandingLinks(context, dataPlane, gossip)
     const relay = createReachRelay(context, dataPlane, gossip)
     const services = await this.#serve(dataPlane, gossip, relay, access)
     // The handlers start before gossip, so that they miss no event.
@@ -204,8 +212,8 @@ class RunningAgent implements Agent {
     // Serf's RPC is as powerful as the API, so by default it needs the same token.
     this.#serfRpc = await serveSerfRpc(context, gossip, orApiToken(context, access, config.serfRpcAuthKeyFile))
     this.#readiness = { status: 'ready' }
-    const join = retirement === undefined ? [...new Set([...config.join, ...seeds, ...given])] : []
-    const isExpectingMembers = hasBefore || join.length > 0
+    const join = retirement === undefined && !isOutbound ? [...new Set([...config.join, ...seeds, ...given])] : []
+    const isExpectingMembers = hasBefore || join.length > 0 || isOutbound
     this.#resolveJoined(isExpectingMembers ? gossip.met(delay(MEETING_MS, undefined, { ref: false })) : undefined)
     await joinCluster(context, gossip, join)
   }

@@ -139,7 +139,7 @@ test('the first machine begins a cluster, and the others find it or are told whe
 
   await t.test('a firewall in front of a running agent is found from the other side', async () => {
     const open = lan.drop(1, 'tcp dport 7946')
-    assertFails(await up(1, ...flags), 3, /h0 cannot reach its TCP port 7946 at 10\.77\.1\.1/)
+    assertFails(await up(1, ...flags, '--no-outbound'), 3, /h0 cannot reach its TCP port 7946 at 10\.77\.1\.1/)
     open()
   })
 

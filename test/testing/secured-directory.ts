@@ -3,7 +3,7 @@ import { createPublicKey, randomBytes } from 'node:crypto'
 import { mkdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { issue, makeAuthority, makeKey } from '#src/agent/base/certificates/certificates.js'
-import type { Cluster } from './cluster.ts'
+import type { AgentStart, Cluster } from './cluster.ts'
 
 export class SecuredCluster {
   readonly #cluster: Pick<Cluster, 'directory'>
@@ -30,5 +30,17 @@ export class SecuredCluster {
     }
     for (const [file, text] of Object.entries(files)) await writeFile(path.join(trust, file), text, { mode: 0o600 })
     return directory
+  }
+
+  /** How an outbound member of a site starts. `seeds` are the addresses that its operator would have given. */
+  async outbound(
+    name: string,
+    site: string,
+    seeds: readonly string[],
+    folder?: string,
+  ): Promise<Required<Pick<AgentStart, 'dataDirectory' | 'flags'>>> {
+    const dataDirectory = await this.directory(name, 'node', folder)
+    await writeFile(path.join(dataDirectory, 'trust/given-seeds'), JSON.stringify(seeds), { mode: 0o600 })
+    return { dataDirectory, flags: ['--outbound', 'on', '--outbound-site', site] }
   }
 }

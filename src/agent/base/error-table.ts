@@ -967,6 +967,20 @@ export const ERRORS = {
     exitCode: 3,
     isRetryable: true,
   },
+  'no-standing-link': {
+    message: 'This outbound member has no link to a seed: {reason}.',
+    advice:
+      "The agent keeps trying. Check that this machine can connect to a seed's swarm port, directly or through HTTPS_PROXY. To give it another address: polycast up --join HOST:PORT",
+    status: 502,
+    exitCode: 3,
+    isRetryable: true,
+  },
+  'outbound-impossible': {
+    message: 'This machine cannot be an outbound member: {reason}.',
+    advice:
+      'Only plain members of a secured cluster can. Leave out --outbound and the option outbound, or join with: polycast up --join SEED',
+    status: 409,
+  },
   'ports-closed': {
     message: 'The agent runs, but {member} cannot reach its {ports} at {address}.',
     advice:
@@ -978,7 +992,7 @@ export const ERRORS = {
   'behind-nat': {
     message: 'This machine is behind NAT: {member} sees it come from {seenAddress}, and cannot reach it at {address}.',
     advice:
-      'Forward the ports {gossipPort} (UDP and TCP) and {swarmPort} (TCP) of {seenAddress} to it, write "advertise: {seenAddress}" into {file}, and run: polycast restart; polycast up. Without forwarded ports it cannot get deliveries: retire it with polycast leave.',
+      'Forward the ports {gossipPort} (UDP and TCP) and {swarmPort} (TCP) of {seenAddress} to it, write "advertise: {seenAddress}" into {file}, and run: polycast restart; polycast up. Or let it only connect outwards, which needs seeds of 0.4.0 or later: polycast up --outbound',
     status: 502,
     exitCode: 3,
   },

@@ -186,6 +186,12 @@ export const LOG_CODES = {
   },
 
   // Members and the network.
+  'no-standing-link': {
+    level: 'warn',
+    meaning: 'This outbound member has lost its link to a seed, or cannot make one. It keeps trying. The line has the reason.',
+    advice: 'A single line is normal when a seed restarts or the line is dialled anew. If no link follows, run polycast doctor here.',
+    page: 'docs/operating/branches.md#when-a-machine-is-missing',
+  },
   'member-dead': {
     level: 'warn',
     meaning: 'A member was declared dead: it has stopped answering without leaving. Every node logs this line.',

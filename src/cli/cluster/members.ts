@@ -53,7 +53,7 @@ function brief(list: readonly ListedMember[]): string {
     swarmPort === 0 ? '-' : String(swarmPort),
     tagsText(tags),
   ])
-  return formatTable(['NAME', 'STATUS', 'ADDRESS', '>GOSSIP', '>SWARM', 'TAGS'], rows)
+  return withOutbound(list, ['NAME', 'STATUS', 'ADDRESS', '>GOSSIP', '>SWARM', 'TAGS'], rows)
 }
 
 function detailed(list: readonly ListedMember[]): string {
@@ -69,7 +69,17 @@ function detailed(list: readonly ListedMember[]): string {
     member.changedAt === undefined ? '' : formatTime(member.changedAt),
     tagsText(member.tags),
   ])
-  return formatTable(['NAME', 'STATUS', 'KIND', 'ADDRESS', '>GOSSIP', '>SWARM', '>INCARNATION', '>RTT', 'CHANGED', 'TAGS'], rows)
+  return withOutbound(list, ['NAME', 'STATUS', 'KIND', 'ADDRESS', '>GOSSIP', '>SWARM', '>INCARNATION', '>RTT', 'CHANGED', 'TAGS'], rows)
+}
+
+/** Adds two columns before the last one, if there are outbound members. */
+function withOutbound(list: readonly ListedMember[], head: readonly string[], rows: readonly string[][]): string {
+  if (list.every(({ outbound }) => outbound === undefined)) return formatTable(head, rows)
+  const more = list.map(({ outbound }) => [outbound?.seed || '-', outbound?.site || '-'])
+  return formatTable(
+    head.toSpliced(-1, 0, 'THROUGH', 'SITE'),
+    rows.map((row, at) => row.toSpliced(-1, 0, ...more[at]!)),
+  )
 }
 
 function certificates(list: readonly ListedMember[]): string {

@@ -20,6 +20,10 @@ export function addUp(program: Command): void {
       ]),
     )
     .optionsGroup('Running the agent:')
+    .addOption(
+      new Option('--outbound', 'only connect outwards, as behind NAT; the default where no member can dial this machine').conflicts('new'),
+    )
+    .option('--no-outbound', 'be a member that others dial, and fail if they cannot')
     .option('--service', 'install the systemd service if it is missing, and enable it; needs root')
     .option('--no-service', 'run the agent in the background, until the next boot')
     .addHelpText(

@@ -57,6 +57,8 @@ function* agentProblems({ info, own, members }: Answers, isSecured: boolean, now
   if (own?.readiness.status === 'not-ready')
     yield problem('not-ready', `The agent takes no orders: ${own.readiness.reason}`, 'If this lasts, read its log.')
   if (info.isRetired === true) yield problem('retired', 'This machine is retired, and stays out of the cluster.', returnAdvice(isSecured))
+  else if (info.linkProblem !== undefined)
+    yield problem('no-standing-link', `This outbound member has no link to a seed: ${info.linkProblem}.`, 'Run: polycast doctor')
   const end = members.find(({ name }) => name === info.name)?.certificateExpiresAt ?? Infinity
   if (end - now < CERTIFICATE_MARGIN_MS) {
     const advice = 'The agent renews it at a seed, so check that it reaches one: polycast doctor'
@@ -85,7 +87,7 @@ function* memberProblems(
     const advice = 'Deliveries skip a stopped member, unless they have --require-all. Retire one for good with polycast forget NAME.'
     yield problem('members-stopped', `${subject(stopped)} stopped, and still expected.`, advice, false)
   }
-  if (alive.length + suspect.length + dead.length + stopped.length > 1 || info.isRetired === true) return
+  if (alive.length + suspect.length + dead.length + stopped.length > 1 || info.isRetired === true || info.outbound) return
   const isFirst = info.isSeed || !isSecured
   const advice =
     isFirst && isSecured

@@ -78,12 +78,14 @@ function reportOf(result: UpResult, wish: UpWish): string {
   return paragraphs.flatMap((lines) => (lines.length === 0 ? [] : `${lines.map(printable).join('\n')}\n`)).join('\n')
 }
 
-function stateLines(result: UpResult, { name, pid, isService }: NonNullable<UpResult['agent']>, isChanged: boolean): string[] {
+function stateLines(result: UpResult, { name, pid, isService, outbound }: NonNullable<UpResult['agent']>, isChanged: boolean): string[] {
   const { outcome, members = 1, log, reachedBy, problem } = result
   const reach =
     problem !== undefined || outcome === 'begun'
       ? []
-      : [reachedBy === undefined ? 'No other member is running, so none has tried its ports.' : `${reachedBy} reaches its ports.`]
+      : outbound !== undefined
+        ? [`It is an outbound member: it needs no open port, and is reached through the seed ${outbound.seed}.`]
+        : [reachedBy === undefined ? 'No other member is running, so none has tried its ports.' : `${reachedBy} reaches its ports.`]
   if (outcome === 'unchanged') {
     const change = isChanged ? '' : ' Nothing was changed.'
     return [`The agent ${name} runs here already, as ${isService ? 'the service' : `process ${pid}`}.${change}`, ...reach]

@@ -1,12 +1,13 @@
 /**
- * One whole gossiping node. It is made of three machines, which this file connects. It has no protocol rules of its own.
+ * One whole gossiping node. It is made of four parts, which this file connects. It has no protocol rules of its own.
  *
  * - Serf's layer (`serf/`) runs membership (SWIM) and adds tags, events, queries and keys. It is compatible with HashiCorp's Serf, so Serf
  *   agents and Polycast nodes can form one cluster.
  * - The state machine (`state/`) lets each node publish keys that all others can read.
  * - The broadcast machine (`broadcast/`) carries events between Polycast nodes along a tree, faster and more cheaply than gossip.
+ * - Outbound members (`outbound/`) do not gossip. A seed vouches for each, and passes it the news over a standing link.
  *
- * Serf's layer is the base. It tells the other two which Polycast nodes are up, and carries their messages as extensions. An extension is a
+ * Serf's layer is the base. It tells the state and the trees which Polycast nodes are up, and carries their messages as extensions. An extension is a
  * user message that begins with 0x50, and Serf agents never get one:
  *
  *   extension = 50, u8 part, bytes         part: 1 state (docs/specs/05-state.md), 2 trees (docs/specs/06-broadcast.md)
@@ -20,6 +21,8 @@ import { concatBytes, copyBytes } from '../lib/bytes.ts'
 import { BroadcastMachine } from './broadcast/broadcast-machine.ts'
 import type { BroadcastOutput } from './broadcast/broadcast-types.ts'
 import { isPolycast } from './polycast-tag.ts'
+import { OutboundPart, type OutboundOptions } from './outbound/outbound-part.ts'
+import type { StandingInput, StandingOutput } from './outbound/outbound-types.ts'
 import { SerfMachine } from './serf/serf.ts'
 import type { SerfInput, SerfMember, SerfOptions, SerfOutput } from './serf/serf-types.ts'
 import { StateMachine } from './state/state-machine.ts'
@@ -35,7 +38,8 @@ const PART_BROADCAST = 2
 const NEWCOMER_MS = 5000
 
 export type GossipInput =
-  | Exclude<SerfInput, { type: 'event' | 'spread' | 'send-extension' }>
+  | Exclude<SerfInput, { type: 'event' | 'spread' | 'send-extension' | 'pass-response' | 'witness' }>
+  | StandingInput
   /** Send an event to all; `event` is the caller's own number for the report. */
   | {
       readonly type: 'event'
@@ -57,6 +61,7 @@ export type GossipInput =
 
 export type GossipOutput =
   | Exclude<SerfOutput, { type: 'extension' | 'spread' }>
+  | StandingOutput
   /** Bytes for all Polycast nodes that multicast reaches, in one datagram. */
   | { readonly type: 'multicast'; readonly bytes: Uint8Array }
   /** A notice of another node. */
@@ -74,7 +79,7 @@ export type GossipOutput =
   /** A member sent a message that no honest member sends. */
   | { readonly type: 'refused'; readonly from: string; readonly reason: string }
 
-export interface GossipOptions extends Omit<SerfOptions, 'isPolycast'> {
+export interface GossipOptions extends Omit<SerfOptions, 'isPolycast' | 'outboundHooks'>, OutboundOptions {
   /** Grows with each start of the node. If the clock is right, it is the time of the start in ms since 1970. */
   readonly generation: number
   /** Milliseconds since 1970 at the start. */
@@ -85,6 +90,7 @@ export class GossipMachine {
   readonly serf: SerfMachine
   readonly state: StateMachine
   readonly broadcast: BroadcastMachine
+  readonly outbound: OutboundPart
   readonly #node: string
   /** The other Polycast nodes that are up. */
   readonly #peers: Set<string> = new Set()
@@ -95,10 +101,21 @@ export class GossipMachine {
   constructor(options: GossipOptions, now: number) {
     const { node, random, generation, wallClockMs } = options
     this.#node = node
-    this.serf = new SerfMachine({ ...options, isPolycast }, now)
+    const outboundHooks: SerfOptions['outboundHooks'] = {
+      count: () => this.outbound.count,
+      queried: (query, at) => this.outbound.vouching?.queried(query, at),
+      responded: (response) => this.outbound.vouching?.responded(response) === true,
+    }
+    this.serf = new SerfMachine({ ...options, isPolycast, outboundHooks }, now)
     const slowdown = (): number => this.serf.slowdown
     this.state = new StateMachine({ node, generation, wallClockMs, slowdown, random: random.fork('state') }, now)
     this.broadcast = new BroadcastMachine({ node, slowdown, random: random.fork('broadcast'), settings: { newcomerMs: NEWCOMER_MS } })
+    const deliver = (payload: Uint8Array, isForAll: boolean, at: number): void => {
+      if (isForAll) this.broadcast.handle({ type: 'broadcast', broadcast: 0, payload, wantsReport: false }, at)
+      this.#deliver(payload, at)
+    }
+    const { serf, state } = this
+    this.outbound = new OutboundPart({ serf, state, deliver, emit: (output) => this.#outputs.push(output) }, options, now)
     if (options.members !== undefined) for (const member of this.serf.members()) this.#memberChanged(member, false, now)
     this.#route(now)
   }
@@ -108,13 +125,14 @@ export class GossipMachine {
   }
 
   nextDeadline(): number {
-    return Math.min(this.serf.nextDeadline(), this.state.nextDeadline(), this.broadcast.nextDeadline())
+    return Math.min(this.serf.nextDeadline(), this.state.nextDeadline(), this.broadcast.nextDeadline(), this.outbound.nextDeadline())
   }
 
   handleTimeout(now: number): void {
     if (this.serf.nextDeadline() <= now) this.serf.handleTimeout(now)
     if (this.state.nextDeadline() <= now) this.state.handleTimeout(now)
     if (this.broadcast.nextDeadline() <= now) this.broadcast.handleTimeout(now)
+    if (this.outbound.nextDeadline() <= now) this.outbound.handleTimeout(now)
     this.#route(now)
   }
 
@@ -134,6 +152,7 @@ export class GossipMachine {
       case 'notice': {
         const payload = concatBytes([Uint8Array.of(EXTENSION), input.bytes])
         this.broadcast.handle({ type: 'broadcast', broadcast: 0, payload, wantsReport: false }, now)
+        this.outbound.spreadNotice(payload, now)
         break
       }
       case 'multicast':
@@ -146,8 +165,13 @@ export class GossipMachine {
       case 'remove-state':
         this.state.handle({ type: 'remove', key: input.key }, now)
         break
+      case 'standing-opened':
+      case 'standing-message':
+      case 'standing-closed':
+        this.outbound.handle(input, now)
+        break
       default:
-        this.serf.handle(input, now)
+        if (!this.outbound.takesInput(input, now)) this.serf.handle(input, now)
     }
     this.#route(now)
     this.#sending = undefined
@@ -162,7 +186,7 @@ export class GossipMachine {
       const state = this.state.drain()
       const broadcast = this.broadcast.drain()
       if (serf.length + state.length + broadcast.length === 0) return
-      for (const output of serf) this.#serfOutput(output, now)
+      for (const output of serf) if (!this.outbound.takesOutput(output, now)) this.#serfOutput(output, now)
       for (const output of state) this.#stateOutput(output, now)
       for (const output of broadcast) this.#broadcastOutput(output, now)
     }
@@ -181,7 +205,7 @@ export class GossipMachine {
         break
       default:
     }
-    this.#outputs.push(output)
+    if (!this.outbound.hides(output, now)) this.#outputs.push(output)
   }
 
   #memberChanged(member: SerfMember, isReaped: boolean, now: number): void {
@@ -195,7 +219,7 @@ export class GossipMachine {
       this.state.handle({ type, node }, now)
       this.broadcast.handle({ type, node }, now)
     }
-    if (isReaped) this.state.handle({ type: 'member-forgotten', node }, now)
+    if (isReaped && !this.outbound.hasRecord(node)) this.state.handle({ type: 'member-forgotten', node }, now)
   }
 
   #extension(from: string, bytes: Uint8Array, now: number): void {
@@ -206,7 +230,7 @@ export class GossipMachine {
 
   #stateOutput(output: StateOutput, now: number): void {
     if (output.type === 'send') return this.#sendExtension(output.to, PART_STATE, output.bytes, now)
-    this.#outputs.push(output)
+    if (output.type !== 'changed' || !this.outbound.takesChange(output, now)) this.#outputs.push(output)
   }
 
   #broadcastOutput(output: BroadcastOutput, now: number): void {
@@ -214,9 +238,7 @@ export class GossipMachine {
       case 'send':
         return this.#sendExtension(output.to, PART_BROADCAST, output.bytes, now)
       case 'deliver':
-        if (output.payload[0] !== EXTENSION) return this.serf.handle({ type: 'spread', bytes: output.payload }, now)
-        this.#outputs.push({ type: 'notice', bytes: copyBytes(output.payload.subarray(1)) })
-        return
+        return this.#deliver(output.payload, now)
       case 'report': {
         const { broadcast: event, reached, of, missing } = output
         this.#outputs.push({ type: 'report', event, reached, of, missing })
@@ -226,6 +248,12 @@ export class GossipMachine {
       case 'refused':
         this.#outputs.push(output)
     }
+  }
+
+  #deliver(payload: Uint8Array, now: number): void {
+    if (payload[0] !== EXTENSION) return this.serf.handle({ type: 'spread', bytes: payload }, now)
+    this.#outputs.push({ type: 'notice', bytes: copyBytes(payload.subarray(1)) })
+    this.outbound.vouching?.spread(() => payload, 0, now)
   }
 
   #sendExtension(to: string, part: number, bytes: Uint8Array, now: number): void {

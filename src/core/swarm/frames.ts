@@ -22,6 +22,8 @@ export const MAX_DATA_BODY_BYTES: number = 16 * 1024 * 1024 + DATA_PREAMBLE_BYTE
 export const MAX_CONTROL_BODY_BYTES: number = 128 * 1024
 /** The longest body of a node-to-node call or its reply. */
 export const MAX_CALL_BODY_BYTES: number = 1024 * 1024
+/** The hello of an outbound member has all of its state. */
+const MAX_GOSSIP_BODY_BYTES = 2 * 1024 * 1024
 export const MAX_STRIPES = 32
 export const MAX_ID_BYTES = 255
 /** In a secured cluster `open` proves that its sender has a ticket. These are the limit for its proofs, and the length of one. */
@@ -44,6 +46,7 @@ export const FRAME_TYPES = {
   reply: 6,
   ack: 7,
   lane: 8,
+  gossip: 9,
   open: 16,
   close: 17,
   have: 18,
@@ -195,6 +198,8 @@ export function maxBodyBytes(frameType: number): number {
     case FRAME_TYPES.call:
     case FRAME_TYPES.reply:
       return MAX_CALL_BODY_BYTES
+    case FRAME_TYPES.gossip:
+      return MAX_GOSSIP_BODY_BYTES
     case FRAME_TYPES.hello:
     case FRAME_TYPES.bye:
       return 4096

@@ -13,3 +13,8 @@ export function outboundAddress(name: string): string {
 export function isOutboundAddress(address: string): boolean {
   return address.endsWith(SUFFIX)
 }
+
+/** The name in an outbound member's address; undefined for any other address. */
+export function outboundName(address: string): string | undefined {
+  return isOutboundAddress(address) ? address.slice(0, -SUFFIX.length) : undefined
+}

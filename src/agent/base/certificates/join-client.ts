@@ -2,13 +2,14 @@
 import { createPublicKey } from 'node:crypto'
 import type { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
+import type { Socket } from 'node:net'
 import { connect } from 'node:tls'
-import type { SecureContext } from 'node:tls'
+import type { SecureContext, TLSSocket } from 'node:tls'
 import { formatDuration } from '../../../core/lib/quantities.ts'
 import { formatAddress } from '../addresses.ts'
 import { deserialiseError, fail, isPolycastError, type PolycastError } from '../errors.ts'
 import { explainError } from '../errno.ts'
-import { onAbort } from '../waiting.ts'
+import { onAbort, unlessAborted } from '../waiting.ts'
 import { CLOCK_TOLERANCE_MS, issue, makeAuthority } from './certificates.ts'
 import type { ClusterState } from './cluster-state.ts'
 import type { Enrolment, RenewalWish } from './issuer.ts'
@@ -30,6 +31,16 @@ export interface SwarmPlace {
   readonly port: number
   /** The own address to connect from; by default the system chooses. */
   readonly localAddress?: string
+}
+
+/** Connects to a place, and rejects with the reason in words. */
+type Connect = (place: SwarmPlace, signal: AbortSignal) => Promise<Socket>
+
+let wayOut: Connect | undefined
+
+/** Makes all conversations of this thread connect in this way, on a machine that may need a proxy. */
+export function useWayOut(way: Connect): void {
+  wayOut = way
 }
 
 /** The name and credentials of a machine that asks to join. */
@@ -87,6 +98,7 @@ export interface ReachAnswer extends ReachTrial {
   readonly member: string
   /** The address from which it sees this machine's connection come. */
   readonly seenAddress?: string | undefined
+  readonly knowsOutbound?: true | undefined
 }
 
 /** Has any member try the ports that it lists for this machine's name. Errors: as `requestRenewal`; bad-request from an older agent. */
@@ -98,7 +110,7 @@ export async function requestReach(
   let met!: Omit<ReachAnswer, keyof ReachTrial>
   const ask = (greeting: Greeting, shown: X509Certificate | undefined): EnrolmentRequest => {
     checkClock(place, greeting)
-    met = { member: checkMember(shown, greeting, material).name, seenAddress: greeting.seenAddress }
+    met = { member: checkMember(shown, greeting, material).name, seenAddress: greeting.seenAddress, knowsOutbound: greeting.knowsOutbound }
     return { type: 'reach', isNameOnly }
   }
   const { trial } = await converse<{ trial: ReachTrial }>(place, new PeerCheck(material).context(), ask, signal)
@@ -188,19 +200,18 @@ async function converse<Answer extends EnrolmentAnswer>(
 ): Promise<Answer> {
   const unreachable = (reason: string, cause?: unknown): Error =>
     fail('seed-unreachable', { address: formatAddress(host, port), reason }, cause)
-  const socket = connect({
-    host,
-    port,
-    ...(localAddress === undefined ? {} : { localAddress }),
-    secureContext,
-    ALPNProtocols: [JOIN_PROTOCOL],
-    rejectUnauthorized: false,
-  })
-  // The steps below report errors themselves.
-  socket.on('error', () => undefined)
-  const timer = setTimeout(() => socket.destroy(unreachable(`no answer within ${formatDuration(CONVERSATION_MS)}`)), CONVERSATION_MS)
-  const unlisten = onAbort(signal, () => socket.destroy(unreachable('the question was withdrawn')))
+  const over = new AbortController()
+  const timer = setTimeout(() => over.abort(unreachable(`no answer within ${formatDuration(CONVERSATION_MS)}`)), CONVERSATION_MS)
+  const unlisten = onAbort(signal, () => over.abort(unreachable('the question was withdrawn')))
+  let socket: TLSSocket | undefined
   try {
+    const way =
+      wayOut === undefined || localAddress !== undefined
+        ? { host, port, ...(localAddress === undefined ? {} : { localAddress }) }
+        : { socket: await unlessAborted(wayOut({ host, port }, over.signal), over.signal) }
+    // The steps below report errors themselves.
+    socket = connect({ ...way, secureContext, ALPNProtocols: [JOIN_PROTOCOL], rejectUnauthorized: false }).on('error', () => undefined)
+    onAbort(over.signal, () => socket?.destroy(over.signal.reason as Error))
     await once(socket, 'secureConnect')
     if (socket.alpnProtocol !== JOIN_PROTOCOL) throw unreachable('that is not the swarm port of an agent')
     const lines = jsonLines(socket, MAX_ANSWER_CHARACTERS)
@@ -219,6 +230,6 @@ async function converse<Answer extends EnrolmentAnswer>(
   } finally {
     clearTimeout(timer)
     unlisten()
-    socket.destroy()
+    socket?.destroy()
   }
 }

@@ -51,6 +51,8 @@ export interface Greeting {
   readonly authorities: readonly string[]
   /** The source address of the connection. Older agents omit it. */
   readonly seenAddress?: string
+  /** Older agents know of no outbound members, and omit it. */
+  readonly knowsOutbound?: true
 }
 
 export type EnrolmentRequest =

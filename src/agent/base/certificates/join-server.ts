@@ -25,7 +25,7 @@ export async function serveJoin(socket: TLSSocket, issuer: Issuer, desk: JoinDes
   socket.once('close', () => clearTimeout(timer))
   let answer: EnrolmentAnswer
   try {
-    const greeting: Greeting = { now: now(), authorities: await issuer.authorities(), seenAddress: addressOf(socket) }
+    const greeting: Greeting = { now: now(), authorities: await issuer.authorities(), seenAddress: addressOf(socket), knowsOutbound: true }
     socket.write(jsonLine(greeting))
     answer = await answerRequest(socket, issuer, desk)
   } catch (error) {

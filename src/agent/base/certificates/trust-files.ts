@@ -21,6 +21,7 @@ export type TrustFile =
   | 'seeds'
   | 'given-seeds'
   | 'address'
+  | 'outbound'
   | 'key-holders'
   | 'authority.key'
   | 'tokens'

@@ -81,6 +81,10 @@ export const METRICS = {
 
   polycast_members: { labels: ['status'], help: 'Members that this node knows, itself included, by status.' },
   polycast_seeds: { labels: ['status'], help: 'Seeds that this node knows, by status; a part of polycast_members.' },
+  polycast_standing_links: {
+    stat: 'outbound.links',
+    help: 'On a seed: its links with outbound members. On an outbound member: 1 while it has a link to a seed, else 0.',
+  },
   polycast_member_changes_total: { labels: ['status'], values: 'statuses', help: 'Members that changed to a status, as this node saw it.' },
   polycast_event_handler_calls_total: {
     labels: ['result'],
@@ -351,7 +355,10 @@ export const METRIC_NAMES = Object.keys(METRICS) as readonly MetricName[]
 
 /** The data plane's counters, by the keys that the rows name in `stat`. */
 export type DataPlaneStats = Record<
-  Exclude<StatKey, `serf.${string}` | `traffic.${string}` | `rpc.${string}` | `tree.${string}` | `reach.${string}` | keyof LiveStats>,
+  Exclude<
+    StatKey,
+    `serf.${string}` | `outbound.${string}` | `traffic.${string}` | `rpc.${string}` | `tree.${string}` | `reach.${string}` | keyof LiveStats
+  >,
   number
 >
 

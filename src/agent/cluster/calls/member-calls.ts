@@ -6,8 +6,7 @@ import type { CodedLog } from '../../base/coded-log.ts'
 import { onAbort } from '../../base/waiting.ts'
 import type { Caller, CallOptions, DataPlane, Ticket } from '../../transfer/data-plane/data-plane.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
-import { formatAddress } from '../../base/addresses.ts'
-import type { Member } from '../membership/member.ts'
+import { swarmAddressOf, type Member } from '../membership/member.ts'
 import type { Membership } from '../membership/membership.ts'
 import { hasFeature, type Feature } from '../membership/protocol.ts'
 import { checked } from './call-fields.ts'
@@ -96,7 +95,7 @@ export class Calls {
 
   /** This node's swarm address. */
   get selfAddress(): string {
-    return formatAddress(this.#membership.self.address, this.#dataPlane.swarmPort)
+    return swarmAddressOf({ ...this.#membership.self, swarmPort: this.#dataPlane.swarmPort })
   }
 
   #noteAddress(): void {
@@ -160,7 +159,7 @@ export class Calls {
 
   /** The swarm address of a member, `host:port`. */
   addressOf(member: Member): string {
-    return swarmAddress(member)
+    return swarmAddressOf(member)
   }
 
   /** Subscribes to changes of the membership. The returned function unsubscribes. */
@@ -175,7 +174,7 @@ export class Calls {
   async call<P, R>(callee: Callee, call: NodeCall<P, R>, params: NoInfer<P>, options: Omit<CallOptions, 'member'>): Promise<R> {
     const { name: method, result } = call
     const member = this.member(callee.name)
-    const address = member === undefined ? callee.address : swarmAddress(member)
+    const address = member === undefined ? callee.address : swarmAddressOf(member)
     if (address === undefined) throw fail('member-unreachable', { address: callee.name, reason: 'this node does not know its address' })
     const abort = new AbortController()
     let hasDied = false
@@ -210,7 +209,7 @@ export class Calls {
   /** A hint that these members will be called soon. See `DataPlane.expectCalls`. */
   expect(names: Iterable<string>): void {
     const members = [...names].flatMap((name) => (name === this.selfName ? [] : (this.member(name) ?? [])))
-    this.#dataPlane.expectCalls(members.filter(isLive).map((member) => ({ name: member.name, address: swarmAddress(member) })))
+    this.#dataPlane.expectCalls(members.filter(isLive).map((member) => ({ name: member.name, address: swarmAddressOf(member) })))
   }
 
   /** Answers a call. Its params are validated first, and the handler does not run before `answer` was called. */
@@ -248,8 +247,4 @@ export class Calls {
 /** Alive, or not yet known to be dead. */
 export function isLive(member: Member): boolean {
   return member.status === 'alive' || member.status === 'suspect'
-}
-
-function swarmAddress(member: Member): string {
-  return formatAddress(member.address, member.swarmPort)
 }

@@ -43,6 +43,7 @@ import type { FormerMember, GossipOwner, GossipWorkerEvent, GossipWorkerOptions,
 import { Queues } from '../../base/queues.ts'
 import { Forwarder } from '../../base/threads/forwarder.ts'
 import type { GossipMember, KeyReport } from './gossip-schemas.ts'
+import type { StandingInput, StandingOutput } from '../../../core/gossip/outbound/outbound-types.ts'
 
 const DECIDED_POLL_MS = 100
 
@@ -81,6 +82,8 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     set: (key, value) => (value === undefined ? this.#call('removeState', key) : this.#call('setState', key, value)),
     notify: (bytes) => this.#call('notice', bytes),
   })
+  /** Gossip's wishes about standing links, and the state of an outbound member's own one. */
+  readonly standing: Listeners<StandingOutput> = new Listeners()
   readonly #options: StartGossipOptions
   readonly #members: Map<string, GossipMember> = new Map()
   readonly #copies: MemberCopies = new MemberCopies()
@@ -111,6 +114,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   #hasLeft = false
   #hasReturned = false
   #isStopping = false
+  #linkProblem: string | undefined = 'it has not reached a seed yet'
   /** Changes of tags run one at a time. */
   readonly #queues = new Queues()
 
@@ -131,6 +135,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
       protocol: PROTOCOL,
       changedAt: Date.now(),
       lastRttMs: undefined,
+      ...(options.worker.isOutbound === true && { outbound: { seed: '', site: '', seenAddress: '' } }),
     })
     this.#reported = new ReportedEvents({
       clock: systemClock,
@@ -160,6 +165,17 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   /** Whether this node was retired in an earlier run, and still stays away. */
   get isRetired(): boolean {
     return this.#options.worker.retirement !== undefined && !this.#hasReturned
+  }
+
+  /** On an outbound member: the reason why it has no standing link; undefined while it has one. */
+  get linkProblem(): string | undefined {
+    return this.#options.worker.isOutbound === true ? this.#linkProblem : undefined
+  }
+
+  /** Takes news of a standing link. */
+  tellStanding(input: StandingInput): void {
+    if (this.#thread !== undefined) this.#thread.remote.tell('standing', input)
+    else if (input.type === 'standing-opened') this.standing.call({ type: 'standing-close', link: input.link, reason: 'it is starting' })
   }
 
   members(): Member[] {
@@ -512,6 +528,13 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
         // Do not announce a leave: the others would apply it to the node that keeps the name.
         this.#hasLeft = true
         return this.#conflicts.call(fail('name-conflict', { name: this.#options.worker.name, address: message.address }))
+      case 'standing':
+        this.#linkProblem = message.problem
+        return this.standing.call(message)
+      case 'standing-send':
+      case 'standing-close':
+      case 'standing-dial':
+        return this.standing.call(message)
       case 'log':
         return this.#options.log(...message.entry)
     }

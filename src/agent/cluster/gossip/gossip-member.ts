@@ -9,7 +9,7 @@ import type { GossipMember } from './gossip-schemas.ts'
 
 /** A member of the machine, with the time of its last change in ms since 1970. */
 export function memberOf(member: SerfMember, changedAt: number): GossipMember {
-  const { name, address, port, tags, status, isSuspect, incarnation, versions = [], lastRttMs } = member
+  const { name, address, port, tags, status, isSuspect, incarnation, versions = [], lastRttMs, outbound } = member
   const isPolycast = tags.has(POLYCAST_TAG)
   return {
     name,
@@ -24,6 +24,7 @@ export function memberOf(member: SerfMember, changedAt: number): GossipMember {
     isPolycast,
     changedAt: Math.round(changedAt),
     lastRttMs,
+    ...(outbound && { outbound: { seed: outbound.seed, site: outbound.site, seenAddress: outbound.seenAddress } }),
   }
 }
 
@@ -54,7 +55,18 @@ function once<T>(values: Map<string, T>, key: string, value: T): T {
 }
 
 /** A member as selectors, deliveries and `polycast members` see it: without the tag that Polycast sets itself. */
-export function asMember({ name, address, port, tags, status, isSuspect, isStopped, incarnation, protocol }: GossipMember): Member {
+export function asMember({
+  name,
+  address,
+  port,
+  tags,
+  status,
+  isSuspect,
+  isStopped,
+  incarnation,
+  protocol,
+  outbound,
+}: GossipMember): Member {
   const own = ownTags(tags)
   return {
     name,
@@ -67,6 +79,7 @@ export function asMember({ name, address, port, tags, status, isSuspect, isStopp
     incarnation,
     isSeed: isSeedBy(own),
     protocol,
+    ...(outbound && { outbound }),
   }
 }
 

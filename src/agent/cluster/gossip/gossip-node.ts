@@ -59,6 +59,8 @@ import type {
 } from './gossip-protocol.ts'
 import type { EventReport } from './gossip.ts'
 import type { DoctorReport } from './examination/findings.ts'
+import type { StandingInput } from '../../../core/gossip/outbound/outbound-types.ts'
+import { RosterFile } from './roster-file.ts'
 
 /** The start of 2025. A clock that shows less has not been set since boot, and is not used. */
 const EARLIEST_CLOCK_MS = 1_735_689_600_000
@@ -80,6 +82,7 @@ export class GossipNode {
   readonly #keyring: Keyring | undefined
   readonly #sockets: GossipSockets
   readonly #snapshot: SnapshotFile | undefined
+  readonly #rosterFile: RosterFile | undefined
   /** Undefined before the start. */
   #driver: MachineDriver<GossipInput, GossipOutput, GossipMachine> | undefined
   readonly #joins: Joins
@@ -129,15 +132,15 @@ export class GossipNode {
     )
     this.#keyring = options.keyFile === undefined ? undefined : new Keyring(readKeyFile(options.keyFile))
     const encryption = this.#keyring && encryptionOf(this.#keyring, options.encryption)
-    this.#snapshot =
-      options.snapshotFile === undefined
-        ? undefined
-        : new SnapshotFile(options.snapshotFile, this.#mark, (error) =>
-            this.#log('warn', 'the members cannot be noted for the next start, which will need an address to join', {
-              logCode: 'members-not-written',
-              reason: explainError(error),
-            }),
-          )
+    const notWritten = (error: Error): void =>
+      this.#log('warn', 'the members cannot be noted for the next start, which will need an address to join', {
+        logCode: 'members-not-written',
+        reason: explainError(error),
+      })
+    if (options.snapshotFile !== undefined && options.isOutbound !== true) {
+      this.#snapshot = new SnapshotFile(options.snapshotFile, this.#mark, notWritten)
+      this.#rosterFile = new RosterFile(`${options.snapshotFile}-outbound`, () => this.#running.outbound.roster.saved(), notWritten)
+    }
     this.#sockets = new GossipSockets({
       bind: options.bind,
       port: options.port,
@@ -147,7 +150,7 @@ export class GossipNode {
       maxStreamsOut: MAX_STREAMS_OUT,
       versionsOf: (node) => this.#driver?.machine.serf.versionsOf(node),
       onInput: (input) => {
-        if (!this.#isOnline || this.#retirement === 'closed')
+        if (!this.#isOnline || this.#retirement === 'closed' || options.isOutbound === true)
           return input.type === 'stream-opened' ? this.#sockets.carryOut({ ...input, type: 'refuse' }) : undefined
         const rest = this.#doctor.take(input)
         if (rest !== undefined) this.#handle(rest)
@@ -171,6 +174,7 @@ export class GossipNode {
   /** Listens and starts the machine. Rejects with `address-in-use`, `address-unusable` or `data-dir-unusable`. */
   async start(): Promise<GossipReady> {
     const { name, profile, swarmPort, tags, reconnectTimeoutMs, tombstoneTimeoutMs } = this.#options
+    const { isOutbound = false, maxStandingLinks } = this.#options
     const port = await this.#sockets.start()
     const snapshot = this.#readSnapshot()
     const ownAddress = await this.#findAddress(snapshot)
@@ -189,6 +193,9 @@ export class GossipNode {
         wallClockMs: Date.now() < EARLIEST_CLOCK_MS ? undefined : Date.now(),
         keyring: this.#keyring,
         snapshot,
+        isOutbound,
+        maxStandingLinks,
+        savedRoster: snapshot.length > 0 && this.#options.isSecured ? this.#rosterFile?.read() : undefined,
         times: { ...(profile === 'serf' ? CLASSIC_SERF_TIMES : SERF_TIMES), reconnectTimeoutMs, tombstoneTimeoutMs },
       },
       this.#clock.now(),
@@ -199,8 +206,10 @@ export class GossipNode {
     this.#isOnline = ownAddress.address !== undefined
     this.#driver.flush()
     this.#startFinding = () => {
+      if (isOutbound && this.#retirement === undefined) this.#handle({ type: 'join', endpoints: [], ignoreOldEvents: true })
       if (!this.#isOnline || this.#retirement !== undefined) return
       const cluster = this.#cluster()
+      if (isOutbound) return this.#startReach(cluster, generation)
       this.#discovery = startDiscovery(this.#options, cluster, {
         serf: machine.serf,
         keyring: this.#lanKeyring,
@@ -215,7 +224,7 @@ export class GossipNode {
     ownAddress.start()
     this.#outbox.flush()
     const rejoin = formerMembers(snapshot).filter((member) => member.name !== name)
-    return { port, self: this.#member(machine.serf.self()), rejoin, given }
+    return { port, self: this.#member(machine.outbound.own?.self() ?? machine.serf.self()), rejoin, given }
   }
 
   /** Chooses the address to advertise, by the routes to the members: the addresses to join, the former members, and the present ones. */
@@ -273,7 +282,7 @@ export class GossipNode {
   }
 
   #startReach(cluster: string, run: number): void {
-    const { multicast, name, bind } = this.#options
+    const { multicast, name, bind, isOutbound = false } = this.#options
     if (multicast === undefined) return
     this.#reach = new ReachService({
       ...multicast,
@@ -283,16 +292,25 @@ export class GossipNode {
       bind,
       keyring: this.#lanKeyring,
       members: () =>
-        this.#running.serf
-          .members()
+        this.#nearMembers()
           .filter((member) => member.status === 'alive' && member.name !== name && isPolycast(member))
           .map((member) => ({ name: member.name, address: ipText(member.address) })),
       onTable: (entries) => this.#outbox.post({ type: 'reach', entries }),
-      onReached: (reached) => this.#handle({ type: 'reached', ...reached }),
-      onEvent: (bytes) => this.#handle({ type: 'multicast', bytes }),
+      // The events of an outbound member take its standing link, and no trees.
+      onReached: (reached) => !isOutbound && this.#handle({ type: 'reached', ...reached }),
+      onEvent: (bytes) => !isOutbound && this.#handle({ type: 'multicast', bytes }),
       log: (...entry) => this.#log(...entry),
     })
     void this.#reach.start()
+  }
+
+  /** The members that may be on this node's LAN. For an outbound member those are the ones of its site. */
+  #nearMembers(): SerfMember[] {
+    const { serf, outbound } = this.#running
+    const site = outbound.own?.self().outbound?.site
+    return outbound.own === undefined
+      ? serf.members()
+      : [...outbound.own.mirror.members.values()].filter((one) => one.outbound?.site === site)
   }
 
   /** The keys for packets to the whole LAN. Those cannot be accepted both plain and encrypted, so they switch when outgoing gossip does. */
@@ -369,14 +387,22 @@ export class GossipNode {
       case 'multicast':
         return this.#reach?.sendEvent(output.bytes)
       case 'member':
-        if (output.change === 'joined' || output.change === 'updated') this.#meeting = this.#meeting.then(() => this.#met(output.member))
-        if (output.change === 'joined' && output.member.name !== this.#options.name) this.endRetirement()
-        this.#reach?.membersChanged()
+        if ((output.change === 'joined' || output.change === 'updated') && output.member.outbound === undefined)
+          this.#meeting = this.#meeting.then(() => this.#met(output.member))
+        if (output.change === 'joined' && output.member.name !== this.#options.name && output.member.outbound === undefined)
+          this.endRetirement()
+        this.#changed(output.member)
         return this.#outbox.post({
           type: 'member',
           event: { change: output.change, member: this.#member(output.member), verdict: this.#verdict(output.verdict) },
         })
+      case 'standing-send':
+      case 'standing-close':
+      case 'standing-dial':
+      case 'standing':
+        return this.#outbox.post(output)
       case 'recalled':
+        if (output.member.outbound !== undefined) this.#changed(output.member)
         return this.#outbox.post({ type: 'recalled', member: this.#member(output.member) })
       case 'notice':
         return this.#outbox.post(output)
@@ -422,7 +448,7 @@ export class GossipNode {
         this.#discovery?.keysChanged()
         return this.#keepKeys(output.operation)
       case 'conflict-lost':
-        return this.#outbox.post({ type: 'conflict-lost', address: this.#claimant })
+        return this.#outbox.post({ type: 'conflict-lost', address: this.#options.isOutbound === true ? output.reason : this.#claimant })
       case 'name-kept':
         return this.#log('warn', 'the others know this name at an address where nobody answers; this agent keeps it', {
           logCode: 'name-kept',
@@ -465,6 +491,17 @@ export class GossipNode {
     }
   }
 
+  #changed({ outbound }: SerfMember): void {
+    if (outbound !== undefined) this.#rosterFile?.changed()
+    if (outbound === undefined || this.#options.isOutbound === true) this.#reach?.membersChanged()
+  }
+
+  /** Errors: no-standing-link. */
+  #requireCluster(): void {
+    const { own } = this.#running.outbound
+    if (own?.canSend === false) throw fail('no-standing-link', { reason: own.problem! })
+  }
+
   /** Asks these nodes, or all, when they last heard this one. */
   async #consult(nodes: readonly string[] | undefined, timeoutMs: number): Promise<ReadonlyMap<string, AnsweredQuery>> {
     const answers = new Map<string, AnsweredQuery>()
@@ -486,6 +523,8 @@ export class GossipNode {
    * With `node`, only a member of that name is joined.
    */
   async join(address: string, onlyMissing: boolean, node?: string): Promise<JoinOutcome> {
+    // The seeds of an outbound member are in its trust files.
+    if (this.#options.isOutbound === true) return { address, error: undefined, isSelf: true }
     const { serf } = this.#running
     const isThere = (endpoint: Endpoint): boolean =>
       serf.members().some((member) => member.status === 'alive' && sameEndpoint(member, endpoint))
@@ -503,6 +542,13 @@ export class GossipNode {
   keepAddresses(addresses: readonly string[]): void {
     const names = addresses.filter((address) => isIP(parseAddress(address, 1)?.host ?? NOWHERE) === 0)
     if (names.length > 0) this.#snapshot?.keep(names, this.#running.serf.snapshotLines())
+  }
+
+  /** A link that comes before the start, or while this node is retired, is sent away. */
+  standing(input: StandingInput): void {
+    if (input.type === 'standing-opened' && (this.#driver === undefined || this.#retirement !== undefined))
+      return this.#outbox.post({ type: 'standing-close', link: input.link, reason: `${this.#options.name} is in no cluster at present` })
+    this.#handle(input)
   }
 
   endRetirement(): void {
@@ -528,6 +574,7 @@ export class GossipNode {
   }
 
   forget(node: string, isPrune: boolean): void {
+    this.#requireCluster()
     this.#order({ type: 'force-leave', node, isPrune })
   }
 
@@ -536,6 +583,7 @@ export class GossipNode {
   }
 
   event(order: OutgoingEvent): Promise<EventReport> | undefined {
+    this.#requireCluster()
     const event = this.#nextEvent++
     this.#order({ type: 'event', event, ...order })
     if (!order.wantsReport) return undefined
@@ -549,6 +597,7 @@ export class GossipNode {
 
   /** Sends a query and reports its replies. Resolves when the query's time is over or the signal aborts. */
   async query(order: OutgoingQuery, onReply: (reply: QueryReply) => void, signal?: AbortSignal): Promise<void> {
+    this.#requireCluster()
     const query = this.#nextQuery++
     let end = (): void => undefined
     const ended = new Promise<void>((resolve) => (end = resolve))
@@ -572,6 +621,8 @@ export class GossipNode {
   }
 
   state(node: string): ReadonlyMap<string, Uint8Array> {
+    const { own } = this.#running.outbound
+    if (own !== undefined && node !== this.#options.name) return own.mirror.view.stateOf(node)
     return new Map(this.#running.state.entries(node).map(({ key, value }) => [key, value]))
   }
 
@@ -624,12 +675,13 @@ export class GossipNode {
 
   gossipStats(): Record<string, number> {
     this.#outbox.flush()
-    const { serf, state, broadcast } = this.#running
+    const { serf, state, broadcast, outbound } = this.#running
     const stats: Record<string, number> = {}
     for (const [part, counters] of Object.entries({
       serf: serf.stats(),
       state: state.stats(),
       tree: broadcast.stats(),
+      outbound: { links: outbound.vouching?.linkCount ?? Number(outbound.own?.problem === undefined) },
       traffic: this.#sockets.counters,
       discovery: this.#discovery?.stats() ?? {},
       reach: this.#reach?.stats() ?? {},
@@ -646,6 +698,7 @@ export class GossipNode {
     this.#joins.close()
     this.#outbox.flush()
     this.#snapshot?.close()
+    this.#rosterFile?.flush()
     await this.#sockets.close()
   }
 

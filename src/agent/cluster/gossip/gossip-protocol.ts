@@ -6,6 +6,7 @@ import type { DiscoverySettings } from '../../transfer/multicast/discovery/disco
 import type { IncomingQuery, MemberEvent, StateChange, UserEventRecord } from './gossip.ts'
 import type { GossipInput } from '../../../core/gossip/gossip-machine.ts'
 import type { GossipMember } from './gossip-schemas.ts'
+import type { StandingOutput } from '../../../core/gossip/outbound/outbound-types.ts'
 
 /** The settings that the worker needs at its start. */
 export interface GossipWorkerOptions {
@@ -41,6 +42,10 @@ export interface GossipWorkerOptions {
   readonly cluster: string
   /** Undefined if discovery is off. */
   readonly discovery: DiscoverySettings | undefined
+  /** This node does not gossip, and has a standing link to a seed instead. */
+  readonly isOutbound?: boolean
+  /** The most outbound members that this node takes as a seed. */
+  readonly maxStandingLinks?: number
   /** A retired node looks for no cluster until it is told to join. A `closed` one does not answer other nodes either. */
   readonly retirement?: 'closed' | 'passive' | undefined
 }
@@ -99,4 +104,5 @@ export type GossipWorkerEvent =
   | { readonly type: 'reach'; readonly entries: readonly ReachEntry[] }
   /** Another node has this node's name, and keeps it. */
   | { readonly type: 'conflict-lost'; readonly address: string }
+  | StandingOutput
   | { readonly type: 'log'; readonly entry: LogEntry }

@@ -7,6 +7,16 @@ export const protocol = z.int().describe("Polycast's protocol number; 0 for an a
 
 export const isStopped = optional(z.literal(true).describe('it has left only until its next start, and is still expected'))
 
+export const outbound = optional(
+  z
+    .object({
+      seed: text.describe('the seed through which it is reached, or was last; empty before its first link'),
+      site: text.describe('the same for all members behind one router'),
+      seenAddress: text.describe('the address that its link comes from'),
+    })
+    .describe('it only connects outwards, and its address counts only at its own site'),
+)
+
 /** A member as Serf describes it, plus the fields that only gossip knows. Its tags include those that Polycast sets. */
 export type GossipMember = Inferred<typeof gossipMember>
 export const gossipMember = z.object({
@@ -23,6 +33,7 @@ export const gossipMember = z.object({
   protocol,
   changedAt: time,
   lastRttMs: maybe(milliseconds),
+  outbound,
 })
 
 /** The outcome of a query or an event at one member. */

@@ -5,6 +5,8 @@
  */
 
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
+import { outboundAddress } from '../../../core/swarm/outbound-address.ts'
+import { formatAddress } from '../../base/addresses.ts'
 
 /** Alive; suspect: silent, may still refute; dead: was suspect for too long; left: has stopped or retired. */
 export type MemberStatus = 'alive' | 'suspect' | 'dead' | 'left'
@@ -26,6 +28,18 @@ export interface Member {
   readonly isSeed: boolean
   /** Its protocol number (`protocol.ts`). */
   readonly protocol: number
+  /** Set if it only connects outwards. Its `address` then counts only at its own site. */
+  readonly outbound?: { readonly seed: string; readonly site: string; readonly seenAddress: string }
+}
+
+/** The address by which the data plane finds a member. */
+export function swarmAddressOf({ name, address, swarmPort, outbound }: Member): string {
+  return outbound === undefined ? formatAddress(address, swarmPort) : outboundAddress(name)
+}
+
+/** Whether a member may do work for all others, such as keeping copies or reading a source. An outbound one has a thin line, and is often off. */
+export function canServeAll({ outbound }: Member): boolean {
+  return outbound === undefined
 }
 
 /** Whether these tags announce a seed: by role=seed, or by seed=yes beside another role. Agents of all versions read seeds this way. */

@@ -18,6 +18,8 @@ const FEATURES = {
   'delivery-waits': 1,
   /** It answers `orders.policy`. */
   'order-policy': 2,
+  /** It lists outbound members, and answers forwarded calls. */
+  'outbound-members': 2,
 } as const
 
 /** An ability that older agents lack. */

@@ -19,6 +19,7 @@ import {
   type ChainKind,
   type Head,
 } from './chain-messages.ts'
+import { canServeAll } from '../../cluster/membership/member.ts'
 
 /** A chain of some node. */
 export interface Listed {
@@ -136,7 +137,8 @@ export class Directory {
   canHold(node: string): boolean {
     const calls = this.#calls
     const isAble = calls.agentVersion(node) !== undefined || (!this.unable.has(node) && (calls.member(node)?.swarmPort ?? 0) > 0)
-    return node === calls.selfName || (this.isUp(node) && isAble)
+    const member = calls.member(node)
+    return (member === undefined || canServeAll(member)) && (node === calls.selfName || (this.isUp(node) && isAble))
   }
 
   listed(publisher: string, named: Named): Listed | undefined {

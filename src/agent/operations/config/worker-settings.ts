@@ -116,6 +116,7 @@ export function gossipSettings(
     tombstoneTimeoutMs: config.tombstoneTimeoutMs,
     multicast: config.multicast ? { port: config.multicastPort, ttl: config.multicastTtl } : undefined,
     cluster: config.cluster,
+    maxStandingLinks: config.maxOutboundMembers,
     discovery: discoveryOf(config, isSecured && isSeedBy(tags) ? swarmPort : undefined),
   }
 }

@@ -45,6 +45,8 @@ class Ward {
       {
         self,
         members: () => this.members,
+        goneForMs: () => 0,
+        linkProblem: undefined,
         doctor: () => Promise.resolve(this.#report(self)),
         query: (_name, _payload, options, onReply, signal) => this.#query(options, onReply, signal),
         respond: async (id, payload) => void this.responses.push({ id, payload }),

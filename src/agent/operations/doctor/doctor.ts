@@ -7,7 +7,6 @@
  *
  * Link speeds are not measured here. Members report how fast their links carried the last deliveries.
  */
-import { formatAddress } from '../../base/addresses.ts'
 import { asPolycastError, type PolycastError } from '../../base/errors.ts'
 import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client.ts'
 import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
@@ -15,7 +14,7 @@ import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import type { DoctorReport, Finding, FindingCode } from '../../cluster/gossip/examination/findings.ts'
 import { DOCTOR_QUERY } from '../../cluster/gossip/examination/doctor-query.ts'
 import type { IncomingQuery } from '../../cluster/gossip/gossip.ts'
-import type { Member } from '../../cluster/membership/member.ts'
+import { swarmAddressOf, type Member } from '../../cluster/membership/member.ts'
 import {
   decodeQuestion,
   decodeReply,
@@ -32,6 +31,7 @@ import type { FullExamination, FullReport, LinkSpeed, PortTrial } from './report
 import { INTEREST_MS, machineSpeeds, slowLinks } from './slow-links.ts'
 import { askStanding, type DoctorTrust } from './introductions.ts'
 import { withStanding } from './standing-findings.ts'
+import { examineOwnLink, examineThroughSeeds, type OutboundGossip } from './outbound-findings.ts'
 
 /** Timeouts: for a connection, for a reply that waits for a connection, and for a reply that waits for nothing. */
 const TRY_MS = 4000
@@ -57,7 +57,7 @@ const EXPLAINED: readonly FindingCode[] = [
   'tcp-blocked',
 ]
 
-type DoctorGossip = Pick<GossipClient, 'doctor' | 'members' | 'query' | 'respond' | 'self'>
+type DoctorGossip = Pick<GossipClient, 'doctor' | 'members' | 'query' | 'respond'> & OutboundGossip
 type DoctorDataPlane = Pick<AgentDataPlane, 'awake' | 'linkRates' | 'swarmPort' | 'transferFacts' | 'tryPort'>
 
 /** The troubles of this machine that the network does not show. */
@@ -87,12 +87,26 @@ export class Doctor {
   async examine(target?: string): Promise<FullReport> {
     // Trust files that were damaged after the start must not stop the examination of the network. Renewal logs that fault.
     const trust = await this.#trust?.().catch(() => undefined)
-    const gossiped = this.#gossip.doctor(target)
-    const [report, standing] = await Promise.all([
+    const { self } = this.#gossip
+    const named = this.#gossip.members().find(({ name }) => name === target && name !== self.name)
+    const isThroughSeeds = (self.outbound ?? named?.outbound) !== undefined
+    const gossiped = isThroughSeeds ? Promise.resolve(this.#withoutGossip(named)) : this.#gossip.doctor(target)
+    const [report, standing, through] = await Promise.all([
       gossiped.then((found) => this.#examineDeliveries(found, target)),
       trust && askStanding(trust, this.#gossip, gossiped),
+      target === undefined || isThroughSeeds ? examineThroughSeeds(this.#gossip, named, (member) => this.#try(member)) : undefined,
     ])
-    return standing === undefined ? report : withStanding(report, standing)
+    const { examined = [], skipped = 0 } = through ?? {}
+    // Gossip may remember an outbound member's earlier life.
+    const others = report.examined.filter(({ name }) => examined.every((one) => one.name !== name))
+    const whole = { ...report, examined: [...others, ...examined], skipped: report.skipped + skipped }
+    return standing === undefined ? whole : withStanding(whole, standing)
+  }
+
+  /** The report that stands in for gossip's, if this node or the target does not gossip. */
+  #withoutGossip(target: Member | undefined): DoctorReport {
+    const examined = target === undefined ? [examineOwnLink(this.#gossip)] : []
+    return { node: this.#gossip.self.name, examined, skipped: 0, multicast: undefined }
   }
 
   async #examineDeliveries(report: DoctorReport, target: string | undefined): Promise<FullReport> {
@@ -171,8 +185,8 @@ export class Doctor {
     return this.#dataPlane.awake().then(() => undefined, asPolycastError)
   }
 
-  #try({ name, address, swarmPort }: Member): Promise<PortAnswer> {
-    return this.#dataPlane.tryPort(formatAddress(address, swarmPort), name, TRY_MS)
+  #try(member: Member): Promise<PortAnswer> {
+    return this.#dataPlane.tryPort(swarmAddressOf(member), member.name, TRY_MS)
   }
 
   async #rates(): Promise<ToldRate[]> {

@@ -40,7 +40,10 @@ export async function askStanding(
     const address = formatAddress(place.host, place.port)
     if (!asked.has(address)) asked.set(address, trust.introduce(place))
   }
-  const others = gossip.members().filter(({ name, swarmPort }) => name !== gossip.self.name && swarmPort !== 0)
+  // Nobody can dial an outbound member, and an outbound member may reach only seeds.
+  const isAsked = ({ name, swarmPort, outbound }: Member): boolean =>
+    name !== gossip.self.name && swarmPort !== 0 && (outbound ?? gossip.self.outbound) === undefined
+  const others = gossip.members().filter(isAsked)
   const alive = others.filter(({ status }) => status === 'alive')
   for (const place of [...trust.seeds.slice(0, MAX_WITNESSES), ...alive.slice(0, MAX_WITNESSES).map(placeOf)]) ask(place)
   const { examined } = await report

@@ -3,6 +3,7 @@
  *
  * It looks and asks first, and changes the machine only afterwards. Each change is whole or not made, so the command can be interrupted
  * and run again. At the end, another member tries the agent's ports, whether the agent was started now or earlier.
+ * If it cannot dial them, the agent is started again as an outbound member.
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -20,11 +21,15 @@ import { prepareEntry } from './join-machine.ts'
 import { checkPorts, findAgent, isReady, joinSeeds, setTags, stopAgent, whileLocked, type LocalAgent } from './local-agent.ts'
 import { checkFitness, checkOwner, examineMachine, tagsIn, type Machine } from './machine-state.ts'
 import type { Operator, UpWish } from './operator.ts'
-import { checkReach } from './reach-check.ts'
+import { checkLink, checkReach } from './reach-check.ts'
 import { joinAnew, secureMachine, showToken, type Secured } from './secure-machine.ts'
 import { findStanding, type Standing } from './own-standing.ts'
 import { installService, SERVICE_LOG, startService } from './systemd-unit.ts'
 import type { AgentInfo } from '../../api/http/schemas/schemas.ts'
+import { readOutboundMark, writeOutboundMark } from '../../base/certificates/outbound-mark.ts'
+import { hasSeedRole } from '../../base/certificates/peer-check.ts'
+import { readMaterial } from '../../base/certificates/read-material.ts'
+import { markOf, openWayOut, type WayOut } from './way-out.ts'
 
 const POLL_MS = 100
 /** An agent usually starts or stops within this time. */
@@ -36,7 +41,7 @@ export interface UpResult {
   readonly outcome: 'begun' | 'joined' | 'started' | 'promoted' | 'unchanged'
   readonly api: string
   /** Absent if an agent runs that does not answer this user. */
-  readonly agent?: Pick<AgentInfo, 'name' | 'pid' | 'isSeed' | 'dataDirectory'> & {
+  readonly agent?: Pick<AgentInfo, 'name' | 'pid' | 'isSeed' | 'dataDirectory' | 'outbound'> & {
     readonly isSecured: boolean
     readonly isService: boolean
   }
@@ -46,7 +51,7 @@ export interface UpResult {
   readonly members?: number
   /** The seeds that it knows, whether they are alive or not. */
   readonly seeds?: readonly string[]
-  /** The member that has reached its ports. Absent on the only seed, if no other member runs. */
+  /** The member that has reached its ports, or the seed of an outbound member. Absent on the only seed, if no other member runs. */
   readonly reachedBy?: string
   /** The reason why it cannot get a delivery, or lacks its tags. The agent is left running. */
   readonly problem?: ErrorBody
@@ -57,8 +62,32 @@ export interface UpResult {
 /** Errors: those of the configuration, of `findStanding` and of joining; agent-runs, port-taken, service-…, agent-not-started. */
 export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResult> {
   if (wish.token !== undefined) readJoinToken(wish.token)
-  const tags = tagsIn(wish)
   const machine = await examineMachine(wish)
+  const { config } = machine
+  if (wish.outbound !== undefined && config.outbound === (wish.outbound ? 'off' : 'on'))
+    throw fail('usage', { reason: `The option outbound is ${config.outbound} (${machine.origins.outbound.where}). Change it there.` })
+  // A command that may not read the mark finds that out with the secrets beside it.
+  const wayOut = openWayOut(config, await readOutboundMark(config.dataDirectory).catch(() => undefined))
+  const { isUndialled, ...first } = await startOnce(wish, machine, wayOut, operator)
+  const { agent, problem } = first
+  if (agent?.isSecured !== true || agent.dataDirectory !== config.dataDirectory) return first
+  if (wish.outbound === true && agent.isSeed) throw fail('outbound-impossible', { reason: 'it is a seed' })
+  const isOutbound = agent.outbound !== undefined
+  const outbound = !agent.isSeed && (wish.outbound ?? (isOutbound || (isUndialled === true && config.outbound === 'auto')))
+  if (outbound === isOutbound) return first
+  if (outbound && problem !== undefined) operator.tell(`${problem.message} So it becomes an outbound member.`)
+  await stopAgent(config, operator.signal)
+  // The token has done its work, and the answer about the service stays.
+  const { token: _token, ...rest } = wish
+  const again = { ...rest, outbound, ...(!agent.isService && { service: false }) }
+  const { isUndialled: _still, ...second } = await startOnce(again, await examineMachine(again), wayOut, operator)
+  return { ...second, outcome: first.outcome === 'unchanged' ? 'started' : first.outcome }
+}
+
+type Started = UpResult & { readonly isUndialled?: boolean }
+
+async function startOnce(wish: UpWish, machine: Machine, wayOut: WayOut, operator: Operator): Promise<Started> {
+  const tags = tagsIn(wish)
   const { config } = machine
   const running = await findRunning(machine, operator.signal)
   const isWaiting = running !== undefined && wish.service !== false && isWaitingService(running, machine)
@@ -74,6 +103,7 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
       await prepareEntry(config.dataDirectory, givenPlaces(wish))
       await joinSeeds(config, own)
     }
+    if (own.outbound !== undefined) await markMachine(config, {}, wayOut)
     const outcome = isPromoted ? 'promoted' : own.isRetired === true ? 'started' : 'unchanged'
     return finish({ outcome, seeds: standing.seeds }, { info, isService: isTheService(own, machine) }, machine, tags, operator.signal)
   }
@@ -90,6 +120,7 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   if (own !== undefined) await stopAgent(config, operator.signal)
   const secure = (): Promise<Secured> => secureMachine(choice, standing, machine, wish, operator)
   const secured = await (isWaiting ? secure() : whileLocked(config.dataDirectory, secure))
+  await markMachine(config, wish, wayOut)
   operator.signal.throwIfAborted()
   if (isWaiting) operator.tell('The service has listened only on loopback so far, and restarts now.')
   if (isService) return finish(secured, { info: await runService(machine, wish, operator), isService }, machine, tags, operator.signal)
@@ -102,6 +133,13 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   })
 }
 
+/** Writes or removes the mark of an outbound member. A machine that reaches seeds only through a proxy cannot gossip with them. */
+async function markMachine({ dataDirectory }: AgentConfig, { outbound }: Pick<UpWish, 'outbound'>, wayOut: WayOut): Promise<void> {
+  const isMarked = (await readOutboundMark(dataDirectory)) !== undefined
+  const isWanted = !hasSeedRole((await readMaterial(dataDirectory))!) && (outbound ?? (isMarked || wayOut.isProxied()))
+  if (isWanted || isMarked) await writeOutboundMark(dataDirectory, isWanted ? markOf(wayOut) : undefined)
+}
+
 /** Sets the tags of the running agent, and has a member try its ports. */
 async function finish(
   { outcome, seeds, invitation }: Omit<Secured, 'outcome'> & Pick<UpResult, 'outcome'>,
@@ -109,11 +147,11 @@ async function finish(
   machine: Machine,
   tags: Readonly<Record<string, string>>,
   signal: AbortSignal,
-): Promise<UpResult> {
+): Promise<Started> {
   const { config } = machine
   // Refused tags are no reason to stop the agent again, so their error is reported like a closed port.
   const refusal = Object.keys(tags).length === 0 ? undefined : await setTags(config, tags).catch(asPolycastError)
-  const reach = await checkReach(
+  const reach = await (info.outbound === undefined ? checkReach : checkLink)(
     {
       config,
       name: info.name,
@@ -127,10 +165,12 @@ async function finish(
     signal,
   )
   const { members, reachedBy, problem = refusal } = reach
+  const outbound = members.find(({ name }) => name === info.name)?.outbound
   return {
     outcome,
     api: apiOf(config),
-    agent: describe(info, true, isService),
+    agent: describe({ ...info, ...(outbound && { outbound }) }, true, isService),
+    ...(reach.isUndialled === true && { isUndialled: true }),
     members: members.filter(({ status }) => status === 'alive').length,
     seeds: members.filter(({ isSeed }) => isSeed).map(({ name }) => name),
     ...(reachedBy === undefined ? {} : { reachedBy }),
@@ -254,6 +294,10 @@ async function untilReady(config: AgentConfig, signal: AbortSignal, log: string,
   throw fail('agent-not-started', { reason: `it does not answer at ${apiOf(config)}`, log })
 }
 
-function describe({ name, pid, isSeed, dataDirectory }: AgentInfo, isSecured: boolean, isService: boolean): NonNullable<UpResult['agent']> {
-  return { name, pid, isSeed, dataDirectory, isSecured, isService }
+function describe(
+  { name, pid, isSeed, dataDirectory, outbound }: AgentInfo,
+  isSecured: boolean,
+  isService: boolean,
+): NonNullable<UpResult['agent']> {
+  return { name, pid, isSeed, dataDirectory, isSecured, isService, ...(outbound && { outbound }) }
 }

@@ -14,6 +14,8 @@ export interface UpWish {
   /** KEY=VALUE, also several with commas between them. */
   readonly tag?: readonly string[]
   readonly service?: boolean
+  /** Whether the machine only connects outwards. By default it does if no member can dial it. */
+  readonly outbound?: boolean
 }
 
 export interface Operator {

@@ -11,7 +11,7 @@ import { requestReach, type SwarmPlace } from '../../base/certificates/join-clie
 import { readMaterial } from '../../base/certificates/read-material.ts'
 import { apiOf, hostFacts } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
-import { examineMember, listMembers } from './local-agent.ts'
+import { examineMember, findAgent, listMembers } from './local-agent.ts'
 import { judgeReach, type OwnSide } from './reach-verdict.ts'
 
 const POLL_MS = 250
@@ -21,6 +21,8 @@ const MAX_MEETING_MS = 15_000
 const CONFIRM_MS = 5000
 /** The only seed waits this long for its members after a start. */
 const LONE_SEED_MS = 2000
+/** A seed takes the link of a machine that has gossiped only once it lists that earlier life as gone. */
+const MAX_LINKING_MS = 25_000
 const MAX_ASKED = 3
 
 export interface ReachOrder {
@@ -43,10 +45,14 @@ export interface Reach {
   /** The member that has reached this machine. */
   readonly reachedBy?: string
   readonly problem?: PolycastError
+  /** A member that this machine has dialled cannot dial it, and knows of outbound members. */
+  readonly isUndialled?: boolean
 }
 
 /** One member's answer. `isFinding` is false if it gave none, or has not heard of this machine yet. */
-type Finding = { readonly reachedBy: string } | { readonly problem: PolycastError; readonly isFinding: boolean }
+type Finding =
+  | { readonly reachedBy: string }
+  | { readonly problem: PolycastError; readonly isFinding: boolean; readonly isUndialled?: boolean }
 
 /** Rejects only if `signal` aborts. */
 export async function checkReach(order: ReachOrder, signal: AbortSignal): Promise<Reach> {
@@ -72,7 +78,23 @@ export async function checkReach(order: ReachOrder, signal: AbortSignal): Promis
     const isAlone = self !== undefined && others.length === 0 && order.mayBeAlone && !finding.isFinding
     if (isAlone && (!order.isRestarted || tookMs > LONE_SEED_MS)) return { members }
     faults = finding.isFinding ? faults + 1 : 0
-    if ((faults > 1 && tookMs > CONFIRM_MS) || tookMs > MAX_MEETING_MS) return { members, problem: finding.problem }
+    if ((faults > 1 && tookMs > CONFIRM_MS) || tookMs > MAX_MEETING_MS)
+      return { members, problem: finding.problem, isUndialled: finding.isUndialled === true }
+  }
+}
+
+/** The same check for an outbound member, which can get deliveries once it has its link to a seed. Rejects only if `signal` aborts. */
+export async function checkLink({ config, log }: ReachOrder, signal: AbortSignal): Promise<Reach> {
+  for (const endsAt = performance.now() + MAX_LINKING_MS; ; await pause(awakeClock, POLL_MS, signal)) {
+    signal.throwIfAborted()
+    const { outbound, linkProblem } = (await findAgent(config))?.info ?? {}
+    if (outbound !== undefined && linkProblem === undefined) return { members: await listMembers(config), reachedBy: outbound.seed }
+    if (performance.now() < endsAt) continue
+    const problem =
+      linkProblem === undefined
+        ? fail('agent-not-started', { reason: `it no longer answers at ${apiOf(config)}`, log })
+        : fail('no-standing-link', { reason: linkProblem })
+    return { members: await listMembers(config), problem }
   }
 }
 
@@ -93,7 +115,7 @@ async function askMembers(order: ReachOrder, own: OwnSide, others: readonly Memb
     if (best !== undefined) return best
     unmet.push(...findings)
   }
-  return unmet[0] ?? notMet(own, 'it knows the address of none')
+  return unmet.find((one) => 'problem' in one && one.isUndialled === true) ?? unmet[0] ?? notMet(own, 'it knows the address of none')
 }
 
 interface Asked extends SwarmPlace {
@@ -119,7 +141,12 @@ async function ask(config: AgentConfig, own: OwnSide, asked: Asked, signal: Abor
     const answer = await requestReach(asked, (await readMaterial(config.dataDirectory))!, { isNameOnly: false, signal })
     if (answer.member === own.name) return notMet(own, 'it knows no address but its own')
     const problem = judgeReach(own, answer)
-    return problem === undefined ? { reachedBy: answer.member } : { problem, isFinding: problem.code !== 'members-not-met' }
+    if (problem === undefined) return { reachedBy: answer.member }
+    return {
+      problem,
+      isFinding: problem.code !== 'members-not-met',
+      isUndialled: problem.code !== 'name-in-use' && answer.knowsOutbound === true,
+    }
   } catch (raw) {
     const error = asPolycastError(raw)
     if (['clocks-differ', 'certificate-revoked', 'certificate-replaced', 'certificate-lapsed'].includes(error.code))

@@ -21,7 +21,7 @@ import { requestRenewal, type SwarmPlace } from '../../base/certificates/join-cl
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import { hasSeedRole } from '../../base/certificates/peer-check.ts'
 import { keepEnrolment } from './secure-node.ts'
-import { allSeedPlaces, keepSeedPlaces } from '../../base/certificates/seed-places.ts'
+import { allSeedPlaces, keepSeedPlaces, readGiven } from '../../base/certificates/seed-places.ts'
 import type { SeedPlace } from '../../base/certificates/seed-places.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { TRUST_TELL, type Spread } from './trust-messages.ts'
@@ -98,7 +98,8 @@ export class CertificateRenewer {
     this.#options.gossip.onMemberEvent(({ change, member }) => {
       if (change === 'joined') this.#noteSoon(member.name)
       if (change === 'failed') void this.#forgetRevoked(member.name)
-      if (change === 'updated' && isSeedBy(member.tags) !== this.#notedSeeds.includes(member.name)) this.#noteSeedsNow()
+      const mayBeNews = change === 'updated' || (change === 'joined' && this.#options.gossip.self.outbound !== undefined)
+      if (mayBeNews && isSeedBy(member.tags) !== this.#notedSeeds.includes(member.name)) this.#noteSeedsNow()
     })
     this.#watchCertificate()
     // A seed's certificate has its new address before the node is ready. The upkeep repeats this step, and reports a failure.
@@ -244,6 +245,7 @@ export class CertificateRenewer {
   /** A seed certifies only the address that a request comes from. So a member with several asks again, from that of its API. */
   async #proveAddress(place: SwarmPlace): Promise<boolean> {
     const [localAddress = ''] = this.#hosts()
+    if (this.#options.gossip.self.outbound !== undefined) return false
     if ((await this.issuer.isSeed()) || isUnspecified(localAddress) || !(await this.#lacking()).includes(localAddress)) return false
     return this.#renewAt({ ...place, localAddress }).catch((error: unknown) => {
       this.#options.log.debug({ address: localAddress, reason: asPolycastError(error).message }, 'no seed is reached from this address')
@@ -299,7 +301,12 @@ export class CertificateRenewer {
     const places = new Map(all.map((place) => [formatAddress(place.host, place.swarmPort), place]))
     const { self } = this.#options.gossip
     places.delete(formatAddress(self.address, self.swarmPort))
-    return [...places.values()].toSorted(() => Math.random() - 0.5)
+    const shuffled = [...places.values()].toSorted(() => Math.random() - 0.5)
+    if (self.outbound === undefined) return shuffled
+    // The given addresses may be the only ones that an outbound member can reach.
+    const given = (await readGiven(this.issuer.files, 'given-seeds')).map(({ host, port }) => formatAddress(host, port))
+    const rankOf = ({ host, swarmPort }: SeedPlace): number => Number(!given.includes(formatAddress(host, swarmPort)))
+    return shuffled.toSorted((a, b) => rankOf(a) - rankOf(b))
   }
 
   #liveSeeds(): SeedPlace[] {

@@ -1,5 +1,4 @@
 /** Connects a seed's decisions about names (machine-names.ts) to gossip, the data plane and the other members. */
-import { formatAddress } from '../../base/addresses.ts'
 import type { CodedLog } from '../../base/coded-log.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time/clock.ts'
@@ -13,6 +12,7 @@ import { replacement } from '../../base/certificates/revocations.ts'
 import type { CertificateRenewer } from './certificate-renewer.ts'
 import type { Fleet, MachineNames } from './machine-names.ts'
 import { TRUST_GROUPS } from './trust-messages.ts'
+import { swarmAddressOf } from '../../cluster/membership/member.ts'
 
 export interface LiveFleetParts {
   readonly renewer: Pick<CertificateRenewer, 'issuer' | 'apply' | 'tell'>
@@ -70,7 +70,7 @@ export class LiveFleet implements Fleet {
     const { calls, dataPlane } = this.#parts
     const member = calls.member(name)
     if (member === undefined) return false
-    return (await dataPlane.tryPort(formatAddress(member.address, member.swarmPort), name, PATIENCE_MS)).result === 'answered'
+    return (await dataPlane.tryPort(swarmAddressOf(member), name, PATIENCE_MS)).result === 'answered'
   }
 
   async replace(name: string, at: number): Promise<void> {

@@ -1,5 +1,5 @@
 /** A member's side of `polycast up`'s check: it tries the ports of the machine that asks, at the address in its own list of members. */
-import { formatAddress } from '../../base/addresses.ts'
+import { swarmAddressOf } from '../../cluster/membership/member.ts'
 import { fail } from '../../base/errors.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
@@ -29,8 +29,8 @@ async function tryReach(gossip: TrialGossip, dataPlane: TrialDataPlane, { name, 
   const listed = { address, gossipPort, swarmPort, isLive: member.status !== 'dead' }
   if (name === gossip.self.name) return { listed, closed: [] }
   const [swarm, { udp, tcp }] = await Promise.all([
-    dataPlane.tryPort(formatAddress(address, swarmPort), name, TRY_MS),
-    isNameOnly ? { udp: true, tcp: true } : gossip.tryPorts(name),
+    dataPlane.tryPort(swarmAddressOf(member), name, TRY_MS),
+    isNameOnly || member.outbound !== undefined ? { udp: true, tcp: true } : gossip.tryPorts(name),
   ])
   const closed: ClosedPort[] = []
   if (swarm.result !== 'answered') closed.push('swarm')

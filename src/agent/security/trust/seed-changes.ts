@@ -107,6 +107,8 @@ export class SeedChanges {
     const member = calls.member(name)
     if (member === undefined) throw fail('member-not-found', { name })
     if (member.swarmPort === 0) throw fail('seed-change-refused', { name, reason: 'it is a Serf agent', hint: 'Choose another machine.' })
+    if (member.outbound !== undefined)
+      throw fail('seed-change-refused', { name, reason: 'it is an outbound member', hint: 'Choose a machine that all others can dial.' })
     if (!isLive(member))
       throw fail('seed-change-refused', { name, reason: member.status === 'left' ? 'it has left' : 'it is dead', hint: hintIfDown })
     return member

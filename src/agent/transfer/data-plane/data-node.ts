@@ -3,7 +3,6 @@
  * The main thread calls the public methods of this class and of its public parts (`threads/thread-port.ts`).
  */
 import { randomBytes } from 'node:crypto'
-import { formatAddress } from '../../base/addresses.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'
 import { maxKeptEntries } from '../../base/directory-memory.ts'
 import { fail } from '../../base/errors.ts'
@@ -18,7 +17,7 @@ import { blake3 } from './blake3.ts'
 import type { NodeParts } from './node-parts.ts'
 import { Findings } from './multicast/network-findings.ts'
 import { LimitShares } from './multicast/limit-shares.ts'
-import type { Caller, LinkRate, ReachedNode } from './plane-types.ts'
+import type { Caller, LinkRate, PortAnswer, ReachedNode } from './plane-types.ts'
 import { Fetching } from './sessions/fetching.ts'
 import { verifySignature } from './content-heads.ts'
 import { FileThreads } from './lanes/file-threads.ts'
@@ -26,7 +25,7 @@ import { TreeInputs } from './publishing/tree-inputs.ts'
 import { descriptors } from './lanes/descriptors.ts'
 import { NodeLanes } from './lanes/node-lanes.ts'
 import { Strangers, type AskSelf } from './links/strangers.ts'
-import type { Link } from './links/link.ts'
+import type { Hello, Link } from './links/link.ts'
 import { Links } from './links/links.ts'
 import { TransferWaits } from './meters/transfer-waits.ts'
 import { LiveParts } from './live/live-parts.ts'
@@ -41,10 +40,11 @@ import { UploadIntake } from './uploads/upload-intake.ts'
 import { Supplying } from './sessions/supplying.ts'
 import { SwarmPasses } from './links/swarm-passes.ts'
 import { SwarmSessions } from './sessions/swarm-sessions.ts'
-import type { DataNodeOwner, NodeSettings, WorkerLimits } from './data-plane-protocol.ts'
+import { ownSwarmAddress, type DataNodeOwner, type NodeSettings, type WorkerLimits } from './data-plane-protocol.ts'
 import type { SwarmCalls, Unchecked } from './links/swarm-calls.ts'
 import { INITIAL_STATE, type SavedState } from './rest/saved-state.ts'
 import { isSlowToOpen, recoverPartial } from './rest/reopening.ts'
+import { OutboundPlane } from './outbound/outbound-plane.ts'
 
 const PROGRESS_MS = 400
 /** The log code of each event of the store. Events without one are not warnings. */
@@ -74,6 +74,8 @@ export class DataNode {
   readonly parts: LiveParts
   readonly links: Links
   readonly places: MemberPlaces
+  /** Set in a secured cluster. */
+  readonly outbound: OutboundPlane | undefined
   readonly #options: NodeSettings & { advertise: string; swarmPort: number; zone: string }
   readonly #node: NodeParts
   readonly #owner: Remote<DataNodeOwner>
@@ -87,6 +89,7 @@ export class DataNode {
     isBusy: () => this.fetching.isBusy || this.sessions.isBusy,
   })
   #openStore: Store | undefined
+  readonly #instance: Uint8Array = randomBytes(16)
 
   constructor(options: NodeSettings, owner: Remote<DataNodeOwner>) {
     this.#options = { ...options }
@@ -108,6 +111,7 @@ export class DataNode {
     this.intake = new UploadIntake(node)
     this.parts = new LiveParts(parts)
     this.links = this.#makeLinks()
+    this.outbound = options.trust && this.#makeOutbound(options.trust)
   }
 
   /** Opens the store, and the port unless the main thread holds it. */
@@ -139,6 +143,7 @@ export class DataNode {
     this.publishing.stop()
     this.sessions.close()
     this.links.close()
+    this.outbound?.close()
     await Promise.all([this.#lanes.pool.close(), this.#fileThreads.pool.close()])
     await this.#node.multicast?.sessions.close()
     await this.#openStore?.close()
@@ -148,11 +153,19 @@ export class DataNode {
   /** See `DataPlane.call`. A call to this node stays in the main thread. */
   call(call: OutgoingCall, signal?: AbortSignal): Promise<unknown> {
     const { dial, calls } = this.#node
+    const { member } = call
+    if (member !== undefined && this.outbound?.forwarding.carries(member) === true)
+      return this.outbound.forwarding.call({ ...call, member }, signal)
     const reach = async (): Promise<CalledNode> => {
       const link = await dial(call.address, call.member)
       return { name: link.name, identity: link.peer?.identity, send: (ended) => calls.call(link, call.method, call.params, ended) }
     }
     return makeCall(call, reach, signal)
+  }
+
+  /** See `Links.tryPort`. */
+  tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
+    return (this.outbound ?? this.links).tryPort(address, name, timeoutMs)
   }
 
   // ---- rest; see `rest/plane-thread.ts` ----
@@ -187,13 +200,14 @@ export class DataNode {
   /** Whether there is work besides the running calls of the main thread. */
   get #isBusy(): boolean {
     const parts = [this.sessions, this.#node.calls, this.intake, this.parts, this.#store, this.#strangers]
-    return [...parts, this.#lanes.pool, this.#fileThreads.pool].some(({ isBusy }) => isBusy)
+    return [...parts, this.#lanes.pool, this.#fileThreads.pool, this.outbound].some((part) => part?.isBusy === true)
   }
 
   // ---- settings and figures; `AgentDataPlane` documents them ----
 
   setAddress(address: string): void {
     if (address === this.#options.advertise) return
+    if (this.#options.advertise !== '') this.outbound?.moved()
     this.#options.advertise = address
     void this.links.moved()
   }
@@ -210,6 +224,7 @@ export class DataNode {
 
   setTrust(trust: TrustMaterial): void {
     this.links.setTrust(trust)
+    this.outbound?.setTrust(trust)
     if (this.#node.passes !== undefined) this.#node.passes.nodeKey = trust.key
   }
 
@@ -259,11 +274,13 @@ export class DataNode {
         release: (id) => this.#owner.tell('releaseMemory', id),
       }),
       store: () => this.#store,
-      address: () => (options.advertise === '' ? '' : formatAddress(options.advertise, options.swarmPort)),
+      address: () => ownSwarmAddress(options),
+      zone: () => (options.outbound === undefined ? options.zone : this.places.byName(name)?.outbound?.site || name),
       linkRates: () => this.linkRates(),
       linkTo: (peer) => this.links.byName(peer),
       // Other members supply the addresses, so `MemberPlaces` checks each one first.
-      dial: (address, peer) => this.places.known(address).then(() => this.links.dial(address, peer)),
+      dial: (address, peer, isOptional = false) =>
+        this.places.known(address).then(() => this.outbound?.dial(address, peer, !isOptional) ?? this.links.dial(address, peer)),
       wake: () => this.#progress.wake(),
       log: (...entry) => this.#owner.tell('log', ...entry),
     }
@@ -281,18 +298,18 @@ export class DataNode {
   }
 
   #makeLinks(): Links {
-    const { name, uploadWindowBytes, dialTimeoutMs, trust } = this.#options
+    const { uploadWindowBytes, dialTimeoutMs, trust } = this.#options
     const { sessions } = this
-    const { calls, passes, address } = this.#node
-    const instance = randomBytes(16)
+    const { calls, passes } = this.#node
     return new Links({
       ...this.#node,
-      self: () => ({ name, address: address(), instance }),
+      self: () => this.#hello,
       minWindowBytes: Math.min(256 * 1024, uploadWindowBytes),
       maxWindowBytes: uploadWindowBytes,
       dialTimeoutMs,
       trust,
       strangers: this.#strangers,
+      onOutbound: (purpose, sealed) => this.outbound!.take(purpose, sealed),
       owner: {
         guard: passes && { passes, onUnproved: (link, swarmId) => sessions.turnAway(link, swarmId) },
         onHello: (link) => sessions.linkOpened(link),
@@ -308,6 +325,20 @@ export class DataNode {
     })
   }
 
+  #makeOutbound(trust: TrustMaterial): OutboundPlane {
+    const { places, links } = this
+    return new OutboundPlane({
+      ...{ places, links, now, calls: this.#node.calls, options: { ...this.#options, trust } },
+      self: () => this.#hello,
+      serve: (...call) => this.#serveInMainThread(...call),
+      tellGossip: (input) => this.#owner.tell('tellGossip', input),
+    })
+  }
+
+  get #hello(): Hello {
+    return { name: this.#options.name, address: this.#node.address(), instance: this.#instance }
+  }
+
   /** Answers a call of another node. The main thread has the handlers of all calls that are not about a swarm. */
   async #serve(method: string, params: unknown, from: Caller, link: Link): Promise<unknown> {
     const isCall = (name: keyof SwarmCalls): boolean => method === name
@@ -318,6 +349,10 @@ export class DataNode {
     if (isCall('swarm.head')) return this.fetching.serveHead(asked, from)
     if (isCall('swarm.accuse')) return this.sessions.serveAccusation(asked, from)
     if (isCall('swarm.probe')) return this.#node.downloadLimit.bytesPerSec === Infinity
+    return this.outbound?.serve(method, params, from) ?? this.#serveInMainThread(method, params, from)
+  }
+
+  #serveInMainThread(method: string, params: unknown, from: Caller): Promise<unknown> {
     // The call may be the receipt that ends a delivery, whose count of sent bytes is then written down.
     this.sessions.reportSent()
     return this.#owner.call('serve', method, params, from)

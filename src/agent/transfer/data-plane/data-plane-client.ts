@@ -234,7 +234,7 @@ export class AgentDataPlane extends PlaneThread {
 
   /** Tries the port for deliveries of a member by a new connection. */
   tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
-    return repeatIfStuck(() => this.part('links').call('tryPort', address, name, timeoutMs))
+    return repeatIfStuck(() => this.use((thread) => thread.remote.call('tryPort', address, name, timeoutMs)))
   }
 
   // ---- questions and settings that do not start the thread ----

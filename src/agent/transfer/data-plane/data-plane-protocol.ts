@@ -7,6 +7,10 @@ import type { StoreLimits } from '../store/contract.ts'
 import type { RangeSettings } from '../sources/ranges/range-reader.ts'
 import type { Caller } from './plane-types.ts'
 import type { SavedState } from './rest/saved-state.ts'
+import type { StandingInput } from '../../../core/gossip/outbound/outbound-types.ts'
+import type { ProxySettings } from '../sources/proxy.ts'
+import { outboundAddress } from '../../../core/swarm/outbound-address.ts'
+import { formatAddress } from '../../base/addresses.ts'
 
 /** The settings that the worker starts with. */
 export interface WorkerOptions {
@@ -35,7 +39,21 @@ export interface WorkerOptions {
   readonly multicast: MulticastSettings
   /** Set in a secured cluster. All links are then encrypted, and go only to nodes of that cluster. */
   readonly trust: TrustMaterial | undefined
+  /** Set on a member that only connects outwards. */
+  readonly outbound?: OutboundSettings | undefined
   readonly source: RangeSettings & { readonly maxConnections: number; readonly retries: number; readonly retryPauseMs: number }
+}
+
+/** The swarm address of the node with these settings; empty while it has none. */
+export function ownSwarmAddress({ name, outbound, advertise, swarmPort }: WorkerOptions): string {
+  if (outbound !== undefined) return outboundAddress(name)
+  return advertise === '' ? '' : formatAddress(advertise, swarmPort)
+}
+
+export interface OutboundSettings {
+  readonly proxies: ProxySettings
+  /** The name of its site; empty if that is to be found out. */
+  readonly site: string
 }
 
 /** All that one thread starts with. */
@@ -76,6 +94,8 @@ export interface MulticastSettings {
 export interface DataNodeOwner {
   /** Answers a call of another node. */
   serve(method: string, params: unknown, from: Caller): Promise<unknown>
+  /** Passes news of a standing link to gossip. */
+  tellGossip(input: StandingInput): void
   readonly log: LogFunction
   readonly holdMemory: ThreadClaims['hold']
   readonly releaseMemory: ThreadClaims['release']

@@ -33,7 +33,10 @@ export interface NodeParts {
   readonly address: () => string
   readonly linkRates: () => readonly LinkRate[]
   readonly linkTo: (name: string) => Link | undefined
-  readonly dial: (address: string, name?: string) => Promise<Link>
+  /** The zone that this node announces to trackers. For an outbound member it is its site. */
+  readonly zone: () => string
+  /** `isOptional`: other peers can do this one's work, so a costly way to it is not tried. */
+  readonly dial: (address: string, name?: string, isOptional?: boolean) => Promise<Link>
   /** A session, a watch or a transfer has begun, so the node's tick is needed. */
   readonly wake: () => void
   readonly now: () => number

@@ -45,20 +45,20 @@ export async function openSocks(socket: Socket, target: SocksTarget, signal: Abo
   const hasUser = target.user !== '' || target.password !== ''
   const methods = hasUser ? [NO_AUTHENTICATION, USER_AND_PASSWORD] : [NO_AUTHENTICATION]
   socket.write(Buffer.from([VERSION, methods.length, ...methods]))
-  const [version, method] = await take(socket, 2, signal)
+  const [version, method] = await readExactly(socket, 2, signal)
   if (version !== VERSION) throw new Error('it does not speak SOCKS 5')
   if (method === USER_AND_PASSWORD && hasUser) {
     socket.write(Buffer.concat([Buffer.from([1]), counted(target.user), counted(target.password)]))
-    if ((await take(socket, 2, signal))[1] !== 0) throw new Error('it refuses the user and password')
+    if ((await readExactly(socket, 2, signal))[1] !== 0) throw new Error('it refuses the user and password')
   } else if (method !== NO_AUTHENTICATION) throw new Error('it asks for a user and password, which must be given in its URL')
   const port = Buffer.alloc(2)
   port.writeUInt16BE(target.port)
   socket.write(Buffer.concat([Buffer.from([VERSION, CONNECT, 0]), addressOf(target.host), port]))
-  const [, status = 1, , kind = IPV4] = await take(socket, 4, signal)
+  const [, status = 1, , kind = IPV4] = await readExactly(socket, 4, signal)
   if (status !== 0) throw new Error(REFUSALS[status] ?? `it refuses with ${status}`)
   // The answer ends with the proxy's own address, which is skipped.
-  const length = ADDRESS_BYTES[kind] ?? (await take(socket, 1, signal))[0]!
-  await take(socket, length + 2, signal)
+  const length = ADDRESS_BYTES[kind] ?? (await readExactly(socket, 1, signal))[0]!
+  await readExactly(socket, length + 2, signal)
 }
 
 function counted(text: string): Buffer {
@@ -73,7 +73,7 @@ function addressOf(host: string): Buffer {
 }
 
 /** Reads exactly `count` bytes. Later bytes belong to the next user of the connection. */
-function take(socket: Socket, count: number, signal: AbortSignal): Promise<Buffer> {
+export function readExactly(socket: Socket, count: number, signal: AbortSignal): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     let unlisten = (): void => undefined
     const end = (): void => {

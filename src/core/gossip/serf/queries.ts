@@ -154,8 +154,18 @@ export class Queries {
     return undefined
   }
 
-  handleResponse({ time, id, from, flags, payload }: QueryResponse): void {
+  /** Takes a reply for this member, or sends it to another one. */
+  pass(to: string, response: QueryResponse): void {
+    const asker = this.#state.members.get(to)
+    if (asker === this.#state.self) this.handleResponse(response)
+    else if (asker !== undefined) this.#state.sendUser({ address: asker.address, port: asker.port }, to, encodeSerfMessage(response))
+  }
+
+  handleResponse(response: QueryResponse): void {
+    const { time, id, from, flags, payload } = response
+    const { outboundHooks } = this.#state.options
     const gathering = this.#gatherings.get(time)
+    if (gathering?.id !== id && outboundHooks?.responded(response) === true) return
     const isAck = (flags & QUERY_FLAGS.ack) !== 0
     const isOutcome = (flags & QUERY_FLAGS.outcome) !== 0
     const known = isAck ? gathering?.acks : isOutcome ? gathering?.outcomes : gathering?.responses
@@ -165,7 +175,7 @@ export class Queries {
       return
     }
     // Honest replies cannot outnumber the members. The margin is for members that have just joined.
-    if (known.size >= 2 * this.#state.members.size + 64) return void this.strayResponses++
+    if (known.size >= 2 * (this.#state.members.size + (outboundHooks?.count() ?? 0)) + 64) return void this.strayResponses++
     known.add(from)
     if (isAck) gathering.gatherer.ack(from)
     else if (isOutcome) gathering.gatherer.outcome?.(from, copyBytes(payload))
@@ -180,6 +190,7 @@ export class Queries {
     if (!isLamportTime(query.time)) this.#state.refusedMessages++
     if (this.ring.admit(query.time, query.id) !== 'new') return
     this.#state.emit({ type: 'snapshot', line: `query-clock: ${query.time}` })
+    this.#state.options.outboundHooks?.queried(query, now)
     // Internal queries are always gossiped. A member in a name conflict may be in no tree, since trees are made of names. And a change of
     // keys must not wait for a tree's repair, which would be encrypted with the next key.
     const isToSpread =
@@ -261,7 +272,8 @@ export class Queries {
     const bytes = encodeSerfMessage(response)
     if (bytes.length > limits.maxQueryBytes)
       return `a response may have ${limits.maxQueryBytes} bytes with all its fields, it has ${bytes.length}`
-    if (this.#state.isOwnEndpoint(to)) {
+    // An outbound member may have the same private address as the asker.
+    if (this.#state.isOwnEndpoint(to) && (sourceNode === '' || sourceNode === self.name)) {
       this.handleResponse(response)
       return undefined
     }

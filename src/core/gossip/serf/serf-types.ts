@@ -1,7 +1,7 @@
 /** The inputs, outputs, options and limits of a `SerfMachine`. */
 import type { Keyring } from '../codec/keyring.ts'
 import type { Endpoint, MemberRecord, ProtocolVersions, User } from '../codec/memberlist-messages.ts'
-import type { Query, QueryFilter, UserEvent } from '../codec/serf-messages.ts'
+import type { Query, QueryFilter, QueryResponse, UserEvent } from '../codec/serf-messages.ts'
 import type { SwimInput, SwimOptions, SwimOutput } from '../swim/swim-types.ts'
 import type { Verdict } from '../swim/verdict.ts'
 import type { SerfTimes } from './serf-profile.ts'
@@ -27,6 +27,30 @@ export interface SerfMember {
   readonly changedAt: number
   /** The last round trip of a probe to it, ms. */
   readonly lastRttMs: number | undefined
+  /** Set if it does not gossip, and a seed vouches for it (docs/specs/22-outbound.md). */
+  readonly outbound?: OutboundPlace
+}
+
+/** How an outbound member is reached. The texts are empty until its first link. */
+export interface OutboundPlace {
+  /** The seed that has its standing link, or had the last one. */
+  readonly seed: string
+  /** The same for all members behind one router. */
+  readonly site: string
+  /** The address that its link comes from. */
+  readonly seenAddress: string
+  /** Grows with each start of its agent. */
+  readonly start: number
+}
+
+/** Callbacks by which a node serves members that do not gossip. */
+export interface OutboundHooks {
+  /** The number of such members. */
+  count(): number
+  /** A query is new here, whomever it is for. */
+  queried(query: Query, now: number): void
+  /** A reply belongs to no query of this member. Returns whether it was passed on. */
+  responded(response: QueryResponse): boolean
 }
 
 /** Inputs from the network, as for the membership machine. */
@@ -73,6 +97,10 @@ export type SerfInput =
   | { readonly type: 'force-leave'; readonly node: string; readonly isPrune: boolean }
   /** An encoded event or query that came by a path other than gossip. */
   | { readonly type: 'spread'; readonly bytes: Uint8Array }
+  /** A reply that came by a path other than gossip, for the member `to`, which may be this one. */
+  | { readonly type: 'pass-response'; readonly to: string; readonly response: QueryResponse }
+  /** Another member's Lamport clocks. With `ignoresOlder`, earlier events and queries are dropped from now on. */
+  | { readonly type: 'witness'; readonly eventTime: number; readonly queryTime: number; readonly ignoresOlder: boolean }
   /** Send bytes to the layer above at another member: by packet if they fit, else on a stream. */
   | { readonly type: 'send-extension'; readonly to: string; readonly bytes: Uint8Array }
 
@@ -143,6 +171,7 @@ export interface SerfOptions extends Omit<SwimOptions, 'meta' | 'layer' | 'isPee
   readonly wallClockMs?: number | undefined
   /** Whether a member also understands Polycast's extensions, such as the trees. By default none does. */
   readonly isPolycast?: (member: SerfMember) => boolean
+  readonly outboundHooks?: OutboundHooks
   readonly times?: Partial<SerfTimes>
   readonly serfLimits?: Partial<SerfLimits>
 }

@@ -204,6 +204,11 @@ export class SerfMachine {
     ]
   }
 
+  /** The last Lamport times of events and queries. */
+  clocks(): { readonly eventTime: number; readonly queryTime: number } {
+    return { eventTime: this.#state.eventClock.time - 1, queryTime: this.#state.queryClock.time - 1 }
+  }
+
   /** The status of the membership machine alone. */
   status(): SwimStatus {
     return this.#swim.status()
@@ -328,6 +333,10 @@ export class SerfMachine {
         return undefined
       case 'spread':
         return this.#spread(input.bytes, now)
+      case 'pass-response':
+        return void this.#queries.pass(input.to, input.response)
+      case 'witness':
+        return void this.#witness(input.eventTime, input.queryTime, input.ignoresOlder)
       case 'send-extension':
         return this.#sendExtension(input.to, input.bytes)
     }
@@ -536,14 +545,18 @@ export class SerfMachine {
     this.#state.emit({ type: 'snapshot', line: `clock: ${time - 1}` })
   }
 
+  #witness(eventTime: number, queryTime: number, ignoresOlder: boolean): void {
+    this.#state.eventClock.witness(eventTime)
+    this.#state.queryClock.witness(queryTime)
+    if (ignoresOlder && eventTime > 0) this.#events.ring.raiseMinTime(eventTime + 1)
+    if (ignoresOlder && queryTime > 0) this.#queries.ring.raiseMinTime(queryTime + 1)
+  }
+
   /** Restores the clocks of an earlier run, so that this run's messages do not look old to others. Returns the endpoints for rejoining. */
   #restore({ alive, memberTime, eventTime, queryTime }: Snapshot): Endpoint[] {
-    const { memberClock, eventClock, queryClock, random, self } = this.#state
+    const { memberClock, random, self } = this.#state
     memberClock.witness(memberTime)
-    eventClock.witness(eventTime)
-    queryClock.witness(queryTime)
-    if (eventTime > 0) this.#events.ring.raiseMinTime(eventTime + 1)
-    if (queryTime > 0) this.#queries.ring.raiseMinTime(queryTime + 1)
+    this.#witness(eventTime, queryTime, true)
     return random.shuffle([...alive].flatMap(([name, endpoint]) => (name === self.name ? [] : [endpoint])))
   }
 }

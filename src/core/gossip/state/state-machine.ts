@@ -30,6 +30,7 @@ import { isTtl, StateStore, type TakeResult } from './state-store.ts'
 import {
   DEFAULT_STATE_SETTINGS,
   type SentCount,
+  type ForeignEntry,
   type StateInput,
   type StateOptions,
   type StateOutput,
@@ -93,6 +94,36 @@ export class StateMachine {
   /** The digests of all nodes whose state is known, this one included. */
   nodes(): NodeDigest[] {
     return this.#store.all().map(({ digest }) => digest)
+  }
+
+  /** The generation of a node's state; 0 if none is known. */
+  generationOf(node: string): number {
+    return this.#store.get(node)?.generation ?? 0
+  }
+
+  /** A node's keys, or one of them, with the time that each has left. */
+  foreignEntries(node: string, now: number, only?: string): ForeignEntry[] {
+    const map = this.#store.get(node)
+    return (only === undefined ? [...(map?.values() ?? [])] : [map?.get(only) ?? []].flat()).map(({ key, value, expiresAt }) => ({
+      key,
+      value,
+      ttlMs: expiresAt === Infinity ? undefined : Math.max(1, Math.ceil(expiresAt - now)),
+    }))
+  }
+
+  /**
+   * Writes keys for a node that does not gossip (docs/specs/22-outbound.md §3). A later generation replaces all its keys. Only one node may
+   * write in a generation. Returns false if a later one is known, or there is no room.
+   */
+  writeFor(node: string, generation: number, written: readonly ForeignEntry[], now: number): boolean {
+    const map = this.#store.get(node)
+    const from = map?.generation === generation ? map.version : 0
+    const entries = written.map((entry, at) => ({ ...entry, version: from + at + 1 }))
+    const section = { node, generation, from, to: from + entries.length, collectedTo: 0, isLast: true, entries }
+    if (node === this.#store.own.node || this.#store.take(section, now) !== 'applied') return false
+    this.#changedAt = now
+    this.#rumor(node, from, false)
+    return true
   }
 
   /** The size of this node's keys and values, as `maxNodeBytes` counts it. */

@@ -123,6 +123,13 @@ export interface StateValue {
   readonly version: number
 }
 
+/** A key that one node writes for another. An undefined value removes it. */
+export interface ForeignEntry {
+  readonly key: string
+  readonly value: Uint8Array | undefined
+  readonly ttlMs: number | undefined
+}
+
 export interface SentCount {
   messages: number
   bytes: number

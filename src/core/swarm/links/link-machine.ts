@@ -47,6 +47,8 @@ export interface LinkIdentity {
   readonly meant?: string | undefined
   /** On the dialling side, the token of the bundle that the connection is for. */
   readonly lane?: string | undefined
+  /** Set on a standing link: the silence after which it is pinged while it is idle, ms. */
+  readonly heartbeatMs?: number | undefined
 }
 
 export class LinkMachine {
@@ -80,7 +82,7 @@ export class LinkMachine {
     this.#shared = shared
     this.#outlet = outlet
     this.#openedAt = now
-    this.#silence = new LinkSilence(now)
+    this.#silence = new LinkSilence(now, identity.heartbeatMs)
     this.window = new LinkWindow(shared, shared.uplink, () => outlet.onRoom())
   }
 

@@ -37,7 +37,10 @@ export class LinkSilence {
   #askedAt: number | undefined
   #pingedAt = -Infinity
 
-  constructor(now: number) {
+  readonly #idlePingAfterMs: number
+
+  constructor(now: number, idlePingAfterMs: number = IDLE_PING_AFTER_MS) {
+    this.#idlePingAfterMs = idlePingAfterMs
     this.heardAt = now
     this.#usedAt = now
     this.#askedAt = now
@@ -72,7 +75,7 @@ export class LinkSilence {
     const silentMs = now - Math.max(this.heardAt, this.#wokenAt)
     // A peer that falls silent in the middle of a transfer is not idle.
     const isIdle = this.heardAt - this.#usedAt > IDLE_MS && isEmpty
-    const moreMs = isIdle ? IDLE_PING_AFTER_MS - PING_AFTER_MS : 0
+    const moreMs = isIdle ? this.#idlePingAfterMs - PING_AFTER_MS : 0
     const patienceMs = Math.min(MAX_SILENCE_MS, Math.max(MIN_SILENCE_MS, SILENT_TRIPS * this.#tripMs)) + moreMs
     if (silentMs > patienceMs) return { reason: `nothing was heard for ${Math.round(silentMs / 1000)} s` }
     return silentMs > PING_AFTER_MS + moreMs && now - this.#pingedAt > PING_AGAIN_MS ? 'ask' : 'nothing'

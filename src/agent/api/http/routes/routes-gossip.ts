@@ -1,6 +1,6 @@
 /** Routes of the cluster as gossip knows it: members and verdicts, joining and leaving, tags, keys, distances. */
 import { z } from 'zod'
-import { formatAddress, parseAddress } from '../../../base/addresses.ts'
+import { parseAddress } from '../../../base/addresses.ts'
 import { fail } from '../../../base/errors.ts'
 import { distance } from '../../../../core/gossip/serf/vivaldi.ts'
 import type { Gossip } from '../../../cluster/gossip/gossip.ts'
@@ -22,6 +22,7 @@ import {
 import type { GossipMember } from '../../../cluster/gossip/gossip-schemas.ts'
 import { keyReport } from '../../../cluster/gossip/gossip-schemas.ts'
 import { doctorReport } from '../../../operations/doctor/report.ts'
+import { swarmAddressOf } from '../../../cluster/membership/member.ts'
 
 const NAME_PARAM = { name: 'the name of a member' }
 /** The allowed lengths of a gossip key: those of AES-128, AES-192 and AES-256. */
@@ -233,6 +234,6 @@ function memberOf(gossip: Gossip, name: string): GossipMember {
 async function isRunning({ gossip, tryPort }: ApiParts, name: string): Promise<boolean> {
   const member = gossip.members().find((one) => one.name === name)
   if (member === undefined || member.swarmPort === 0 || name === gossip.self.name) return true
-  const { result } = await tryPort(formatAddress(member.address, member.swarmPort), name, ASKING_MS)
+  const { result } = await tryPort(swarmAddressOf(member), name, ASKING_MS)
   return result === 'answered' || result === 'closed'
 }

@@ -7,7 +7,7 @@ import { MAX_EVENT_BODY_BYTES } from '../../../base/serving/request-body.ts'
 import { answer, register, request } from '../../../base/named-objects.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 import { maybe, milliseconds, optional, text, time } from '../../../base/api-fields.ts'
-import { gossipMember, isStopped, keyReport, memberOutcome, protocol } from '../../../cluster/gossip/gossip-schemas.ts'
+import { gossipMember, isStopped, outbound, keyReport, memberOutcome, protocol } from '../../../cluster/gossip/gossip-schemas.ts'
 import { errorBody } from '../../../cluster/calls/call-fields.ts'
 
 /** Longer than anything that gossip takes, so that gossip refuses an overlong text with its own message. */
@@ -28,6 +28,7 @@ const listedMember = answer('Member', 'A node as this node sees it.', {
   incarnation: z.int(),
   isSeed: z.boolean(),
   protocol,
+  outbound,
   isSuspect: optional(z.boolean().describe('it does not answer, and has some time left to show that it lives')),
   isPolycast: optional(z.boolean().describe('another Polycast node, not just an agent of Serf')),
   /** When it changed last, ms since 1970. */

@@ -19,6 +19,7 @@ import type { S3Access, S3Credentials } from '../../../transfer/sources/s3/acces
 import { answer, named, register, request } from '../../../base/named-objects.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 import { maybe, optional, text, time } from '../../../base/api-fields.ts'
+import { outbound } from '../../../cluster/gossip/gossip-schemas.ts'
 
 const bytes = fields.byteCount
 
@@ -33,6 +34,8 @@ export const agentInfo = answer('Agent', 'The node that answers.', {
   startedAt: time,
   isSeed: z.boolean(),
   isRetired: optional(z.literal(true).describe('it has left the cluster, and stays away until it is told to join')),
+  outbound,
+  linkProblem: optional(text.describe('on an outbound member: why it has no link to a seed')),
   tags: z.record(text, text),
   /** `host:port` each. */
   addresses: z.object({

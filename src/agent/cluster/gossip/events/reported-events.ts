@@ -27,6 +27,8 @@ import type { PayloadCarrier } from './large-events.ts'
 import { queryFilters } from './query-filter.ts'
 import { RollCall } from './roll-call.ts'
 import { payloadReference } from './large-events.ts'
+import type { Member } from '../../membership/member.ts'
+import type { MemberOutcome } from '../gossip-schemas.ts'
 
 /** The query that carries an aimed event. */
 export const AIMED_QUERY: string = `${OWN_PREFIX}event`
@@ -98,15 +100,19 @@ export class ReportedEvents {
     const members = this.#options.gossip.members().filter(({ swarmPort }) => swarmPort > 0)
     const roll = new RollCall(parseSelector('all'), members, { canTake: (member) => !isMissing.has(member.name) })
     await this.#ask(OUTCOME_QUERY, { name, time }, [], roll, reportMs)
-    return {
-      ...report,
-      ...roll.stopped,
-      members: roll.members.map((member) => {
-        if (isMissing.has(member.name)) return { name: member.name, outcome: 'no-answer' }
-        // The event's own report shows that it arrived. Only the outcome of the handlers is missing.
-        return member.outcome === 'silent' || member.outcome === 'no-answer' ? { name: member.name, outcome: 'received' } : member
-      }),
-    }
+    // The trees count only the members that gossip, and none at all for an outbound sender. The others count by their replies.
+    const { self } = this.#options.gossip
+    const isUncounted = ({ name: member, outbound, status }: Member): boolean =>
+      member !== self.name && (outbound ?? self.outbound) !== undefined && (status === 'alive' || status === 'suspect')
+    const uncounted = new Set(members.filter(isUncounted).map((member) => member.name))
+    const outcomes = roll.members.map((member): MemberOutcome => {
+      if (uncounted.has(member.name) && member.outcome === 'no-answer') isMissing.add(member.name)
+      if (isMissing.has(member.name)) return { name: member.name, outcome: 'no-answer' }
+      // The event's own report shows that it arrived. Only the outcome of the handlers is missing.
+      return member.outcome === 'silent' || member.outcome === 'no-answer' ? { name: member.name, outcome: 'received' } : member
+    })
+    const reached = report.reached + uncounted.size - (isMissing.size - missing.length)
+    return { ...report, ...roll.stopped, reached, of: report.of + uncounted.size, missing: [...isMissing], members: outcomes }
   }
 
   async #carried(payload: Uint8Array): Promise<Pick<AimedEvent, 'payload' | 'content'>> {

@@ -37,6 +37,8 @@ const FINDING_CODES = [
   'no-seed',
   'node-held-up',
   'node-slow',
+  'outbound-unlinked',
+  'outbound-unseen',
   'packets-lost',
   'path-blocked',
   'plain-there',

@@ -20,6 +20,7 @@ import type {
   BlobStatus,
   StatusParams,
 } from './blob-messages.ts'
+import { canServeAll } from '../../../cluster/membership/member.ts'
 
 /** The coordinators of a digest that are told of its reader, so that one can replace another. */
 const TOLD_COORDINATORS = 3
@@ -46,7 +47,7 @@ export class BlobCalls {
 
   constructor(parts: Parts) {
     this.#parts = parts
-    this.coordinators = new Coordinators(parts.calls, () => this.members(), MAX_SILENT)
+    this.coordinators = new Coordinators(parts.calls, () => this.members().filter(canServeAll), MAX_SILENT)
   }
 
   /** Asks the read coordinator. If none answers, this node reads the registry itself. Errors: cancelled. */

@@ -7,6 +7,7 @@ import { QUICK_BYTES_PER_SEC, TOKEN_BYTES, type BundleHost, type LaneBundle } fr
 import { LanePool } from './lane-pool.ts'
 import type { SessionLanes } from './session-lanes.ts'
 import type { NodeParts } from '../node-parts.ts'
+import { isOutboundAddress } from '../../../../core/swarm/outbound-address.ts'
 
 export interface NodeLanesHost extends Omit<NodeParts, 'dial'> {
   readonly dial: (link: Link, token: string) => Promise<DetachedConnection>
@@ -46,14 +47,15 @@ export class NodeLanes implements BundleHost {
     })
   }
 
+  /** An outbound member has no lanes, because a lane needs a connection that its sender dials. */
   hasFailed(link: Link): boolean {
-    return this.#failedPeers.has(link.name)
+    return this.#failedPeers.has(link.name) || [link.remote!.address, this.#host.address()].some(isOutboundAddress)
   }
 
   /** A stranger gets the same answer as for a content that is not here. */
   async serveOpen({ swarmId, token }: Unchecked<'swarm.lanes'>, link: Link): Promise<boolean> {
     if (typeof swarmId !== 'string' || typeof token !== 'string' || !TOKEN.test(token)) return false
-    if (this.#host.downloadLimit.bytesPerSec < QUICK_BYTES_PER_SEC) return false
+    if (this.#host.downloadLimit.bytesPerSec < QUICK_BYTES_PER_SEC || isOutboundAddress(this.#host.address())) return false
     return (await this.#host.lanesFor(swarmId, link.name)?.accept(link, token)) ?? false
   }
 

@@ -23,8 +23,8 @@ export interface CalledNode {
 
 /** Makes a call to the node that `reach` finds. Errors: member-unreachable, not-a-seed, tag-not-certified, and the node's own. */
 export async function makeCall(
-  { address, method, needsSeedRole, allowedTags, timeoutMs }: OutgoingCall,
-  reach: () => Promise<CalledNode>,
+  { address, method, timeoutMs, ...demands }: OutgoingCall,
+  reach: (signal: AbortSignal) => Promise<CalledNode>,
   signal: AbortSignal | undefined,
 ): Promise<unknown> {
   const abort = new AbortController()
@@ -35,15 +35,24 @@ export async function makeCall(
     abort.abort(fail('member-unreachable', { address, reason, ...(isReached && { port: 'open' }) }))
   }, timeoutMs)
   try {
-    const { name, identity, send } = await unlessAborted(reach(), abort.signal)
+    const { name, identity, send } = await unlessAborted(reach(abort.signal), abort.signal)
     isReached = true
-    if (needsSeedRole === true && identity?.role !== 'seed') throw fail('not-a-seed', { name, variant: 'call' })
-    checkFixedTags(name, identity?.tags, allowedTags)
+    checkCalled(name, identity, demands)
     return await send(abort.signal)
   } finally {
     clearTimeout(timer)
     unlisten()
   }
+}
+
+/** Errors: not-a-seed, tag-not-certified. */
+export function checkCalled(
+  name: string,
+  identity: Identity | undefined,
+  demands: Pick<CallOptions, 'needsSeedRole' | 'allowedTags'>,
+): void {
+  if (demands.needsSeedRole === true && identity?.role !== 'seed') throw fail('not-a-seed', { name, variant: 'call' })
+  checkFixedTags(name, identity?.tags, demands.allowedTags)
 }
 
 /** A node as the handler of its call sees it. */

@@ -13,6 +13,8 @@ export type FrameListener = (frameType: number, channel: number, body: Buffer, s
 
 /** With less room than this in a slab, the next read goes to a new one. */
 const MIN_SPACE_BYTES = 16 * 1024
+/** The same for a frugal reader, whose usual buffer has twice this size. */
+const FRUGAL_SPACE_BYTES = 1024
 /**
  * After a frame of this length, a read ends `NEXT_BYTES` after the current frame. The next frame is probably long too, and its beginning
  * would have to be copied to another slab.
@@ -22,7 +24,8 @@ const NEXT_BYTES = 4 * 1024
 
 export class FrameReader {
   readonly #listener: FrameListener
-  #slab: Slab = Slab.take(0)
+  readonly #isFrugal: boolean
+  #slab: Slab
   /** Where the first unread frame begins, and where the bytes end. */
   #begin = 0
   #end = 0
@@ -30,8 +33,11 @@ export class FrameReader {
   #isAfterLongFrame = false
   #isStopped = false
 
-  constructor(listener: FrameListener) {
+  /** A frugal reader holds little memory between frames. It is for links without chunks, of which a seed has thousands. */
+  constructor(listener: FrameListener, isFrugal: boolean = false) {
     this.#listener = listener
+    this.#isFrugal = isFrugal
+    this.#slab = this.#take(0)
   }
 
   /** The bytes that the current frame still lacks; 0 if no frame has begun. */
@@ -90,16 +96,23 @@ export class FrameReader {
     this.#slab.release()
   }
 
+  #take(bytes: number): Slab {
+    return this.#isFrugal ? new Slab(Buffer.allocUnsafe(Math.max(bytes, 2 * FRUGAL_SPACE_BYTES)), () => undefined) : Slab.take(bytes)
+  }
+
   #makeRoom(needed: number): void {
     const rest = this.#end - this.#begin
-    if (rest === 0 && this.#slab.isExclusive) {
+    const isTooLarge = this.#isFrugal && rest === 0 && this.#slab.buffer.length > 2 * FRUGAL_SPACE_BYTES
+    if (rest === 0 && this.#slab.isExclusive && !isTooLarge) {
       this.#begin = 0
       this.#end = 0
       return
     }
     const capacity = this.#slab.buffer.length
-    if (this.#begin + Math.max(needed, rest + 1) <= capacity && capacity - this.#end >= (needed > 0 ? 1 : MIN_SPACE_BYTES)) return
-    const next = Slab.take(Math.max(needed, rest + MIN_SPACE_BYTES))
+    const minSpaceBytes = this.#isFrugal ? FRUGAL_SPACE_BYTES : MIN_SPACE_BYTES
+    const fits = this.#begin + Math.max(needed, rest + 1) <= capacity && capacity - this.#end >= (needed > 0 ? 1 : minSpaceBytes)
+    if (fits && !isTooLarge) return
+    const next = this.#take(Math.max(needed, rest + minSpaceBytes))
     this.#slab.buffer.copy(next.buffer, 0, this.#begin, this.#end)
     this.#slab.release()
     this.#slab = next

@@ -20,10 +20,15 @@ import { SWARM_CALL_TIMEOUTS_MS, type SwarmCalls } from './swarm-calls.ts'
 /** `link` is the one that the call came on. */
 export type CallHandler = (method: string, params: unknown, from: Caller, link: Link) => Promise<unknown>
 
+/** The call that carries another one through seeds (`outbound/forwarding.ts`). */
+export const FORWARD_CALL = 'link.forward'
+
 const MAX_METHOD_BYTES = 128
 const MAX_NAME_BYTES = 255
 /** Calls of one link that wait for their handler. */
 const MAX_RUNNING_PER_LINK = 1024
+/** The same for a link on which a seed forwards the calls of many members. */
+const MAX_FORWARDED_PER_LINK = 16_384
 
 interface Waiting {
   readonly link: Link
@@ -90,6 +95,8 @@ export class LinkCalls {
       const meant = input.done() ? this.#self : input.text(MAX_NAME_BYTES)
       if (input.failed || !input.done() || params === undefined) return link.close('its call is not understood')
       const from = callerOf(link.name, link.remote!.address, link.peer?.identity)
+      const maxRunning = method === FORWARD_CALL || from.hasSeedRole === true ? MAX_FORWARDED_PER_LINK : MAX_RUNNING_PER_LINK
+      if ((this.#running.get(link) ?? 0) >= maxRunning) return link.close('it has too many calls running')
       void this.#serve(link, id, meant, () => this.#handler(method, params, from, link))
       return
     }
@@ -109,9 +116,7 @@ export class LinkCalls {
   }
 
   async #serve(link: Link, id: number, meant: string, handle: () => Promise<unknown>): Promise<void> {
-    const running = this.#running.get(link) ?? 0
-    if (running >= MAX_RUNNING_PER_LINK) return link.close('it has too many calls running')
-    this.#running.set(link, running + 1)
+    this.#running.set(link, (this.#running.get(link) ?? 0) + 1)
     this.#runningCount++
     const reply = new Writer(256)
     reply.varint(id)

@@ -6,7 +6,9 @@
  * a `bye` with the reason. Machines that are not members yet use another protocol on the same port (ALPN).
  */
 import type { X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
 import type { Socket } from 'node:net'
+import { Duplex } from 'node:stream'
 import { connect, TLSSocket } from 'node:tls'
 import { encodeLinkFrame, PROTOCOL_VERSION, type LinkMessage } from '../../../../core/swarm/links/link-frames.ts'
 import { isPolycastError } from '../../../base/errors.ts'
@@ -15,8 +17,9 @@ import type { Identity, TrustMaterial } from '../../../base/certificates/materia
 import { hasSeedRole, PeerCheck } from '../../../base/certificates/peer-check.ts'
 import { remember } from '../../../base/remember.ts'
 
-/** The ALPN name of all connections to the port for deliveries, except those of joining machines. */
-const LINK_PROTOCOL = 'polycast'
+/** The ALPN names of members' connections to the port for deliveries. docs/specs/22-outbound.md has the last two. */
+const PROTOCOLS = { standing: 'polycast-standing', splice: 'polycast-splice', link: 'polycast' } as const
+export type Purpose = keyof typeof PROTOCOLS
 /** A hello that hides this node's name and address. An agent without encryption shows the name field to its operator. */
 const ANONYMOUS: LinkMessage = {
   type: 'hello',
@@ -41,6 +44,12 @@ export interface Peer {
   readonly certificate: X509Certificate
 }
 
+/** An encrypted connection with a member. */
+export interface Sealed {
+  readonly socket: TLSSocket
+  readonly peer: Peer
+}
+
 interface Session {
   readonly session: Buffer
   readonly certificate: X509Certificate
@@ -49,7 +58,7 @@ interface Session {
 /** The purpose of an accepted connection. A string is the reason for a refusal, and undefined means that it ended without any data. */
 export type Visit =
   | undefined
-  | { readonly type: 'link'; readonly socket: TLSSocket; readonly peer: Peer }
+  | ({ readonly type: Purpose } & Sealed)
   /** Somebody without a certificate wants to become a member. */
   | { readonly type: 'join'; readonly socket: TLSSocket }
   | string
@@ -88,16 +97,18 @@ export class LinkSeal {
 
   /** Begins a connection. After `secureConnect`, `peer` returns the other end, or the reason for refusing it. */
   dial(
-    target: { readonly host: string; readonly port: number },
+    target: { readonly host: string; readonly port: number } | { readonly socket: Duplex },
     name: string | undefined,
+    purpose: Purpose = 'link',
   ): { socket: TLSSocket; peer: () => Peer | string } {
-    const key = name ?? `${target.host} ${target.port}`
+    const key = name ?? ('host' in target ? `${target.host} ${target.port}` : '')
     const known = this.#sessions.get(key)
     const check = this.#check
     const socket = connect({
       ...target,
       secureContext: check.context(),
-      ALPNProtocols: [LINK_PROTOCOL],
+      // An older agent chooses the usual protocol. Offered only another one, it would end the handshake without showing its name.
+      ALPNProtocols: [...new Set([PROTOCOLS[purpose], PROTOCOLS.link])],
       rejectUnauthorized: false,
       // Certificates name members, and not their addresses.
       checkServerIdentity: () => undefined,
@@ -115,6 +126,28 @@ export class LinkSeal {
   }
 
   /**
+   * Encrypts a connection that was made in any way, as its dialling side. Rejects, and ends the connection, unless the member `name` or
+   * with undefined any member is at the other end, and knows the purpose.
+   */
+  async open(raw: Duplex, name: string | undefined, purpose: Purpose, signal: AbortSignal): Promise<Sealed> {
+    const { socket, peer: examine } = this.dial({ socket: carrierOf(raw) }, name, purpose)
+    // Errors end the connection, and its user notices that.
+    socket.on('error', () => undefined).once('close', () => raw.destroy())
+    try {
+      await once(socket, 'secureConnect', { signal }).catch((error: Error) => Promise.reject(new Error(explainSealed(error))))
+      const peer = examine()
+      if (typeof peer === 'string') throw new Error(peer)
+      const { name: found } = peer.identity
+      if (name !== undefined && found !== name) throw new Error(`${found} answers there, not ${name}`)
+      if (socket.alpnProtocol === PROTOCOLS[purpose]) return { socket, peer }
+      throw new Error(`${found} takes no outbound members: upgrade it to Polycast 0.4.0 or later`)
+    } catch (error) {
+      socket.destroy()
+      throw error
+    }
+  }
+
+  /**
    * Finds the purpose of an accepted connection on which nothing was read yet (`pauseOnConnect`). A refused peer is told the reason, as far
    * as it can understand it.
    */
@@ -122,10 +155,10 @@ export class LinkSeal {
     // Any error ends the connection, and the code below waits for that.
     raw.on('error', () => undefined)
     const timer = setTimeout(() => raw.destroy(), HANDSHAKE_MS)
-    const socket = new TLSSocket(raw, {
+    const socket = new TLSSocket(carrierOf(raw), {
       isServer: true,
       secureContext: this.#check.context(),
-      ALPNProtocols: [LINK_PROTOCOL, JOIN_PROTOCOL],
+      ALPNProtocols: [...Object.values(PROTOCOLS), JOIN_PROTOCOL],
       requestCert: true,
       rejectUnauthorized: false,
     })
@@ -147,7 +180,8 @@ export class LinkSeal {
   #visitBy(socket: TLSSocket): Visit {
     if (socket.alpnProtocol === JOIN_PROTOCOL) return { type: 'join', socket }
     const peer = this.examine(socket.getPeerX509Certificate())
-    if (typeof peer !== 'string') return { type: 'link', socket, peer }
+    const type = (['standing', 'splice'] as const).find((purpose) => socket.alpnProtocol === PROTOCOLS[purpose]) ?? 'link'
+    if (typeof peer !== 'string') return { type, socket, peer }
     refuse(socket, peer)
     return peer
   }
@@ -163,6 +197,11 @@ export function explainSealed(error: Error & { readonly reason?: string }): stri
   if (isOfPlainPeer(error)) return PLAIN_PEER
   // The rest of OpenSSL's message is about its own source code.
   return error.reason === undefined ? error.message : `the connection could not be encrypted (${error.reason})`
+}
+
+/** Hides the descriptor of a connection that is encrypted already. A link would take its bytes for those of its own records. */
+function carrierOf(raw: Duplex): Duplex {
+  return raw instanceof TLSSocket ? Duplex.from({ readable: raw, writable: raw }).on('error', () => undefined) : raw
 }
 
 function isOfPlainPeer(error: Error & { readonly code?: string }): boolean {

@@ -76,6 +76,7 @@ export interface LinkOwner {
   onLane(connection: Link, token: string): void
   /** Something was said about a content on a channel that `open` has named. */
   onMessage(link: Link, swarmId: string, message: SwarmMessage, slab: Slab): void
+  /** A call, a reply, or on a standing link a message of gossip. */
   onCall(link: Link, frameType: number, body: Buffer): void
   /** There is room again after there was none. */
   onRoom(link: Link): void
@@ -154,7 +155,10 @@ export class Link implements LinkOutlet {
     this.heardAt = options.now()
     this.#machine = options.links.open(options, this, this.heardAt)
     this.window = this.#machine.window
-    this.#reader = new FrameReader((frameType, channel, body, slab) => this.#frame(frameType, channel, body, slab))
+    this.#reader = new FrameReader(
+      (frameType, channel, body, slab) => this.#frame(frameType, channel, body, slab),
+      options.heartbeatMs !== undefined,
+    )
     this.#wake = new WakeThreshold(socket)
     socket.setNoDelay(true)
     socket.on('error', (error) => this.close(error.message))
@@ -316,7 +320,8 @@ export class Link implements LinkOutlet {
       if (isWireError(message)) this.#refuse(message)
       else this.#machine.handle(message, this.heardAt)
     } else if (this.#machine.isGreeted(this.heardAt)) {
-      if (frameType !== FRAME_TYPES.call && frameType !== FRAME_TYPES.reply) return this.#content(frameType, channel, body, slab)
+      const isCall = frameType === FRAME_TYPES.call || frameType === FRAME_TYPES.reply || frameType === FRAME_TYPES.gossip
+      if (!isCall) return this.#content(frameType, channel, body, slab)
       this.#machine.used(this.heardAt)
       this.#countFrame()
       this.#options.owner.onCall(this, frameType, body)

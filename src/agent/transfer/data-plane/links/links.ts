@@ -21,11 +21,12 @@ import type { RateLimit } from '../rates/rate-limit.ts'
 import { openDataPort } from './data-port.ts'
 import { Link, type DetachedConnection, type Hello, type LinkOptions, type LinkOwner } from './link.ts'
 import { LinkRates } from './link-rates.ts'
-import { explainSealed, LinkSeal, refuse } from './link-seal.ts'
+import { explainSealed, LinkSeal, refuse, type Sealed } from './link-seal.ts'
 import { acceptInto, dialInto, sealedInto, type Intake } from './link-sockets.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
 import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
 import type { Strangers } from './strangers.ts'
+import { isOutboundAddress } from '../../../../core/swarm/outbound-address.ts'
 
 export interface LinksOptions {
   readonly self: () => Hello
@@ -40,8 +41,13 @@ export interface LinksOptions {
   readonly trust?: TrustMaterial | undefined
   /** Takes the encrypted connections that become no link. */
   readonly strangers: Pick<Strangers, 'serve' | 'noteRefused'>
+  /** Takes the connections of outbound members that become no link here. */
+  readonly onOutbound: (purpose: 'standing' | 'splice', sealed: Sealed) => void
   readonly now: () => number
 }
+
+/** Makes a connection with a member in another way than by dialling its address. Rejects with the reason in words. */
+export type Way = (signal: AbortSignal) => Promise<Sealed>
 
 /** The callbacks of the code that has dialled or accepted a connection. */
 interface LinkEnds {
@@ -53,6 +59,7 @@ interface LinkEnds {
 /** The optional parts of a dial. */
 interface Dial {
   readonly onConnect?: () => void
+  readonly way?: Way | undefined
   /** Makes the connection one for a lane of this bundle. The dial then resolves nothing, and `onDetached` is called instead. */
   readonly lane?: { readonly token: string; readonly onDetached: (connection: DetachedConnection) => void }
 }
@@ -79,7 +86,8 @@ export class Links {
   readonly #patience: DialPatience
   /** The rates of the last transfers, by member. */
   readonly rates: LinkRates = new LinkRates()
-  readonly #seal: LinkSeal | undefined
+  /** Set on a secured node. */
+  readonly seal: LinkSeal | undefined
   /** Accepted connections whose purpose is not known yet, oldest first. */
   readonly #visitors: Set<Socket> = new Set()
   readonly #examining: NodeJS.Timeout | undefined
@@ -92,7 +100,7 @@ export class Links {
     this.#patience = new DialPatience(options.dialTimeoutMs)
     this.#machine = new LinksMachine(options)
     if (options.trust !== undefined) {
-      this.#seal = new LinkSeal(options.trust)
+      this.seal = new LinkSeal(options.trust)
       this.#examining = setInterval(() => this.#examine(), EXAMINE_EVERY_MS).unref()
     }
     const wake = (): void => {
@@ -104,14 +112,14 @@ export class Links {
 
   /** Listens; resolves with the port. Rejects with `address-in-use` or `address-unusable`. */
   async listen(host: string, port: number): Promise<number> {
-    const opened = await openDataPort(host, port, (socket) => this.#accept(socket))
+    const opened = await openDataPort(host, port, (socket) => this.accept(socket))
     this.#server = opened.server
     return opened.port
   }
 
   /** Takes over the descriptor of a connection that another thread has accepted. */
   adopt(fd: number): void {
-    this.#accept(new Socket({ fd, readable: true, writable: true, pauseOnCreate: true } as SocketConstructorOpts))
+    this.accept(new Socket({ fd, readable: true, writable: true, pauseOnCreate: true } as SocketConstructorOpts))
   }
 
   /**
@@ -133,8 +141,8 @@ export class Links {
 
   /** Replaces the trust material of a secured node. Links to nodes that are no longer trusted end at once. */
   setTrust(material: TrustMaterial): void {
-    assert(this.#seal !== undefined, 'a node that was started with trust material')
-    const hasOtherRole = this.#seal.replace(material)
+    assert(this.seal !== undefined, 'a node that was started with trust material')
+    const hasOtherRole = this.seal.replace(material)
     this.#examine()
     // The other ends take this node's rights from the certificate that they saw in the handshake.
     if (hasOtherRole) void this.#reconnect('the node has another role now')
@@ -153,19 +161,19 @@ export class Links {
    * Returns the existing link to an address, or dials one. With a name only that member is accepted, and a link that it has made from
    * another address will do. Rejects with `member-unreachable`, which names any other node that answers there.
    */
-  dial(address: string, name?: string): Promise<Link> {
+  dial(address: string, name?: string, way?: Way): Promise<Link> {
     const isNowhere = this.#options.self().address === ''
     if (isNowhere)
       return Promise.reject(fail('member-unreachable', { address, reason: 'this node has no address yet that others could reach' }))
     const existing = this.#byAddress.get(address)
     const known = name === undefined ? undefined : this.#byName.get(name)
     const pendingClose = existing?.pendingClose ?? known?.pendingClose
-    if (pendingClose !== undefined) return pendingClose.then(() => this.dial(address, name))
+    if (pendingClose !== undefined) return pendingClose.then(() => this.dial(address, name, way))
     if (existing !== undefined && (name === undefined || existing.name === name)) return Promise.resolve(existing)
     const key = `${address} ${name ?? ''}`
     const running = this.#dialling.get(key)
     if (running !== undefined) return running
-    const dialled = this.#dial(address, name)
+    const dialled = this.#dial(address, name, { way })
     const dialling = (known === undefined ? dialled : firstOf(known.answers(), dialled)).finally(() => this.#dialling.delete(key))
     this.#dialling.set(key, dialling)
     return dialling
@@ -234,15 +242,20 @@ export class Links {
     this.#timer.stop()
   }
 
-  #dial(address: string, name: string | undefined, { onConnect, lane }: Dial = {}): Promise<Link> {
+  #dial(address: string, name: string | undefined, { onConnect, lane, way }: Dial = {}): Promise<Link> {
     const target = parseAddress(address, 0)
     if (target === undefined) return Promise.reject(fail('member-unreachable', { address, reason: 'that is not an address' }))
+    if (way === undefined && isOutboundAddress(address))
+      return Promise.reject(fail('member-unreachable', { address, reason: 'it only connects outwards' }))
     return new Promise((resolve, reject) => {
+      const abort = new AbortController()
+      let socket: Socket | undefined
       const giveUp = (reason: string, cause?: Error): void => {
         clearTimeout(timer)
         const errno = errnoOf(cause)
-        const isSilent = cause === undefined && !socket.connecting
-        socket.destroy()
+        const isSilent = cause === undefined && socket?.connecting === false
+        abort.abort()
+        socket?.destroy()
         reject(fail('member-unreachable', { address, reason, ...(errno && { errno }), ...(isSilent && { port: 'open' }) }, cause))
       }
       const startedAt = this.#options.now()
@@ -271,20 +284,24 @@ export class Links {
         },
       }
       const other = { meant: name, lane: lane?.token }
+      if (way !== undefined) {
+        const link = ({ peer, socket: made }: Sealed): void => this.#linkSealed((socket = made), { ...other, peer }, ends)
+        return void way(abort.signal).then(link, (error: Error) => giveUp(error.message, error))
+      }
       const intake: Intake = { link: undefined, onRead: this.#onRead }
-      const sealed = this.#seal?.dial(target, name)
-      const socket = sealed?.socket ?? dialInto(target, intake)
-      socket.once('error', (error) => giveUp(sealed === undefined ? error.message : explainSealed(error), error))
-      socket.once('connect', () => {
+      const sealed = this.seal?.dial(target, name)
+      const own = (socket = sealed?.socket ?? dialInto(target, intake))
+      own.once('error', (error) => giveUp(sealed === undefined ? error.message : explainSealed(error), error))
+      own.once('connect', () => {
         onConnect?.()
-        if (sealed === undefined) intake.link = this.#link(socket, other, ends)
+        if (sealed === undefined) intake.link = this.#link(own, other, ends)
       })
       sealed?.socket.once('secureConnect', () => {
         const peer = sealed.peer()
         const wrong = typeof peer === 'string' ? peer : this.#otherThan(name, peer.identity)
         if (typeof peer !== 'string' && wrong === undefined) return this.#linkSealed(sealed.socket, { ...other, peer }, ends)
         clearTimeout(timer)
-        refuse(socket, wrong!)
+        refuse(own, wrong!)
         reject(fail('member-unreachable', { address, reason: wrong! }))
       })
     })
@@ -298,14 +315,15 @@ export class Links {
     return `${isSelf ? 'this node itself' : remote.name} answers there, not ${name}`
   }
 
-  #accept(socket: Socket): void {
+  /** Takes a connection on which nothing was read yet, however it has come. */
+  accept(socket: Socket): void {
     // Before it has an address of its own, this node would tell a wrong one.
     if (this.#all.size >= MAX_LINKS || this.#options.self().address === '') return void socket.destroy()
     const ends: LinkEnds = {
       onHello: (which) => (which.lane === undefined ? this.#greeted(which, false) : this.#options.owner.onLane(which, which.lane)),
       onClose: () => undefined,
     }
-    if (this.#seal !== undefined) return void this.#receive(socket, this.#seal, ends)
+    if (this.seal !== undefined) return void this.#receive(socket, this.seal, ends)
     const intake: Intake = { link: undefined, onRead: this.#onRead }
     intake.link = this.#link(acceptInto(socket, intake), {}, ends)
   }
@@ -321,13 +339,14 @@ export class Links {
     if (visit === undefined) return
     if (typeof visit === 'string') strangers.noteRefused(from, visit)
     else if (visit.type === 'link') this.#linkSealed(visit.socket, { peer: visit.peer }, ends)
-    else void strangers.serve(visit.socket)
+    else if (visit.type === 'join') void strangers.serve(visit.socket)
+    else this.#options.onOutbound(visit.type, visit)
   }
 
   /** Ends links whose peer is no longer trusted, or whose keys have reached their limit. New links are dialled when needed. */
   #examine(): void {
     for (const link of this.#all) {
-      const peer = this.#seal?.examine(link.peer?.certificate)
+      const peer = this.seal?.examine(link.peer?.certificate)
       if (typeof peer === 'string') link.close(peer)
       else if (Math.max(link.sentBytes, link.receivedBytes) > MAX_SEALED_BYTES) link.close('its encryption keys have reached their limit')
     }

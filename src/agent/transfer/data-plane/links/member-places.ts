@@ -6,11 +6,16 @@ import { fail } from '../../../base/errors.ts'
 import { within } from '../../../base/waiting.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { Listeners } from '../../../base/listeners.ts'
+import { outboundName } from '../../../../core/swarm/outbound-address.ts'
 
 /** The swarm address of a member, `host:port`. */
 export interface MemberPlace {
   readonly name: string
   readonly address: string
+  /** It does not know of outbound members. */
+  readonly isOlder?: true
+  /** `lanAddress` is its swarm address at its own site. */
+  readonly outbound?: { readonly seed: string; readonly site: string; readonly lanAddress: string; readonly isLive: boolean }
 }
 
 /** How long to wait for an unknown address. A ticket may arrive before gossip has announced the member that it names. */
@@ -18,7 +23,7 @@ const PATIENCE_MS = 5_000
 
 export class MemberPlaces {
   readonly #isOn: boolean
-  readonly #places: Map<string, string> = new Map()
+  readonly #places: Map<string, MemberPlace> = new Map()
   readonly #noted: Listeners<void> = new Listeners()
 
   constructor(isOn: boolean) {
@@ -26,8 +31,20 @@ export class MemberPlaces {
   }
 
   note(places: readonly MemberPlace[]): void {
-    for (const { name, address } of places) this.#places.set(name, address)
+    for (const place of places) this.#places.set(place.name, place)
     this.#noted.call()
+  }
+
+  byName(name: string): MemberPlace | undefined {
+    return this.#places.get(name)
+  }
+
+  /** One of the members that have had this address last. */
+  byAddress(address: string): MemberPlace | undefined {
+    const named = this.#places.get(outboundName(address) ?? '')
+    if (named?.address === address) return named
+    for (const place of this.#places.values()) if (place.address === address) return place
+    return undefined
   }
 
   /** Resolves once the address is a member's. Errors: member-unreachable. */
@@ -40,7 +57,6 @@ export class MemberPlaces {
   }
 
   #has(address: string): boolean {
-    for (const known of this.#places.values()) if (known === address) return true
-    return false
+    return this.byAddress(address) !== undefined
   }
 }

@@ -9,7 +9,11 @@
  * crash (docs/decisions/0016-thread-watch.md).
  */
 import type { Worker } from 'node:worker_threads'
-import { formatAddress } from '../../../base/addresses.ts'
+import { isDeepStrictEqual } from 'node:util'
+import type { StandingInput, StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
+import { isOutboundAddress } from '../../../../core/swarm/outbound-address.ts'
+import { Listeners } from '../../../base/listeners.ts'
+import type { OutboundPlane } from '../outbound/outbound-plane.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../../base/errors.ts'
 import { processBudget } from '../../../base/memory/memory-budget.ts'
 import { ThreadClaims } from '../../../base/memory/thread-claims.ts'
@@ -26,7 +30,7 @@ import { excessBytes, LOOK_MS } from '../../store/space/image-room.ts'
 import { bytesOf } from '../../store/space/room.ts'
 import { claimStore, contentsDirectoryOf } from '../../store/store-claim.ts'
 import type { DataNode } from '../data-node.ts'
-import type { DataNodeOwner, NodeSettings, WorkerOptions } from '../data-plane-protocol.ts'
+import { ownSwarmAddress, type DataNodeOwner, type NodeSettings, type WorkerOptions } from '../data-plane-protocol.ts'
 import type { Caller, ReachedNode } from '../plane-types.ts'
 import type { MemberPlace } from '../links/member-places.ts'
 import { PortListener } from './port-listener.ts'
@@ -70,6 +74,8 @@ const AT_REST: Partial<Record<keyof StoreOperations, (saved: SavedState, swarmId
 
 /** The thread, its settings, and the operations on its contents. */
 export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitOf'>> {
+  /** The news of standing links, for gossip. */
+  readonly standing: Listeners<StandingInput> = new Listeners()
   readonly #options: PlaneThreadOptions
   readonly #isHosted: boolean = descriptors() !== undefined
   readonly #canRest: boolean
@@ -77,8 +83,8 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   readonly #port: PortListener
   readonly #wakeUps: WakeUps = new WakeUps()
   #settings: WorkerOptions
-  /** Swarm addresses by name. Only a secured node is told them. */
-  readonly #places: Map<string, string> = new Map()
+  /** By name. Only a secured node is told them. */
+  readonly #places: Map<string, MemberPlace> = new Map()
   #multicast: Parameters<DataNode['setMulticast']> = [[], []]
   /** Undefined until a thread has run, or the store was found empty. */
   #saved: SavedState | undefined
@@ -139,8 +145,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
 
   /** This node as the caller of a call. Its address is empty while it has none. */
   protected get self(): Caller {
-    const { name, advertise, swarmPort } = this.#settings
-    return { name, address: advertise === '' ? '' : formatAddress(advertise, swarmPort) }
+    return { name: this.#settings.name, address: ownSwarmAddress(this.#settings) }
   }
 
   /** Takes the data directory and the port. A store that is not empty is opened once, which checks it and repairs it after a crash. */
@@ -189,7 +194,8 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   expectCalls(members: readonly MemberPlace[]): void {
     if (!this.#isOpen || this.#resting.state === 'awake') return
     for (const { name, address } of members)
-      if (this.#settings.trust === undefined || this.#places.get(name) === address) this.#wakeUps.send(address)
+      if (this.#settings.trust === undefined || (this.#places.get(name)?.address === address && !isOutboundAddress(address)))
+        this.#wakeUps.send(address)
   }
 
   /** A part of the thread's `DataNode`. Each call of it is a use. */
@@ -235,9 +241,18 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
 
   /** Notes new addresses of members. In a secured cluster no other addresses are dialled. */
   noteMembers(members: readonly MemberPlace[]): void {
-    const changed = members.filter(({ name, address }) => this.#places.get(name) !== address)
-    for (const { name, address } of changed) this.#places.set(name, address)
+    const changed = members.filter((place) => !isDeepStrictEqual(this.#places.get(place.name), place))
+    for (const place of changed) this.#places.set(place.name, place)
     if (changed.length > 0) this.#thread?.part('places').tell('note', changed)
+  }
+
+  /** Carries out gossip's wish about standing links. A thread that rests has none. */
+  tellStanding(output: Exclude<StandingOutput, { type: 'standing' }>): void {
+    const planeOf = (thread: Thread) => thread.part('outbound') as unknown as Remote<OutboundPlane>
+    if (output.type !== 'standing-dial') return this.#thread && planeOf(this.#thread).tell('carryOut', output)
+    void this.use((thread) => planeOf(thread).call('dialSeed', output.failures))
+      .catch((error: unknown) => asPolycastError(error).message)
+      .then((reason) => reason !== undefined && this.standing.call({ type: 'standing-closed', reason }))
   }
 
   /** Sets the nodes that multicast reaches, and the group's keys with the primary one first. Without encrypted gossip there are no keys. */
@@ -285,7 +300,14 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
       // A call of another node puts off the rest, because more are likely to follow.
       const serve: DataNodeOwner['serve'] = (...call) => this.use(() => this.#options.serve(...call))
       const claims = new ThreadClaims(processBudget)
-      const owner: DataNodeOwner = { log, serve, holdMemory: claims.hold.bind(claims), releaseMemory: claims.release.bind(claims) }
+      const tellGossip: DataNodeOwner['tellGossip'] = (input) => this.standing.call(input)
+      const owner: DataNodeOwner = {
+        log,
+        serve,
+        tellGossip,
+        holdMemory: claims.hold.bind(claims),
+        releaseMemory: claims.release.bind(claims),
+      }
       const watched = { watch: { stallTimeoutMs: settings.stallTimeoutMs, clock }, onStuck: () => this.#replace(claims), onCrash }
       const thread: Thread = new WorkerThread(this.#spare.take(), { name: 'data', settings, owner, ...watched })
       this.#thread = thread
@@ -294,8 +316,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
         claims.close()
       })
       thread.remote.tell('setMulticast', ...this.#multicast)
-      const places = Array.from(this.#places, ([name, address]) => ({ name, address }))
-      thread.part('places').tell('note', places)
+      thread.part('places').tell('note', [...this.#places.values()])
       const { swarmPort } = await thread.ready
       this.#settings = { ...this.#settings, swarmPort }
       if (this.#failure !== undefined) log('info', 'the thread for transfers runs again', {})
@@ -323,6 +344,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   #replace(claims: ThreadClaims): void {
     // A thread in a system call may never exit.
     claims.close()
+    this.standing.call({ type: 'standing-closed', reason: 'the thread for transfers was stuck' })
     this.#saved = { ...(this.#saved ?? INITIAL_STATE), stats: this.#lastStats }
     this.#isSavedOutdated = true
     this.#resting.lose()

@@ -202,8 +202,8 @@ export class SessionPeers {
     }
   }
 
-  async #dial(address: string): Promise<Link> {
-    const link = await this.#session.host.dial(address, this.#names.get(address))
+  async #dial(address: string, isOptional?: boolean): Promise<Link> {
+    const link = await this.#session.host.dial(address, this.#names.get(address), isOptional)
     this.#names.set(address, link.name)
     return link
   }
@@ -211,7 +211,7 @@ export class SessionPeers {
   async #connect(id: string, address: string): Promise<void> {
     const session = this.#session
     try {
-      const link = session.host.linkTo(id) ?? (await this.#dial(address))
+      const link = session.host.linkTo(id) ?? (await this.#dial(address, address !== this.contact.dialled))
       if (session.isEnded) return
       if (link.name !== id) throw fail('member-unreachable', { address, reason: `it calls itself ${link.name}, not ${id}` })
       // An empty `have` makes this node the peer's neighbour, even if it has nothing to offer yet.

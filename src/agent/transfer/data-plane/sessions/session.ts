@@ -144,7 +144,7 @@ export class Session implements SessionState {
       {
         id: name,
         address: host.address(),
-        zone: host.options.zone,
+        zone: host.zone(),
         content: view,
         isOrigin,
         canReuse: (host.store().count > 1 || stored.present !== undefined) && !isOrigin && !view.isLive,

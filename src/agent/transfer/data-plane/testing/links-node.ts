@@ -36,6 +36,7 @@ export class LinksNode {
       minWindowBytes: 64 * 1024,
       maxWindowBytes: WINDOW_BYTES,
       dialTimeoutMs,
+      onOutbound: (_purpose, { socket }) => socket.destroy(),
       counts: { ...INITIAL_STATE.stats },
       downloadLimit: this.downloadLimit,
       now,

@@ -1,0 +1,32 @@
+/** Sets up an agent's part in standing links: as an outbound member, or as a seed of such members (docs/specs/22-outbound.md). */
+import type { AgentContext } from './agent-context.ts'
+import type { TrustMaterial } from './base/certificates/material.ts'
+import { readOutboundMark } from './base/certificates/outbound-mark.ts'
+import { hasSeedRole } from './base/certificates/peer-check.ts'
+import { fail } from './base/errors.ts'
+import type { GossipClient } from './cluster/gossip/gossip-client.ts'
+import type { AgentConfig } from './operations/config/options.ts'
+import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
+import type { OutboundSettings } from './transfer/data-plane/data-plane-protocol.ts'
+
+/** Undefined unless this node is an outbound member. Errors: outbound-impossible, data-dir-unusable. */
+export async function outboundSettings(config: AgentConfig, material: TrustMaterial | undefined): Promise<OutboundSettings | undefined> {
+  if (material === undefined || hasSeedRole(material)) {
+    if (config.outbound !== 'on') return undefined
+    throw fail('outbound-impossible', { reason: material === undefined ? 'it is in no secured cluster' : 'it is a seed' })
+  }
+  const mark = await readOutboundMark(config.dataDirectory)
+  if (config.outbound === 'off' || (config.outbound === 'auto' && mark === undefined)) return undefined
+  const { openWayOut } = await import('./operations/setup/way-out.ts')
+  return { proxies: openWayOut(config, mark).proxies, site: config.outboundSite }
+}
+
+/** Connects gossip, which decides about standing links, with the data plane, which has their connections. */
+export function connectStandingLinks({ log }: AgentContext, dataPlane: AgentDataPlane, gossip: GossipClient): void {
+  dataPlane.standing.add((input) => gossip.tellStanding(input))
+  gossip.standing.add((output) => {
+    if (output.type !== 'standing') dataPlane.tellStanding(output)
+    else if (output.problem === undefined) log('gossip').info({ ...gossip.self.outbound }, 'this outbound member has a link to a seed')
+    else log('gossip').warn({ logCode: 'no-standing-link', reason: output.problem }, 'this outbound member has no link to a seed; retrying')
+  })
+}

@@ -1,0 +1,109 @@
+/**
+ * The doctor's part for outbound members. Nobody can probe their ports, so they are judged by their links to the seeds: from the cluster's
+ * side by a call through the seed, and on the member by the state of its own link.
+ */
+import { formatDuration } from '../../../core/lib/quantities.ts'
+import { formatAddress } from '../../base/addresses.ts'
+import { isLive } from '../../cluster/calls/member-calls.ts'
+import type { Examination, Finding } from '../../cluster/gossip/examination/findings.ts'
+import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
+import type { Member } from '../../cluster/membership/member.ts'
+import { hasFeature } from '../../cluster/membership/protocol.ts'
+import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
+
+/** The most members that one report has of this kind; the dead come first. */
+const MAX_EXAMINED = 64
+const MAX_NAMED = 8
+
+export type OutboundGossip = Pick<GossipClient, 'self' | 'members' | 'goneForMs' | 'linkProblem'>
+
+/**
+ * Examines the members that are reached through seeds: the outbound ones, or on an outbound member the seeds. With `target` it is only that
+ * member. `call` tries one.
+ */
+export async function examineThroughSeeds(
+  gossip: OutboundGossip,
+  target: Member | undefined,
+  call: (member: Member) => Promise<PortAnswer>,
+): Promise<{ examined: Examination[]; skipped: number }> {
+  const { self, linkProblem } = gossip
+  const isMeant = ({ name, status, outbound, isSeed }: Member): boolean =>
+    name !== self.name && status !== 'left' && (self.outbound === undefined ? outbound !== undefined : isSeed && linkProblem === undefined)
+  const meant = (target === undefined ? gossip.members().filter(isMeant) : [target]).toSorted(
+    (a, b) => Number(isLive(a)) - Number(isLive(b)),
+  )
+  const examine = async (member: Member): Promise<Examination> => {
+    const { name, address, gossipPort, status } = member
+    const answer = isLive(member) && linkProblem === undefined ? await call(member) : undefined
+    const findings = answer?.result === 'answered' || status === 'left' ? [] : [unlinked(gossip, member, answer)]
+    return {
+      name,
+      address: formatAddress(address, gossipPort),
+      status: isLive(member) ? 'alive' : status === 'left' ? 'left' : 'failed',
+      findings,
+    }
+  }
+  return { examined: await Promise.all(meant.slice(0, MAX_EXAMINED).map(examine)), skipped: Math.max(0, meant.length - MAX_EXAMINED) }
+}
+
+/** An outbound member's examination of itself. */
+export function examineOwnLink({ self, linkProblem }: OutboundGossip): Examination {
+  const findings = linkProblem === undefined ? [] : [ownLinkMissing(self, linkProblem)]
+  return { name: self.name, address: formatAddress(self.address, self.gossipPort), status: 'self', findings }
+}
+
+/** Warns of older agents in a cluster that has outbound members. */
+export function unseenFindings(members: readonly Member[]): Finding[] {
+  const older = members.filter((one) => isLive(one) && one.swarmPort > 0 && !hasFeature(one.protocol, 'outbound-members'))
+  if (older.length === 0 || members.every(({ outbound, status }) => outbound === undefined || status === 'left')) return []
+  const names = older.slice(0, MAX_NAMED).map(({ name }) => name)
+  return [
+    {
+      code: 'outbound-unseen',
+      severity: 'warning',
+      sentence: 'Agents before 0.4.0 do not see the outbound members, so orders, events and queries that are given there leave them out.',
+      evidence: [`older agents: ${names.join(', ')}${older.length > names.length ? `, and ${older.length - names.length} more` : ''}`],
+      advice: 'Give such orders at newer agents, or upgrade these.',
+    },
+  ]
+}
+
+function ownLinkMissing({ name }: Member, problem: string): Finding {
+  return {
+    code: 'outbound-unlinked',
+    severity: 'problem',
+    sentence: `${name} is an outbound member, and has no link to a seed.`,
+    evidence: [problem],
+    advice:
+      "Let it connect to a seed's swarm port, directly or through HTTPS_PROXY. To give it another address: polycast up --join HOST:PORT",
+  }
+}
+
+function unlinked(gossip: OutboundGossip, member: Member, answer: PortAnswer | undefined): Finding {
+  if (gossip.linkProblem !== undefined) return ownLinkMissing(gossip.self, gossip.linkProblem)
+  const { name, outbound } = member
+  const state = answer === undefined ? `it has been listed as dead for ${formatDuration(gossip.goneForMs(name))}` : answer.reason
+  if (outbound === undefined)
+    return {
+      code: 'outbound-unlinked',
+      severity: 'problem',
+      sentence: `${name} cannot be reached through this member's seed, ${gossip.self.outbound!.seed}.`,
+      evidence: [state],
+      advice: `On that seed, run: polycast doctor ${name}`,
+    }
+  const others = gossip.members().filter((one) => one.outbound?.site === outbound.site && one.name !== name && one.status !== 'left')
+  const alive = others.filter(isLive).length
+  const cause =
+    others.length === 0 ? 'It is off, or its line is down.' : alive > 0 ? "Its site's line works." : "Its site's line or power may be down."
+  return {
+    code: 'outbound-unlinked',
+    severity: 'problem',
+    sentence: `${name} is an outbound member, and no seed has a link with it. ${cause}`,
+    evidence: [
+      state,
+      `its last link went from ${outbound.seenAddress} to the seed ${outbound.seed}`,
+      ...(others.length === 0 ? [] : [`alive at its site: ${alive} of ${others.length} other members`]),
+    ],
+    advice: `If it runs, polycast doctor there says why it has no link. If it is gone for good: polycast forget ${name}`,
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * The connections that an outbound member makes (docs/specs/22-outbound.md §1, §5): to a seed for its standing link, and to any member for
+ * chunks.
+ *
+ * The addresses that the operator gave come first, since they may be the only ones that a firewall, a proxy or a load balancer lets through.
+ * The one that has led to a seed is the member's entrance. Through it, that seed splices a connection to any member that cannot be dialled.
+ */
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { formatAddress, isUnspecified, parseAddress } from '../../../base/addresses.ts'
+import { readGiven, readSeedPlaces } from '../../../base/certificates/seed-places.ts'
+import { TrustFiles } from '../../../base/certificates/trust-files.ts'
+import { explainError } from '../../../base/errno.ts'
+import { firstWay } from '../../../base/first-way.ts'
+import { lanMark } from '../../../base/network/lan-mark.ts'
+import { connectOutwards } from '../../sources/tunnel.ts'
+import type { OutboundSettings, WorkerOptions } from '../data-plane-protocol.ts'
+import type { Purpose, Sealed } from '../links/link-seal.ts'
+import type { Way } from '../links/links.ts'
+import type { MemberPlace } from '../links/member-places.ts'
+import type { OutboundParts } from './outbound-parts.ts'
+import { requestSplice } from './splices.ts'
+
+/** The time that a way has before the next one is tried as well. It covers the proxy's late start, and a handshake on a long line. */
+const HEAD_START_MS = 2000
+/** The time that each address of a seed has. */
+const SEED_MS = 10_000
+/** A machine at the same site answers within this time. */
+const LAN_MS = 1500
+
+type Target = { readonly host: string; readonly port: number }
+
+export class WaysOut {
+  readonly #parts: OutboundParts
+  readonly #options: WorkerOptions
+  readonly #settings: OutboundSettings
+  #entrance: { readonly target: Target; readonly seed: string } | undefined
+
+  constructor(parts: OutboundParts, options: WorkerOptions, settings: OutboundSettings) {
+    this.#parts = parts
+    this.#options = options
+    this.#settings = settings
+  }
+
+  /** Makes the standing link. Each failure begins with the next address, because a seed that is full still answers. */
+  async dialSeed(failures: number, signal: AbortSignal): Promise<void> {
+    const targets = await this.#seedAddresses()
+    if (targets.length === 0) throw new Error('it knows the address of no seed; give one with polycast up --join')
+    const first = failures % targets.length
+    const ways = [...targets.slice(first), ...targets.slice(0, first)].map((target) => async (ended: AbortSignal) => {
+      const late = AbortSignal.timeout(SEED_MS)
+      try {
+        const sealed = await this.#open(target, undefined, 'standing', AbortSignal.any([ended, late]))
+        if (sealed.peer.identity.role === 'seed') return { ...sealed, target }
+        sealed.socket.destroy()
+        throw new Error(`${sealed.peer.identity.name} is no seed`)
+      } catch (error) {
+        const reason = late.aborted ? `no answer within ${SEED_MS / 1000} s` : explainError(error)
+        throw new Error(`${formatAddress(target.host, target.port)}: ${reason}`, { cause: error })
+      }
+    })
+    const found = await firstWay(ways, { headStartMs: HEAD_START_MS, signal, discard })
+    // The system knows the router's hardware address only after a connection.
+    const { mark, isUnique } = await lanMark()
+    if (found.socket.destroyed) throw new Error(`${found.peer.identity.name} has ended the connection`)
+    this.#entrance = { target: found.target, seed: found.peer.identity.name }
+    await this.#parts.standing.add(found, 'member', { mark, site: this.#settings.site || (isUnique ? mark : '') })
+  }
+
+  /** The way to a member. Unless it `isNeeded`, an outbound one is tried only at this site, because a splice costs both sites' lines. */
+  to({ name, address, outbound }: MemberPlace, purpose: Purpose, isNeeded: boolean): Way {
+    const { places, seal, name: self } = this.#parts
+    const entrance = this.#entrance
+    const ways: Way[] = []
+    if (entrance?.seed === name) ways.push((signal) => this.#open(entrance.target, name, purpose, signal))
+    const target = parseAddress(outbound?.lanAddress ?? address, 0)
+    const isEntrance = ways.length > 0 && target?.host === entrance?.target.host && target?.port === entrance?.target.port
+    if (target !== undefined && !isUnspecified(target.host) && !isEntrance) {
+      if (outbound === undefined) ways.push((signal) => this.#open(target, name, purpose, signal))
+      else if (outbound.site === places.byName(self)?.outbound?.site) ways.push((signal) => this.#openAtSite(target, name, signal))
+    }
+    if (entrance !== undefined && (outbound === undefined || isNeeded))
+      ways.push(async (signal) => {
+        const leg = await this.#open(entrance.target, undefined, 'splice', signal)
+        return seal.open(await requestSplice(leg, name, signal), name, purpose, signal)
+      })
+    return (signal) => firstWay(ways, { headStartMs: HEAD_START_MS, signal, discard })
+  }
+
+  async #open(target: Target, name: string | undefined, purpose: Purpose, signal: AbortSignal): Promise<Sealed> {
+    const { socket } = await connectOutwards(target, { proxies: this.#settings.proxies, caFile: this.#options.source.caFile }, signal)
+    return this.#parts.seal.open(socket, name, purpose, signal)
+  }
+
+  async #openAtSite(target: Target, name: string, signal: AbortSignal): Promise<Sealed> {
+    const socket = connect({ ...target, noDelay: true })
+    await once(socket, 'connect', { signal: AbortSignal.any([signal, AbortSignal.timeout(LAN_MS)]) }).catch((error: unknown) => {
+      socket.destroy()
+      throw new Error(`it does not answer at ${formatAddress(target.host, target.port)}`, { cause: error })
+    })
+    return this.#parts.seal.open(socket, name, 'link', signal)
+  }
+
+  /** Each kind is in random order, so that the seeds share the members. */
+  async #seedAddresses(): Promise<Target[]> {
+    const files = new TrustFiles(this.#options.dataDirectory)
+    const learned = (await readSeedPlaces(files)).map(({ host, swarmPort: port }) => ({ host, port }))
+    const all = [await readGiven(files, 'given-seeds'), learned].flatMap((targets) => targets.toSorted(() => Math.random() - 0.5))
+    return [...new Map(all.map((target) => [formatAddress(target.host, target.port), target])).values()]
+  }
+}
+
+function discard({ socket }: Sealed): void {
+  socket.destroy()
+}

@@ -1,0 +1,40 @@
+/** The inputs and outputs that standing links add to a `GossipMachine`, and the parts of that machine which their code uses. */
+import type { SerfMachine } from '../serf/serf.ts'
+import type { SerfMember } from '../serf/serf-types.ts'
+import type { StateMachine } from '../state/state-machine.ts'
+import type { StateOutput } from '../state/state-types.ts'
+import type { ListingChange } from './listing.ts'
+
+/** A member without a standing link counts as failed after this time. It covers the loss of a seed, and the way to the next one. */
+export const GRACE_MS = 30_000
+
+export type StandingInput =
+  /** There is a new standing link with the node `name`. On a seed, `mark` is the address that it comes from; on a member, its LAN. */
+  | { readonly type: 'standing-opened'; readonly link: number; readonly name: string; readonly mark: string; readonly site?: string }
+  | { readonly type: 'standing-message'; readonly link: number; readonly bytes: Uint8Array }
+  /** Without `link`, all links have ended, or a dial has failed. */
+  | { readonly type: 'standing-closed'; readonly link?: number; readonly reason: string }
+
+export type StandingOutput =
+  | { readonly type: 'standing-send'; readonly links: readonly number[]; readonly bytes: Uint8Array }
+  | { readonly type: 'standing-close'; readonly link: number; readonly reason: string }
+  /** Make a standing link to a seed. After `failures` in a row, the driver begins with another address. */
+  | { readonly type: 'standing-dial'; readonly failures: number }
+  /** An outbound member has its link and knows the cluster, or with `problem` has lost it or cannot get one. */
+  | { readonly type: 'standing'; readonly problem: string | undefined }
+
+export interface OutboundHost {
+  readonly name: string
+  readonly serf: SerfMachine
+  readonly state: StateMachine
+  /** Turns the machine's time into ms since 1970. */
+  readonly wallOffsetMs: number
+  emit(
+    output: StandingOutput | Extract<StateOutput, { type: 'changed' }> | { readonly type: 'conflict-lost'; readonly reason: string },
+  ): void
+  /** Reports a change of a member. */
+  report(change: ListingChange, member: SerfMember): void
+  /** Delivers a payload of the trees here. With `isForAll`, the trees also carry it to the other members that gossip. */
+  deliver(payload: Uint8Array, isForAll: boolean, now: number): void
+  forget(name: string, isPrune: boolean, now: number): void
+}

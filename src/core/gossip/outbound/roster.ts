@@ -1,0 +1,137 @@
+/**
+ * The outbound members as a node that gossips knows them (docs/specs/22-outbound.md §3).
+ *
+ * Nobody can probe such a member. Its seed writes its record into its state, which reaches every node, and this class reads those records.
+ * A lost seed writes nothing more. So each node lists that seed's members as failed by itself, unless they appear at another seed in time.
+ */
+import type { SerfMember } from '../serf/serf-types.ts'
+import { changeOf, decodeVouched, encodeVouched, isUp, type Listing } from './listing.ts'
+import { GRACE_MS, type OutboundHost } from './outbound-types.ts'
+
+export interface RosterTimes {
+  /** How long a failed or stopped member stays listed, and one that has retired. */
+  readonly reconnectTimeoutMs: number
+  readonly tombstoneTimeoutMs: number
+}
+
+interface Entry {
+  readonly written: Listing
+  readonly learnedAt: number
+  /** It is from an earlier run of this node, and is dropped unless the cluster confirms it. */
+  readonly isRecalled: boolean
+  /** When it has to be judged again. */
+  dueAt: number
+}
+
+export class Roster {
+  readonly #host: OutboundHost
+  readonly #times: RosterTimes
+  readonly #entries: Map<string, Entry> = new Map()
+  /** The members as they were last reported. */
+  readonly #listed: Map<string, SerfMember> = new Map()
+  /** The names that records have given as their seed. */
+  readonly #seeds: Set<string> = new Set()
+  #dueAt = Infinity
+
+  constructor(host: OutboundHost, times: RosterTimes) {
+    this.#host = host
+    this.#times = times
+  }
+
+  get size(): number {
+    return this.#listed.size
+  }
+
+  members(): SerfMember[] {
+    return [...this.#listed.values()]
+  }
+
+  member(name: string): SerfMember | undefined {
+    return this.#listed.get(name)
+  }
+
+  /** A member's record as its seed has written it. */
+  written(name: string): Listing | undefined {
+    return this.#entries.get(name)?.written
+  }
+
+  /** The records of the listed members, for the next run. */
+  saved(): [name: string, value: Uint8Array][] {
+    return this.members().map((member) => [member.name, encodeVouched(member, this.#host.wallOffsetMs)])
+  }
+
+  nextDeadline(): number {
+    return this.#dueAt
+  }
+
+  handleTimeout(now: number): void {
+    if (now < this.#dueAt) return
+    this.#dueAt = Infinity
+    for (const [name, { dueAt }] of [...this.#entries]) {
+      if (dueAt <= now) this.#judge(name, now)
+      else this.#dueAt = Math.min(this.#dueAt, dueAt)
+    }
+  }
+
+  /** Takes the record in a node's state; undefined if it has none any more. */
+  note(name: string, value: Uint8Array | undefined, now: number, isRecalled: boolean = false): void {
+    const written = value && name !== this.#host.name ? decodeVouched(name, value, this.#host.wallOffsetMs, now) : undefined
+    if (written === undefined) this.#entries.delete(name)
+    else this.#entries.set(name, { written, learnedAt: now, isRecalled, dueAt: Infinity })
+    if (written !== undefined) this.#seeds.add(written.outbound!.seed)
+    this.#judge(name, now)
+  }
+
+  /** A member that gossips has changed. It may be a seed, or a machine that was or will be an outbound member. */
+  gossipChanged(name: string, now: number): void {
+    if (this.#entries.has(name)) this.#judge(name, now)
+    if (!this.#seeds.has(name)) return
+    for (const [other, { written }] of [...this.#entries]) if (written.outbound!.seed === name) this.#judge(other, now)
+  }
+
+  #judge(name: string, now: number): void {
+    const { serf, state } = this.#host
+    const [entry, before, gossiping] = [this.#entries.get(name), this.#listed.get(name), serf.member(name)]
+    if (entry !== undefined) entry.dueAt = Infinity
+    // Gossip's own report replaces the listed one.
+    if (gossiping !== undefined && isUp(gossiping)) return void this.#listed.delete(name)
+    const member = entry && this.#present(entry, now)
+    const isOver = entry === undefined || this.#isPast(entry, this.#endOf(entry, member!), now)
+    if (isOver || member!.isPruned === true) {
+      if (this.#listed.delete(name)) this.#host.report('reaped', member ?? before!)
+      if (isOver && this.#entries.delete(name) && !entry!.isRecalled) state.handle({ type: 'member-forgotten', node: name }, now)
+      return
+    }
+    const change = changeOf(before, member!)
+    if (change === undefined) return
+    const listed = before !== undefined && isUp(before) && isUp(member!) ? { ...member!, changedAt: before.changedAt } : member!
+    this.#listed.set(name, listed)
+    this.#host.report(change, listed)
+  }
+
+  /** The written record, or a failed one if its seed has been gone for too long. */
+  #present(entry: Entry, now: number): Listing {
+    const { written, learnedAt } = entry
+    const seed = this.#host.serf.member(written.outbound!.seed)
+    if (!isUp(written) || (seed !== undefined && isUp(seed))) return written
+    const failedAt = (seed?.changedAt ?? learnedAt) + GRACE_MS
+    return this.#isPast(entry, failedAt, now) ? { ...written, status: 'failed', changedAt: failedAt } : written
+  }
+
+  /** When a record is dropped. A pruned one stays for a moment, so that it reaches the other nodes. */
+  #endOf({ isRecalled, learnedAt }: Entry, member: Listing): number {
+    if (isRecalled) return learnedAt + GRACE_MS
+    if (isUp(member)) return Infinity
+    const { reconnectTimeoutMs, tombstoneTimeoutMs } = this.#times
+    const isExpected = member.status === 'failed' || member.isStopped
+    return member.changedAt + (member.isPruned === true ? 2 * GRACE_MS : isExpected ? reconnectTimeoutMs : tombstoneTimeoutMs)
+  }
+
+  /** Whether a time has come. If not, the entry is judged again then. */
+  #isPast(entry: Entry, time: number, now: number): boolean {
+    if (time <= now) return true
+    entry.dueAt = Math.min(entry.dueAt, time)
+    this.#dueAt = Math.min(this.#dueAt, time)
+    return false
+  }
+}

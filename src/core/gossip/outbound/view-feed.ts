@@ -1,0 +1,108 @@
+/**
+ * A seed's side of the view (docs/specs/22-outbound.md §4). A new link gets the buckets that differ, page by page, at the pace at which its
+ * member asks. All links get the changes, in batches that are encoded once.
+ */
+import { utf8Encode } from '../../lib/bytes.ts'
+import type { SerfMember } from '../serf/serf-types.ts'
+import { bucketOf, ClusterView, idOf, LISTING_ROW, SEED_ROW, STATE_ROW, type Row } from './cluster-view.ts'
+import { encodeListing, VOUCHED_KEY } from './listing.ts'
+import { encodeOutboundMessage } from './outbound-messages.ts'
+import type { OutboundHost } from './outbound-types.ts'
+
+/** A page ends with the bucket that takes it past this size, and a message with the row that does. */
+const PAGE_BYTES = 256 * 1024
+/** A batch costs a write for each link, so the pause between two grows with the links. */
+const MIN_BATCH_PAUSE_MS = 20
+const BATCH_PAUSE_PER_LINK_MS = 0.5
+
+export class ViewFeed {
+  readonly #host: OutboundHost
+  readonly #view: ClusterView = new ClusterView()
+  /** The buckets that each link still lacks. */
+  readonly #links: Map<number, number[]> = new Map()
+  /** The changes that the links have not been told. */
+  readonly #untold: Map<string, Row> = new Map()
+  /** The messages of the buckets that have not changed since a link needed them. */
+  readonly #encoded: Map<number, Uint8Array[]> = new Map()
+  #toldAt = -Infinity
+
+  constructor(host: OutboundHost, members: readonly SerfMember[]) {
+    this.#host = host
+    for (const member of members) this.memberChanged(member.name, member)
+    for (const { node, generation } of host.state.nodes())
+      for (const entry of host.state.entries(node)) this.stateChanged({ node, generation, ...entry })
+  }
+
+  get links(): number[] {
+    return [...this.#links.keys()]
+  }
+
+  /** Undefined for a member that is forgotten. */
+  memberChanged(node: string, member: SerfMember | undefined): void {
+    const row = { node, generation: 0, version: 0 }
+    this.#set({ ...row, key: LISTING_ROW, value: member && encodeListing(member, this.#host.wallOffsetMs) })
+    this.#set({ ...row, key: SEED_ROW, value: member?.outbound && utf8Encode(member.outbound.seed) })
+  }
+
+  stateChanged({ node, key, value, generation, version }: Row): void {
+    if (key !== VOUCHED_KEY) this.#set({ node, key: STATE_ROW + key, value, generation, version })
+  }
+
+  /** Begins to feed a link whose member has buckets with these hashes. A change that is still untold does it no harm later. */
+  add(link: number, hashes: readonly number[]): void {
+    this.#links.set(
+      link,
+      [...hashes.keys()].filter((bucket) => hashes[bucket] !== this.#view.hashes[bucket]),
+    )
+    this.sendPage(link)
+  }
+
+  remove(link: number): void {
+    this.#links.delete(link)
+  }
+
+  sendPage(link: number): void {
+    const lacking = this.#links.get(link) ?? []
+    const send = (bytes: Uint8Array): void => this.#host.emit({ type: 'standing-send', links: [link], bytes })
+    for (let pageBytes = 0; pageBytes < PAGE_BYTES && lacking.length > 0;) {
+      const bucket = lacking.pop()!
+      const messages = this.#encoded.get(bucket) ?? messagesOf(this.#view.rowsOf(bucket), bucket)
+      this.#encoded.set(bucket, messages)
+      for (const bytes of messages) {
+        send(bytes)
+        pageBytes += bytes.length
+      }
+    }
+    send(encodeOutboundMessage({ type: 'page-end', isLast: lacking.length === 0 }))
+  }
+
+  nextDeadline(): number {
+    return this.#untold.size === 0 ? Infinity : this.#toldAt + Math.max(MIN_BATCH_PAUSE_MS, BATCH_PAUSE_PER_LINK_MS * this.#links.size)
+  }
+
+  /** Sends the changes, if it is time. */
+  flush(now: number): void {
+    if (now < this.nextDeadline()) return
+    this.#toldAt = now
+    const { links } = this
+    for (const bytes of messagesOf([...this.#untold.values()], undefined)) this.#host.emit({ type: 'standing-send', links, bytes })
+    this.#untold.clear()
+  }
+
+  #set(row: Row): void {
+    if (!this.#view.set(row)) return
+    this.#encoded.delete(bucketOf(row))
+    if (this.#links.size > 0 || this.#untold.size > 0) this.#untold.set(idOf(row), row)
+  }
+}
+
+function messagesOf(rows: readonly Row[], bucket: number | undefined): Uint8Array[] {
+  const parts: Row[][] = [[]]
+  let bytes = 0
+  for (const row of rows) {
+    if (bytes > PAGE_BYTES) parts.push([])
+    bytes = (bytes > PAGE_BYTES ? 0 : bytes) + row.node.length + row.key.length + (row.value?.length ?? 0)
+    parts.at(-1)!.push(row)
+  }
+  return parts.map((part, at) => encodeOutboundMessage({ type: 'rows', bucket: at === 0 ? bucket : undefined, rows: part }))
+}

@@ -1,0 +1,272 @@
+/**
+ * A seed's side of its standing links (docs/specs/22-outbound.md §3, §4). It vouches for each linked member by writing that member's
+ * record and keys into the cluster's state, feeds it the view, and passes events, queries and their replies on in both directions.
+ *
+ * Each link begins a new generation of the member's state, so the newest link wins at every node, whichever seed has it.
+ */
+import { toHex } from '../../lib/bytes.ts'
+import { hashText } from '../../lib/text-hash.ts'
+import { isWireError } from '../../wire/wire-error.ts'
+import { decodeSerfMessage, encodeSerfMessage } from '../codec/serf-codec.ts'
+import type { Query, QueryResponse } from '../codec/serf-messages.ts'
+import { CONFLICT_QUERY } from '../serf/internal-queries.ts'
+import type { SerfMember } from '../serf/serf-types.ts'
+import type { ForeignEntry } from '../state/state-types.ts'
+import type { Row } from './cluster-view.ts'
+import { decodeListing, decodeVouched, encodeVouched, isUp, VOUCHED_KEY, type Listing } from './listing.ts'
+import { decodeOutboundMessage, encodeOutboundMessage, type OutboundMessage, type RefusalCause } from './outbound-messages.ts'
+import { GRACE_MS, type OutboundHost, type StandingInput } from './outbound-types.ts'
+import { RecentPayloads } from './recent-payloads.ts'
+import type { Roster } from './roster.ts'
+import { ViewFeed } from './view-feed.ts'
+
+/** The most open queries of linked members. Replies to the oldest are dropped. */
+const MAX_ASKED = 4096
+
+interface Held {
+  readonly link: number
+  readonly name: string
+  readonly seenAddress: string
+  /** Both are set by the hello. */
+  place?: NonNullable<SerfMember['outbound']>
+  generation?: number
+}
+
+export class Vouching {
+  readonly #host: OutboundHost
+  readonly #roster: Roster
+  readonly #maxLinks: number
+  readonly #links: Map<number, Held> = new Map()
+  /** The links whose hello was accepted. */
+  readonly #byName: Map<string, Held> = new Map()
+  /** The members that this seed vouches for without a link, and when that ends. The earliest is first. */
+  readonly #unlinked: Map<string, number> = new Map()
+  /** The askers of queries whose replies come here, by the query's time and id. */
+  readonly #askers: Map<string, string> = new Map()
+  readonly #recent: RecentPayloads = new RecentPayloads()
+  /** Made for the first link, since most nodes never have one. */
+  #feed: ViewFeed | undefined
+
+  constructor(host: OutboundHost, roster: Roster, maxLinks: number) {
+    this.#host = host
+    this.#roster = roster
+    this.#maxLinks = maxLinks
+  }
+
+  get linkCount(): number {
+    return this.#byName.size
+  }
+
+  nextDeadline(): number {
+    const [unlinkedAt = Infinity] = this.#unlinked.values()
+    return Math.min(unlinkedAt, this.#feed?.nextDeadline() ?? Infinity)
+  }
+
+  handleTimeout(now: number): void {
+    for (const [name, failsAt] of this.#unlinked) {
+      if (failsAt > now) break
+      this.#unlinked.delete(name)
+      this.rewrite(name, { status: 'failed', changedAt: now }, now)
+    }
+    this.#feed?.flush(now)
+  }
+
+  handle(input: StandingInput, now: number): void {
+    if (input.type === 'standing-opened') return void this.#links.set(input.link, { ...input, seenAddress: input.mark })
+    const links = input.link === undefined ? [...this.#links.values()] : [this.#links.get(input.link) ?? []].flat()
+    for (const held of links) {
+      if (input.type === 'standing-closed') this.#drop(held, now)
+      else this.#receive(held, input.bytes, now)
+    }
+  }
+
+  // ---- records ----
+
+  /** Takes the records of an earlier run. This node writes those that it had vouched for, in a generation that any other one replaces. */
+  recall(saved: readonly (readonly [string, Uint8Array])[], now: number): void {
+    const { name: self, state, wallOffsetMs } = this.#host
+    for (const [name, value] of saved) {
+      if (decodeVouched(name, value, wallOffsetMs, now)?.outbound!.seed !== self) this.#roster.note(name, value, now, true)
+      else state.writeFor(name, 1, [{ key: VOUCHED_KEY, value, ttlMs: undefined }], now)
+    }
+  }
+
+  /** Changes the record of a member without a link here. Its keys stay, and its next link replaces the change. */
+  rewrite(name: string, change: Partial<Listing>, now: number): void {
+    const { state } = this.#host
+    const written = this.#roster.written(name)
+    if (written === undefined) return
+    const kept = state.foreignEntries(name, now).filter(({ key }) => key !== VOUCHED_KEY)
+    state.writeFor(name, state.generationOf(name) + 1, [this.#entryOf({ ...written, ...change }), ...kept], now)
+  }
+
+  /** The record of an outbound member has been written, here or elsewhere. */
+  recordChanged(name: string, now: number): void {
+    const [held, written] = [this.#byName.get(name), this.#roster.written(name)]
+    if (held === undefined) return this.#awaitLink(name, now)
+    if (this.#host.state.generationOf(name) === held.generation) return
+    if (written !== undefined && isUp(written)) this.#replace(held, written.outbound!, now)
+    else this.#close(held, 'the cluster has another record of this member', now)
+  }
+
+  /** Undefined for a member that is forgotten. */
+  memberChanged(name: string, member: SerfMember | undefined): void {
+    this.#feed?.memberChanged(name, member)
+  }
+
+  stateChanged(change: Row): void {
+    this.#feed?.stateChanged(change)
+  }
+
+  // ---- events, queries and notices ----
+
+  /** Passes a payload of the trees to all linked members. With `lastsMs` it is repeated for members that come back within that time. */
+  spread(payload: () => Uint8Array, lastsMs: number, now: number): void {
+    if (this.#roster.size === 0) return
+    const bytes = payload()
+    if (lastsMs > 0) this.#recent.add(bytes, now, lastsMs)
+    if (this.#byName.size > 0) this.#send(this.#feed!.links, { type: 'spread', bytes })
+  }
+
+  /** Outbound members have no vote in a conflict of names, since they gossip with neither claimant. */
+  queried(query: Query, now: number): void {
+    if (query.name !== CONFLICT_QUERY) this.spread(() => encodeSerfMessage(query), query.timeoutNs / 1e6, now)
+  }
+
+  /** Passes on a reply to the query of a linked member. Returns whether it was one. */
+  responded(response: QueryResponse): boolean {
+    const asker = this.#askers.get(`${response.time} ${response.id}`)
+    const held = asker === undefined ? undefined : this.#byName.get(asker)
+    if (held !== undefined) this.#send([held.link], { type: 'response', asker: held.name, bytes: encodeSerfMessage(response) })
+    return asker !== undefined
+  }
+
+  // ---- messages ----
+
+  #receive(held: Held, bytes: Uint8Array, now: number): void {
+    const message = decodeOutboundMessage(bytes)
+    if (message === undefined) return
+    if (isWireError(message)) return this.#close(held, `it sent ${message.message}`, now)
+    if ((message.type === 'hello') !== (held.place === undefined)) return this.#close(held, 'its hello must come first, and once', now)
+    switch (message.type) {
+      case 'hello':
+        return this.#greet(held, message, now)
+      case 'update': {
+        const member = this.#listingIn(held, message.listing, now)
+        return member && this.#write(held, [this.#entryOf({ ...member, changedAt: now, outbound: held.place! })], now)
+      }
+      case 'put':
+        return message.entry.key === VOUCHED_KEY ? undefined : this.#write(held, [message.entry], now)
+      case 'more':
+        return this.#feed!.sendPage(held.link)
+      case 'forget':
+        return this.#host.forget(message.name, message.isPrune, now)
+      case 'spread':
+        return this.#spreadFor(held, message.bytes, now)
+      case 'response':
+        return this.#respondFor(held, message.asker, message.bytes, now)
+      default:
+        return this.#close(held, `it sent a ${message.type}, as only seeds do`, now)
+    }
+  }
+
+  #greet(held: Held, { listing, lan, missedMs, hashes, entries }: Extract<OutboundMessage, { type: 'hello' }>, now: number): void {
+    const { name: seed, serf, state, wallOffsetMs } = this.#host
+    const { link, name, seenAddress } = held
+    const [member, gossiping, earlier] = [this.#listingIn(held, listing, now), serf.member(name), this.#byName.get(name)]
+    if (member === undefined) return
+    if (gossiping !== undefined && isUp(gossiping)) return this.#refuse(held, 'gossiping', '', now)
+    if (earlier === undefined && this.#byName.size >= this.#maxLinks) return this.#refuse(held, 'full', String(this.#maxLinks), now)
+    const place = { seed, seenAddress, start: member.outbound!.start, site: member.outbound!.site || siteOf(lan, seenAddress) }
+    if (earlier !== undefined) this.#replace(earlier, place, now)
+    held.place = place
+    held.generation = Math.max(Math.floor(now + wallOffsetMs), state.generationOf(name) + 1)
+    this.#byName.set(name, held)
+    this.#unlinked.delete(name)
+    this.#write(held, [this.#entryOf({ ...member, outbound: place }), ...entries.filter(({ key }) => key !== VOUCHED_KEY)], now)
+    if (!this.#links.has(link)) return
+    this.#send([link], { type: 'welcome', ...place, ...serf.clocks() })
+    const gossipers = serf.members().filter((one) => this.#roster.member(one.name) === undefined)
+    this.#feed ??= new ViewFeed(this.#host, [...gossipers, ...this.#roster.members()])
+    this.#feed.add(link, hashes)
+    for (const bytes of missedMs === 0 ? [] : this.#recent.since(now - missedMs, now)) this.#send([link], { type: 'spread', bytes })
+  }
+
+  /** A query gets this seed's endpoint, so that its replies come here. */
+  #spreadFor({ name }: Held, payload: Uint8Array, now: number): void {
+    const message = decodeSerfMessage(payload)
+    if (isWireError(message) || message.type !== 'query') return this.#host.deliver(payload, true, now)
+    const { address, port } = this.#host.serf.self()
+    this.#askers.set(`${message.time} ${message.id}`, name)
+    if (this.#askers.size > MAX_ASKED) this.#askers.delete(this.#askers.keys().next().value!)
+    this.#host.deliver(encodeSerfMessage({ ...message, address, port, sourceNode: name }), true, now)
+  }
+
+  /** The member names the asker and no address, so it cannot make this seed send a packet anywhere else. */
+  #respondFor(held: Held, asker: string, bytes: Uint8Array, now: number): void {
+    const { serf } = this.#host
+    const response = decodeSerfMessage(bytes)
+    const to = serf.member(this.#roster.member(asker)?.outbound?.seed ?? asker)
+    if (to === undefined || isWireError(response) || response.type !== 'query-response' || response.from !== held.name) return
+    serf.handle({ type: 'pass-response', to: to.name, response }, now)
+  }
+
+  /** Closes the link if the listing cannot be read. */
+  #listingIn(held: Held, bytes: Uint8Array, now: number): Listing | undefined {
+    const member = decodeListing(held.name, bytes, this.#host.name, this.#host.wallOffsetMs, now)
+    if (member?.outbound !== undefined) return member
+    this.#close(held, 'its record is not understood', now)
+    return undefined
+  }
+
+  #entryOf(member: Listing): ForeignEntry {
+    return { key: VOUCHED_KEY, value: encodeVouched(member, this.#host.wallOffsetMs), ttlMs: undefined }
+  }
+
+  /** The next link begins a new generation, without the tombstones of this one. */
+  #write(held: Held, entries: readonly ForeignEntry[], now: number): void {
+    if (!this.#host.state.writeFor(held.name, held.generation!, entries, now)) this.#close(held, 'there is no room for its state', now)
+  }
+
+  // ---- links ----
+
+  /** An agent that has started earlier and dials again is alive, so the later one is a second machine with the same name. */
+  #replace(held: Held, { start, seenAddress }: NonNullable<Held['place']>, now: number): void {
+    if (start < held.place!.start) this.#refuse(held, 'name-conflict', seenAddress, now)
+    else this.#close(held, 'the member has a newer link', now)
+  }
+
+  #refuse(held: Held, cause: RefusalCause, detail: string, now: number): void {
+    this.#send([held.link], { type: 'refusal', cause, detail })
+    this.#close(held, `it was refused (${cause})`, now)
+  }
+
+  #close(held: Held, reason: string, now: number): void {
+    this.#host.emit({ type: 'standing-close', link: held.link, reason })
+    this.#drop(held, now)
+  }
+
+  #drop(held: Held, now: number): void {
+    this.#links.delete(held.link)
+    this.#feed?.remove(held.link)
+    if (this.#byName.get(held.name) !== held) return
+    this.#byName.delete(held.name)
+    this.#awaitLink(held.name, now)
+  }
+
+  #awaitLink(name: string, now: number): void {
+    const written = this.#roster.written(name)
+    if (written === undefined || !isUp(written) || written.outbound!.seed !== this.#host.name) this.#unlinked.delete(name)
+    else if (!this.#unlinked.has(name)) this.#unlinked.set(name, now + GRACE_MS)
+  }
+
+  #send(links: readonly number[], message: OutboundMessage): void {
+    this.#host.emit({ type: 'standing-send', links, bytes: encodeOutboundMessage(message) })
+  }
+}
+
+/** Members are of one site if they have the same router and the same public address. In IPv6 each has an address of its own. */
+function siteOf(lan: string, seenAddress: string): string {
+  const text = lan !== '' && seenAddress.includes(':') ? `${lan} ${seenAddress.split(':', 3).join()}` : `${lan} ${seenAddress}`
+  return toHex(new Uint8Array(Uint32Array.of(hashText(text), hashText(text, 1)).buffer, 0, 6))
+}
