@@ -26,6 +26,8 @@ const OVERLOAD_SHARE = 0.5
  */
 const MAX_HAVE_PAUSE_MS = 10_000
 const MAX_ANNOUNCE_PAUSE_MS = 15_000
+/** The same for the roots of an outbound site, because the tracker replaces a slow supplier only when it hears of them. */
+const MAX_ROOT_PAUSE_MS = 2000
 /** Two announcements to the tracker are at least this long apart, ms. */
 const ANNOUNCE_PAUSE_MS = 50
 /** While multicast brings everything, neighbours are told this many times less often, since they get the same chunks anyway. */
@@ -198,7 +200,8 @@ export class Announcements {
   announce(haveBytes: number, sentBytes: number, lateStripes: readonly number[], now: number): void {
     const { options, limits, timers, isDone, isMesh, pace } = this.#state
     const isEarly = now - this.#startedAt < limits.earlyMs
-    const pauseMs = Math.min((isEarly ? limits.earlyAnnounceIntervalMs : limits.announceIntervalMs) * pace.slowness, MAX_ANNOUNCE_PAUSE_MS)
+    const mostMs = this.#isSiteRoot() ? MAX_ROOT_PAUSE_MS : MAX_ANNOUNCE_PAUSE_MS
+    const pauseMs = Math.min((isEarly ? limits.earlyAnnounceIntervalMs : limits.announceIntervalMs) * pace.slowness, mostMs)
     if (!options.isOrigin) timers.set('announce', now + pauseMs)
     const slowPeers = this.#slowPeers(now)
     const lostPeers = this.#lostPeers
@@ -223,11 +226,18 @@ export class Announcements {
     })
   }
 
+  /** Whether this peer is outbound, and gets a stripe from its site's supplier or from a complete machine. */
+  #isSiteRoot(): boolean {
+    const state = this.#state
+    return state.isOutbound && [...state.neighbours.values()].some((one) => one.mask !== 0 && (one.isOrigin || state.isFull(one)))
+  }
+
   /** The tracker has no timers. It notices that a supplier sends nothing only if the outbound peer keeps announcing. */
   #awaitsSupplier(): boolean {
-    if (!this.#state.isOutbound) return false
+    const { isOutbound, content, options } = this.#state
+    if (!isOutbound) return false
     const { from, to } = this.#state.wantedSpan()
-    return from < to
+    return from < to || (!content.isComplete && options.isLive !== true)
   }
 
   /** One of the neighbours in other subnets that seem to be at this site. */

@@ -88,6 +88,9 @@ export class Contacts {
     if (now - this.#originTriedAt < this.#originPauseMs) return undefined
     for (const [id, address] of this.#origins) {
       if (isNeighbour(id) || this.isBanned(id, now)) continue
+      // An outbound peer knows several, and tries them in turn.
+      this.#origins.delete(id)
+      this.#origins.set(id, address)
       this.#originTriedAt = now
       this.#originPauseMs = Math.min(MAX_ORIGIN_PAUSE_MS, 2 * this.#originPauseMs)
       return { id, address }

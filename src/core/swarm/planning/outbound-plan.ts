@@ -16,6 +16,9 @@ const STRIPES = 2
 const PAIRS = 4
 /** A machine is behind if another has this many more runs. Fewer may be on their way to it. */
 const BEHIND_RUNS = 32
+/** A machine that came with the content must bring the other root this many bytes per ms in each period, or the line is used after all. */
+const MIN_LAN_RATE = 1000
+const LAN_PERIOD_MS = 2000
 
 interface Machine {
   peer: TrackedPeer
@@ -23,6 +26,9 @@ interface Machine {
   /** It has failed a child, or was accused. */
   isSuspect: boolean
   isBehind: boolean
+  readonly cameComplete: boolean
+  /** The start of its current period, while it gets the content from a root that came complete. */
+  mark?: Feed['mark']
   /** The machines of its site that it has failed to reach. */
   readonly lost: Set<Machine>
   /** The peers of its last plan, as a text; empty if it needs a plan in any case. */
@@ -53,7 +59,15 @@ export class OutboundPlan {
   add(peer: TrackedPeer): void {
     const site = this.#sites.get(peer.zone) ?? { row: new Row(peer.zone), apart: new Set() }
     this.#sites.set(peer.zone, site)
-    const machine: Machine = { peer, row: site.row, isSuspect: false, isBehind: false, lost: new Set(), planned: '' }
+    const machine: Machine = {
+      peer,
+      row: site.row,
+      isSuspect: false,
+      isBehind: false,
+      cameComplete: peer.isComplete,
+      lost: new Set(),
+      planned: '',
+    }
     this.#machines.set(peer.id, machine)
     this.#enter(machine, site.row)
   }
@@ -83,23 +97,23 @@ export class OutboundPlan {
     this.#demote(machine)
   }
 
-  reported(peer: TrackedPeer, { lateStripes, lostPeers, slowPeers }: AnnounceMessage, now: number): void {
+  reported(peer: TrackedPeer, message: AnnounceMessage, now: number): void {
     const machine = this.#machines.get(peer.id)!
     const { row } = machine
     if (peer.isComplete && !machine.peer.isComplete) this.#changed.add(row)
+    const hasGained = peer.haveBytes > machine.peer.haveBytes
     machine.peer = peer
-    const late = lateStripes.flatMap((stripe) => this.#parentOf(row, row.machines.indexOf(machine), stripe) ?? [])
-    const lost = lostPeers.flatMap((id) => this.#machines.get(id) ?? []).filter((other) => other.peer.zone === peer.zone)
+    const lost = message.lostPeers.flatMap((id) => this.#machines.get(id) ?? []).filter((other) => other.peer.zone === peer.zone)
     for (const other of lost) machine.lost.add(other)
-    for (const other of [...late, ...lost, ...(slowPeers.includes(peer.id) ? [machine] : [])]) this.exclude(other.peer.id)
     if (lost.length > 0) this.#changed.add(row)
+    for (const other of [...lost, ...this.#blamed(machine, message, hasGained, now)]) this.exclude(other.peer.id)
     const leadBytes = row.machines.reduce((most, other) => (other.isSuspect ? most : Math.max(most, other.peer.haveBytes)), 0)
     // Nothing is on its way to a machine without a plan.
     const isBehind = leadBytes > peer.haveBytes + (machine.planned === '' ? 0 : BEHIND_RUNS * this.#options.runBytes)
     if (isBehind !== machine.isBehind) this.#changed.add(row)
     machine.isBehind = isBehind
     if (isBehind) this.#demote(machine)
-    if (row.supplier !== undefined && lostPeers.includes(row.supplier.id)) {
+    if (row.supplier !== undefined && message.lostPeers.includes(row.supplier.id)) {
       machine.planned = ''
       this.suppliers.lost(row)
     }
@@ -108,12 +122,28 @@ export class OutboundPlan {
     if (!peer.isComplete) this.suppliers.measure(row, now)
   }
 
+  /** The machines that fail their children, by one machine's report. A child that still gains bytes may be slow itself. */
+  #blamed(machine: Machine, { lateStripes, slowPeers }: AnnounceMessage, hasGained: boolean, now: number): Machine[] {
+    const { row, peer } = machine
+    const at = row.machines.indexOf(machine)
+    const parents = [0, 1].map((stripe) => this.#parentOf(row, at, stripe))
+    const blamed = [...(hasGained ? [] : lateStripes.map((stripe) => parents[stripe])), slowPeers.includes(peer.id) ? machine : undefined]
+    if (at >= STRIPES || peer.isComplete || parents[0]?.cameComplete !== true) machine.mark = undefined
+    else if (now - (machine.mark ??= { at: now, bytes: peer.haveBytes }).at >= LAN_PERIOD_MS) {
+      if (peer.haveBytes - machine.mark.bytes < MIN_LAN_RATE * (now - machine.mark.at)) blamed.push(parents[0])
+      machine.mark = undefined
+    }
+    return blamed.filter((one) => one !== undefined)
+  }
+
   /** The plans that have changed since the last call. */
   takePlans(): TrackerOutput[] {
     const outputs: TrackerOutput[] = []
     for (const row of this.#changed) {
       this.#separate(row)
-      const needsSupplier = row.machines.slice(0, STRIPES).some(({ peer }, at) => !peer.isComplete && !this.#parentOf(row, at, at))
+      const needsSupplier = row.machines
+        .slice(0, STRIPES)
+        .some(({ peer }, at) => !peer.isComplete && this.#parentOf(row, at, at) === undefined)
       if (!needsSupplier) this.suppliers.release(row)
       else if (row.supplier === undefined) this.suppliers.assign(row)
       for (const [at, machine] of row.machines.entries()) {
@@ -141,6 +171,7 @@ export class OutboundPlan {
     }
     const supplier = row.supplier === undefined ? -1 : index(row.supplier, true)
     index({ id: originId, address: originAddress }, true)
+    if (row.spare !== undefined) index(row.spare, true)
     const parents = Array.from({ length: STRIPES }, (_, stripe) => {
       const parent = this.#parentOf(row, at, stripe)
       return parent === undefined ? supplier : index(parent.peer, false)
@@ -150,12 +181,12 @@ export class OutboundPlan {
 
   /** The parent of the machine at a place in the row; undefined for the supplier. */
   #parentOf({ machines }: Row, at: number, stripe: number): Machine | undefined {
-    if (stripe >= STRIPES) return undefined
     if (at >= STRIPES) return machines[STRIPES * Math.floor((Math.floor(at / STRIPES) - 1) / PAIRS) + stripe]
-    const other = machines[1 - at]
-    if (at !== stripe || other === undefined) return other
-    // A root that is behind would fetch runs that the site has already. So the other root takes both stripes.
-    return !other.isSuspect && (other.peer.isComplete || (machines[at]!.isBehind && !other.isBehind)) ? other : undefined
+    // One root takes both stripes if it is complete, or if the other is suspect, or is behind and would fetch runs that the site has.
+    const leads = (root: Machine | undefined, other: Machine | undefined): boolean =>
+      root?.isSuspect === false && (root.peer.isComplete || other?.isSuspect === true || (other?.isBehind === true && !root.isBehind))
+    const [own, other] = [machines[at], machines[1 - at]]
+    return leads(other, own) || (at !== stripe && !leads(own, other)) ? other : undefined
   }
 
   // ---- places ----

@@ -4,6 +4,7 @@
  * Nothing is known about the suppliers at first, so each gets the same number of sites. Later the sites' rates tell what a supplier can
  * give, and a site moves to one that would give it clearly more. docs/specs/22-outbound.md §6.
  */
+import type { Random } from '../../lib/random.ts'
 import { isOutboundAddress } from '../outbound-address.ts'
 import type { TrackedPeer, TrackerOptions } from './tracker-types.ts'
 
@@ -35,7 +36,9 @@ export interface Supplier {
 export class Feed {
   readonly zone: string
   supplier: Supplier | undefined
-  /** The bytes of the site's first machine. */
+  /** An ordinary peer to which a site of the origin can turn if the origin is lost, and the tracker with it. */
+  spare: Supplier | undefined
+  /** The bytes of the site's leading machine. */
   haveBytes = 0
   /** Bytes per ms in the last period; 0 until the first period with this supplier ends. */
   rate = 0
@@ -55,19 +58,28 @@ export class SiteSuppliers {
   /** The site of an origin that is outbound itself. */
   readonly #home: string | undefined
   readonly #staleBytes: number
+  readonly #random: Random
   /** The ordinary peers, without the origin. */
   readonly #peers: Map<string, Supplier> = new Map()
   /** The sites that have a supplier. */
   readonly #feeds: Set<Feed> = new Set()
   readonly #moved: (feed: Feed) => void
-  /** The best rate that any site has had. */
-  #bestRate = 0
 
-  /** @param moved called when a site has got another supplier */
-  constructor({ originId, originAddress, originZone, runBytes }: TrackerOptions, moved: (feed: Feed) => void) {
-    this.#origin = { id: originId, address: originAddress, haveBytes: Infinity, sites: 0, rate: 0, leftRate: 0, isTried: false, isWaiting: false }
+  /** @param moved called when a site has got another supplier, or another spare one */
+  constructor({ originId, originAddress, originZone, runBytes, random }: TrackerOptions, moved: (feed: Feed) => void) {
+    this.#origin = {
+      id: originId,
+      address: originAddress,
+      haveBytes: Infinity,
+      sites: 0,
+      rate: 0,
+      leftRate: 0,
+      isTried: false,
+      isWaiting: false,
+    }
     this.#home = isOutboundAddress(originAddress) ? originZone : undefined
     this.#staleBytes = STALE_RUNS * runBytes
+    this.#random = random
     this.#moved = moved
   }
 
@@ -88,9 +100,10 @@ export class SiteSuppliers {
     const added = { id, address, haveBytes, sites: 0, rate: 0, leftRate: 0, isTried: false, isWaiting: false }
     this.#peers.set(id, added)
     for (const feed of this.#feeds) {
-      if (feed.zone === this.#home) continue
       const isOnThinOrigin = this.#home !== undefined && feed.supplier === this.#origin
-      if (isOnThinOrigin || (this.#isLevel(added, feed) && this.#loadOf(feed.supplier!) > added.sites + 1)) this.#move(feed, added)
+      const isDue = isOnThinOrigin || (this.#isLevel(added, feed) && this.#loadOf(feed.supplier!) > added.sites + 1)
+      if (isDue && feed.zone !== this.#home) this.#move(feed, added)
+      else if (feed.supplier === this.#origin && feed.spare === undefined) this.#chooseSpare(feed)
     }
   }
 
@@ -102,6 +115,7 @@ export class SiteSuppliers {
     for (const feed of this.#feeds) {
       feed.lost.delete(supplier)
       if (feed.supplier === supplier) this.assign(feed)
+      else if (feed.spare === supplier) this.#chooseSpare(feed)
     }
   }
 
@@ -124,7 +138,7 @@ export class SiteSuppliers {
     supplier.leftRate += feed.rate
     this.#setRate(feed, 0)
     supplier.sites--
-    feed.supplier = feed.mark = undefined
+    feed.supplier = feed.spare = feed.mark = undefined
     this.#feeds.delete(feed)
   }
 
@@ -144,17 +158,24 @@ export class SiteSuppliers {
     supplier.leftRate = Math.max(0, supplier.leftRate - Math.max(0, rate - feed.rate)) * (1 - 1 / supplier.sites)
     supplier.isWaiting = supplier.haveBytes < haveBytes + this.#staleBytes
     this.#setRate(feed, rate)
-    this.#bestRate = Math.max(this.#bestRate, rate)
     // A site that is about to have everything gains nothing by a move.
     if (haveBytes + rate * PERIOD_MS >= this.#origin.haveBytes) return
-    const others = this.#candidates(feed).filter((one) => one !== supplier && this.#isLevel(one, feed))
-    // With a single supplier in use, only a try tells whether the supplier or the line is the limit.
-    const untriedRate = others.some(({ isTried }) => isTried) ? this.#bestRate : Infinity
-    const promiseOf = (one: Supplier): number => (one.isTried ? capacityOf(one) / (one.sites + 1) : untriedRate)
-    const best = others.reduce((most, one) => (promiseOf(one) > promiseOf(most) ? one : most), supplier)
-    if (best === supplier || promiseOf(best) <= GAIN * Math.max(feed.rate, capacityOf(supplier) / supplier.sites)) return
+    const better = this.#betterFor(feed, Math.max(rate, capacityOf(supplier) / supplier.sites))
+    if (better === undefined) return
     feed.periodMs = Math.min(MAX_PERIOD_MS, 2 * feed.periodMs)
-    this.#move(feed, best)
+    this.#move(feed, better)
+  }
+
+  /**
+   * The supplier that promises a site the most, if that is clearly more than `rate`. An untried peer is taken to be like the tried ones.
+   * Only a try tells whether the suppliers or the lines are the limit. So a second peer gets one in any case, and so does the origin.
+   */
+  #betterFor(feed: Feed, rate: number): Supplier | undefined {
+    const others = this.#candidates(feed).filter((one) => one !== feed.supplier && this.#isLevel(one, feed))
+    const tried = others.filter((one) => one.isTried && one !== this.#origin)
+    const usual = tried.length === 0 ? Infinity : tried.reduce((sum, one) => sum + capacityOf(one), 0) / tried.length
+    const promiseOf = (one: Supplier): number => (one.isTried ? capacityOf(one) / (one.sites + 1) : one === this.#origin ? Infinity : usual)
+    return others.filter((one) => promiseOf(one) > GAIN * rate).sort((a, b) => promiseOf(b) - promiseOf(a) || 0)[0]
   }
 
   /** An outbound origin supplies its own site, and other sites only if no ordinary peer can. */
@@ -180,6 +201,11 @@ export class SiteSuppliers {
     to.sites++
     to.isTried = true
     this.#feeds.add(feed)
+    this.#chooseSpare(feed)
+  }
+
+  #chooseSpare(feed: Feed): void {
+    feed.spare = feed.supplier === this.#origin && this.#peers.size > 0 ? this.#random.pick([...this.#peers.values()]) : undefined
     this.#moved(feed)
   }
 
