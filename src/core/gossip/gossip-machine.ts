@@ -22,13 +22,12 @@ import { BroadcastMachine } from './broadcast/broadcast-machine.ts'
 import type { BroadcastOutput } from './broadcast/broadcast-types.ts'
 import { isPolycast } from './polycast-tag.ts'
 import { OutboundPart, type OutboundOptions } from './outbound/outbound-part.ts'
-import type { StandingInput, StandingOutput } from './outbound/outbound-types.ts'
+import { EXTENSION, type StandingInput, type StandingOutput } from './outbound/outbound-types.ts'
 import { SerfMachine } from './serf/serf.ts'
 import type { SerfInput, SerfMember, SerfOptions, SerfOutput } from './serf/serf-types.ts'
 import { StateMachine } from './state/state-machine.ts'
 import type { StateOutput } from './state/state-types.ts'
 
-const EXTENSION = 0x50
 const PART_STATE = 1
 const PART_BROADCAST = 2
 /**

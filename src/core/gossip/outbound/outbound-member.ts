@@ -13,7 +13,7 @@ import { encodeListing } from './listing.ts'
 import { decodeOutboundMessage, encodeOutboundMessage, type OutboundMessage, type RefusalCause } from './outbound-messages.ts'
 import { GRACE_MS, type OutboundHost, type StandingInput } from './outbound-types.ts'
 import { RecentPayloads } from './recent-payloads.ts'
-import { ViewMirror } from './view-mirror.ts'
+import type { ViewMirror } from './view-mirror.ts'
 
 /** The longest pause stays below `GRACE_MS`, so that the members of a restarted seed are back before it gives them up. */
 const REDIAL = { firstMs: 1000, maxMs: 20_000 }
@@ -29,9 +29,18 @@ const REFUSAL_TEXTS: Readonly<Record<RefusalCause, (seed: string, detail: string
   other: (seed, detail) => `the seed ${seed} refuses: ${detail}`,
 }
 
+/** The parts of its machine that a member uses. */
+export interface MemberHost extends Omit<OutboundHost, 'serf' | 'state' | 'forget'> {
+  readonly serf: Pick<OutboundHost['serf'], 'self' | 'handle'>
+  readonly state: Pick<OutboundHost['state'], 'foreignEntries'>
+}
+
+/** The simulator has mirrors that share one view, since thousands of views do not fit into its memory. */
+export type Mirror = Pick<ViewMirror, keyof ViewMirror>
+
 export class OutboundMember {
-  readonly mirror: ViewMirror
-  readonly #host: OutboundHost
+  readonly mirror: Mirror
+  readonly #host: MemberHost
   readonly #random: Random
   readonly #recent: RecentPayloads = new RecentPayloads()
   #place: NonNullable<SerfMember['outbound']>
@@ -46,11 +55,11 @@ export class OutboundMember {
   #problem: string | undefined = 'it has not dialled a seed yet'
 
   /** `start` grows with each start of the node. */
-  constructor(host: OutboundHost, start: number, random: Random) {
+  constructor(host: MemberHost, mirror: Mirror, start: number, random: Random) {
     this.#host = host
     this.#random = random
     this.#place = { seed: '', site: '', seenAddress: '', start }
-    this.mirror = new ViewMirror(host)
+    this.mirror = mirror
   }
 
   /** The reason why there is no link; undefined while there is one. */

@@ -11,6 +11,7 @@ import { VOUCHED_KEY, type ListingChange } from './listing.ts'
 import { OutboundMember } from './outbound-member.ts'
 import type { OutboundHost, StandingInput } from './outbound-types.ts'
 import { Roster } from './roster.ts'
+import { ViewMirror } from './view-mirror.ts'
 import { Vouching } from './vouching.ts'
 
 export const DEFAULT_MAX_STANDING_LINKS = 5000
@@ -52,7 +53,8 @@ export class OutboundPart {
       },
     }
     this.roster = new Roster(host, { ...SERF_TIMES, ...options.times })
-    if (options.isOutbound === true) this.own = new OutboundMember(host, options.generation, options.random.fork('outbound'))
+    if (options.isOutbound === true)
+      this.own = new OutboundMember(host, new ViewMirror(host), options.generation, options.random.fork('outbound'))
     else this.vouching = new Vouching(host, this.roster, options.maxStandingLinks ?? DEFAULT_MAX_STANDING_LINKS)
     this.vouching?.recall(options.savedRoster ?? [], now)
   }

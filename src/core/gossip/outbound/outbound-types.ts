@@ -8,6 +8,12 @@ import type { ListingChange } from './listing.ts'
 /** A member without a standing link counts as failed after this time. It covers the loss of a seed, and the way to the next one. */
 export const GRACE_MS = 30_000
 
+/** A member pings sooner than its seed, since only the member can make a new link. Routers forget a silent connection after 45 s or more. */
+export const HEARTBEAT_MS: Readonly<Record<'member' | 'seed', number>> = { member: 5000, seed: 10_000 }
+
+/** The first byte of an extension, and of a notice among the payloads of the trees. No message of Serf begins with it. */
+export const EXTENSION = 0x50
+
 export type StandingInput =
   /** There is a new standing link with the node `name`. On a seed, `mark` is the address that it comes from; on a member, its LAN. */
   | { readonly type: 'standing-opened'; readonly link: number; readonly name: string; readonly mark: string; readonly site?: string }

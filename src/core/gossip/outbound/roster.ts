@@ -29,8 +29,8 @@ export class Roster {
   readonly #entries: Map<string, Entry> = new Map()
   /** The members as they were last reported. */
   readonly #listed: Map<string, SerfMember> = new Map()
-  /** The names that records have given as their seed. */
-  readonly #seeds: Set<string> = new Set()
+  /** The names that records have given as their seed, each with the time of its loss. Gossip forgets that time when a seed is retired. */
+  readonly #seeds: Map<string, number | undefined> = new Map()
   #dueAt = Infinity
 
   constructor(host: OutboundHost, times: RosterTimes) {
@@ -78,7 +78,7 @@ export class Roster {
     const written = value && name !== this.#host.name ? decodeVouched(name, value, this.#host.wallOffsetMs, now) : undefined
     if (written === undefined) this.#entries.delete(name)
     else this.#entries.set(name, { written, learnedAt: now, isRecalled, dueAt: Infinity })
-    if (written !== undefined) this.#seeds.add(written.outbound!.seed)
+    if (written !== undefined) this.#noteSeed(written.outbound!.seed, undefined)
     this.#judge(name, now)
   }
 
@@ -86,7 +86,14 @@ export class Roster {
   gossipChanged(name: string, now: number): void {
     if (this.#entries.has(name)) this.#judge(name, now)
     if (!this.#seeds.has(name)) return
+    this.#noteSeed(name, now)
     for (const [other, { written }] of [...this.#entries]) if (written.outbound!.seed === name) this.#judge(other, now)
+  }
+
+  /** `forgottenAt` counts for a seed that gossip does not know. */
+  #noteSeed(name: string, forgottenAt: number | undefined): void {
+    const seed = this.#host.serf.member(name)
+    this.#seeds.set(name, seed !== undefined && isUp(seed) ? undefined : (this.#seeds.get(name) ?? seed?.changedAt ?? forgottenAt))
   }
 
   #judge(name: string, now: number): void {
@@ -114,7 +121,7 @@ export class Roster {
     const { written, learnedAt } = entry
     const seed = this.#host.serf.member(written.outbound!.seed)
     if (!isUp(written) || (seed !== undefined && isUp(seed))) return written
-    const failedAt = (seed?.changedAt ?? learnedAt) + GRACE_MS
+    const failedAt = (this.#seeds.get(written.outbound!.seed) ?? seed?.changedAt ?? learnedAt) + GRACE_MS
     return this.#isPast(entry, failedAt, now) ? { ...written, status: 'failed', changedAt: failedAt } : written
   }
 

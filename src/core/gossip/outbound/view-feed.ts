@@ -24,10 +24,11 @@ export class ViewFeed {
   readonly #untold: Map<string, Row> = new Map()
   /** The messages of the buckets that have not changed since a link needed them. */
   readonly #encoded: Map<number, Uint8Array[]> = new Map()
-  #toldAt = -Infinity
+  #toldAt: number
 
-  constructor(host: OutboundHost, members: readonly SerfMember[]) {
+  constructor(host: OutboundHost, members: readonly SerfMember[], now: number) {
     this.#host = host
+    this.#toldAt = now
     for (const member of members) this.memberChanged(member.name, member)
     for (const { node, generation } of host.state.nodes())
       for (const entry of host.state.entries(node)) this.stateChanged({ node, generation, ...entry })

@@ -7,6 +7,7 @@
 import { toHex } from '../../lib/bytes.ts'
 import { hashText } from '../../lib/text-hash.ts'
 import { isWireError } from '../../wire/wire-error.ts'
+import { DEFAULT_BROADCAST_SETTINGS } from '../broadcast/broadcast-types.ts'
 import { decodeSerfMessage, encodeSerfMessage } from '../codec/serf-codec.ts'
 import type { Query, QueryResponse } from '../codec/serf-messages.ts'
 import { CONFLICT_QUERY } from '../serf/internal-queries.ts'
@@ -15,13 +16,17 @@ import type { ForeignEntry } from '../state/state-types.ts'
 import type { Row } from './cluster-view.ts'
 import { decodeListing, decodeVouched, encodeVouched, isUp, VOUCHED_KEY, type Listing } from './listing.ts'
 import { decodeOutboundMessage, encodeOutboundMessage, type OutboundMessage, type RefusalCause } from './outbound-messages.ts'
-import { GRACE_MS, type OutboundHost, type StandingInput } from './outbound-types.ts'
+import { EXTENSION, GRACE_MS, type OutboundHost, type StandingInput } from './outbound-types.ts'
 import { RecentPayloads } from './recent-payloads.ts'
 import type { Roster } from './roster.ts'
 import { ViewFeed } from './view-feed.ts'
 
 /** The most open queries of linked members. Replies to the oldest are dropped. */
 const MAX_ASKED = 4096
+/** A link without a hello does not count towards the limit, so it ends after this time. A hello may have a megabyte, on a thin line. */
+const HELLO_WITHIN_MS = 45_000
+/** Each node writes only generations with its own remainder by this number. So two writers of one record rarely choose the same. */
+const GENERATION_STEP = 1024
 
 interface Held {
   readonly link: number
@@ -30,6 +35,8 @@ interface Held {
   /** Both are set by the hello. */
   place?: NonNullable<SerfMember['outbound']>
   generation?: number
+  /** The start of the agent whose record the hello has replaced. */
+  replacedStart?: number | undefined
 }
 
 export class Vouching {
@@ -37,6 +44,8 @@ export class Vouching {
   readonly #roster: Roster
   readonly #maxLinks: number
   readonly #links: Map<number, Held> = new Map()
+  /** The links that wait for their hello, and when that ends. The earliest is first. */
+  readonly #ungreeted: Map<Held, number> = new Map()
   /** The links whose hello was accepted. */
   readonly #byName: Map<string, Held> = new Map()
   /** The members that this seed vouches for without a link, and when that ends. The earliest is first. */
@@ -46,6 +55,8 @@ export class Vouching {
   readonly #recent: RecentPayloads = new RecentPayloads()
   /** Made for the first link, since most nodes never have one. */
   #feed: ViewFeed | undefined
+  /** The link whose notice is being passed on. Nothing would recognise a notice that came back to its sender. */
+  #noticeLink: number | undefined
 
   constructor(host: OutboundHost, roster: Roster, maxLinks: number) {
     this.#host = host
@@ -59,7 +70,8 @@ export class Vouching {
 
   nextDeadline(): number {
     const [unlinkedAt = Infinity] = this.#unlinked.values()
-    return Math.min(unlinkedAt, this.#feed?.nextDeadline() ?? Infinity)
+    const [ungreetedAt = Infinity] = this.#ungreeted.values()
+    return Math.min(unlinkedAt, ungreetedAt, this.#feed?.nextDeadline() ?? Infinity)
   }
 
   handleTimeout(now: number): void {
@@ -68,11 +80,19 @@ export class Vouching {
       this.#unlinked.delete(name)
       this.rewrite(name, { status: 'failed', changedAt: now }, now)
     }
+    for (const [held, endsAt] of this.#ungreeted) {
+      if (endsAt > now) break
+      this.#close(held, 'it has sent no hello', now)
+    }
     this.#feed?.flush(now)
   }
 
   handle(input: StandingInput, now: number): void {
-    if (input.type === 'standing-opened') return void this.#links.set(input.link, { ...input, seenAddress: input.mark })
+    if (input.type === 'standing-opened') {
+      const held = { link: input.link, name: input.name, seenAddress: input.mark }
+      this.#links.set(held.link, held)
+      return void this.#ungreeted.set(held, now + HELLO_WITHIN_MS)
+    }
     const links = input.link === undefined ? [...this.#links.values()] : [this.#links.get(input.link) ?? []].flat()
     for (const held of links) {
       if (input.type === 'standing-closed') this.#drop(held, now)
@@ -87,7 +107,7 @@ export class Vouching {
     const { name: self, state, wallOffsetMs } = this.#host
     for (const [name, value] of saved) {
       if (decodeVouched(name, value, wallOffsetMs, now)?.outbound!.seed !== self) this.#roster.note(name, value, now, true)
-      else state.writeFor(name, 1, [{ key: VOUCHED_KEY, value, ttlMs: undefined }], now)
+      else state.writeFor(name, this.#generationAfter(0), [{ key: VOUCHED_KEY, value, ttlMs: undefined }], now)
     }
   }
 
@@ -97,7 +117,7 @@ export class Vouching {
     const written = this.#roster.written(name)
     if (written === undefined) return
     const kept = state.foreignEntries(name, now).filter(({ key }) => key !== VOUCHED_KEY)
-    state.writeFor(name, state.generationOf(name) + 1, [this.#entryOf({ ...written, ...change }), ...kept], now)
+    state.writeFor(name, this.#generationAfter(state.generationOf(name)), [this.#entryOf({ ...written, ...change }), ...kept], now)
   }
 
   /** The record of an outbound member has been written, here or elsewhere. */
@@ -105,7 +125,9 @@ export class Vouching {
     const [held, written] = [this.#byName.get(name), this.#roster.written(name)]
     if (held === undefined) return this.#awaitLink(name, now)
     if (this.#host.state.generationOf(name) === held.generation) return
-    if (written !== undefined && isUp(written)) this.#replace(held, written.outbound!, now)
+    // A record that the hello has not replaced may be an old one that arrives late, so it proves no second machine.
+    if (written !== undefined && isUp(written) && written.outbound!.start === held.replacedStart)
+      this.#replace(held, written.outbound!, now)
     else this.#close(held, 'the cluster has another record of this member', now)
   }
 
@@ -125,7 +147,8 @@ export class Vouching {
     if (this.#roster.size === 0) return
     const bytes = payload()
     if (lastsMs > 0) this.#recent.add(bytes, now, lastsMs)
-    if (this.#byName.size > 0) this.#send(this.#feed!.links, { type: 'spread', bytes })
+    const links = this.#feed?.links.filter((link) => link !== this.#noticeLink) ?? []
+    if (links.length > 0) this.#send(links, { type: 'spread', bytes })
   }
 
   /** Outbound members have no vote in a conflict of names, since they gossip with neither claimant. */
@@ -180,22 +203,33 @@ export class Vouching {
     const place = { seed, seenAddress, start: member.outbound!.start, site: member.outbound!.site || siteOf(lan, seenAddress) }
     if (earlier !== undefined) this.#replace(earlier, place, now)
     held.place = place
-    held.generation = Math.max(Math.floor(now + wallOffsetMs), state.generationOf(name) + 1)
+    held.generation = this.#generationAfter(Math.max(Math.floor(now + wallOffsetMs), state.generationOf(name)))
+    held.replacedStart = this.#roster.written(name)?.outbound!.start
+    this.#ungreeted.delete(held)
     this.#byName.set(name, held)
     this.#unlinked.delete(name)
     this.#write(held, [this.#entryOf({ ...member, outbound: place }), ...entries.filter(({ key }) => key !== VOUCHED_KEY)], now)
     if (!this.#links.has(link)) return
     this.#send([link], { type: 'welcome', ...place, ...serf.clocks() })
-    const gossipers = serf.members().filter((one) => this.#roster.member(one.name) === undefined)
-    this.#feed ??= new ViewFeed(this.#host, [...gossipers, ...this.#roster.members()])
+    // An outbound member's record replaces that of its earlier life in gossip.
+    this.#feed ??= new ViewFeed(this.#host, [...serf.members(), ...this.#roster.members()], now)
     this.#feed.add(link, hashes)
     for (const bytes of missedMs === 0 ? [] : this.#recent.since(now - missedMs, now)) this.#send([link], { type: 'spread', bytes })
   }
 
-  /** A query gets this seed's endpoint, so that its replies come here. */
-  #spreadFor({ name }: Held, payload: Uint8Array, now: number): void {
+  /** A query gets this seed's endpoint, so that its replies come here. A payload that other nodes would refuse is dropped. */
+  #spreadFor({ link, name }: Held, payload: Uint8Array, now: number): void {
+    if (payload.length > DEFAULT_BROADCAST_SETTINGS.maxPayloadBytes) return
+    if (payload[0] === EXTENSION) {
+      this.#noticeLink = link
+      this.#host.deliver(payload, true, now)
+      this.#noticeLink = undefined
+      return
+    }
     const message = decodeSerfMessage(payload)
-    if (isWireError(message) || message.type !== 'query') return this.#host.deliver(payload, true, now)
+    if (isWireError(message)) return
+    if (message.type === 'user-event') this.#host.deliver(payload, true, now)
+    if (message.type !== 'query') return
     const { address, port } = this.#host.serf.self()
     this.#askers.set(`${message.time} ${message.id}`, name)
     if (this.#askers.size > MAX_ASKED) this.#askers.delete(this.#askers.keys().next().value!)
@@ -217,6 +251,11 @@ export class Vouching {
     if (member?.outbound !== undefined) return member
     this.#close(held, 'its record is not understood', now)
     return undefined
+  }
+
+  #generationAfter(known: number): number {
+    const generation = known - (known % GENERATION_STEP) + (hashText(this.#host.name) % GENERATION_STEP)
+    return generation > known ? generation : generation + GENERATION_STEP
   }
 
   #entryOf(member: Listing): ForeignEntry {
@@ -248,6 +287,7 @@ export class Vouching {
 
   #drop(held: Held, now: number): void {
     this.#links.delete(held.link)
+    this.#ungreeted.delete(held)
     this.#feed?.remove(held.link)
     if (this.#byName.get(held.name) !== held) return
     this.#byName.delete(held.name)

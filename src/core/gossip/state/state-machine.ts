@@ -123,6 +123,7 @@ export class StateMachine {
     if (node === this.#store.own.node || this.#store.take(section, now) !== 'applied') return false
     this.#changedAt = now
     this.#rumor(node, from, false)
+    this.#push(now)
     return true
   }
 

@@ -1,6 +1,6 @@
 /** `GossipMachine`s with all their layers on a virtual network. It counts the encoded bytes that they send. */
 import { Random } from '../../lib/random.ts'
-import { GossipMachine, type GossipInput, type GossipOutput } from '../gossip-machine.ts'
+import { GossipMachine, type GossipInput, type GossipOptions, type GossipOutput } from '../gossip-machine.ts'
 import { POLYCAST_TAG } from '../polycast-tag.ts'
 import { encodePacketMessage } from '../codec/memberlist-codec.ts'
 import type { PacketMessage } from '../codec/memberlist-messages.ts'
@@ -32,8 +32,8 @@ export class VirtualGossipCluster extends VirtualNetwork<GossipInput, GossipOutp
   }
 
   /** Starts a node. Without `isPolycast` it lacks the tag, so the others treat it as a Serf agent. */
-  add(node: string, isPolycast = true): void {
-    const endpoint = this.freeEndpoint()
+  add(node: string, isPolycast = true, options: Partial<GossipOptions> = {}): void {
+    const { endpoint = this.freeEndpoint() } = options
     const machine = new GossipMachine(
       {
         node,
@@ -47,6 +47,7 @@ export class VirtualGossipCluster extends VirtualNetwork<GossipInput, GossipOutp
         messageBytes: (message: PacketMessage) => PART_OVERHEAD_BYTES + encodePacketMessage(message).length,
         packetBytes: 1393,
         keyring: undefined,
+        ...options,
       },
       this.now,
     )

@@ -60,6 +60,8 @@ export class VirtualNetwork<
   onPacket: (from: string, to: string, messages: readonly PacketMessage[]) => void = () => {}
   /** Sees each message on a stream before it is sent. */
   onStream: (message: StreamMessage) => void = () => {}
+  /** Sees each output that is not traffic. It must not give a machine an input at once. */
+  protected onEvent: (host: Host<Input, Kind>, output: Output) => void = () => {}
   readonly events: NetworkEvent<Output>[] = []
   readonly hosts: Map<string, Host<Input, Kind>> = new Map()
   readonly #random: Random
@@ -125,7 +127,7 @@ export class VirtualNetwork<
   freeze(node: string, ms: number): void {
     const host = this.host(node)
     host.waiting = []
-    this.#at(this.now + ms, () => {
+    this.at(this.now + ms, () => {
       const inputs = host.waiting ?? []
       host.waiting = undefined
       this.#wake(host)
@@ -175,7 +177,7 @@ export class VirtualNetwork<
     )
     if (deadline >= host.wakeAt) return
     host.wakeAt = deadline
-    this.#at(Math.max(deadline, this.now), () => {
+    this.at(Math.max(deadline, this.now), () => {
       if (host.wakeAt === deadline) this.#wake(host)
     })
   }
@@ -229,6 +231,7 @@ export class VirtualNetwork<
         return
       default:
         this.events.push({ at: this.now, node: host.node, output: given })
+        this.onEvent(host, given)
     }
   }
 
@@ -241,10 +244,10 @@ export class VirtualNetwork<
 
   #pass(from: Host<Input, Kind>, to: Host<Input, Kind> | undefined, kind: 'packet' | 'stream', input: Input | TransportInput): void {
     if (to === undefined || !this.isOpen(from.node, to.node, kind)) return
-    this.#at(this.now + MIN_LATENCY_MS + this.#random.float() * LATENCY_SPREAD_MS, () => this.#deliver(to, input))
+    this.at(this.now + MIN_LATENCY_MS + this.#random.float() * LATENCY_SPREAD_MS, () => this.#deliver(to, input))
   }
 
-  #at(at: number, run: () => void): void {
+  protected at(at: number, run: () => void): void {
     this.#scheduled++
     this.#agenda.push(at, run)
   }

@@ -3,7 +3,7 @@
  * (docs/specs/22-outbound.md §2). They carry calls and gossip's messages, and never chunks. So no delivery delays a call.
  */
 import { copyBytes } from '../../../../core/lib/bytes.ts'
-import type { StandingInput, StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
+import { HEARTBEAT_MS, type StandingInput, type StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
 import { FRAME_TYPES } from '../../../../core/swarm/frames.ts'
 import { LinksMachine } from '../../../../core/swarm/links/links-machine.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
@@ -13,8 +13,6 @@ import type { LinkSeal, Sealed } from '../links/link-seal.ts'
 import { sealedInto } from '../links/link-sockets.ts'
 import { Link, type Hello, type LinkOwner } from '../links/link.ts'
 
-/** A member pings sooner than its seed, since only the member can make a new link. Routers forget a silent connection after 45 s or more. */
-const HEARTBEAT_MS = { member: 5000, seed: 10_000 }
 /** How often the certificates are examined again, because they may expire. */
 const EXAMINE_EVERY_MS = 60_000
 
