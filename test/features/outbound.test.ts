@@ -69,7 +69,7 @@ test('outbound members are full members', async (all) => {
       await cluster.file('app/version', Buffer.from(version))
       await ok(s1, 'send', path.join(cluster.directory, 'app'), '--to', 'a1,b1', '--dest', 'app', '--release')
     }
-    await ok(s1, 'undo', '--to', 'a1,b1', '--dest', 'app')
+    await ok(s1, 'undo', 'app')
     for (const agent of [a1, b1]) assert.equal(await readFile(agent.received('app/current/version'), 'utf8'), '1')
   })
 
@@ -94,7 +94,7 @@ test('outbound members are full members', async (all) => {
     await all.test(`events and queries of ${asker.name} reach all, and are counted`, async () => {
       const answers = await ok(asker, 'query', 'who')
       for (const name of names) assert.match(answers, new RegExp(`${name}\\W+${name}`))
-      const report = JSON.parse(await ok(asker, 'event', 'hello', asker.name, '--report', '--json')) as Record<string, unknown>
+      const { report } = JSON.parse(await ok(asker, 'event', 'hello', asker.name, '--report', '--json')) as { report: Record<string, unknown> }
       assert.deepEqual([report['missing'], report['members']], [[], names.map((name) => ({ name, outcome: 'done' }))])
       assert.equal(report['reached'], report['of'])
     })
@@ -112,7 +112,7 @@ test('outbound members are full members', async (all) => {
         (await reader.cli('state', 'get', writer.name, 'mood')).stdout.includes(`of ${writer.name}`),
       )
       await ok(writer, 'pub', `news.${writer.name}`, 'open')
-      assert.match(await ok(reader, 'sub', `news.${writer.name}`, '--from', 'start', '--count', '1'), /open/)
+      assert.match(await ok(reader, 'sub', `news.${writer.name}`, '--from', '0', '--count', '1'), /open/)
     }
   })
 

@@ -91,7 +91,7 @@ export const ROOMS: readonly Room[] = [
     folder: 'src/core/gossip',
     about:
       '`codec/`: the wire format of memberlist and Serf; `swim/`: membership (SWIM with Lifeguard); `serf/`: tags, events, queries ' +
-      "and keys; `state/`: each node's keys, known to all; `broadcast/`: the trees that carry events. `gossip-machine.ts` joins them",
+      "and keys; `state/`: each node's keys, known to all; `broadcast/`: the trees that carry events; `outbound/`: members that do not gossip. `gossip-machine.ts` joins them",
     packages: ['re2js'],
     mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'],
     isPure: true,
@@ -169,7 +169,7 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom(
     'data-plane',
-    'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `compression/`, `multicast/`, `live/`, `rates/`, `meters/`, `buffers/`',
+    'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `outbound/`: the ways to members that only dial; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `compression/`, `multicast/`, `live/`, `rates/`, `meters/`, `buffers/`',
     'threads monitoring certificates sources store multicast',
   ),
   agentRoom('membership', 'members, tags and selectors'),

@@ -10,19 +10,20 @@ const CERTIFICATE_MARGIN_MS = 7 * 86_400_000
 const RECENT_MS = 15 * 60_000
 const MAX_LOG_CODES = 3
 /** These lines of the log have a problem of their own here while their cause lasts. */
-const SAID_OTHERWISE: ReadonlySet<string> = new Set(['member-dead', 'machine-retired', 'join-unanswered'])
+const SAID_OTHERWISE: ReadonlySet<string> = new Set(['member-dead', 'machine-retired', 'join-unanswered', 'no-standing-link'])
 
 type Problem = Status['problems'][number]
 
 /** The problems of an agent that answers, and then its warnings. */
 export async function problemsOf(answers: Answers, cluster: NonNullable<Status['cluster']>, now: number): Promise<Problem[]> {
-  const [{ seedFindings }, { diskFindings }] = await Promise.all([
+  const [{ seedFindings }, { unseenFindings }, { diskFindings }] = await Promise.all([
     import('../../agent/operations/doctor/seed-findings.ts'),
+    import('../../agent/operations/doctor/outbound-findings.ts'),
     import('../../agent/operations/doctor/full-disks.ts'),
   ])
   const { info, members, own } = answers
   const isSecured = members.some(({ name, certificateExpiresAt }) => name === info.name && certificateExpiresAt !== undefined)
-  const findings = [...diskFindings(info.name, own?.fullDisk), ...(isSecured && info.isRetired !== true ? seedFindings(members) : [])]
+  const findings = [...diskFindings(info.name, own?.fullDisk), ...(isSecured && info.isRetired !== true ? [...seedFindings(members), ...unseenFindings(members)] : [])]
   const all: Problem[] = [
     ...agentProblems(answers, isSecured, now),
     ...memberProblems(answers, cluster, isSecured),

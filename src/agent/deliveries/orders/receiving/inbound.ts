@@ -126,6 +126,7 @@ export class Inbounds {
     { id, lead, attempt, anewFrom, order, remainingMs, retryOf, ...terms }: OfferParams & Pick<InboundTerms, 'image'>,
     from: Caller,
   ): Promise<ReceiverStateResult> {
+    if (attempt === 0) this.#warnIfBlind(id, from.name)
     try {
       const offer = { id, from, lead, attempt, anewFrom, order, remainingMs, retryOf, terms }
       return await this.#request((request) => ({ type: 'offer', request, ...offer }))
@@ -138,6 +139,15 @@ export class Inbounds {
         )
       throw error
     }
+  }
+
+  /** An older coordinator cannot be told that it leaves members out, so the log of its receivers says it. */
+  #warnIfBlind(delivery: string, from: string): void {
+    const { calls, log } = this.#parts
+    if (calls.supports(from, 'outbound-members') || calls.member(from) === undefined) return
+    const unseen = calls.live().filter(({ outbound }) => outbound !== undefined).length
+    if (unseen > 0)
+      log.warn({ logCode: 'order-misses-outbound', delivery, from, unseen }, 'an older agent has ordered this, and does not see the outbound members')
   }
 
   cancel(params: CancelParams, from: Caller): Promise<CancelResult> {
