@@ -94,7 +94,9 @@ test('outbound members are full members', async (all) => {
     await all.test(`events and queries of ${asker.name} reach all, and are counted`, async () => {
       const answers = await ok(asker, 'query', 'who')
       for (const name of names) assert.match(answers, new RegExp(`${name}\\W+${name}`))
-      const { report } = JSON.parse(await ok(asker, 'event', 'hello', asker.name, '--report', '--json')) as { report: Record<string, unknown> }
+      const { report } = JSON.parse(await ok(asker, 'event', 'hello', asker.name, '--report', '--json')) as {
+        report: Record<string, unknown>
+      }
       assert.deepEqual([report['missing'], report['members']], [[], names.map((name) => ({ name, outcome: 'done' }))])
       assert.equal(report['reached'], report['of'])
     })

@@ -152,7 +152,7 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom(
     'sources',
-    'reads files, http(s), FTP (`ftp/`), S3 (`s3/`) and hubs (`hub/`), large ones side by side (`ranges/`); `kinds/` has a row for each scheme',
+    'reads files, http(s), FTP (`ftp/`), S3 (`s3/`) and hubs (`hub/`), large ones side by side (`ranges/`), through proxies too (`proxies/`); `kinds/` has a row for each scheme',
     'threads',
   ),
   agentRoom(
@@ -170,7 +170,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'data-plane',
     'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `outbound/`: the ways to members that only dial; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `compression/`, `multicast/`, `live/`, `rates/`, `meters/`, `buffers/`',
-    'threads monitoring certificates sources store multicast',
+    'threads monitoring network certificates sources store multicast',
   ),
   agentRoom('membership', 'members, tags and selectors'),
   agentRoom(
@@ -249,7 +249,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'chains',
     "the one mechanism under topics and streams: own chains, copies, readers' places (docs/specs/16-chains.md)",
-    'store gossip data-plane calls',
+    'membership store gossip data-plane calls',
   ),
   agentRoom('topics', 'subscriptions, and the rules for slow subscribers', 'gossip calls chains'),
   agentRoom('streams', 'sources, viewers and playlists of live streams', 'chains'),
@@ -257,7 +257,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'doctor',
     "`polycast doctor`: gossip's findings, whether the ports answer from both sides, certificates, clocks and disks, the rates of links",
-    'network membership certificates gossip store data-plane',
+    'network membership certificates gossip store data-plane calls',
   ),
   agentRoom(
     'board',
@@ -289,7 +289,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'setup',
     '`polycast up`: finds a cluster, secures the machine, starts its agent as a service or in the background, and has a member try its ports',
-    'network membership certificates store multicast doctor access config trust http startup',
+    'network membership certificates sources store multicast doctor access config trust http startup',
   ),
   agentRoom(
     'support',

@@ -194,7 +194,8 @@ export const LOG_CODES = {
   },
   'order-misses-outbound': {
     level: 'warn',
-    meaning: 'An agent before 0.4.0 has ordered a delivery. It does not see outbound members, so they do not get it, even if its selector matches them.',
+    meaning:
+      'An agent before 0.4.0 has ordered a delivery. It does not see outbound members, so they do not get it, even if its selector matches them.',
     advice: 'If they are to get it, give the order again at a newer agent. Upgrade the agent that is named.',
     page: 'docs/operating/branches.md#limits',
   },

@@ -7,8 +7,8 @@
  * - The broadcast machine (`broadcast/`) carries events between Polycast nodes along a tree, faster and more cheaply than gossip.
  * - Outbound members (`outbound/`) do not gossip. A seed vouches for each, and passes it the news over a standing link.
  *
- * Serf's layer is the base. It tells the state and the trees which Polycast nodes are up, and carries their messages as extensions. An extension is a
- * user message that begins with 0x50, and Serf agents never get one:
+ * Serf's layer is the base. It tells the state and the trees which Polycast nodes are up, and carries their messages as
+ * extensions. An extension is a user message that begins with 0x50, and Serf agents never get one:
  *
  *   extension = 50, u8 part, bytes         part: 1 state (docs/specs/05-state.md), 2 trees (docs/specs/06-broadcast.md)
  *

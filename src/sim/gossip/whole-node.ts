@@ -139,6 +139,10 @@ function toldOf(output: GossipOutput): SimOutput | undefined {
     case 'snapshot':
     case 'recalled':
     case 'name-kept':
+    case 'standing':
+    case 'standing-close':
+    case 'standing-dial':
+    case 'standing-send':
       return undefined
   }
 }

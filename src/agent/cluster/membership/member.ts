@@ -37,7 +37,7 @@ export function swarmAddressOf({ name, address, swarmPort, outbound }: Member): 
   return outbound === undefined ? formatAddress(address, swarmPort) : outboundAddress(name)
 }
 
-/** Whether a member may do work for all others, such as keeping copies or reading a source. An outbound one has a thin line, and is often off. */
+/** Whether a member may keep copies or read a source for all others. An outbound one has a thin line, and is often off. */
 export function canServeAll({ outbound }: Member): boolean {
   return outbound === undefined
 }

@@ -16,7 +16,7 @@ import { parseHandler } from '../../cluster/gossip/handlers/handler-spec.ts'
 import { tagsProblem } from '../../cluster/membership/member.ts'
 import { parseHook } from '../../deliveries/releases/hook-spec.ts'
 import { parseUpstream } from '../../deliveries/cache/upstream.ts'
-import { parseProxy } from '../../transfer/sources/proxy.ts'
+import { parseProxy } from '../../transfer/sources/proxies/proxy.ts'
 import { formatBytes, formatDuration, formatRate, parseBytes, parseDuration, parseRate } from './units.ts'
 import type { OptionRow } from './option.ts'
 

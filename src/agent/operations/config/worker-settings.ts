@@ -7,7 +7,7 @@ import type { S3Settings } from '../../deliveries/contents/s3/s3-settings.ts'
 import type { WorkerOptions } from '../../transfer/data-plane/data-plane-protocol.ts'
 import type { GossipWorkerOptions } from '../../cluster/gossip/gossip-protocol.ts'
 import type { DiscoverySettings } from '../../transfer/multicast/discovery/discovery.ts'
-import { proxySettings } from '../../transfer/sources/proxy.ts'
+import { proxySettings } from '../../transfer/sources/proxies/proxy.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 
 /** The values that a worker needs beside the configuration. */

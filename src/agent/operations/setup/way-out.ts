@@ -1,8 +1,8 @@
 /** Lets this process reach seeds through a proxy, where it cannot reach them directly. */
 import { useWayOut } from '../../base/certificates/join-client.ts'
 import type { OutboundMark } from '../../base/certificates/outbound-mark.ts'
-import { proxySettings, type ProxySettings } from '../../transfer/sources/proxy.ts'
-import { connectOutwards } from '../../transfer/sources/tunnel.ts'
+import { proxySettings, type ProxySettings } from '../../transfer/sources/proxies/proxy.ts'
+import { connectOutwards } from '../../transfer/sources/proxies/tunnel.ts'
 import type { AgentConfig } from '../config/options.ts'
 
 export interface WayOut {

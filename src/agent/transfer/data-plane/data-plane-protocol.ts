@@ -8,7 +8,7 @@ import type { RangeSettings } from '../sources/ranges/range-reader.ts'
 import type { Caller } from './plane-types.ts'
 import type { SavedState } from './rest/saved-state.ts'
 import type { StandingInput } from '../../../core/gossip/outbound/outbound-types.ts'
-import type { ProxySettings } from '../sources/proxy.ts'
+import type { ProxySettings } from '../sources/proxies/proxy.ts'
 import { outboundAddress } from '../../../core/swarm/outbound-address.ts'
 import { formatAddress } from '../../base/addresses.ts'
 

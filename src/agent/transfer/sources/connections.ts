@@ -15,9 +15,9 @@ import { unlessAborted } from '../../base/waiting.ts'
 import { allowedAddresses, refuseLiteral, type AllowAddress } from './address-filter.ts'
 import { dial } from './dial.ts'
 import { ofProxy, toldFailure, TransientError } from './network-failure.ts'
-import { proxyFor, type Proxy, type ProxySettings } from './proxy.ts'
+import { proxyFor, type Proxy, type ProxySettings } from './proxies/proxy.ts'
 import { secure, type SourceTls } from './source-tls.ts'
-import { openSocks } from './socks.ts'
+import { openSocks } from './proxies/socks.ts'
 import { bareHost, portOf } from './location.ts'
 
 /** How connections are made. */

@@ -10,7 +10,7 @@ import { cancelledBy } from './cancel.ts'
 import { wayThrough, type Connections } from './connections.ts'
 import { decodePercent, redirectTarget, showUrl } from './location.ts'
 import { explainFailure, sourceFailure, TransientError } from './network-failure.ts'
-import type { Proxy } from './proxy.ts'
+import type { Proxy } from './proxies/proxy.ts'
 
 /** The wait for the head of an answer is counted in steps. A pause of this process then takes one step, and is not blamed on the server. */
 const HEAD_STEPS = 4

@@ -36,7 +36,7 @@ import {
 } from './http-identity.ts'
 import { AS_STORED, mediaTypeFrom, nameFromDisposition, nameFromUrl, showUrl } from './location.ts'
 import { isPassing, TransientError } from './network-failure.ts'
-import { NO_PROXIES, type ProxySettings } from './proxy.ts'
+import { NO_PROXIES, type ProxySettings } from './proxies/proxy.ts'
 import { MIN_RANGED_BYTES } from './ranges/download-plan.ts'
 import { retryAfter, Retrying, type RetrySettings } from './retry-pause.ts'
 import type { Refusal } from './s3/refusal.ts'

@@ -2,7 +2,7 @@
 import { isIP, type Socket } from 'node:net'
 import { connect, type ConnectionOptions, type SecureContext, type TLSSocket } from 'node:tls'
 import { unlessAborted } from '../../base/waiting.ts'
-import type { ProxySettings } from './proxy.ts'
+import type { ProxySettings } from './proxies/proxy.ts'
 
 /** The TLS settings of one source. They also apply where it redirects to, as with container engines, but not to proxies. */
 export interface SourceTls {

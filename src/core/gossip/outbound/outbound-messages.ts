@@ -31,7 +31,7 @@ import type { ForeignEntry } from '../state/state-types.ts'
 import { BUCKETS, type Row } from './cluster-view.ts'
 import { MAX_LISTING_BYTES } from './listing.ts'
 
-/** `full`: the seed has as many links as it takes. `gossiping`: a member that gossips has the name. `name-conflict`: an outbound one has. */
+/** `full`: the seed is at its limit. `gossiping`: a member that gossips has the name. `name-conflict`: an outbound one has. */
 export const REFUSALS = ['other', 'full', 'gossiping', 'name-conflict'] as const
 export type RefusalCause = (typeof REFUSALS)[number]
 

@@ -15,7 +15,7 @@ export const HEARTBEAT_MS: Readonly<Record<'member' | 'seed', number>> = { membe
 export const EXTENSION = 0x50
 
 export type StandingInput =
-  /** There is a new standing link with the node `name`. On a seed, `mark` is the address that it comes from; on a member, its LAN. */
+  /** A new link with the node `name`. On a seed, `mark` is the address that it comes from; on a member, its LAN. */
   | { readonly type: 'standing-opened'; readonly link: number; readonly name: string; readonly mark: string; readonly site?: string }
   | { readonly type: 'standing-message'; readonly link: number; readonly bytes: Uint8Array }
   /** Without `link`, all links have ended, or a dial has failed. */

@@ -334,9 +334,11 @@ export class SerfMachine {
       case 'spread':
         return this.#spread(input.bytes, now)
       case 'pass-response':
-        return void this.#queries.pass(input.to, input.response)
+        this.#queries.pass(input.to, input.response)
+        return undefined
       case 'witness':
-        return void this.#witness(input.eventTime, input.queryTime, input.ignoresOlder)
+        this.#witness(input.eventTime, input.queryTime, input.ignoresOlder)
+        return undefined
       case 'send-extension':
         return this.#sendExtension(input.to, input.bytes)
     }

@@ -11,7 +11,7 @@ import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sour
 import type { Listed } from '../../../transfer/sources/kinds/listed-source.ts'
 import { ArchivedObjects, type ArchiveCheck } from '../../../transfer/sources/s3/archived.ts'
 import { Bucket, nameOf, signedBy } from '../../../transfer/sources/s3/bucket.ts'
-import { listObjects } from '../../../transfer/sources/s3/listing.ts'
+import { listObjects } from '../../../transfer/sources/s3/bucket-listing.ts'
 import { markOf, treeOf, type PrefixTree } from '../../../transfer/sources/s3/prefix-tree.ts'
 import { isArchived } from '../../../transfer/sources/s3/refusal.ts'
 import { MAX_SIGNED_KEYS, type Signatures } from '../../../transfer/sources/s3/signature.ts'

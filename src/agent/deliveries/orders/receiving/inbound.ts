@@ -147,7 +147,10 @@ export class Inbounds {
     if (calls.supports(from, 'outbound-members') || calls.member(from) === undefined) return
     const unseen = calls.live().filter(({ outbound }) => outbound !== undefined).length
     if (unseen > 0)
-      log.warn({ logCode: 'order-misses-outbound', delivery, from, unseen }, 'an older agent has ordered this, and does not see the outbound members')
+      log.warn(
+        { logCode: 'order-misses-outbound', delivery, from, unseen },
+        'an older agent has ordered this, and does not see the outbound members',
+      )
   }
 
   cancel(params: CancelParams, from: Caller): Promise<CancelResult> {

@@ -5,7 +5,7 @@ import type { HostSettings, RegistrySettings, RegistrySettingsFile, UpstreamSett
 import { isLoopback, parseAddress } from '../../../base/addresses.ts'
 import { explainError } from '../../../base/errno.ts'
 import { fail, type PolycastError } from '../../../base/errors.ts'
-import type { ProxySettings } from '../../../transfer/sources/proxy.ts'
+import type { ProxySettings } from '../../../transfer/sources/proxies/proxy.ts'
 import type { SourceTls } from '../../../transfer/sources/source-tls.ts'
 import { DOCKER_HUB, formatImage, registryHost, type Repository } from '../reference.ts'
 import type { Login } from '../registry/credential.ts'

@@ -64,7 +64,7 @@ export class Forwarding {
     const { from = sender, hops = 0 } = sender.hasSeedRole === true ? call : {}
     if (call.member === name) return serve(call.method, call.params, from)
     if (!isSeed()) throw fail('member-unreachable', { address: call.member, reason: `${name} is no seed, and passes on no calls` })
-    return this.call({ ...call, address: String(call.address), timeoutMs: Math.min(call.timeoutMs, MAX_TIMEOUT_MS), from, hops: hops + 1 })
+    return this.call({ ...call, timeoutMs: Math.min(call.timeoutMs, MAX_TIMEOUT_MS), from, hops: hops + 1 })
   }
 
   /** Waits while a live member is between two links, since that takes only seconds. */

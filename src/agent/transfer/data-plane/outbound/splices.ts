@@ -13,7 +13,7 @@ import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import { parseAddress } from '../../../base/addresses.ts'
 import { explainError } from '../../../base/errno.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
-import { readExactly } from '../../sources/socks.ts'
+import { readExactly } from '../../sources/proxies/socks.ts'
 import type { Sealed } from '../links/link-seal.ts'
 import type { OutboundParts } from './outbound-parts.ts'
 

@@ -2,7 +2,7 @@
  * The connections that an outbound member makes (docs/specs/22-outbound.md §1, §5): to a seed for its standing link, and to any member for
  * chunks.
  *
- * The addresses that the operator gave come first, since they may be the only ones that a firewall, a proxy or a load balancer lets through.
+ * The addresses that the operator gave come first, since they may be the only ones that a firewall or a proxy lets through.
  * The one that has led to a seed is the member's entrance. Through it, that seed splices a connection to any member that cannot be dialled.
  */
 import { once } from 'node:events'
@@ -13,7 +13,7 @@ import { TrustFiles } from '../../../base/certificates/trust-files.ts'
 import { explainError } from '../../../base/errno.ts'
 import { firstWay } from '../../../base/first-way.ts'
 import { lanMark } from '../../../base/network/lan-mark.ts'
-import { connectOutwards } from '../../sources/tunnel.ts'
+import { connectOutwards } from '../../sources/proxies/tunnel.ts'
 import type { OutboundSettings, WorkerOptions } from '../data-plane-protocol.ts'
 import type { Purpose, Sealed } from '../links/link-seal.ts'
 import type { Way } from '../links/links.ts'

@@ -9,7 +9,7 @@ import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isPolycastError } from '../../../base/errors.ts'
 import { FAMILY_DIGITS, type Listing } from '../../sources/kinds/listed-source.ts'
-import type { ListedObject } from '../../sources/s3/listing.ts'
+import type { ListedObject } from '../../sources/s3/bucket-listing.ts'
 import { markOf } from '../../sources/s3/prefix-tree.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
 

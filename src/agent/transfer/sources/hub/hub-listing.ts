@@ -8,7 +8,7 @@ import { sortTree, tryEncodeTree, type TreeEntry } from '../../../../core/conten
 import { fail } from '../../../base/errors.ts'
 import { MAX_RULES_CHARACTERS } from '../../../base/source-choice.ts'
 import { ruleFor } from '../s3/archived.ts'
-import type { ListedObject } from '../s3/listing.ts'
+import type { ListedObject } from '../s3/bucket-listing.ts'
 import { DIRECTORY_MODE, FILE_MODE, MAX_KEYS_BYTES, MAX_PREFIX_ENTRIES, parentOf, problemOf, type PrefixTree } from '../s3/prefix-tree.ts'
 import { chooserOf } from './file-patterns.ts'
 import { quoted, type HubApi, type HubEntry } from './hub-api.ts'

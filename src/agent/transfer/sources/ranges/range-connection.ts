@@ -6,7 +6,7 @@ import { affordable } from '../../../base/process-limits.ts'
 import { onAbort } from '../../../base/waiting.ts'
 import { Connections, MAX_HEAD_BYTES, requestHead, type ConnectionOptions } from '../connections.ts'
 import { toldFailure, TransientError } from '../network-failure.ts'
-import type { Proxy } from '../proxy.ts'
+import type { Proxy } from '../proxies/proxy.ts'
 import { parseHead, type AnswerHead } from './answer-head.ts'
 
 /** One request, and the receiver of its answer. */

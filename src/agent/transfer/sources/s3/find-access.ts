@@ -8,7 +8,7 @@
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { fail } from '../../../base/errors.ts'
-import { proxySettings } from '../proxy.ts'
+import { proxySettings } from '../proxies/proxy.ts'
 import type { S3Access, S3Choices, S3Credentials } from './access.ts'
 import { formatAwsFile, plainName, readAwsFile, type Section } from './aws-file.ts'
 import { DEFAULT_REGION } from './bucket.ts'

@@ -11,7 +11,7 @@ import type { Listing, OpenObjects, SignObjects } from '../kinds/listed-source.t
 import { AS_STORED } from '../location.ts'
 import type { SourceStream } from '../source.ts'
 import { Bucket, signedBy } from './bucket.ts'
-import { bareEtag } from './listing.ts'
+import { bareEtag } from './bucket-listing.ts'
 import { isArchived, reasonOf } from './refusal.ts'
 import { MAX_SIGNED_KEYS, type Query } from './signature.ts'
 

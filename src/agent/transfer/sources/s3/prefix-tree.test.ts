@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { decodeTree, type TreeEntry } from '../../../../core/content/tree.ts'
-import type { ListedObject } from './listing.ts'
+import type { ListedObject } from './bucket-listing.ts'
 import { MAX_PREFIX_ENTRIES, treeOf, type PrefixTree } from './prefix-tree.ts'
 
 const OPTIONS = { bucket: 'b', prefix: 'p/', hasTimes: false }

@@ -9,7 +9,7 @@ import { fail } from '../../../base/errors.ts'
 import { checkedRules, IGNORE_FILE, MAX_IGNORE_FILE_BYTES, rulesIn, type SourceChoice } from '../../../base/source-choice.ts'
 import { readUpTo } from '../read-up-to.ts'
 import { isDots } from './bucket.ts'
-import type { ListedObject } from './listing.ts'
+import type { ListedObject } from './bucket-listing.ts'
 
 export interface PrefixTree {
   /** The encoded tree. */

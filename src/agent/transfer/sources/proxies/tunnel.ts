@@ -1,10 +1,10 @@
 /** Connects to a member from behind a firewall: directly, or through the proxy that HTTPS to that host would take. */
 import type { Socket } from 'node:net'
-import { formatAddress } from '../../base/addresses.ts'
-import { firstWay } from '../../base/first-way.ts'
-import { onAbort } from '../../base/waiting.ts'
-import { trustedAuthorities } from './authorities.ts'
-import { Connections } from './connections.ts'
+import { formatAddress } from '../../../base/addresses.ts'
+import { firstWay } from '../../../base/first-way.ts'
+import { onAbort } from '../../../base/waiting.ts'
+import { trustedAuthorities } from '../authorities.ts'
+import { Connections } from '../connections.ts'
 import { NO_PROXIES, proxyFor, type ProxySettings } from './proxy.ts'
 
 /** The direct way comes first, since many machines have a proxy only for the internet. */

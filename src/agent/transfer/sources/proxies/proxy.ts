@@ -10,9 +10,9 @@
  * - `no_proxy` takes ports (`host:8443`), and blanks as well as commas between its entries.
  */
 import { BlockList, isIP } from 'node:net'
-import { fail } from '../../base/errors.ts'
-import { ofProxy } from './network-failure.ts'
-import { bareHost, decodePercent, portOf } from './location.ts'
+import { fail } from '../../../base/errors.ts'
+import { ofProxy } from '../network-failure.ts'
+import { bareHost, decodePercent, portOf } from '../location.ts'
 
 /** The proxy settings as text. Empty means none. */
 export interface ProxySettings {

@@ -6,8 +6,8 @@
  *     client: 5, 1 (connect), 0, kind, address, port   proxy: 5, status, 0, kind, address, port
  */
 import type { Socket } from 'node:net'
-import { ipBytes } from '../../base/ip-bytes.ts'
-import { onAbort } from '../../base/waiting.ts'
+import { ipBytes } from '../../../base/ip-bytes.ts'
+import { onAbort } from '../../../base/waiting.ts'
 
 /** The address that the proxy is to connect to, and the credentials for the proxy. */
 export interface SocksTarget {

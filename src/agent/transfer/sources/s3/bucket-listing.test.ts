@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import * as fc from 'fast-check'
 import { UnrulyServer } from '../testing/unruly-server.ts'
-import { listObjects, parsePage } from './listing.ts'
+import { listObjects, parsePage } from './bucket-listing.ts'
 
 function page(keys: readonly string[], rest: string = ''): string {
   const contents = keys.map((key) => `<Contents><Key>${key}</Key><ETag>&quot;e&#34;</ETag><Size>3</Size></Contents>`)

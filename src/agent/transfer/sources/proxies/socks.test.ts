@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { test, type TestContext } from 'node:test'
-import { isPolycastError } from '../../base/errors.ts'
-import { createHttpSource } from './http-source.ts'
+import { isPolycastError } from '../../../base/errors.ts'
+import { createHttpSource } from '../http-source.ts'
 import { proxySettings } from './proxy.ts'
 import { openSocks } from './socks.ts'
-import { CERTIFICATE } from './testing/certificate.ts'
-import { readAll, testBytes } from './testing/source-conformance.ts'
-import { serve, UnrulyServer } from './testing/unruly-server.ts'
+import { CERTIFICATE } from '../testing/certificate.ts'
+import { readAll, testBytes } from '../testing/source-conformance.ts'
+import { serve, UnrulyServer } from '../testing/unruly-server.ts'
 
 const BYTES = testBytes(100_000)
 
