@@ -34,6 +34,8 @@ export class WaysOut {
   readonly #parts: OutboundParts
   readonly #options: WorkerOptions
   readonly #settings: OutboundSettings
+  /** The address of the last connection that went through the proxy. It is usually the entrance's. */
+  #proxiedAddress: string | undefined
   #entrance: { readonly target: Target; readonly seed: string } | undefined
 
   constructor(parts: OutboundParts, options: WorkerOptions, settings: OutboundSettings) {
@@ -88,7 +90,11 @@ export class WaysOut {
   }
 
   async #open(target: Target, name: string | undefined, purpose: Purpose, signal: AbortSignal): Promise<Sealed> {
-    const { socket } = await connectOutwards(target, { proxies: this.#settings.proxies, caFile: this.#options.source.caFile }, signal)
+    const address = formatAddress(target.host, target.port)
+    const { proxies } = this.#settings
+    const isProxyFirst = address === this.#proxiedAddress
+    const { socket, isProxied } = await connectOutwards(target, { proxies, caFile: this.#options.source.caFile, isProxyFirst }, signal)
+    if (isProxied || isProxyFirst) this.#proxiedAddress = isProxied ? address : undefined
     return this.#parts.seal.open(socket, name, purpose, signal)
   }
 
