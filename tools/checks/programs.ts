@@ -55,7 +55,16 @@ export const KUBERNETES_PROGRAMS: Programs = {
 }
 
 export const TESTBED_PROGRAMS: Programs = {
-  debian: { ...NAMESPACES, tc: 'iproute2', nft: 'nftables', ping: 'iputils-ping', curl: 'curl', jq: 'jq', busybox: 'busybox-static' },
+  debian: {
+    ...NAMESPACES,
+    tc: 'iproute2',
+    nft: 'nftables',
+    ping: 'iputils-ping',
+    curl: 'curl',
+    jq: 'jq',
+    busybox: 'busybox-static',
+    tinyproxy: 'tinyproxy-bin',
+  },
   services: { ...AVAHI, serf: 'serf', ffmpeg: 'ffmpeg' },
   conda: {},
 }

@@ -23,6 +23,7 @@ const ESTIMATES: Readonly<Record<string, number>> = {
   'test/faults/failover': 120,
   'test/storm/like-rsync/like-rsync': 100,
   'test/testbed/doctor': 100,
+  'test/testbed/outbound': 100,
   'test/features/trust': 90,
   'test/features/watch': 90,
   'test/interop/released-agents': 125,

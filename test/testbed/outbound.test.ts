@@ -1,0 +1,213 @@
+/**
+ * Outbound members behind real routers, a proxy and a load balancer. test/features/outbound.test.ts has their services.
+ *
+ * The seeds are h0 and h1. The shop has the machines till and desk. The office lets kiosk reach only the load balancer, and laptop only
+ * the proxy on its router. The machines till and kiosk have the same private address.
+ */
+import assert from 'node:assert/strict'
+import { execFileSync, spawn } from 'node:child_process'
+import { appendFileSync, existsSync, readFileSync } from 'node:fs'
+import path from 'node:path'
+import { test } from 'node:test'
+import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
+import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
+import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
+import { Cluster, hashOf, MAIN, MIB, receiptOf, sampleBytes, sha256, until, watchCli } from '../testing/cluster.ts'
+import type { CliResult, RunningCli } from '../testing/cluster.ts'
+import { askDistantApi } from '../testing/distant-api.ts'
+import { SecuredCluster } from '../testing/secured-directory.ts'
+import { needs } from '../testing/shell.ts'
+import { Lan } from './testing/lan.ts'
+import { GATEWAY, Site } from './testing/site.ts'
+
+const [SHOP, OFFICE, BALANCER] = [2, 3, 4]
+const CONTENT_BYTES = 8 * MIB
+const SAYS_OUTBOUND = /It is an outbound member: it needs no open port, and is reached through the seed h[01]\./
+
+/** Gives each connection to the next of the hosts in its arguments. */
+const BALANCER_SCRIPT = `
+  const hosts = process.argv.slice(1)
+  net.createServer((client) => {
+    hosts.push(hosts.shift())
+    const seed = net.connect(7947, hosts[0])
+    stream.pipeline(client, seed, client, () => [client, seed].forEach((socket) => socket.destroy()))
+  }).listen(9000, () => console.log('listening'))`
+
+/** A machine whose agent `polycast up` starts, with the usual ports. */
+class Machine {
+  readonly name: string
+  readonly launcher: readonly string[]
+  readonly dataDirectory: string
+  readonly http = '127.0.0.1:7948'
+
+  constructor(cluster: Cluster, name: string, launcher: readonly string[]) {
+    this.name = name
+    this.launcher = launcher
+    this.dataDirectory = path.join(cluster.directory, name)
+  }
+
+  run(words: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<CliResult> {
+    return start([...this.launcher, process.execPath, MAIN, ...words], { POLYCAST_DATA: this.dataDirectory, ...variables }).result
+  }
+
+  /** The output of a command that has to succeed. */
+  async must(words: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<string> {
+    const { code, stdout, stderr } = await this.run(words, variables)
+    assert.equal(code, 0, `${this.name}: ${words[0]}: ${stdout}${stderr}`)
+    return stdout
+  }
+
+  async listed(name: string): Promise<MemberList['members'][number] | undefined> {
+    return (await askDistantApi<MemberList>(this, 'GET', '/v1/members')).members.find((member) => member.name === name)
+  }
+
+  async untilAlive(...others: Machine[]): Promise<void> {
+    for (const { name } of others) await until(`${this.name} lists ${name}`, async () => (await this.listed(name))?.status === 'alive')
+  }
+}
+
+/** Starts a program without the proxies of the machine that runs the test. */
+function start([program = '', ...args]: readonly string[], variables: NodeJS.ProcessEnv = {}): RunningCli {
+  const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/_proxy$/i.test(name)))
+  return watchCli(spawn(program, args, { env: { ...inherited, ...variables }, stdio: ['ignore', 'pipe', 'pipe'] }))
+}
+
+test('machines that only connect outwards', async (t) => {
+  const lan = Lan.up({ prefix: 'outbound', hosts: 5 })
+  t.after(() => lan.down())
+  const cluster = await Cluster.open(t)
+  const [shop, office] = [new Site(lan, SHOP), new Site(lan, OFFICE)]
+  const behind = (site: Site, name: string, address: string): Machine => new Machine(cluster, name, site.addMachine(name, address))
+  const [h0, h1] = [new Machine(cluster, 'h0', lan.launcher(0)), new Machine(cluster, 'h1', lan.launcher(1))]
+  const [till, desk] = [behind(shop, 'till', '192.168.1.11'), behind(shop, 'desk', '192.168.1.12')]
+  const [kiosk, laptop] = [behind(office, 'kiosk', '192.168.1.11'), behind(office, 'laptop', '192.168.1.13')]
+  office.block(`ip saddr 192.168.1.11 ip daddr != ${lan.address(BALANCER)}`)
+  office.block('ip saddr 192.168.1.13')
+  const balancer = start([...lan.launcher(BALANCER), process.execPath, '-e', BALANCER_SCRIPT, lan.address(0), lan.address(1)])
+
+  const [, printed = '', token = ''] = /polycast up --join (\S+) --token (\S+)/.exec(await h0.must(['up', '--new', '--name', 'h0'])) ?? []
+  const joining = ({ name }: Machine, address = printed): string[] => ['up', '--join', address, '--token', token, '--name', name]
+  await h1.must(joining(h1))
+  await h0.must(['seed', 'add', 'h1'])
+  await until('the load balancer listens', () => balancer.printed() !== '')
+
+  /** Sends a new content, and checks each receiver's receipt and bytes. `meanwhile` gets a way to look at the running delivery. */
+  const deliver = async (
+    dest: string,
+    sender: Machine,
+    receivers: readonly Machine[],
+    meanwhile?: (look: () => Promise<DeliveryInfo>) => Promise<void>,
+  ): Promise<void> => {
+    const bytes = sampleBytes(dest, CONTENT_BYTES)
+    const order = { source: await cluster.file(dest, bytes), selector: receivers.map(({ name }) => `name=${name}`).join(), dest }
+    const { id } = await askDistantApi<DeliveryInfo>(sender, 'POST', '/v1/deliveries?reply=start', order)
+    const look = (): Promise<DeliveryInfo> => askDistantApi(sender, 'GET', `/v1/deliveries/${id}`)
+    await meanwhile?.(look)
+    await until(`the delivery of ${dest} ends`, async () => (await look()).state !== 'running')
+    const delivery = await look()
+    for (const { name, dataDirectory } of receivers) {
+      assert.equal(receiptOf(delivery, name).status, 'done', JSON.stringify(delivery))
+      assert.equal(await hashOf(path.join(dataDirectory, 'files', dest)), sha256(bytes))
+    }
+  }
+  const assertOneCopy = async (action: () => Promise<void>): Promise<void> => {
+    const before = shop.receivedBytes
+    await action()
+    const copies = (shop.receivedBytes - before) / CONTENT_BYTES
+    assert.ok(copies > 1 && copies < 1.5, `the shop's line has carried ${copies.toFixed(2)} copies`)
+  }
+
+  await t.test('the printed line makes an outbound member, unless --no-outbound forbids it', async () => {
+    const [refused, ...joined] = await Promise.all([
+      desk.run([...joining(desk), '--no-outbound']),
+      till.must(joining(till)),
+      kiosk.must(joining(kiosk, `${lan.address(BALANCER)}:9000`)),
+    ])
+    assert.match(refused.stderr, /NAT/)
+    assert.equal(refused.code, 3)
+    assert.equal((await desk.listed('desk'))?.outbound, undefined)
+    for (const output of [...joined, await desk.must(joining(desk))]) assert.match(output, SAYS_OUTBOUND)
+    assert.match(await till.must(joining(till)), /runs here already[^]*It is an outbound member/)
+  })
+
+  await t.test('a site fetches one copy, and no private address is dialled at another site', async () => {
+    for (const machine of [h0, h1, till, desk, kiosk]) await machine.untilAlive(till, desk, kiosk)
+    const [ofTill, ofDesk, ofKiosk] = await Promise.all([till, desk, kiosk].map(async ({ name }) => (await h0.listed(name))!.outbound!))
+    assert.deepEqual([ofTill!.seenAddress, ofDesk!.site], [lan.address(SHOP), ofTill!.site])
+    assert.notEqual(ofKiosk!.site, ofTill!.site)
+    await assertOneCopy(() => deliver('shared', h0, [till, desk, kiosk]))
+    const neighbours = execFileSync('ip', ['-n', lan.namespace('kiosk'), '-4', 'neighbour'], { encoding: 'utf8' })
+    assert.deepEqual(neighbours.match(/^\S+/gm), [GATEWAY])
+  })
+
+  await t.test('a delivery goes on where it was when the router forgets its connections and gets another address', async () => {
+    lan.rate(SHOP, '16mbit')
+    await assertOneCopy(() =>
+      deliver('renumbered', h0, [till, desk], async (look) => {
+        await until('most of it is there', async () => (await look()).members.some(({ haveBytes }) => haveBytes > 0.55 * CONTENT_BYTES))
+        shop.renumber('10.77.9.9')
+      }),
+    )
+    lan.rate(SHOP, 'none')
+    for (const { name } of [till, desk])
+      await until(`${name} is listed at the new address`, async () => (await h1.listed(name))?.outbound?.seenAddress === '10.77.9.9')
+  })
+
+  await t.test('a site that isolates its machines still gets its deliveries', async () => {
+    shop.isolate(['till', 'desk'], true)
+    const before = shop.receivedBytes
+    await deliver('isolated', h1, [till, desk])
+    assert.ok(shop.receivedBytes - before > 2 * CONTENT_BYTES, 'each machine has fetched its own copy')
+    await Promise.all([till, desk].map((machine) => machine.must(['down'])))
+  })
+
+  await t.test('a proxy with a login leads to a port that is published as 443, also after a restart', needs('tinyproxy'), async () => {
+    lan.onHost(0, 'nft', 'table ip publish { chain in { type nat hook prerouting priority dstnat; tcp dport 443 redirect to 7947; }; }')
+    const settings = [`Listen ${GATEWAY}`, 'Port 3128', 'ConnectPort 443', 'BasicAuth clerk sesame', 'LogLevel Info', '']
+    const file = await cluster.file('tinyproxy.conf', Buffer.from(settings.join('\n')))
+    start([...lan.launcher(OFFICE), 'tinyproxy', '-d', '-c', file])
+    await until('the proxy listens', () => lan.onHost(OFFICE, 'ss', '-Hltn').includes(':3128'))
+    const line = joining(laptop, `${lan.address(0)}:443`)
+
+    const { code, stdout, stderr } = await laptop.run(line, { HTTPS_PROXY: `http://clerk:barley@${GATEWAY}:3128` })
+    assert.match(stderr, /proxy.*192\.168\.1\.1:3128/)
+    assert.deepEqual([code === 0, (stdout + stderr).includes('barley')], [false, false], stderr)
+
+    assert.match(await laptop.must(line, { HTTPS_PROXY: `http://clerk:sesame@${GATEWAY}:3128` }), SAYS_OUTBOUND)
+    await laptop.must(['down'])
+    assert.match(await laptop.must(['up']), SAYS_OUTBOUND)
+    // The proxy does not connect to the sender's port, so these bytes pass h0.
+    await h1.untilAlive(laptop)
+    await deliver('proxied', h1, [laptop])
+    await laptop.must(['down'])
+    assert.doesNotMatch(readFileSync(path.join(laptop.dataDirectory, 'agent.log'), 'utf8'), /sesame/)
+  })
+
+  await t.test('a machine with a certificate of another cluster gets nothing', async () => {
+    const foreign = await new SecuredCluster(cluster).outbound('stranger', 'shop', [printed])
+    // It trusts the seeds, so the refusal has to be theirs.
+    appendFileSync(
+      path.join(foreign.dataDirectory, 'trust/authorities.pem'),
+      readFileSync(path.join(h0.dataDirectory, 'trust/authorities.pem')),
+    )
+    const stranger = await cluster.start('stranger', {
+      ...foreign,
+      address: '192.168.1.20',
+      launcher: shop.addMachine('stranger', '192.168.1.20'),
+    })
+    await until('it is refused', () => stranger.logged('no-standing-link').some(({ reason }) => /certificate/.test(String(reason))))
+    assert.deepEqual(
+      (await stranger.members()).map(({ name }) => name),
+      ['stranger'],
+    )
+    assert.deepEqual([await h0.listed('stranger'), existsSync(stranger.received('shared'))], [undefined, false])
+    await stranger.end('SIGKILL')
+  })
+
+  await t.test('a member behind a load balancer moves to the other seed when its own is lost', async () => {
+    const [lost, left] = (await h0.listed('kiosk'))!.outbound!.seed === 'h0' ? [h0, h1] : [h1, h0]
+    process.kill((await askDistantApi<AgentInfo>(lost, 'GET', '/v1/agent')).pid, 'SIGKILL')
+    await deliver('balanced', left, [kiosk])
+    assert.equal((await left.listed('kiosk'))?.outbound?.seed, left.name)
+  })
+})
