@@ -7,6 +7,9 @@ import type { Line } from '../testing/topic-lines.ts'
 /** Stands for the web server, the registry and the hub where a fault or a wait names its parties. */
 export const UPSTREAM = 'upstream'
 
+/** Stands for the router of the outbound members in the same way. */
+export const ROUTER = 'router'
+
 /** The subject of notes that concern all work, such as those of faults. */
 export const EVERYBODY = 'all'
 
@@ -36,6 +39,7 @@ export interface History {
 export interface MemberFacts {
   readonly name: string
   readonly isSeed: boolean
+  readonly isOutbound?: boolean
   /** Left out where the quota is ample. */
   readonly quotaBytes?: number
 }
@@ -46,9 +50,9 @@ export interface Span {
 }
 
 export interface Fault extends Span {
-  /** `absent`: the member has not joined yet. `crash`: its agent has ended by itself. */
-  readonly kind: 'kill' | 'restart' | 'freeze' | 'crash' | 'absent' | 'full-disk' | 'partition' | 'outage'
-  /** A member, or `UPSTREAM`. A partition has `cuts` instead. */
+  /** `absent`: the member has not joined yet. `crash`: its agent has ended by itself. `forgetting`: the router loses its connections. */
+  readonly kind: 'kill' | 'restart' | 'freeze' | 'crash' | 'absent' | 'full-disk' | 'partition' | 'outage' | 'forgetting'
+  /** A member, `UPSTREAM` or `ROUTER`. A partition has `cuts` instead. */
   readonly at?: string
   readonly cuts?: readonly Cut[]
 }

@@ -26,14 +26,17 @@ export interface Verdict {
 const UNSHARE = ['unshare', '--net', '--mount', '--pid', '--fork', '--mount-proc']
 
 /** Fails unless the machine has all that a sandbox needs. */
-const PROBE = 'ip link add br0 type bridge && ip link add v1 type veth peer name v2 && nft add table bridge probe && nsenter --version'
+const PROBE = [
+  'ip link add br0 type bridge && ip link add v1 type veth peer name v2 && nft add table bridge probe && nsenter --version',
+  "nft 'table ip probe { chain out { type nat hook postrouting priority srcnat; masquerade; }; }'",
+].join(' && ')
 
 /** Settings of the machine that would change the agents. Extra certificates slow each start of Node. The level of the logs is passed on. */
 const FOREIGN_VARIABLE = /_proxy$|^POLYCAST_(?!LOG_LEVEL$)|^NODE_EXTRA_CA_CERTS$/i
 
 /** Names the parts of the storm that cannot run here, and why. */
 export function leftOutHere(): string | undefined {
-  const parts = 'partitions, multicast and full disks'
+  const parts = 'partitions, the router, multicast and full disks'
   if (process.getuid?.() !== 0) return `${parts} need root`
   const { status, stderr, error } = spawnSync(UNSHARE[0]!, [...UNSHARE.slice(1), 'sh', '-c', PROBE], { encoding: 'utf8' })
   return status === 0 ? undefined : `${parts} need namespaces, iproute2 and nftables: ${error?.message ?? stderr.trim()}`

@@ -1,8 +1,8 @@
 /** Each check fires on a history that breaks its promise, and is silent on the nearest one that keeps it. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { EDITED, UPSTREAM, type Download, type Fault, type History, type Inventory, type Order } from '../history.ts'
-import { done, failing, fault, fired, partition, PLACE, QUOTA_BYTES, seen, source } from './testing/made-up-history.ts'
+import { EDITED, ROUTER, UPSTREAM, type Download, type Fault, type History, type Inventory, type Order } from '../history.ts'
+import { done, failing, fault, fired, OUTBOUND_MEMBERS, partition, PLACE, QUOTA_BYTES, seen, source } from './testing/made-up-history.ts'
 import { CHECKS } from './violation.ts'
 
 type Entries = Partial<History>
@@ -141,6 +141,16 @@ describe('excuses', () => {
   }
   for (const code of ['internal', 'content-damaged', 'bad-request', 'not-a-seed'])
     fires('fails', `no fault excuses ${code}`, { ...failed(code), ...all })
+  fires(
+    'fails',
+    'an outbound member gets over its router and a lost seed, but not over a partition on its way',
+    {
+      ...failed('member-unreachable'),
+      members: OUTBOUND_MEMBERS,
+      faults: [fault('forgetting', ROUTER, 95, 105), fault('kill', 's2', 95, 105)],
+    },
+    { faults: [partition(['s1', 's2'], 95, 105)] },
+  )
   fires('fails', 'no fault excuses a time-out', { ...failed('delivery-timeout'), ...all }, failed('delivery-timeout', { isHurried: true }))
   fires(
     'fails',
@@ -238,6 +248,14 @@ describe('standstill', () => {
     { faults: [fault('kill', 'm', 110, 150)] },
     { faults: [partition(['s1', 'm'], 110, 150)] },
   )
+  const waitsForM = { ...slow, receipts: { ...slow.receipts, s2: { at: 100_000 } } }
+  for (const delay of [fault('forgetting', ROUTER, 110, 150), fault('kill', 's2', 110, 150)])
+    fires(
+      'hang',
+      `a fault at ${delay.at} holds up only an outbound member`,
+      { orders: [waitsForM], faults: [delay] },
+      { members: OUTBOUND_MEMBERS },
+    )
   fires('hang', 'a short fault explains only its own time and a recovery', { orders: [slow], faults: [fault('freeze', 'm', 130, 131)] })
   fires('hang', 'a member that has not joined explains nothing', { orders: [slow], faults: [fault('absent', 'm', 0, 150)] })
   const { result: _, ...endless } = v1

@@ -4,7 +4,7 @@
  * The storm sets no limit on how long anything takes, because the machine may be busy. It limits only the calm time without progress:
  * the time in which no fault lasted that could have held that work up.
  */
-import { UPSTREAM, type Fault, type History, type Order, type Span } from '../history.ts'
+import { ROUTER, UPSTREAM, type Fault, type History, type Order, type Span } from '../history.ts'
 
 /** A fault has effects for this long after its end, or for as long as it lasted: retries double their pauses. */
 export const RECOVERY_MS = 10_000
@@ -28,6 +28,12 @@ export function isDown({ kind }: Fault): boolean {
 /** The faults at any of these parties, and the partitions between any two of them. */
 export function faultsAmong({ faults }: History, parties: readonly string[]): Fault[] {
   return faults.filter(({ at, cuts }) => cuts?.some((cut) => cut.every((end) => parties.includes(end))) ?? parties.includes(at!))
+}
+
+/** The faults among these parties and on the ways between them. An outbound member is reached through its router and any seed. */
+export function faultsBetween(history: History, parties: readonly string[]): Fault[] {
+  const hasOutbound = history.members.some(({ name, isOutbound }) => isOutbound === true && parties.includes(name))
+  return faultsAmong(history, hasOutbound ? [...parties, ROUTER, ...seedsOf(history)] : parties)
 }
 
 export function overlaps(a: Span, b: Span): boolean {

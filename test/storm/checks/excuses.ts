@@ -4,7 +4,7 @@
  */
 import type { ErrorCode } from '#src/agent/base/error-table.js'
 import { UPSTREAM, type Fault, type History, type Order, type Span } from '../history.ts'
-import { coordinatorsOf, effectOf, faultsAmong, isBefore, isDown, overlaps, RECOVERY_MS, seedsOf } from './causes.ts'
+import { coordinatorsOf, effectOf, faultsAmong, faultsBetween, isBefore, isDown, overlaps, RECOVERY_MS, seedsOf } from './causes.ts'
 
 /** One failure. An order that fails as a whole has its own node as `member`. */
 export interface Failed {
@@ -158,7 +158,7 @@ function noHolder({ history, order, member, span }: Failed): string | undefined 
     history.members.some(({ name, quotaBytes }) => name === holder && quotaBytes !== undefined) ||
     history.collections.some((collection) => collection.member === holder && overlaps(collection, since)) ||
     history.edits.some((edit) => edit.member === holder && edit.place === delivery.place) ||
-    faultsAmong(history, [member, holder]).some((fault) => overlaps(effectOf(fault), fault.kind === 'full-disk' ? since : span))
+    faultsBetween(history, [member, holder]).some((fault) => overlaps(effectOf(fault), fault.kind === 'full-disk' ? since : span))
   const holders = Object.keys(delivery.receipts).filter((name) => !isGone || name !== member)
   return isReplaced || holders.every(mayLack) ? 'the loss of each copy' : undefined
 }
@@ -173,7 +173,7 @@ function isEditedAtOrigin({ edits, orders }: History, order: Order, span: Span):
 
 /**
  * Several short faults in a row may add up to the silence. A timeout makes an order without batches wait for a member that
- * dies, unless that was long dead when the order came.
+ * dies, unless that was long dead when the order came. An outbound member has to get over a lost seed and a router that forgets.
  */
 function silentMember({ history, order, member, span }: Failed): string | undefined {
   const isSilencing = (fault: Fault): boolean => fault.kind === 'partition' || (fault.at === member && isDown(fault))
@@ -182,7 +182,7 @@ function silentMember({ history, order, member, span }: Failed): string | undefi
     order.isRolling !== true &&
     Math.min(to, span.to!) - from > DEAD_AFTER_MS &&
     from + GRACE_MS > (order.acceptedAt ?? span.to!)
-  const faults = faultsAmong(history, [member, ...coordinatorsOf(history, order)]).filter(isSilencing)
+  const faults = faultsBetween(history, [member, ...coordinatorsOf(history, order)]).filter(isSilencing)
   const silence = { from: span.to! - SILENCE_MS, to: span.to! }
   return nameOf(faults.find((fault) => overlaps(effectOf(fault), silence) && !isAwaited(fault)))
 }

@@ -1,6 +1,6 @@
 /** Checks the results of orders: success omits nobody, each failure has a cause, and one id runs once. */
 import type { Failure, History, Order } from '../history.ts'
-import { calmMs, coordinatorsOf, effectOf, faultsAmong, isDown, namesOf, overlaps, RECOVERY_MS, seedsOf } from './causes.ts'
+import { calmMs, coordinatorsOf, effectOf, faultsAmong, faultsBetween, isDown, namesOf, overlaps, RECOVERY_MS, seedsOf } from './causes.ts'
 import { excuseOf } from './excuses.ts'
 import type { Violation } from './violation.ts'
 
@@ -63,7 +63,7 @@ function mayHaveStood(history: History, order: Order): boolean {
  */
 function mayBeLeftOut(history: History, order: Order, member: string): boolean {
   const mayBeStopped = order.requiresAll !== true && (order.kind === 'undo' || order.result?.stopped?.includes(member) === true)
-  const faults = faultsAmong(history, [member, ...coordinatorsOf(history, order)])
+  const faults = faultsBetween(history, [member, ...coordinatorsOf(history, order)])
   const absences = faults.filter(
     ({ kind, at, from }) => at === member && ((kind === 'restart' && mayBeStopped) || kind === 'absent') && from <= order.to!,
   )

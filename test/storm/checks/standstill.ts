@@ -1,6 +1,6 @@
 /** Checks that orders and downloads make progress, and that everything awaited comes true. The storm also asks here when to give up. */
 import { UPSTREAM, type Download, type Fault, type History, type Order, type Wait } from '../history.ts'
-import { calmMs, faultsAmong, MAX_STANDSTILL_MS, namesOf, partiesOf } from './causes.ts'
+import { calmMs, faultsBetween, MAX_STANDSTILL_MS, namesOf, partiesOf } from './causes.ts'
 import type { Violation } from './violation.ts'
 
 export function checkStandstill(history: History): Violation[] {
@@ -26,18 +26,18 @@ export function orderStandstillMs(history: History, order: Order): number {
   return longestCalmMs(history, order, (from) => {
     const receivers = order.kind === 'get' ? [order.at] : namesOf(history)
     const waiting = receivers.filter((name) => (order.receipts[name]?.at ?? Infinity) > from)
-    return faultsAmong(history, partiesOf(history, order, waiting))
+    return faultsBetween(history, partiesOf(history, order, waiting))
   })
 }
 
 /** Any member may be the one that reads a blob for all. */
 export function downloadStandstillMs(history: History, download: Download): number {
-  return longestCalmMs(history, download, () => faultsAmong(history, [UPSTREAM, ...namesOf(history)]))
+  return longestCalmMs(history, download, () => faultsBetween(history, [UPSTREAM, ...namesOf(history)]))
 }
 
 export function waitedMs(history: History, wait: Wait): number {
   const progress = wait.progress?.filter((at) => at > wait.from && at < (wait.to ?? Infinity)) ?? []
-  return longestCalmMs(history, { ...wait, progress }, () => faultsAmong(history, wait.parties))
+  return longestCalmMs(history, { ...wait, progress }, () => faultsBetween(history, wait.parties))
 }
 
 function longestCalmMs(history: History, work: Pick<Order, 'from' | 'to' | 'progress'>, faultsSince: (from: number) => Fault[]): number {

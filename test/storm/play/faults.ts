@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Random } from '#src/core/lib/random.js'
 import { KIB, MIB } from '../../testing/cluster.ts'
-import { EVERYBODY, UPSTREAM, type Cut, type Fault } from '../history.ts'
+import { EVERYBODY, ROUTER, UPSTREAM, type Cut, type Fault } from '../history.ts'
 import type { Member } from '../world/member.ts'
 import type { World } from '../world/world.ts'
 import { between, chance, pause } from './chance.ts'
@@ -23,6 +23,8 @@ export const SANDBOX_FAULTS: Readonly<Record<string, Strike>> = {
   partition: (world, random) => partition(world, random, 'partition'),
   'one-way partition': (world, random) => partition(world, random, 'one-way partition'),
   'full disk': fillDisk,
+  forgetting: (world, random) => forget(world, random, 'forgetting'),
+  renumbering: (world, random) => forget(world, random, 'renumbering'),
 }
 
 /** The shortest pause of this process that counts as an outage. It is half of the mirror's timeout for a registry. */
@@ -91,6 +93,17 @@ async function partition(world: World, random: Random, name: 'partition' | 'one-
   })
   // Only now does the history have its end. Another partition may end in the same instant, and must not restore these cuts.
   sandbox!.partition(present())
+}
+
+/** The router forgets all connections. If it renumbers, its line is down for a moment, and comes back with another address. */
+async function forget(world: World, random: Random, name: 'forgetting' | 'renumbering'): Promise<void> {
+  const { router } = world.sandbox!
+  while (isFaulty(world, ROUTER)) await sleep(100)
+  await suffer(world, { kind: 'forgetting', at: ROUTER }, name, async () => {
+    router.disconnect(random.pick(['dropped', 'reset'] as const))
+    if (name === 'renumbering') await sleep(between(random, 0, 3000))
+    router.connect(name === 'renumbering' ? 'new address' : 'same address')
+  })
 }
 
 async function fillDisk(world: World, random: Random): Promise<void> {

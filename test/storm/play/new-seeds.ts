@@ -15,7 +15,8 @@ export async function replaceSeeds(world: World, random: Random): Promise<void> 
   const scene = new Scene(world, 'seeds', random)
   const place = scene.newPlace()
   const [origin, ...others] = random.shuffle(fleet.seeds) as [Member, ...Member[]]
-  const [successor, latecomer] = random.shuffle(fleet.members.filter((one) => !fleet.seeds.includes(one))) as [Member, Member]
+  const plain = fleet.members.filter((one) => !fleet.seeds.includes(one) && !fleet.outbound.includes(one))
+  const [successor, latecomer] = random.shuffle(plain) as [Member, Member]
   const until = (what: string, condition: () => boolean | Promise<boolean>): Promise<boolean> =>
     recorder.until({ check: 'hang', subject: place.name, what, parties: [] }, condition)
   const change = (method: 'PUT' | 'DELETE', { name }: Member): Promise<boolean> =>

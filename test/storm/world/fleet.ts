@@ -1,4 +1,4 @@
-/** The secured cluster of a storm: three seeds, two plain members, and a sixth that may join later. */
+/** The secured cluster of a storm: three seeds, two plain members, two outbound members of one site, and one that may join later. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
@@ -23,6 +23,8 @@ export const MEMBERS: readonly Setup[] = [
   { name: 'n3', isSeed: true, hasOwnDisk: true },
   { name: 'n4', isSeed: false, hasOwnDisk: true },
   { name: 'n5', isSeed: false, quotaBytes: 32 * MIB },
+  { name: 'o1', isSeed: false, isOutbound: true },
+  { name: 'o2', isSeed: false, isOutbound: true },
   { name: 'n6', isSeed: false },
 ]
 
@@ -67,6 +69,10 @@ export class Fleet {
     return this.members.filter((_, index) => MEMBERS[index]!.isSeed)
   }
 
+  get outbound(): Member[] {
+    return this.members.filter((_, index) => MEMBERS[index]!.isOutbound === true)
+  }
+
   get names(): string[] {
     return this.members.map(({ name }) => name)
   }
@@ -109,20 +115,25 @@ export class Fleet {
 
   async #add(setup: Setup, join: readonly Member[]): Promise<Member> {
     const { sandbox, directory, recorder } = this.#parts
-    const { name, isSeed, quotaBytes = 4096 * MIB } = setup
-    const { address, launcher } = sandbox?.addHost(name) ?? { address: nextAddress(), launcher: [] }
+    const { name, isSeed, isOutbound = false, quotaBytes = 4096 * MIB } = setup
+    const { address, launcher } = sandbox?.addHost(name, isOutbound) ?? { address: nextAddress(), launcher: [] }
     const disk = setup.hasOwnDisk === true ? sandbox?.addDisk(name) : undefined
     if (disk !== undefined) this.disks.set(name, disk)
     const folder = disk === undefined ? name : path.relative(directory, path.join(disk, 'data'))
-    const dataDirectory = await this.#secured.directory(name, isSeed ? 'seed' : 'node', folder)
+    const seeds = join.map(({ agent }) => agent)
+    const { dataDirectory, flags: ofLoopback } = isOutbound
+      ? await this.#secured.outbound(name, 'shop', [seeds[0]!.swarm], folder)
+      : { dataDirectory: await this.#secured.directory(name, isSeed ? 'seed' : 'node', folder), flags: [] }
     // The storm reaches the API, the mirror and the cache from its own host. In a secured cluster, `insecure` opens only the last two.
     const hosted = ['--http-bind', '0.0.0.0', '--insecure', '--multicast-use', setup.prefersMulticast === true ? 'always' : 'auto']
+    // Behind the router no site is named, so the seeds have to find it, and again after each renumbering.
+    if (isOutbound) hosted.push('--outbound', 'on')
     const flags = [
-      ...[...FLAGS, ...this.#parts.flags, ...(sandbox === undefined ? [] : hosted)],
+      ...[...FLAGS, ...this.#parts.flags, ...(sandbox === undefined ? ofLoopback : hosted)],
       ...['--dest-root', path.join(dataDirectory, 'files'), '--dest-root', this.networkDisk],
       ...['--quota', `${quotaBytes / MIB}MiB`, '--mirror', `${address}:0`, '--cache-bind', `${address}:0`],
     ]
-    const member = new Member(new Agent(name, address, { dataDirectory, launcher, flags, join: join.map(({ agent }) => agent) }), recorder)
+    const member = new Member(new Agent(name, address, { dataDirectory, launcher, flags, join: isOutbound ? [] : seeds }), recorder)
     this.#made.push(member)
     await member.start()
     return member

@@ -3,11 +3,15 @@
  *
  * Each member has a network namespace with one interface on a bridge. The storm itself is on that bridge too, with its upstreams, and no
  * partition affects it. There is no route out.
+ *
+ * Outbound members are on a second bridge, behind the router. The storm is on that one too, so the router's faults spare its own requests.
  */
-import { execFileSync, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { mkdirSync, statfsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { Cut } from '../history.ts'
+import { Router } from './router.ts'
+import { runTool } from './run-tool.ts'
 
 /** The place of one member on the network. */
 export interface Host {
@@ -17,41 +21,49 @@ export interface Host {
 }
 
 const SUBNET = '10.77.0'
+const SITE_SUBNET = '192.168.1'
+const GATEWAY = `${SITE_SUBNET}.253`
 /** A disk in memory takes only as much as is written to it. */
 const DISK_BYTES = 8 * 1024 ** 3
 
 export class Sandbox {
   /** The address of the storm's own servers. */
   readonly address: string = `${SUBNET}.254`
+  readonly router: Router
   readonly #folder: string
-  #hosts = 0
+  /** The members' addresses by their names. */
+  readonly #addresses: Map<string, string> = new Map()
 
   /** All mounts go below `folder`. */
   constructor(folder: string) {
     this.#folder = folder
     mountDisk(folder)
-    const bridge = ['link add br0 type bridge mcast_snooping 0', `addr add ${this.address}/24 dev br0`, 'link set br0 up']
-    run(['ip', '-batch', '-'], ['link set lo up', ...bridge])
+    const bridge = (name: string, address: string): string[] => [
+      `link add ${name} up type bridge mcast_snooping 0`,
+      `addr add ${address}/24 dev ${name}`,
+    ]
+    runTool(['ip', '-batch', '-'], ['link set lo up', ...bridge('br0', this.address), ...bridge('br1', `${SITE_SUBNET}.254`)])
+    const launcher = this.#addNamespace('router', { wan: 'br0', lan: 'br1' })
+    this.router = new Router(launcher, SUBNET, GATEWAY)
   }
 
-  addHost(name: string): Host {
-    const namespace = path.join(this.#folder, `${name}.net`)
-    const host = { address: `${SUBNET}.${++this.#hosts}`, launcher: ['nsenter', `--net=${namespace}`] }
-    writeFileSync(namespace, '')
-    run(['unshare', `--net=${namespace}`, 'true'])
-    run(['ip', '-batch', '-'], [`link add ${name} type veth peer name eth0 netns ${namespace}`, `link set ${name} master br0 up`])
-    const inside = ['link set lo up', 'link set eth0 addrgenmode none', `addr add ${host.address}/24 brd + dev eth0`, 'link set eth0 up']
-    run([...host.launcher, 'ip', '-batch', '-'], [...inside, 'route add 224.0.0.0/4 dev eth0'])
-    return host
+  addHost(name: string, isBehindRouter: boolean): Host {
+    const address = `${isBehindRouter ? SITE_SUBNET : SUBNET}.${this.#addresses.size + 1}`
+    const launcher = this.#addNamespace(name, { eth0: isBehindRouter ? 'br1' : 'br0' })
+    const routes = ['224.0.0.0/4 dev eth0', ...(isBehindRouter ? [`default via ${GATEWAY}`, `${this.address} dev eth0`] : [])]
+    runTool([...launcher, 'ip', '-batch', '-'], [`addr add ${address}/24 brd + dev eth0`, ...routes.map((route) => `route add ${route}`)])
+    this.#addresses.set(name, address)
+    return { address, launcher }
   }
 
   /** Drops the packets of these cuts silently, unicast and multicast, in place of the former ones. */
   partition(cuts: readonly Cut[]): void {
-    const rules = cuts.map(([from, to]) => `iifname ${from} oifname ${to} ether type ip drop`)
-    run(
+    const rules = cuts.map(([from, to]) => `iifname ${from}-eth0 oifname ${to}-eth0 ether type ip drop`)
+    runTool(
       ['nft', '-f', '-'],
       ['flush ruleset', 'table bridge storm {', 'chain cuts {', 'type filter hook forward priority 0', ...rules, '}', '}'],
     )
+    this.router.drop(cuts.map(([from, to]) => [this.#addresses.get(from)!, this.#addresses.get(to)!]))
   }
 
   /** Mounts a disk for a member, and gives its path. */
@@ -74,15 +86,24 @@ export class Sandbox {
 
   /** Detaches all mounts, so that their folder can be removed. */
   close(): void {
-    run(['umount', '--lazy', this.#folder])
+    runTool(['umount', '--lazy', this.#folder])
+  }
+
+  /** Makes a network namespace with an interface on each of these bridges, and gives the prefix for commands there. */
+  #addNamespace(name: string, bridges: Readonly<Record<string, string>>): string[] {
+    const namespace = path.join(this.#folder, `${name}.net`)
+    const launcher = ['nsenter', `--net=${namespace}`]
+    writeFileSync(namespace, '')
+    runTool(['unshare', `--net=${namespace}`, 'true'])
+    for (const [device, bridge] of Object.entries(bridges)) {
+      runTool(['ip', '-batch', '-'], [`link add ${name}-${device} up master ${bridge} type veth peer name ${device} netns ${namespace}`])
+      runTool([...launcher, 'ip', '-batch', '-'], ['link set lo up', `link set ${device} addrgenmode none`, `link set ${device} up`])
+    }
+    return launcher
   }
 }
 
 function mountDisk(folder: string): void {
   mkdirSync(folder)
-  run(['mount', '-t', 'tmpfs', '-o', `size=${DISK_BYTES},mode=0700`, 'tmpfs', folder])
-}
-
-function run([command = '', ...args]: readonly string[], inputLines: readonly string[] = []): void {
-  execFileSync(command, args, inputLines.length === 0 ? {} : { input: `${inputLines.join('\n')}\n` })
+  runTool(['mount', '-t', 'tmpfs', '-o', `size=${DISK_BYTES},mode=0700`, 'tmpfs', folder])
 }

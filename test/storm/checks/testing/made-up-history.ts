@@ -11,6 +11,9 @@ const MEMBERS = [
   { name: 'm', isSeed: false, quotaBytes: QUOTA_BYTES },
 ]
 
+/** The same members, with m as an outbound member. */
+export const OUTBOUND_MEMBERS: History['members'] = MEMBERS.map((member) => ({ ...member, isOutbound: !member.isSeed }))
+
 /** The checks that fire on a history of these entries. */
 export function fired(entries: Partial<History>): string[] {
   return violationsOf({ ...emptyHistory(MEMBERS), now: 1_000_000, ...entries }).map(({ check }) => check)
