@@ -19,9 +19,9 @@ function encoded({ frameType, channel, body }: Frame): Buffer {
 }
 
 /** Feeds bytes in pieces of these lengths, again and again; gives the frames that came out, and the error that ended it. */
-function feed(bytes: Buffer, pieces: readonly number[]): { frames: Frame[]; error: string | undefined } {
+function feed(bytes: Buffer, pieces: readonly number[], isFrugal = false): { frames: Frame[]; error: string | undefined } {
   const frames: Frame[] = []
-  const reader = new FrameReader((frameType, channel, body) => frames.push({ frameType, channel, body: Buffer.from(body) }))
+  const reader = new FrameReader((frameType, channel, body) => frames.push({ frameType, channel, body: Buffer.from(body) }), isFrugal)
   for (let at = 0, piece = 0; at < bytes.length; piece++) {
     const space = reader.space()
     const count = Math.min(space.length, pieces[piece % pieces.length]!, bytes.length - at)
@@ -51,12 +51,29 @@ test('frames come out as they went in, in whatever pieces the connection brings 
         const most = Math.min(length, maxBodyBytes(frameType))
         return { frameType, channel, body: Buffer.alloc(most, i + 1) }
       })
-      const { frames: got, error } = feed(Buffer.concat(frames.map(encoded)), pieces)
-      assert.equal(error, undefined)
-      assert.deepEqual(got, frames)
+      for (const isFrugal of [false, true]) {
+        const { frames: got, error } = feed(Buffer.concat(frames.map(encoded)), pieces, isFrugal)
+        assert.equal(error, undefined)
+        assert.deepEqual(got, frames)
+      }
     }),
     { numRuns: 100 },
   )
+})
+
+test('a frugal reader holds 2 KiB between frames, also after a long one', () => {
+  let frames = 0
+  const reader = new FrameReader(() => frames++, true)
+  for (const length of [8, 2040, 300_000, 0]) {
+    const frame = encoded({ frameType: FRAME_TYPES.gossip, channel: 0, body: Buffer.alloc(length) })
+    for (let at = 0; at < frame.length;) {
+      const count = frame.copy(reader.space(), 0, at)
+      at += count
+      reader.commit(count)
+    }
+    assert.equal(reader.spaceBytes, 2048)
+  }
+  assert.equal(frames, 4)
 })
 
 test('a length that the type does not allow ends it before anything is allocated for it', () => {
