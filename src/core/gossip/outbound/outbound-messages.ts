@@ -71,6 +71,9 @@ export type OutboundMessage =
 const TYPES = ['hello', 'update', 'put', 'more', 'forget', 'welcome', 'refusal', 'rows', 'page-end', 'spread', 'response'] as const
 const MAX_PAYLOAD_BYTES = 128 * 1024
 const MAX_DETAIL_BYTES = 1024
+/** Each join changes buckets that the next member needs whole. Without this cache, their rows are a third of the work of a seed's machine. */
+const ENCODED_ROWS: WeakMap<Row, Uint8Array> = new WeakMap()
+const MAX_CACHED_ROW_BYTES = 1024
 
 export function encodeOutboundMessage(message: OutboundMessage): Uint8Array {
   const out = new Writer()
@@ -107,7 +110,7 @@ export function encodeOutboundMessage(message: OutboundMessage): Uint8Array {
     case 'rows':
       out.varint((message.bucket ?? -1) + 1)
       out.varint(message.rows.length)
-      for (const row of message.rows) writeRow(out, row)
+      for (const row of message.rows) out.bytes(encodeRow(row))
       break
     case 'page-end':
       out.u8(Number(message.isLast))
@@ -182,12 +185,19 @@ function readEntry(input: Reader): ForeignEntry {
   return { key, value, ttlMs: ttlMs === 0 || value === undefined ? undefined : ttlMs }
 }
 
-function writeRow(out: Writer, { node, key, value, generation, version }: Row): void {
+function encodeRow(row: Row): Uint8Array {
+  const known = ENCODED_ROWS.get(row)
+  if (known !== undefined) return known
+  const { node, key, value, generation, version } = row
+  const out = new Writer()
   out.text(node)
   out.text(key)
   writeValue(out, value)
   out.varint(generation)
   out.varint(version)
+  const bytes = copyBytes(out.finish())
+  if (bytes.length <= MAX_CACHED_ROW_BYTES) ENCODED_ROWS.set(row, bytes)
+  return bytes
 }
 
 function readRow(input: Reader): Row {

@@ -1,19 +1,25 @@
 /**
  * A seed's side of the view (docs/specs/22-outbound.md §4). A new link gets the buckets that differ, page by page, at the pace at which its
  * member asks. All links get the changes, in batches that are encoded once.
+ *
+ * The loss of a seed moves thousands of members to other seeds, and each move is news for each link. An outbound member only shows the
+ * seeds of others. So a wave of moves stays out of the view until all are back, and then enters it slowly. The members that come back find
+ * their buckets unchanged, and their links do not wait behind that news.
  */
-import { utf8Encode } from '../../lib/bytes.ts'
+import { equalBytes, utf8Encode } from '../../lib/bytes.ts'
 import type { SerfMember } from '../serf/serf-types.ts'
 import { bucketOf, ClusterView, idOf, LISTING_ROW, SEED_ROW, STATE_ROW, type Row } from './cluster-view.ts'
 import { encodeListing, VOUCHED_KEY } from './listing.ts'
 import { encodeOutboundMessage } from './outbound-messages.ts'
-import type { OutboundHost } from './outbound-types.ts'
+import { GRACE_MS, type OutboundHost } from './outbound-types.ts'
 
 /** A page ends with the bucket that takes it past this size, and a message with the row that does. */
 const PAGE_BYTES = 256 * 1024
 /** A batch costs a write for each link, so the pause between two grows with the links. */
 const MIN_BATCH_PAUSE_MS = 20
 const BATCH_PAUSE_PER_LINK_MS = 0.5
+/** With the pause above, moves cost a seed about 2 MB/s at the most. More than this many are a wave. */
+const MAX_BATCH_MOVES = 40
 
 export class ViewFeed {
   readonly #host: OutboundHost
@@ -24,6 +30,10 @@ export class ViewFeed {
   readonly #untold: Map<string, Row> = new Map()
   /** The messages of the buckets that have not changed since a link needed them. */
   readonly #encoded: Map<number, Uint8Array[]> = new Map()
+  /** The new seeds of members, which are not in the view yet, by member. */
+  readonly #moves: Map<string, Row> = new Map()
+  /** When the present wave of moves has begun. */
+  #waveAt: number | undefined
   #toldAt: number
 
   constructor(host: OutboundHost, members: readonly SerfMember[], now: number) {
@@ -42,7 +52,12 @@ export class ViewFeed {
   memberChanged(node: string, member: SerfMember | undefined): void {
     const row = { node, generation: 0, version: 0 }
     this.#set({ ...row, key: LISTING_ROW, value: member && encodeListing(member, this.#host.wallOffsetMs) })
-    this.#set({ ...row, key: SEED_ROW, value: member?.outbound && utf8Encode(member.outbound.seed) })
+    const seedRow = { ...row, key: SEED_ROW, value: member?.outbound && utf8Encode(member.outbound.seed) }
+    const before = this.#view.get(node, SEED_ROW)
+    if (before !== undefined && seedRow.value !== undefined && !equalBytes(before, seedRow.value))
+      return void this.#moves.set(node, seedRow)
+    this.#moves.delete(node)
+    this.#set(seedRow)
   }
 
   stateChanged({ node, key, value, generation, version }: Row): void {
@@ -78,16 +93,28 @@ export class ViewFeed {
   }
 
   nextDeadline(): number {
-    return this.#untold.size === 0 ? Infinity : this.#toldAt + Math.max(MIN_BATCH_PAUSE_MS, BATCH_PAUSE_PER_LINK_MS * this.#links.size)
+    if (this.#untold.size + this.#moves.size === 0) return Infinity
+    return this.#toldAt + Math.max(MIN_BATCH_PAUSE_MS, BATCH_PAUSE_PER_LINK_MS * this.#links.size)
   }
 
   /** Sends the changes, if it is time. */
   flush(now: number): void {
     if (now < this.nextDeadline()) return
     this.#toldAt = now
+    this.#takeMoves(now)
+    if (this.#untold.size === 0) return
     const { links } = this
     for (const bytes of messagesOf([...this.#untold.values()], undefined)) this.#host.emit({ type: 'standing-send', links, bytes })
     this.#untold.clear()
+  }
+
+  #takeMoves(now: number): void {
+    this.#waveAt = this.#moves.size > MAX_BATCH_MOVES ? (this.#waveAt ?? now) : undefined
+    if (this.#waveAt !== undefined && now < this.#waveAt + GRACE_MS) return
+    for (const row of [...this.#moves.values()].slice(0, MAX_BATCH_MOVES)) {
+      this.#moves.delete(row.node)
+      this.#set(row)
+    }
   }
 
   #set(row: Row): void {
