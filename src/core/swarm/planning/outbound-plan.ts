@@ -42,6 +42,7 @@ class Row extends Feed {
 export class OutboundPlan {
   readonly suppliers: SiteSuppliers
   readonly #options: TrackerOptions
+  readonly #behindBytes: number
   readonly #machines: Map<string, Machine> = new Map()
   /** Each site's row, and its machines that have rows of their own. */
   readonly #sites: Map<string, { readonly row: Row; readonly apart: Set<Machine> }> = new Map()
@@ -49,6 +50,7 @@ export class OutboundPlan {
 
   constructor(options: TrackerOptions) {
     this.#options = options
+    this.#behindBytes = BEHIND_RUNS * options.runBytes
     this.suppliers = new SiteSuppliers(options, (feed) => this.#changed.add(feed as Row))
   }
 
@@ -109,7 +111,7 @@ export class OutboundPlan {
     for (const other of [...lost, ...this.#blamed(machine, message, hasGained, now)]) this.exclude(other.peer.id)
     const leadBytes = row.machines.reduce((most, other) => (other.isSuspect ? most : Math.max(most, other.peer.haveBytes)), 0)
     // Nothing is on its way to a machine without a plan.
-    const isBehind = leadBytes > peer.haveBytes + (machine.planned === '' ? 0 : BEHIND_RUNS * this.#options.runBytes)
+    const isBehind = leadBytes > peer.haveBytes + (machine.planned === '' ? 0 : this.#behindBytes)
     if (isBehind !== machine.isBehind) this.#changed.add(row)
     machine.isBehind = isBehind
     if (isBehind) this.#demote(machine)
@@ -201,7 +203,7 @@ export class OutboundPlan {
 
   #leave(machine: Machine): void {
     const { row } = machine
-    this.#demote(machine)
+    this.#demote(machine, true)
     this.#swap(machine, row.machines.at(-1)!)
     row.machines.pop()
     this.#changed.add(row)
@@ -220,14 +222,16 @@ export class OutboundPlan {
     }
   }
 
-  /** If the machine has children, the leaf with the most bytes takes its place. That leaf must not be behind it, or suspect. */
-  #demote(machine: Machine): void {
+  /** If the machine has children, the leaf with the most bytes takes its place. That leaf must be ahead, unless the machine `mustGo`. */
+  #demote(machine: Machine, mustGo = machine.isSuspect): void {
     const { machines } = machine.row
     const inner = STRIPES * Math.max(1, Math.ceil((Math.ceil(machines.length / STRIPES) - 1) / PAIRS))
     if (machines.indexOf(machine) >= inner) return
     const leaves = machines.slice(inner).filter(({ isSuspect }) => !isSuspect)
     const best = leaves.sort((a, b) => b.peer.haveBytes - a.peer.haveBytes)[0]
-    if (best !== undefined && (machine.isSuspect || best.peer.haveBytes > machine.peer.haveBytes)) this.#swap(machine, best)
+    if (best === undefined) return
+    const isAhead = best.peer.isComplete || best.peer.haveBytes > machine.peer.haveBytes + this.#behindBytes
+    if (mustGo || isAhead) this.#swap(machine, best)
   }
 
   #swap(one: Machine, other: Machine): void {
