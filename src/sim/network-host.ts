@@ -104,6 +104,10 @@ export interface Transit extends Outgoing {
 export interface SiteOptions {
   /** The rate of each direction. */
   readonly bytesPerSec: number
+  /** The rate towards the core, if that is another. */
+  readonly upBytesPerSec?: number
+  /** Its hosts are behind NAT. An `isolating` site also keeps them from reaching each other. Only swarms know this option. */
+  readonly outbound?: 'open' | 'isolating'
   /** One way, in addition to the network's latency. */
   readonly latencyMs?: number
 }

@@ -320,7 +320,8 @@ export class Network {
   #cross(site: Site, transit: Transit, kind: 'left-site' | 'entered-site'): void {
     const link = kind === 'left-site' ? site.up : site.down
     link.bytes += transit.bytes
-    link.freeAt = Math.max(this.now, link.freeAt + (transit.bytes / site.options.bytesPerSec) * 1000)
+    const { bytesPerSec, upBytesPerSec = bytesPerSec } = site.options
+    link.freeAt = Math.max(this.now, link.freeAt + (transit.bytes / (link === site.up ? upBytesPerSec : bytesPerSec)) * 1000)
     this.#queue.push(link.freeAt + (site.options.latencyMs ?? 0), { kind, transit })
   }
 

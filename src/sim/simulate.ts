@@ -1,19 +1,29 @@
 /** Runs one swarm scenario. The result has its figures, which are exact for its seed, and its violations. F is the size of the content. */
+import { OUTBOUND_SCENARIOS } from './outbound-scenarios.ts'
 import { rounded, type Figures, type Outcome, type Runnable, exceeded, runnables } from './scenario.ts'
 import { SCENARIOS, type Scenario } from './swarm-scenarios.ts'
 import { UNEVEN_SCENARIOS } from './uneven-scenarios.ts'
 import { SwarmWorld } from './swarm-world.ts'
 
 /** The scenarios as `main.ts` runs them. */
-export const SWARM_RUNNABLES: readonly Runnable[] = runnables('swarm', [...SCENARIOS, ...UNEVEN_SCENARIOS], simulate, describe)
+export const SWARM_RUNNABLES: readonly Runnable[] = runnables(
+  'swarm',
+  [...SCENARIOS, ...UNEVEN_SCENARIOS, ...OUTBOUND_SCENARIOS],
+  simulate,
+  describe,
+)
 
-export function simulate({ options, boundMs, within, originAtMost, counted, befall }: Scenario, seed: string): Outcome {
+export function simulate(scenario: Scenario, seed: string): Outcome {
+  const { options, boundMs, within, originAtMost, siteLinkAtMost, isMesh, counted, befall } = scenario
   const world = new SwarmWorld({ ...options, seed })
   befall(world, boundMs)
   world.run(within * boundMs)
   const hosts = world.hosts.slice(1).filter((_, peer) => counted(peer))
   const times = hosts.map((host) => (host.doneAt - host.joinedAt) / boundMs).sort((a, b) => a - b)
-  const sites = [...new Set(options.peers.map((peer) => peer.site ?? ''))].map((site) => world.network.siteBytes(site))
+  const names = [...new Set(options.peers.map((peer) => peer.site ?? ''))]
+  // Where there are outbound sites, only their lines count.
+  const lines = names.filter((site) => options.sites?.[site]?.outbound !== undefined)
+  const sites = (lines.length > 0 ? lines : names).map((site) => world.network.siteBytes(site))
   const duplicates = world.hosts.reduce((sum, { peer }) => sum + peer.status().duplicateBytes, 0)
   const figures: Figures = {
     /** Times from joining to the last chunk, as multiples of the bound. */
@@ -33,10 +43,15 @@ export function simulate({ options, boundMs, within, originAtMost, counted, befa
     dropped: world.misbehaviours.length,
     trace: world.network.traceHash.toString(16),
   }
-  return {
-    figures,
-    violations: [...world.checks.violations, ...exceeded([['F that the origin sent', figures['originSent'], originAtMost]])],
-  }
+  const violations = [
+    ...world.checks.violations,
+    ...exceeded([
+      ['F that the origin sent', figures['originSent'], originAtMost],
+      ['F on the busiest site link', figures['siteLink'], siteLinkAtMost],
+    ]),
+  ]
+  if (isMesh === !world.hosts[0]!.tracker!.isMesh) violations.push(isMesh ? 'the trees did not become a mesh' : 'the trees became a mesh')
+  return { figures, violations }
 }
 
 function describe({ median, last, originSent, siteLink, duplicates, unfinished, leastHeld, dropped, trace }: Figures): string {

@@ -6,6 +6,7 @@ import { Bitfield } from '../core/lib/bitfield.ts'
 import { Random } from '../core/lib/random.ts'
 import type { SwarmMessage } from '../core/swarm/frames.ts'
 import { TrackerDials } from '../core/swarm/links/link-dials.ts'
+import { isOutboundAddress } from '../core/swarm/outbound-address.ts'
 import { SwarmPeer } from '../core/swarm/peer.ts'
 import type { PeerOutput } from '../core/swarm/peer-types.ts'
 import type { OriginLoad, TrackerInput } from '../core/swarm/planning/tracker-types.ts'
@@ -14,7 +15,7 @@ import type { ChunkRange } from '../core/swarm/upload.ts'
 import { BytesOnlyContent, RIGHT_BYTES, WRONG_BYTES } from './bytes-only-content.ts'
 import type { HostHandler, HostOptions } from './network-host.ts'
 import type { Network, NetworkOptions } from './network.ts'
-import { SwarmLinks, type Frame, type SwarmLinksOwner } from './swarm-links.ts'
+import { DIAL_TIMEOUT_MS, SwarmLinks, type Frame, type SwarmLinksOwner } from './swarm-links.ts'
 import type { ContentOptions } from './bytes-only-content.ts'
 
 /**
@@ -37,6 +38,10 @@ export interface SwarmWorldOptions extends NetworkOptions, ContentOptions {
   readonly joinAt?: (peer: number) => number
   /** How long a peer searches its disk for new entries, ms; it does not search unless given. It never finds any. */
   readonly searchMs?: (peer: number) => number
+  /** Which peers have the whole content before they join; none unless given. */
+  readonly hasContent?: (peer: number) => boolean
+  /** The content is consumed while it is made. */
+  readonly isLive?: boolean
   /** Chunks that a source brings at a time, as one segment of the manifest; 8 unless given. */
   readonly segmentChunks?: number
   /** How each peer behaves; all honest unless given. */
@@ -63,6 +68,7 @@ export interface HostWorld {
   /** Every case in which a node dropped another. */
   readonly misbehaviours: Misbehaviour[]
   readonly checks: {
+    dialled(host: SwarmHost, other: SwarmHost): void
     uploaded(host: SwarmHost, to: number, range: ChunkRange): void
     heard(host: SwarmHost, from: number, message: SwarmMessage): void
     wrote(host: SwarmHost, output: Extract<PeerOutput, { type: 'write' }>): void
@@ -82,6 +88,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   readonly zone: string
   readonly address: string
   readonly isOrigin: boolean
+  readonly isOutbound: boolean
   readonly behaviour: Behaviour
   readonly content: BytesOnlyContent
   /** The chunks on this node's disk, written in any of its lives. */
@@ -108,11 +115,13 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     this.address = place.address
     this.behaviour = behaviour
     this.isOrigin = index === 0
+    this.isOutbound = isOutboundAddress(place.address)
     const { options } = world
-    this.content = new BytesOnlyContent(options, this.isOrigin)
+    const hasContent = this.isOrigin || options.hasContent?.(index - 1) === true
+    this.content = new BytesOnlyContent(options, hasContent)
     this.#random = new Random(options.seed).fork(this.id)
     this.disk = new Bitfield(this.content.chunks)
-    if (this.isOrigin) this.disk.setRange(0, this.content.knownChunks)
+    if (hasContent) this.disk.setRange(0, this.content.knownChunks)
     this.peer = this.#newPeer(0)
     this.links = new SwarmLinks(this, world.network)
     this.#trackers = this.#newTrackers(0)
@@ -126,7 +135,8 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     const canReuse = this.world.options.searchMs !== undefined && !isOrigin
     const have = new Bitfield(this.content.knownChunks)
     for (const [first, count] of this.disk.ranges()) have.setRange(first, count)
-    return new SwarmPeer({ id, address, zone, content, isOrigin, canReuse, pathMs: this.#pathMs, random: this.#random }, have, now)
+    const { isLive = false } = this.world.options
+    return new SwarmPeer({ id, address, zone, content, isOrigin, isLive, canReuse, pathMs: this.#pathMs, random: this.#random }, have, now)
   }
 
   #newTracker(): SwarmTracker {
@@ -136,6 +146,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
       originZone: this.zone,
       runChunks: this.content.runChunks,
       runBytes: this.content.runChunks * this.world.options.chunkBytes,
+      isLive: this.world.options.isLive === true,
       canMesh: true,
       pathMs: this.#pathMs,
       random: this.#random.fork('tracker'),
@@ -339,6 +350,11 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   }
 
   #connect(other: number): void {
+    const { checks, hosts, network, options } = this.world
+    checks.dialled(this, hosts[other]!)
+    // A site that isolates its machines drops their packets, so the dial times out.
+    if (other !== 0 && hosts[other]!.zone === this.zone && options.sites?.[this.zone]?.outbound === 'isolating')
+      return this.#later(network.now + DIAL_TIMEOUT_MS, (now) => this.peer.handle({ type: 'neighbour-down', id: idOf(other) }, now))
     const life = this.#life
     this.links.dial(other, (isUp, now) => {
       if (life !== this.#life) return

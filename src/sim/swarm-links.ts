@@ -23,7 +23,7 @@ const PACKET_HEADER_BYTES = 66
 const DATA_HEADER_BYTES = 16
 /** The agent's defaults, `swarm-upload-window` and `dial-timeout`. */
 export const WINDOWS: WindowLimits = { minWindowBytes: 256 * 1024, maxWindowBytes: 512 * 1024 * 1024 }
-const DIAL_TIMEOUT_MS = 5000
+export const DIAL_TIMEOUT_MS = 5000
 
 export interface SwarmLinksOwner {
   readonly index: number

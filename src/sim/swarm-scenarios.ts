@@ -13,6 +13,10 @@ export interface Scenario {
   readonly within: number
   /** The limit for the origin's bytes, as a multiple of F. */
   readonly originAtMost: number
+  /** The limit for the bytes on a site's link in one direction, as a multiple of F. */
+  readonly siteLinkAtMost?: number
+  /** Whether the trees must have become a mesh in the end, or must not. */
+  readonly isMesh?: boolean
   /** Peers whose times count. */
   readonly counted: (peer: number) => boolean
   /** Schedules the faults. */

@@ -1,7 +1,8 @@
 /** A swarm in the virtual network: nodes that run the production machines, injected faults, and the results. */
+import { outboundAddress } from '../core/swarm/outbound-address.ts'
 import type { HostOptions } from './network-host.ts'
 import { Network } from './network.ts'
-import { SwarmHost, type Behaviour, type HostWorld, type Misbehaviour, type SwarmWorldOptions } from './swarm-host.ts'
+import { idOf, SwarmHost, type Behaviour, type HostWorld, type Misbehaviour, type SwarmWorldOptions } from './swarm-host.ts'
 import { WorldChecks } from './world-checks.ts'
 
 /** The interval between checks of the bounds. */
@@ -34,7 +35,10 @@ export class SwarmWorld implements HostWorld {
 
   #addHost(options: HostOptions, behaviour: Behaviour): void {
     const { site = '' } = options
-    const place = { zone: this.options.hasZones === true ? site : '', address: this.#nextAddress(site) }
+    const place =
+      this.options.sites?.[site]?.outbound === undefined
+        ? { zone: this.options.hasZones === true ? site : '', address: this.#nextAddress(site) }
+        : { zone: site, address: outboundAddress(idOf(this.hosts.length)) }
     const host = new SwarmHost(this, this.hosts.length, place, behaviour)
     if (this.isExpected(host)) this.#awaited.add(host.index)
     this.hosts.push(host)

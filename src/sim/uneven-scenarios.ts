@@ -4,12 +4,12 @@ import { PAYLOAD, scenario, sitesOf, type Scenario, type Variation } from './swa
 
 const RECEIVERS = 8
 
-function bytesPerSec(mbits: number): number {
+export function bytesPerSec(mbits: number): number {
   return (mbits * 1e6 * PAYLOAD) / 8
 }
 
 /** An asymmetric line has a modem. */
-function link(down: number, up: number = down): HostOptions {
+export function link(down: number, up: number = down): HostOptions {
   return { downBytesPerSec: bytesPerSec(down), upBytesPerSec: bytesPerSec(up), hasOneQueue: up < down }
 }
 

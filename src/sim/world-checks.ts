@@ -6,6 +6,7 @@
  * - No node writes a chunk that fails its hash, lies beyond the content, or was already there.
  * - No node counts an unwritten chunk as present, or is complete without all chunks.
  * - No node sends a chunk that it lacks, or one that the receiver has announced and not requested since.
+ * - No node dials an outbound peer from outside its site, unless that is the origin.
  * - No node is dropped for its messages unless it misbehaves.
  *
  * Bounds, at every sample: bytes are conserved, and queues and tables keep to their limits.
@@ -24,7 +25,7 @@ import { Checks } from './checks.ts'
 import type { HostWorld, SwarmHost } from './swarm-host.ts'
 import { WINDOWS } from './swarm-links.ts'
 
-/** Frames besides data that may wait at a peer, and at the origin for each peer that it tracks. */
+/** Frames besides data that may wait at a peer, and further ones for each peer that it tracks or for each outbound neighbour. */
 export const MAX_WAITING_FRAMES = 1024
 export const MAX_WAITING_FRAMES_PER_TRACKED = 8
 /** The machines' own limits: subscribed runs that wait for one child, and numbers in the ranges that a neighbour has requested. */
@@ -69,6 +70,11 @@ export class WorldChecks extends Checks {
     if (isWrong(payload)) this.violated(`${host.id} wrote chunk ${firstChunk}, which fails its hash`)
     if (firstChunk + count > disk.length) this.violated(`${host.id} wrote chunk ${firstChunk + count - 1} of ${disk.length}`)
     else if (disk.nextSet(firstChunk) < firstChunk + count) this.violated(`${host.id} wrote chunk ${disk.nextSet(firstChunk)} twice`)
+  }
+
+  dialled(host: SwarmHost, other: SwarmHost): void {
+    if (other.isOutbound && !other.isOrigin && other.zone !== host.zone)
+      this.violated(`${host.id} dialled ${other.id}, which is an outbound peer of another site`)
   }
 
   completed(host: SwarmHost): void {
@@ -130,7 +136,8 @@ export class WorldChecks extends Checks {
     if (peer.have.count !== host.disk.count) this.violated(`${id} counts ${peer.have.count} chunks and has ${host.disk.count}`)
     const tracked = tracker?.peers().length ?? 0
     this.limit(`peers tracked by ${id}`, tracked, this.#world.hosts.length)
-    this.limit(`frames waiting at ${id}`, host.waitingFrames, MAX_WAITING_FRAMES + MAX_WAITING_FRAMES_PER_TRACKED * tracked)
+    const served = Math.max(tracked, [...peer.neighbours.values()].filter(({ isOutbound }) => isOutbound).length)
+    this.limit(`frames waiting at ${id}`, host.waitingFrames, MAX_WAITING_FRAMES + MAX_WAITING_FRAMES_PER_TRACKED * served)
     this.limit(`neighbours of ${id}`, peer.neighbours.size, peer.maxNeighbours)
     let outstanding = 0
     for (const neighbour of peer.neighbours.values()) {
