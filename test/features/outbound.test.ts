@@ -62,6 +62,7 @@ test('outbound members are full members', async (all) => {
     const delivery = await b1.send(await cluster.file('spliced', bytes), { selector: 'name=a2', dest: 'spliced' })
     assert.equal(receiptOf(delivery, 'a2').status, 'done', JSON.stringify(delivery))
     assert.equal(await hashOf(a2.received('spliced')), sha256(bytes))
+    assert.deepEqual([...s1.logged('"level":"stderr"'), ...s2.logged('"level":"stderr"')], [], 'warnings of Node')
   })
 
   await all.test('a release is undone', async () => {

@@ -8,7 +8,6 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { pipeline } from 'node:stream'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import { parseAddress } from '../../../base/addresses.ts'
 import { explainError } from '../../../base/errno.ts'
@@ -19,7 +18,7 @@ import type { OutboundParts } from './outbound-parts.ts'
 
 /** The most splices of a seed. Further ones are refused. */
 const MAX_SPLICES = 4096
-/** The time for a request and for the second leg. */
+/** The time for a request, for the second leg, and for a leg's last bytes. */
 const OPEN_MS = 15_000
 const MAX_ERROR_CHARACTERS = 1000
 
@@ -70,8 +69,7 @@ export class Splices {
       const other = to === this.#parts.name ? undefined : await this.#connect(to, signal)
       say(socket, {})
       if (other === undefined) this.#parts.links.accept(socket)
-      // Each member notices by itself that its connection has ended.
-      else pipeline(socket, other, socket, () => [socket, other].forEach((leg) => leg.destroy()))
+      else joinLegs(socket, other)
     } catch (error) {
       say(socket, { error: explainError(error).slice(0, MAX_ERROR_CHARACTERS) })
       socket.destroySoon()
@@ -103,6 +101,22 @@ export class Splices {
     } finally {
       this.#expected.delete(token)
     }
+  }
+}
+
+/** A leg that ends takes the other with it, after its last bytes. `pipeline` would add so many listeners that Node warns of a leak. */
+function joinLegs(first: Socket, second: Socket): void {
+  for (const [from, to] of [
+    [first, second],
+    [second, first],
+  ] as const) {
+    // Each member notices by itself that its connection has ended.
+    from.on('error', () => undefined).pipe(to)
+    const end = (): void => {
+      to.setTimeout(OPEN_MS, () => to.destroy()).destroySoon()
+    }
+    if (from.destroyed) end()
+    else from.once('close', end)
   }
 }
 
