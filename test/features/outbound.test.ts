@@ -133,6 +133,17 @@ test('outbound members are full members', async (all) => {
     await until('it has the file', async () => (await readFile(a2.received('prices'), 'utf8').catch(() => '')) === 'new')
   })
 
+  await all.test('a machine that comes later gets the content from its site', async () => {
+    const source = await cluster.file('late', sampleBytes('late', 8 * MIB))
+    await s1.send(source, { selector: 'name=a1', dest: 'late' })
+    // At this rate the seed alone would take a minute.
+    await s1.api('PUT', '/v1/rates', { upload: '1mbit' })
+    const delivery = await s1.send(source, { selector: 'name=a2', dest: 'late' })
+    await s1.api('PUT', '/v1/rates', { upload: '0' })
+    assert.equal(receiptOf(delivery, 'a2').status, 'done', JSON.stringify(delivery))
+    assert.ok(delivery.sentBytes < 6 * MIB, `the seed has sent ${delivery.sentBytes} bytes`)
+  })
+
   await all.test('a second machine with the same name gives way', async () => {
     const clone = await cluster.start('a1', await secured.outbound('a1', 'c', [s2.swarm], 'clone'))
     await clone.exited()

@@ -45,6 +45,7 @@ import type { SwarmCalls, Unchecked } from './links/swarm-calls.ts'
 import { INITIAL_STATE, type SavedState } from './rest/saved-state.ts'
 import { isSlowToOpen, recoverPartial } from './rest/reopening.ts'
 import { OutboundPlane } from './outbound/outbound-plane.ts'
+import { SiteSharing } from './outbound/site-sharing.ts'
 
 const PROGRESS_MS = 400
 /** The log code of each event of the store. Events without one are not warnings. */
@@ -84,6 +85,7 @@ export class DataNode {
   readonly #waits: TransferWaits
   readonly #keepingAside: KeepingAside = new KeepingAside()
   readonly #strangers: Strangers
+  readonly #sharing: SiteSharing
   readonly #progress: BusyInterval = new BusyInterval(() => this.#tick(), {
     everyMs: PROGRESS_MS,
     isBusy: () => this.fetching.isBusy || this.sessions.isBusy,
@@ -102,9 +104,15 @@ export class DataNode {
     const sessions = (this.sessions = new SwarmSessions(node, this.#lanes))
     this.#fileThreads = new FileThreads({ stallTimeoutMs: options.stallTimeoutMs, now }, options.dataDirectory)
     const trees = new TreeInputs({ ...node, threads: this.#fileThreads, maxFiles: options.maxDirectoryFiles })
-    this.fetching = new Fetching({ ...node, trees, sessions })
+    this.fetching = new Fetching({
+      ...node,
+      trees,
+      sessions,
+      onFetch: options.outbound && ((...fetch) => void this.#sharing.ask(...fetch)),
+    })
     const parts = { ...node, trees, sessions, fetching: this.fetching }
     this.publishing = new Publishing(parts)
+    this.#sharing = new SiteSharing(parts, this.places)
     this.#waits = new TransferWaits(parts)
     this.contents = new StoreOperations({ ...parts, waits: this.#waits, lanes: this.#lanes.pool })
     this.supplying = new Supplying(parts)
@@ -347,6 +355,7 @@ export class DataNode {
     if (isCall('swarm.lanes-end')) return this.#lanes.serveEnd(asked, link)
     if (isCall('swarm.close')) return this.links.serveClose(link, (asked as Unchecked<'swarm.close'>).frames)
     if (isCall('swarm.head')) return this.fetching.serveHead(asked, from)
+    if (isCall('swarm.share')) return this.#sharing.serve(asked)
     if (isCall('swarm.accuse')) return this.sessions.serveAccusation(asked, from)
     if (isCall('swarm.probe')) return this.#node.downloadLimit.bytesPerSec === Infinity
     return this.outbound?.serve(method, params, from) ?? this.#serveInMainThread(method, params, from)

@@ -1,5 +1,5 @@
 /** Finds a member that has a whole blob: first among the recorded holders, then among all members. Concurrent callers share one search. */
-import type { Member } from '../../../cluster/membership/member.ts'
+import { canServeAll, type Member } from '../../../cluster/membership/member.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { ContentLocator } from '../content-locator.ts'
 import type { ContentPublisher, Sealed } from '../content-publisher.ts'
@@ -50,7 +50,7 @@ export class BlobHolders {
     })
   }
 
-  /** Asks all members for a blob of which nothing is known. A holder is preferred to a reader. */
+  /** Asks the members for a blob of which nothing is known, but none that is slower than its registry. A holder is preferred to a reader. */
   search(digest: string): Promise<BlobLocation | undefined> {
     const { blobCalls, closing } = this.#parts
     let reader: BlobLocation | undefined
@@ -60,7 +60,8 @@ export class BlobHolders {
       if (status?.state !== 'whole') return undefined
       return { at: 'whole', contentId: status.contentId, totalBytes: status.totalBytes, holder: name }
     }
-    const search = async (): Promise<BlobLocation | undefined> => (await firstAnswer(blobCalls.members(), closing, ask)) ?? reader
+    const asked = (): Member[] => blobCalls.members().filter(canServeAll)
+    const search = async (): Promise<BlobLocation | undefined> => (await firstAnswer(asked(), closing, ask)) ?? reader
     return this.#searches.find(digest, (_found, ageMs = 0) => ageMs < FOUND_MS, search)
   }
 

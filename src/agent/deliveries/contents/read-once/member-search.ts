@@ -2,18 +2,25 @@
 import { setMaxListeners } from 'node:events'
 import type { Clock } from '../../../base/time/clock.ts'
 import { onAbort } from '../../../base/waiting.ts'
-import type { Member } from '../../../cluster/membership/member.ts'
+import { canServeAll, type Member } from '../../../cluster/membership/member.ts'
 import { Reads } from './read-once.ts'
 
 /** Members that are asked at the same time. */
 const MAX_ASKED_AT_ONCE = 64
 
-/** Asks members in parallel, seeds first. Returns the first answer but undefined, and aborts the other calls. `ask` must not reject. */
-export async function firstAnswer<T>(
-  members: readonly Member[],
-  signal: AbortSignal,
-  ask: (member: Member, signal: AbortSignal) => Promise<T | undefined>,
-): Promise<T | undefined> {
+type Ask<T> = (member: Member, signal: AbortSignal) => Promise<T | undefined>
+
+/**
+ * Asks members in parallel, seeds first. Those with thin lines are asked only if no other one answers. Returns the first answer but
+ * undefined, and aborts the other calls. `ask` must not reject.
+ */
+export async function firstAnswer<T>(members: readonly Member[], signal: AbortSignal, ask: Ask<T>): Promise<T | undefined> {
+  const others = members.filter((member) => !canServeAll(member))
+  const answer = await firstAmong(members.filter(canServeAll), signal, ask)
+  return answer === undefined && others.length > 0 ? firstAmong(others, signal, ask) : answer
+}
+
+async function firstAmong<T>(members: readonly Member[], signal: AbortSignal, ask: Ask<T>): Promise<T | undefined> {
   const ended = new AbortController()
   const waiting = members.toSorted((a, b) => Number(b.isSeed) - Number(a.isSeed)).values()
   let first: T | undefined

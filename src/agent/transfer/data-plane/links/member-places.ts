@@ -39,6 +39,12 @@ export class MemberPlaces {
     return this.#places.get(name)
   }
 
+  /** The other live members at an outbound member's site. */
+  atSiteOf(name: string): MemberPlace[] {
+    const site = this.#places.get(name)?.outbound?.site
+    return [...this.#places.values()].filter((one) => one.name !== name && one.outbound?.isLive === true && one.outbound.site === site)
+  }
+
   /** One of the members that have had this address last. */
   byAddress(address: string): MemberPlace | undefined {
     const named = this.#places.get(outboundName(address) ?? '')

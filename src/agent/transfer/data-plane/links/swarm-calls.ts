@@ -13,6 +13,8 @@ export interface SwarmCalls {
   'swarm.lanes': { swarmId: string; token: string }
   /** Ends a bundle after so many bytes. The answer is the other end's total. */
   'swarm.lanes-end': { token: string; bytes: number }
+  /** Asks an outbound member of the same site to take part in a swarm. The answer says whether it does. */
+  'swarm.share': { swarmId: string; trackers: readonly string[]; pass: string | undefined }
   /** Asks the other end to close the link, if it has sent exactly this many frames of contents and calls (docs/specs/02-swarm.md §3). */
   'swarm.close': { frames: number }
 }
@@ -25,5 +27,6 @@ export const SWARM_CALL_TIMEOUTS_MS: Readonly<Record<keyof SwarmCalls, number>> 
   'swarm.probe': 10_000,
   'swarm.lanes': 30_000,
   'swarm.lanes-end': 30_000,
+  'swarm.share': 10_000,
   'swarm.close': 10_000,
 }

@@ -17,6 +17,8 @@ import type { NodeParts } from '../node-parts.ts'
 export interface FetchingHost extends NodeParts {
   readonly sessions: SwarmSessions
   readonly trees: TreeInputs
+  /** Called when a content begins to be fetched. `isNeeded` says whether it still is. */
+  readonly onFetch?: ((ticket: Ticket, isNeeded: () => boolean) => void) | undefined
 }
 
 /** The node, for the parts that are built on its transfers. */
@@ -74,6 +76,7 @@ export class Fetching {
     try {
       const session = await transfer.joining
       transfer.session = session
+      this.#host.onFetch?.(ticket, () => !session.isFinished && !session.isEnded)
       // A session that is finished already got its bytes for an earlier transfer.
       const before = session.isFinished ? session.progress() : NO_PROGRESS
       const stopUsing = session.use()
