@@ -17,6 +17,7 @@ import {
   MAX_CALL_BODY_BYTES,
   MAX_CONTROL_BODY_BYTES,
   MAX_DATA_BODY_BYTES,
+  MAX_GOSSIP_BODY_BYTES,
   MAX_ID_BYTES,
   MAX_INVITATION_BYTES,
   MAX_NAMED_PEERS,
@@ -196,20 +197,13 @@ test('long lists of ranges are split so that each part is taken', () => {
 })
 
 test('each type has its greatest length, and types that do not exist have none', () => {
+  const special: Record<string, number> = {
+    ...{ hello: 4096, bye: 4096, call: MAX_CALL_BODY_BYTES, reply: MAX_CALL_BODY_BYTES },
+    ...{ gossip: MAX_GOSSIP_BODY_BYTES, data: MAX_DATA_BODY_BYTES },
+  }
   for (let type = 0; type < 256; type++) {
     const name = Object.entries(FRAME_TYPES).find(([, number]) => number === type)?.[0]
-    const expected =
-      name === undefined
-        ? 0
-        : name === 'data'
-          ? MAX_DATA_BODY_BYTES
-          : name === 'call' || name === 'reply'
-            ? MAX_CALL_BODY_BYTES
-            : name === 'hello' || name === 'bye'
-              ? 4096
-              : type < FRAME_TYPES.open
-                ? 8
-                : MAX_CONTROL_BODY_BYTES
+    const expected = name === undefined ? 0 : (special[name] ?? (type < FRAME_TYPES.open ? 8 : MAX_CONTROL_BODY_BYTES))
     assert.equal(maxBodyBytes(type), expected, `type ${type}`)
   }
 })

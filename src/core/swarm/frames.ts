@@ -23,7 +23,7 @@ export const MAX_CONTROL_BODY_BYTES: number = 128 * 1024
 /** The longest body of a node-to-node call or its reply. */
 export const MAX_CALL_BODY_BYTES: number = 1024 * 1024
 /** The hello of an outbound member has all of its state. */
-const MAX_GOSSIP_BODY_BYTES = 2 * 1024 * 1024
+export const MAX_GOSSIP_BODY_BYTES: number = 2 * 1024 * 1024
 export const MAX_STRIPES = 32
 export const MAX_ID_BYTES = 255
 /** In a secured cluster `open` proves that its sender has a ticket. These are the limit for its proofs, and the length of one. */

@@ -71,7 +71,7 @@ export type OutboundMessage =
 const TYPES = ['hello', 'update', 'put', 'more', 'forget', 'welcome', 'refusal', 'rows', 'page-end', 'spread', 'response'] as const
 const MAX_PAYLOAD_BYTES = 128 * 1024
 const MAX_DETAIL_BYTES = 1024
-/** Each join changes buckets that the next member needs whole. Without this cache, their rows are a third of the work of a seed's machine. */
+/** Each join changes buckets that the next member needs whole. Without this cache, their rows are a third of a seed's work. */
 const ENCODED_ROWS: WeakMap<Row, Uint8Array> = new WeakMap()
 const MAX_CACHED_ROW_BYTES = 1024
 

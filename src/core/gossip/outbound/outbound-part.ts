@@ -1,6 +1,6 @@
 /**
- * Connects outbound members to a `GossipMachine` (docs/specs/22-outbound.md). A node that gossips lists them (`roster.ts`), and as a seed
- * serves their links (`vouching.ts`). A node that is outbound itself sends up its link all that it would gossip (`outbound-member.ts`).
+ * Connects outbound members to a `GossipMachine` (docs/specs/22-outbound.md). A node that gossips lists them (`outbound-roster.ts`), and as a
+ * seed serves their links (`vouching.ts`). An outbound node sends up its link all that it would gossip (`outbound-member.ts`).
  */
 import type { Random } from '../../lib/random.ts'
 import { encodeSerfMessage } from '../codec/serf-codec.ts'
@@ -10,7 +10,7 @@ import type { StateOutput } from '../state/state-types.ts'
 import { VOUCHED_KEY, type ListingChange } from './listing.ts'
 import { OutboundMember } from './outbound-member.ts'
 import type { OutboundHost, StandingInput } from './outbound-types.ts'
-import { Roster } from './roster.ts'
+import { Roster } from './outbound-roster.ts'
 import { ViewMirror } from './view-mirror.ts'
 import { Vouching } from './vouching.ts'
 

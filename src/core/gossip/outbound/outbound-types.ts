@@ -8,7 +8,7 @@ import type { ListingChange } from './listing.ts'
 /** A member without a standing link counts as failed after this time. It covers the loss of a seed, and the way to the next one. */
 export const GRACE_MS = 30_000
 
-/** A member pings sooner than its seed, since only the member can make a new link. Routers forget a silent connection after 45 s or more. */
+/** A member pings sooner than its seed, since only the member can make a new link. Routers may forget a connection after 45 s. */
 export const HEARTBEAT_MS: Readonly<Record<'member' | 'seed', number>> = { member: 5000, seed: 10_000 }
 
 /** The first byte of an extension, and of a notice among the payloads of the trees. No message of Serf begins with it. */

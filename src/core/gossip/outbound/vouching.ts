@@ -18,7 +18,7 @@ import { decodeListing, decodeVouched, encodeVouched, isUp, VOUCHED_KEY, type Li
 import { decodeOutboundMessage, encodeOutboundMessage, type OutboundMessage, type RefusalCause } from './outbound-messages.ts'
 import { EXTENSION, GRACE_MS, type OutboundHost, type StandingInput } from './outbound-types.ts'
 import { RecentPayloads } from './recent-payloads.ts'
-import type { Roster } from './roster.ts'
+import type { Roster } from './outbound-roster.ts'
 import { ViewFeed } from './view-feed.ts'
 
 /** The most open queries of linked members. Replies to the oldest are dropped. */
