@@ -87,8 +87,6 @@ test('machines that only connect outwards', async (t) => {
 
   const [, printed = '', token = ''] = /polycast up --join (\S+) --token (\S+)/.exec(await h0.must(['up', '--new', '--name', 'h0'])) ?? []
   const joining = ({ name }: Machine, address = printed): string[] => ['up', '--join', address, '--token', token, '--name', name]
-  await h1.must(joining(h1))
-  await h0.must(['seed', 'add', 'h1'])
   await until('the load balancer listens', () => balancer.printed() !== '')
 
   /** Sends a new content, and checks each receiver's receipt and bytes. `meanwhile` gets a way to look at the running delivery. */
@@ -117,16 +115,25 @@ test('machines that only connect outwards', async (t) => {
     assert.ok(copies > 1 && copies < 1.5, `the shop's line has carried ${copies.toFixed(2)} copies`)
   }
 
+  await t.test('--outbound and --no-outbound decide for a machine that can be dialled', async () => {
+    assert.match(await h1.must([...joining(h1), '--outbound']), SAYS_OUTBOUND)
+    assert.match(await h1.must(['up', '--no-outbound']), /h0 reaches its ports/)
+    await h0.must(['seed', 'add', 'h1'])
+  })
+
   await t.test('the printed line makes an outbound member, unless --no-outbound forbids it', async () => {
-    const [refused, ...joined] = await Promise.all([
-      desk.run([...joining(desk), '--no-outbound']),
+    const refusedFirst = async (): Promise<string> => {
+      const { code, stderr } = await desk.run([...joining(desk), '--no-outbound'])
+      assert.match(stderr, /NAT/)
+      assert.deepEqual([code, (await desk.listed('desk'))?.outbound], [3, undefined])
+      return await desk.must(joining(desk))
+    }
+    const outputs = await Promise.all([
+      refusedFirst(),
       till.must(joining(till)),
       kiosk.must(joining(kiosk, `${lan.address(BALANCER)}:9000`)),
     ])
-    assert.match(refused.stderr, /NAT/)
-    assert.equal(refused.code, 3)
-    assert.equal((await desk.listed('desk'))?.outbound, undefined)
-    for (const output of [...joined, await desk.must(joining(desk))]) assert.match(output, SAYS_OUTBOUND)
+    for (const output of outputs) assert.match(output, SAYS_OUTBOUND)
     assert.match(await till.must(joining(till)), /runs here already[^]*It is an outbound member/)
   })
 
