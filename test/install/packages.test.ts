@@ -429,5 +429,7 @@ test('the executable for the other processor takes a delivery in an emulator', n
   })
   const sender = new Sender(cluster, source, 'm', member.received(''))
   await sender.sees(VERSION)
+  // On a busy machine the emulator takes longer to start the thread for transfers than a sender waits for the answer to its offer.
+  await member.get(await cluster.file('own', Buffer.from('x')))
   await sender.deliver('first')
 })
