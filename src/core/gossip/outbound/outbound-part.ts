@@ -1,6 +1,6 @@
 /**
- * Connects outbound members to a `GossipMachine` (docs/specs/22-outbound.md). A node that gossips lists them (`outbound-roster.ts`), and as a
- * seed serves their links (`vouching.ts`). An outbound node sends up its link all that it would gossip (`outbound-member.ts`).
+ * Connects outbound members to a `GossipMachine` (docs/specs/22-outbound.md). A node that gossips lists them (`outbound-roster.ts`).
+ * A seed serves their links (`vouching.ts`). An outbound node sends up its link all that it would gossip (`outbound-member.ts`).
  */
 import type { Random } from '../../lib/random.ts'
 import { encodeSerfMessage } from '../codec/serf-codec.ts'

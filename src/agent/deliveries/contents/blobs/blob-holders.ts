@@ -50,7 +50,7 @@ export class BlobHolders {
     })
   }
 
-  /** Asks the members for a blob of which nothing is known, but none that is slower than its registry. A holder is preferred to a reader. */
+  /** Asks the well-connected members for a blob of which nothing is known. A holder is preferred to a reader. */
   search(digest: string): Promise<BlobLocation | undefined> {
     const { blobCalls, closing } = this.#parts
     let reader: BlobLocation | undefined
