@@ -17,7 +17,7 @@ const NOW = 1_000_000
 const OFFSET_MS = 1_750_000_000_000
 
 /** A record with the prototype of a literal, as the decoders make them. */
-const shape = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> => fc.record(model).map((one) => ({ ...one }) as T)
+const shape = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> => fc.record(model).map((one) => ({ ...one }))
 const is = <const T>(value: T): fc.Arbitrary<T> => fc.constant(value)
 const text = fc.string({ unit: 'grapheme', maxLength: 6 })
 const name = fc.oneof(fc.constantFrom('x', 's1', 'plain', 'good'), text)

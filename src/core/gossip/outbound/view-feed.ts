@@ -18,8 +18,10 @@ const PAGE_BYTES = 256 * 1024
 /** A batch costs a write for each link, so the pause between two grows with the links. */
 const MIN_BATCH_PAUSE_MS = 20
 const BATCH_PAUSE_PER_LINK_MS = 0.5
-/** With the pause above, moves cost a seed about 2 MB/s at the most. More than this many are a wave. */
+/** With the pause above, moves cost a seed about 2 MB/s at the most. */
 const MAX_BATCH_MOVES = 40
+/** A wave is more moves than a batch takes, or more than this many rows on all links. Its first few moves would change many buckets. */
+const WAVE_ROWS = 5000
 
 export class ViewFeed {
   readonly #host: OutboundHost
@@ -109,7 +111,8 @@ export class ViewFeed {
   }
 
   #takeMoves(now: number): void {
-    this.#waveAt = this.#moves.size > MAX_BATCH_MOVES ? (this.#waveAt ?? now) : undefined
+    const isWave = this.#moves.size > Math.min(MAX_BATCH_MOVES, WAVE_ROWS / this.#links.size)
+    this.#waveAt = isWave ? (this.#waveAt ?? now) : undefined
     if (this.#waveAt !== undefined && now < this.#waveAt + GRACE_MS) return
     for (const row of [...this.#moves.values()].slice(0, MAX_BATCH_MOVES)) {
       this.#moves.delete(row.node)
