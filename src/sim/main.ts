@@ -16,6 +16,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { DELIVERY_RUNNABLES, DELIVERY_SCENARIOS, runDelivery } from './delivery/delivery-scenarios.ts'
 import { LARGE_DELIVERY } from './delivery/large-delivery.ts'
 import { GOSSIP_RUNNABLES } from './gossip/gossip-scenarios.ts'
+import { STANDING_RUNNABLES } from './gossip/standing-scenarios.ts'
 import { OVERLOAD_RUNNABLES } from './gossip/overload-scenarios.ts'
 import { TREE_RUNNABLES } from './gossip/tree-scenarios.ts'
 import { WHOLE_RUNNABLES } from './gossip/whole-scenarios.ts'
@@ -37,6 +38,7 @@ const all = [
   ...WHOLE_RUNNABLES,
   ...OVERLOAD_RUNNABLES,
   ...TREE_RUNNABLES,
+  ...STANDING_RUNNABLES,
   ...MULTICAST_RUNNABLES,
   ...DELIVERY_RUNNABLES,
   LARGE_DELIVERY,

@@ -3,6 +3,7 @@
  * `SwimMachine`, so that the same checks of membership apply. Events and keys of state come on top.
  */
 import { GossipMachine, type GossipOutput } from '../../core/gossip/gossip-machine.ts'
+import type { OutboundOptions } from '../../core/gossip/outbound/outbound-part.ts'
 import { POLYCAST_TAG } from '../../core/gossip/polycast-tag.ts'
 import type { Endpoint, MemberState } from '../../core/gossip/codec/memberlist-messages.ts'
 import { decodeTags, encodeTags } from '../../core/gossip/codec/serf-codec.ts'
@@ -18,12 +19,14 @@ import { PACKET_BYTES, VERSIONS, type SimNode, type SimNodeOptions, type SimOutp
 export const WHOLE_META: Uint8Array = metaOf({})
 
 /** Milliseconds since 1970 at the beginning of virtual time. */
-const EPOCH_MS = 1_750_000_000_000
+export const EPOCH_MS = 1_750_000_000_000
 
 export class GossipNode implements SimNode {
   readonly machine: GossipMachine
+  /** Sees each output first, and returns whether the world must not get it. */
+  takes: (output: GossipOutput) => boolean = () => false
 
-  constructor({ meta, members, ...options }: SimNodeOptions, now: number) {
+  constructor({ meta, members, ...options }: SimNodeOptions & OutboundOptions, now: number) {
     const given = {
       ...options,
       tags: tagsOf(meta),
@@ -50,7 +53,7 @@ export class GossipNode implements SimNode {
   }
 
   drain(): readonly SimOutput[] {
-    return this.machine.drain().flatMap((output) => toldOf(output) ?? [])
+    return this.machine.drain().flatMap((output) => (this.takes(output) ? [] : (toldOf(output) ?? [])))
   }
 
   join(endpoints: readonly Endpoint[], now: number): void {
