@@ -31,6 +31,8 @@ export class Roster {
   readonly #listed: Map<string, SerfMember> = new Map()
   /** The names that records have given as their seed, each with the time of its loss. Gossip forgets that time when a seed is retired. */
   readonly #seeds: Map<string, number | undefined> = new Map()
+  /** All records are saved again a few seconds after any change, and few of them are new. */
+  readonly #saved: WeakMap<SerfMember, Uint8Array> = new WeakMap()
   #dueAt = Infinity
 
   constructor(host: OutboundHost, times: RosterTimes) {
@@ -57,7 +59,11 @@ export class Roster {
 
   /** The records of the listed members, for the next run. */
   saved(): [name: string, value: Uint8Array][] {
-    return this.members().map((member) => [member.name, encodeVouched(member, this.#host.wallOffsetMs)])
+    return this.members().map((member) => {
+      const value = this.#saved.get(member) ?? encodeVouched(member, this.#host.wallOffsetMs).slice()
+      this.#saved.set(member, value)
+      return [member.name, value]
+    })
   }
 
   nextDeadline(): number {

@@ -5,7 +5,7 @@
  * Calls from and to an outbound member go through seeds. For chunks there is a link of the usual kind, which the outbound side dials: by
  * its own wish, or when it is asked to. Two outbound members dial each other at their site, and meet at a seed otherwise.
  */
-import type { StandingInput, StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
+import type { StandingInput } from '../../../../core/gossip/outbound/outbound-types.ts'
 import { isOutboundAddress, outboundAddress } from '../../../../core/swarm/outbound-address.ts'
 import type { TrustMaterial } from '../../../base/certificates/material.ts'
 import { hasSeedRole } from '../../../base/certificates/peer-check.ts'
@@ -21,7 +21,7 @@ import type { Caller, PortAnswer } from '../plane-types.ts'
 import { Forwarding } from './forwarding.ts'
 import type { OutboundParts } from './outbound-parts.ts'
 import { offerLeg, Splices } from './splices.ts'
-import { StandingLinks } from './standing-links.ts'
+import { StandingLinks, type LinkOutput } from './standing-links.ts'
 import { WaysOut } from './ways-out.ts'
 
 /** The calls of this folder. `dialBack` asks for a link to the caller, and `leg` for the second leg of a splice. */
@@ -73,8 +73,8 @@ export class OutboundPlane {
     return this.#ways!.dialSeed(failures, this.#closing.signal).then(() => undefined, explainError)
   }
 
-  carryOut(output: Extract<StandingOutput, { type: 'standing-send' | 'standing-close' }>): void {
-    this.#parts.standing.carryOut(output)
+  carryOut(outputs: readonly LinkOutput[]): void {
+    this.#parts.standing.carryOut(outputs)
   }
 
   /** Takes a member's connection that is no usual link. */

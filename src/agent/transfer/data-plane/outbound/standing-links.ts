@@ -13,8 +13,13 @@ import type { LinkSeal, Sealed } from '../links/link-seal.ts'
 import { sealedInto } from '../links/link-sockets.ts'
 import { Link, type Hello, type LinkOwner } from '../links/link.ts'
 
-/** How often the certificates are examined again, because they may expire. */
+/** How often the certificates are looked at again, because they may expire. */
 const EXAMINE_EVERY_MS = 60_000
+/** A certificate takes up to a millisecond. Thousands in one turn of the event loop would hold up the heartbeats. */
+const EXAMINED_PER_TURN = 64
+
+/** An output of gossip for the links that are open. */
+export type LinkOutput = Extract<StandingOutput, { type: 'standing-send' | 'standing-close' }>
 
 export interface StandingHost {
   readonly self: () => Hello
@@ -32,7 +37,7 @@ export class StandingLinks {
   readonly #machine: LinksMachine = new LinksMachine({ minWindowBytes: 1, maxWindowBytes: 1 })
   readonly #rates: LinkRates = new LinkRates()
   readonly #timer: DeadlineTimer
-  readonly #examining: NodeJS.Timeout = setInterval(() => this.examine(), EXAMINE_EVERY_MS).unref()
+  readonly #examining: NodeJS.Timeout = setInterval(() => this.#examineExpired(), EXAMINE_EVERY_MS).unref()
   /** All links, with the numbers by which gossip knows them. */
   readonly #ids: Map<Link, number> = new Map()
   readonly #byId: Map<number, Link> = new Map()
@@ -102,17 +107,40 @@ export class StandingLinks {
     })
   }
 
-  carryOut(output: Extract<StandingOutput, { type: 'standing-send' | 'standing-close' }>): void {
-    if (output.type === 'standing-close') return this.#byId.get(output.link)?.close(output.reason)
-    for (const id of output.links) this.#byId.get(id)?.sendCall(FRAME_TYPES.gossip, output.bytes)
+  /** The messages for one link go out in one write, since a page of the view has over a hundred. */
+  carryOut(outputs: readonly LinkOutput[]): void {
+    const corked = new Set<Link>()
+    for (const output of outputs) {
+      const ids = output.type === 'standing-close' ? [output.link] : output.links
+      for (const link of ids.flatMap((id) => this.#byId.get(id) ?? [])) {
+        if (output.type === 'standing-close') {
+          if (corked.delete(link)) link.socket.uncork()
+          link.close(output.reason)
+          continue
+        }
+        // A message for all links is written at once, or all its copies would be in memory together.
+        if (ids.length === 1 && !corked.has(link)) {
+          corked.add(link)
+          link.socket.cork()
+        }
+        link.sendCall(FRAME_TYPES.gossip, output.bytes)
+      }
+    }
+    for (const link of corked) link.socket.uncork()
   }
 
   /** Ends the links with nodes that are no longer trusted. */
-  examine(): void {
-    for (const link of this.#ids.keys()) {
+  examine(links: Link[] = [...this.#ids.keys()]): void {
+    for (const link of links.splice(0, EXAMINED_PER_TURN)) {
       const peer = this.#host.seal.examine(link.peer!.certificate)
       if (typeof peer === 'string') link.close(peer)
     }
+    if (links.length > 0) setImmediate(() => this.examine(links))
+  }
+
+  /** Without new trust material, only its end makes a valid certificate invalid. */
+  #examineExpired(): void {
+    this.examine([...this.#ids.keys()].filter(({ peer }) => Date.parse(peer!.certificate.validTo) < Date.now()))
   }
 
   closeAll(reason: string): void {

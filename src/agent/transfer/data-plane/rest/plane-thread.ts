@@ -14,6 +14,7 @@ import type { StandingInput, StandingOutput } from '../../../../core/gossip/outb
 import { isOutboundAddress } from '../../../../core/swarm/outbound-address.ts'
 import { Listeners } from '../../../base/listeners.ts'
 import type { OutboundPlane } from '../outbound/outbound-plane.ts'
+import type { LinkOutput } from '../outbound/standing-links.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../../base/errors.ts'
 import { processBudget } from '../../../base/memory/memory-budget.ts'
 import { ThreadClaims } from '../../../base/memory/thread-claims.ts'
@@ -76,6 +77,8 @@ const AT_REST: Partial<Record<keyof StoreOperations, (saved: SavedState, swarmId
 export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitOf'>> {
   /** The news of standing links, for gossip. */
   readonly standing: Listeners<StandingInput> = new Listeners()
+  /** The outputs of gossip in this turn, which go to the thread in one message. */
+  readonly #linkOutputs: LinkOutput[] = []
   readonly #options: PlaneThreadOptions
   readonly #isHosted: boolean = descriptors() !== undefined
   readonly #canRest: boolean
@@ -249,7 +252,13 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   /** Carries out gossip's wish about standing links. A thread that rests has none. */
   tellStanding(output: Exclude<StandingOutput, { type: 'standing' }>): void {
     const planeOf = (thread: Thread) => thread.part('outbound') as unknown as Remote<OutboundPlane>
-    if (output.type !== 'standing-dial') return this.#thread && planeOf(this.#thread).tell('carryOut', output)
+    if (output.type !== 'standing-dial') {
+      if (this.#linkOutputs.push(output) > 1) return
+      return queueMicrotask(() => {
+        const outputs = this.#linkOutputs.splice(0)
+        if (this.#thread !== undefined) planeOf(this.#thread).tell('carryOut', outputs)
+      })
+    }
     void this.use((thread) => planeOf(thread).call('dialSeed', output.failures))
       .catch((error: unknown) => asPolycastError(error).message)
       .then((reason) => reason !== undefined && this.standing.call({ type: 'standing-closed', reason }))
