@@ -53,8 +53,7 @@ try {
 async function measure(seed) {
   const [first, ...waiting] = members
   await first.link(seed)
-  await sleep(SETTLE_MS / 2)
-  const alone = await during(() => sleep(SETTLE_MS / 2))
+  const alone = await during(() => sleep(SETTLE_MS))
   const dial = async () => {
     while (waiting.length > 0) await waiting.shift().link(seed)
   }
@@ -76,7 +75,7 @@ async function measure(seed) {
     calls: members.reduce((sum, { calls }) => sum + calls, 0),
     idle_cpu_ms_per_s: round(idleMsPerSec, 1),
     idle_main_cpu_ms_per_s: round(idle.mainMs / idle.seconds, 1),
-    idle_cpu_us_per_link_s: round((1000 * (idleMsPerSec - alone.cpuMs / alone.seconds)) / links, 1),
+    idle_cpu_us_per_link_s: round((1000 * idleMsPerSec) / links, 1),
     anon_mb: { alone: round(alone.anon / 1e6, 0), admitted: round(admitting.anon / 1e6, 0), idle: round(idle.anon / 1e6, 0) },
     peak_rss_mb: round(idle.rss / 1e6, 0),
     anon_kb_per_link: round((idle.anon - alone.anon) / links / 1000, 0),

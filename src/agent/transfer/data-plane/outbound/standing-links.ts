@@ -12,6 +12,7 @@ import { LinkRates } from '../links/link-rates.ts'
 import type { LinkSeal, Sealed } from '../links/link-seal.ts'
 import { sealedInto } from '../links/link-sockets.ts'
 import { Link, type Hello, type LinkOwner } from '../links/link.ts'
+import { GossipWriter } from './gossip-writer.ts'
 
 /** How often the certificates are looked at again, because they may expire. */
 const EXAMINE_EVERY_MS = 60_000
@@ -40,7 +41,7 @@ export class StandingLinks {
   readonly #examining: NodeJS.Timeout = setInterval(() => this.#examineExpired(), EXAMINE_EVERY_MS).unref()
   /** All links, with the numbers by which gossip knows them. */
   readonly #ids: Map<Link, number> = new Map()
-  readonly #byId: Map<number, Link> = new Map()
+  readonly #byId: Map<number, { readonly link: Link; readonly writer: GossipWriter }> = new Map()
   /** The newest greeted link of each node. */
   readonly #byName: Map<string, Link> = new Map()
   /** Gossip outlives this thread, so the numbers must not begin again with the next one. */
@@ -88,7 +89,7 @@ export class StandingLinks {
         downloadBytesPerSec: () => Infinity,
         onHello: () => {
           if (link.name !== name) return link.close(`its certificate belongs to ${name}, not to ${link.name}`)
-          this.#byId.set(id, link)
+          this.#byId.set(id, { link, writer: new GossipWriter(link) })
           this.#byName.set(name, link)
           tellGossip({ type: 'standing-opened', link: id, name, ...marks })
           resolve()
@@ -107,26 +108,21 @@ export class StandingLinks {
     })
   }
 
-  /** The messages for one link go out in one write, since a page of the view has over a hundred. */
   carryOut(outputs: readonly LinkOutput[]): void {
-    const corked = new Set<Link>()
+    const writers = new Set<GossipWriter>()
     for (const output of outputs) {
-      const ids = output.type === 'standing-close' ? [output.link] : output.links
-      for (const link of ids.flatMap((id) => this.#byId.get(id) ?? [])) {
-        if (output.type === 'standing-close') {
-          if (corked.delete(link)) link.socket.uncork()
-          link.close(output.reason)
-          continue
-        }
-        // A message for all links is written at once, or all its copies would be in memory together.
-        if (ids.length === 1 && !corked.has(link)) {
-          corked.add(link)
-          link.socket.cork()
-        }
-        link.sendCall(FRAME_TYPES.gossip, output.bytes)
+      if (output.type === 'standing-close') {
+        const closed = this.#byId.get(output.link)
+        closed?.writer.flush()
+        closed?.link.close(output.reason)
+        continue
+      }
+      for (const { writer } of output.links.flatMap((id) => this.#byId.get(id) ?? [])) {
+        writer.add(output.bytes)
+        writers.add(writer)
       }
     }
-    for (const link of corked) link.socket.uncork()
+    for (const writer of writers) writer.write()
   }
 
   /** Ends the links with nodes that are no longer trusted. */
