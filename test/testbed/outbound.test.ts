@@ -18,7 +18,7 @@ import { askDistantApi } from '../testing/distant-api.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { needs } from '../testing/shell.ts'
 import { Lan } from './testing/lan.ts'
-import { GATEWAY, Site } from './testing/site.ts'
+import { GATEWAY, Site } from './testing/nat-site.ts'
 
 const [SHOP, OFFICE, BALANCER] = [2, 3, 4]
 const CONTENT_BYTES = 8 * MIB

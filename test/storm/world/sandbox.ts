@@ -10,7 +10,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, statfsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { Cut } from '../history.ts'
-import { Router } from './router.ts'
+import { Router } from './site-router.ts'
 import { runTool } from './run-tool.ts'
 
 /** The place of one member on the network. */
