@@ -10,6 +10,7 @@ import { FORWARD_CALL } from '../links/link-calls.ts'
 import type { Link } from '../links/link.ts'
 import type { Caller } from '../plane-types.ts'
 import type { OutboundParts } from './outbound-parts.ts'
+import { outboundName } from '../../../../core/swarm/outbound-address.ts'
 
 /** A member may move while a call is on its way to it. After this many seeds the call waits where it is. */
 const MAX_HOPS = 3
@@ -52,7 +53,7 @@ export class Forwarding {
       const link = await this.#nextLink(call, ended)
       return { name: member, identity: undefined, send: (over: AbortSignal) => send(link, over) }
     }
-    return makeCall({ address, method, params, timeoutMs }, reach, signal)
+    return makeCall({ address: outboundName(address) ?? address, method, params, timeoutMs }, reach, signal)
   }
 
   /** Answers `FORWARD_CALL`, or passes it on. */
@@ -68,7 +69,7 @@ export class Forwarding {
   }
 
   /** Waits while a live member is between two links, since that takes only seconds. */
-  async #nextLink({ member, address, hops = 0 }: ForwardedCall, signal: AbortSignal): Promise<Link> {
+  async #nextLink({ member, hops = 0 }: ForwardedCall, signal: AbortSignal): Promise<Link> {
     const { name, places, standing, links, isOutbound } = this.#parts
     for (; ; await pause(systemClock, LOOK_MS, signal)) {
       signal.throwIfAborted()
@@ -77,7 +78,7 @@ export class Forwarding {
       const place = isOutbound ? undefined : places.byName(member)
       if (place === undefined) continue
       if (place.outbound === undefined) return links.dial(place.address, member)
-      if (!place.outbound.isLive) throw fail('member-unreachable', { address, reason: 'it has no link to a seed' })
+      if (!place.outbound.isLive) throw fail('member-unreachable', { address: member, reason: 'it has no link to a seed' })
       const seed = places.byName(place.outbound.seed)
       if (seed === undefined || seed.name === name || hops >= MAX_HOPS) continue
       // The seed may be lost. The member then appears at another one.
