@@ -81,7 +81,10 @@ test('the start after a power cut removes the stage and the lock of a directory 
   assert.equal(spawnSync('xfs_io', ['-x', '-c', 'shutdown -f', disk]).status, 0)
   await member.end('SIGKILL')
   await until('the disk is free', () => spawnSync('umount', [disk]).status === 0)
-  assert.equal(spawnSync('mount', ['-o', 'loop', join(disk, '..', 'image'), disk]).status, 0)
+  // Another process's mount namespace may keep the dead file system alive, and a mount of the same image would then get that one.
+  const copy = join(disk, '..', 'image-after')
+  assert.equal(spawnSync('cp', ['--sparse=always', join(disk, '..', 'image'), copy]).status, 0)
+  assert.equal(spawnSync('mount', ['-o', 'loop', copy, disk]).status, 0)
   await member.start()
   // The member may have reported the dead disk before it was killed.
   if ((await sender.ended(id)).state !== 'done') await sender.send(join(cluster.directory, 'site'), { selector: 'name=member' })
