@@ -47,17 +47,17 @@ async function heldSource(t: TestContext): Promise<Source> {
   return source
 }
 
-/** Waits until a file of this name has bytes in a staging directory, and returns its inode. */
-async function writtenAside(folder: string, name: string): Promise<number> {
-  let inode = 0
-  await until(`${name} is being written aside`, async () => {
+/** Waits until so many staging directories have a file with bytes, and returns the inodes. No such file has its own name yet. */
+async function writtenAside(folder: string, count: number): Promise<Set<number>> {
+  const inodes = new Set<number>()
+  await until(`${count} files are being written aside`, async () => {
     for (const aside of await readdir(folder)) {
-      const found = await stat(join(folder, aside, name)).catch(() => undefined)
-      if (found !== undefined && found.size > 0) inode = found.ino
+      const found = await stat(join(folder, aside, '.polycast-part-0')).catch(() => undefined)
+      if (found !== undefined && found.size > 0) inodes.add(found.ino)
     }
-    return inode !== 0
+    return inodes.size === count
   })
-  return inode
+  return inodes
 }
 
 test('get -o writes while a URL arrives', async (t) => {
@@ -75,15 +75,15 @@ test('get -o writes while a URL arrives', async (t) => {
     const digest = `sha256:${createHash('sha256').update(source.bytes).digest('hex')}`
     const files = ['sized', 'chunked'].map((name) => agent.startCli('get', `${source.url}/${name}`, '-o', `${folder}/`))
     const checked = agent.startCli('get', `${source.url}/sized`, '--digest', digest, '-o', '-')
-    const inodes = [await writtenAside(folder, 'sized'), await writtenAside(folder, 'chunked')]
+    const inodes = await writtenAside(folder, 2)
     assert.equal(await readFile(join(folder, 'sized'), 'utf8'), 'old')
     assert.equal(checked.printed(), '')
     source.release()
     for (const { result } of [...files, checked]) assert.equal((await result).code, 0, (await result).stderr)
     assert.deepEqual((await readdir(folder)).toSorted(), ['chunked', 'sized'])
-    for (const [index, name] of ['sized', 'chunked'].entries()) {
+    for (const name of ['sized', 'chunked']) {
       assert.ok(source.bytes.equals(await readFile(join(folder, name))))
-      assert.equal((await stat(join(folder, name))).ino, inodes[index])
+      assert.ok(inodes.delete((await stat(join(folder, name))).ino))
     }
     assert.equal((await stat(join(folder, 'sized'))).mode & 0o777, 0o640)
   })
@@ -93,7 +93,7 @@ test('get -o writes while a URL arrives', async (t) => {
     const interrupted = agent.startCli('get', source.url, '-o', join(folder, 'a'))
     const failed = agent.startCli('get', source.url, '-o', join(folder, 'b'))
     const piped = agent.startCli('get', source.url, '-o', '-', '--json')
-    for (const name of ['a', 'b']) await writtenAside(folder, name)
+    await writtenAside(folder, 2)
     await until('some of it is printed', () => piped.printed() !== '')
     interrupted.kill('SIGINT')
     assert.equal((await interrupted.result).code, 130)
@@ -110,7 +110,7 @@ test('get -o writes while a URL arrives', async (t) => {
     const goesOn = agent.startCli('get', `${same.url}/chunked`, '-o', '-')
     const stops = agent.startCli('get', changed.url, '-o', '-')
     const file = agent.startCli('get', changed.url, '-o', join(folder, 'a'))
-    await writtenAside(folder, 'a')
+    await writtenAside(folder, 1)
     await until('some of both is printed', () => goesOn.printed() !== '' && stops.printed() !== '')
     await agent.end('SIGKILL')
     changed.bytes = randomText()
