@@ -93,7 +93,7 @@ function apiParts(context: AgentContext, { gossip, services, access, doctor, own
     isStopping: () => context.closing.aborted,
     doctor: async (target) => ({
       ...(await (await doctor()).examine(target)),
-      ...(target === undefined && access !== undefined
+      ...(target === undefined && access !== undefined && gossip.linkProblem === undefined
         ? { cluster: [...seedFindings(gossip.members()), ...unseenFindings(gossip.members())] }
         : {}),
     }),

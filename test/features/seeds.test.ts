@@ -123,7 +123,10 @@ test('the role of a seed passes from one running machine to the next', async (t)
     const [first, renewed, other] = [await tokenFile('t1', 'deploy'), await tokenFile('t2', 'deploy'), await tokenFile('t3', 'other')]
     const order = ['--to', 'name=b', '--dest', 'g', '--standing', '--verbose', '--token-file', first]
     const sent = idOf(await succeeded(a.cli('send', await cluster.file('g', Buffer.from('g')), ...order)))
-    assert.match((await a.cli('deliveries', 'cancel', sent, '--token-file', other)).stderr, /has not ordered this delivery[^]*the role admin/)
+    assert.match(
+      (await a.cli('deliveries', 'cancel', sent, '--token-file', other)).stderr,
+      /has not ordered this delivery[^]*the role admin/,
+    )
     await succeeded(a.cli('deliveries', 'cancel', sent, '--token-file', renewed))
   })
 

@@ -120,6 +120,11 @@ export function explainError(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
+/** As `explainError`, but an error that has put its causes into words keeps them. */
+export function explainOutermost(error: unknown): string {
+  return error instanceof Error && !('code' in error) ? error.message : explainError(error)
+}
+
 function parentOf(path: string): string {
   const slash = path.lastIndexOf('/')
   return slash <= 0 ? '/' : path.slice(0, slash)

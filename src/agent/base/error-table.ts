@@ -843,7 +843,7 @@ export const ERRORS = {
   'seed-unreachable': {
     message: '{address} did not issue a certificate: {reason}.',
     advice:
-      'Check that polycast agent runs there, that this is its swarm port (7947 by default), and that the port is open from this machine.',
+      'Check that polycast agent runs there, that this is its swarm port (7947 by default), and that the port is open from this machine or its proxy. A load balancer must pass TCP through, without ending TLS and without the PROXY protocol.',
     status: 502,
     isRetryable: true,
   },

@@ -23,9 +23,10 @@ export async function problemsOf(answers: Answers, cluster: NonNullable<Status['
   ])
   const { info, members, own } = answers
   const isSecured = members.some(({ name, certificateExpiresAt }) => name === info.name && certificateExpiresAt !== undefined)
+  const seesCluster = info.isRetired !== true && info.linkProblem === undefined
   const findings = [
     ...diskFindings(info.name, own?.fullDisk),
-    ...(isSecured && info.isRetired !== true ? [...seedFindings(members), ...unseenFindings(members)] : []),
+    ...(isSecured && seesCluster ? [...seedFindings(members), ...unseenFindings(members)] : []),
   ]
   const all: Problem[] = [
     ...agentProblems(answers, isSecured, now),

@@ -8,7 +8,7 @@ import type { SecureContext, TLSSocket } from 'node:tls'
 import { formatDuration } from '../../../core/lib/quantities.ts'
 import { formatAddress } from '../addresses.ts'
 import { deserialiseError, fail, isPolycastError, type PolycastError } from '../errors.ts'
-import { explainError } from '../errno.ts'
+import { explainOutermost } from '../errno.ts'
 import { onAbort, unlessAborted } from '../waiting.ts'
 import { CLOCK_TOLERANCE_MS, issue, makeAuthority } from './certificates.ts'
 import type { ClusterState } from './cluster-state.ts'
@@ -24,6 +24,8 @@ import { errorCode } from '../../../core/lib/unknown-values.ts'
 
 /** Large enough for a state with thousands of revocations. */
 const MAX_ANSWER_CHARACTERS = 8 * 1024 * 1024
+/** A load balancer resets a connection that it has given to a dead seed, and gives the next one to another. */
+const MAX_HANDSHAKES = 3
 
 /** The address of a seed's port for deliveries. */
 export interface SwarmPlace {
@@ -33,13 +35,17 @@ export interface SwarmPlace {
   readonly localAddress?: string
 }
 
-/** Connects to a place, and rejects with the reason in words. */
-type Connect = (place: SwarmPlace, signal: AbortSignal) => Promise<Socket>
+interface Way {
+  /** Rejects with the reason in words. */
+  readonly connect: (place: SwarmPlace, signal: AbortSignal) => Promise<Socket>
+  /** The end of a sentence which says that the place is silent. */
+  readonly tried: (place: SwarmPlace) => string
+}
 
-let wayOut: Connect | undefined
+let wayOut: Way | undefined
 
 /** Makes all conversations of this thread connect in this way, on a machine that may need a proxy. */
-export function useWayOut(way: Connect): void {
+export function useWayOut(way: Way): void {
   wayOut = way
 }
 
@@ -201,18 +207,30 @@ async function converse<Answer extends EnrolmentAnswer>(
   const unreachable = (reason: string, cause?: unknown): Error =>
     fail('seed-unreachable', { address: formatAddress(host, port), reason }, cause)
   const over = new AbortController()
-  const timer = setTimeout(() => over.abort(unreachable(`no answer within ${formatDuration(CONVERSATION_MS)}`)), CONVERSATION_MS)
+  const own = localAddress === undefined ? wayOut : undefined
+  const silence = `no answer within ${formatDuration(CONVERSATION_MS)}${own?.tried({ host, port }) ?? ''}`
+  const timer = setTimeout(() => over.abort(unreachable(silence)), CONVERSATION_MS)
   const unlisten = onAbort(signal, () => over.abort(unreachable('the question was withdrawn')))
   let socket: TLSSocket | undefined
-  try {
+  const shakeHands = async (left: number): Promise<TLSSocket> => {
     const way =
-      wayOut === undefined || localAddress !== undefined
+      own === undefined
         ? { host, port, ...(localAddress === undefined ? {} : { localAddress }) }
-        : { socket: await unlessAborted(wayOut({ host, port }, over.signal), over.signal) }
+        : { socket: await unlessAborted(own.connect({ host, port }, over.signal), over.signal) }
     // The steps below report errors themselves.
-    socket = connect({ ...way, secureContext, ALPNProtocols: [JOIN_PROTOCOL], rejectUnauthorized: false }).on('error', () => undefined)
-    onAbort(over.signal, () => socket?.destroy(over.signal.reason as Error))
-    await once(socket, 'secureConnect')
+    const made = connect({ ...way, secureContext, ALPNProtocols: [JOIN_PROTOCOL], rejectUnauthorized: false }).on('error', () => undefined)
+    onAbort(over.signal, () => made.destroy(over.signal.reason as Error))
+    return once(made, 'secureConnect').then(
+      () => made,
+      (error: unknown) => {
+        made.destroy()
+        if (left > 1 && errorCode(error) === 'ECONNRESET') return shakeHands(left - 1)
+        throw error
+      },
+    )
+  }
+  try {
+    socket = await shakeHands(MAX_HANDSHAKES)
     if (socket.alpnProtocol !== JOIN_PROTOCOL) throw unreachable('that is not the swarm port of an agent')
     const lines = jsonLines(socket, MAX_ANSWER_CHARACTERS)
     const greeting = (await lines.next()).value as Greeting | undefined
@@ -226,7 +244,7 @@ async function converse<Answer extends EnrolmentAnswer>(
     if (isPolycastError(error)) throw error
     if (errorCode(error) === 'ERR_SSL_WRONG_VERSION_NUMBER')
       throw unreachable('that is no swarm port, or its agent is in no secured cluster; polycast up secures an agent', error)
-    throw unreachable(explainError(error), error)
+    throw unreachable(explainOutermost(error), error)
   } finally {
     clearTimeout(timer)
     unlisten()

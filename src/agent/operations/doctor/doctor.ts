@@ -94,7 +94,9 @@ export class Doctor {
     const [report, standing, through] = await Promise.all([
       gossiped.then((found) => this.#examineDeliveries(found, target)),
       trust && askStanding(trust, this.#gossip, gossiped),
-      target === undefined || isThroughSeeds ? examineThroughSeeds(this.#gossip, named, (member) => this.#try(member)) : undefined,
+      target === undefined || isThroughSeeds
+        ? examineThroughSeeds(this.#gossip, named, (member, bytes) => this.#try(member, bytes))
+        : undefined,
     ])
     const { examined = [], skipped = 0 } = through ?? {}
     // Gossip may remember an outbound member's earlier life.
@@ -185,8 +187,8 @@ export class Doctor {
     return this.#dataPlane.awake().then(() => undefined, asPolycastError)
   }
 
-  #try(member: Member): Promise<PortAnswer> {
-    return this.#dataPlane.tryPort(swarmAddressOf(member), member.name, TRY_MS)
+  #try(member: Member, bytes?: number): Promise<PortAnswer> {
+    return this.#dataPlane.tryPort(swarmAddressOf(member), member.name, TRY_MS, bytes)
   }
 
   async #rates(): Promise<ToldRate[]> {

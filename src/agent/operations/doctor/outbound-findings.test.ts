@@ -36,7 +36,16 @@ test('a node that gossips calls the live outbound members, and lists the dead on
     examined.map(({ name, status, findings }) => `${name} ${status} ${findings.length}`),
     ['off failed 1', 'on alive 0'],
   )
-  assert.deepEqual(called, ['on'])
+  assert.deepEqual(called, ['on', 'on'])
+})
+
+test('a member that answers only small calls is not well', async () => {
+  const call = (_member: Member, bytes = 0) => Promise.resolve(bytes > 1400 ? SILENT : ANSWERED)
+  const { examined } = await examineThroughSeeds(gossipOf([SEED, outboundOf('on', 'a')]), undefined, call)
+  assert.deepEqual(
+    examined[0]!.findings.map(({ code }) => code),
+    ['large-packets-lost'],
+  )
 })
 
 test('the others at its site tell whether a dead member or its line is at fault', async () => {

@@ -14,17 +14,19 @@ import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
 /** The most members that one report has of this kind; the dead come first. */
 const MAX_EXAMINED = 64
 const MAX_NAMED = 8
+/** Enough to fill packets of any usual MTU. */
+const LARGE_CALL_BYTES = 10_000
 
 export type OutboundGossip = Pick<GossipClient, 'self' | 'members' | 'goneForMs' | 'linkProblem'>
 
 /**
  * Examines the members that are reached through seeds: the outbound ones, or on an outbound member the seeds. With `target` it is only that
- * member. `call` tries one.
+ * member. `call` tries one, with `bytes` of padding in both directions.
  */
 export async function examineThroughSeeds(
   gossip: OutboundGossip,
   target: Member | undefined,
-  call: (member: Member) => Promise<PortAnswer>,
+  call: (member: Member, bytes?: number) => Promise<PortAnswer>,
 ): Promise<{ examined: Examination[]; skipped: number }> {
   const { self, linkProblem } = gossip
   const isMeant = ({ name, status, outbound, isSeed }: Member): boolean =>
@@ -35,7 +37,9 @@ export async function examineThroughSeeds(
   const examine = async (member: Member): Promise<Examination> => {
     const { name, address, gossipPort, status } = member
     const answer = isLive(member) && linkProblem === undefined ? await call(member) : undefined
-    const findings = answer?.result === 'answered' || status === 'left' ? [] : [unlinked(gossip, member, answer)]
+    const large = answer?.result === 'answered' ? await call(member, LARGE_CALL_BYTES) : undefined
+    const isWell = large?.result === 'answered' || status === 'left'
+    const findings = isWell ? [] : [large === undefined ? unlinked(gossip, member, answer) : largeCallLost(member, large)]
     return {
       name,
       address: formatAddress(address, gossipPort),
@@ -76,6 +80,16 @@ function ownLinkMissing({ name }: Member, problem: string): Finding {
     evidence: [problem],
     advice:
       "Let it connect to a seed's swarm port, directly or through HTTPS_PROXY. To give it another address: polycast up --join HOST:PORT",
+  }
+}
+
+function largeCallLost({ name }: Member, { reason }: PortAnswer): Finding {
+  return {
+    code: 'large-packets-lost',
+    severity: 'problem',
+    sentence: `${name} answers a small call, but not a large one. Its line is congested, or the MTU of something between is too small.`,
+    evidence: [`a call of ${LARGE_CALL_BYTES} bytes: ${reason}`],
+    advice: "If that lasts, have the site's router clamp the TCP MSS, or lower the MTU of the site's machines.",
   }
 }
 

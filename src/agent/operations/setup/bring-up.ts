@@ -68,13 +68,14 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
     throw fail('usage', { reason: `The option outbound is ${config.outbound} (${machine.origins.outbound.where}). Change it there.` })
   // A command that may not read the mark finds that out with the secrets beside it.
   const wayOut = openWayOut(config, await readOutboundMark(config.dataDirectory).catch(() => undefined))
-  const { isUndialled, ...first } = await startOnce(wish, machine, wayOut, operator)
+  const { isUndialled, hasOldProxy, ...first } = await startOnce(wish, machine, wayOut, operator)
   const { agent, problem } = first
   if (agent?.isSecured !== true || agent.dataDirectory !== config.dataDirectory) return first
   if (wish.outbound === true && agent.isSeed) throw fail('outbound-impossible', { reason: 'it is a seed' })
   const isOutbound = agent.outbound !== undefined
   const outbound = !agent.isSeed && (wish.outbound ?? (isOutbound || (isUndialled === true && config.outbound === 'auto')))
-  if (outbound === isOutbound) return first
+  if (outbound === isOutbound && hasOldProxy !== true) return first
+  if (hasOldProxy === true) operator.tell('The proxy has changed, so the agent restarts.')
   if (outbound && problem !== undefined) operator.tell(`${problem.message} So it becomes an outbound member.`)
   await stopAgent(config, operator.signal)
   // The token has done its work, and the answer about the service stays.
@@ -84,7 +85,8 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   return { ...second, outcome: first.outcome === 'unchanged' ? 'started' : first.outcome }
 }
 
-type Started = UpResult & { readonly isUndialled?: boolean }
+/** `hasOldProxy`: the agent still runs with the proxy of the mark before, and its link has not been checked. */
+type Started = UpResult & { readonly isUndialled?: boolean; readonly hasOldProxy?: boolean }
 
 async function startOnce(wish: UpWish, machine: Machine, wayOut: WayOut, operator: Operator): Promise<Started> {
   const tags = tagsIn(wish)
@@ -103,9 +105,11 @@ async function startOnce(wish: UpWish, machine: Machine, wayOut: WayOut, operato
       await prepareEntry(config.dataDirectory, givenPlaces(wish))
       await joinSeeds(config, own)
     }
-    if (own.outbound !== undefined) await markMachine(config, {}, wayOut)
     const outcome = isPromoted ? 'promoted' : own.isRetired === true ? 'started' : 'unchanged'
-    return finish({ outcome, seeds: standing.seeds }, { info, isService: isTheService(own, machine) }, machine, tags, operator.signal)
+    const isService = isTheService(own, machine)
+    if (own.outbound !== undefined && (await markMachine(config, {}, wayOut)))
+      return { outcome, api: apiOf(config), agent: describe(info, true, isService), hasOldProxy: true }
+    return finish({ outcome, seeds: standing.seeds }, { info, isService }, machine, tags, operator.signal)
   }
 
   checkFitness(machine, wish)
@@ -133,11 +137,16 @@ async function startOnce(wish: UpWish, machine: Machine, wayOut: WayOut, operato
   })
 }
 
-/** Writes or removes the mark of an outbound member. A machine that reaches seeds only through a proxy cannot gossip with them. */
-async function markMachine({ dataDirectory }: AgentConfig, { outbound }: Pick<UpWish, 'outbound'>, wayOut: WayOut): Promise<void> {
-  const isMarked = (await readOutboundMark(dataDirectory)) !== undefined
+/**
+ * Writes or removes the mark of an outbound member. A machine that reaches seeds only through a proxy cannot gossip with them.
+ * Returns whether an existing mark had other proxy settings.
+ */
+async function markMachine({ dataDirectory }: AgentConfig, { outbound }: Pick<UpWish, 'outbound'>, wayOut: WayOut): Promise<boolean> {
+  const [before, mark] = [await readOutboundMark(dataDirectory), markOf(wayOut)]
+  const isMarked = before !== undefined
   const isWanted = !hasSeedRole((await readMaterial(dataDirectory))!) && (outbound ?? (isMarked || wayOut.isProxied()))
-  if (isWanted || isMarked) await writeOutboundMark(dataDirectory, isWanted ? markOf(wayOut) : undefined)
+  if (isWanted || isMarked) await writeOutboundMark(dataDirectory, isWanted ? mark : undefined)
+  return isMarked && (before.proxy !== mark.proxy || (mark.proxy !== '' && before.noProxy !== mark.noProxy))
 }
 
 /** Sets the tags of the running agent, and has a member try its ports. */

@@ -171,9 +171,9 @@ export class DataNode {
     return makeCall(call, reach, signal)
   }
 
-  /** See `Links.tryPort`. */
-  tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
-    return (this.outbound ?? this.links).tryPort(address, name, timeoutMs)
+  /** See `Links.tryPort` and `OutboundPlane.tryPort`. */
+  tryPort(address: string, name: string, timeoutMs: number, bytes?: number): Promise<PortAnswer> {
+    return this.outbound?.tryPort(address, name, timeoutMs, bytes) ?? this.links.tryPort(address, name, timeoutMs)
   }
 
   // ---- rest; see `rest/plane-thread.ts` ----

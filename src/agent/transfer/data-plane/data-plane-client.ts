@@ -232,9 +232,9 @@ export class AgentDataPlane extends PlaneThread {
     this.#declared.emit(method)
   }
 
-  /** Tries the port for deliveries of a member by a new connection. */
-  tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
-    return repeatIfStuck(() => this.use((thread) => thread.remote.call('tryPort', address, name, timeoutMs)))
+  /** Tries the port for deliveries of a member by a new connection. A call through a seed stands in for that, padded with `bytes`. */
+  tryPort(address: string, name: string, timeoutMs: number, bytes?: number): Promise<PortAnswer> {
+    return repeatIfStuck(() => this.use((thread) => thread.remote.call('tryPort', address, name, timeoutMs, bytes)))
   }
 
   // ---- questions and settings that do not start the thread ----

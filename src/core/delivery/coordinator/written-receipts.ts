@@ -1,4 +1,5 @@
 /** The receipts that the coordinator writes for members that cannot write their own. */
+import { isOutboundAddress } from '../../swarm/outbound-address.ts'
 import { givenAtOf } from '../order.ts'
 import type { Failure, MemberReceipt } from '../receipt.ts'
 import type { CoordinatorOptions } from './coordinator-types.ts'
@@ -31,7 +32,10 @@ export function absentReceipt(moment: Moment, recipient: Recipient): MemberRecei
 
 /** For a live member whose port does not answer. */
 export function unreachedReceipt(moment: Moment, recipient: Recipient, { params, message }: Failure): MemberReceipt {
-  return unreachable(moment, recipient, `it is alive, and its TCP port for deliveries does not answer (${params['reason'] ?? message})`)
+  const reason = params['reason'] ?? message
+  if (isOutboundAddress(moment.options.members.get(recipient.name)?.address ?? ''))
+    return unreachable(moment, recipient, `it is alive, and its connections fail (${reason}); polycast doctor ${recipient.name} says why`)
+  return unreachable(moment, recipient, `it is alive, and its TCP port for deliveries does not answer (${reason})`)
 }
 
 /** For a stalled member that no other ticket can help. `why` is the failure of the search for one. */
@@ -81,7 +85,7 @@ export function strayReceipt(
 function unreachable(moment: Moment, recipient: Recipient, reason: string): MemberReceipt {
   const { members, describe } = moment.options
   const member = members.get(recipient.name)
-  const address = member === undefined ? recipient.name : `${recipient.name} (${member.address})`
+  const address = member === undefined || isOutboundAddress(member.address) ? recipient.name : `${recipient.name} (${member.address})`
   return {
     ...failedReceipt(moment, recipient, describe({ code: 'member-unreachable', params: { address, reason } })),
     status: 'unreachable',

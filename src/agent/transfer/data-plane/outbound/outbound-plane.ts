@@ -9,7 +9,7 @@ import type { StandingInput } from '../../../../core/gossip/outbound/outbound-ty
 import { isOutboundAddress, outboundAddress } from '../../../../core/swarm/outbound-address.ts'
 import type { TrustMaterial } from '../../../base/certificates/material.ts'
 import { hasSeedRole } from '../../../base/certificates/peer-check.ts'
-import { explainError } from '../../../base/errno.ts'
+import { explainError, explainOutermost } from '../../../base/errno.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { systemClock } from '../../../base/time/clock.ts'
 import { pause } from '../../../base/waiting.ts'
@@ -70,7 +70,7 @@ export class OutboundPlane {
 
   /** Makes this outbound member's standing link. Resolves with the reason if it cannot. */
   dialSeed(failures: number): Promise<string | undefined> {
-    return this.#ways!.dialSeed(failures, this.#closing.signal).then(() => undefined, explainError)
+    return this.#ways!.dialSeed(failures, this.#closing.signal).then(() => undefined, explainOutermost)
   }
 
   carryOut(outputs: readonly LinkOutput[]): void {
@@ -119,10 +119,10 @@ export class OutboundPlane {
     return asked
   }
 
-  /** As `Links.tryPort`. A member that is reached through seeds counts as open if it answers there. */
-  tryPort(address: string, name: string, timeoutMs: number): Promise<PortAnswer> {
+  /** As `Links.tryPort`. A member that is reached through seeds counts as open if it answers there, and returns `bytes` of padding. */
+  tryPort(address: string, name: string, timeoutMs: number, bytes: number = 0): Promise<PortAnswer> {
     if (!this.forwarding.carries(name)) return this.#parts.links.tryPort(address, name, timeoutMs)
-    return this.#ask(name, CALLS.ping, {}, timeoutMs).then(
+    return this.#ask(name, CALLS.ping, { padding: '.'.repeat(bytes) }, timeoutMs).then(
       (): PortAnswer => ({ result: 'answered', reason: '' }),
       (error: unknown): PortAnswer => ({ result: 'silent', reason: String(asPolycastError(error).params['reason']) }),
     )
@@ -131,7 +131,7 @@ export class OutboundPlane {
   /** Answers the calls of this folder; undefined for any other. */
   serve(method: string, params: unknown, from: Caller): Promise<unknown> | undefined {
     if (method === FORWARD_CALL) return this.forwarding.serve(params, from)
-    if (method === CALLS.ping) return Promise.resolve(true)
+    if (method === CALLS.ping) return Promise.resolve(params)
     if (method === CALLS.dialBack) return this.#dialBack(from)
     return method === CALLS.leg ? this.#openLeg(String((Object(params) as { token?: string }).token), from) : undefined
   }

@@ -10,10 +10,10 @@ import { connect } from 'node:net'
 import { formatAddress, isUnspecified, parseAddress } from '../../../base/addresses.ts'
 import { readGiven, readSeedPlaces } from '../../../base/certificates/seed-places.ts'
 import { TrustFiles } from '../../../base/certificates/trust-files.ts'
-import { explainError } from '../../../base/errno.ts'
+import { explainOutermost } from '../../../base/errno.ts'
 import { firstWay } from '../../../base/first-way.ts'
 import { lanMark } from '../../../base/network/lan-mark.ts'
-import { connectOutwards } from '../../sources/proxies/tunnel.ts'
+import { connectOutwards, waysTried } from '../../sources/proxies/tunnel.ts'
 import type { OutboundSettings, WorkerOptions } from '../data-plane-protocol.ts'
 import type { Purpose, Sealed } from '../links/link-seal.ts'
 import type { Way } from '../links/links.ts'
@@ -57,7 +57,8 @@ export class WaysOut {
         sealed.socket.destroy()
         throw new Error(`${sealed.peer.identity.name} is no seed`)
       } catch (error) {
-        const reason = late.aborted ? `no answer within ${SEED_MS / 1000} s` : explainError(error)
+        const silence = `no answer within ${SEED_MS / 1000} s${waysTried(target, this.#settings.proxies)}`
+        const reason = late.aborted ? silence : explainOutermost(error)
         throw new Error(`${formatAddress(target.host, target.port)}: ${reason}`, { cause: error })
       }
     })

@@ -1,6 +1,7 @@
 /** Connects to a member from behind a firewall: directly, or through the proxy that HTTPS to that host would take. */
 import type { Socket } from 'node:net'
 import { formatAddress } from '../../../base/addresses.ts'
+import { isPolycastError } from '../../../base/errors.ts'
 import { firstWay } from '../../../base/first-way.ts'
 import { systemClock } from '../../../base/time/clock.ts'
 import { onAbort } from '../../../base/waiting.ts'
@@ -13,6 +14,8 @@ const HEAD_START_MS = 1000
 /** The time left to the direct way once the proxy has failed. A firewall's silence must not hide the proxy's reason. */
 const AFTER_PROXY_MS = 2500
 const CONNECT_MS = 30_000
+
+type Place = { readonly host: string; readonly port: number }
 
 export interface Tunnel {
   readonly socket: Socket
@@ -29,7 +32,7 @@ export interface TunnelOptions {
 
 /** Rejects with the reasons of both ways in words. */
 export async function connectOutwards(
-  { host, port }: { readonly host: string; readonly port: number },
+  { host, port }: Place,
   { proxies, caFile, isProxyFirst = false }: TunnelOptions,
   signal: AbortSignal,
 ): Promise<Tunnel> {
@@ -52,16 +55,22 @@ export async function connectOutwards(
   const proxied = (ended: AbortSignal): Promise<Tunnel> =>
     by(proxies)(ended).catch((error: unknown) => {
       if (!ended.aborted) cancel = systemClock.schedule(AFTER_PROXY_MS, () => late.abort())
-      throw error
+      throw isPolycastError(error, 'source-failed') ? new Error(String(error.params['reason']), { cause: error }) : error
     })
-  const ways = !hasProxy(server, proxies) ? [by(NO_PROXIES)] : isProxyFirst ? [proxied, direct] : [direct, proxied]
+  const ways = proxyName(server, proxies) === undefined ? [by(NO_PROXIES)] : isProxyFirst ? [proxied, direct] : [direct, proxied]
   return firstWay(ways, { headStartMs: HEAD_START_MS, signal, discard: ({ socket }) => socket.destroy() }).finally(() => cancel())
 }
 
-function hasProxy(server: URL, proxies: ProxySettings): boolean {
+/** The end of a sentence which says that a place is silent. Empty if no proxy is tried. */
+export function waysTried({ host, port }: Place, proxies: ProxySettings): string {
+  const name = proxyName(new URL(`https://${formatAddress(host, port)}`), proxies)
+  return name === undefined ? '' : `, directly or through the proxy ${name}`
+}
+
+function proxyName(server: URL, proxies: ProxySettings): string | undefined {
   try {
-    return proxyFor(server, proxies) !== undefined
+    return proxyFor(server, proxies)?.name
   } catch {
-    return true // Its URL is invalid. The way through it says so, and the direct one may work.
+    return `of ${proxies.https.from}` // Its URL is invalid. The way through it says so, and the direct one may work.
   }
 }
