@@ -1,5 +1,5 @@
 /** A swarm in the virtual network: nodes that run the production machines, injected faults, and the results. */
-import { outboundAddress } from '../core/swarm/outbound-address.ts'
+import { outboundAddress } from '../core/lib/outbound-address.ts'
 import type { HostOptions } from './network-host.ts'
 import { Network } from './network.ts'
 import { idOf, SwarmHost, type Behaviour, type HostWorld, type Misbehaviour, type SwarmWorldOptions } from './swarm-host.ts'

@@ -4,7 +4,7 @@
  * The record only keeps data and small sums. The parts of the peer machine make the decisions.
  */
 import { Bitfield } from '../lib/bitfield.ts'
-import { isOutboundAddress } from './outbound-address.ts'
+import { isOutboundAddress } from '../lib/outbound-address.ts'
 import type { Ranges } from './ranges.ts'
 
 /** A subscription as the neighbour stated it, in its own geometry. */

@@ -7,7 +7,7 @@ import type { Announcements } from './announcements.ts'
 import { Contacts } from './contacts.ts'
 import { MAX_NAMED_PEERS, type NamedPeer, type PlanMessage } from './frames.ts'
 import { Neighbour } from './neighbour.ts'
-import { isOutboundAddress } from './outbound-address.ts'
+import { isOutboundAddress } from '../lib/outbound-address.ts'
 import type { PeerState } from './peer-state.ts'
 import { siteOf } from './planning/sites.ts'
 

@@ -5,7 +5,7 @@
  */
 
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
-import { outboundAddress } from '../../../core/swarm/outbound-address.ts'
+import { outboundAddress } from '../../../core/lib/outbound-address.ts'
 import { formatAddress } from '../../base/addresses.ts'
 
 /** Alive; suspect: silent, may still refute; dead: was suspect for too long; left: has stopped or retired. */

@@ -9,7 +9,7 @@ import type { Caller } from './plane-types.ts'
 import type { SavedState } from './rest/saved-state.ts'
 import type { StandingInput } from '../../../core/gossip/outbound/outbound-types.ts'
 import type { ProxySettings } from '../sources/proxies/proxy.ts'
-import { outboundAddress } from '../../../core/swarm/outbound-address.ts'
+import { outboundAddress } from '../../../core/lib/outbound-address.ts'
 import { formatAddress } from '../../base/addresses.ts'
 
 /** The settings that the worker starts with. */

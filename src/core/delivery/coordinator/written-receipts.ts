@@ -1,5 +1,5 @@
 /** The receipts that the coordinator writes for members that cannot write their own. */
-import { isOutboundAddress } from '../../swarm/outbound-address.ts'
+import { isOutboundAddress } from '../../lib/outbound-address.ts'
 import { givenAtOf } from '../order.ts'
 import type { Failure, MemberReceipt } from '../receipt.ts'
 import type { CoordinatorOptions } from './coordinator-types.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../../lib/random.ts'
 import type { AnnounceMessage, PlanMessage } from '../frames.ts'
-import { outboundAddress } from '../outbound-address.ts'
+import { outboundAddress } from '../../lib/outbound-address.ts'
 import type { TrackerInput, TrackerOptions } from './tracker-types.ts'
 import { SwarmTracker } from './tracker.ts'
 

@@ -5,7 +5,7 @@
  * give, and a site moves to one that would give it clearly more. docs/specs/22-outbound.md §6.
  */
 import type { Random } from '../../lib/random.ts'
-import { isOutboundAddress } from '../outbound-address.ts'
+import { isOutboundAddress } from '../../lib/outbound-address.ts'
 import type { TrackedPeer, TrackerOptions } from './tracker-types.ts'
 
 /** A site's rate is measured over this time. Each move doubles the time, up to `MAX_PERIOD_MS`, because the site's own line may be slow. */

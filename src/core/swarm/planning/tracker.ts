@@ -11,7 +11,7 @@
  * without it in the meantime. docs/specs/02-swarm.md §6.
  */
 import type { AnnounceMessage } from '../frames.ts'
-import { isOutboundAddress } from '../outbound-address.ts'
+import { isOutboundAddress } from '../../lib/outbound-address.ts'
 import { HeadStarts } from './head-starts.ts'
 import { MeshPlan } from './mesh-plan.ts'
 import { OutboundPlan } from './outbound-plan.ts'

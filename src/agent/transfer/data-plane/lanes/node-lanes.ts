@@ -7,7 +7,7 @@ import { QUICK_BYTES_PER_SEC, TOKEN_BYTES, type BundleHost, type LaneBundle } fr
 import { LanePool } from './lane-pool.ts'
 import type { SessionLanes } from './session-lanes.ts'
 import type { NodeParts } from '../node-parts.ts'
-import { isOutboundAddress } from '../../../../core/swarm/outbound-address.ts'
+import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 
 export interface NodeLanesHost extends Omit<NodeParts, 'dial'> {
   readonly dial: (link: Link, token: string) => Promise<DetachedConnection>

@@ -26,7 +26,7 @@ import { acceptInto, dialInto, sealedInto, type Intake } from './link-sockets.ts
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
 import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
 import type { Strangers } from './strangers.ts'
-import { isOutboundAddress } from '../../../../core/swarm/outbound-address.ts'
+import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 
 export interface LinksOptions {
   readonly self: () => Hello

@@ -6,7 +6,7 @@ import { fail } from '../../../base/errors.ts'
 import { within } from '../../../base/waiting.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { Listeners } from '../../../base/listeners.ts'
-import { outboundName } from '../../../../core/swarm/outbound-address.ts'
+import { outboundName } from '../../../../core/lib/outbound-address.ts'
 
 /** The swarm address of a member, `host:port`. */
 export interface MemberPlace {

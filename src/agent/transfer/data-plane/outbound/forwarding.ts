@@ -10,7 +10,7 @@ import { FORWARD_CALL } from '../links/link-calls.ts'
 import type { Link } from '../links/link.ts'
 import type { Caller } from '../plane-types.ts'
 import type { OutboundParts } from './outbound-parts.ts'
-import { outboundName } from '../../../../core/swarm/outbound-address.ts'
+import { outboundName } from '../../../../core/lib/outbound-address.ts'
 
 /** A member may move while a call is on its way to it. After this many seeds the call waits where it is. */
 const MAX_HOPS = 3

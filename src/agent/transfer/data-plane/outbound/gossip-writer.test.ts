@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { Writable } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import type { Link } from '../links/link.ts'
 import { GossipWriter } from './gossip-writer.ts'
 
 /** A writer whose socket notes the lengths of the messages in each write. Unless it `isRead`, no write ends. */
@@ -15,7 +14,7 @@ function writerOf(isRead: boolean): { writer: GossipWriter; writes: number[][]; 
     },
   })
   const sendCall = (_frameType: number, body: Uint8Array): void => void socket.write(body)
-  return { writer: new GossipWriter({ socket: socket as Link['socket'], isClosed: false, sendCall }), writes, socket }
+  return { writer: new GossipWriter({ socket, isClosed: false, sendCall }), writes, socket }
 }
 
 test('messages go out in order, in writes below 16 KiB, and a longer one alone', async () => {

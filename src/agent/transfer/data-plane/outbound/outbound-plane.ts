@@ -6,7 +6,7 @@
  * its own wish, or when it is asked to. Two outbound members dial each other at their site, and meet at a seed otherwise.
  */
 import type { StandingInput } from '../../../../core/gossip/outbound/outbound-types.ts'
-import { isOutboundAddress, outboundAddress } from '../../../../core/swarm/outbound-address.ts'
+import { isOutboundAddress, outboundAddress } from '../../../../core/lib/outbound-address.ts'
 import type { TrustMaterial } from '../../../base/certificates/material.ts'
 import { hasSeedRole } from '../../../base/certificates/peer-check.ts'
 import { explainError, explainOutermost } from '../../../base/errno.ts'

@@ -11,7 +11,7 @@
 import type { Worker } from 'node:worker_threads'
 import { isDeepStrictEqual } from 'node:util'
 import type { StandingInput, StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
-import { isOutboundAddress } from '../../../../core/swarm/outbound-address.ts'
+import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 import { Listeners } from '../../../base/listeners.ts'
 import type { OutboundPlane } from '../outbound/outbound-plane.ts'
 import type { LinkOutput } from '../outbound/standing-links.ts'

@@ -4,7 +4,7 @@
  */
 import { Random } from '../../../../core/lib/random.ts'
 import { withoutMesh, type AnnounceMessage, type SwarmMessage } from '../../../../core/swarm/frames.ts'
-import { isOutboundAddress } from '../../../../core/swarm/outbound-address.ts'
+import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 import type { PeerOutput } from '../../../../core/swarm/peer-types.ts'
 import type { Probe, TrackerInput, TrackerOutput } from '../../../../core/swarm/planning/tracker-types.ts'
 import { SwarmTracker } from '../../../../core/swarm/planning/tracker.ts'
