@@ -8,6 +8,7 @@ import { test, type TestContext } from 'node:test'
 import type { Claim } from '../../base/memory/memory-budget.ts'
 import { until } from '../../base/testing/test-time.ts'
 import { useBundledThreads } from '../../base/threads/testing/bundled-threads.ts'
+import { isSettled } from '../sources/source-file.ts'
 import { serve, UnrulyServer } from '../sources/testing/unruly-server.ts'
 import type { PublishInput, Ticket } from './data-plane.ts'
 import { fetch, openNode, type TestNode } from './testing/thread-node.ts'
@@ -57,9 +58,10 @@ test('two nodes send files and directories to each other and to themselves, one 
     }
     await Promise.all(nodes.map(receive))
   }
-  const deliveries = nodes.flatMap((from, at) =>
-    [file, folder, file, folder].map((make, index) => deliver(from, make(from, `${index}`), `${at} ${index}`)),
-  )
+  const sources = nodes.flatMap((from) => [file, folder, file, folder].map((make, index) => ({ from, path: make(from, `${index}`) })))
+  // A source that has had to wait is refused if it may have changed since it was ordered.
+  await until(() => sources.every(({ path }) => isSettled(fs.statSync(path, { bigint: true }).ctimeNs, Date.now())))
+  const deliveries = sources.map(({ from, path }, index) => deliver(from, path, `${index}`))
   await until(() => nodes.every(({ budget }) => budget.waiting > 0))
   await Promise.all(deliveries)
   await until(() => nodes.every(({ budget }) => budget.reservedBytes === 0))

@@ -329,7 +329,7 @@ const cases: [what: string, bytes: Uint8Array[], reason: RegExp][] = [
   ['hello twice', [hello('x'), hello('x')], /said hello twice/],
   ['a channel that it did not open', [hello('x'), encodeFrame(7, { type: 'have', ranges: [0, 1] })], /had not opened/],
   ['a length beyond its type', [hello('x'), Buffer.from([0xff, 0xff, 0xff, 0xff, FRAME_TYPES.have, 0, 0, 0])], /at most/],
-  ['a frame of no known type', [hello('x'), frame(9, Buffer.alloc(0))], /frame of unknown type 9/],
+  ['a frame of no known type', [hello('x'), frame(99, Buffer.alloc(0))], /frame of unknown type 99/],
   ['a frame of type 0', [hello('x'), frame(0, Buffer.alloc(0))], /frame of unknown type 0/],
   ['nonsense about a content', [hello('x'), open, frame(FRAME_TYPES.have, Buffer.from([9, 0xff]), 3)], /it sent /],
   [

@@ -19,6 +19,7 @@ function openSession(t: TestContext, stored: StoredContent, canReuse: boolean, m
     options: OPTIONS,
     store: () => ({ count: canReuse ? 2 : 1 }),
     address: () => 'n1:1',
+    zone: () => '',
     now: () => 0,
     uploadLimitOf: () => ({ bytesPerSec: Infinity }),
     uploadLimit: { bytesPerSec: Infinity },
