@@ -27,6 +27,7 @@ export function connectStandingLinks({ log }: AgentContext, dataPlane: AgentData
   gossip.standing.add((output) => {
     if (output.type !== 'standing') dataPlane.tellStanding(output)
     else if (output.problem === undefined) log('gossip').info({ ...gossip.self.outbound }, 'this outbound member has a link to a seed')
-    else log('gossip').warn({ logCode: 'no-standing-link', reason: output.problem }, 'this outbound member has no link to a seed; retrying')
+    else
+      log('gossip').warn({ logCode: 'standing-link-down', reason: output.problem }, 'this outbound member has no link to a seed; retrying')
   })
 }

@@ -167,7 +167,7 @@ test('outbound members are full members', async (all) => {
 
   await all.test('a revoked one loses its link, and gets no other', async () => {
     await s1.cli('revoke', 'b1')
-    await until('it is told why', () => b1.logged('no-standing-link').some(({ reason }) => /revoked/.test(String(reason))))
+    await until('it is told why', () => b1.logged('standing-link-down').some(({ reason }) => /revoked/.test(String(reason))))
     await until('it is not listed', async () => (await listed(a1, 'b1'))?.status !== 'alive')
     const { code, stdout } = await b1.cli('doctor')
     assert.deepEqual([code === 0, /revoked/.test(stdout)], [false, true], stdout)

@@ -205,7 +205,7 @@ test('machines that only connect outwards', async (t) => {
       address: '192.168.1.20',
       launcher: shop.addMachine('stranger', '192.168.1.20'),
     })
-    await until('it is refused', () => stranger.logged('no-standing-link').some(({ reason }) => /certificate/.test(String(reason))))
+    await until('it is refused', () => stranger.logged('standing-link-down').some(({ reason }) => /certificate/.test(String(reason))))
     assert.deepEqual(
       (await stranger.members()).map(({ name }) => name),
       ['stranger'],

@@ -186,7 +186,7 @@ export const LOG_CODES = {
   },
 
   // Members and the network.
-  'no-standing-link': {
+  'standing-link-down': {
     level: 'warn',
     meaning: 'This outbound member has lost its link to a seed, or cannot make one. It keeps trying. The line has the reason.',
     advice: 'A single line is normal when a seed restarts or the line is dialled anew. If no link follows, run polycast doctor here.',

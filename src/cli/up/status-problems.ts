@@ -10,7 +10,7 @@ const CERTIFICATE_MARGIN_MS = 7 * 86_400_000
 const RECENT_MS = 15 * 60_000
 const MAX_LOG_CODES = 3
 /** These lines of the log have a problem of their own here while their cause lasts. */
-const SAID_OTHERWISE: ReadonlySet<string> = new Set(['member-dead', 'machine-retired', 'join-unanswered', 'no-standing-link'])
+const SAID_OTHERWISE: ReadonlySet<string> = new Set(['member-dead', 'machine-retired', 'join-unanswered', 'standing-link-down'])
 
 type Problem = Status['problems'][number]
 
