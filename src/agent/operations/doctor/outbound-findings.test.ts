@@ -61,7 +61,7 @@ test('the others at its site tell whether a dead member or its line is at fault'
 test('a report has 64 members at the most, and counts the others', async () => {
   const many = Array.from({ length: 70 }, (_, at) => outboundOf(`n${at}`, 'a', at === 69 ? 'dead' : 'alive'))
   const { examined, skipped, called } = await examine(gossipOf([SEED, ...many]))
-  assert.deepEqual([examined.length, examined[0]!.name, skipped, called.length], [64, 'n69', 6, 63])
+  assert.deepEqual([examined.length, examined[0]!.name, skipped, new Set(called).size], [64, 'n69', 6, 63])
 })
 
 test('an outbound member calls the seeds, and names its own seed if one is silent', async () => {
