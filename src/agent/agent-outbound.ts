@@ -17,8 +17,9 @@ export async function outboundSettings(config: AgentConfig, material: TrustMater
   }
   const mark = await readOutboundMark(config.dataDirectory)
   if (config.outbound === 'off' || (config.outbound === 'auto' && mark === undefined)) return undefined
-  const { openWayOut } = await import('./operations/setup/way-out.ts')
-  return { proxies: openWayOut(config, mark, 'agent').proxies, site: config.outboundSite }
+  const { openWayOut, proxiesOfAgent } = await import('./operations/setup/way-out.ts')
+  const { proxies } = openWayOut(proxiesOfAgent(config, mark, process.env), config.caFile)
+  return { proxies, site: config.outboundSite }
 }
 
 /** Connects gossip, which decides about standing links, with the data plane, which has their connections. */

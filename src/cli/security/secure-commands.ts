@@ -54,8 +54,8 @@ export async function joinByToken(addresses: readonly string[], options: SecureO
   // Standard input keeps the token out of the list of processes.
   const token = options.token === '-' ? (await readInput()).toString('utf8').trim() : options.token
   const { config, origins } = await configOf(options)
-  const { openWayOut } = await import('../../agent/operations/setup/way-out.ts')
-  openWayOut(config, undefined)
+  const { openWayOut, proxiesOfCommand } = await import('../../agent/operations/setup/way-out.ts')
+  openWayOut(proxiesOfCommand(config, undefined, process.env), config.caFile)
   const wish = options.name ?? (origins.name.source === 'default' ? undefined : config.name)
   const joined = await joinOrRepair(config.dataDirectory, { wish, name: config.name }, places, token)
   const { makeApiToken } = await import('../../agent/security/access/api-token.ts')

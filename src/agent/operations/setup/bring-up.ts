@@ -29,7 +29,7 @@ import type { AgentInfo } from '../../api/http/schemas/schemas.ts'
 import { readOutboundMark, writeOutboundMark } from '../../base/certificates/outbound-mark.ts'
 import { hasSeedRole } from '../../base/certificates/peer-check.ts'
 import { readMaterial } from '../../base/certificates/read-material.ts'
-import { markOf, openWayOut, type WayOut } from './way-out.ts'
+import { markOf, openWayOut, proxiesOfCommand, type WayOut } from './way-out.ts'
 
 const POLL_MS = 100
 /** An agent usually starts or stops within this time. */
@@ -67,7 +67,8 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   if (wish.outbound !== undefined && config.outbound === (wish.outbound ? 'off' : 'on'))
     throw fail('usage', { reason: `The option outbound is ${config.outbound} (${machine.origins.outbound.where}). Change it there.` })
   // A command that may not read the mark finds that out with the secrets beside it.
-  const wayOut = openWayOut(config, await readOutboundMark(config.dataDirectory).catch(() => undefined))
+  const mark = await readOutboundMark(config.dataDirectory).catch(() => undefined)
+  const wayOut = openWayOut(proxiesOfCommand(config, mark, process.env), config.caFile)
   const { isUndialled, hasOldProxy, ...first } = await startOnce(wish, machine, wayOut, operator)
   const { agent, problem } = first
   if (agent?.isSecured !== true || agent.dataDirectory !== config.dataDirectory) return first

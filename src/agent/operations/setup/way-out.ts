@@ -1,9 +1,8 @@
 /** Lets this process reach seeds through a proxy, where it cannot reach them directly. */
 import { useWayOut } from '../../base/certificates/join-client.ts'
 import type { OutboundMark } from '../../base/certificates/outbound-mark.ts'
-import { proxySettings, type ProxySettings } from '../../transfer/sources/proxies/proxy.ts'
+import { proxySettings, type ProxyOptions, type ProxySettings } from '../../transfer/sources/proxies/proxy.ts'
 import { connectOutwards, waysTried } from '../../transfer/sources/proxies/tunnel.ts'
-import type { AgentConfig } from '../config/options.ts'
 
 export interface WayOut {
   readonly proxies: ProxySettings
@@ -11,21 +10,30 @@ export interface WayOut {
   readonly isProxied: () => boolean
 }
 
+/** The options come first, then the mark, then the environment, since a restart keeps the agent's old environment. */
+export function proxiesOfAgent(options: ProxyOptions, mark: OutboundMark | undefined, environment: NodeJS.ProcessEnv): ProxySettings {
+  const own = proxySettings(options, environment)
+  if (mark === undefined || mark.proxy === '' || options.httpsProxy !== '') return own
+  return { ...own, https: { url: mark.proxy, from: 'polycast up' }, exceptions: options.noProxy || mark.noProxy }
+}
+
 /**
- * The option https-proxy comes first. A command then prefers its environment to the mark, since that is how the proxy is changed.
- * The agent prefers the mark, since a restart keeps its old environment.
+ * A proxy in the environment comes before the mark, since that is how the proxy is changed.
+ * NO_PROXY counts only beside such a proxy, because many shells set it for other programs.
  */
-export function openWayOut(config: AgentConfig, mark: OutboundMark | undefined, user: 'command' | 'agent' = 'command'): WayOut {
-  const own = proxySettings(config, process.env)
-  const isOfMark = mark !== undefined && mark.proxy !== '' && (user === 'agent' ? config.httpsProxy : own.https.url) === ''
-  const exceptions = (user === 'agent' ? config.noProxy : own.exceptions) || (mark?.noProxy ?? '')
-  const proxies = isOfMark ? { ...own, https: { url: mark.proxy, from: 'polycast up' }, exceptions } : own
+export function proxiesOfCommand(options: ProxyOptions, mark: OutboundMark | undefined, environment: NodeJS.ProcessEnv): ProxySettings {
+  const own = proxySettings(options, environment)
+  return own.https.url === '' ? proxiesOfAgent(options, mark, environment) : own
+}
+
+/** Makes this thread's conversations with seeds try the proxy too. `caFile` is for a proxy that speaks HTTPS. */
+export function openWayOut(proxies: ProxySettings, caFile: string): WayOut {
   const ways = new Set<boolean>()
   if (proxies.https.url !== '')
     useWayOut({
       tried: (place) => waysTried(place, proxies),
       connect: async (place, signal) => {
-        const { socket, isProxied } = await connectOutwards(place, { proxies, caFile: config.caFile }, signal)
+        const { socket, isProxied } = await connectOutwards(place, { proxies, caFile }, signal)
         ways.add(isProxied)
         return socket
       },
