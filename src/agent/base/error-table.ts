@@ -978,7 +978,7 @@ export const ERRORS = {
   'outbound-impossible': {
     message: 'This machine cannot be an outbound member: {reason}.',
     advice:
-      'Only plain members of a secured cluster can. Leave out --outbound and the option outbound, or join with: polycast up --join SEED',
+      'Only plain members of a secured cluster can. Join with a plain token: polycast up --join SEED. For a seed, remove the option outbound, and run polycast up with --no-outbound.',
     status: 409,
   },
   'ports-closed': {

@@ -51,6 +51,8 @@ export interface Application {
   readonly certifiedAt?: number | undefined
   /** The machine is a plain member already. Only a seed token changes anything for it, so no other token is checked or used up. */
   readonly isMember?: boolean | undefined
+  /** The machine is to be an outbound member, so a seed token is refused. */
+  readonly isOutbound?: boolean | undefined
 }
 
 /** The optional parts of a member's request for renewal. */
@@ -59,6 +61,8 @@ export interface RenewalWish {
   readonly hosts?: readonly string[] | undefined
   /** The secret of a join token that its operator has given. */
   readonly secret?: string | undefined
+  /** The machine is to be an outbound member, so a seed token is refused. */
+  readonly isOutbound?: boolean | undefined
 }
 
 export interface Admission {
@@ -67,7 +71,7 @@ export interface Admission {
   readonly tags?: Identity['tags']
 }
 
-/** Decides about a machine, together with the other seeds (tokens.ts). Errors: join-token-refused, name-taken, bad-request, overloaded. */
+/** Decides about a machine, together with the other seeds (tokens.ts). Errors: those of `Tokens.admit`, overloaded. */
 export type Admit = (application: Application) => Promise<Admission>
 
 export class Issuer {
@@ -115,15 +119,18 @@ export class Issuer {
    * Lets a machine join. `shown` is the certificate from its handshake, which proves that it has the key. That certificate is either
    * self-made or an earlier one of this cluster. Errors: those of `admit`, not-a-seed.
    */
-  async join(request: { secret: string; wish: string; shown: X509Certificate; address: string }, admit: Admit): Promise<Enrolment> {
-    const { secret, wish, shown, address } = request
+  async join(
+    request: { secret: string; wish: string; shown: X509Certificate; address: string; isOutbound?: boolean },
+    admit: Admit,
+  ): Promise<Enrolment> {
+    const { secret, wish, shown, address, isOutbound } = request
     const authority = await this.authority()
     const certifiedName = await this.#certifiedName(shown)
     const keyHash = keyHashOf(shown)
     // The name becomes a host of the certificate, with which the machine would pass for this seed's API.
     if (wish !== (await this.#ownName()) && hostsOf(await this.#own()).includes(wish.toLowerCase()))
       throw fail('name-taken', { name: wish })
-    const owner = await admit({ secretHash: hashOfSecret(secret), wish, keyHash, certifiedName, certifiedAt: issuedAt(shown) })
+    const owner = await admit({ secretHash: hashOfSecret(secret), wish, keyHash, certifiedName, certifiedAt: issuedAt(shown), isOutbound })
     await this.inTurn(() => this.noteNames([owner.name]))
     return this.#enrolment(authority, { publicKey: shown.publicKey, owner, addresses: [address] })
   }
@@ -132,7 +139,7 @@ export class Issuer {
    * Renews a member's certificate, even an expired one. A plain member also gets a new one when its hosts have changed, or when it shows a
    * seed token. Errors: those of `PeerCheck` and of `admit`, certificate-lapsed, not-a-seed.
    */
-  async renew(shown: X509Certificate, address: string, { hosts, secret }: RenewalWish = {}, admit?: Admit): Promise<Enrolment> {
+  async renew(shown: X509Certificate, address: string, { hosts, secret, isOutbound }: RenewalWish = {}, admit?: Admit): Promise<Enrolment> {
     const authority = await this.authority()
     const owner = await this.memberOf(shown)
     const { name } = owner
@@ -148,6 +155,7 @@ export class Issuer {
         certifiedName: name,
         certifiedAt: issuedAt(shown),
         isMember: true,
+        isOutbound,
       }
       if ((await admit(application)).role === 'seed') return this.promote(shown, name, address)
     }

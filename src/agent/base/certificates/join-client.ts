@@ -56,25 +56,27 @@ export interface Applicant {
   readonly key: string
   /** PEM, if the machine has an earlier certificate of this cluster. */
   readonly certificate?: string
+  /** The machine is to be an outbound member, so a seed token is refused. */
+  readonly isOutbound?: boolean | undefined
 }
 
 /**
  * Joins with a token. Also returns the authority that the token names, against which the caller checks the enrolment. Errors:
- * seed-unreachable, join-token-foreign, join-token-refused, clocks-differ, seed-dated-ahead, name-taken, not-a-seed.
+ * seed-unreachable, join-token-foreign, join-token-refused, clocks-differ, seed-dated-ahead, name-taken, not-a-seed, outbound-impossible.
  */
 export async function requestJoin(
   place: SwarmPlace,
   { authority: hash, secret }: JoinToken,
   applicant: Applicant,
 ): Promise<{ enrolment: Enrolment; authority: string }> {
-  const { name, key, certificate = throwawayCertificate(applicant) } = applicant
+  const { name, key, isOutbound, certificate = throwawayCertificate(applicant) } = applicant
   let authority = ''
   const context = new PeerCheck({ authorities: [], certificate, key, revoked: [] }).context()
   const { enrolment } = await converse<{ enrolment: Enrolment }>(place, context, (greeting, seed) => {
     authority = greeting.authorities.find((pem) => authorityHash(pem) === hash) ?? ''
     if (authority === '') throw fail('join-token-foreign', { address: formatAddress(place.host, place.port) })
     checkSeed(place, seed, greeting, { authorities: [authority], certificate: '', key: '', revoked: [] })
-    return { type: 'join', secret, name }
+    return { type: 'join', secret, name, isOutbound }
   })
   return { enrolment, authority }
 }

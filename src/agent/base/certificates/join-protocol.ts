@@ -56,7 +56,7 @@ export interface Greeting {
 }
 
 export type EnrolmentRequest =
-  | { readonly type: 'join'; readonly secret: string; readonly name: string }
+  | { readonly type: 'join'; readonly secret: string; readonly name: string; readonly isOutbound?: boolean | undefined }
   | ({ readonly type: 'renew' } & RenewalWish)
   | { readonly type: 'state' }
   | { readonly type: 'reach'; readonly isNameOnly: boolean }

@@ -49,19 +49,20 @@ async function answerRequest(socket: TLSSocket, issuer: Issuer, { admit, tryReac
   if (request?.['type'] === 'state') return { state: await issuer.stateFor(certificate) }
   if (request?.['type'] === 'reach')
     return { trial: await tryReach({ name: (await issuer.memberOf(certificate)).name, isNameOnly: request['isNameOnly'] === true }) }
-  const { type, secret, name } = request ?? {}
+  const { type, secret, name, isOutbound } = request ?? {}
   if (type !== 'join' || typeof secret !== 'string' || typeof name !== 'string')
     throw fail('bad-request', { reason: 'it asks neither to join nor to renew a certificate' })
-  return { enrolment: await issuer.join({ secret, wish: name, shown: certificate, address }, admit) }
+  return { enrolment: await issuer.join({ secret, wish: name, shown: certificate, address, isOutbound: isOutbound === true }, admit) }
 }
 
 function addressOf(socket: TLSSocket): string {
   return (socket.remoteAddress ?? '').replace(/^::ffff:/, '')
 }
 
-function renewalWish({ hosts, secret }: Partial<Record<string, unknown>>): RenewalWish {
+function renewalWish({ hosts, secret, isOutbound }: Partial<Record<string, unknown>>): RenewalWish {
   return {
     hosts: Array.isArray(hosts) ? hosts.filter((host) => typeof host === 'string') : undefined,
     secret: typeof secret === 'string' ? secret : undefined,
+    isOutbound: isOutbound === true,
   }
 }

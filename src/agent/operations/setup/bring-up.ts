@@ -72,6 +72,7 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   const { isUndialled, hasOldProxy, ...first } = await startOnce(wish, machine, wayOut, operator)
   const { agent, problem } = first
   if (agent?.isSecured !== true || agent.dataDirectory !== config.dataDirectory) return first
+  // A seed of an earlier version accepts a seed token from any machine.
   if (wish.outbound === true && agent.isSeed) throw fail('outbound-impossible', { reason: 'it is a seed' })
   const isOutbound = agent.outbound !== undefined
   const outbound = !agent.isSeed && (wish.outbound ?? (isOutbound || (isUndialled === true && config.outbound === 'auto')))
@@ -97,6 +98,7 @@ async function startOnce(wish: UpWish, machine: Machine, wayOut: WayOut, operato
   const own = running?.isSecured === true && running.info?.dataDirectory === config.dataDirectory ? running.info : undefined
   if (running !== undefined && own === undefined && !isWaiting) return leaveStranger(running, machine, wish)
   const standing = await findStanding(config, wish, own !== undefined)
+  if (standing.type === 'member' && hasSeedRole((await readMaterial(config.dataDirectory))!)) refuseOutbound(config, wish, 'it is a seed')
   const logFile = logFileIn(config.dataDirectory)
   if (own !== undefined) checkRunning(own, standing, machine, wish)
   if (own !== undefined && standing.type === 'member') {
@@ -117,6 +119,7 @@ async function startOnce(wish: UpWish, machine: Machine, wayOut: WayOut, operato
   if (running === undefined) await checkPorts(config, fileInWords(machine))
   if (standing.note !== undefined) operator.tell(standing.note)
   const choice = standing.type === 'outsider' ? await chooseCluster(wish, config, operator) : undefined
+  if (choice?.type === 'begin') refuseOutbound(config, wish, 'it would begin a cluster, and be its seed')
   const isService = await isServiceWanted(machine, wish, operator)
   if (!isService) checkOwner(config.dataDirectory)
   operator.signal.throwIfAborted()
@@ -136,6 +139,11 @@ async function startOnce(wish: UpWish, machine: Machine, wayOut: WayOut, operato
       log: logFile,
     }
   })
+}
+
+/** Fails if the flag or the option asks for an outbound member. */
+function refuseOutbound(config: AgentConfig, wish: UpWish, reason: string): void {
+  if (wish.outbound === true || config.outbound === 'on') throw fail('outbound-impossible', { reason })
 }
 
 /**

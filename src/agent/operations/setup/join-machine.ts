@@ -5,20 +5,20 @@ import type { SwarmPlace } from '../../base/certificates/join-client.ts'
 import { keepGiven } from '../../base/certificates/seed-places.ts'
 import { TrustFiles } from '../../base/certificates/trust-files.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
-import { joinCluster, type Joined, type NameWish } from '../../security/trust/secure-node.ts'
+import { joinCluster, type Joined, type JoinTerms } from '../../security/trust/secure-node.ts'
 import { OPTIONS } from '../config/options.ts'
 import { endRetirement } from '../startup/retirement.ts'
 import { whileLocked } from './local-agent.ts'
 import { identityFolder, takeIdentity } from './new-identity.ts'
 
 /** As `joinAt`, and a machine whose secrets are damaged gets new ones. Errors: also data-dir-locked, if its agent still runs. */
-export async function joinOrRepair(directory: string, names: NameWish, places: readonly SwarmPlace[], token: string): Promise<Joined> {
+export async function joinOrRepair(directory: string, terms: JoinTerms, places: readonly SwarmPlace[], token: string): Promise<Joined> {
   const fault = await checkTrustFiles(directory, { isAgent: false }).catch((error: unknown) => error)
   const repair = async (): Promise<Joined> => {
-    const anew = await joinAt(await identityFolder(directory), names, places, token)
+    const anew = await joinAt(await identityFolder(directory), terms, places, token)
     return { ...anew, isNew: true, former: await takeIdentity(directory) }
   }
-  const joined = await (isPolycastError(fault, 'trust-damaged') ? whileLocked(directory, repair) : joinAt(directory, names, places, token))
+  const joined = await (isPolycastError(fault, 'trust-damaged') ? whileLocked(directory, repair) : joinAt(directory, terms, places, token))
   await prepareEntry(directory, places)
   return joined
 }
@@ -30,9 +30,9 @@ export async function prepareEntry(directory: string, given: readonly SwarmPlace
 }
 
 /** As `joinCluster`, and it notices that the operator has named another of the agent's ports. */
-export async function joinAt(directory: string, names: NameWish, places: readonly SwarmPlace[], token: string): Promise<Joined> {
+export async function joinAt(directory: string, terms: JoinTerms, places: readonly SwarmPlace[], token: string): Promise<Joined> {
   try {
-    return await joinCluster(directory, names, places, token)
+    return await joinCluster(directory, terms, places, token)
   } catch (error) {
     if (!isPolycastError(error, 'seed-unreachable')) throw error
     const address = String(error.params['address'])

@@ -5,8 +5,9 @@ import { fail, isPolycastError } from '../../base/errors.ts'
 import { makeApiToken } from '../../security/access/api-token.ts'
 import { Issuer } from '../../base/certificates/issuer.ts'
 import type { SwarmPlace } from '../../base/certificates/join-client.ts'
+import { readOutboundMark } from '../../base/certificates/outbound-mark.ts'
 import { ownPlaces } from './own-place.ts'
-import { beginCluster, invite, placesText, type Joined, type NameWish } from '../../security/trust/secure-node.ts'
+import { beginCluster, invite, placesText, type Joined, type JoinTerms } from '../../security/trust/secure-node.ts'
 import { givenPlaces, lookForSeeds, placesIn, type ClusterChoice } from './cluster-choice.ts'
 import { joinAt, prepareEntry } from './join-machine.ts'
 import type { Machine } from './machine-state.ts'
@@ -27,7 +28,7 @@ export interface Secured {
 /** The first step for a machine that is `renamed` or `damaged`. Its agent may still run. Errors: those of joining, no-seed-found. */
 export async function joinAnew(standing: Standing, machine: Machine, wish: UpWish, operator: Operator): Promise<void> {
   const places = await seedsToJoin(standing, machine, wish, operator)
-  await joinAt(await identityFolder(machine.config.dataDirectory), namesOf(machine, wish), places, wish.token!)
+  await joinAt(await identityFolder(machine.config.dataDirectory), await termsOf(machine, wish), places, wish.token!)
 }
 
 /** `choice` is given for an outsider. No secured agent may run. Errors: those of joining, no-seed-found. */
@@ -52,7 +53,7 @@ export async function showToken(standing: Standing, machine: Machine, wish: UpWi
   if (wish.token === undefined) return undefined
   try {
     const places = await seedsToJoin(standing, machine, wish, operator)
-    return await joinAt(machine.config.dataDirectory, namesOf(machine, wish), places, wish.token)
+    return await joinAt(machine.config.dataDirectory, await termsOf(machine, wish), places, wish.token)
   } catch (error) {
     if (standing.type !== 'member' || !isPolycastError(error) || !WITHOUT_SEED.includes(error.code)) throw error
     operator.tell(error.message)
@@ -79,7 +80,7 @@ async function enter(
   const { dataDirectory } = machine.config
   const { type, seeds } = standing
   if (choice !== undefined) {
-    await joinAt(dataDirectory, namesOf(machine, wish), choice.places, choice.token)
+    await joinAt(dataDirectory, await termsOf(machine, wish), choice.places, choice.token)
     return { outcome: 'joined', seeds: choice.places }
   }
   if (type === 'renamed' || type === 'damaged') {
@@ -90,8 +91,10 @@ async function enter(
   return { outcome: (await showToken(standing, machine, wish, operator))?.isNew === true ? 'joined' : 'started', seeds }
 }
 
-function namesOf({ config, origins }: Machine, wish: UpWish): NameWish {
-  return { wish: wish.name ?? (origins.name.source === 'default' ? undefined : config.name), name: config.name }
+async function termsOf({ config, origins }: Machine, wish: UpWish): Promise<JoinTerms> {
+  const isMarked = config.outbound === 'auto' && (await readOutboundMark(config.dataDirectory)) !== undefined
+  const isOutbound = wish.outbound ?? (config.outbound === 'on' || isMarked)
+  return { wish: wish.name ?? (origins.name.source === 'default' ? undefined : config.name), name: config.name, isOutbound }
 }
 
 async function seedsToJoin({ seeds }: Standing, { config }: Machine, wish: UpWish, operator: Operator): Promise<readonly SwarmPlace[]> {

@@ -311,3 +311,13 @@ test('revoke knows a seed that gossip has forgotten, and whatever ends tokens li
   assert.deepEqual(ids((await office.forgetAuthorities()).endedTokens), ids([ofNode, reader]))
   assert.deepEqual(ids(await office.tokens()), [later.id])
 })
+
+test('a seed token that an outbound member has shown is refused, and ends with that member', async (t) => {
+  const directory = await scratch(t)
+  const seed = await Seed.start(t, directory)
+  await seed.joined(directory, 'n1', await seed.token())
+  const { id, token } = await seed.invite({ role: 'seed' })
+  const terms = { wish: undefined, name: 'n1', isOutbound: true }
+  await assert.rejects(joinCluster(join(directory, 'n1'), terms, [seed.place], token), failsWith('outbound-impossible'))
+  assert.deepEqual((await seed.tokens.removeKnownTo('n1')).find((one) => one.id === id)?.usedBy, [])
+})

@@ -94,10 +94,12 @@ export async function invite(
   return { id, token, expiresAt }
 }
 
-/** The name that a machine asks for: `wish` if the operator gave one, else its usual `name`. */
-export interface NameWish {
+/** The terms on which a machine asks to join. Its name is `wish` if the operator gave one, else its usual `name`. */
+export interface JoinTerms {
   readonly wish: string | undefined
   readonly name: string
+  /** The machine is to be an outbound member, so a seed token is refused. */
+  readonly isOutbound?: boolean | undefined
 }
 
 /** The result of joining. */
@@ -134,22 +136,22 @@ const NAME_WAIT_MS = 90_000
  * Joins a cluster at the first of its seeds that can admit machines. Secrets of another cluster, or of one that has revoked this node, are
  * moved aside. Errors: those of `requestJoin` at the first seed, or the refusal of a later one; join-token-damaged.
  */
-export async function joinCluster(dataDirectory: string, wish: NameWish, places: readonly SwarmPlace[], text: string): Promise<Joined> {
+export async function joinCluster(dataDirectory: string, terms: JoinTerms, places: readonly SwarmPlace[], text: string): Promise<Joined> {
   const token = readJoinToken(text)
   for (const end = Date.now() + NAME_WAIT_MS; ; await delay(NAME_RETRY_MS)) {
     try {
-      return await joinAtAny(dataDirectory, wish, places, token)
+      return await joinAtAny(dataDirectory, terms, places, token)
     } catch (error) {
       if (!isPolycastError(error, 'name-not-yet-free') || Date.now() > end) throw error
     }
   }
 }
 
-async function joinAtAny(dataDirectory: string, wish: NameWish, places: readonly SwarmPlace[], token: JoinToken): Promise<Joined> {
+async function joinAtAny(dataDirectory: string, terms: JoinTerms, places: readonly SwarmPlace[], token: JoinToken): Promise<Joined> {
   let first: unknown
   for (const place of places) {
     try {
-      return await joinAt(dataDirectory, wish, place, token)
+      return await joinAt(dataDirectory, terms, place, token)
     } catch (error) {
       if (!OF_ONE_SEED.some((code) => isPolycastError(error, code))) throw error
       first ??= error
@@ -158,12 +160,13 @@ async function joinAtAny(dataDirectory: string, wish: NameWish, places: readonly
   throw first
 }
 
-async function joinAt(dataDirectory: string, { wish, name: hostName }: NameWish, place: SwarmPlace, token: JoinToken): Promise<Joined> {
+async function joinAt(dataDirectory: string, terms: JoinTerms, place: SwarmPlace, token: JoinToken): Promise<Joined> {
+  const { wish, name: hostName, isOutbound } = terms
   const seed = formatAddress(place.host, place.port)
   const material = await readMaterial(dataDirectory)
   const isOfCluster = material?.authorities.some((pem) => authorityHash(pem) === token.authority) === true
   if (material !== undefined && isOfCluster && (wish === undefined || wish === nameOf(material))) {
-    const renewed = await requestRenewal(place, material, { secret: token.secret }).catch((error: unknown) => {
+    const renewed = await requestRenewal(place, material, { secret: token.secret, isOutbound }).catch((error: unknown) => {
       // The node is no longer a member, so it joins again with the token.
       if (NO_MEMBER.some((code) => isPolycastError(error, code))) return undefined
       throw error
@@ -177,7 +180,7 @@ async function joinAt(dataDirectory: string, { wish, name: hostName }: NameWish,
   const { files, key } = await prepareJoin(dataDirectory, isOfCluster ? material.key : undefined)
   const known = isOfCluster ? { key, certificate: material.certificate } : { key }
   const name = wish ?? hostName
-  const { enrolment, authority } = await requestJoin(place, token, { name, ...known })
+  const { enrolment, authority } = await requestJoin(place, token, { name, isOutbound, ...known })
   await useReserve(files)
   const [first, ...others] = enrolment.seeds
   // Keep the address at which this machine reached the seed. Behind NAT the seed does not know that address.

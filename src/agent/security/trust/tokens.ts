@@ -184,8 +184,8 @@ export class Tokens {
     return known.map(({ token }) => token)
   }
 
-  /** Decides whether a machine may join, and as what. Errors: join-token-refused, bad-request, those of `MachineNames`. */
-  async admit({ secretHash, wish, keyHash, certifiedName, certifiedAt, isMember }: Application): Promise<Admission> {
+  /** Decides on a machine and its role. Errors: join-token-refused, outbound-impossible, bad-request, those of `MachineNames`. */
+  async admit({ secretHash, wish, keyHash, certifiedName, certifiedAt, isMember, isOutbound }: Application): Promise<Admission> {
     await this.#joined
     const subject = `token/${secretHash}`
     const { records, from } = await this.#records.read(subject, { ...quorum(this.#records, subject), withinMs: SILENT_MS })
@@ -195,13 +195,16 @@ export class Tokens {
         // The member's certificate lacks a group's tags, so it can enter only a group that has none.
         if (token.group !== undefined && token.tags === undefined && this.#now() <= token.expiresAt)
           await this.names.adopt(wish, token.group)
-        // The member has shown that it knows the token, so the token must end if the member is revoked.
-        await this.#records.write(subject, [{ key: `${SHOWN}${wish}`, value: true }], { withinMs: SILENT_MS })
+        await this.#noteShown(subject, wish)
       }
       return { name: wish, role: 'node' }
     }
     if (token === undefined || records.has(REMOVED)) throw refusal('it was removed, or no seed that answers has heard of it')
     if (this.#now() > token.expiresAt) throw refusal(`it expired at ${new Date(token.expiresAt).toISOString()}`)
+    if (isOutbound === true && token.role === 'seed') {
+      if (isMember === true) await this.#noteShown(subject, wish)
+      throw fail('outbound-impossible', { reason: 'its token would make it a seed' })
+    }
     const name = token.name ?? wish
     if (isMember === true && name !== wish) throw refusal(`it was made for ${name}, and this machine is ${wish}`)
     checkName(name)
@@ -225,6 +228,11 @@ export class Tokens {
       throw error
     }
     return tags === undefined ? { name, role } : { name, role, tags }
+  }
+
+  /** The member has shown that it knows the token, so the token must end if the member is revoked. */
+  async #noteShown(subject: string, member: string): Promise<void> {
+    await this.#records.write(subject, [{ key: `${SHOWN}${member}`, value: true }], { withinMs: SILENT_MS })
   }
 
   /**

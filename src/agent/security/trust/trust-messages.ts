@@ -28,6 +28,7 @@ export const TRUST_ADMIT: NodeCall<Application, Admission> = nodeCall(
     keyHash: z.string(),
     certifiedName: z.string().optional(),
     isMember: z.boolean().optional(),
+    isOutbound: z.boolean().optional(),
     certifiedAt: z.number().optional(),
   }),
   z.object({ name: z.string(), role: z.enum(ROLES), tags: z.record(z.string(), z.string()).optional() }),

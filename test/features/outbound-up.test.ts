@@ -1,0 +1,64 @@
+/** `polycast up` for outbound members, on loopback: its refusals, warnings and errors. */
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import path from 'node:path'
+import { test } from 'node:test'
+import { Cluster, freePort, nextAddress, runCli, type CliResult } from '../testing/cluster.ts'
+
+async function machineIn(cluster: Cluster, name: string, options: object = {}) {
+  const data = path.join(cluster.directory, `data-${name}`)
+  const ports = { 'gossip-port': await freePort(), 'swarm-port': await freePort(), 'http-port': await freePort() }
+  const config = await cluster.file(`${name}.yaml`, Buffer.from(JSON.stringify({ name, data, bind: nextAddress(), ...ports, ...options })))
+  return {
+    run: (...words: string[]) => runCli(...words, '--config', config),
+    has: (file: string) => existsSync(path.join(data, file)),
+  }
+}
+
+function assertEnds({ code, stdout, stderr }: CliResult, expected: number, words: RegExp): void {
+  assert.equal(code, expected, stdout + stderr)
+  assert.match(stdout + stderr, words)
+}
+
+test('up makes no machine both a seed and an outbound member', async (all) => {
+  // The agents must stop before the cluster removes their directories.
+  all.after(() => Promise.all([till, fixed].map(({ run }) => run('down'))))
+  const cluster = await Cluster.open(all)
+  const [till, fixed] = [await machineIn(cluster, 'till'), await machineIn(cluster, 'fixed', { outbound: 'on' })]
+  const address = nextAddress()
+  await runCli('init', '--data', path.join(cluster.directory, 'data-s'), '--name', 's', '--address', address)
+  const seed = await cluster.start('s', { address })
+  const joining = async (...flags: string[]): Promise<string[]> => {
+    const { stdout } = await seed.cli('token', 'create', ...flags)
+    return ['up', '--join', seed.swarm, '--token', /pc1\.\S+/.exec(stdout)![0]]
+  }
+  const [asMember, asSeed] = [await joining(), await joining('--role', 'seed', '--uses', '1')]
+
+  await all.test('a founder is refused before it has a data directory', async () => {
+    for (const result of [await till.run('up', '--outbound'), await fixed.run('up', '--new')])
+      assertEnds(result, 1, /cannot be an outbound member: it would begin a cluster/)
+    assert.deepEqual([till.has('.'), fixed.has('.')], [false, false])
+  })
+
+  await all.test('a new machine gets no secrets for a seed token', async () => {
+    for (const result of [await till.run(...asSeed, '--outbound'), await fixed.run(...asSeed)])
+      assertEnds(result, 1, /its token would make it a seed/)
+    assert.deepEqual([till.has('trust'), fixed.has('trust')], [false, false])
+  })
+
+  await all.test('an outbound member is not promoted', async () => {
+    assertEnds(await till.run(...asMember, '--outbound'), 0, /It is an outbound member/)
+    assertEnds(await till.run(...asSeed), 1, /its token would make it a seed[^]*--no-outbound/)
+    assert.equal(till.has('trust/authority.key'), false)
+  })
+
+  await all.test('the refused token is not used up, and works with --no-outbound', async () => {
+    assertEnds(await till.run(...asSeed, '--no-outbound'), 0, /till is a seed now\.\ns reaches its ports/)
+  })
+
+  await all.test('a stopped seed is refused before it starts', async () => {
+    await till.run('down')
+    assertEnds(await till.run('up', '--outbound'), 1, /it is a seed/)
+    assert.equal(till.has('lock'), false)
+  })
+})
