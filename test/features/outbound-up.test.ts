@@ -20,7 +20,7 @@ function assertEnds({ code, stdout, stderr }: CliResult, expected: number, words
   assert.match(stdout + stderr, words)
 }
 
-test('up makes no machine both a seed and an outbound member', async (all) => {
+test('up checks the role and the addresses of an outbound member', async (all) => {
   // The agents must stop before the cluster removes their directories.
   all.after(() => Promise.all([till, fixed].map(({ run }) => run('down'))))
   const cluster = await Cluster.open(all)
@@ -50,6 +50,12 @@ test('up makes no machine both a seed and an outbound member', async (all) => {
     assertEnds(await till.run(...asMember, '--outbound'), 0, /It is an outbound member/)
     assertEnds(await till.run(...asSeed), 1, /its token would make it a seed[^]*--no-outbound/)
     assert.equal(till.has('trust/authority.key'), false)
+  })
+
+  await all.test('a linked member is warned of an address at which no seed answers', async () => {
+    const mistyped = `${address}:${await freePort()}`
+    const { code, stderr } = await till.run('up', '--join', `${mistyped},${seed.swarm}`)
+    assert.deepEqual([code, stderr.match(/(?<=No seed of this cluster answers at )\S+\d/g)], [0, [mistyped]], stderr)
   })
 
   await all.test('the refused token is not used up, and works with --no-outbound', async () => {

@@ -21,7 +21,7 @@ import { prepareEntry } from './join-machine.ts'
 import { checkPorts, findAgent, isReady, joinSeeds, setTags, stopAgent, whileLocked, type LocalAgent } from './local-agent.ts'
 import { checkFitness, checkOwner, examineMachine, tagsIn, type Machine } from './machine-state.ts'
 import type { Operator, UpWish } from './operator.ts'
-import { checkLink, checkReach } from './reach-check.ts'
+import { checkEntrances, checkLink, checkReach } from './reach-check.ts'
 import { joinAnew, secureMachine, showToken, type Secured } from './secure-machine.ts'
 import { findStanding, type Standing } from './own-standing.ts'
 import { installService, SERVICE_LOG, startService } from './systemd-unit.ts'
@@ -104,6 +104,7 @@ async function startOnce(wish: UpWish, machine: Machine, wayOut: WayOut, operato
   if (own !== undefined && standing.type === 'member') {
     const isPromoted = (await showToken(standing, machine, wish, operator))?.isPromoted === true
     const info = isPromoted ? await untilReady(config, operator.signal, logFile, { isSeed: true }) : own
+    if (own.outbound !== undefined) for (const warning of await checkEntrances(config, givenPlaces(wish))) operator.tell(warning)
     if (own.isRetired === true || wish.join !== undefined) {
       await prepareEntry(config.dataDirectory, givenPlaces(wish))
       await joinSeeds(config, own)
