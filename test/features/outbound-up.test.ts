@@ -1,9 +1,13 @@
 /** `polycast up` for outbound members, on loopback: its refusals, warnings and errors. */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
+import { once } from 'node:events'
+import { existsSync, readFileSync } from 'node:fs'
+import { createServer, type AddressInfo } from 'node:net'
 import path from 'node:path'
 import { test } from 'node:test'
-import { Cluster, freePort, nextAddress, runCli, type CliResult } from '../testing/cluster.ts'
+import { makeJoinToken } from '#src/agent/base/certificates/join-token.js'
+import { Cluster, freePort, nextAddress, runCli, until, type CliResult } from '../testing/cluster.ts'
+import { SecuredCluster } from '../testing/secured-directory.ts'
 
 async function machineIn(cluster: Cluster, name: string, options: object = {}) {
   const data = path.join(cluster.directory, `data-${name}`)
@@ -67,4 +71,22 @@ test('up checks the role and the addresses of an outbound member', async (all) =
     assertEnds(await till.run('up', '--outbound'), 1, /it is a seed/)
     assert.equal(till.has('lock'), false)
   })
+})
+
+test('a join and a standing link name a proxy that stays silent', async (t) => {
+  const cluster = await Cluster.open(t)
+  // A client that gives up may reset its connection.
+  const silent = createServer((socket) => socket.resume().on('error', () => undefined)).listen(0, '127.0.0.1')
+  t.after(() => silent.close())
+  await once(silent, 'listening')
+  const proxy = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`
+  const namesProxy = new RegExp(`no answer within [\\d.]+ s, directly or through the proxy ${proxy}`)
+  const closed = `${nextAddress()}:${await freePort()}`
+  // The option no-proxy replaces the exceptions of the machine that runs the test.
+  const start = await new SecuredCluster(cluster).outbound('desk', 'a', [closed])
+  const desk = await cluster.start('desk', { ...start, flags: [...start.flags, '--https-proxy', proxy, '--no-proxy', 'none'] })
+  const till = await machineIn(cluster, 'till', { 'https-proxy': proxy, 'no-proxy': 'none' })
+  const token = makeJoinToken(readFileSync(path.join(desk.dataDirectory, 'trust/authorities.pem'), 'utf8'))
+  assertEnds(await till.run('up', '--join', closed, '--token', token), 1, namesProxy)
+  await until('the agent names the proxy', () => desk.logged('standing-link-down').some(({ reason }) => namesProxy.test(String(reason))))
 })

@@ -187,6 +187,11 @@ test('a lone seed remembers its outbound members over a restart, and keeps its l
   await until('the second is refused', () => second.logged('which is its limit').length > 0)
   assert.match((await second.cli('status')).stdout, /no link to a seed: the seed seed has 1 outbound members/)
   assert.match((await second.cli('event', 'hello')).stderr, /no link to a seed/)
+  for (const command of ['status', 'doctor']) {
+    const { stdout } = await second.cli(command, '--json')
+    assert.match(stdout, /which is its limit/)
+    assert.doesNotMatch(stdout, /"no-seed"/, 'a member without a link cannot know whether seeds are alive')
+  }
   await second.end('SIGKILL')
 
   await first.end('SIGTERM')

@@ -46,6 +46,8 @@ class Seed {
   recordsPath = ''
   clockAheadMs = 0
   heard = ''
+  /** The next connections that are reset, as by a load balancer that has chosen a dead seed. */
+  resetCount = 0
   place: SwarmPlace = { host: '127.0.0.1', port: 0 }
 
   private constructor(dataDirectory: string, records: Records) {
@@ -61,6 +63,11 @@ class Seed {
     await beginCluster(seed.dataDirectory, name, { host: '127.0.0.1', gossipPort: 7, swarmPort: 8 })
     const secureContext = new PeerCheck((await readMaterial(seed.dataDirectory))!).context()
     const server = createServer((raw) => {
+      if (seed.resetCount > 0) {
+        seed.resetCount -= 1
+        raw.once('data', () => raw.resetAndDestroy())
+        return
+      }
       const options = { isServer: true, secureContext, ALPNProtocols: [JOIN_PROTOCOL], requestCert: true, rejectUnauthorized: false }
       const socket = new TLSSocket(raw, options)
       socket.on('data', (piece: Buffer | string) => (seed.heard += String(piece))).pause()
@@ -320,4 +327,14 @@ test('a seed token that an outbound member has shown is refused, and ends with t
   const terms = { wish: undefined, name: 'n1', isOutbound: true }
   await assert.rejects(joinCluster(join(directory, 'n1'), terms, [seed.place], token), failsWith('outbound-impossible'))
   assert.deepEqual((await seed.tokens.removeKnownTo('n1')).find((one) => one.id === id)?.usedBy, [])
+})
+
+test('a join tries a reset connection three times, and then names load balancers', async (t) => {
+  const directory = await scratch(t)
+  const seed = await Seed.start(t, directory)
+  const token = await seed.token()
+  seed.resetCount = 5
+  await assert.rejects(seed.joined(directory, 'n1', token), failsWith('seed-unreachable', /load balancer must pass TCP.*PROXY protocol/))
+  assert.equal(seed.resetCount, 2)
+  assert.equal(await seed.joined(directory, 'n1', token), 'n1')
 })

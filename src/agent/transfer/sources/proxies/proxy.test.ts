@@ -98,3 +98,11 @@ test('credentials of a proxy are sent to it and are in no text', () => {
     (error) => isPolycastError(error, 'source-failed') && /http_proxy/.test(error.message) && !/s3cr3t/.test(error.message),
   )
 })
+
+test('a password that breaks the URL gets a hint, and is not quoted', () => {
+  const problem = 'it is not a URL such as http://HOST:PORT'
+  for (const text of ['http://ann:se#same@proxy:3128', 'http://ann:se/same@proxy:3128', 'ann:se?same@proxy:3128'])
+    assert.equal(parseProxy(text), `${problem}; in a password, write # as %23, / as %2F and ? as %3F`)
+  assert.equal(parseProxy('http://ann:sesame@proxy:99999'), problem)
+  assert.equal(proxyFor(new URL('http://h/'), proxySettings(NOTHING, { http_proxy: 'ann:se%23same@proxy:3128' }))?.password, 'se#same')
+})
