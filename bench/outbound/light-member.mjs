@@ -11,7 +11,7 @@ import { POLYCAST_TAG } from '../../dist/core/gossip/polycast-tag.js'
 import { FRAME_HEADER_BYTES, FRAME_TYPES } from '../../dist/core/swarm/frames.js'
 import { decodeLinkBody, encodeLinkFrame, frameOf, HIGHEST_VERSION, PROTOCOL_VERSION } from '../../dist/core/swarm/links/link-frames.js'
 import { LinkSilence } from '../../dist/core/swarm/links/link-silence.js'
-import { outboundAddress } from '../../dist/core/swarm/outbound-address.js'
+import { outboundAddress } from '../../dist/core/lib/outbound-address.js'
 
 const ROWS_TYPE = encodeOutboundMessage({ type: 'rows', bucket: undefined, rows: [] })[0]
 
