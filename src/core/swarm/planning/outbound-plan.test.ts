@@ -38,13 +38,13 @@ class Swarm {
   }
 }
 
-test('a site gets each stripe once from outside, and no machine sends more than five copies', () => {
+test('a site gets each stripe once from outside, and no machine sends more than one copy', () => {
   const ids = Array.from({ length: 60 }, (_, machine) => `a.${machine}`)
   const swarm = new Swarm(ids.join(' '))
-  assert.deepEqual(swarm.parents('a.0', 'a.1', 'a.2'), ['origin,a.1', 'a.0,origin', 'a.0,a.1'])
+  assert.deepEqual(swarm.parents('a.0', 'a.1', 'a.2'), ['origin,a.45', 'a.44,origin', 'a.0,a.37'])
   const parents = swarm.parents(...ids).flatMap((text) => text.split(','))
   assert.equal(parents.filter((id) => id === 'origin').length, 2)
-  for (const id of ids) assert.ok(parents.filter((parent) => parent === id).length <= 10)
+  for (const id of ids) assert.ok(parents.filter((parent) => parent === id).length <= 2)
 })
 
 test('under random events no plan names an outbound peer of another site, and every stripe reaches every machine', () => {
@@ -119,7 +119,7 @@ test('a root that is behind changes places with a leaf, or else gets both stripe
 })
 
 test('a late stripe counts against the parent only if the child gains nothing', () => {
-  const swarm = new Swarm('a.0 a.1 a.2 a.3')
+  const swarm = new Swarm('a.0 a.1 a.3')
   swarm.announce('a.3', { haveBytes: RUN_BYTES, lateStripes: [0] })
   assert.deepEqual(swarm.parents('a.1'), ['a.0,origin'])
   swarm.announce('a.3', { haveBytes: RUN_BYTES, lateStripes: [0] })

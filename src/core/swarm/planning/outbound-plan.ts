@@ -2,18 +2,15 @@
  * Plans the outbound peers, which can dial ordinary peers and their own site, but which nobody else can dial.
  *
  * The machines of a site stand in a row. The first two are its roots: each gets one stripe from the site's supplier (`site-suppliers.ts`),
- * and passes it to the other root and down a tree over the rest of the row. A machine that falls behind or fails its children changes
+ * and passes it down a tree over the row (`twin-trees.ts`). A machine that falls behind or fails its children changes
  * places with a leaf. A machine that cannot reach the others becomes a row of its own. A plan is always dialled by the child, and names
  * no outbound peer of another site. docs/specs/22-outbound.md §6.
  */
 import type { AnnounceMessage, PeerAddress, PlanMessage } from '../frames.ts'
 import { Feed, SiteSuppliers } from './site-suppliers.ts'
 import type { TrackedPeer, TrackerOptions, TrackerOutput } from './tracker-types.ts'
+import { parentPlace, STRIPES } from './twin-trees.ts'
 
-/** With two roots, a slow one shows by falling behind the other, which keeps the line full meanwhile. */
-const STRIPES = 2
-/** An inner machine sends its stripe to this many pairs of machines, and so sends this many copies. */
-const PAIRS = 4
 /** A machine is behind if another has this many more runs. Fewer may be on their way to it. */
 const BEHIND_RUNS = 32
 /** A machine that came with the content must bring the other root this many bytes per ms in each period, or the line is used after all. */
@@ -183,7 +180,8 @@ export class OutboundPlan {
 
   /** The parent of the machine at a place in the row; undefined for the supplier. */
   #parentOf({ machines }: Row, at: number, stripe: number): Machine | undefined {
-    if (at >= STRIPES) return machines[STRIPES * Math.floor((Math.floor(at / STRIPES) - 1) / PAIRS) + stripe]
+    if (at >= STRIPES || (at !== stripe && machines.length > 3)) return machines[parentPlace(at, stripe, machines.length)]
+    if (machines.length > 3) return undefined
     // One root takes both stripes if it is complete, or if the other is suspect, or is behind and would fetch runs that the site has.
     const leads = (root: Machine | undefined, other: Machine | undefined): boolean =>
       root?.isSuspect === false && (root.peer.isComplete || other?.isSuspect === true || (other?.isBehind === true && !root.isBehind))
@@ -225,7 +223,7 @@ export class OutboundPlan {
   /** If the machine has children, the leaf with the most bytes takes its place. That leaf must be ahead, unless the machine `mustGo`. */
   #demote(machine: Machine, mustGo = machine.isSuspect): void {
     const { machines } = machine.row
-    const inner = STRIPES * Math.max(1, Math.ceil((Math.ceil(machines.length / STRIPES) - 1) / PAIRS))
+    const inner = Math.max(STRIPES, machines.length - 1)
     if (machines.indexOf(machine) >= inner) return
     const leaves = machines.slice(inner).filter(({ isSuspect }) => !isSuspect)
     const best = leaves.sort((a, b) => b.peer.haveBytes - a.peer.haveBytes)[0]
