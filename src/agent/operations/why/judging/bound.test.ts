@@ -73,7 +73,7 @@ const SHAPES: Record<string, [MeshShape, string, string]> = {
   'two racks behind 10 each': [
     RACKS,
     'shared-link',
-    'It took 1.27 times the least that the shared link to h5, h6, h7 and 1 more (10.0 Mbit/s) allows.',
+    'It took 1.22 times the least that the shared link to h5, h6, h7 and 1 more (9.6 Mbit/s) allows.',
   ],
   'an origin of 2': [
     { ms: () => 66_000, weight: () => 1, busyMs: (from) => (from === 0 ? 64_000 : 3000), queueMs: (host) => (host === 0 ? 80 : 1) },

@@ -13,7 +13,7 @@ import type { Bound, NetworkLimit, Verdict } from '../why-report.ts'
 import type { Witness } from './evidence.ts'
 import { isBusy, isSlow, linksOf, MIN_LINK_BYTES, packetsOf, sideOf, SLOW_FACTOR, touches, type MeasuredLink } from './measured-links.ts'
 import { transferMs, type Scene } from './scene.ts'
-import { crossingOf, MIN_SHARED_QUEUE_MS, together } from './shared-link.ts'
+import { crossingOf, MIN_SHARED_QUEUE_MS } from './shared-link.ts'
 import { perSecond } from './shares.ts'
 import { blame, sideEvidence } from './slow-end.ts'
 
@@ -95,7 +95,7 @@ function leastOf(network: Network, { cause, member }: Verdict): Least | undefine
 function bySharedLink(network: Network): Least | undefined {
   const crossing = crossingOf(network)
   if (crossing === undefined || packetsOf(crossing.links).queueMs < MIN_SHARED_QUEUE_MS) return undefined
-  const { bytesPerSec } = together(crossing.links)
+  const { bytesPerSec } = crossing
   return { limits: [{ kind: 'shared-link', members: crossing.far, bytesPerSec }], leastMs: msFor(network.bytes, bytesPerSec) }
 }
 

@@ -309,7 +309,7 @@ test('where either end may be at fault, the verdict says so and names both', () 
 
 test('a shared link is named by its zones, or by the members behind it', () => {
   const plain = judge(RECORDED_MULTICAST['two sites without zones']![0])
-  assert.deepEqual([plain.members, plain.sentence], [['h3', 'h4'], 'The link that h3, h4 share limited it: it carried 10.0 Mbit/s.'])
+  assert.deepEqual([plain.members, plain.sentence], [['h3', 'h4'], 'The link that h3, h4 share limited it: it carried 9.7 Mbit/s.'])
   assert.match(plain.advice, /its own tag zone/)
   const zoned = judge(RECORDED_MULTICAST['two zones, and one relay that sent nearly all across']![0])
   assert.match(zoned.sentence, /^The link from the zone a to the zone b limited it/)

@@ -62,6 +62,7 @@ export function withoutPauses(scene: Scene): Scene | undefined {
     ...one,
     activeMs: Math.max(0, one.activeMs - pausedMs),
     receivingMs: Math.max(0, one.receivingMs - one.pausedMs),
+    pausedMs: 0,
   }))
   return sceneAt(scene.name, { ...scene, witnesses })
 }

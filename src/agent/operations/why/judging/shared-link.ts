@@ -23,8 +23,15 @@ const MIN_AS_SLOW_SHARE = 0.9
 /** A connection that is busy for more of the time is not called unhindered, however short its queue. A mesh keeps all in use. */
 const MAX_CLEAR_SHARE = 1 / 2
 
+/** The bytes of several connections, and the time during which some were under way. */
+interface Traffic {
+  readonly bytes: number
+  readonly busyMs: number
+  readonly bytesPerSec: number
+}
+
 /** The slow connections from other sites into one. */
-export interface Crossing {
+export interface Crossing extends Traffic {
   /** The members of the receiving site, and of the sending ones. */
   readonly far: readonly string[]
   readonly near: readonly string[]
@@ -38,8 +45,7 @@ export interface Crossing {
 export function sharedLink(scene: Scene): Verdict | undefined {
   const crossing = crossingOf(scene)
   if (crossing === undefined) return undefined
-  const { far, near, links, clear, suspect } = crossing
-  const { bytes, busyMs, bytesPerSec } = together(links)
+  const { far, near, links, clear, suspect, bytes, busyMs, bytesPerSec } = crossing
   const { queueMs } = packetsOf(links)
   const [from, to] = [zoneOf(near, scene), zoneOf(far, scene)]
   const hasZones = from !== undefined && to !== undefined && from !== to
@@ -93,8 +99,9 @@ export function crossingOf(scene: Scene): Crossing | undefined {
   const into = (site: readonly string[]): MeasuredLink[] =>
     links.filter((link) => siteOf(link.to) === site && siteOf(link.from) !== site && (isBetweenSites(link) || held.includes(link)))
   const sites = [...new Set(held.filter(isBetweenSites).map(({ to }) => siteOf(to)))]
-  const [far] = sites.toSorted((a, b) => together(into(b)).busyMs - together(into(a)).busyMs)
-  if (far === undefined || together(into(far)).busyMs < ms / 2) return undefined
+  const trafficInto = (site: readonly string[]): Traffic => throughOneLink(into(site), witnesses)
+  const [far] = sites.toSorted((a, b) => trafficInto(b).busyMs - trafficInto(a).busyMs)
+  if (far === undefined || trafficInto(far).busyMs < ms / 2) return undefined
   const home = siteOf(origin.name)
   if (witnesses.some((one) => home.includes(one.name) && isSlowAtHome(one, home, links, ms))) return undefined
   // A short connection shows the hindrance too if its packets stood in the same queue.
@@ -108,7 +115,7 @@ export function crossingOf(scene: Scene): Crossing | undefined {
     return others.length > 0 || isCleared ? undefined : name
   }
   const near = [...new Set(hindered.flatMap(({ from }) => siteOf(from)))].toSorted()
-  return { far: far.toSorted(), near, links: into(far), clear, suspect: suspectAt('to') ?? suspectAt('from') }
+  return { ...trafficInto(far), far: far.toSorted(), near, links: into(far), clear, suspect: suspectAt('to') ?? suspectAt('from') }
 }
 
 /** Whether a member at the origin's site was as slow as the judged one, with links that were busy within that site. */
@@ -142,8 +149,23 @@ function sitesOf(links: readonly Pick<MeasuredLink, 'from' | 'to'>[]): (name: st
   return siteOf
 }
 
+/**
+ * The traffic of connections that pass one link. In a mesh they take turns, so a link can be full all the time although each connection is
+ * mostly idle. Their overlap is not measured. If a queue shows that the link was full, they count as independent of each other during
+ * the time in which their receivers got bytes.
+ */
+function throughOneLink(links: readonly MeasuredLink[], witnesses: readonly Witness[]): Traffic {
+  const simultaneous = together(links)
+  const receivers = witnesses.filter(({ name }) => links.some(({ to }) => to === name))
+  const movingMs = Math.max(0, ...receivers.map(({ receivingMs, pausedMs }) => receivingMs - pausedMs))
+  if (movingMs <= simultaneous.busyMs || packetsOf(links).queueMs < MIN_SHARED_QUEUE_MS) return simultaneous
+  const idleShare = links.reduce((share, link) => share * (1 - link.busyMs / movingMs), 1)
+  const busyMs = (1 - idleShare) * movingMs
+  return { bytes: simultaneous.bytes, busyMs, bytesPerSec: perSecond(simultaneous.bytes, busyMs) }
+}
+
 /** The connections belong to one transfer, so they count as simultaneous. */
-export function together(links: readonly MeasuredLink[]): { bytes: number; busyMs: number; bytesPerSec: number } {
+function together(links: readonly MeasuredLink[]): Traffic {
   const bytes = links.reduce((sum, link) => sum + link.sentBytes, 0)
   const busyMs = Math.max(0, ...links.map((link) => link.busyMs))
   return { bytes, busyMs, bytesPerSec: perSecond(bytes, busyMs) }
