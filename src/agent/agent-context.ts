@@ -9,6 +9,10 @@ import type { LogTally } from './base/monitoring/log-tally.ts'
 import type { ThreadTroubles } from './base/monitoring/thread-troubles.ts'
 import type { LazyMetrics } from './base/monitoring/lazy-metrics.ts'
 import type { LogRing } from './cluster/serf-rpc/log-tap.ts'
+import type { TrustMaterial } from './base/certificates/material.ts'
+import type { MemberView } from './cluster/membership/membership.ts'
+import type { DeliveriesOptions } from './deliveries/orders/deliveries.ts'
+import type { OutboundSettings } from './transfer/data-plane/data-plane-protocol.ts'
 
 /** The inputs of `startAgent`. */
 export interface AgentOptions {
@@ -30,6 +34,20 @@ export interface AgentOptions {
   readonly onFatal: (error: PolycastError) => void
   /** Called when a client tells the node to leave. The owner must then stop it. */
   readonly onLeave: () => void
+  readonly temporary?: TemporaryParts
+}
+
+/**
+ * The inputs of an agent that lives for one command (docs/specs/23-ssh.md). Its keys are only in memory. It opens no port for gossip, and
+ * neither issues nor renews certificates.
+ */
+export interface TemporaryParts {
+  readonly material: TrustMaterial
+  /** Set on a host, which is an outbound member without an API. The offset turns its clock into the operator's. */
+  readonly host?: Required<Pick<OutboundSettings, 'entrance' | 'site'>> & { readonly clockOffsetMs: number }
+  /** Gives the members that deliveries see. */
+  readonly membership?: (gossip: MemberView) => MemberView
+  readonly earlierReleases?: DeliveriesOptions['earlierReleases']
 }
 
 /** The parts that have to be stopped, in the order in which that happens. */

@@ -50,6 +50,7 @@ export function createGossip(context: AgentContext, parts: GossipParts): GossipC
       ...gossipSettings(config, { advertise, tags: ownTags.all, swarmPort: dataPlane.swarmPort, isSecured: access !== undefined }),
       retirement,
       isOutbound,
+      isPortClosed: context.temporary !== undefined,
     },
     onReturn,
     keepTags: async (tags) => {
@@ -78,7 +79,7 @@ export function createGossip(context: AgentContext, parts: GossipParts): GossipC
   gossip.onLostEvent(() => context.metrics.add('polycast_lost_events_total', 1))
   gossip.onConflict(onFatal)
   onAbort(context.closing, () => gossip.noteStopping())
-  context.onStop('gossip', (options) => gossip.leave(options))
+  context.onStop('gossip', (options) => (context.temporary === undefined ? gossip.leave(options) : gossip.close()))
   if (access === undefined) return gossip
   if (config.gossipEncryption !== 'required')
     log.warn(

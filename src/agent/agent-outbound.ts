@@ -5,12 +5,16 @@ import { readOutboundMark } from './base/certificates/outbound-mark.ts'
 import { hasSeedRole } from './base/certificates/peer-check.ts'
 import { fail } from './base/errors.ts'
 import type { GossipClient } from './cluster/gossip/gossip-client.ts'
-import type { AgentConfig } from './operations/config/options.ts'
 import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
 import type { OutboundSettings } from './transfer/data-plane/data-plane-protocol.ts'
+import { NO_PROXIES } from './transfer/sources/proxies/proxy.ts'
 
 /** Undefined unless this node is an outbound member. Errors: outbound-impossible, data-dir-unusable. */
-export async function outboundSettings(config: AgentConfig, material: TrustMaterial | undefined): Promise<OutboundSettings | undefined> {
+export async function outboundSettings(
+  { config, temporary }: AgentContext,
+  material: TrustMaterial | undefined,
+): Promise<OutboundSettings | undefined> {
+  if (temporary?.host !== undefined) return { ...temporary.host, proxies: NO_PROXIES }
   if (material === undefined || hasSeedRole(material)) {
     if (config.outbound !== 'on') return undefined
     throw fail('outbound-impossible', { reason: material === undefined ? 'it is in no secured cluster' : 'it is a seed' })

@@ -75,11 +75,12 @@ export async function openAgentServices(context: AgentContext, parts: ServicePar
 
 async function openDeliveries(
   context: AgentContext,
-  { dataPlane, gossip: membership, multicast, access, hooks, destRoots, httpPort }: ServiceParts,
+  { dataPlane, gossip, multicast, access, hooks, destRoots, httpPort }: ServiceParts,
   decisions: Decisions | undefined,
   images: NonNullable<DeliveriesOptions['images']>,
 ): Promise<NodeServices> {
-  const { config } = context
+  const { config, temporary } = context
+  const membership = temporary?.membership?.(gossip) ?? gossip
   const { openServices } = await import('./deliveries/orders/node-services.ts')
   const machine = { dataDirectory: config.dataDirectory, clock: systemClock, uptime: systemUptime }
   const node = { ...machine, dataPlane, membership, log: context.log('deliveries'), joined: context.joined }
@@ -98,6 +99,7 @@ async function openDeliveries(
     multicast,
     guard: access?.orders,
     decisions,
+    earlierReleases: temporary?.earlierReleases,
     s3: s3Settings(config),
     observer: deliveryObserver(context.metrics),
   })

@@ -21,7 +21,8 @@ export async function openAccess(context: AgentContext, material: TrustMaterial)
   const { dataDirectory } = context.config
   if (!(await keepMemoryFromCoreFiles()))
     context.log('agent').warn({ logCode: 'core-files-allowed' }, 'a core file of this agent would hold its keys; ulimit -c 0 prevents one')
-  await makeApiToken(dataDirectory)
+  const { host } = context.temporary ?? {}
+  if (host === undefined) await makeApiToken(dataDirectory)
   if (context.config.isSeed !== hasSeedRole(material))
     context
       .log('agent')
@@ -30,7 +31,7 @@ export async function openAccess(context: AgentContext, material: TrustMaterial)
         'in a secured cluster no option or tag decides whether a machine is a seed; use polycast seed add or remove',
       )
   const takesFromMembers = (): boolean => context.config.ordersFrom === 'members'
-  return new AgentAccess(dataDirectory, material, { now: Date.now, takesFromMembers })
+  return new AgentAccess(dataDirectory, material, { now: () => Date.now() + (host?.clockOffsetMs ?? 0), takesFromMembers })
 }
 
 /** A configured key file. Without one, a secured node uses the file of its API token. */

@@ -52,6 +52,7 @@ import { connectStandingLinks, outboundSettings } from './agent-outbound.ts'
 /** A running node. */
 export interface Agent {
   readonly info: AgentInfo
+  readonly services: AgentServices
   /**
    * Applies a new configuration, which may differ only in the options marked as live. Errors: dest-not-writable, config-invalid;
    * nothing has changed then.
@@ -161,18 +162,22 @@ class RunningAgent implements Agent {
     }
   }
 
+  get services(): AgentServices {
+    return this.#services!
+  }
+
   async start(): Promise<void> {
     const context = this.#context
-    const { config, log } = context
+    const { config, log, temporary } = context
     checkDirectory(config, log('agent'))
     await tellOpenSecrets(config, log('agent'))
     const seeds = await prepareTrust(config.dataDirectory)
-    const material = await readMaterial(config.dataDirectory)
+    const material = temporary?.material ?? (await readMaterial(config.dataDirectory))
     const certified = material && { hasSeedRole: hasSeedRole(material), fixed: fixedTags(material) }
     const directory = (this.#directory = await OwnDirectory.look(config, log('agent'), certified))
     const ownTags = (this.#ownTags = directory.tags)
     const advertise = context.isAddressGiven || !isUnspecified(config.bind) ? config.advertise : undefined
-    const outbound = await outboundSettings(config, material)
+    const outbound = await outboundSettings(context, material)
     const starting = startDataPlane({
       worker: { ...dataPlaneSettings(config, { advertise, tags: ownTags.all, trust: material }), outbound },
       semiSpaceBytes: config.workerSemiSpaceBytes,
@@ -238,9 +243,12 @@ class RunningAgent implements Agent {
     context.onStop('hooks', () => hooks.close())
     const parts = { dataPlane, gossip, multicast, access, hooks, destRoots: this.#destRoots, httpPort: () => this.#servers.apiPort }
     const services = (this.#services = await openAgentServices(context, parts))
+    if (context.temporary?.host !== undefined) return services
     const { node, deliveries } = services
     const announce = (isSeed: boolean): Promise<void> => this.#announceSeed(isSeed)
-    const trust = (this.#trust = access && (await AgentTrust.open(context, { access, dataPlane, gossip, node, onSeedRole: announce })))
+    if (access !== undefined && context.temporary === undefined)
+      this.#trust = await AgentTrust.open(context, { access, dataPlane, gossip, node, onSeedRole: announce })
+    const trust = this.#trust
     const { calls, records } = node
     const ordersOfSeed = (): string[] => deliveries.outbounds.needingSeedRole()
     const isHandedTo = (seed: string): Promise<boolean> => deliveries.cluster.leadership.isHandedTo(seed)
@@ -275,6 +283,7 @@ class RunningAgent implements Agent {
 
   /** The environment of handlers and hooks. It makes `polycast` in their commands talk to this node. */
   get #commandEnvironment(): Record<string, string | undefined> {
+    if (this.#context.temporary !== undefined) return process.env
     return { ...process.env, POLYCAST_API: `http://${this.info.addresses.http}` }
   }
 

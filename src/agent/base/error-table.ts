@@ -496,6 +496,12 @@ export const ERRORS = {
   'release-not-found': {
     message: 'The history has no release {what}.',
     advice: 'polycast releases lists the destinations, and polycast releases DEST their releases.',
+    variants: {
+      ssh: {
+        advice:
+          'Give the destination of a release that was sent with --ssh, and log in as the same user. polycast releases DEST --ssh … lists them.',
+      },
+    },
     status: 404,
   },
   'release-missing': {
@@ -1488,6 +1494,50 @@ export const ERRORS = {
     message: 'This address does not allow access for {what}.',
     advice: 'Allow it with the option {option} of the agent.',
     status: 403,
+  },
+
+  // Hosts that are reached by ssh.
+  'ssh-failed': {
+    message: 'ssh could not log in to {host}: {reason}.',
+    advice: 'Check that ssh -o BatchMode=yes HOST true works from this machine.',
+    variants: {
+      'host-key': { advice: 'Log in once with ssh and check the host key, or add the key to known_hosts.' },
+      login: {
+        advice: 'Check the user and the key. Polycast cannot ask for a password or a passphrase: use ssh-copy-id and ssh-add.',
+      },
+      unreachable: { advice: 'Check the name and the port, and that the host and its sshd are up.' },
+      dropped: { advice: 'The host or a jump host drops connections. Look at the log of its sshd, and at its MaxStartups.' },
+      silent: { advice: 'Check that the host is up, and that its login scripts ask nothing. --ssh-timeout allows more time.' },
+      'no-shell': {
+        message: 'ssh could not start a shell on {host}: {reason}.',
+        advice: 'The account must be able to run sh. One that is limited to sftp or to a forced command cannot be used.',
+      },
+      local: {
+        message: 'ssh could not be started for {host}: {reason}.',
+        advice: 'Check that ssh or the program of --ssh-command is installed here, and that ulimit -n and -u allow for all hosts.',
+      },
+    },
+    status: 502,
+  },
+  'ssh-lost': {
+    message: 'The connection to {host} has ended: {reason}.',
+    advice: 'Check the host, and run the command again. A delivery resumes where it stopped.',
+    status: 502,
+    isRetryable: true,
+  },
+  'ssh-timeout': {
+    message: 'The host was not ready within {time}.',
+    advice: 'Give a longer --timeout. The first command to a host also has to bring the program there.',
+    status: 504,
+    isRetryable: true,
+  },
+  'host-unfit': {
+    message: 'Polycast cannot run on {host}: {reason}.',
+    advice: 'Install Node 20.20 or newer there, or the same version of Polycast.',
+    variants: {
+      'no-folder': { advice: 'Free space there, or name a folder that the login user may write to with --ssh-cache.' },
+    },
+    status: 502,
   },
 } as const
 

@@ -47,9 +47,9 @@ export function makeKey(): string {
 }
 
 /** A new, self-signed authority. */
-export function makeAuthority(now: number): Authority {
+export function makeAuthority(now: number, lifetimeMs: number = AUTHORITY_LIFETIME_MS): Authority {
   const key = makeKey()
-  return { certificate: certifyAuthority(createPublicKey(key), key, now, now + AUTHORITY_LIFETIME_MS), key }
+  return { certificate: certifyAuthority(createPublicKey(key), key, now, now + lifetimeMs), key }
 }
 
 /** Signs a newer authority with an older one. Members that know only the older one accept the newer by this certificate. */

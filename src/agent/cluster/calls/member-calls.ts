@@ -7,7 +7,7 @@ import { onAbort } from '../../base/waiting.ts'
 import type { Caller, CallOptions, DataPlane, Ticket } from '../../transfer/data-plane/data-plane.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import { swarmAddressOf, type Member } from '../membership/member.ts'
-import type { Membership } from '../membership/membership.ts'
+import type { MemberView } from '../membership/membership.ts'
 import { hasFeature, type Feature } from '../membership/protocol.ts'
 import { checked } from './call-fields.ts'
 import { explained } from './compat/unknown-calls.ts'
@@ -28,7 +28,7 @@ type CallHandler<Params, Result> = (params: Params, from: Caller) => Promise<Res
 /** The members as the delivery service needs them, and calls to them. */
 export class Calls {
   readonly #dataPlane: DataPlane
-  readonly #membership: Membership
+  readonly #membership: MemberView
   readonly #members = new Map<string, Member>()
   /** The last records of members that were pruned or have timed out. Running deliveries still ask for them by name. */
   readonly #forgotten = new Map<string, Member>()
@@ -51,7 +51,7 @@ export class Calls {
   })
 
   /** `closing` aborts when the node's services stop. */
-  constructor(dataPlane: DataPlane, membership: Membership, now: () => number, closing?: AbortSignal) {
+  constructor(dataPlane: DataPlane, membership: MemberView, now: () => number, closing?: AbortSignal) {
     this.#closing = closing
     this.#now = now
     this.#dataPlane = dataPlane

@@ -175,7 +175,7 @@ export class GossipNode {
   async start(): Promise<GossipReady> {
     const { name, profile, swarmPort, tags, reconnectTimeoutMs, tombstoneTimeoutMs } = this.#options
     const { isOutbound = false, maxStandingLinks } = this.#options
-    const port = await this.#sockets.start()
+    const port = this.#options.isPortClosed === true ? 0 : await this.#sockets.start()
     const snapshot = this.#readSnapshot()
     const ownAddress = await this.#findAddress(snapshot)
     const address = ipBytes(ownAddress.address ?? NOWHERE)

@@ -44,6 +44,8 @@ export interface GossipWorkerOptions {
   readonly discovery: DiscoverySettings | undefined
   /** This node does not gossip, and has a standing link to a seed instead. */
   readonly isOutbound?: boolean
+  /** The node does not listen, because all its gossip travels on standing links. */
+  readonly isPortClosed?: boolean
   /** The most outbound members that this node takes as a seed. */
   readonly maxStandingLinks?: number
   /** A retired node looks for no cluster until it is told to join. A `closed` one does not answer other nodes either. */

@@ -7,6 +7,7 @@
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
 import { outboundAddress } from '../../../core/lib/outbound-address.ts'
 import { formatAddress } from '../../base/addresses.ts'
+import type { ErrorBody } from '../../base/errors.ts'
 
 /** Alive; suspect: silent, may still refute; dead: was suspect for too long; left: has stopped or retired. */
 export type MemberStatus = 'alive' | 'suspect' | 'dead' | 'left'
@@ -30,6 +31,8 @@ export interface Member {
   readonly protocol: number
   /** Set if it only connects outwards. Its `address` then counts only at its own site. */
   readonly outbound?: { readonly seed: string; readonly site: string; readonly seenAddress: string }
+  /** Set for a dead member that cannot come back, such as a host whose ssh has failed. */
+  readonly loss?: ErrorBody
 }
 
 /** The address by which the data plane finds a member. */

@@ -10,7 +10,7 @@ import type { Member } from './member.ts'
 export type { Member } from './member.ts'
 
 /** The view that one node has of the cluster. */
-export interface Membership {
+export interface MemberView {
   /** This node itself, as the others are told. */
   readonly self: Member
   /** Every member known, this node included, dead and left ones until they are forgotten; sorted by name. */
@@ -23,6 +23,10 @@ export interface Membership {
   agentVersion?(name: string): string | undefined
   /** Calls back with the new record of each member that changes in any way. The returned function unsubscribes. */
   onChange(listener: (member: Member) => void): () => void
+}
+
+/** That view, and the node's own part in the cluster. */
+export interface Membership extends MemberView {
   /** Calls back when a live agent elsewhere claims this node's name (`name-conflict`). The returned function unsubscribes. */
   onConflict(listener: (error: PolycastError) => void): () => void
   /**

@@ -5,7 +5,7 @@ import type { Clock } from '../../base/time/clock.ts'
 import { SteadyTime, type TimeMark, type Uptime } from '../../base/time/steady-time.ts'
 import { Calls, type ServiceLog } from '../calls/member-calls.ts'
 import type { DataPlane } from '../../transfer/data-plane/data-plane.ts'
-import type { Membership } from '../membership/membership.ts'
+import type { MemberView } from '../membership/membership.ts'
 import { Records } from '../records/records.ts'
 
 export interface Node {
@@ -26,7 +26,7 @@ export interface Node {
 }
 
 export interface NodeOptions extends Omit<Node, 'calls' | 'records' | 'time'> {
-  readonly membership: Membership
+  readonly membership: MemberView
   readonly uptime: Uptime
   /** The steady time that the last process recorded. */
   readonly timeMark: TimeMark | undefined

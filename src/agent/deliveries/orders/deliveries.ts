@@ -15,6 +15,7 @@ import type { Hooks } from '../releases/hooks.ts'
 import type { Ledger } from './ledger/ledger.ts'
 import type { Get } from './getting/get-run.ts'
 import type { DeliveryInfo, GetInfo, TransferInfo } from './delivery-info.ts'
+import type { History } from './destinations/archived-release.ts'
 import { Destinations } from './destinations/destinations.ts'
 import { ReleaseArchive } from './destinations/release-archive.ts'
 import { Gets } from './getting/gets.ts'
@@ -69,6 +70,8 @@ export interface DeliveriesOptions {
   guard?: OrderGuard | undefined
   /** The client of etcd, if the option catalog names one. */
   decisions?: Decisions | undefined
+  /** Releases that were ordered before this cluster began. */
+  earlierReleases?: (() => History) | undefined
 }
 
 const DEFAULT_CALL_TIMEOUT_MS = 10_000
@@ -145,7 +148,7 @@ export class Deliveries {
     this.outbounds = outbounds
     this.cluster = outbounds.cluster
     const [destRoot = '/'] = destRoots
-    this.#archive = new ReleaseArchive({ ...node, guard, destRoot })
+    this.#archive = new ReleaseArchive({ ...node, guard, destRoot, earlier: options.earlierReleases })
     this.destinations = new Destinations({
       ...{ ...node, ledger, destRoot, archive: this.#archive },
       orders: () => this.cluster.orders(),

@@ -54,6 +54,8 @@ export interface OutboundSettings {
   readonly proxies: ProxySettings
   /** The name of its site; empty if that is to be found out. */
   readonly site: string
+  /** The only way to its seed, such as the near end of an ssh session. */
+  readonly entrance?: { readonly host: string; readonly port: number }
 }
 
 /** All that one thread starts with. */

@@ -36,6 +36,8 @@ export interface KnownMember {
   /** It has left only until its next start. */
   readonly isStopped?: boolean
   readonly address: string
+  /** The reason why it cannot come back. No order waits for such a member. */
+  readonly loss?: Failure | undefined
 }
 
 /** The ticket that the receivers get. An order with nothing to fetch has a supply that is always open and never renewable. */

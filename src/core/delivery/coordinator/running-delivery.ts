@@ -324,8 +324,10 @@ export class RunningDelivery<Request> {
     if (receipt?.status === 'done') this.#offers.check(recipient)
   }
 
-  #beginGrace({ name, receipt }: Recipient): void {
+  #beginGrace(recipient: Recipient): void {
     const { now, options } = this.#context
+    const { name, receipt } = recipient
+    if (receipt === undefined && options.members.get(name)?.loss !== undefined) return this.#settleAbsent(recipient)
     if (!this.policy.waitsUntilTimeout && receipt === undefined && !this.#graces.has(name)) this.#graces.set(name, now + options.graceMs)
   }
 

@@ -25,6 +25,7 @@ export function absentReceipt(moment: Moment, recipient: Recipient): MemberRecei
   const { members, describe } = moment.options
   const { name } = recipient
   const member = members.get(name)
+  if (member?.loss !== undefined) return { ...failedReceipt(moment, recipient, member.loss), status: 'unreachable' }
   if (member?.status !== 'left') return unreachable(moment, recipient, member === undefined ? 'no member has that name' : 'it is dead')
   const params = member.isStopped === true ? { name, stopped: ': its agent is stopped' } : { name }
   return { ...failedReceipt(moment, recipient, describe({ code: 'member-left', params })), status: 'left' }

@@ -63,6 +63,12 @@ export class Destinations {
     return { leastRank, unshared: order.steps?.undoes === undefined ? unshared : [] }
   }
 
+  /** The releases and undos that were ordered at this node, as far as its ledger has them. */
+  ownReleases(): ArchivedRelease[] {
+    const { calls, ledger } = this.#parts
+    return [...ledger.orders.values()].filter((order) => isRelease(order) && isOwn(order, calls.selfName)).map(archivedOf)
+  }
+
   /** Whether an undo has taken a release back. Errors: member-unreachable. */
   async isUndone(id: string): Promise<boolean> {
     const [history = []] = await this.find(id)
@@ -120,15 +126,14 @@ export class Destinations {
    * secured cluster, a delivery of another node is `unproven` until the archive has checked its signature.
    */
   async #histories(): Promise<{ all: History[]; unproven: ArchivedRelease[] }> {
-    const { archive, calls, ledger, orders, isSecured } = this.#parts
+    const { archive, orders, isSecured } = this.#parts
     const archived = await archive.all()
     const gone = (entry: ArchivedRelease): ArchivedRelease => ({
       ...entry,
       isStanding: false,
       verdict: entry.verdict === 'running' ? 'halted' : entry.verdict,
     })
-    const live = new Map<string, ArchivedRelease>()
-    for (const order of ledger.orders.values()) if (isRelease(order) && isOwn(order, calls.selfName)) live.set(order.id, archivedOf(order))
+    const live = new Map(this.ownReleases().map((entry) => [entry.id, entry]))
     const proven = new Map([...archived, ...live.values()].map((entry) => [keyOf(entry), entry]))
     const unproven: ArchivedRelease[] = []
     for (const entry of (await orders()).filter(isRelease).map(archivedOf)) {
@@ -171,7 +176,7 @@ export class Destinations {
   async #ask(member: Member, dest: string, desiredContentId: string | undefined): Promise<MemberRelease> {
     const { calls, inUseHere, closing: signal } = this.#parts
     const about = { name: member.name, ...(desiredContentId !== undefined && { desiredContentId }) }
-    if (!isLive(member)) return { ...about, state: 'unknown', reason: 'it is down' }
+    if (!isLive(member)) return { ...about, state: 'unknown', reason: member.loss?.message ?? 'it is down' }
     try {
       const inUse = await (member.name === calls.selfName
         ? inUseHere({ dest })

@@ -36,6 +36,8 @@ interface Parts {
   readonly closing: AbortSignal
   readonly destRoot: string
   readonly guard?: OrderGuard | undefined
+  /** Further entries, which are kept outside the records. */
+  readonly earlier?: (() => readonly ArchivedRelease[]) | undefined
 }
 
 /** Running releases whose last archived stage is remembered. */
@@ -71,7 +73,7 @@ export class ReleaseArchive {
   /** The entries of all destinations. Never rejects. */
   async all(): Promise<ArchivedRelease[]> {
     const { subjects } = await this.#parts.records.list('destination')
-    return [...subjects.values()].flatMap((subject) => entriesIn(subject))
+    return [...subjects.values()].flatMap((subject) => entriesIn(subject)).concat(this.#parts.earlier?.() ?? [])
   }
 
   /** The entries of one destination, from the first replica that answers. Never rejects. */
@@ -79,7 +81,8 @@ export class ReleaseArchive {
     const { records } = this.#parts
     const subject = subjectOf(dest)
     const reach: Reach = { isEnough: (names) => names.some((name) => records.replicas.isReplica(name, subject)), withinMs: QUICK_READ_MS }
-    return entriesIn((await records.read(subject, reach)).records)
+    const earlier = this.#parts.earlier?.().filter((entry) => entry.dest === dest) ?? []
+    return entriesIn((await records.read(subject, reach)).records).concat(earlier)
   }
 
   #changed(subject: string): void {

@@ -56,6 +56,8 @@ export async function resolveDestination(roots: readonly string[], request: Dest
     const path = isAbsolute(wanted) ? resolve(wanted) : resolve(root, wanted)
     if (path === resolve(root)) throw fail(request.isTree === true ? 'dest-is-root' : 'dest-exists-as-directory', { path })
     if (!isBelow(resolve(root), path)) continue
+    // Where the whole machine is a root, no link can lead out.
+    if (resolve(root) !== sep && roots.includes(sep)) return resolveDestination([sep], { ...request, dest: path })
     const realRoot = await realPath(root).catch((error: unknown) => {
       throw fromErrno(error, { doing: 'write-dest', path: join(root, 'x') })
     })

@@ -29,7 +29,9 @@ export function coordinatorOptions(
     members: {
       get(name) {
         const member = calls.member(name)
-        return member && { status: member.status, isStopped: member.isStopped === true, address: calls.addressOf(member) }
+        return (
+          member && { status: member.status, isStopped: member.isStopped === true, address: calls.addressOf(member), loss: member.loss }
+        )
       },
       live: () => calls.live().map(({ name }) => name),
       isSelected: (name) =>

@@ -76,6 +76,7 @@ export class WaysOut {
     const entrance = this.#entrance
     const ways: Way[] = []
     if (entrance?.seed === name) ways.push((signal) => this.#open(entrance.target, name, purpose, signal))
+    if (entrance?.seed === name && this.#settings.entrance !== undefined) return ways[0]!
     const target = parseAddress(outbound?.lanAddress ?? address, 0)
     const isEntrance = ways.length > 0 && target?.host === entrance?.target.host && target?.port === entrance?.target.port
     if (target !== undefined && !isUnspecified(target.host) && !isEntrance) {
@@ -110,6 +111,7 @@ export class WaysOut {
 
   /** Each kind is in random order, so that the seeds share the members. */
   async #seedAddresses(): Promise<Target[]> {
+    if (this.#settings.entrance !== undefined) return [this.#settings.entrance]
     const files = new TrustFiles(this.#options.dataDirectory)
     const learned = (await readSeedPlaces(files)).map(({ host, swarmPort: port }) => ({ host, port }))
     const all = [await readGiven(files, 'given-seeds'), learned].flatMap((targets) => targets.toSorted(() => Math.random() - 0.5))
