@@ -65,7 +65,10 @@ async function bundleChunks(root, preloads) {
     .filter((file) => file.endsWith('.worker.ts') && !file.includes('/testing/'))
     .map((file) => file.replace(/ts$/, 'js'))
     .toSorted()
-  const entries = ['cli/command-line.js', ...workers, ...preloads].map((file) => [path.basename(file, '.js'), path.join(dist, file)])
+  const entries = ['cli/command-line.js', 'cli/ssh/host-entry.js', ...workers, ...preloads].map((file) => [
+    path.basename(file, '.js'),
+    path.join(dist, file),
+  ])
   const { output } = await build({
     input: Object.fromEntries([
       ...entries,

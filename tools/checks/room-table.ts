@@ -302,6 +302,12 @@ export const ROOMS: readonly Room[] = [
     mayImport: [...AGENT_GROUND, 'src/agent'],
   },
   {
+    folder: 'src/ssh',
+    about:
+      'reaches hosts that have only sshd (docs/specs/23-ssh.md). `connection/`: logins, shells and channels; `program/`: brings Polycast to a host; `host/`: its process there; `cluster/`: the temporary cluster of one command; `install/`: `polycast up --ssh`',
+    mayImport: ['src/core', 'src/outputs', 'src/agent'],
+  },
+  {
     folder: 'src/dashboard/model',
     about: 'the board as text, for the page and for `polycast top`',
     mayImport: ['src/core/lib'],
@@ -317,13 +323,14 @@ export const ROOMS: readonly Room[] = [
   {
     folder: 'src/cli',
     about:
-      '`polycast`, which talks to an agent over the HTTP API: a folder for each group of `--help`; `client/`, `arguments/` and `terminal/` are shared; `launcher/` runs the bundle; `topics/` is the library `polycast/topics`',
+      '`polycast`, which talks to an agent over the HTTP API: a folder for each group of `--help`; `client/`, `arguments/`, `ssh/` and `terminal/` are shared; `launcher/` runs the bundle; `topics/` is the library `polycast/topics`',
     mayImport: [
       'src/core/lib',
       'src/core/live',
       'src/outputs',
       'src/engines',
       'src/sim',
+      'src/ssh',
       'src/agent/base/waiting.ts',
       'src/dashboard/model',
     ],

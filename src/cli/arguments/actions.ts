@@ -14,6 +14,11 @@ export function standalone(load: () => Promise<(...args: never[]) => Outcome>): 
   }
 }
 
+/** The action of a command that runs other code with `--ssh`. That code takes the arguments, and then the flags. */
+export function orOverSsh(usual: Action, load: Parameters<typeof standalone>[0]): Action {
+  return (...args) => ((args.at(-1) as Command).getOptionValue('ssh') === undefined ? usual : standalone(load))(...args)
+}
+
 /** The action of a command that talks to an agent. It takes the context, its arguments, and then its flags, with `--to` as a selector. */
 export function withAgent(load: () => Promise<(context: Context, ...args: never[]) => Outcome>, onInterrupt: OnInterrupt = 'fail'): Action {
   return async (...args) => {

@@ -7,10 +7,9 @@ import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 import { readInputFile } from './input-file.ts'
+import { entriesInList, entriesOf } from './saved-list.ts'
 
 const NAME = /^[\w.-]{1,128}$/
-/** As in INI files, a semicolon begins a comment at the start of a line or after a space. Straight after a name it separates entries. */
-const COMMENT = /(?:#|(?:^|\s);).*/s
 const MEMBERS_MS = 5000
 
 /** A selector with a `=` stays as it is. Names that no member has are reported. Errors: usage, path-not-found, path-not-readable. */
@@ -31,13 +30,10 @@ export async function selectorOf(context: Context, to: string): Promise<string> 
 
 /** The names in a list as people save it: one or several on a line, and comments. `path` is for messages. Errors: usage. */
 export async function namesInList(bytes: Uint8Array, path: string): Promise<string[]> {
-  const lines = (await decode(bytes, path)).split('\n').map((line) => line.replace(COMMENT, '').trim())
-  // In a list of several lines, a further word is more likely a remark or another column than a name.
-  const isOneLine = lines.filter((line) => line !== '').length === 1
   const names: string[][] = []
-  for (const [index, line] of lines.entries()) {
-    const entries = entriesOf(line, isOneLine).map((entry) => entry.replace(/^name=/, ''))
-    if (entries.length > 0) names.push(await namesIn(entries, `Line ${index + 1} of ${path}`))
+  for (const { entries, where } of await entriesInList(bytes, path)) {
+    const bare = entries.map((entry) => entry.replace(/^name=/, ''))
+    names.push(await namesIn(bare, where))
   }
   if (names.length === 0) throw await usage(`The list ${path} has no names.`)
   return names.flat()
@@ -48,22 +44,6 @@ async function namesInFile(path: string): Promise<string[]> {
   if (path === '-' && process.argv.includes('-')) throw await usage('--to @- and another argument cannot both read standard input.')
   // Shells do not expand a tilde after the @.
   return namesInList(await readInputFile(path.replace(/^~(?=\/)/, homedir)), path === '-' ? 'standard input' : path)
-}
-
-async function decode(bytes: Uint8Array, path: string): Promise<string> {
-  const { textOf } = await import('../../agent/base/files/text-file.ts')
-  try {
-    // Names are ASCII, so comments may have any encoding that extends it.
-    return textOf(bytes.includes(0) ? bytes : Buffer.from(new TextDecoder().decode(bytes)))
-  } catch (error) {
-    throw await usage(`The list ${path} cannot be read, because ${(error as Error).message}.`)
-  }
-}
-
-/** Spreadsheets may put quotes around each entry. */
-function entriesOf(line: string, isSplitAtSpaces: boolean): string[] {
-  const entries = line.split(isSplitAtSpaces ? /[,;\s]/ : /[,;]/).map((entry) => entry.trim().replace(/^(["'])(.*)\1$/, '$2'))
-  return entries.map((entry) => entry.trim()).filter((entry) => entry !== '')
 }
 
 async function namesIn(entries: string[], where: string): Promise<string[]> {

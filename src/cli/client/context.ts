@@ -26,6 +26,8 @@ export class Context {
   readonly live: LiveLines
   /** Aborts at the first Ctrl-C or SIGTERM. */
   readonly interrupted: AbortSignal
+  /** Set over ssh: advice by error code, in place of that for lasting agents. */
+  readonly sshAdvice: Readonly<Record<string, string>> | undefined
   readonly #apis: readonly ApiClient[]
   #api: ApiClient
   readonly #interruption = new AbortController()
@@ -34,7 +36,8 @@ export class Context {
   /** Aborts when the command has ended. */
   readonly closed: AbortSignal = this.#closing.signal
 
-  private constructor(apis: readonly ApiClient[], { json = false, verbose = false }: CommonOptions) {
+  private constructor(apis: readonly ApiClient[], { json = false, verbose = false }: CommonOptions, sshAdvice?: Context['sshAdvice']) {
+    this.sshAdvice = sshAdvice
     this.#apis = apis
     this.#api = apis[0]!
     this.isJson = json
@@ -62,6 +65,15 @@ export class Context {
     const context = new Context(await Promise.all(urls.map((url) => ApiClient.at(url.trim(), token))), options)
     await context.chooseAgent()
     return context
+  }
+
+  /** The context of a command that starts its own agent, and names it by `useAgent`. The variables and files of a cluster do not count. */
+  static async overSsh(options: CommonOptions, advice: NonNullable<Context['sshAdvice']>): Promise<Context> {
+    return new Context([await ApiClient.at(DEFAULT_API)], options, advice)
+  }
+
+  async useAgent(url: string): Promise<void> {
+    this.#api = await ApiClient.at(url)
   }
 
   /** The agent that the command talks to. */

@@ -67,7 +67,7 @@ export class DeliveryView {
         this.#tellLateReceipts(event.delivery)
         this.#context.note(warningLines(event.delivery))
         this.#context.print(summary(event.delivery, this.#context.isVerbose))
-        this.#context.note(explain(event.error))
+        this.#context.note(explain({ ...event.error, advice: this.#context.sshAdvice?.[event.error.code] ?? event.error.advice }))
         return
     }
     this.#context.live.draw(() => this.#lines())
@@ -76,7 +76,7 @@ export class DeliveryView {
   #take(delivery: DeliveryInfo): void {
     this.#totalBytes = delivery.totalBytes
     this.#sentBytes = delivery.sentBytes
-    this.#receiptLine = receiptLines(this.#context.isVerbose, delivery)
+    this.#receiptLine = receiptLines(this.#context.isVerbose, delivery, this.#context.sshAdvice && Infinity)
     this.#tellNews(delivery)
     for (const member of delivery.members) this.#members.set(member.name, member)
   }
@@ -135,8 +135,12 @@ export class DeliveryView {
 /** How many failures with the same code are explained in full. Later ones show only the code. */
 const MAX_EXPLAINED = 3
 
-/** Makes a line of each receipt. */
-export function receiptLines(isVerbose: boolean, { undoes }: Pick<DeliveryInfo, 'undoes'> = {}): (receipt: Receipt) => string {
+/** Makes a line of each receipt. Over ssh all are explained, since no later command can show them. */
+export function receiptLines(
+  isVerbose: boolean,
+  { undoes }: Pick<DeliveryInfo, 'undoes'> = {},
+  maxExplained: number = MAX_EXPLAINED,
+): (receipt: Receipt) => string {
   const counts = new Map<string, number>()
   return (receipt) => {
     // The summary of a dry run shows its members in groups.
@@ -144,7 +148,7 @@ export function receiptLines(isVerbose: boolean, { undoes }: Pick<DeliveryInfo, 
     const { code = '' } = receipt.error ?? {}
     const before = counts.get(code) ?? 0
     counts.set(code, before + 1)
-    const isExplained = isVerbose || before < MAX_EXPLAINED
+    const isExplained = isVerbose || before < maxExplained
     const line = undoes !== undefined && receipt.status === 'done' ? undoLine(receipt) : receiptLine(receipt, isExplained)
     return (
       line + leftLines(receipt) + warnedLines(receipt) + (isVerbose || (isExplained && receipt.status !== 'done') ? hookLines(receipt) : '')

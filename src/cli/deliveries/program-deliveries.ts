@@ -1,8 +1,9 @@
 /** The flags and help of the commands about deliveries and their contents. */
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { examples, verbose, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
 import { addCatalog, addContent, addNames } from './program-catalog.ts'
-import { withAgent } from '../arguments/actions.ts'
+import { orOverSsh, withAgent } from '../arguments/actions.ts'
+import { addSshFlags, hookTimeoutFlag } from '../ssh/program-ssh.ts'
 
 const WHICH = 'by id or name; the latest by default'
 const WHICH_RUNNING = 'by id or name'
@@ -34,8 +35,12 @@ export function addDeliveries(program: Command): void {
     .option('--detach', DETACH_HELP)
     .action(withAgent(async () => (await import('./steering-commands.ts')).resumeDelivery, 'handle'))
   addUndo(deliveries)
-  apiCommand(program, 'releases [dest]', 'show the releases at a destination, and the one that each member runs').action(
-    withAgent(async () => (await import('./release-commands.ts')).showReleases),
+  const releases = apiCommand(program, 'releases [dest]', 'show the releases at a destination, and the one that each member runs')
+  addSshFlags(releases, ['api', 'tokenFile']).action(
+    orOverSsh(
+      withAgent(async () => (await import('./release-commands.ts')).showReleases),
+      async () => (await import('../ssh/ssh-commands.ts')).releasesOverSsh,
+    ),
   )
   addUndo(program)
   addContent(program)
@@ -44,7 +49,7 @@ export function addDeliveries(program: Command): void {
 }
 
 function addUndo(parent: Command): void {
-  verbose(apiCommand(parent, 'undo <delivery>', 'roll back a release, by id, destination or name'))
+  const command = verbose(apiCommand(parent, 'undo <delivery>', 'roll back a release, by id, destination or name'))
     .addHelpText('before', examples('polycast undo /srv/app', 'polycast undo /srv/app --to-release v1 --batch 100%'))
     .optionsGroup('The release:')
     .option('--to-release <id>', 'return to this release, by its id or its content id; by default the last good one')
@@ -54,5 +59,11 @@ function addUndo(parent: Command): void {
     .option('--max-failed <count>', 'pause when more members than this have failed: 2, 5%; by default as for the release')
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')
     .option('--detach', DETACH_HELP)
-    .action(withAgent(async () => (await import('./steering-commands.ts')).undo, 'handle'))
+  const dest = new Option('--dest <path>', 'the destination, if the release is given by its id')
+  addSshFlags(command, ['api', 'tokenFile', 'to', 'detach'], hookTimeoutFlag(), dest).action(
+    orOverSsh(
+      withAgent(async () => (await import('./steering-commands.ts')).undo, 'handle'),
+      async () => (await import('../ssh/ssh-commands.ts')).undoOverSsh,
+    ),
+  )
 }

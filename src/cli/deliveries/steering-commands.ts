@@ -12,7 +12,7 @@ interface ResumeOptions {
   readonly detach?: boolean
 }
 
-interface UndoOptions {
+export interface UndoOptions {
   readonly toRelease?: string
   readonly to?: string
   readonly batch?: string
@@ -43,10 +43,14 @@ export async function resumeDelivery(context: Context, given: string, { force, d
 
 /** `undo`; the exit code is that of `send`. */
 export async function undo(context: Context, id: string, options: UndoOptions): Promise<number | void> {
+  const begun = await orderUndo(context, id, options)
+  return options.detach === true ? context.report(begun, () => `${begun.id}\n`) : follow(context, begun.id)
+}
+
+export async function orderUndo(context: Context, id: string, options: UndoOptions): Promise<DeliveryInfo> {
   const { toRelease, to: selector, batch, maxFailed, timeout } = options
   const body = { toRelease, selector, batch, maxFailed, timeoutMs: await milliseconds('--timeout', timeout) }
-  const begun = await context.api.json('POST /v1/deliveries/{id}/undo', { path: { id }, query: { reply: 'start' }, body })
-  return options.detach === true ? context.report(begun, () => `${begun.id}\n`) : follow(context, begun.id)
+  return context.api.json('POST /v1/deliveries/{id}/undo', { path: { id }, query: { reply: 'start' }, body })
 }
 
 function tell(context: Context, delivery: DeliveryInfo): void {

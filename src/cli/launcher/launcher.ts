@@ -11,6 +11,7 @@ import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { cachedDataVersionTag } from 'node:v8'
 import type * as Threads from 'node:worker_threads'
+import { HOST_COMMAND } from '../../ssh/host/host-context.ts'
 import { liftTuning } from '../v8-tuning.ts'
 import { BundleFile, readerOf, type ReadBytes } from './bundle-file.ts'
 import { CodeCache } from './code-cache.ts'
@@ -36,7 +37,7 @@ if (isAgent) guardAgainstEarlySignals()
 const opened = (threads.getEnvironmentData(OPENED) as Opened | undefined) ?? open()
 const file = path.join(opened.folder, FILE)
 const bundle = new BundleFile(file, opened.descriptor === undefined ? carried() : readerOf(opened.descriptor), opened.id)
-const entry = threads.isMainThread ? 'command-line' : process.argv.pop()!
+const entry = threads.isMainThread ? (process.argv[2] === HOST_COMMAND ? 'host-entry' : 'command-line') : process.argv.pop()!
 // These two threads load their code long before a delivery needs it, so they have the time to compile all of it.
 const isEager = isAgent || entry === 'data-plane.worker'
 const cache = new CodeCache(cacheFolders(), `${bundle.id} ${file}`, isEager)

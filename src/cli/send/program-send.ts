@@ -4,6 +4,7 @@ import { collect, examples, REQUIRE_ALL_HELP, SELECTOR_HELP, verbose, apiCommand
 import { BATCH_HELP, MAX_FAILED_HELP } from '../deliveries/program-deliveries.ts'
 import { addS3Flags, FRESH_HELP, HEADER_HELP, KEY_HELP, NO_STALE_HELP, STALE_HELP } from '../arguments/program-source.ts'
 import type { RuleFlag } from '../arguments/rule-flags.ts'
+import { addSshFlags, hookTimeoutFlag, type SshFlags } from '../ssh/program-ssh.ts'
 
 export function addSend(program: Command): void {
   const rules: RuleFlag[] = []
@@ -12,12 +13,13 @@ export function addSend(program: Command): void {
       'before',
       examples(
         'polycast send app.tar --to all',
+        'polycast send app.tar --ssh hosts.txt --dest /srv/app.tar',
         'polycast send ./site --to role=web --dest /srv/site --exclude .git --delete',
         'polycast send ./build --to role=web --dest /srv/app --release --batch 1,25%',
       ),
     )
     .optionsGroup('Receivers:')
-    .requiredOption('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`, oneSelector)
+    .option('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`, oneSelector)
     .option('--here', 'also deliver to this machine, if the selector matches it')
     .option('--require-all', REQUIRE_ALL_HELP)
     .option('--standing', 'also deliver to members that join later, until it is cancelled or replaced')
@@ -57,7 +59,7 @@ export function addSend(program: Command): void {
     .option('--keep <count>', 'number of releases to keep on each member; 3 by default')
     .option('--shared <path>', 'link this path of a release to DEST/shared; end a directory with a slash; may be repeated', collect)
     .option('--before <hook>', 'run this hook in the folder of a release before the switch; if it fails, the member does not switch')
-    .option('--then <hook>', "run this hook from each member's configuration once the content is in place")
+    .option('--then <hook>', "run this hook from each member's configuration once the content is in place; with --ssh, a command")
     .option('--batch <sizes>', BATCH_HELP)
     .option('--max-failed <count>', MAX_FAILED_HELP)
     .option('--force', 'write to a destination that holds releases, although --release is not given')
@@ -76,11 +78,14 @@ export function addSend(program: Command): void {
         '\nA stopped member is named, and counts only with --require-all or if --to has its name.' +
         '\nSockets, pipes, devices, and files that are deleted while a directory is read are skipped and listed; this is not a failure.',
     )
-    .action(async (source: string, options: { to: string }) => {
-      const { send } = await import('./send.ts')
-      process.exitCode = await send(source, rules.length === 0 ? options : { ...options, rules })
+    .action(async (source: string, { to, ...flags }: { to?: string } & SshFlags) => {
+      const options = rules.length === 0 ? flags : { ...flags, rules }
+      if (flags.ssh !== undefined) process.exitCode = await (await import('../ssh/ssh-commands.ts')).sendOverSsh(source, options)
+      else if (to !== undefined) process.exitCode = await (await import('./send.ts')).send(source, { ...options, to })
+      else command.error("error: required option '--to <selector>' not specified; for hosts without an agent, give --ssh")
     })
   for (const flag of ['exclude', 'include', 'exclude-from'] as const)
     command.on(`option:${flag}`, (value: string) => rules.push({ flag, value }))
+  addSshFlags(command, ['to', 'here', 'standing', 'detach', 'watch', 'pause', 'upload', 'agentPath', 'api', 'tokenFile'], hookTimeoutFlag())
   addS3Flags(command)
 }

@@ -64,7 +64,7 @@ export interface SendOptions extends CommonOptions, SourceFlags {
 export async function send(source: string, options: SendOptions): Promise<number> {
   const context = await Context.open(options)
   try {
-    const given = await order(source, { ...options, to: await selectorOf(context, options.to) }, context.api)
+    const given = await sendOrderOf(source, { ...options, to: await selectorOf(context, options.to) }, context.api)
     await keepKeys(given, options, context)
     if (options.watch === true && options.dryRun === true)
       throw await failure('usage', { reason: '--dry-run cannot be combined with --watch.' })
@@ -164,7 +164,8 @@ export async function follow(
   void begun.then(() => agents.learn())
   const stop = async (): Promise<typeof INTERRUPTED> => {
     if (order === undefined) return INTERRUPTED
-    context.note(`polycast: cancelling the delivery ${id}; press Ctrl-C once more to leave it running\n`)
+    const otherwise = context.sshAdvice === undefined ? 'leave it running' : 'exit at once'
+    context.note(`polycast: cancelling the delivery ${id}; press Ctrl-C once more to ${otherwise}\n`)
     const advice = `The delivery is not cancelled, and resumes when it is back: polycast deliveries cancel ${id}`
     const cancel = (): Promise<unknown> => {
       const endsAt = performance.now() + MAX_PARTING_MS
@@ -221,7 +222,8 @@ async function detach(context: Context, body: SendOrder): Promise<number> {
   return 0
 }
 
-async function order(source: string, options: SendOptions, api: Context['api']): Promise<SendOrder> {
+/** The order that the flags describe. Errors: usage. */
+export async function sendOrderOf(source: string, options: SendOptions, api: Context['api']): Promise<SendOrder> {
   const { mode, owner, group, times, delete: deletes, replace, maxDelete } = options
   if (mode !== undefined && !/^[0-7]{3,4}$/.test(mode))
     throw await failure('usage', { reason: `--mode ${mode} is not permission bits in octal, such as 0640.` })

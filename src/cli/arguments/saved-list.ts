@@ -1,0 +1,32 @@
+/** Reads a list of machines as people save it: one or several on a line, with comments, in any usual encoding. */
+import { failure } from '../client/failure.ts'
+
+/** As in INI files, a semicolon begins a comment at the start of a line or after a space. Straight after a name it separates entries. */
+const COMMENT = /(?:#|(?:^|\s);).*/s
+
+/** The lines that have entries. `path` is for messages. Errors: usage. */
+export async function entriesInList(bytes: Uint8Array, path: string): Promise<{ entries: string[]; where: string }[]> {
+  const lines = (await decode(bytes, path)).split('\n').map((line) => line.replace(COMMENT, '').trim())
+  // In a list of several lines, a further word is more likely a remark or another column than a name.
+  const isOneLine = lines.filter((line) => line !== '').length === 1
+  return lines
+    .map((line, index) => ({ entries: entriesOf(line, isOneLine), where: `Line ${index + 1} of ${path}` }))
+    .filter(({ entries }) => entries.length > 0)
+}
+
+/** Spreadsheets may put quotes around each entry. The commas of a range, as in `web[1,3]`, separate nothing. */
+export function entriesOf(line: string, isSplitAtSpaces: boolean): string[] {
+  const entries = line.match(isSplitAtSpaces ? /(?:\[[\d,: -]*\]|[^,;\s])+/g : /(?:\[[\d,: -]*\]|[^,;])+/g) ?? []
+  const unquoted = entries.map((entry) => entry.trim().replace(/^(["'])(.*)\1$/, '$2'))
+  return unquoted.map((entry) => entry.trim()).filter((entry) => entry !== '')
+}
+
+async function decode(bytes: Uint8Array, path: string): Promise<string> {
+  const { textOf } = await import('../../agent/base/files/text-file.ts')
+  try {
+    // Names are ASCII, so comments may have any encoding that extends it.
+    return textOf(bytes.includes(0) ? bytes : Buffer.from(new TextDecoder().decode(bytes)))
+  } catch (error) {
+    throw await failure('usage', { reason: `The list ${path} cannot be read, because ${(error as Error).message}.` })
+  }
+}

@@ -1,0 +1,64 @@
+/** Turns the flags about ssh into the settings of `openHosts`. */
+import { stat } from 'node:fs/promises'
+import { homedir } from 'node:os'
+import { onAbort } from '../../agent/base/waiting.ts'
+import { targetsOf, type ListedHost } from '../../ssh/host-list.ts'
+import type { HostSettings } from '../../ssh/open-hosts.ts'
+import { bytesPerSecond, milliseconds } from '../arguments/duration.ts'
+import { readInputFile } from '../arguments/input-file.ts'
+import { entriesInList } from '../arguments/saved-list.ts'
+import type { Context } from '../client/context.ts'
+import { failure } from '../client/failure.ts'
+import { version } from '../package-version.ts'
+import { count, formatDuration, printable } from '../terminal/formatting.ts'
+import type { SshFlags } from './program-ssh.ts'
+
+const CONNECT_TIMEOUT_MS = 20_000
+/** A value like this names a file, even a missing one. None of these endings is a top-level domain. */
+const FILE_NAME = /^-$|^@|^(?!.*ssh:\/\/).*\/|\.(?:txt|csv|list|lst|ini|cfg|conf|ya?ml)$/i
+
+/** Hosts that are not ready at Ctrl-C or by `--timeout` fail. Errors: usage, path-not-found, path-not-readable. */
+export async function hostSettings(context: Context, flags: SshFlags & { timeout?: string; rate?: string }): Promise<HostSettings> {
+  const { fail } = await import('../../agent/base/errors.ts')
+  const { ssh = [], sshCommand = 'ssh' } = flags
+  if (sshCommand.trim() === '') throw await failure('usage', { reason: '--ssh-command is empty.' })
+  const targets = targetsOf((await Promise.all(ssh.map(listedIn))).flat())
+  const timeoutMs = (await milliseconds('--timeout', flags.timeout)) || Infinity
+  const over = new AbortController()
+  onAbort(context.interrupted, () => over.abort(fail('cancelled', { reason: 'Ctrl-C' })))
+  const { systemClock } = await import('../../agent/base/time/clock.ts')
+  const timeOut = (): void => over.abort(fail('ssh-timeout', { time: formatDuration(timeoutMs) }))
+  if (timeoutMs < Infinity) onAbort(context.closed, systemClock.schedule(timeoutMs, timeOut))
+  return {
+    targets,
+    sshCommand,
+    // A dead host must leave the others some of the time.
+    connectTimeoutMs: (await milliseconds('--ssh-timeout', flags.sshTimeout)) || Math.min(CONNECT_TIMEOUT_MS, timeoutMs / 2),
+    version: version(),
+    relayPort: flags.relayPort ?? 0,
+    cacheFolder: flags.sshCache === undefined ? undefined : fromHome(flags.sshCache),
+    isCleaning: flags.sshClean === true,
+    rateBytesPerSec: flags.rate === undefined ? 0 : await bytesPerSecond('--rate', flags.rate),
+    signal: over.signal,
+    note: (sentence) => context.note(`polycast: ${printable(sentence)}\n`),
+    onProgress(counts) {
+      const stages = Object.entries(counts).flatMap(([stage, hosts]) => (hosts === 0 ? [] : `${hosts} ${stage}`))
+      if (!context.isJson) context.live.draw(() => [`${count(targets.length, 'host')}: ${stages.join(', ')}`])
+    },
+  }
+}
+
+/** A host's path without a leading `~`. Relative paths begin in the home directory there. */
+export function fromHome(path: string): string {
+  return path.replace(/^~(?:\/+|$)/, './').replace(/^\.$/, './')
+}
+
+async function listedIn(value: string): Promise<ListedHost[]> {
+  const path = value.replace(/^@/, '').replace(/^~(?=\/)/, homedir)
+  // A directory may well have the name of a host.
+  const isFile = FILE_NAME.test(value) || (await stat(path).catch(() => undefined))?.isDirectory() === false
+  const name = !isFile ? '--ssh' : path === '-' ? 'standard input' : path
+  const lines = await entriesInList(isFile ? await readInputFile(path) : Buffer.from(value), name)
+  if (lines.length === 0) throw await failure('usage', { reason: `${isFile ? `The list ${name}` : name} has no hosts.` })
+  return lines.flatMap(({ entries, where }) => entries.map((entry) => ({ entry, where: isFile ? where : name })))
+}

@@ -1,0 +1,42 @@
+/** The flags of the commands that work over ssh. */
+import { InvalidArgumentError, Option, type Command } from 'commander'
+import { collect } from '../arguments/shared-flags.ts'
+
+export interface SshFlags {
+  readonly ssh?: readonly string[]
+  readonly sshCommand?: string
+  readonly sshTimeout?: string
+  readonly sshCache?: string
+  readonly sshClean?: boolean
+  readonly relayPort?: number
+  readonly hookTimeout?: string
+}
+
+const GROUP = 'Over ssh:'
+
+export function hookTimeoutFlag(): Option {
+  return new Option('--hook-timeout <time>', 'the time that a hook may take (60s)')
+}
+
+/** Adds `--ssh`, and the flags that need it, `further` among them. `conflicts` are the options that cannot be combined with it. */
+export function addSshFlags(command: Command, conflicts: string[], ...further: Option[]): Command {
+  const hosts = new Option('--ssh <hosts>', 'reach these hosts by ssh: a file, - for standard input, or web[01-40],deploy@db1:2222')
+  const dependent = [
+    new Option('--ssh-command <command>', 'run this in place of ssh, such as "ssh -i deploy.key -J bastion"'),
+    new Option('--ssh-timeout <time>', 'the time that a login may take (20s)'),
+    new Option('--relay-port <port>', 'the TCP port that hosts open for each other; by default any free one').argParser(portOf),
+    new Option('--ssh-cache <dir>', 'the folder in which hosts keep the program and their state'),
+    new Option('--ssh-clean', 'remove the program and the state from the hosts afterwards'),
+    ...further,
+  ]
+  for (const option of [hosts.argParser(collect).conflicts(conflicts), ...dependent]) command.addOption(option.helpGroup(GROUP))
+  return command.hook('preAction', () => {
+    const given = dependent.find((option) => command.getOptionValue(option.attributeName()) !== undefined)
+    if (given !== undefined && command.getOptionValue('ssh') === undefined) command.error(`error: option '${given.flags}' needs --ssh`)
+  })
+}
+
+function portOf(text: string): number {
+  if (/^\d+$/.test(text) && Number(text) <= 65_535) return Number(text)
+  throw new InvalidArgumentError('A port is a number up to 65535.')
+}

@@ -1,0 +1,148 @@
+/** `send`, `undo` and `releases` with `--ssh`. Each runs the usual command against a temporary cluster of the hosts. */
+import { hash } from 'node:crypto'
+import { stat } from 'node:fs/promises'
+import { isAbsolute, posix } from 'node:path'
+import { unlessAborted } from '../../agent/base/waiting.ts'
+import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
+import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
+import { nativePath } from '../../outputs/native-path.ts'
+import { TemporaryCluster, type ClusterSettings } from '../../ssh/cluster/temporary-cluster.ts'
+import { milliseconds } from '../arguments/duration.ts'
+import { keepKeys } from '../arguments/source-flags.ts'
+import { Context, type CommonOptions } from '../client/context.ts'
+import { asFailure, explain, failure, hasCode, INTERRUPTED } from '../client/failure.ts'
+import { showReleases } from '../deliveries/release-commands.ts'
+import { orderUndo, type UndoOptions } from '../deliveries/steering-commands.ts'
+import { follow, sendOrderOf, type SendOptions } from '../send/send.ts'
+import { confirmIfEmpty, refuseEmptyRelease, warnOfIdleFlags } from '../send/source-checks.ts'
+import { fromHome, hostSettings } from './host-settings.ts'
+import type { SshFlags } from './program-ssh.ts'
+import { closingNotes, SSH_ADVICE } from './ssh-notes.ts'
+
+type Flags = SshFlags & CommonOptions & { readonly timeout?: string }
+type Job = Pick<ClusterSettings, 'file' | 'releaseDest' | 'hooks'>
+
+export async function sendOverSsh(source: string, options: Omit<SendOptions, 'to'> & SshFlags): Promise<number> {
+  return withOwnContext(options, async (context) => {
+    const { hooks, names } = await hooksOf(options)
+    const given = {
+      ...(await sendOrderOf(source, { ...options, to: 'all', ...(options.dest && { dest: fromHome(options.dest) }) }, context.api)),
+      ...names,
+    }
+    const job = { hooks, ...(await placesOf(given)) }
+    await warnOfIdleFlags(context, given)
+    await refuseEmptyRelease(given)
+    const { newId } = await import('../../agent/deliveries/orders/ids.ts')
+    return inCluster(context, options, job, async (cluster, timeoutMs) => {
+      await keepKeys(given, options, context)
+      const order = await confirmIfEmpty(context, given, given.source)
+      const id = order.id ?? newId('send', Date.now())
+      return followOverSsh(context, cluster, id, { ...order, id, timeoutMs, requireAll: true })
+    })
+  })
+}
+
+/** `what` is the destination, or with `--dest` the id of a release. */
+export function undoOverSsh(what: string, options: UndoOptions & Flags & { readonly dest?: string }): Promise<number> {
+  return atDestination(options.dest ?? what, options, async (context, dest, cluster, timeoutMs) => {
+    const { id } = await orderUndo(context, options.dest === undefined ? dest : what, { ...options, to: 'all', timeout: `${timeoutMs}ms` })
+    return followOverSsh(context, cluster, id)
+  })
+}
+
+export async function releasesOverSsh(given: string | undefined, options: Flags): Promise<number> {
+  if (given === undefined)
+    throw await failure('usage', { reason: '--ssh needs the destination, as in: polycast releases /srv/app --ssh hosts.txt' })
+  return atDestination(given, options, (context, dest) => showReleases(context, dest).then(() => 0))
+}
+
+function atDestination(
+  given: string,
+  flags: Flags,
+  run: (context: Context, dest: string, cluster: TemporaryCluster, timeoutMs: number) => Promise<number>,
+): Promise<number> {
+  const releaseDest = posix.normalize(fromHome(given)).replace(/(?<=.)\/$/, '')
+  return withOwnContext(flags, (context) =>
+    inCluster(context, flags, { releaseDest, hooks: {} }, (cluster, timeoutMs) =>
+      run(context, releaseDest, cluster, timeoutMs).catch(async (error: unknown) => {
+        if (!hasCode(error, 'delivery-not-found', 'release-not-found')) throw error
+        for (const one of cluster.failures.values()) context.note(explain((await asFailure(one)).body))
+        const { what, id = releaseDest } = (await asFailure(error)).body.params
+        throw await failure('release-not-found', { what: what ?? `${id === releaseDest ? '' : `${id} `}to ${releaseDest}`, variant: 'ssh' })
+      }),
+    ),
+  )
+}
+
+async function withOwnContext(flags: Flags, run: (context: Context) => Promise<number>): Promise<number> {
+  const context = await Context.overSsh(flags, SSH_ADVICE)
+  return run(context)
+    .catch((error: unknown) => (context.interrupted.aborted ? INTERRUPTED : Promise.reject(error)))
+    .finally(() => context.close())
+}
+
+/** `run` gets the rest of `--timeout`, or 0 for no limit. */
+async function inCluster(
+  context: Context,
+  flags: Flags,
+  job: Job,
+  run: (cluster: TemporaryCluster, timeoutMs: number) => Promise<number>,
+): Promise<number> {
+  const { hookTimeout } = flags
+  await milliseconds('--hook-timeout', hookTimeout)
+  const timeoutMs = (await milliseconds('--timeout', flags.timeout)) ?? 0
+  const settings = await hostSettings(context, flags)
+  const endsAt = performance.now() + timeoutMs
+  const fatal = new AbortController()
+  const cluster = new TemporaryCluster({ ...settings, ...job, hookTimeout, onFatal: (error) => fatal.abort(error) })
+  try {
+    await context.useAgent(await cluster.open())
+    if (context.interrupted.aborted) return INTERRUPTED
+    return await unlessAborted(run(cluster, timeoutMs && Math.max(1, Math.round(endsAt - performance.now()))), fatal.signal)
+  } finally {
+    context.live.clear()
+    await cluster.close()
+  }
+}
+
+async function followOverSsh(context: Context, cluster: TemporaryCluster, id: string, order?: SendOrder): Promise<number> {
+  let ended: DeliveryInfo | undefined
+  const code = await follow(context, id, order, (event: DeliveryEvent) => {
+    if (event.event === 'done' || event.event === 'error') ended = event.delivery
+  })
+  // Nobody can resume it later, so the hosts that wait for their turn are told.
+  if (ended?.endedAt === undefined) await context.api.json('DELETE /v1/deliveries/{id}', { path: { id } })
+  if (ended !== undefined && !context.isJson) context.note(closingNotes(ended, cluster.sites))
+  return code
+}
+
+/** Hosts have no configuration, so `--before` and `--then` are commands. A hook's name is its first word and its hash. Errors: usage. */
+async function hooksOf({
+  before,
+  then: after,
+}: Pick<SendOptions, 'before' | 'then'>): Promise<Pick<Job, 'hooks'> & { names: Partial<SendOrder> }> {
+  if (before?.trim() === '' || after?.trim() === '') throw await failure('usage', { reason: 'The command of --before or --then is empty.' })
+  const hooks: Record<string, string> = {}
+  const define = (command: string): string => {
+    const [word = 'hook'] = /[a-z\d][\w.-]{0,31}(?=\s|;|$)/i.exec(command) ?? []
+    const name = `${word}-${hash('sha256', command).slice(0, 8)}`
+    hooks[name] = command
+    return name
+  }
+  return { hooks, names: { ...(before !== undefined && { before: define(before) }), ...(after !== undefined && { hook: define(after) }) } }
+}
+
+/** A source or a step that is wrong fails here, before any login. Errors: usage, path-not-found, path-not-readable. */
+async function placesOf(order: SendOrder): Promise<Pick<Job, 'file' | 'releaseDest'>> {
+  const { source, dest: given = '', name = posix.basename(source) } = order
+  const [{ rethrow }, { destOf }, { stepsOf }] = await Promise.all([
+    import('../../agent/base/errno.ts'),
+    import('../../agent/deliveries/orders/destinations/archived-release.ts'),
+    import('../../agent/deliveries/orders/rolling/steps.ts'),
+  ])
+  stepsOf(order)
+  const found = isAbsolute(source) ? await stat(nativePath(source)).catch(rethrow('read-path', source)) : undefined
+  const dest = destOf({ dest: given, name })
+  const isFileWritten = found?.isFile() === true && order.dryRun !== true
+  return { releaseDest: order.release === true ? dest : undefined, file: isFileWritten ? { dest, bytes: found.size } : undefined }
+}

@@ -1,0 +1,42 @@
+/** The advice at the end of a delivery over ssh. */
+import type { DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
+import { appendTo } from '../../core/lib/multimaps.ts'
+import type { SitePlace } from '../../ssh/cluster/host-sites.ts'
+import { formatBytes, formatLines } from '../terminal/formatting.ts'
+import { namesText } from '../terminal/outcome-view.ts'
+
+/** Replaces advice that would name the options or commands of a lasting agent. */
+export const SSH_ADVICE: Readonly<Record<string, string>> = {
+  'delivery-paused':
+    'The other hosts have not switched. Fix the cause or raise --max-failed, and run the command again. polycast undo DEST --ssh … rolls a release back.',
+  'delivery-partial': 'Fix the causes and run the command again: hosts keep what they have received.',
+  'no-space': 'Free space there. If that is not the disk of the destination, --ssh-cache names a folder on another one.',
+  'dest-not-writable': 'Hosts write as the login user. Give that user access, or log in as another one: USER@HOST.',
+}
+
+/** These errors have advice of their own that fits. */
+const ADVISED = /^(?:ssh-.*|host-unfit|dest-missing-directory|dest-exists-as-directory)$/
+
+/** The cure for each kind of failure, and the gain of an open port. */
+export function closingNotes({ members }: DeliveryInfo, sites: ReadonlyMap<string, SitePlace>): string {
+  const cures = new Map<string, string[]>()
+  const bySite = new Map<string, number[]>()
+  for (const { name, receipt } of members) {
+    const { code = '', advice = '' } = receipt?.error ?? {}
+    const cure = ADVISED.test(code) ? advice : SSH_ADVICE[code]
+    if (cure !== undefined) appendTo(cures, cure, name)
+    if (receipt !== undefined && receipt.receivedBytes > 0) appendTo(bySite, sites.get(name)?.site ?? name, receipt.receivedBytes)
+  }
+  const lines = [...cures].map(([cure, names]) => `  ${namesText(names)}: ${cure}`)
+  const copies = [...bySite.values()].map((bytes) => Math.max(...bytes))
+  if (copies.length < 2) return formatLines(lines)
+  const alone = [...sites].flatMap(([name, { site, address }]) => (address === undefined && bySite.has(site) ? name : []))
+  const cause =
+    alone.length > 0 ? `No other host could connect to ${namesText(alone)}` : 'The hosts form groups that cannot connect to each other'
+  const [sent, least] = [copies.reduce((sum, bytes) => sum + bytes), Math.max(...copies)].map(formatBytes)
+  return formatLines([
+    ...lines,
+    `polycast: ${cause}, so ${copies.length} copies went through ssh.`,
+    `  With one TCP port open between the hosts and named by --relay-port, this machine would send ${least} instead of ${sent}.`,
+  ])
+}

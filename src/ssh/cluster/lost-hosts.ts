@@ -1,0 +1,39 @@
+/**
+ * Adds the hosts whose ssh has failed to the operator's membership, as dead members with their reasons. So each gets its receipt at once,
+ * and counts for batches, the summary and the exit code like any member that has failed.
+ */
+import { serialiseError, type PolycastError } from '../../agent/base/errors.ts'
+import { Listeners } from '../../agent/base/listeners.ts'
+import type { Member, MemberView } from '../../agent/cluster/membership/membership.ts'
+import { PROTOCOL } from '../../agent/cluster/membership/protocol.ts'
+
+export class LostHosts {
+  readonly #lost = new Map<string, Member>()
+  readonly #losses = new Listeners<Member>()
+
+  /** The first reason counts. */
+  add(name: string, error: PolycastError): void {
+    if (this.#lost.has(name)) return
+    const member: Member = {
+      ...{ name, address: '', gossipPort: 1, swarmPort: 1, status: 'dead', tags: {}, incarnation: 0, isSeed: false, protocol: PROTOCOL },
+      outbound: { seed: '', site: '', seenAddress: '' },
+      loss: serialiseError(error),
+    }
+    this.#lost.set(name, member)
+    this.#losses.call(member)
+  }
+
+  over(gossip: MemberView): MemberView {
+    const lost = this.#lost
+    return {
+      get self() {
+        return gossip.self
+      },
+      members: () => [...gossip.members().filter(({ name }) => !lost.has(name)), ...lost.values()],
+      onChange: (listener) => {
+        const ends = [this.#losses.add(listener), gossip.onChange((member) => lost.has(member.name) || listener(member))]
+        return () => ends.forEach((end) => end())
+      },
+    }
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Chooses the data directory of a temporary agent (docs/specs/23-ssh.md §5). It outlasts the command, so that the next one sends only
+ * changes, and resumes a broken delivery. Local disks come first, because many hosts share one home.
+ *
+ *     PLACE/MACHINE.N/lock    held for the length of a command; a second command at the same time takes the next N
+ *     PLACE/MACHINE.N/data    the data directory
+ */
+import { lstat, mkdir, readdir, rm, rmdir } from 'node:fs/promises'
+import { hostname, tmpdir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import { explainOutermost } from '../../agent/base/errno.ts'
+import { fail, isPolycastError } from '../../agent/base/errors.ts'
+import { lockDirectory, type DirectoryLock } from '../../agent/transfer/store/lock.ts'
+import { freeBytes } from '../../agent/transfer/store/space/free-space.ts'
+
+/** The most commands of one user that may use a machine at once. */
+const MAX_SLOTS = 64
+/** Room for the agent's own files. */
+const SPARE_BYTES = 1024 * 1024
+/** The orders and members of an earlier command. Its cluster is gone, and its orders must not resume. */
+const OF_ONE_CLUSTER = ['catalog', 'records', 'gossip', 'api-token']
+
+export interface StateWishes {
+  readonly name: string
+  /** Takes the place of the usual folders. */
+  readonly cacheFolder: string | undefined
+  readonly isCleaning: boolean
+  /** The file that is to be delivered. It passes through the data directory. */
+  readonly file?: { readonly dest: string; readonly bytes: number } | undefined
+}
+
+export interface StateFolder {
+  readonly dataDirectory: string
+  /** To be called once the agent has stopped. */
+  release(): Promise<void>
+}
+
+/** Errors: host-unfit. */
+export async function claimState({ name, cacheFolder, isCleaning, file }: StateWishes): Promise<StateFolder> {
+  const own = `polycast-state-${process.getuid?.()}`
+  const bases = cacheFolder === undefined ? ['/var/tmp', tmpdir(), userCache(), '/dev/shm'] : [cacheFolder]
+  const places = bases.map((base) => resolve(base, own))
+  // A file that fits nowhere else may fit on the disk of its destination. That folder does not outlast the command.
+  const beside = file && resolve(dirname(file.dest), `.${own}`)
+  const tries = [
+    ...(file === undefined ? [] : [...places.slice(0, 3), beside!].map((place) => ({ place, bytes: file.bytes }))),
+    ...places.map((place) => ({ place, bytes: 0 })),
+  ]
+  const reasons = new Map<string, string>()
+  for (const { place, bytes } of tries) {
+    try {
+      if ((await freeBytes(place)) < bytes + SPARE_BYTES) throw new Error('the disk is full')
+      await makePrivate(place, place !== beside)
+      const { slot, lock } = await lockSlot(place)
+      const dataDirectory = join(slot, 'data')
+      await mkdir(dataDirectory, { recursive: true })
+      await forgetCluster(dataDirectory)
+      const removed = [...(isCleaning ? places : []), ...(place === beside ? [place] : [])]
+      const release = async (): Promise<void> => {
+        await forgetCluster(dataDirectory).finally(() => lock.release())
+        for (const one of removed) await removeIdleSlots(one)
+      }
+      return { dataDirectory, release }
+    } catch (error) {
+      reasons.set(place, `${place}: ${explainOutermost(error)}`)
+    }
+  }
+  throw fail('host-unfit', {
+    host: name,
+    reason: `it has no folder to work in (${[...reasons.values()].join('; ')})`,
+    variant: 'no-folder',
+  })
+}
+
+function userCache(): string {
+  const { XDG_CACHE_HOME: cache, HOME: home = '.' } = process.env
+  return cache?.startsWith('/') === true ? cache : join(home, '.cache')
+}
+
+async function makePrivate(place: string, mayMakeParents: boolean): Promise<void> {
+  if (!mayMakeParents) await lstat(dirname(place))
+  await mkdir(place, { recursive: true, mode: 0o700 })
+  if (!(await isPrivate(place))) throw new Error('other users have access to it')
+}
+
+/** Any user can make a folder or a link of that name in /tmp. */
+async function isPrivate(place: string): Promise<boolean> {
+  const found = await lstat(place).catch(() => undefined)
+  return found?.isDirectory() === true && found.uid === process.getuid?.() && (found.mode & 0o077) === 0
+}
+
+async function lockSlot(place: string): Promise<{ slot: string; lock: DirectoryLock }> {
+  for (let number = 1; number <= MAX_SLOTS; number++) {
+    const slot = join(place, `${machineName()}.${number}`)
+    await mkdir(slot, { recursive: true })
+    const lock = await tryLock(slot)
+    if (lock !== undefined) return { slot, lock }
+  }
+  throw new Error(`${MAX_SLOTS} commands use it already`)
+}
+
+function tryLock(slot: string): Promise<DirectoryLock | undefined> {
+  // The agent has a lock of its own in the data directory, and stops if it loses that.
+  return lockDirectory(slot, () => undefined).catch((error: unknown) =>
+    isPolycastError(error, 'data-dir-locked') ? undefined : Promise.reject(error),
+  )
+}
+
+async function forgetCluster(dataDirectory: string): Promise<void> {
+  await Promise.all(OF_ONE_CLUSTER.map((name) => rm(join(dataDirectory, name), { recursive: true, force: true })))
+}
+
+async function removeIdleSlots(place: string): Promise<void> {
+  if (!(await isPrivate(place))) return
+  for (const name of await readdir(place)) {
+    const lock = name.replace(/\.\d+$/, '') === machineName() ? await tryLock(join(place, name)) : undefined
+    if (lock !== undefined) await rm(join(place, name), { recursive: true, force: true }).finally(() => lock.release())
+  }
+  // It stays while another command or machine has a folder in it.
+  await rmdir(place).catch(() => undefined)
+}
+
+function machineName(): string {
+  return hostname().replaceAll(/[^\w.-]/g, '-')
+}

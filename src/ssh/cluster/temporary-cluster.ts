@@ -1,0 +1,156 @@
+/**
+ * The cluster of one command (docs/specs/23-ssh.md). Its seed runs inside the command and listens on loopback. Each host is an outbound
+ * member that lives as long as its ssh connection. The command then gives its order to the seed's API, as it would to any agent.
+ */
+import { connect } from 'node:net'
+import type { Agent } from '../../agent/agent.ts'
+import { parseAddress } from '../../agent/base/addresses.ts'
+import { asPolycastError, fail, type PolycastError } from '../../agent/base/errors.ts'
+import { systemClock } from '../../agent/base/time/clock.ts'
+import { onAbort, unlessAborted, within } from '../../agent/base/waiting.ts'
+import { startGossipThread } from '../../agent/cluster/gossip/gossip-thread.ts'
+import type { ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
+import type { HostSession } from '../connection/host-session.ts'
+import { freeName } from '../host-list.ts'
+import type { PortPlace } from '../host/peer-port.ts'
+import { openHosts, type HostSettings } from '../open-hosts.ts'
+import { ClusterKeys } from './cluster-keys.ts'
+import type { AgentWishes } from './host-agent.ts'
+import { findSites, type SitePlace } from './host-sites.ts'
+import { LostHosts } from './lost-hosts.ts'
+import { mergedHistory } from './merged-history.ts'
+import { validEntries } from './release-log.ts'
+import { claimState, type StateFolder } from './state-folder.ts'
+
+/** The time for each step on a host. Its process may answer pings while its disk hangs. */
+const STEP_MS = 60_000
+
+export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' | 'releaseDest' | 'hooks' | 'hookTimeout'> {
+  /** Called if the agent of this machine cannot go on. */
+  readonly onFatal: (error: PolycastError) => void
+}
+
+interface ReadyHost {
+  readonly session: HostSession
+  readonly place: PortPlace
+  readonly releases: readonly ArchivedRelease[]
+}
+
+export class TemporaryCluster {
+  /** The place of each host that has come so far. */
+  sites: ReadonlyMap<string, SitePlace> = new Map()
+  /** The hosts that could not be started. */
+  readonly failures: Map<string, PolycastError> = new Map()
+  readonly #settings: ClusterSettings
+  readonly #keys = new ClusterKeys()
+  readonly #lost = new LostHosts()
+  readonly #joins = new Map<string, () => void>()
+  #hosts: readonly ReadyHost[] = []
+  #state: StateFolder | undefined
+  #seed: Agent | undefined
+  #history: readonly ArchivedRelease[] = []
+
+  constructor(settings: ClusterSettings) {
+    this.#settings = settings
+  }
+
+  /** Resolves with the URL of the API once each host is a member or has failed. `close` must follow in any case. */
+  async open(): Promise<string> {
+    const { releaseDest, signal } = this.#settings
+    const failed = new AbortController()
+    const opening = openHosts({ ...this.#settings, signal: AbortSignal.any([signal, failed.signal]) }, (session) => this.#prepare(session))
+    const [opened] = await Promise.all([opening, this.#startSeed().catch((error: unknown) => failed.abort(error))])
+    this.#hosts = opened.flatMap((host) => (host.session === undefined ? [] : host.prepared))
+    failed.signal.throwIfAborted()
+    for (const { target, error } of opened) if (error !== undefined) this.#lose(target.name, error)
+    for (const { session } of this.#hosts) onAbort(session.shell.ended, () => this.#lose(session.name, session.shell.ended.reason))
+    if (releaseDest !== undefined)
+      this.#history = mergedHistory(releaseDest, new Map(this.#hosts.map(({ session, releases }) => [session.name, releases])))
+    this.sites = await findSites(
+      this.#hosts.map(({ session, place }) => ({
+        ...{ name: session.name, place },
+        // The host's receipt has the error.
+        probe: (places) => step(session, session.call('port.probe', places), signal).catch(() => []),
+      })),
+    )
+    await Promise.allSettled(this.#hosts.map((host) => step(host.session, this.#join(host), signal)))
+    return `http://${this.#seed!.info.addresses.http}`
+  }
+
+  /** Ends the hosts' processes and this machine's agent. */
+  async close(): Promise<void> {
+    await this.#shareReleases((name, { message }) =>
+      this.#settings.note(`${name} could not record the release for a later undo: ${message}`),
+    )
+    await Promise.all([this.#seed?.stop(), ...this.#hosts.map(({ session }) => session.close())])
+    await this.#state?.release()
+  }
+
+  async #startSeed(): Promise<void> {
+    const { targets, version, isCleaning, onFatal } = this.#settings
+    const name = freeName('operator', new Set(targets.map((target) => target.name)))
+    this.#state = await claimState({ name: 'this machine', cacheFolder: undefined, isCleaning })
+    const gossipThread = startGossipThread()
+    const { startTemporaryAgent } = await import('./temporary-agent.ts')
+    this.#seed = await startTemporaryAgent({
+      flags: { name, data: this.#state.dataDirectory, seed: 'true', bind: '127.0.0.1', 'swarm-port': '0' },
+      temporary: {
+        material: this.#keys.issue(name, 'seed'),
+        membership: (gossip) => this.#lost.over(gossip),
+        earlierReleases: () => this.#history,
+      },
+      ...{ gossipThread, version, onFatal },
+    })
+    const { calls, records } = this.#seed.services.node
+    calls.onChange((member) => this.#joins.get(member.name)?.())
+    // The hosts learn of a release as it begins, so that it can be undone even if this command is killed. The end reports failures.
+    records.onChange((subject) => subject.startsWith('destination/') && void this.#shareReleases(() => undefined))
+  }
+
+  async #prepare(session: HostSession): Promise<ReadyHost> {
+    const { relayPort, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeout } = this.#settings
+    const wishes = { name: session.name, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeout }
+    const calls = Promise.all([session.call('port.open', { port: relayPort }), session.call('agent.prepare', wishes)])
+    const [place, releases] = await step(session, calls)
+    return { session, place, releases: validEntries(releases) }
+  }
+
+  async #join({ session, place }: ReadyHost): Promise<void> {
+    const { name } = session
+    const seed = parseAddress(this.#seed!.info.addresses.swarm, 0)!
+    session.connect = () => connect({ ...seed, noDelay: true })
+    const joined = new Promise<void>((resolve) => this.#joins.set(name, resolve))
+    const port = place.port === this.#settings.relayPort ? place.port : 0
+    await session.call('agent.start', { ...this.sites.get(name)!, port, material: this.#keys.issue(name, 'node'), now: Date.now() })
+    await joined
+  }
+
+  #lose(name: string, error: PolycastError): void {
+    this.failures.set(name, error)
+    this.#lost.add(name, error)
+  }
+
+  async #shareReleases(onFailure: (host: string, error: PolycastError) => void): Promise<void> {
+    const entries = this.#seed?.services.deliveries.destinations.ownReleases() ?? []
+    const tell = async ({ session }: ReadyHost): Promise<void> => {
+      if (entries.length === 0 || session.shell.ended.aborted) return
+      const keeping = session.call('releases.keep', entries).catch((error: unknown) => onFailure(session.name, asPolycastError(error)))
+      await within(systemClock, STEP_MS, keeping)
+    }
+    await Promise.all(this.#hosts.map(tell))
+  }
+}
+
+/** Waits for a step of a host's start. If that fails or takes too long, the host's connection ends with the error. */
+async function step<T>({ name, shell }: HostSession, work: Promise<T>, signal?: AbortSignal): Promise<T> {
+  const reason = `its agent has not started within ${STEP_MS / 1000} s`
+  const cancel = systemClock.schedule(STEP_MS, () => shell.abort(fail('ssh-lost', { host: name, reason })))
+  try {
+    return await unlessAborted(work, signal)
+  } catch (error) {
+    shell.abort(asPolycastError(error))
+    throw error
+  } finally {
+    cancel()
+  }
+}

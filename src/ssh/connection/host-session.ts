@@ -1,0 +1,77 @@
+/** The operator's end of Polycast's process on a host. It makes calls, and takes the connections of the host's agent. */
+import type { Duplex } from 'node:stream'
+import { deserialiseError, fail } from '../../agent/base/errors.ts'
+import { systemClock } from '../../agent/base/time/clock.ts'
+import { unlessAborted, within } from '../../agent/base/waiting.ts'
+import { asRecord } from '../../core/lib/unknown-values.ts'
+import type { HostCalls } from '../host/host-calls.ts'
+import { HOST_COMMAND } from '../host/host-context.ts'
+import { Channels } from './channels.ts'
+import { lastWords } from './login-failure.ts'
+import type { Pipes, RemoteShell, ScriptResult } from './remote-shell.ts'
+
+/** The shell reports the end of the process at once. */
+const REPORT_MS = 2000
+/** A shell adds this to the number of the signal that has ended a program. */
+const SIGNALLED = 128
+
+export class HostSession {
+  readonly name: string
+  readonly shell: RemoteShell
+  /** Makes the connection for each one that the host's agent opens. */
+  connect: () => Duplex | undefined = () => undefined
+  readonly #channels: Channels
+  readonly #answers = new Map<unknown, (answer: Record<string, unknown>) => void>()
+  #lastId = 0
+
+  private constructor(shell: RemoteShell, pipes: Pipes) {
+    this.name = shell.target.name
+    this.shell = shell
+    this.#channels = new Channels(pipes, {
+      onMessage: (message) => this.#answers.get(asRecord(message)['id'])?.(asRecord(message)),
+      connect: () => this.connect(),
+      onBroken: (reason, rest) => void this.#broken(reason, rest),
+    })
+    pipes.input.once('close', () => this.#channels.close())
+  }
+
+  /**
+   * Starts the process. `program` is the shell's command line for `polycast` on that host. If it does not start, or is not of this
+   * `version`, the result says why and the shell stays usable. Errors: ssh-lost.
+   */
+  static async start(shell: RemoteShell, program: string, version: string): Promise<HostSession | ScriptResult> {
+    const started = await shell.handOver(`${program} ${HOST_COMMAND} ${version}`)
+    return 'code' in started ? started : new HostSession(shell, started)
+  }
+
+  /** Errors: ssh-lost, and those of the call. */
+  async call<Name extends keyof HostCalls>(
+    name: Name,
+    params: Parameters<HostCalls[Name]>[1],
+  ): Promise<Awaited<ReturnType<HostCalls[Name]>>> {
+    const id = ++this.#lastId
+    const answer = new Promise<Record<string, unknown>>((resolve) => this.#answers.set(id, resolve))
+    this.#channels.tell({ id, name, params })
+    const { result, error } = await unlessAborted(answer, this.shell.ended).finally(() => this.#answers.delete(id))
+    if (error !== undefined) throw deserialiseError(error)
+    return result as Awaited<ReturnType<HostCalls[Name]>>
+  }
+
+  /** Resolves when the host's process has ended. Never rejects. */
+  close(): Promise<void> {
+    this.#channels.close()
+    return this.shell.close()
+  }
+
+  async #broken(reason: string, rest: Buffer | undefined): Promise<void> {
+    // If ssh ends meanwhile, its own reason counts.
+    const ended = rest && (await within(systemClock, REPORT_MS, this.shell.resultAfter(rest)).catch(() => undefined))
+    this.shell.abort(fail('ssh-lost', { host: this.name, reason: ended === undefined ? reason : `its process ${endText(ended)}` }))
+  }
+}
+
+/** How a program has ended, as the end of a sentence. */
+export function endText({ code, output }: ScriptResult): string {
+  const how = code > SIGNALLED ? `was ended by signal ${code - SIGNALLED}` : `exited with ${code}`
+  return lastWords(output) === '' ? how : `${how} (${lastWords(output)})`
+}

@@ -1,0 +1,77 @@
+/**
+ * Logs in to many hosts, at a pace that a jump host bears. sshd drops connections at random once ten wait for their login (`MaxStartups`).
+ * So fewer begin at a time, and a dropped one is tried again.
+ */
+import { fail, isPolycastError } from '../../agent/base/errors.ts'
+import { systemClock } from '../../agent/base/time/clock.ts'
+import { onAbort, pause, within } from '../../agent/base/waiting.ts'
+import { backoffMs } from '../../core/lib/backoff.ts'
+import { formatDuration } from '../../core/lib/quantities.ts'
+import type { SshTarget } from '../host-list.ts'
+import { RemoteShell } from './remote-shell.ts'
+
+const MAX_AT_ONCE = 8
+/** A login that takes longer gives its turn to the next one. It most likely waits for a dead host, and has passed the jump host. */
+const TURN_MS = 3000
+/** A host gets this many tries while no other login is under way. Drops beside other logins do not count, up to `MAX_TRIES`. */
+const MAX_LONE_TRIES = 3
+const MAX_TRIES = 8
+const RETRY = { firstMs: 250, maxMs: 4000 }
+
+export interface LoginSettings {
+  readonly sshCommand: string
+  readonly connectTimeoutMs: number
+}
+
+export class Logins {
+  readonly #settings: LoginSettings
+  readonly #waiting: (() => void)[] = []
+  #running = 0
+  /** Halves with each drop, and grows by one after as many logins as it allows at once. */
+  #atOnce = MAX_AT_ONCE
+
+  constructor(settings: LoginSettings) {
+    this.#settings = settings
+  }
+
+  /** Errors: ssh-failed, and the reason of the signal. */
+  async open(target: SshTarget, signal: AbortSignal): Promise<RemoteShell> {
+    for (let tries = 1, loneTries = 0; ; tries++) {
+      await new Promise<void>((resolve) => this.#admit(resolve))
+      if (this.#running === 1) loneTries++
+      const login = this.#logIn(target, signal)
+      void within(systemClock, TURN_MS, Promise.allSettled([login])).then(() => {
+        this.#running--
+        this.#admit()
+      })
+      try {
+        const shell = await login
+        this.#atOnce = Math.min(MAX_AT_ONCE, this.#atOnce + 1 / this.#atOnce)
+        return shell
+      } catch (error) {
+        const isDropped = isPolycastError(error, 'ssh-failed') && error.params['variant'] === 'dropped'
+        if (!isDropped || tries === MAX_TRIES || loneTries === MAX_LONE_TRIES) throw error
+        this.#atOnce = Math.max(1, this.#atOnce / 2)
+        await pause(systemClock, backoffMs(RETRY, tries, { float: Math.random }), signal)
+      }
+    }
+  }
+
+  #admit(...newcomers: (() => void)[]): void {
+    this.#waiting.push(...newcomers)
+    for (; this.#running + 1 <= this.#atOnce && this.#waiting.length > 0; this.#running++) this.#waiting.shift()!()
+  }
+
+  async #logIn(target: SshTarget, signal: AbortSignal): Promise<RemoteShell> {
+    signal.throwIfAborted()
+    const { sshCommand, connectTimeoutMs } = this.#settings
+    const shell = new RemoteShell(target, sshCommand)
+    const cancel = systemClock.schedule(connectTimeoutMs, () => {
+      const reason = `no shell has answered within ${formatDuration(connectTimeoutMs)}${shell.lastWords && ` (${shell.lastWords})`}`
+      shell.abort(fail('ssh-failed', { host: target.name, reason, variant: 'silent' }))
+    })
+    const unlisten = onAbort(signal, () => shell.abort(signal.reason))
+    await shell.logIn().finally(cancel).finally(unlisten)
+    return shell
+  }
+}

@@ -1,0 +1,19 @@
+/** The calls that a host's process answers. Each loads its code at its first use. Params and results are JSON. */
+import type * as MemberAgent from '../cluster/host-agent.ts'
+import type * as PeerPort from './peer-port.ts'
+
+export interface HostCalls {
+  'port.open': typeof PeerPort.openPort
+  'port.probe': typeof PeerPort.probePorts
+  'agent.prepare': typeof MemberAgent.prepareAgent
+  'agent.start': typeof MemberAgent.startHostAgent
+  'releases.keep': typeof MemberAgent.keepReleases
+}
+
+export const HOST_CALLS: { readonly [Name in keyof HostCalls]: () => Promise<HostCalls[Name]> } = {
+  'port.open': async () => (await import('./peer-port.ts')).openPort,
+  'port.probe': async () => (await import('./peer-port.ts')).probePorts,
+  'agent.prepare': async () => (await import('../cluster/host-agent.ts')).prepareAgent,
+  'agent.start': async () => (await import('../cluster/host-agent.ts')).startHostAgent,
+  'releases.keep': async () => (await import('../cluster/host-agent.ts')).keepReleases,
+}

@@ -1,0 +1,60 @@
+/** Polycast's process on a host. It answers the operator's calls on standard input and output, and ends with that connection. */
+import { explainOutermost } from '../../agent/base/errno.ts'
+import { serialiseError } from '../../agent/base/errors.ts'
+import { Channels } from '../connection/channels.ts'
+import { HOST_CALLS, type HostCalls } from './host-calls.ts'
+import type { HostContext } from './host-context.ts'
+
+/** The time for an orderly end. The process then kills itself, since even an exit waits for a thread that hangs. */
+const END_MS = 10_000
+
+interface Call {
+  readonly id: number
+  readonly name: keyof HostCalls
+  readonly params: never
+}
+
+/** `args` are the operator's version, and the line that tells the operator of the start. */
+export function serveOperator(version: string, [wanted, readyLine]: readonly string[]): void {
+  const steps: (() => unknown)[] = []
+  let isEnding = false
+  const end = async (problem?: string): Promise<void> => {
+    if (isEnding) return
+    isEnding = true
+    channels.close()
+    setTimeout(() => process.kill(process.pid, 'SIGKILL'), END_MS)
+    for (let step = steps.pop(); step !== undefined; step = steps.pop())
+      await Promise.resolve()
+        .then(step)
+        .catch((error: unknown) => (problem ??= explainOutermost(error)))
+    process.stderr.write(problem ?? '', () => process.exit(problem === undefined ? 0 : 1))
+  }
+  const host: HostContext = {
+    version,
+    carry: (socket) => channels.carry(socket),
+    atEnd: (step) => steps.push(step),
+    crash: (error) => void end(error.message),
+  }
+  const answer = async ({ id, name, params }: Call): Promise<void> => {
+    try {
+      channels.tell({ id, result: await (await HOST_CALLS[name]())(host, params) })
+    } catch (error) {
+      channels.tell({ id, error: serialiseError(error) })
+    }
+  }
+  const channels = new Channels(
+    { input: process.stdin, output: process.stdout },
+    { onMessage: (call) => void answer(call as Call), connect: () => undefined, onBroken: leaveSession },
+  )
+  /** The shell would wait for a line from a lost operator, so it is ended too. */
+  function leaveSession(): void {
+    if (process.ppid === shell) process.kill(shell, 'SIGHUP')
+    void end()
+  }
+  const shell = process.ppid
+  if (wanted !== version) return void end(`it is version ${version}, not ${wanted}`)
+  for (const stream of [process.stdin, process.stdout, process.stderr]) stream.on('error', () => void end())
+  process.stdin.once('end', () => void end())
+  for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const) process.on(signal, () => void end(`it got ${signal}`))
+  process.stdout.write(`${readyLine}\n`)
+}

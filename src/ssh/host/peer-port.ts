@@ -1,0 +1,83 @@
+/**
+ * The port that a host opens for the other hosts before its agent starts (docs/specs/23-ssh.md §4). They use it to find out whether they
+ * reach this host, and to download the program. It speaks plain HTTP, which a host without the program can speak too, and carries nothing
+ * of the operator's. A request without the secret path gets no answer.
+ */
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer, get, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { isIP, type AddressInfo } from 'node:net'
+import { networkInterfaces } from 'node:os'
+import { firstWay } from '../../agent/base/first-way.ts'
+import { isSameSecret } from '../../agent/base/keys/same-secret.ts'
+import type { HostContext } from './host-context.ts'
+
+export interface PortPlace {
+  /** The address at which ssh has reached the host, and then those of its interfaces. */
+  readonly addresses: readonly string[]
+  readonly port: number
+  /** The first part of each path. */
+  readonly secret: string
+}
+
+const MAX_ADDRESSES = 4
+const HEAD_START_MS = 200
+/** A firewall's silence is awaited this long. It allows for one lost SYN. */
+const CONNECT_MS = 1200
+/** A host that has accepted the connection may be busy with its start. */
+const ANSWER_MS = 10_000
+const MAX_CONNECTIONS = 256
+
+/** The answers by the rest of their path. The empty path is that of a probe. */
+export const PORT_ROUTES: Map<string, (response: ServerResponse) => void> = new Map()
+
+let opened: Promise<{ server: Server; place: PortPlace }> | undefined
+
+/** Opens the port once. It takes a free one if `port` is 0 or taken, as by another operator's command. */
+export async function openPort(_host: HostContext, { port }: { readonly port: number }): Promise<PortPlace> {
+  return (await (opened ??= listen(port).catch(() => listen(0)))).place
+}
+
+/** Frees the port for the agent. */
+export async function closePort(): Promise<void> {
+  ;(await opened)?.server.close().closeAllConnections()
+}
+
+/** For each of the other hosts, the first of its addresses at which it answers; null if there is none. */
+export function probePorts(_host: HostContext, places: readonly PortPlace[]): Promise<(string | null)[]> {
+  const options = { headStartMs: HEAD_START_MS, signal: AbortSignal.timeout(ANSWER_MS), discard: () => undefined }
+  const waysTo = (place: PortPlace) => place.addresses.slice(0, MAX_ADDRESSES).map((address) => probe.bind(undefined, place, address))
+  // The operator needs no reason: such a host gets its bytes through ssh.
+  return Promise.all(places.map((place) => firstWay(waysTo(place), options).catch(() => null)))
+}
+
+async function listen(port: number): Promise<{ server: Server; place: PortPlace }> {
+  const secret = randomBytes(16).toString('hex')
+  PORT_ROUTES.set('', (response) => response.setHeader('etag', secret).end())
+  const server = createServer(({ url = '' }, response) => {
+    const [, shown = '', name = ''] = url.split('/')
+    const answer = isSameSecret(shown, secret) ? PORT_ROUTES.get(name) : undefined
+    if (answer === undefined) response.destroy()
+    else answer(response)
+  })
+  server.maxConnections = MAX_CONNECTIONS
+  await once(server.listen(port), 'listening')
+  return { server, place: { addresses: ownAddresses(), port: (server.address() as AddressInfo).port, secret } }
+}
+
+function ownAddresses(): string[] {
+  const [, , reached = ''] = (process.env['SSH_CONNECTION'] ?? '').split(' ')
+  const own = Object.values(networkInterfaces()).flatMap((some = []) => some.flatMap(({ address, internal }) => (internal ? [] : address)))
+  const all = [reached, ...own.toSorted((a, b) => isIP(a) - isIP(b))]
+  return [...new Set(all.filter((address) => isIP(address) !== 0 && !address.startsWith('fe80:')))].slice(0, MAX_ADDRESSES)
+}
+
+async function probe({ port, secret }: PortPlace, address: string, signal: AbortSignal): Promise<string> {
+  const request = get({ host: address, port, path: `/${secret}/`, agent: false, signal })
+  // A busy process runs its timers before it learns of a connection, so the look waits for one turn.
+  const timer = setTimeout(() => setImmediate(() => request.socket?.connecting === true && request.destroy()), CONNECT_MS)
+  const [response] = (await once(request, 'response').finally(() => clearTimeout(timer))) as [IncomingMessage]
+  response.destroy()
+  if (response.headers.etag !== secret) throw new Error('another program answers there')
+  return address
+}
