@@ -23,11 +23,12 @@ export class LostHosts {
     this.#losses.call(member)
   }
 
+  /** The view for the operator's deliveries. No selector matches the operator's own machine in it. */
   over(gossip: MemberView): MemberView {
     const lost = this.#lost
     return {
-      get self() {
-        return gossip.self
+      get self(): Member {
+        return { ...gossip.self, isSenderOnly: true }
       },
       members: () => [...gossip.members().filter(({ name }) => !lost.has(name)), ...lost.values()],
       onChange: (listener) => {

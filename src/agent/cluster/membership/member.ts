@@ -33,6 +33,8 @@ export interface Member {
   readonly outbound?: { readonly seed: string; readonly site: string; readonly seenAddress: string }
   /** Set for a dead member that cannot come back, such as a host whose ssh has failed. */
   readonly loss?: ErrorBody
+  /** It takes no deliveries, like the operator's machine of a command over ssh. */
+  readonly isSenderOnly?: true
 }
 
 /** The address by which the data plane finds a member. */

@@ -64,7 +64,7 @@ export function matches(selector: Selector, member: Pick<Member, 'name' | 'tags'
  */
 export function isReceiver(selector: Selector, member: Member, sender: string, isHereToo: boolean = false): boolean {
   if (member.name === sender && !isHereToo && selector.terms.get('name')?.has(sender) !== true) return false
-  return member.swarmPort > 0 && matches(selector, member)
+  return member.swarmPort > 0 && member.isSenderOnly !== true && matches(selector, member)
 }
 
 /** The names that a selector asks for outright: a member of that name is awaited even where it isn't there yet. */
