@@ -64,8 +64,9 @@ export const TESTBED_PROGRAMS: Programs = {
     jq: 'jq',
     busybox: 'busybox-static',
     tinyproxy: 'tinyproxy-bin',
+    sudo: 'sudo',
   },
-  services: { ...AVAHI, serf: 'serf', ffmpeg: 'ffmpeg' },
+  services: { ...AVAHI, serf: 'serf', ffmpeg: 'ffmpeg', '/usr/sbin/sshd': 'openssh-server' },
   conda: {},
 }
 
