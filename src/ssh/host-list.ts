@@ -29,7 +29,7 @@ type Login = Omit<SshTarget, 'name'>
 
 const ENTRY = /^(?:ssh:\/\/)?(?:(?<user>\w[\w.@\\+-]*)@)?(?<place>[^@]+)$/i
 /** No host begins with a hyphen, which ssh would read as an option. */
-const PLACE = /^(?:(?<name>\w[\w.+-]*)|\[(?<address>[\w:.%]+)\])(?::(?<port>\d{1,5}))?$/
+const PLACE = /^(?:(?<name>\w[\w.+-]*)|\[(?<address>[\w:.%-]+)\])(?::(?<port>\d{1,5}))?$/
 const RANGE = /\[(\d{1,9}(?:[-:]\d{1,9})?(?:, ?\d{1,9}(?:[-:]\d{1,9})?)*)\]/
 const MAX_ENTRY_CHARACTERS = 8192
 /** A member's name has at most 128 characters, and may get a number. */
@@ -83,7 +83,7 @@ function loginOf(text: string): Login | undefined {
   if (isIPv6(place)) return { user, host: place, port: undefined }
   const { name, address = '', port } = PLACE.exec(place)?.groups ?? {}
   // known_hosts writes `[web1]:2222`. Without the port, that is the heading of a section.
-  const host = name ?? (isIPv6(address) || (port !== undefined && /^\w[\w.]*$/.test(address)) ? address : undefined)
+  const host = name ?? (isIPv6(address) || (port !== undefined && /^\w[\w.-]*$/.test(address)) ? address : undefined)
   if (host === undefined || Number(port) === 0 || Number(port) > 65_535) return undefined
   return { user, host, port: port === undefined ? undefined : Number(port) }
 }

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { Context } from '../client/context.ts'
+import { fromHome, hostSettings } from './host-settings.ts'
+
+async function namesOf(...ssh: string[]): Promise<string[]> {
+  const context = await Context.overSsh({}, {})
+  const { targets } = await hostSettings(context, { ssh }).finally(() => context.close())
+  return targets.map(({ name }) => name)
+}
+
+test('a list gives the same hosts however it was saved or typed', async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'polycast-hosts-'))
+  t.after(() => rm(folder, { recursive: true }))
+  const [file, expected] = [join(folder, 'hosts'), ['web1', 'web3', 'db']]
+  const text = '# München\r\n\r\n  web[1,3]  # shop\r\n"deploy@db:2222",\r\nWEB1'
+  const forms = [text, `\uFEFF${text}`, text.replaceAll('\n', ''), Buffer.from(text, 'latin1'), Buffer.from(`\uFEFF${text}`, 'utf16le')]
+  for (const form of forms) {
+    await writeFile(file, form)
+    assert.deepEqual(await namesOf(file), expected)
+  }
+  for (const values of [[`@${file}`], ['web[1,3],db'], ['web1 web3, ssh://db'], ['web1\nweb3\ndb\n'], ['web[1,3]', 'db']])
+    assert.deepEqual(await namesOf(...values), expected)
+})
+
+test('a missing list is not taken for a host, and an empty one is refused', async () => {
+  for (const value of ['no-such-hosts.txt', './no-such-hosts']) await assert.rejects(namesOf(value), { code: 'path-not-found' })
+  for (const value of ['', ',', '/dev/null']) await assert.rejects(namesOf(value), /has no hosts/)
+})
+
+test('a tilde and a dot mean the home directory on the host', () => {
+  assert.deepEqual(['~', '.', '~/app', '~app', '/srv/~'].map(fromHome), ['./', './', './app', '~app', '/srv/~'])
+})

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict'
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import type { PolycastError } from '../../agent/base/errors.ts'
+import { whenAborted } from '../../agent/base/waiting.ts'
+import { shellWord } from '../../core/lib/escaped-text.ts'
+import { Logins } from './logins.ts'
+
+const TARGET = { name: 'web1', host: 'web1', user: 'deploy', port: 2222 }
+
+/** Logs in by an ssh that is this script, in a folder of its own. */
+function logIn(t: TestContext, script: string, connectTimeoutMs = 120_000) {
+  const folder = mkdtempSync(join(tmpdir(), 'polycast-shell-'))
+  const sshCommand = `sh -c ${shellWord(`cd ${shellWord(folder)}; ${script}`)} ssh`
+  const opening = new Logins({ sshCommand, connectTimeoutMs }).open(TARGET, new AbortController().signal)
+  t.after(async () => {
+    await (await opening.catch(() => undefined))?.close()
+    rmSync(folder, { recursive: true })
+  })
+  return { folder, opening }
+}
+
+test('scripts get their input and give their output, whatever the login has printed', async (t) => {
+  const { folder, opening } = logIn(t, String.raw`echo "$@" >args; printf 'Welcome\n\377no line end'; echo warning >&2; exec sh`)
+  const shell = await opening
+  assert.match(readFileSync(join(folder, 'args'), 'utf8'), /BatchMode=yes .* -l deploy -p 2222 web1 exec sh\n$/)
+  assert.deepEqual(await shell.run('cat; printf größer; exit 3'), { code: 3, output: 'größer' })
+  assert.deepEqual(await shell.run('head -c 4', [Buffer.from('a\nb\0')]), { code: 0, output: 'a\nb\0' })
+  assert.deepEqual(await shell.handOver(`sh -c 'echo broken >&2; exit 9'`), { code: 9, output: 'broken\n' })
+  assert.deepEqual(await shell.run('echo usable'), { code: 0, output: 'usable\n' })
+})
+
+test('input that a script leaves unread ends the shell, and does not run', async (t) => {
+  const { folder, opening } = logIn(t, 'exec sh')
+  const shell = await opening
+  await Promise.allSettled([shell.run('true', [Buffer.from('touch ran\ntouch ran\n')])])
+  await whenAborted(shell.ended)
+  assert.equal(existsSync(join(folder, 'ran')), false)
+})
+
+test('a dropped login is tried again, and a refused one is not', async (t) => {
+  const failingOnce = (words: string) => logIn(t, `[ -e tried ] && exec sh; touch tried; echo '${words}' >&2; exit 255`).opening
+  assert.equal((await (await failingOnce('kex_exchange_identification: read: Connection reset by peer')).run('true')).code, 0)
+  await assert.rejects(failingOnce('Permission denied (publickey).'), { code: 'ssh-failed', advice: /ssh-add/ })
+})
+
+test('an account without a shell, a missing ssh and a silent login each get their advice', async (t) => {
+  const variantOf = (script: string, timeoutMs?: number) =>
+    logIn(t, script, timeoutMs).opening.catch(({ params }: PolycastError) => params['variant'])
+  assert.equal(await variantOf('echo This account is currently not available.; exit 1'), 'no-shell')
+  assert.equal(await variantOf('exec env no-such-ssh'), 'local')
+  assert.equal(await variantOf('cat >/dev/null', 50), 'silent')
+})
