@@ -12,7 +12,7 @@ type Steps = Record<string, (block: Block) => unknown>
 const NEEDS = needs('jq', 'busybox')
 const APP_TAR = 'mkdir -p in; head -c 3000000 /dev/urandom > in/data; tar cf app.tar in'
 const WEB = ['web1', 'web2', 'web3']
-/** test/install runs these. */
+/** test/install and the tests of ssh run these. */
 const elsewhere = (): void => undefined
 
 /** Runs each block of a page in turn. A transcript is compared with the output of its command. */
@@ -80,6 +80,7 @@ test('the README', NEEDS, async (t) => {
   await follow(t, 'README.md', machines, {
     'npm run package': elsewhere,
     'npm run demo': elsewhere,
+    '--ssh hosts.txt': elsewhere,
     'polycast up': async ({ text }) => {
       const [first = '', other = ''] = text.split('\n')
       await machines.run(withJoin(other, await machines.run(first)), 'web1')

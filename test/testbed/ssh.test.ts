@@ -1,0 +1,162 @@
+/** `--ssh` against real sshds, with logins that are not root. */
+import assert from 'node:assert/strict'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { test, type TestContext } from 'node:test'
+import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
+import { eventsOf, MIB, sampleBytes, until, type CliResult, type RunningCli } from '../testing/cluster.ts'
+import { assertShows, blocksOf } from '../testing/manual-pages.ts'
+import { NEEDS_SSHD, SshHosts, type SshHostOptions } from './testing/ssh-hosts.ts'
+
+const SIZE = 8 * MIB
+const PATIENT = ['--ssh-timeout', '3m']
+
+function open(t: TestContext, prefix: string, ...hosts: SshHostOptions[]): Promise<SshHosts> {
+  const usual = { user: 'deploy', installed: 'polycast' } as const
+  return SshHosts.up(t, { prefix, hosts: hosts.map((host) => ({ ...usual, ...host, before: `${host.before ?? ':'}; chown deploy /srv` })) })
+}
+
+/** Writes a new file on the operator's machine. */
+function source(hosts: SshHosts, name: string, bytes = SIZE): Buffer {
+  const content = sampleBytes(name, bytes)
+  writeFileSync(path.join(hosts.directory, name), content)
+  return content
+}
+
+function receiptsOf(result: CliResult, code: number): Record<string, Receipt> {
+  assert.equal(result.code, code, result.stdout + result.stderr)
+  return Object.fromEntries(eventsOf(result).flatMap((one) => (one.event === 'receipt' ? [[one.receipt.member, one.receipt]] : [])))
+}
+
+function untilQuiet(hosts: SshHosts, ...numbers: number[]): Promise<void> {
+  return until('no process is left', () => numbers.every((host) => hosts.strays(host).length === 0))
+}
+
+test('the manual works through a strict jump host, for a user whose login script prints', NEEDS_SSHD, async (t) => {
+  const chatty = String.raw`printf '#!/bin/sh\nprintf Welcome; echo motd >&2; exec sh "$@"\n' >/opt/login; chmod +x /opt/login
+    sed -i '/^deploy/s,/bin/sh,/opt/login,' /etc/passwd`
+  const hosts = await open(t, 'sshpage', { sshdOptions: ['MaxStartups 1'] }, { jump: 1, before: chatty }, { jump: 1, installed: 'node' })
+  const tar = source(hosts, 'app.tar')
+  await hosts.must(0, `mkdir site build; echo page >site/index.html; echo one >build/version`)
+  await hosts.must(0, `echo 'echo $POLYCAST_ACTION $(cat version) >>~/ran' >build/restart; chmod +x build/restart`)
+  await hosts.must(0, 'polycast send build --ssh hosts.txt --dest /srv/app --release; echo two >build/version')
+  const blocks = blocksOf('docs/operating/ssh.md')
+  assert.ok(blocks[0]!.text.startsWith(`$ ${blocksOf('README.md')[0]!.text}`), 'the README begins with the same command')
+  for (const { language, text } of blocks) {
+    const [command = '', ...lines] = text.split('\n')
+    if (language === 'console') assertShows(await hosts.must(0, command.slice(2)), lines)
+    // No command may depend on what an earlier one has left on the operator's machine.
+    else await hosts.must(0, text.replaceAll('\n', '; rm -r /var/tmp/polycast-state-0\n'))
+  }
+  for (const host of [1, 2, 3]) {
+    for (const file of ['/srv/app.tar', '/home/deploy/app.tar']) assert.ok(readFileSync(hosts.at(host, file)).equals(tar))
+    const found = await hosts.must(host, 'stat -c %U /srv/app.tar; cat /srv/site/index.html /srv/app/current/version /home/deploy/ran')
+    assert.equal(found, 'deploy\npage\none\ndeliver two\nundo one\n')
+  }
+  await untilQuiet(hosts, 0, 1, 2, 3)
+})
+
+test('hosts that fail get their causes, and a closed one gets its copy through ssh', NEEDS_SSHD, async (t) => {
+  const hosts = await open(
+    t,
+    'sshfail',
+    { before: 'mount -t tmpfs -o size=4m tmpfs /var/tmp; for one in /tmp /home/deploy; do mount --bind /var/tmp $one; done' },
+    { sshdOptions: ['DisableForwarding yes'] },
+    { before: 'mount -t tmpfs -o size=1m tmpfs /srv' },
+    { sshdOptions: ['PubkeyAuthentication no'] },
+  )
+  hosts.lan.drop(2, 'tcp flags == syn tcp dport != { 22, 7951 } iifname != lo')
+  const name = `it's $(touch x) *`
+  const content = source(hosts, name)
+  const { code, stdout, stderr } = await hosts.polycast('send', name, '--ssh', 'web[1-4],web4:23', '--dest', '/srv/', ...PATIENT)
+  assert.equal(code, 3, stdout + stderr)
+  for (const line of [/^web3: failed {2}no-space/m, /^web4: unreachable .*Permission denied/m, /^web4_23: .*refused/m, /^2 of 5 members/m])
+    assert.match(stdout, line)
+  assert.match(stderr, /web4: Check the user and the key[^]*No other host could connect to web2, so 2 copies[^]*8.0 MiB instead of 16/)
+  for (const host of [1, 2]) assert.ok(readFileSync(hosts.at(host, `/srv/${name}`)).equals(content))
+  assert.equal(await hosts.must(1, 'ls -A /srv'), `${name}\n`, 'the folder that the file has passed through is gone')
+
+  await t.test('with the open port named, they relay', async () => {
+    source(hosts, 'relayed')
+    const sentBytes = (): number => ['h1', 'h2'].reduce((sum, host) => sum + hosts.lan.counters()[host]!.tx, 0)
+    const before = sentBytes()
+    const result = await hosts.polycast(
+      'send',
+      'relayed',
+      '--ssh',
+      'web1,web2',
+      '--dest',
+      '/srv/',
+      '--relay-port',
+      '7951',
+      '--rate',
+      '4MB/s',
+    )
+    assert.deepEqual([result.code, result.stderr], [0, ''])
+    assert.ok(sentBytes() - before > SIZE / 4)
+  })
+
+  await t.test('an unknown host key is refused', async () => {
+    const result = await hosts.polycast('send', name, '--ssh', 'web2', '--json', '--ssh-command', 'ssh -o UserKnownHostsFile=/dev/null')
+    assert.equal(receiptsOf(result, 3)['web2']!.error!.params['variant'], 'host-key')
+  })
+})
+
+test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t) => {
+  const hosts = await open(t, 'sshkill', {}, {})
+  const start = (...args: string[]): RunningCli => hosts.start(0, ['polycast', ...args, '--ssh', 'hosts.txt', '--json', ...PATIENT])
+  /** A delivery that would take minutes, once web1 has some of it. */
+  const begun = async (name: string): Promise<RunningCli> => {
+    source(hosts, name, 8 * SIZE)
+    const running = start('send', name, '--rate', '500kB/s')
+    await until('web1 has a part', () => /"web1","state":"receiving","haveBytes":\d{7}/.test(running.printed()))
+    return running
+  }
+
+  await t.test('a second operator works meanwhile, no key is on a disk, and the delivery resumes after kill -9', async () => {
+    const running = await begun('large')
+    source(hosts, 'small', 1000)
+    receiptsOf(await start('send', 'small').result, 0)
+    assert.equal(await hosts.must(1, `grep -rlE 'PRIVATE KEY-|pcl1[.][a-zA-Z0-9_-]{43}' /home /var/tmp /tmp /dev/shm || true`), '')
+    assert.equal(await hosts.must(1, 'find /var/tmp /tmp -mindepth 1 -maxdepth 1 -perm /077; ss -Hlun'), '')
+    running.kill('SIGKILL')
+    await untilQuiet(hosts, 0, 1, 2)
+    assert.equal(existsSync(hosts.at(1, '/home/deploy/large')), false)
+    assert.ok(receiptsOf(await start('send', 'large').result, 0)['web1']!.reusedBytes > 0)
+  })
+
+  await t.test('a host whose process is killed gets its receipt, and Ctrl-C ends the rest', async () => {
+    const running = await begun('other')
+    process.kill(hosts.strays(2).find(({ command }) => command.includes('ssh-host'))!.pid, 'SIGKILL')
+    await until('web2 has its receipt', () => running.printed().includes('ssh-lost'))
+    running.kill('SIGINT')
+    assert.match(receiptsOf(await running.result, 130)['web2']!.error!.message, /ended by signal 9/)
+    await untilQuiet(hosts, 0, 1, 2)
+  })
+
+  await t.test('a rollout whose operator is killed halfway can be undone', async () => {
+    await hosts.must(0, 'mkdir app; echo one >app/version')
+    receiptsOf(await start('send', 'app', '--release').result, 0)
+    await hosts.must(0, 'echo two >app/version')
+    const hook = '[ $(hostname) = web1 ] || [ -e ~/waits ] || { touch ~/waits; sleep 999; }'
+    const running = start('send', 'app', '--release', '--batch', '1', '--then', hook)
+    await until('the hook of web2 runs', () => existsSync(hosts.at(2, '/home/deploy/waits')))
+    running.kill('SIGKILL')
+    await untilQuiet(hosts, 0, 1, 2)
+    receiptsOf(await start('undo', 'app').result, 0)
+    for (const host of [1, 2]) assert.equal(await hosts.must(host, 'cat /home/deploy/app/current/version'), 'one\n')
+  })
+
+  await t.test('an operator without /proc, /sys and the calls of Linux sends a directory, and cleans up', async () => {
+    await hosts.must(0, `mkdir tree; echo leaf >tree/file`)
+    // The hash's addon is loaded first, because this machine has none for macOS.
+    const asMac = `require('/run/checkout/node_modules/@napi-rs/blake-hash'); Object.defineProperty(process, 'platform', { value: 'darwin' })`
+    writeFileSync(path.join(hosts.directory, 'mac.cjs'), asMac)
+    const send = 'NODE_OPTIONS="-r ./mac.cjs" polycast send tree --ssh hosts.txt --ssh-clean'
+    await hosts.must(0, `unshare --mount sh -ec 'for one in /sys /proc; do mount -t tmpfs tmpfs $one; done; ${send}'`)
+    assert.equal(
+      await hosts.must(1, `cat /home/deploy/tree/file; find /var/tmp /tmp /home -name '*polycast' -o -name 'polycast-*'`),
+      'leaf\n',
+    )
+  })
+})
