@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import type { Agent } from '../../agent/agent.ts'
 import { parseAddress } from '../../agent/base/addresses.ts'
 import { asPolycastError, fail, type PolycastError } from '../../agent/base/errors.ts'
-import { systemClock } from '../../agent/base/time/clock.ts'
+import { awakeClock } from '../../agent/base/time/clock.ts'
 import { onAbort, unlessAborted, within } from '../../agent/base/waiting.ts'
 import { startGossipThread } from '../../agent/cluster/gossip/gossip-thread.ts'
 import type { ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
@@ -135,7 +135,7 @@ export class TemporaryCluster {
     const tell = async ({ session }: ReadyHost): Promise<void> => {
       if (entries.length === 0 || session.shell.ended.aborted) return
       const keeping = session.call('releases.keep', entries).catch((error: unknown) => onFailure(session.name, asPolycastError(error)))
-      await within(systemClock, STEP_MS, keeping)
+      await within(awakeClock, STEP_MS, keeping)
     }
     await Promise.all(this.#hosts.map(tell))
   }
@@ -144,7 +144,7 @@ export class TemporaryCluster {
 /** Waits for a step of a host's start. If that fails or takes too long, the host's connection ends with the error. */
 async function step<T>({ name, shell }: HostSession, work: Promise<T>, signal?: AbortSignal): Promise<T> {
   const reason = `its agent has not started within ${STEP_MS / 1000} s`
-  const cancel = systemClock.schedule(STEP_MS, () => shell.abort(fail('ssh-lost', { host: name, reason })))
+  const cancel = awakeClock.schedule(STEP_MS, () => shell.abort(fail('ssh-lost', { host: name, reason })))
   try {
     return await unlessAborted(work, signal)
   } catch (error) {

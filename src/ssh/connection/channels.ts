@@ -58,8 +58,8 @@ export class Channels {
   /** Carries a connection to the other end. Only one of the two ends may do that. */
   carry(socket: Duplex): void {
     if (this.#isClosed || this.#channels.size >= MAX_CHANNELS) return void socket.destroy()
-    this.#send(FRAME.open, ++this.#lastId)
-    this.#attach(this.#lastId, socket)
+    this.#attach(++this.#lastId, socket)
+    this.#send(FRAME.open, this.#lastId)
   }
 
   /** Ends all channels, and leaves the pipes open. */

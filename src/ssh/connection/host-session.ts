@@ -1,7 +1,7 @@
 /** The operator's end of Polycast's process on a host. It makes calls, and takes the connections of the host's agent. */
 import type { Duplex } from 'node:stream'
 import { deserialiseError, fail } from '../../agent/base/errors.ts'
-import { systemClock } from '../../agent/base/time/clock.ts'
+import { awakeClock } from '../../agent/base/time/clock.ts'
 import { unlessAborted, within } from '../../agent/base/waiting.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
 import type { HostCalls } from '../host/host-calls.ts'
@@ -65,7 +65,7 @@ export class HostSession {
 
   async #broken(reason: string, rest: Buffer | undefined): Promise<void> {
     // If ssh ends meanwhile, its own reason counts.
-    const ended = rest && (await within(systemClock, REPORT_MS, this.shell.resultAfter(rest)).catch(() => undefined))
+    const ended = rest && (await within(awakeClock, REPORT_MS, this.shell.resultAfter(rest)).catch(() => undefined))
     this.shell.abort(fail('ssh-lost', { host: this.name, reason: ended === undefined ? reason : `its process ${endText(ended)}` }))
   }
 }

@@ -3,7 +3,7 @@
  * So fewer begin at a time, and a dropped one is tried again.
  */
 import { fail, isPolycastError } from '../../agent/base/errors.ts'
-import { systemClock } from '../../agent/base/time/clock.ts'
+import { awakeClock } from '../../agent/base/time/clock.ts'
 import { onAbort, pause, within } from '../../agent/base/waiting.ts'
 import { backoffMs } from '../../core/lib/backoff.ts'
 import { formatDuration } from '../../core/lib/quantities.ts'
@@ -40,7 +40,7 @@ export class Logins {
       await new Promise<void>((resolve) => this.#admit(resolve))
       if (this.#running === 1) loneTries++
       const login = this.#logIn(target, signal)
-      void within(systemClock, TURN_MS, Promise.allSettled([login])).then(() => {
+      void within(awakeClock, TURN_MS, Promise.allSettled([login])).then(() => {
         this.#running--
         this.#admit()
       })
@@ -52,7 +52,7 @@ export class Logins {
         const isDropped = isPolycastError(error, 'ssh-failed') && error.params['variant'] === 'dropped'
         if (!isDropped || tries === MAX_TRIES || loneTries === MAX_LONE_TRIES) throw error
         this.#atOnce = Math.max(1, this.#atOnce / 2)
-        await pause(systemClock, backoffMs(RETRY, tries, { float: Math.random }), signal)
+        await pause(awakeClock, backoffMs(RETRY, tries, { float: Math.random }), signal)
       }
     }
   }
@@ -66,7 +66,7 @@ export class Logins {
     signal.throwIfAborted()
     const { sshCommand, connectTimeoutMs } = this.#settings
     const shell = new RemoteShell(target, sshCommand)
-    const cancel = systemClock.schedule(connectTimeoutMs, () => {
+    const cancel = awakeClock.schedule(connectTimeoutMs, () => {
       const reason = `no shell has answered within ${formatDuration(connectTimeoutMs)}${shell.lastWords && ` (${shell.lastWords})`}`
       shell.abort(fail('ssh-failed', { host: target.name, reason, variant: 'silent' }))
     })

@@ -12,7 +12,7 @@ import { randomBytes } from 'node:crypto'
 import type { Readable, Writable } from 'node:stream'
 import { explainError } from '../../agent/base/errno.ts'
 import { fail, type PolycastError } from '../../agent/base/errors.ts'
-import { systemClock } from '../../agent/base/time/clock.ts'
+import { awakeClock } from '../../agent/base/time/clock.ts'
 import { unlessAborted, within } from '../../agent/base/waiting.ts'
 import { shellWord } from '../../core/lib/escaped-text.ts'
 import type { SshTarget } from '../host-list.ts'
@@ -79,7 +79,7 @@ export class RemoteShell {
       this.#ssh.on('error', (error) =>
         resolve(this.abort(fail('ssh-failed', { host: name, reason: explainError(error), variant: 'local' }))),
       )
-      this.#ssh.once('exit', (code) => void within(systemClock, LAST_WORDS_MS, closed).then(() => resolve(this.#exited(code))))
+      this.#ssh.once('exit', (code) => void within(awakeClock, LAST_WORDS_MS, closed).then(() => resolve(this.#exited(code))))
     })
     if (this.#ssh.pid === undefined) return
     // A broken pipe is followed by the exit of ssh, which has the reason.
@@ -134,7 +134,7 @@ export class RemoteShell {
   /** Ends the input, and waits until the host has ended. */
   async close(): Promise<void> {
     if (!this.ended.aborted) this.#ssh.stdin.end()
-    await within(systemClock, CLOSE_MS, this.#exit)
+    await within(awakeClock, CLOSE_MS, this.#exit)
     this.abort(fail('ssh-lost', { host: this.target.name, reason: 'the command has ended' }))
   }
 
