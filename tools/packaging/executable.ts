@@ -4,6 +4,7 @@
  */
 import { chmod, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
+import { fetchPinned } from '#src/ssh/program/pinned-packages.js'
 import { withNote } from './elf-note.ts'
 import { filesBelow, putFile, readJson } from './file-tree.ts'
 import type { Manifest } from './npm-package.ts'
@@ -32,13 +33,6 @@ const CARRIED_ROOT = '/proc/self/exe'
 /** Node looks for its application only if the last character of this text in its binary is 1. */
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2:0'
 
-/** The registry had no arm64 binary of the lock file's BLAKE3 binding. This older version has the same functions. */
-const ARM64_BLAKE3 = {
-  name: '@napi-rs/blake-hash-linux-arm64-gnu',
-  version: '1.3.4',
-  integrity: 'sha512-7HV+HPtByIleTPyh3idXtzlot9BWzJDrfbzsLgv6TYvfmQS6cXNgXNJkgNRtUt4HrSmQw1e361u2HmXp4ToPIA==',
-}
-
 /** Installs the versions of the lock file, without those for development. */
 export async function installDependencies(root: string, folder: string, architecture: Architecture): Promise<Dependencies> {
   await mkdir(folder, { recursive: true })
@@ -49,14 +43,11 @@ export async function installDependencies(root: string, folder: string, architec
   return { folder, architecture }
 }
 
+/** The registry had no arm64 binary of the lock file's BLAKE3 binding. */
 async function installArm64Blake3(folder: string): Promise<void> {
-  const { name, version, integrity } = ARM64_BLAKE3
-  const packed = await runProgram('npm', ['pack', '--json', '--prefer-offline', `${name}@${version}`], { cwd: folder })
-  const [tarball] = JSON.parse(packed) as [{ filename: string; integrity: string }]
-  if (tarball.integrity !== integrity) throw new Error(`${name}@${version} has the hash ${tarball.integrity}, not ${integrity}`)
-  const place = path.join(folder, 'node_modules', name)
-  await mkdir(place, { recursive: true })
-  await runProgram('tar', ['-xzf', tarball.filename, '--strip-components=1', '-C', place], { cwd: folder })
+  const name = '@napi-rs/blake-hash-linux-arm64-gnu'
+  for (const [file, content] of await fetchPinned(name, { scratch: folder, wanted: /./ }))
+    await putFile(path.join(folder, 'node_modules', name, file), content)
 }
 
 /** Writes the executable of a staged package to `file`. */
@@ -66,8 +57,9 @@ export async function buildExecutable(root: string, staged: string, dependencies
     (name) => /^(?:dist\/|deploy\/|package\.json$)/.test(name) && !/\.(?:d\.ts|map)$/.test(name),
   )
   const installed = (await filesBelow(folder)).filter((name) => name.startsWith('node_modules/'))
+  // The executable has a zstd of its own. The WebAssembly is for the older Node of a host that gets the app over ssh.
   const needed = installed.filter(
-    (name) => /\.(?:[cm]?js|json|node)$/.test(name) && !/musl|\/(?:test|benchmarks?|examples?|dist-es)\//.test(name),
+    (name) => /\.(?:[cm]?js|json|node)$|common\/zstd\.wasm$/.test(name) && !/musl|\/(?:test|benchmarks?|examples?|dist-es)\//.test(name),
   )
   const addons = needed.filter((name) => name.endsWith('.node')).map((name) => path.join(folder, name))
   // npm skips an optional package that it cannot fetch, and says nothing.

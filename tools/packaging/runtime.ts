@@ -3,18 +3,12 @@ import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
-import { runProgram } from './run-program.ts'
+import { fetchPackage, NODE_HASHES, NODE_VERSION } from '#src/ssh/program/pinned-packages.js'
+import { putFile } from './file-tree.ts'
 
 /** The processors that packages are built for: Node's name, and the name in Debian and in images. */
 export const ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' } as const
 export type Architecture = keyof typeof ARCHITECTURES
-
-const VERSION = '24.24.0'
-/** SHA-256 of `bin/node`. */
-const HASHES: Readonly<Record<Architecture, string>> = {
-  x64: '33a44002e9325102d5c6b62ded489d780fa5de598991538bc3c83187718ce48f',
-  arm64: 'b8f5804352b9aa4f85b08680b5f0f9d98b3fa1f8962ba6666b81bc9d4e1bc04d',
-}
 
 export interface Runtime {
   readonly binary: string
@@ -26,14 +20,14 @@ const checkedBinaries = new Set<string>()
 
 /** Finds or fetches Node for Linux on that processor. */
 export async function runtimeFor(root: string, architecture: Architecture): Promise<Runtime> {
-  const runtime = await fetchNode(root, VERSION, `linux-${architecture}`)
+  const runtime = await fetchNode(root, NODE_VERSION, `linux-${architecture}`)
   const { binary, licence } = runtime
   if (checkedBinaries.has(binary)) return runtime
   const hash = createHash('sha256')
     .update(await readFile(binary))
     .digest('hex')
-  if (hash !== HASHES[architecture])
-    throw new Error(`${binary} has the SHA-256 ${hash}, not ${HASHES[architecture]}. Delete ${path.dirname(licence)}.`)
+  if (hash !== NODE_HASHES[architecture])
+    throw new Error(`${binary} has the SHA-256 ${hash}, not ${NODE_HASHES[architecture]}. Delete ${path.dirname(licence)}.`)
   checkedBinaries.add(binary)
   return runtime
 }
@@ -45,15 +39,9 @@ export async function fetchNode(root: string, version: string, system: string): 
     const draft = `${folder}.draft`
     await rm(draft, { recursive: true, force: true })
     await mkdir(draft, { recursive: true })
-    // `npm install` would unpack thousands of headers too.
-    const tarball = (
-      await runProgram('npm', ['pack', '--loglevel=error', '--prefer-offline', '--pack-destination', draft, `node-${system}@${version}`], {
-        cwd: draft,
-      })
-    ).trim()
-    await runProgram('tar', ['-xzf', tarball, 'package/bin/node', 'package/LICENSE'], { cwd: draft })
-    await rename(path.join(draft, 'package'), folder)
-    await rm(draft, { recursive: true })
+    const files = await fetchPackage(`node-${system}@${version}`, { scratch: draft, wanted: /^(?:bin\/node|LICENSE)$/ })
+    for (const [name, content] of files) await putFile(path.join(draft, name), content, name === 'LICENSE' ? 0o644 : 0o755)
+    await rename(draft, folder)
   }
   return { binary: path.join(folder, 'bin/node'), licence: path.join(folder, 'LICENSE') }
 }

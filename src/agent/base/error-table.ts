@@ -1535,6 +1535,20 @@ export const ERRORS = {
     message: 'Polycast cannot run on {host}: {reason}.',
     advice: 'Install Node 20.20 or newer there, or the same version of Polycast.',
     variants: {
+      system: {
+        advice: 'Polycast brings itself only to Linux on x64 and arm64. Install the same version there with npm, or leave the host out.',
+      },
+      musl: { advice: 'Install Node 20.20 or newer there. On Alpine: apk add nodejs.' },
+      glibc: {
+        advice: 'The Node that Polycast brings needs glibc 2.28. Upgrade the system, or install a Node 20.20 or newer that runs there.',
+      },
+      library: { advice: 'Install or upgrade the package libstdc++6 or libstdc++ there.' },
+      tools: { advice: 'Install coreutils or BusyBox there.' },
+      hung: { advice: 'Check the load and the mounts of the host. --ssh-cache names another folder for the program.' },
+      'no-program': {
+        advice: "Let npm reach a registry from this machine, or name Polycast's executable for a host with glibc with --ssh-program.",
+      },
+      'other-version': { advice: 'Give --ssh-program an executable of the same version as this command.' },
       'no-folder': { advice: 'Free space there, or name a folder that the login user may write to with --ssh-cache.' },
     },
     status: 502,

@@ -4,6 +4,7 @@ import { homedir } from 'node:os'
 import { onAbort } from '../../agent/base/waiting.ts'
 import { targetsOf, type ListedHost } from '../../ssh/host-list.ts'
 import type { HostSettings } from '../../ssh/open-hosts.ts'
+import { givenProgram } from '../../ssh/program/given-programs.ts'
 import { bytesPerSecond, milliseconds } from '../arguments/duration.ts'
 import { readInputFile } from '../arguments/input-file.ts'
 import { entriesInList } from '../arguments/saved-list.ts'
@@ -37,6 +38,7 @@ export async function hostSettings(context: Context, flags: SshFlags & { timeout
     version: version(),
     relayPort: flags.relayPort ?? 0,
     cacheFolder: flags.sshCache === undefined ? undefined : fromHome(flags.sshCache),
+    programs: await Promise.all((flags.sshProgram ?? []).map((file) => givenProgram(file))),
     isCleaning: flags.sshClean === true,
     rateBytesPerSec: flags.rate === undefined ? 0 : await bytesPerSecond('--rate', flags.rate),
     signal: over.signal,

@@ -7,6 +7,7 @@ export interface SshFlags {
   readonly sshCommand?: string
   readonly sshTimeout?: string
   readonly sshCache?: string
+  readonly sshProgram?: readonly string[]
   readonly sshClean?: boolean
   readonly relayPort?: number
   readonly hookTimeout?: string
@@ -26,6 +27,9 @@ export function addSshFlags(command: Command, conflicts: string[], ...further: O
     new Option('--ssh-timeout <time>', 'the time that a login may take (20s)'),
     new Option('--relay-port <port>', 'the TCP port that hosts open for each other; by default any free one').argParser(portOf),
     new Option('--ssh-cache <dir>', 'the folder in which hosts keep the program and their state'),
+    new Option('--ssh-program <file>', "Polycast's executable for hosts with its processor, in place of a download; repeatable").argParser(
+      collect,
+    ),
     new Option('--ssh-clean', 'remove the program and the state from the hosts afterwards'),
     ...further,
   ]

@@ -5,13 +5,14 @@
  *     PLACE/MACHINE.N/lock    held for the length of a command; a second command at the same time takes the next N
  *     PLACE/MACHINE.N/data    the data directory
  */
-import { lstat, mkdir, readdir, rm, rmdir } from 'node:fs/promises'
-import { hostname, tmpdir } from 'node:os'
+import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { explainOutermost } from '../../agent/base/errno.ts'
 import { fail, isPolycastError } from '../../agent/base/errors.ts'
 import { lockDirectory, type DirectoryLock } from '../../agent/transfer/store/lock.ts'
 import { freeBytes } from '../../agent/transfer/store/space/free-space.ts'
+import { isPrivate, machineName, makePrivate, userCache } from '../private-folder.ts'
 
 /** The most commands of one user that may use a machine at once. */
 const MAX_SLOTS = 64
@@ -72,23 +73,6 @@ export async function claimState({ name, cacheFolder, isCleaning, file }: StateW
   })
 }
 
-function userCache(): string {
-  const { XDG_CACHE_HOME: cache, HOME: home = '.' } = process.env
-  return cache?.startsWith('/') === true ? cache : join(home, '.cache')
-}
-
-async function makePrivate(place: string, mayMakeParents: boolean): Promise<void> {
-  if (!mayMakeParents) await lstat(dirname(place))
-  await mkdir(place, { recursive: true, mode: 0o700 })
-  if (!(await isPrivate(place))) throw new Error('other users have access to it')
-}
-
-/** Any user can make a folder or a link of that name in /tmp. */
-async function isPrivate(place: string): Promise<boolean> {
-  const found = await lstat(place).catch(() => undefined)
-  return found?.isDirectory() === true && found.uid === process.getuid?.() && (found.mode & 0o077) === 0
-}
-
 async function lockSlot(place: string): Promise<{ slot: string; lock: DirectoryLock }> {
   for (let number = 1; number <= MAX_SLOTS; number++) {
     const slot = join(place, `${machineName()}.${number}`)
@@ -118,8 +102,4 @@ async function removeIdleSlots(place: string): Promise<void> {
   }
   // It stays while another command or machine has a folder in it.
   await rmdir(place).catch(() => undefined)
-}
-
-function machineName(): string {
-  return hostname().replaceAll(/[^\w.-]/g, '-')
 }

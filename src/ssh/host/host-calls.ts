@@ -1,8 +1,11 @@
 /** The calls that a host's process answers. Each loads its code at its first use. Params and results are JSON. */
 import type * as MemberAgent from '../cluster/host-agent.ts'
+import type * as HostCache from '../program/host-cache.ts'
 import type * as PeerPort from './peer-port.ts'
 
 export interface HostCalls {
+  'program.use': typeof HostCache.useProgram
+  'program.serve': typeof HostCache.serveProgram
   'port.open': typeof PeerPort.openPort
   'port.probe': typeof PeerPort.probePorts
   'agent.prepare': typeof MemberAgent.prepareAgent
@@ -11,6 +14,8 @@ export interface HostCalls {
 }
 
 export const HOST_CALLS: { readonly [Name in keyof HostCalls]: () => Promise<HostCalls[Name]> } = {
+  'program.use': async () => (await import('../program/host-cache.ts')).useProgram,
+  'program.serve': async () => (await import('../program/host-cache.ts')).serveProgram,
   'port.open': async () => (await import('./peer-port.ts')).openPort,
   'port.probe': async () => (await import('./peer-port.ts')).probePorts,
   'agent.prepare': async () => (await import('../cluster/host-agent.ts')).prepareAgent,

@@ -1,9 +1,26 @@
-/** Starts Polycast's process on hosts that have Polycast. */
-import { fail } from '../../agent/base/errors.ts'
+/**
+ * Starts Polycast's process on hosts, and brings the program to those that lack it (docs/specs/23-ssh.md §2). The first of these that
+ * starts is taken: the cached program, the host's own Polycast, the app on the host's own Node, the app with a runtime.
+ */
+import { posix } from 'node:path'
+import { fail, type PolycastError } from '../../agent/base/errors.ts'
+import type { Clock } from '../../agent/base/time/clock.ts'
+import { unlessAborted } from '../../agent/base/waiting.ts'
+import { shellWord } from '../../core/lib/escaped-text.ts'
 import { endText, HostSession } from '../connection/host-session.ts'
-import type { RemoteShell } from '../connection/remote-shell.ts'
+import { lastWords } from '../connection/login-failure.ts'
+import type { RemoteShell, ScriptResult } from '../connection/remote-shell.ts'
+import { SAVED_OPTIONS } from './cache-layout.ts'
+import { CacheScripts, EXIT } from './cache-scripts.ts'
+import { examineHost, hasFitNode, surveyHost, whyNoRuntime, type CachedVersion, type HostFacts, type Survey } from './host-survey.ts'
+import { buildId, LAUNCHER } from './installed-app.ts'
+import { PartTransfer, type Peer } from './part-transfer.ts'
+import type { Kit, PartSettings, ProgramParts } from './program-parts.ts'
+import { ProgramSources, type Holder } from './program-sources.ts'
+import { SendingPace } from './sending-pace.ts'
+import { TimedShell } from './timed-shell.ts'
 
-export interface ProgramSettings {
+export interface ProgramSettings extends PartSettings {
   readonly version: string
   /** The port that hosts open for each other; 0 for any free one. */
   readonly relayPort: number
@@ -13,21 +30,141 @@ export interface ProgramSettings {
   readonly isCleaning: boolean
   /** The most that one machine may send; 0 is no limit. */
   readonly rateBytesPerSec: number
-  /** Tells the operator a sentence. */
-  readonly note: (sentence: string) => void
 }
+
+type Started = HostSession | ScriptResult
+
+/** The login's NODE_OPTIONS are meant for other programs. With `exec`, the process is a direct child of the shell. */
+const START = `[ -z "$NODE_OPTIONS" ] || export ${SAVED_OPTIONS}="$NODE_OPTIONS"; unset NODE_OPTIONS; exec`
+
+/** The advice for a failed start, by its output. */
+const CAUSES = [
+  ['glibc', /GLIBC_/],
+  ['library', /libstdc\+\+|libgcc_s/],
+  ['other-version', /it is version/],
+] as const
 
 export class ProgramSupply {
   readonly #settings: ProgramSettings
+  readonly #clock: Clock | undefined
+  readonly #build = buildId()
+  readonly #sources = new ProgramSources<Peer>()
+  readonly #pace: SendingPace
+  /** Its code is loaded only if a host lacks the program. */
+  #parts: Promise<ProgramParts> | undefined
+  #hasNoted = false
 
-  constructor(settings: ProgramSettings) {
+  /** `clock` times the steps on hosts. */
+  constructor(settings: ProgramSettings, clock?: Clock) {
     this.#settings = settings
+    this.#clock = clock
+    this.#pace = new SendingPace(settings.rateBytesPerSec)
   }
 
   /** Errors: host-unfit, ssh-lost. */
-  async start(shell: RemoteShell): Promise<HostSession> {
-    const started = await HostSession.start(shell, 'polycast', this.#settings.version)
-    if (started instanceof HostSession) return started
-    throw fail('host-unfit', { host: shell.target.name, reason: `it ${endText(started)}` })
+  async start(remote: RemoteShell): Promise<HostSession> {
+    const { programs, cacheFolder } = this.#settings
+    const shell = new TimedShell(remote, this.#clock)
+    const survey = await surveyHost(shell, [...programs.map(({ build }) => build), this.#build], cacheFolder)
+    if (survey.cached !== undefined) {
+      const arrive = this.#sources.expect()
+      let started: Started | undefined
+      try {
+        started = await this.#launch(shell, survey, survey.cached)
+        if (started instanceof HostSession) return started
+      } finally {
+        arrive(this.#holderOf(started, survey, posix.dirname(survey.cached.folder), survey.held))
+      }
+    }
+    const own = survey.hasPolycast ? await this.#launch(shell, survey) : undefined
+    if (own instanceof HostSession) return own
+    // A host that is lost while it waits for its turn fails at once, and passes the turn on when it comes.
+    return unlessAborted(this.#supply(shell, await examineHost(shell, survey)), remote.ended)
   }
+
+  async #supply(shell: TimedShell, host: HostFacts): Promise<HostSession> {
+    const parts = await (this.#parts ??= import('./program-parts.ts').then((loaded) => new loaded.ProgramParts(this.#settings)))
+    const light = hasFitNode(host) ? await parts.withoutRuntime(host) : undefined
+    const onOwnNode = light && (await this.#install(shell, host, light))
+    if (onOwnNode instanceof HostSession) return onOwnNode
+    const obstacle = whyNoRuntime(host)
+    if (obstacle !== undefined) throw onOwnNode === undefined ? obstacle : startFailure(host, onOwnNode)
+    const started = await this.#install(shell, host, await parts.withRuntime(host))
+    if (started instanceof HostSession) return started
+    throw startFailure(host, started)
+  }
+
+  /** Starts the kit from the first root that takes it. */
+  async #install(shell: TimedShell, host: HostFacts, kit: Kit): Promise<Started> {
+    const reasons: string[] = []
+    for (const root of host.roots) {
+      const started = await this.#installAt(shell, host, kit, root)
+      if (typeof started !== 'string') return started
+      reasons.push(`${posix.dirname(root)}: ${started}`)
+    }
+    throw fail('host-unfit', { host: host.name, reason: `it has no folder for the program (${reasons.join('; ')})`, variant: 'no-folder' })
+  }
+
+  /** Resolves with a reason if this root is of no use. */
+  async #installAt(shell: TimedShell, host: HostFacts, { parts, build = this.#build }: Kit, root: string): Promise<Started | string> {
+    const scripts = new CacheScripts(host, root)
+    const version = `${build}-${host.machine}-${host.libc}`
+    let arrive: ((holder?: Holder<Peer>) => void) | undefined
+    const transfer = new PartTransfer(shell, scripts, host.address, {
+      sources: this.#sources,
+      pace: this.#pace,
+      onSending: () => this.#noteOnce(),
+      onWhole: () => (arrive = this.#sources.expect()),
+    })
+    const unpackAndLaunch = async (): Promise<Started | string> => {
+      const unpacked = await shell.run('unpacking the program', scripts.install(version, parts))
+      if (unpacked.code !== 0) return unpacked.code === EXIT.runtimeFailed ? { ...unpacked, code: 1 } : lastWords(unpacked.output)
+      const { kind, name } = parts[0]!
+      // Another host with this home may point the version's link at another Node.
+      const runtime = kind === 'app' ? undefined : `${root}/${name}`
+      return this.#launch(shell, host, { folder: `${root}/${version}`, isExecutable: kind === 'polycast' }, runtime)
+    }
+    let started: Started | string | undefined
+    try {
+      started = (await transfer.bring(parts)) ?? (await unpackAndLaunch())
+    } finally {
+      const files = parts.flatMap((part) => [part.name, scripts.fileOf(part)])
+      arrive?.(this.#holderOf(started, host, root, files))
+    }
+    if (started instanceof HostSession) return started
+    // A full disk gets its room back. A program that does not start stays, so that it need not travel again after the cure.
+    const removed = typeof started === 'string' && transfer.written.length > 0 ? [...transfer.written, version] : []
+    await shell.run(`cleaning ${root}`, scripts.remove(this.#settings.isCleaning ? undefined : removed))
+    return started
+  }
+
+  /** Starts a cached version, or else the host's own Polycast. */
+  async #launch(shell: TimedShell, { roots }: Survey, cached?: CachedVersion, runtime?: string): Promise<Started> {
+    const { version, isCleaning } = this.#settings
+    const folder = cached?.folder
+    const ofCache = cached?.isExecutable === true ? [`${folder}/polycast`] : [runtime ?? `${folder}/node`, `${folder}/${LAUNCHER}`]
+    const program = `${START} ${cached === undefined ? 'polycast' : ofCache.map(shellWord).join(' ')}`
+    const cancel = shell.limit(`the start of ${folder ?? 'its own polycast'}`)
+    const started = await HostSession.start(shell.untimed, program, version).finally(cancel)
+    // Waiting would cost a round trip. The call fails only with the connection, and the next one tells of that.
+    if (started instanceof HostSession) started.call('program.use', { folder, cleaned: isCleaning ? roots : [] }).catch(() => undefined)
+    return started
+  }
+
+  #holderOf(started: unknown, { address }: Survey, root: string, files: readonly string[]): Holder<Peer> | undefined {
+    if (!(started instanceof HostSession)) return undefined
+    const { relayPort: port, rateBytesPerSec } = this.#settings
+    return { address, files: new Set(files), peer: { serve: () => started.call('program.serve', { root, port, rateBytesPerSec }) } }
+  }
+
+  #noteOnce(): void {
+    const { note, isCleaning } = this.#settings
+    if (!this.#hasNoted) note(`Bringing the program to the hosts that lack it.${isCleaning ? '' : ' They keep it for the next time.'}`)
+    this.#hasNoted = true
+  }
+}
+
+function startFailure({ name }: HostFacts, result: ScriptResult): PolycastError {
+  const [variant] = CAUSES.find(([, pattern]) => pattern.test(result.output)) ?? []
+  return fail('host-unfit', { host: name, reason: `the program ${endText(result)}`, ...(variant && { variant }) })
 }

@@ -1,0 +1,108 @@
+/** The calls by which a host's process looks after its cache of the program, and serves it to other hosts. */
+import { createReadStream } from 'node:fs'
+import { lstat, readdir, readlink, rm, rmdir, utimes, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { basename, dirname, join } from 'node:path'
+import { pipeline } from 'node:stream'
+import type { HostContext } from '../host/host-context.ts'
+import { openPort, PORT_ROUTES, type PortPlace } from '../host/peer-port.ts'
+import { isPrivate, machineName } from '../private-folder.ts'
+import { PART_KINDS, PART_NAME, SAVED_OPTIONS, VERSION_NAME } from './cache-layout.ts'
+import { SendingPace } from './sending-pace.ts'
+
+/** For each processor and C library. */
+const MAX_VERSIONS = 2
+const RENEW_MS = 60_000
+/** A file that nobody has touched for this long belongs to no running command. */
+const ABANDONED_MS = 10 * RENEW_MS
+
+interface Use {
+  /** The folder of the running version. The host's own Polycast has none. */
+  readonly folder: string | undefined
+  /** The roots to remove at the end. */
+  readonly cleaned: readonly string[]
+}
+
+interface Serving {
+  readonly root: string
+  readonly port: number
+  readonly rateBytesPerSec: number
+}
+
+/** The first call. It gives hooks the login's NODE_OPTIONS back, keeps other commands from removing this version, and prunes at the end. */
+export async function useProgram(host: HostContext, { folder, cleaned }: Use): Promise<void> {
+  if (SAVED_OPTIONS in process.env) process.env['NODE_OPTIONS'] = process.env[SAVED_OPTIONS]
+  delete process.env[SAVED_OPTIONS]
+  if (cleaned.length > 0)
+    host.atEnd(async () => {
+      const compiled = join(tmpdir(), `polycast-code-${process.geteuid?.()}`)
+      if (await isPrivate(compiled)) await remove(compiled)
+      for (const root of cleaned) await pruneCache(root, 0)
+    })
+  if (folder === undefined) return
+  const mark = join(dirname(folder), `use.${basename(folder)}.${process.pid}.${machineName()}`)
+  // The program runs from a full or read-only cache all the same.
+  const renew = (): Promise<unknown> => Promise.allSettled([writeFile(mark, ''), utimes(folder, new Date(), new Date())])
+  const [marked, timer] = [renew(), setInterval(() => void renew(), RENEW_MS)]
+  host.atEnd(async () => {
+    clearInterval(timer)
+    await marked
+    await remove(mark)
+    await pruneCache(dirname(folder), MAX_VERSIONS)
+  })
+  await marked
+}
+
+/** Offers the parts of a root at the port for other hosts. */
+export async function serveProgram(host: HostContext, { root, port, rateBytesPerSec }: Serving): Promise<PortPlace> {
+  const pace = new SendingPace(rateBytesPerSec)
+  for (const name of (await readdir(root)).filter((one) => PART_NAME.test(one)))
+    // A failure ends the connection, and the other host takes another source.
+    PORT_ROUTES.set(name, (response) => pipeline(pace.pieces(createReadStream(join(root, name))), response, () => undefined))
+  return openPort(host, { port })
+}
+
+/** Keeps the versions that are in use or among the `kept` last used ones, and their parts. With 0, an idle root goes too. */
+export async function pruneCache(root: string, kept: number): Promise<void> {
+  if (!(await isPrivate(root))) return
+  // Other hosts may prune the same root, so any entry can vanish.
+  const names = await readdir(root).catch(() => [])
+  const ageOf = async (name: string): Promise<number> => Date.now() - ((await lstat(join(root, name)).catch(() => undefined))?.mtimeMs ?? 0)
+  const entries = await Promise.all(names.map(async (name) => ({ name, ageMs: await ageOf(name) })))
+  const recent = entries.filter(({ ageMs }) => ageMs < ABANDONED_MS).map(({ name }) => name)
+  const staying = new Set(recent.filter((name) => name.startsWith('partial.')))
+  const isFilling = staying.size > 0
+  for (const mark of recent.filter(isLiveMark)) staying.add(mark).add(mark.split('.')[1]!)
+  const systems: string[] = []
+  const linked = new Set<string>()
+  for (const { name } of entries.toSorted((a, b) => a.ageMs - b.ageMs)) {
+    const [, system] = VERSION_NAME.exec(name) ?? []
+    if (system === undefined) continue
+    if (systems.filter((one) => one === system).length < kept) staying.add(name)
+    systems.push(system)
+    for (const kind of PART_KINDS) {
+      const part = basename(await readlink(join(root, name, kind)).catch(() => ''))
+      ;(staying.has(name) ? staying : linked).add(part).add(`${part}.gz`)
+    }
+  }
+  // A command that is filling the cache has parts which no version names yet.
+  for (const name of names)
+    if (PART_NAME.test(name) && (isFilling || (kept > 0 && recent.includes(name) && !linked.has(name)))) staying.add(name)
+  for (const name of names) if (!staying.has(name)) await remove(join(root, name))
+  // It stays while anything is in it.
+  if (kept === 0) await rmdir(root).catch(() => undefined)
+}
+
+function isLiveMark(name: string): boolean {
+  const [, pid, machine] = /^use\.[^.]+\.(\d+)\.(.*)$/.exec(name) ?? []
+  try {
+    return pid !== undefined && (machine !== machineName() || process.kill(Number(pid), 0))
+  } catch {
+    return false // This user has no such process.
+  }
+}
+
+/** NFS keeps the files of a running program until it has ended. The next command removes the rest. */
+function remove(path: string): Promise<void> {
+  return rm(path, { recursive: true, force: true }).catch(() => undefined)
+}

@@ -1,0 +1,129 @@
+/**
+ * Decides where each host gets the program from (docs/specs/23-ssh.md §2). Each source serves one host at a time, which then is a source
+ * too, so the holders double. The operator serves several at once only if they have no other way.
+ */
+
+export interface Holder<Peer> {
+  readonly peer: Peer
+  readonly address: string
+  readonly files: ReadonlySet<string>
+}
+
+/** A host that lacks files. It keeps this object for all its tries. */
+export interface Seeker<Peer> {
+  readonly address: string
+  readonly canDownload: boolean
+  files: readonly string[]
+  readonly failedAt: Set<Holder<Peer>>
+}
+
+export interface Turn<Peer> {
+  /** Undefined for the operator. */
+  readonly holder: Holder<Peer> | undefined
+  /** Frees the source. Only the first call counts. */
+  readonly end: (outcome: 'done' | 'failed' | 'unused', bytesPerMs?: number) => void
+}
+
+/** A seeker is left to the operator after so many failed downloads, and a holder is given up after so many in a row. */
+const MAX_FAILURES = 3
+/** After failures at so many holders and no success, the hosts are taken to admit only ssh. */
+const CLOSED_HOLDERS = 2
+const MAX_THROUGH_SSH = 8
+/** A change of the source loses the bytes sent so far, so it has to gain this much. */
+const MIN_GAIN_MS = 3000
+
+export class ProgramSources<Peer> {
+  readonly #waiting = new Map<Seeker<Peer>, (turn: Turn<Peer>) => void>()
+  readonly #idle = new Set<Holder<Peer>>()
+  readonly #failures = new Map<Holder<Peer>, number>()
+  /** The files that some host has. Until then a file goes to one host only, since all may share a home. */
+  readonly #spread = new Set<string>()
+  #throughSsh = 0
+  #starting = 0
+  /** Of the last download between hosts; 0 before the first. */
+  #peerBytesPerMs = 0
+
+  /** Announces a host that has its files and is starting. The returned function takes it as a holder, or nothing if it has failed. */
+  expect(): (holder?: Holder<Peer>) => void {
+    this.#starting++
+    return (holder) => {
+      this.#starting--
+      if (holder !== undefined) this.#idle.add(holder)
+      for (const file of holder?.files ?? []) this.#spread.add(file)
+      this.#assign()
+    }
+  }
+
+  /** Waits for a source. The turn must be ended. */
+  turnOf(seeker: Seeker<Peer>): Promise<Turn<Peer>> {
+    return new Promise((resolve) => {
+      this.#waiting.set(seeker, resolve)
+      this.#assign()
+    })
+  }
+
+  /** Whether an idle holder would bring all `bytes` well before the operator has sent the rest, which takes `restMs`. */
+  hasFaster(seeker: Seeker<Peer>, bytes: number, restMs: number): boolean {
+    return (2 * bytes) / this.#peerBytesPerMs + MIN_GAIN_MS < restMs && this.#holderFor(seeker) !== undefined
+  }
+
+  #assign(): void {
+    const isClosed = this.#peerBytesPerMs === 0 && this.#failures.size >= CLOSED_HOLDERS
+    for (const seeker of this.#waiting.keys()) {
+      const needsSsh = (isClosed || !mayDownload(seeker)) && seeker.files.every((file) => this.#spread.has(file))
+      const isOperators = needsSsh && this.#throughSsh < MAX_THROUGH_SSH
+      const holder = isOperators ? undefined : this.#holderFor(seeker)
+      if (isOperators || holder !== undefined) this.#begin(seeker, holder)
+    }
+    // The last hosts rather wait for those that are starting: the operator's uplink may be thin.
+    if (this.#throughSsh > 0 || this.#waiting.size <= this.#starting) return
+    const seekers = [...this.#waiting.keys()]
+    this.#begin(seekers.find(({ files }) => files.some((file) => !this.#spread.has(file))) ?? best(seekers, (one) => one.failedAt.size)!)
+  }
+
+  #holderFor(seeker: Seeker<Peer>): Holder<Peer> | undefined {
+    if (!mayDownload(seeker)) return undefined
+    const fitting = [...this.#idle].filter((holder) => !seeker.failedAt.has(holder) && seeker.files.every((file) => holder.files.has(file)))
+    // Hosts with similar addresses are most likely at one site.
+    return best(fitting, ({ address }) => sharedLength(address, seeker.address))
+  }
+
+  #begin(seeker: Seeker<Peer>, holder?: Holder<Peer>): void {
+    if (holder === undefined) this.#throughSsh++
+    else this.#idle.delete(holder)
+    let isOver = false
+    const end: Turn<Peer>['end'] = (outcome, bytesPerMs = 0) => {
+      if (isOver) return
+      isOver = true
+      if (holder === undefined) this.#throughSsh--
+      else {
+        if (outcome === 'done') {
+          this.#peerBytesPerMs = bytesPerMs
+          this.#failures.delete(holder)
+        } else if (outcome === 'failed') {
+          seeker.failedAt.add(holder)
+          this.#failures.set(holder, (this.#failures.get(holder) ?? 0) + 1)
+        }
+        if (this.#failures.get(holder) !== MAX_FAILURES) this.#idle.add(holder)
+      }
+      this.#assign()
+    }
+    this.#waiting.get(seeker)!({ holder, end })
+    this.#waiting.delete(seeker)
+  }
+}
+
+function mayDownload<Peer>({ canDownload, failedAt }: Seeker<Peer>): boolean {
+  return canDownload && failedAt.size < MAX_FAILURES
+}
+
+function best<T>(all: readonly T[], scoreOf: (one: T) => number): T | undefined {
+  const scores = all.map(scoreOf)
+  return all[scores.indexOf(Math.max(...scores))]
+}
+
+function sharedLength(a: string, b: string): number {
+  let length = 0
+  while (length < a.length && a[length] === b[length]) length++
+  return length
+}
