@@ -103,7 +103,7 @@ df -Pk "$root" 2>/dev/null || :`
       if [ "$5" = "$seen" ]; then left=$((left - 1)); else seen=$5; left=${STALL_SECONDS}; fi
     done
     kill $getter
-  ) >/dev/null & watcher=$!
+  ) >/dev/null 5>&- & watcher=$!
   wait $getter; kill $watcher
 } 2>/dev/null`
     return `exec 4>&1; ${this.#store(part, source)}`
