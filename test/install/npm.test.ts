@@ -7,6 +7,7 @@ import { after, test, type TestContext } from 'node:test'
 import { filesBelow, putFile, readJson } from '../../tools/packaging/file-tree.ts'
 import { packTarball, stagePackage, tagRelease } from '../../tools/packaging/npm-package.ts'
 import { runProgram } from '../../tools/packaging/run-program.ts'
+import { BareHosts } from '../testing/bare-hosts.ts'
 import { Cluster, until } from '../testing/cluster.ts'
 import { Sender } from './testing/sender.ts'
 import { copyWith, NEXT_VERSION, ROOT, VERSION } from './testing/versions.ts'
@@ -97,6 +98,10 @@ async function useAndUpgrade(
   remove: () => Promise<unknown>,
 ): Promise<void> {
   assert.equal(await runProgram(command, ['--version']), `${VERSION}\n`)
+  if (process.platform === 'linux') {
+    const hosts = new BareHosts(t)
+    await hosts.deliver(command, [hosts.add('a', { tools: ['node'] })])
+  }
   const cluster = await Cluster.open(t)
   const source = await cluster.start('s')
   const member = await cluster.start('m', { main: command, join: [source], flags: ['--drain-timeout', '10m'] })

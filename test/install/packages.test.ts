@@ -9,7 +9,8 @@ import { buildExecutable } from '../../tools/packaging/executable.ts'
 import { filesBelow, putFile, readJson } from '../../tools/packaging/file-tree.ts'
 import { runProgram } from '../../tools/packaging/run-program.ts'
 import { imageBase } from '../../tools/packaging/image-base.ts'
-import { Cluster, runCli, sha256, until, type Agent } from '../testing/cluster.ts'
+import { BareHosts } from '../testing/bare-hosts.ts'
+import { Cluster, MAIN, runCli, sha256, until, type Agent } from '../testing/cluster.ts'
 import { EngineHost } from '../testing/engine-host.ts'
 import { needs } from '../testing/shell.ts'
 import { assertShows, blocksOf, SERVICE_LINE } from '../testing/manual-pages.ts'
@@ -72,6 +73,17 @@ test('the executable loads every module and dependency, in workers too, and read
   const { file } = await buildExecutable(ROOT, probe, await built.dependencies(), path.join(directory, 'polycast'))
   const hashes = others.map((name) => `${sha256(readFileSync(path.join(probe, 'dist', name)))}\n`)
   assert.equal(await runProgram(file, [], { env: { NODE_OPTIONS: '--require ./of-another-program.js' } }), hashes.join(''))
+})
+
+test('over ssh, the executable brings itself or only its app, and --ssh-program brings it too', ON_LINUX, async (t) => {
+  const [hosts, { file }] = [new BareHosts(t), await built.executable(VERSION)]
+  // Hosts without gzip save the time of the compression.
+  await hosts.deliver(file, [hosts.add('bare', { tools: ['sha256sum'] }), hosts.add('node', { tools: ['node'] })])
+  await hosts.deliver(MAIN, [hosts.add('given', { tools: ['sha256sum'] })], '--ssh-program', file)
+  assert.deepEqual(
+    ['bare', 'node', 'given'].map((name) => hosts.cached(name).join()),
+    ['polycast,version', 'app,version', 'polycast,version'],
+  )
 })
 
 /** Starts the first machine of a secured cluster beside `machine`. Returns its agent, a sender there, and the line that joins it. */

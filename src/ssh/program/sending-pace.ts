@@ -10,8 +10,8 @@ export class SendingPace {
   readonly #limit: RateLimit
 
   /** A rate of 0 is no limit. */
-  constructor(rateBytesPerSec: number, now: () => number = () => performance.now()) {
-    this.#limit = new RateLimit(rateBytesPerSec, now)
+  constructor(rateBytesPerSec: number) {
+    this.#limit = new RateLimit(rateBytesPerSec, () => performance.now())
   }
 
   /** The same bytes in small pieces, each at its time. */

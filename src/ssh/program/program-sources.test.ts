@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { ProgramSources, type Seeker, type Turn } from './program-sources.ts'
+
+const seekerAt = (address: string, canDownload = true): Seeker<string> => ({ address, canDownload, files: ['app'], failedAt: new Set() })
+const holderAt = (address: string, file = 'app') => ({ address, peer: address, files: new Set([file]) })
+
+/** Each transfer or failure takes one round. Returns the operator's copies in each round. */
+async function spread(hosts: number, { canDownload = true, isWalled = false } = {}): Promise<number[]> {
+  const sources = new ProgramSources<string>()
+  const running: [Seeker<string>, Turn<string>][] = []
+  const ask = (seeker: Seeker<string>): void => void sources.turnOf(seeker).then((turn) => running.push([seeker, turn]))
+  for (let index = 0; index < hosts; index++) ask(seekerAt('', canDownload))
+  const copies: number[] = []
+  let done = 0
+  for (await setImmediate(); running.length > 0; await setImmediate()) {
+    copies.push(running.filter(([, { holder }]) => holder === undefined).length)
+    const starting = []
+    for (const [seeker, turn] of running.splice(0)) {
+      const hasFailed = isWalled && turn.holder !== undefined
+      if (!hasFailed) starting.push(sources.expect())
+      turn.end(hasFailed ? 'failed' : 'done', 1)
+      if (hasFailed) ask(seeker)
+    }
+    for (const arrive of starting) arrive(holderAt(String(done++)))
+  }
+  assert.equal(done, hosts)
+  return copies
+}
+
+test('the holders double, and the last host does not take the operator', async () => {
+  assert.deepEqual(await spread(8), [1, 1, 1, 0])
+  assert.equal((await spread(1000)).length, 10)
+})
+
+test('hosts without a way to each other are served eight at a time', async () => {
+  assert.deepEqual(await spread(17, { canDownload: false }), [1, 8, 8])
+  assert.deepEqual(await spread(27, { isWalled: true }), [1, 1, 1, 8, 8, 8])
+})
+
+test('a host gets the nearest holder of its files, and leaves the operator only for a clear gain', async () => {
+  const sources = new ProgramSources<string>()
+  for (const holder of [holderAt('10.1.0.1'), holderAt('10.2.0.1', 'other'), holderAt('10.2.9.1')]) sources.expect()(holder)
+  const seeker = seekerAt('10.2.0.2')
+  assert.equal(sources.hasFaster(seeker, 1000, 60_000), false)
+  const turn = await sources.turnOf(seeker)
+  assert.equal(turn.holder?.peer, '10.2.9.1')
+  turn.end('done', 1)
+  assert.deepEqual([sources.hasFaster(seeker, 1000, 4000), sources.hasFaster(seeker, 1000, 60_000)], [false, true])
+})
