@@ -12,6 +12,7 @@ const LINE_MBITS = 20
 const LINE: SiteOptions = { bytesPerSec: bytesPerSec(LINE_MBITS), upBytesPerSec: bytesPerSec(2), latencyMs: 10, outbound: 'open' }
 const LAN = link(1000)
 const SEEDS = [link(100), link(100)]
+const HOST_MBITS = 50
 const FAULT_MS = 4000
 
 interface Shape extends Variation {
@@ -41,6 +42,16 @@ function shops(name: string, what: string, shape: Shape): Scenario {
     siteLinkAtMost: 1.2,
     ...variation,
     options: { contentBytes, origin, sites, isAwaited: counted, ...variation.options },
+  })
+}
+
+/** One site without a line of its own, whose machines have `HOST_MBITS` like the origin. They join in the order of their numbers. */
+function hosts(name: string, what: string, machines: number, shape: Shape = {}): Scenario {
+  return shops(`hosts-${name}`, what, {
+    ...{ shops: 1, machines, megabytes: 100, bound: HOST_MBITS, origin: link(HOST_MBITS), machine: () => link(HOST_MBITS) },
+    firstLine: { bytesPerSec: LAN.downBytesPerSec, upBytesPerSec: LAN.upBytesPerSec, latencyMs: 1 },
+    ...{ within: 1.1, originAtMost: 1.1, ...shape },
+    options: { chunkBytes: 64 * 1024, joinAt: (peer) => peer, ...shape.options },
   })
 }
 
@@ -119,6 +130,20 @@ export const OUTBOUND_SCENARIOS: readonly Scenario[] = [
   }),
   shops('uneven-seeds', '60 shops of two machines; the origin has 50 Mbit/s, and two seeds have 100 and 300', {
     ...{ shops: 60, machines: 2, origin: link(50), ordinary: [link(100), link(300)], megabytes: 24, bound: 450 / 62, within: 1.35 },
+  }),
+  hosts('9', 'nine machines of one site get 100 MB, and all links have 50 Mbit/s', 9),
+  hosts('64', 'the same with 64 machines and 32 MB', 64, { megabytes: 32 }),
+  hosts('slow', 'one of eight machines has a tenth of the rate; the others count', 8, {
+    ...{ machine: (peer) => link(peer === 0 ? HOST_MBITS / 10 : HOST_MBITS), counted: isNotFirst, within: 1.25 },
+  }),
+  hosts('frozen', 'one of eight machines loses its power', 8, {
+    ...{ counted: (peer) => peer !== 2, within: 1.25 },
+    befall: (world) => world.network.at(FAULT_MS, () => world.crash(3, true)),
+  }),
+  hosts('undialable', 'one of eight machines cannot be dialled', 8, { within: 1.25, options: { isUndialable: (peer) => peer === 3 } }),
+  hosts('resumed', 'one of eight machines has the first half already', 8, {
+    originAtMost: 0.6,
+    options: { hasChunk: (peer, chunk, chunks) => peer === 5 && chunk < chunks / 2 },
   }),
   shops('5000', '5,000 machines in 1,000 shops get 4 MB from the origin and two seeds that join last, with 1 Gbit/s each', {
     ...{ shops: 1000, machines: 5, origin: LAN, ordinary: [LAN, LAN], megabytes: 4, bound: 3000 / 1002 },

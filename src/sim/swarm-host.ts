@@ -40,6 +40,10 @@ export interface SwarmWorldOptions extends NetworkOptions, ContentOptions {
   readonly searchMs?: (peer: number) => number
   /** Which peers have the whole content before they join; none unless given. */
   readonly hasContent?: (peer: number) => boolean
+  /** Which of the content's `chunks` a peer has before it joins; none unless given. */
+  readonly hasChunk?: (peer: number, chunk: number, chunks: number) => boolean
+  /** Which peers drop the packets of those that dial them; none unless given. */
+  readonly isUndialable?: (peer: number) => boolean
   /** The content is consumed while it is made. */
   readonly isLive?: boolean
   /** Chunks that a source brings at a time, as one segment of the manifest; 8 unless given. */
@@ -118,10 +122,14 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     this.isOutbound = isOutboundAddress(place.address)
     const { options } = world
     const hasContent = this.isOrigin || options.hasContent?.(index - 1) === true
-    this.content = new BytesOnlyContent(options, hasContent)
+    this.content = new BytesOnlyContent(options, hasContent || options.hasChunk !== undefined)
     this.#random = new Random(options.seed).fork(this.id)
     this.disk = new Bitfield(this.content.chunks)
     if (hasContent) this.disk.setRange(0, this.content.knownChunks)
+    else if (options.hasChunk !== undefined) {
+      const { chunks } = this.content
+      for (let chunk = 0; chunk < chunks; chunk++) if (options.hasChunk(index - 1, chunk, chunks)) this.disk.set(chunk)
+    }
     this.peer = this.#newPeer(0)
     this.links = new SwarmLinks(this, world.network)
     this.#trackers = this.#newTrackers(0)
@@ -353,8 +361,11 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     const { checks, hosts, network, options } = this.world
     checks.dialled(this, hosts[other]!)
     // A site that isolates its machines drops their packets, so the dial times out.
-    if (other !== 0 && hosts[other]!.zone === this.zone && options.sites?.[this.zone]?.outbound === 'isolating')
-      return this.#later(network.now + DIAL_TIMEOUT_MS, (now) => this.peer.handle({ type: 'neighbour-down', id: idOf(other) }, now))
+    const isIsolated = hosts[other]!.zone === this.zone && options.sites?.[this.zone]?.outbound === 'isolating'
+    if (other !== 0 && !this.links.has(other) && (isIsolated || options.isUndialable?.(other - 1) === true))
+      return this.#later(network.now + DIAL_TIMEOUT_MS, (now) => {
+        if (!this.neighbours.has(other)) this.peer.handle({ type: 'neighbour-down', id: idOf(other) }, now)
+      })
     const life = this.#life
     this.links.dial(other, (isUp, now) => {
       if (life !== this.#life) return

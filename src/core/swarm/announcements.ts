@@ -5,6 +5,7 @@
  * that a neighbour already has are not removed from it, because the gaps would make the list of ranges longer.
  */
 import { Bitfield } from '../lib/bitfield.ts'
+import { FailingParents } from './failing-parents.ts'
 import { MAX_STRIPES } from './frames.ts'
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
@@ -39,6 +40,8 @@ const MESH_PAUSE_MS = 10
 
 export class Announcements {
   readonly #state: PeerState
+  /** Only an outbound peer judges its parents. */
+  readonly #failingParents: FailingParents | undefined
   /** The ranges gained since the last batch for all neighbours, in order of arrival. */
   #log: number[] = []
   /** The position of the log's first element: how many numbers were logged before it. */
@@ -60,6 +63,7 @@ export class Announcements {
 
   constructor(state: PeerState, now: number) {
     this.#state = state
+    this.#failingParents = state.isOutbound ? new FailingParents(state) : undefined
     this.#startedAt = now
     this.#loadCheckedAt = now
     state.timers.set('have', now + state.limits.fastHaveIntervalMs)
@@ -189,8 +193,18 @@ export class Announcements {
     this.announceSoon(now)
   }
 
+  parentsChanged(): void {
+    this.#failingParents?.reset()
+  }
+
+  /** Called when chunks come from a neighbour. If they show that another parent fails, the tracker should hear of it at once. */
+  checkParents(from: Neighbour, firstChunk: number, count: number, now: number): void {
+    if (this.#failingParents?.arrived(from, firstChunk, count, now) === true) this.announceSoon(now)
+  }
+
   /** Called when a run is queued for a child that has a backlog. If the backlog is long, the tracker should hear of it at once. */
   checkChild(child: Neighbour, now: number): void {
+    if (this.#state.isOutbound) return
     if (child.freshCount() < SLOW_CHILD_RUNS || now - child.freshSince < SLOW_CHILD_MS * this.#state.pace.slowness) return
     if (now - (this.#reportedAt.get(child.id) ?? -Infinity) < LOAD_PERIOD_MS * this.#state.pace.slowness) return
     this.#reportedAt.set(child.id, now)
@@ -203,7 +217,7 @@ export class Announcements {
     const mostMs = this.#isSiteRoot() ? MAX_ROOT_PAUSE_MS : MAX_ANNOUNCE_PAUSE_MS
     const pauseMs = Math.min((isEarly ? limits.earlyAnnounceIntervalMs : limits.announceIntervalMs) * pace.slowness, mostMs)
     if (!options.isOrigin) timers.set('announce', now + pauseMs)
-    const slowPeers = this.#slowPeers(now)
+    const slowPeers = this.#failingParents?.take(now) ?? this.#slowPeers(now)
     const lostPeers = this.#lostPeers
     const key = `${haveBytes} ${isDone} ${lateStripes.join()} ${slowPeers.join()} ${sentBytes}`
     if (key === this.#lastKey && lostPeers.length === 0 && !this.#awaitsSupplier()) return
@@ -264,7 +278,7 @@ export class Announcements {
     const children: Neighbour[] = []
     for (const neighbour of this.#state.neighbours.values()) {
       // The line of an outbound site says nothing about the trees.
-      if (!neighbour.isChild || neighbour.isOutbound !== this.#state.isOutbound) continue
+      if (!neighbour.isChild || neighbour.isOutbound) continue
       // A child that has not cleared the waiting runs is not slow.
       if (neighbour.hasFresh() && neighbour.fresh[neighbour.freshHead]! >= neighbour.clearTo) continue
       children.push(neighbour)

@@ -296,6 +296,7 @@ export class SwarmPeer {
     state.isMesh = plan.mesh !== undefined
     state.stripes = plan.stripes
     state.parents = plan.parents.map((index) => (index < 0 ? undefined : plan.peers[index]?.id))
+    if (state.parents.join() !== lastParents.join()) this.#announcements.parentsChanged()
     this.#downloads.planned(plan, lastParents, now)
     this.#neighbourhood.follow(plan, now)
     for (const neighbour of state.neighbours.values()) this.#subscribe(neighbour, now)
@@ -520,6 +521,7 @@ export class SwarmPeer {
     }
     if (have.hasRange(firstChunk, count)) this.#duplicateBytes += bytes
     else this.#take(neighbour, firstChunk, count, payload, now)
+    this.#announcements.checkParents(neighbour, firstChunk, count, now)
     this.#downloads.arrived(neighbour, firstChunk, bytes, now)
   }
 

@@ -55,7 +55,7 @@ test('under random events no plan names an outbound peer of another site, and ev
     for (let step = 0; step < 200; step++) {
       swarm.now += 100
       const [id, other] = [random.pick(ids), random.pick(ids)]
-      const what = random.pick([{}, {}, { lostPeers: [other] }, { slowPeers: [id] }, { lateStripes: [0, 7] }, COMPLETE])
+      const what = random.pick([{}, {}, { lostPeers: [other] }, { slowPeers: [id] }, { slowPeers: ids }, { lateStripes: [0, 7] }, COMPLETE])
       if (random.below(6) === 0) swarm.handle({ type: 'gone', id })
       else swarm.announce(id, { haveBytes: random.below(100 * RUN_BYTES), ...what })
       const lacking = new Set(swarm.tracker.peers().flatMap((peer) => (peer.zone === '' || peer.isComplete ? [] : peer.id)))
@@ -110,20 +110,58 @@ test('an outbound origin supplies its own site, and others only until an ordinar
   assert.deepEqual(swarm.parents('a.0', 'b.0', 'c.0', 'd.0'), ['origin,origin', 'p,p', 'p,p', 'p,p'])
 })
 
-test('a root that is behind changes places with a leaf, or else gets both stripes from the other root', () => {
+test('a machine that stays ahead of a root becomes the head, until the roots have caught up', () => {
   const swarm = new Swarm('a.0 a.1 a.2 b.0 b.1')
-  for (const id of ['a.1', 'a.2', 'b.1']) swarm.announce(id, { haveBytes: 100 * RUN_BYTES })
-  for (const id of ['a.0', 'b.0']) swarm.announce(id, { haveBytes: 10 * RUN_BYTES })
-  assert.deepEqual(swarm.parents('a.0', 'a.2'), ['a.2,a.1', 'origin,a.1'])
+  for (const id of ['a.2', 'b.1']) swarm.announce(id, { haveBytes: 100 * RUN_BYTES })
+  for (swarm.now of [2000, 4000]) for (const id of ['a.0', 'b.0']) swarm.announce(id, { haveBytes: 10 * RUN_BYTES })
+  assert.deepEqual(swarm.parents('a.0', 'a.1', 'a.2'), ['a.2,a.1', 'a.0,a.2', 'origin,origin'])
   assert.deepEqual(swarm.parents('b.0', 'b.1'), ['b.1,b.1', 'origin,origin'])
+  for (swarm.now of [5000, 7000]) swarm.announce('a.0', { haveBytes: 100 * RUN_BYTES })
+  assert.deepEqual(swarm.parents('a.0', 'a.2'), ['origin,a.1', 'a.0,a.1'])
 })
 
-test('a late stripe counts against the parent only if the child gains nothing', () => {
-  const swarm = new Swarm('a.0 a.1 a.3')
-  swarm.announce('a.3', { haveBytes: RUN_BYTES, lateStripes: [0] })
-  assert.deepEqual(swarm.parents('a.1'), ['a.0,origin'])
-  swarm.announce('a.3', { haveBytes: RUN_BYTES, lateStripes: [0] })
+test('a machine that comes with a part, or finds everything on its disk, becomes the head at once', () => {
+  const swarm = new Swarm('a.0 a.1 a.2')
+  swarm.announce('a.3', { haveBytes: 100 * RUN_BYTES })
+  assert.deepEqual(swarm.parents('a.0', 'a.3'), ['a.3,a.1', 'origin,origin'])
+  swarm.announce('a.2', COMPLETE)
+  assert.deepEqual(swarm.parents('a.0', 'a.3'), ['a.2,a.1', 'a.0,a.1'])
+})
+
+test('a late stripe counts against the parent only if the child gains nothing, and the parent does not wait for it too', () => {
+  const swarm = new Swarm('a.0 a.1 a.2 a.3')
+  const late = { haveBytes: RUN_BYTES, lateStripes: [0] }
+  for (const id of ['a.2', 'a.3', 'a.3']) swarm.announce(id, late)
+  assert.deepEqual(swarm.parents('a.2', 'a.3'), ['a.0,a.3', 'a.2,a.1'])
+  swarm.announce('a.2', late)
   assert.deepEqual(swarm.parents('a.1'), ['a.3,origin'])
+})
+
+test('a parent that is named twice becomes a leaf, and of two leaves the one that keeps pace relays again', () => {
+  const ids = Array.from({ length: 9 }, (_, machine) => `a.${machine}`)
+  const swarm = new Swarm(ids.join(' '))
+  const relays = (id: string): boolean => swarm.parents(...ids).some((text) => text.includes(id))
+  swarm.announce('a.2', { slowPeers: ['a.0'] })
+  assert.ok(relays('a.0'))
+  swarm.announce('a.4', { slowPeers: ['a.0'] })
+  for (const id of ['a.3', 'a.5']) swarm.announce(id, { slowPeers: ['a.1'] })
+  assert.deepEqual(['a.0', 'a.1'].map(relays), [false, false])
+  for (const id of ['a.0', 'a.1']) swarm.announce(id)
+  swarm.now = 2000
+  for (const id of ['a.2', 'a.0', 'a.1']) swarm.announce(id, { haveBytes: (id === 'a.0' ? 2 : 20) * RUN_BYTES })
+  assert.deepEqual(['a.0', 'a.1'].map(relays), [false, true])
+})
+
+test('in a site of 1,000 a machine that comes or goes changes few plans, and progress changes none', () => {
+  const swarm = new Swarm('a.0')
+  const plansAfter = (event: () => void): number => {
+    swarm.plans.clear()
+    event()
+    return swarm.plans.size
+  }
+  for (let at = 1; at < 1000; at++) assert.ok(plansAfter(() => swarm.announce(`a.${at}`)) <= 4)
+  for (let at = 0; at < 1000; at++) assert.ok(plansAfter(() => swarm.announce(`a.${at}`, { haveBytes: RUN_BYTES })) === 0)
+  for (let at = 0; at < 100; at++) assert.ok(plansAfter(() => swarm.handle({ type: 'gone', id: `a.${at}` })) <= 6)
 })
 
 test('a machine that comes complete replaces the supplier, unless it sends too little', () => {

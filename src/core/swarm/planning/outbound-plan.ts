@@ -1,40 +1,29 @@
 /**
  * Plans the outbound peers, which can dial ordinary peers and their own site, but which nobody else can dial.
  *
- * The machines of a site stand in a row. The first two are its roots: each gets one stripe from the site's supplier (`site-suppliers.ts`),
- * and passes it down a tree over the row (`twin-trees.ts`). A machine that falls behind or fails its children changes
- * places with a leaf. A machine that cannot reach the others becomes a row of its own. A plan is always dialled by the child, and names
- * no outbound peer of another site. docs/specs/22-outbound.md §6.
+ * The machines of a site form a row (`site-row.ts`), which gets one copy from its supplier (`site-suppliers.ts`), and in which each machine
+ * sends one copy. A machine that fails its children becomes a leaf. One that is far ahead of the roots becomes the head. One that cannot
+ * reach the others gets a row of its own. A plan is always dialled by the child, and names no outbound peer of another site.
+ *
+ * Cost: constant for a report of progress, and one pass over the row for a change. docs/specs/22-outbound.md §6.
  */
 import type { AnnounceMessage, PeerAddress, PlanMessage } from '../frames.ts'
-import { Feed, SiteSuppliers } from './site-suppliers.ts'
+import { Row, type Machine } from './site-row.ts'
+import { SiteSuppliers } from './site-suppliers.ts'
 import type { TrackedPeer, TrackerOptions, TrackerOutput } from './tracker-types.ts'
-import { parentPlace, STRIPES } from './twin-trees.ts'
+import { STRIPES } from './twin-trees.ts'
 
 /** A machine is behind if another has this many more runs. Fewer may be on their way to it. */
 const BEHIND_RUNS = 32
-/** A machine that came with the content must bring the other root this many bytes per ms in each period, or the line is used after all. */
+/** A head must bring a root this many bytes per ms in each period, or the line is used after all. */
 const MIN_LAN_RATE = 1000
-const LAN_PERIOD_MS = 2000
-
-interface Machine {
-  peer: TrackedPeer
-  row: Row
-  /** It has failed a child, or was accused. */
-  isSuspect: boolean
-  isBehind: boolean
-  readonly cameComplete: boolean
-  /** The start of its current period, while it gets the content from a root that came complete. */
-  mark?: Feed['mark']
-  /** The machines of its site that it has failed to reach. */
-  readonly lost: Set<Machine>
-  /** The peers of its last plan, as a text; empty if it needs a plan in any case. */
-  planned: string
-}
-
-class Row extends Feed {
-  readonly machines: Machine[] = []
-}
+const ROOT_PERIOD_MS = 2000
+/** A complaint is remembered for this long, and on slow links until the site has gained `BEHIND_RUNS`. */
+const COMPLAINT_MS = 1500
+/** A machine stays a leaf at least this long, and twice as long each further time. */
+const PROBATION_MS = 2000
+/** A leaf may relay again if it has gained this share of the site's gain meanwhile. */
+const PACE_SHARE = 0.5
 
 export class OutboundPlan {
   readonly suppliers: SiteSuppliers
@@ -58,99 +47,74 @@ export class OutboundPlan {
   add(peer: TrackedPeer): void {
     const site = this.#sites.get(peer.zone) ?? { row: new Row(peer.zone), apart: new Set() }
     this.#sites.set(peer.zone, site)
-    const machine: Machine = {
-      peer,
-      row: site.row,
-      isSuspect: false,
-      isBehind: false,
-      cameComplete: peer.isComplete,
-      lost: new Set(),
-      planned: '',
-    }
+    const { row } = site
+    const machine: Machine = { peer, row, place: 0, probationMs: 0, lateStripes: [], lost: new Set(), planned: [] }
     this.#machines.set(peer.id, machine)
-    this.#enter(machine, site.row)
+    row.add(machine, 'relay')
+    this.#changed.add(row)
+    // Nothing is on its way to a new machine, so its lead or its lag needs no period to be believed.
+    const isRoot = machine.place < STRIPES
+    if (isRoot || row.lead === machine) this.#chooseHead(row)
   }
 
   remove(id: string): void {
     const machine = this.#machines.get(id)!
     const { row, apart } = this.#sites.get(machine.peer.zone)!
     this.#machines.delete(id)
-    this.#leave(machine)
+    machine.row.remove(machine)
+    this.#changed.add(machine.row)
     apart.delete(machine)
     for (const other of row.machines) other.lost.delete(machine)
     for (const other of apart) {
       if (!other.lost.delete(machine) || other.lost.size > 0) continue
       // The machines that it could not reach were down, so the site does not isolate it.
       apart.delete(other)
-      this.#leave(other)
-      this.#enter(other, row)
+      this.#move(other, other.probationMs === Infinity ? 'leaf' : 'relay', row)
     }
     if (row.machines.length + apart.size === 0) this.#sites.delete(row.zone)
   }
 
-  /** The machine passes nothing on any more, if another can take its place. */
+  /** The machine passes nothing on any more. */
   exclude(id: string): void {
     const machine = this.#machines.get(id)!
-    machine.isSuspect = true
-    this.#changed.add(machine.row)
-    this.#demote(machine)
+    machine.probationMs = Infinity
+    this.#makeLeaf(machine)
   }
 
   reported(peer: TrackedPeer, message: AnnounceMessage, now: number): void {
     const machine = this.#machines.get(peer.id)!
-    const { row } = machine
-    if (peer.isComplete && !machine.peer.isComplete) this.#changed.add(row)
-    const hasGained = peer.haveBytes > machine.peer.haveBytes
+    const before = machine.peer
     machine.peer = peer
-    const lost = message.lostPeers.flatMap((id) => this.#machines.get(id) ?? []).filter((other) => other.peer.zone === peer.zone)
-    for (const other of lost) machine.lost.add(other)
-    if (lost.length > 0) this.#changed.add(row)
-    for (const other of [...lost, ...this.#blamed(machine, message, hasGained, now)]) this.exclude(other.peer.id)
-    const leadBytes = row.machines.reduce((most, other) => (other.isSuspect ? most : Math.max(most, other.peer.haveBytes)), 0)
-    // Nothing is on its way to a machine without a plan.
-    const isBehind = leadBytes > peer.haveBytes + (machine.planned === '' ? 0 : this.#behindBytes)
-    if (isBehind !== machine.isBehind) this.#changed.add(row)
-    machine.isBehind = isBehind
-    if (isBehind) this.#demote(machine)
+    machine.lateStripes = message.lateStripes
+    machine.row.noteProgress(machine)
+    this.#judgeParents(machine, message.slowPeers, peer.haveBytes > before.haveBytes, now)
+    this.#noteLost(machine, message.lostPeers)
+    if (machine.row.isLeaf(machine)) this.#judgeLeaf(machine, now)
+    else if (machine.row.roots.includes(machine)) this.#judgeRoot(machine, now)
+    const { row } = machine
+    if (peer.isComplete && !before.isComplete) this.#completed(machine)
     if (row.supplier !== undefined && message.lostPeers.includes(row.supplier.id)) {
-      machine.planned = ''
+      machine.planned = []
       this.suppliers.lost(row)
     }
-    if (peer.haveBytes < leadBytes) return
+    if (peer.haveBytes < (row.lead?.peer.haveBytes ?? 0)) return
     row.haveBytes = peer.haveBytes
     if (!peer.isComplete) this.suppliers.measure(row, now)
-  }
-
-  /** The machines that fail their children, by one machine's report. A child that still gains bytes may be slow itself. */
-  #blamed(machine: Machine, { lateStripes, slowPeers }: AnnounceMessage, hasGained: boolean, now: number): Machine[] {
-    const { row, peer } = machine
-    const at = row.machines.indexOf(machine)
-    const parents = [0, 1].map((stripe) => this.#parentOf(row, at, stripe))
-    const blamed = [...(hasGained ? [] : lateStripes.map((stripe) => parents[stripe])), slowPeers.includes(peer.id) ? machine : undefined]
-    if (at >= STRIPES || peer.isComplete || parents[0]?.cameComplete !== true) machine.mark = undefined
-    else if (now - (machine.mark ??= { at: now, bytes: peer.haveBytes }).at >= LAN_PERIOD_MS) {
-      if (peer.haveBytes - machine.mark.bytes < MIN_LAN_RATE * (now - machine.mark.at)) blamed.push(parents[0])
-      machine.mark = undefined
-    }
-    return blamed.filter((one) => one !== undefined)
   }
 
   /** The plans that have changed since the last call. */
   takePlans(): TrackerOutput[] {
     const outputs: TrackerOutput[] = []
     for (const row of this.#changed) {
-      this.#separate(row)
-      const needsSupplier = row.machines
-        .slice(0, STRIPES)
-        .some(({ peer }, at) => !peer.isComplete && this.#parentOf(row, at, at) === undefined)
-      if (!needsSupplier) this.suppliers.release(row)
+      const lacking = row.machines.filter(({ peer }) => !peer.isComplete)
+      if (!lacking.some(isSupplied)) this.suppliers.release(row)
       else if (row.supplier === undefined) this.suppliers.assign(row)
-      for (const [at, machine] of row.machines.entries()) {
-        if (machine.peer.isComplete) continue
-        const message = this.#planOf(row, at)
-        const planned = JSON.stringify([message.parents, message.peers.map(({ id }) => id)])
-        if (planned !== machine.planned) outputs.push({ type: 'plan', to: machine.peer.id, message })
+      const supplierId = row.supplier?.id ?? this.#options.originId
+      for (const machine of lacking) {
+        const planned = [row.parentOf(machine, 0)?.peer.id, row.parentOf(machine, 1)?.peer.id, supplierId, row.spare?.id]
+        if (planned.every((id, at) => id === machine.planned[at])) continue
         machine.planned = planned
+        outputs.push({ type: 'plan', to: machine.peer.id, message: this.#planOf(machine) })
       }
       this.#changed.delete(row)
     }
@@ -161,7 +125,8 @@ export class OutboundPlan {
    * The plan calls the supplier an origin, so that the machines ask it only as a last resort. Otherwise a root would take the other
    * root's runs for late as soon as the supplier has them, and fetch them a second time.
    */
-  #planOf(row: Row, at: number): PlanMessage {
+  #planOf(machine: Machine): PlanMessage {
+    const { row } = machine
     const { originId, originAddress, runChunks } = this.#options
     const peers: PeerAddress[] = []
     const index = ({ id, address }: Pick<PeerAddress, 'id' | 'address'>, isOrigin: boolean): number => {
@@ -172,71 +137,120 @@ export class OutboundPlan {
     index({ id: originId, address: originAddress }, true)
     if (row.spare !== undefined) index(row.spare, true)
     const parents = Array.from({ length: STRIPES }, (_, stripe) => {
-      const parent = this.#parentOf(row, at, stripe)
+      const parent = row.parentOf(machine, stripe)
       return parent === undefined ? supplier : index(parent.peer, false)
     })
     return { type: 'plan', runChunks, stripes: STRIPES, parents, peers }
   }
 
-  /** The parent of the machine at a place in the row; undefined for the supplier. */
-  #parentOf({ machines }: Row, at: number, stripe: number): Machine | undefined {
-    if (at >= STRIPES || (at !== stripe && machines.length > 3)) return machines[parentPlace(at, stripe, machines.length)]
-    if (machines.length > 3) return undefined
-    // One root takes both stripes if it is complete, or if the other is suspect, or is behind and would fetch runs that the site has.
-    const leads = (root: Machine | undefined, other: Machine | undefined): boolean =>
-      root?.isSuspect === false && (root.peer.isComplete || other?.isSuspect === true || (other?.isBehind === true && !root.isBehind))
-    const [own, other] = [machines[at], machines[1 - at]]
-    return leads(other, own) || (at !== stripe && !leads(own, other)) ? other : undefined
+  // ---- judging ----
+
+  /**
+   * A parent becomes a leaf if its child names it (`failing-parents.ts`). A child that gains nothing cannot compare its parents. Then a
+   * late stripe counts, unless the parent waits for that stripe too.
+   */
+  #judgeParents(machine: Machine, slowPeers: readonly string[], hasGained: boolean, now: number): void {
+    const { row, lateStripes } = machine
+    for (const [stripe, parent] of [row.parentOf(machine, 0), row.parentOf(machine, 1)].entries()) {
+      // If half of a site seems slow, fewer relays would only make it slower.
+      if (parent === undefined || row.leaves.length >= row.relays.length) continue
+      const isLate = !hasGained && lateStripes.includes(stripe) && !parent.lateStripes.includes(stripe)
+      if (isLate || (slowPeers.includes(parent.peer.id) && this.#isNamedAgain(parent, now))) this.#makeLeaf(parent)
+    }
+  }
+
+  /** Notes a complaint, and returns whether it closely follows another. Full links starve a stripe for one period now and then. */
+  #isNamedAgain(parent: Machine, now: number): boolean {
+    const { named, row } = parent
+    parent.named = { at: now, siteBytes: row.haveBytes }
+    return named !== undefined && (now - named.at <= COMPLAINT_MS || row.haveBytes - named.siteBytes <= this.#behindBytes)
+  }
+
+  /** A lost machine becomes a leaf. A machine that has lost two others may be isolated itself. */
+  #noteLost(machine: Machine, ids: readonly string[]): void {
+    for (const id of ids) {
+      const other = this.#machines.get(id)
+      if (other?.peer.zone !== machine.peer.zone) continue
+      machine.lost.add(other)
+      this.#makeLeaf(other)
+    }
+    if (machine.lost.size >= STRIPES) this.#separate(machine)
+  }
+
+  /** The trees have room for one leaf. Further ones overload their parents, and may only have paused, so they get another try. */
+  #judgeLeaf(leaf: Machine, now: number): void {
+    const { row, peer } = leaf
+    const mark = endPeriod(leaf, leaf.probationMs, now)
+    if (mark === undefined || row.leaves.length === 1 || peer.isComplete) return
+    const hasKeptPace = peer.haveBytes - mark.bytes > PACE_SHARE * (row.haveBytes - mark.siteBytes)
+    if (hasKeptPace && !row.machines.some(({ lost }) => lost.has(leaf))) this.#move(leaf, 'relay')
+  }
+
+  /** At the end of a root's period, decides whether the row needs a head, and whether its head is of use. */
+  #judgeRoot(root: Machine, now: number): void {
+    const { row, peer } = root
+    const { head } = row
+    const mark = endPeriod(root, ROOT_PERIOD_MS, now)
+    if (mark === undefined || peer.isComplete) return
+    if (head === undefined) {
+      if (peer.haveBytes + this.#behindBytes < mark.siteBytes) this.#chooseHead(row)
+    } else if (!head.peer.isComplete && !this.#isBehind(root, head)) this.#move(head, 'relay')
+    else if (peer.haveBytes - mark.bytes >= MIN_LAN_RATE * (now - mark.at)) return
+    // Of two machines either may be the slow one, so neither should depend on the other.
+    else if (row.relays.length === 1 && !head.peer.isComplete) this.#separate(head)
+    else this.#makeLeaf(head)
+  }
+
+  #isBehind(machine: Machine, other: Machine): boolean {
+    return !machine.peer.isComplete && (other.peer.isComplete || other.peer.haveBytes > machine.peer.haveBytes + this.#behindBytes)
   }
 
   // ---- places ----
 
-  #enter(machine: Machine, row: Row): void {
-    machine.row = row
-    if (row.machines.push(machine) === 1) row.haveBytes = machine.peer.haveBytes
-    this.#changed.add(row)
-    // A machine that brings the content with it should not wait for a root to report.
-    if (machine.peer.isComplete && !row.machines.slice(0, STRIPES).some(({ peer }) => peer.isComplete)) this.#demote(row.machines[0]!)
+  #completed(machine: Machine): void {
+    const { row, peer } = machine
+    if (isSupplied(machine)) this.#changed.add(row)
+    // So far ahead of a root, it has found the content on its own disk.
+    if (row.roots.some((root) => 2 * root.peer.haveBytes + this.#behindBytes < peer.haveBytes)) this.#chooseHead(row)
   }
 
-  #leave(machine: Machine): void {
-    const { row } = machine
-    this.#demote(machine, true)
-    this.#swap(machine, row.machines.at(-1)!)
-    row.machines.pop()
-    this.#changed.add(row)
+  /** Makes the leading machine the head, if the supplier would otherwise send runs that the site has. */
+  #chooseHead(row: Row): void {
+    const { head, lead } = row
+    if (lead === undefined || !(head === undefined ? row.roots : [head]).some((one) => this.#isBehind(one, lead))) return
+    if (head !== undefined) this.#move(head, 'relay')
+    this.#move(lead, 'head')
   }
 
-  /** Gives a row of its own to each machine that has lost two others, or a parent that nobody can replace. */
-  #separate(row: Row): void {
-    const isCutOff = ({ lost }: Machine, at: number): boolean =>
-      lost.size >= STRIPES || [...lost].some((one) => one === this.#parentOf(row, at, 0) || one === this.#parentOf(row, at, 1))
-    const site = this.#sites.get(row.zone)
-    if (site?.row !== row) return
-    for (let machine = row.machines.find(isCutOff); machine !== undefined; machine = row.machines.find(isCutOff)) {
-      this.#leave(machine)
-      this.#enter(machine, new Row(row.zone))
-      site.apart.add(machine)
-    }
+  #makeLeaf(machine: Machine): void {
+    if (machine.row.isLeaf(machine)) return
+    machine.probationMs = Math.max(PROBATION_MS, 2 * machine.probationMs)
+    this.#move(machine, 'leaf')
   }
 
-  /** If the machine has children, the leaf with the most bytes takes its place. That leaf must be ahead, unless the machine `mustGo`. */
-  #demote(machine: Machine, mustGo = machine.isSuspect): void {
-    const { machines } = machine.row
-    const inner = Math.max(STRIPES, machines.length - 1)
-    if (machines.indexOf(machine) >= inner) return
-    const leaves = machines.slice(inner).filter(({ isSuspect }) => !isSuspect)
-    const best = leaves.sort((a, b) => b.peer.haveBytes - a.peer.haveBytes)[0]
-    if (best === undefined) return
-    const isAhead = best.peer.isComplete || best.peer.haveBytes > machine.peer.haveBytes + this.#behindBytes
-    if (mustGo || isAhead) this.#swap(machine, best)
+  #separate(machine: Machine): void {
+    const { row, apart } = this.#sites.get(machine.peer.zone)!
+    if (apart.has(machine)) return
+    apart.add(machine)
+    this.#move(machine, 'relay', new Row(row.zone))
   }
 
-  #swap(one: Machine, other: Machine): void {
-    const { row } = one
-    const [at, otherAt] = [row.machines.indexOf(one), row.machines.indexOf(other)]
-    row.machines[at] = other
-    row.machines[otherAt] = one
-    this.#changed.add(row)
+  #move(machine: Machine, role: 'head' | 'relay' | 'leaf', to: Row = machine.row): void {
+    this.#changed.add(machine.row).add(to)
+    machine.row.remove(machine)
+    to.add(machine, role)
   }
+}
+
+/** Whether a machine gets a stripe from outside. */
+function isSupplied(machine: Machine): boolean {
+  return machine.row.parentOf(machine, 0) === undefined || machine.row.parentOf(machine, 1) === undefined
+}
+
+/** If the machine's period is over, begins the next one, and returns the start of the old one. */
+function endPeriod(machine: Machine, periodMs: number, now: number): Machine['mark'] {
+  const { mark, peer, row } = machine
+  if (mark !== undefined && now - mark.at < periodMs) return undefined
+  machine.mark = { at: now, bytes: peer.haveBytes, siteBytes: row.haveBytes }
+  return mark
 }

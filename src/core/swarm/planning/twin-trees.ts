@@ -8,8 +8,9 @@
 
 export const STRIPES = 2
 
-/** The parent's place, in a row of `count` places; -1 for the stripe's root. */
-export function parentPlace(place: number, stripe: number, count: number): number {
+/** The parent's place, in a row of `count` places; -1 for the stripe's root. `hasLeaves` says that some leaves follow the row. */
+export function parentPlace(place: number, stripe: number, count: number, hasLeaves = false): number {
+  if (hasLeaves && stripe === 1 && place === lentPlace(count)) return count - 1
   const [pair, pairs] = [place >> 1, count >> 1]
   let slot = pair
   if (pair === pairs || place % STRIPES !== stripe) {
@@ -17,4 +18,25 @@ export function parentPlace(place: number, stripe: number, count: number): numbe
     while (slot < pairs) slot = 2 * slot + 2
   }
   return slot === 0 ? -1 : STRIPES * ((slot - 1) >> 1) + stripe
+}
+
+/**
+ * The parent's place for a leaf of both trees, which stands outside the row; -1 if the row is empty. The first leaf gets the slots that
+ * are left. Each further one is a third child of a pair, from the bottom up, where it delays the fewest.
+ */
+export function leafParentPlace(leaf: number, stripe: number, count: number): number {
+  const pairs = count >> 1
+  if (pairs === 0) return count - 1
+  if (leaf > 0) return STRIPES * (pairs - 1 - ((leaf - 1) % pairs)) + stripe
+  const lent = lentPlace(count)
+  if (lent === undefined) return parentPlace(count, stripe, count + 1)
+  return stripe === 0 ? count - 1 : parentPlace(lent, stripe, count)
+}
+
+/**
+ * In a row of odd length only the last place has free slots. A leaf with a single parent could not tell that the parent is slow. So the
+ * leaf changes slots with this place in stripe 1.
+ */
+function lentPlace(count: number): number | undefined {
+  return count % 2 === 1 ? count - 3 : undefined
 }

@@ -1,0 +1,133 @@
+/**
+ * Finds the parent that holds up an outbound peer, by comparing the peer's stripes over a period. docs/specs/22-outbound.md §6.
+ *
+ * A failing machine starves one stripe of its whole subtree, and only its own children should name it. A parent further down passes on
+ * all that it has of the stripe, and still gains the other stripe. So a parent is to blame if it is not connected, or keeps runs back, or
+ * gains little itself. A slow line or a slow downlink here slows both stripes alike, and blames nobody.
+ */
+import type { Neighbour } from './neighbour.ts'
+import type { PeerState } from './peer-state.ts'
+
+/** A period lasts at least this long, and until one stripe has brought `PERIOD_RUNS`. */
+const PERIOD_MS = 700
+const PERIOD_RUNS = 16
+/** A stripe is starved if it brings less than this share of the best one. */
+const STARVED_SHARE = 0.25
+/** A stripe below this share counts only after `THIN_PERIODS` in a row, because full links are shared unevenly for a while. */
+const THIN_SHARE = 0.6
+const THIN_PERIODS = 4
+/** A parent counts as unreachable if its dial takes this much longer than the other parent's. */
+const DIAL_LAG_MS = 600
+
+/** A stripe in the current period. */
+interface Tally {
+  /** The chunks that its parent has sent. */
+  chunks: number
+  /** The number of periods in a row in which its parent has kept it thin. */
+  thinPeriods: number
+  /** At the start: the number of chunks that the parent had announced, and the last run among them that was due here. */
+  readonly announced: number
+  readonly owedRun: number | undefined
+}
+
+export class FailingParents {
+  readonly #state: PeerState
+  /** Empty until the first chunks arrive under a plan. */
+  #tallies: Tally[] = []
+  #startedAt = 0
+  /** The rate of the best stripe in the last period, chunks per ms; 0 in the first period. */
+  #rate = 0
+  #failing: string[] = []
+  /** Since when only one of the parents is connected. */
+  #halfConnectedAt = Infinity
+
+  constructor(state: PeerState) {
+    this.#state = state
+  }
+
+  /** The parents have changed, and begin with a clean record. */
+  reset(): void {
+    this.#tallies = []
+    this.#failing = []
+    this.#halfConnectedAt = Infinity
+  }
+
+  /** The parents that are unreachable, or have failed in a period since the last call. */
+  take(now: number): string[] {
+    const { parents, neighbours, isDone } = this.#state
+    const absent = parents.flatMap((id) => (isDone || id === undefined || neighbours.has(id) ? [] : id))
+    this.#halfConnectedAt = absent.length === 1 ? Math.min(now, this.#halfConnectedAt) : Infinity
+    return [...this.#failing.splice(0), ...(now - this.#halfConnectedAt >= DIAL_LAG_MS ? absent : [])]
+  }
+
+  /** Chunks came from a neighbour. Returns whether a period has ended in which a parent failed. */
+  arrived(from: Neighbour, firstChunk: number, count: number, now: number): boolean {
+    const { parents, runChunks } = this.#state
+    const stripe = this.#state.stripeOf(Math.floor(firstChunk / runChunks))
+    if (parents[stripe] !== from.id) return false
+    if (this.#tallies.length === 0) this.#begin(now)
+    const chunks = (this.#tallies[stripe]!.chunks += count)
+    const ms = now - this.#startedAt
+    if (ms < PERIOD_MS) return false
+    if (chunks >= PERIOD_RUNS * runChunks) {
+      // The best stripe is the measure, so its next run ends the period.
+      if (this.#tallies.some((other) => other.chunks > chunks) && ms < 2 * PERIOD_MS) return false
+      this.#failing = parents.flatMap((id, other) => (id !== undefined && id !== from.id && this.#fails(other, chunks) ? id : []))
+      this.#tallies[stripe]!.thinPeriods = 0
+      this.#rate = chunks / ms
+    } else if (this.#rate * ms >= PERIOD_RUNS * runChunks && this.#isLast(stripe)) {
+      // The other stripe is finished, so its last rate is the measure.
+      this.#failing = chunks < STARVED_SHARE * this.#rate * ms && this.#isKeptBack(stripe) ? [from.id] : []
+    } else return false
+    this.#begin(now)
+    return this.#failing.length > 0
+  }
+
+  #begin(now: number): void {
+    const state = this.#state
+    this.#startedAt = now
+    this.#tallies = state.parents.map((_, stripe) => {
+      const parent = state.parentOf(stripe)
+      const owedRun = parent && this.#missingRuns(stripe).findLast((run) => state.hasAnnounced(parent, run))
+      return { chunks: 0, thinPeriods: this.#tallies[stripe]?.thinPeriods ?? 0, announced: parent?.announced.count ?? 0, owedRun }
+    })
+  }
+
+  /** Ends a stripe's period, and returns whether its parent has failed. */
+  #fails(stripe: number, bestChunks: number): boolean {
+    const tally = this.#tallies[stripe]!
+    const isThin = tally.chunks < THIN_SHARE * bestChunks && this.#isParentsFault(stripe, bestChunks)
+    tally.thinPeriods = isThin ? tally.thinPeriods + 1 : 0
+    return isThin && (tally.chunks < STARVED_SHARE * bestChunks || tally.thinPeriods >= THIN_PERIODS)
+  }
+
+  #isParentsFault(stripe: number, bestChunks: number): boolean {
+    const state = this.#state
+    const { chunks, announced } = this.#tallies[stripe]!
+    if (this.#missingRuns(stripe).length === 0) return false
+    const parent = state.parentOf(stripe)
+    if (parent === undefined) return false
+    if (this.#isKeptBack(stripe)) return true
+    const { count } = parent.announced
+    // A parent without any chunk may still wait for the manifest.
+    if (count === 0 && this.#rate === 0) return false
+    // A slow parent gains hardly more of the other stripe than of this one.
+    return count < state.have.count && count - announced < 2 * chunks + STARVED_SHARE * bestChunks
+  }
+
+  #isKeptBack(stripe: number): boolean {
+    const { owedRun } = this.#tallies[stripe]!
+    return owedRun !== undefined && !this.#state.hasRun(owedRun)
+  }
+
+  #isLast(stripe: number): boolean {
+    return this.#state.parents.every((_, other) => other === stripe || this.#missingRuns(other).length === 0)
+  }
+
+  #missingRuns(stripe: number): number[] {
+    const state = this.#state
+    const runs: number[] = []
+    state.eachMissing(state.limits.pickWindowRuns, (run) => state.stripeOf(run) === stripe && runs.push(run))
+    return runs
+  }
+}
