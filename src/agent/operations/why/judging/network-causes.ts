@@ -36,8 +36,9 @@ export function loss(scene: Scene): Verdict | undefined {
     const others = packetsOf(links.filter(({ from, to }) => from !== name && to !== name))
     return isLossy(losses) && busyMs >= scene.ms / 2 ? [{ name, end, losses, others }] : []
   })
-  // The fault is at the machine without which the rest is cleanest.
-  const [found] = lossy.toSorted((a, b) => shareOf(a.others) - shareOf(b.others))
+  // The fault is at the machine whose links differ most from the rest. The rest alone is as clean without either end of one lossy link.
+  const excessOf = (one: { losses: Packets; others: Packets }): number => shareOf(one.losses) - shareOf(one.others)
+  const [found] = lossy.toSorted((a, b) => excessOf(b) - excessOf(a))
   if (found === undefined) return undefined
   const { name, end, losses, others } = found
   const { packets, resentPackets, queueMs } = losses
