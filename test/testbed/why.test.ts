@@ -73,7 +73,7 @@ async function machineCases(t: TestContext, bed: Bed): Promise<void> {
       assertCause(await why(h3, image), 'source', 'h0')
     }),
     t.test("the delivery's rate", async () => {
-      await sender(bed, h1)('rated', 1.5, '--rate', '1mbit', '--to', 'name=h2')
+      await sender(bed, h1)('rated', 2.5, '--rate', '1mbit', '--to', 'name=h2')
       assertCause(await why(h3, 'rated'), 'rate-limit')
     }),
   ])
@@ -156,7 +156,8 @@ async function networkCases(t: TestContext, bed: Bed): Promise<void> {
 
   await t.test('the link between the two sites', async () => {
     await run(h8, 'tags', '--set', 'zone=far')
-    await send('crossed', 1.5)
+    // Up to six connections share these bytes. The doctor sees that both far members were slow only if one to each has carried 512 KiB.
+    await send('crossed', 4)
     const [report, doctor] = await Promise.all([why(h5, 'crossed'), h4.cli('doctor', '--json')])
     // If one relay sent all across, its uplink remains a suspect.
     assertCause(report, report.cause === 'unknown' ? 'unknown' : 'shared-link')
