@@ -18,7 +18,6 @@ import {
   ALWAYS_MULTICAST,
   assertMostlyByMulticast,
   beginCrawling,
-  beginTogether,
   deliversByMulticast,
   reaches,
   sessionAt,
@@ -119,13 +118,13 @@ async function besideSecondCluster(t: TestContext, { lan, cluster, sender, recei
   await reaches(h5, 2)
 
   await t.test('both send at the same time, and the packets of one come in the group of the other', async () => {
+    const mallory = new Mallory(lan, HOSTILE_HOST)
     const [first, second] = await Promise.all([
       beginCrawling(cluster, sender, receivers, 'one.bin', SIZE),
       beginCrawling(other, h5, [h6, h7], 'two.bin', SIZE),
     ])
     const [attackedGroup, recordedGroup] = [await sessionAt(lan, 1), await sessionAt(lan, 6)]
     // One group's packets in the other's, and seemingly from its sender: as if both had taken the same address.
-    const mallory = new Mallory(lan, HOSTILE_HOST)
     const replay = (count: number): Promise<number> => mallory.send('replay', attackedGroup.address, attackedGroup.port, count, 8)
     await mallory.listen(recordedGroup.address, recordedGroup.port)
     await until('packets of the second were taken up', async () => (await replay(0)) > 50)
@@ -140,8 +139,10 @@ async function besideSecondCluster(t: TestContext, { lan, cluster, sender, recei
   })
 
   await t.test('its buffers overflow, and the delivery ends by multicast', async (c) => {
-    const begun = await beginTogether(other, h5, [h6, h7], 'overflow.bin', 4 * SIZE)
+    const begun = await beginCrawling(other, h5, [h6, h7], 'overflow.bin', 4 * SIZE)
     const { port } = await sessionAt(lan, 6)
+    // At full speed the session could be over before its port is known.
+    await limitUpload(h5, '0')
     let drops = 0
     // The receiver gets no CPU for a moment now and then. The moment grows until the buffer overflows, whatever the sender's rate.
     for (let heldUpMs = HELD_UP_MS; !begun.isOver; heldUpMs = drops > 0 ? HELD_UP_MS : 2 * heldUpMs) {

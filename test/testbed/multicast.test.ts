@@ -70,7 +70,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
 
   await t.test('text is compressed once for the group', async () => {
     const bytes = sampleText('text', 16 * MIB)
-    const { receipts, copies } = await send('text.log', bytes)
+    const { receipts, copies } = await send('text.log', bytes, receivers)
     for (const { multicastBytes, wireBytes } of receipts.values()) assert.ok(multicastBytes! > 0 && wireBytes! < bytes.length)
     assert.ok(copies < 1, `${copies} copies`)
   })
@@ -185,10 +185,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     const bytes = sampleBytes('killed', 12 * MIB)
     let had = 0
     const { receipts } = await send('killed.bin', bytes, receivers, async () => {
-      await limitUpload(origin, '3MiB')
-      await begun(h2, 5 * MIB)
-      // The last part comes slowly, so that the delivery cannot end first, and the earlier chunks are on the disk.
-      await limitUpload(origin, CRAWL)
+      // The sender crawls until the kill, so that the delivery cannot end first, and the earlier chunks are on the disk.
       await begun(h2, 6 * MIB)
       await h2.end('SIGKILL')
       await h2.start()
