@@ -20,7 +20,7 @@ function endUnfinished(): void {
 }
 
 async function main(argv: readonly string[]): Promise<void> {
-  endQuietlyWithoutReader()
+  endQuietlyWithoutReader(argv.some((argument) => /^--ssh(?:=|$)/.test(argument)))
   finishShortWrites()
   const isAgent = argv[2] === 'agent'
   if (isAgent) await requireHash()
@@ -59,13 +59,16 @@ async function report(error: unknown, isJson: boolean): Promise<number> {
   return failure.exitCode
 }
 
-/** `polycast content ls | head` is no failure; a full disk under `polycast get -o - > file` is one. */
-function endQuietlyWithoutReader(): void {
+/**
+ * `polycast content ls | head` is no failure; a full disk under `polycast get -o - > file` is one. A command over ssh goes on without its
+ * reader, because its work would end with it.
+ */
+function endQuietlyWithoutReader(isOverSsh: boolean): void {
   for (const [name, stream] of Object.entries({ 'standard output': process.stdout, 'standard error': process.stderr })) {
     stream.once('error', (error: NodeJS.ErrnoException) => {
-      if (error.code === 'EPIPE') process.exit(0)
       stream.on('error', () => undefined) // later output is discarded
-      void endWith(error, name)
+      if (error.code !== 'EPIPE') void endWith(error, name)
+      else if (!isOverSsh) process.exit(0)
     })
   }
 }

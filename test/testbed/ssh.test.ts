@@ -136,8 +136,9 @@ test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t)
 
   await t.test('a rollout whose operator is killed halfway can be undone', async () => {
     await hosts.must(0, 'mkdir app; echo one >app/version')
-    receiptsOf(await start('send', 'app', '--release').result, 0)
+    receiptsOf(await start('send', 'app', '--release', '--id', 'v1').result, 0)
     await hosts.must(0, 'echo two >app/version')
+    assert.match((await start('send', 'app', '--release', '--id', 'v1').result).stdout, /already know a release v1/)
     const hook = '[ $(hostname) = web1 ] || [ -e ~/waits ] || { touch ~/waits; sleep 999; }'
     const running = start('send', 'app', '--release', '--batch', '1', '--then', hook)
     await until('the hook of web2 runs', () => existsSync(hosts.at(2, '/home/deploy/waits')))
@@ -145,6 +146,11 @@ test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t)
     await untilQuiet(hosts, 0, 1, 2)
     receiptsOf(await start('undo', 'app').result, 0)
     for (const host of [1, 2]) assert.equal(await hosts.must(host, 'cat /home/deploy/app/current/version'), 'one\n')
+  })
+
+  await t.test('a command whose reader has gone still delivers, here into the home directory itself', async () => {
+    await hosts.must(0, 'mkdir dots; echo set >dots/.vimrc; polycast send dots --ssh web1 --dest /home/deploy --json | true')
+    assert.equal(await hosts.must(1, 'cat /home/deploy/.vimrc'), 'set\n')
   })
 
   await t.test('an operator without /proc, /sys and the calls of Linux sends a directory, and cleans up', async () => {

@@ -34,6 +34,8 @@ export async function sendOverSsh(source: string, options: Omit<SendOptions, 'to
     await refuseEmptyRelease(given)
     const { newId } = await import('../../agent/deliveries/orders/ids.ts')
     return inCluster(context, options, job, async (cluster, timeoutMs) => {
+      if (cluster.history.some(({ id }) => id === given.id))
+        throw await failure('usage', { reason: `Nothing was sent: the hosts already know a release ${given.id}. Use another --id.` })
       await keepKeys(given, options, context)
       const order = await confirmIfEmpty(context, given, given.source)
       const id = order.id ?? newId('send', Date.now())

@@ -39,7 +39,9 @@ interface ReadyHost {
 export class TemporaryCluster {
   /** The place of each host that has come so far. */
   sites: ReadonlyMap<string, SitePlace> = new Map()
-  /** The hosts that could not be started. */
+  /** The releases that the hosts knew at the start. */
+  history: readonly ArchivedRelease[] = []
+  /** The hosts that could not be started, or were lost. */
   readonly failures: Map<string, PolycastError> = new Map()
   readonly #settings: ClusterSettings
   readonly #keys = new ClusterKeys()
@@ -48,7 +50,6 @@ export class TemporaryCluster {
   #hosts: readonly ReadyHost[] = []
   #state: StateFolder | undefined
   #seed: Agent | undefined
-  #history: readonly ArchivedRelease[] = []
 
   constructor(settings: ClusterSettings) {
     this.#settings = settings
@@ -65,7 +66,7 @@ export class TemporaryCluster {
     for (const { target, error } of opened) if (error !== undefined) this.#lose(target.name, error)
     for (const { session } of this.#hosts) onAbort(session.shell.ended, () => this.#lose(session.name, session.shell.ended.reason))
     if (releaseDest !== undefined)
-      this.#history = mergedHistory(releaseDest, new Map(this.#hosts.map(({ session, releases }) => [session.name, releases])))
+      this.history = mergedHistory(releaseDest, new Map(this.#hosts.map(({ session, releases }) => [session.name, releases])))
     this.sites = await findSites(
       this.#hosts.map(({ session, place }) => ({
         ...{ name: session.name, place },
@@ -97,7 +98,7 @@ export class TemporaryCluster {
       temporary: {
         material: this.#keys.issue(name, 'seed'),
         membership: (gossip) => this.#lost.over(gossip),
-        earlierReleases: () => this.#history,
+        earlierReleases: () => this.history,
       },
       ...{ gossipThread, version, onFatal },
     })

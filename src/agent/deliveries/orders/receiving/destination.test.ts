@@ -46,11 +46,12 @@ test('destinations below the root', async (t) => {
   assert.equal(await to('./in//b'), join(root, 'in', 'b'))
 })
 
-test('where the whole machine is a root, a link may lead out of the first one', async (t) => {
+test('where the whole machine is a root, the first one is only the start of relative paths', async (t) => {
   const { root, outside } = await place(t)
   const to = (dest: string) => resolveDestination([root, '/'], { dest, name: 'app', createDirectories: false, isTree: true })
   assert.equal(await to('out/b'), join(outside, 'b'))
-  await assert.rejects(to(root), failsWith('dest-is-root'))
+  assert.equal(await to(root), root)
+  await assert.rejects(to('/.'), failsWith('dest-is-root'))
 })
 
 test('destinations that lead out are refused', async (t) => {

@@ -52,12 +52,11 @@ export interface DestinationRequest {
 export async function resolveDestination(roots: readonly string[], request: DestinationRequest): Promise<string> {
   const wanted = checkedPath(roots, request)
   const outside = { path: wanted, roots: roots.join(', ') }
-  for (const root of roots) {
-    const path = isAbsolute(wanted) ? resolve(wanted) : resolve(root, wanted)
+  // Where the whole machine is a root, the others limit nothing.
+  for (const root of roots.includes(sep) ? [sep] : roots) {
+    const path = resolve(roots[0]!, wanted)
     if (path === resolve(root)) throw fail(request.isTree === true ? 'dest-is-root' : 'dest-exists-as-directory', { path })
     if (!isBelow(resolve(root), path)) continue
-    // Where the whole machine is a root, no link can lead out.
-    if (resolve(root) !== sep && roots.includes(sep)) return resolveDestination([sep], { ...request, dest: path })
     const realRoot = await realPath(root).catch((error: unknown) => {
       throw fromErrno(error, { doing: 'write-dest', path: join(root, 'x') })
     })
