@@ -148,6 +148,12 @@ test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t)
     for (const host of [1, 2]) assert.equal(await hosts.must(host, 'cat /home/deploy/app/current/version'), 'one\n')
   })
 
+  await t.test('a release switches although the host has an old switch with its id', async () => {
+    await hosts.must(1, 'rm /home/deploy/app/.polycast-orders.json')
+    await hosts.must(0, 'echo three >app/version; polycast send app --ssh web1 --release --id v1')
+    assert.equal(await hosts.must(1, 'cat /home/deploy/app/current/version'), 'three\n')
+  })
+
   await t.test('a command whose reader has gone still delivers, here into the home directory itself', async () => {
     await hosts.must(0, 'mkdir dots; echo set >dots/.vimrc; polycast send dots --ssh web1 --dest /home/deploy --json | true')
     assert.equal(await hosts.must(1, 'cat /home/deploy/.vimrc'), 'set\n')

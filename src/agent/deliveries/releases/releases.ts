@@ -26,7 +26,7 @@ import type { ReleaseOrder, StagedRelease, WriteContent } from './release-stagin
 import { noteShared } from './own-files.ts'
 import { barePath, linkShared } from './shared-paths.ts'
 import type { ReadSamples } from './shared-paths.ts'
-import { finishInterrupted, runHook, runSwitch } from './switching.ts'
+import { contentAt, finishInterrupted, runHook, runSwitch } from './switching.ts'
 import { tidy } from './tidying.ts'
 import { wayBack } from './way-back.ts'
 
@@ -100,12 +100,16 @@ export class Releases {
     })
   }
 
-  /** Forgets how an earlier try of a delivery has ended, so that it is carried out again. */
-  forget(place: ReleasePlace, deliveryId: string): Promise<void> {
+  /**
+   * Forgets an earlier switch under a delivery's id, so that the delivery is carried out. It is from an earlier try, or from another
+   * delivery: the history outlives ledgers and clusters, and an id may be used again.
+   */
+  forget(place: ReleasePlace, { deliveryId, contentId }: Pick<ReleaseOrder, 'deliveryId' | 'contentId'>, isRetry: boolean): Promise<void> {
     return this.#inTurn(place, async (site) => {
       const known = site && switchOf(site.history, deliveryId)
-      if (site === undefined || known === undefined || known === unfinishedOf(site.history)) return
-      if (isOthers(site, known) && known.state === 'done') return
+      if (site === undefined || known === undefined) return
+      const isShared = isOthers(site, known) && (known.state === 'done' || !isRetry)
+      if ((contentAt(site, known.to) ?? contentId) === contentId && (isShared || known === unfinishedOf(site.history))) return
       // A switch that has worked still tells the way back.
       site.history.switches = site.history.switches.map((one) =>
         one === known ? { ...one, deliveryId: `${deliveryId} (earlier try)` } : one,

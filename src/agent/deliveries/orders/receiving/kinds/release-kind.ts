@@ -28,7 +28,7 @@ export async function fetchAndStage(content: OrderContent): Promise<Fetched> {
     write: (path, { spared, isInUse, similar }) => content.write(contentId, { ...place, path }, spared, isInUse, similar),
     samples: samplesOf(content, order, totalBytes),
   }
-  if (record.isRetry === true && record.isPlacing !== true) await releases.forget(place, record.id)
+  if (record.isPlacing !== true) await releases.forget(place, order, record.isRetry === true)
   const { files } = await releases.stage(place, order, fetched.write)
   return { outcome: files === undefined ? {} : { files }, final: switchStep(content, place, order, fetched, files) }
 }

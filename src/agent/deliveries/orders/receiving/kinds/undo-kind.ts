@@ -29,7 +29,7 @@ async function returnTo(content: OrderContent, { contentId, isTree }: NonNullabl
   // The folder has had its hook `before` when it was new.
   const whole = releaseOrderOf(content, contentId, isTree)
   const { before: _before, ...order } = whole
-  if (record.isRetry === true && record.isPlacing !== true) await releases.forget(place, record.id)
+  if (record.isRetry === true && record.isPlacing !== true) await releases.forget(place, order, true)
   const reuse = async (isLastResort: boolean): Promise<Fetched | undefined> => {
     const differingFiles = await releases.reserve(place, whole, isLastResort)
     if (differingFiles === undefined) return undefined
