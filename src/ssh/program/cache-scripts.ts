@@ -1,4 +1,4 @@
-/** The shell scripts that fill one root of a host's cache. They keep to POSIX and BusyBox, and use other tools only where the host has them. */
+/** The shell scripts that fill one root of a host's cache. They keep to POSIX and BusyBox, and to the tools that were found. */
 import { randomBytes } from 'node:crypto'
 import { isIPv6 } from 'node:net'
 import { fail } from '../../agent/base/errors.ts'

@@ -90,13 +90,15 @@ export class PartTransfer {
     const [begunAt, bytes] = [performance.now(), this.#missingBytes()]
     for (const part of this.#missing) {
       const result = await (turn.holder === undefined ? this.#send(part, turn) : this.#download(part, turn.holder.peer))
-      if (result === undefined) return void turn.end('failed')
+      if (result === undefined) break
       if (result.code !== 0) return reasonOf(result)
       this.written.push(part.name, this.#scripts.fileOf(part))
       this.#missing = this.#missing.slice(1)
     }
-    this.#means.onWhole()
-    return void turn.end('done', bytes / (performance.now() - begunAt))
+    const isWhole = this.#missing.length === 0
+    if (isWhole) this.#means.onWhole()
+    turn.end(isWhole ? 'done' : 'failed', bytes / (performance.now() - begunAt))
+    return undefined
   }
 
   /** Undefined if the download has failed. If the fault is this host's own, ssh will show it. */

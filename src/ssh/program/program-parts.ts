@@ -54,7 +54,7 @@ export class ProgramParts {
     this.#cache = cache
   }
 
-  /** The app alone, for the host's own Node. Undefined if that would need the registry, and a given program does not. Errors: host-unfit. */
+  /** The app alone, for the host's own Node. Undefined if a given program saves a download. Errors: host-unfit. */
   async withoutRuntime(host: HostFacts): Promise<Kit | undefined> {
     const isGiven = this.#settings.programs.some(({ processor }) => processor === host.processor) && whyNoRuntime(host) === undefined
     if (isGiven && !(await this.#hasPackage(blakeFor(host)))) return undefined
@@ -148,10 +148,7 @@ export class ProgramParts {
       )
       // The last member waits for the cache, so that the command does not end in the middle of that write.
       const written = Promise.all(members).then((all) => this.#cache.write(sha256, all))
-      return members.with(
-        -1,
-        written.then(() => members.at(-1)!),
-      )
+      return [...members.slice(0, -1), written.then(() => members.at(-1)!)]
     })
   }
 
