@@ -94,6 +94,7 @@ test('getting started', NEEDS, async (t) => {
   await follow(t, 'docs/operating/start.md', machines, {
     'npm run package': elsewhere,
     'sudo install': elsewhere,
+    'up --ssh': elsewhere,
     '$ sudo polycast up': async (block) => (created = await run(machines, block)),
     '--tag role=web': async ({ text }) => {
       for (const name of ['web1', 'web2']) await machines.run(withJoin(text, created), name)

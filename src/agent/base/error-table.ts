@@ -1531,6 +1531,16 @@ export const ERRORS = {
     status: 504,
     isRetryable: true,
   },
+  'host-not-set-up': {
+    message: 'The host could not be set up, because {reason}.',
+    advice: '{remedy}. Then run the command again.',
+    status: 502,
+  },
+  'upgrade-stopped': {
+    message: 'The upgrade has stopped before this host, because {reason}.',
+    advice: 'This host still runs its old version. Repair the other one, and run the command again.',
+    status: 409,
+  },
   'host-unfit': {
     message: 'Polycast cannot run on {host}: {reason}.',
     advice: 'Install Node 20.20 or newer there, or the same version of Polycast.',

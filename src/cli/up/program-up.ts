@@ -1,12 +1,16 @@
 /** The flags and help of `polycast up`, `status`, `down` and `restart`. */
 import { Option, type Command } from 'commander'
 import { apiCommand, collect, dataFlags, examples, ownFiles } from '../arguments/shared-flags.ts'
-import { standalone, withAgent } from '../arguments/actions.ts'
+import { orOverSsh, standalone, withAgent } from '../arguments/actions.ts'
+import { addSshFlags } from '../ssh/program-ssh.ts'
 
 export function addUp(program: Command): void {
-  ownFiles(program.command('up').description('start the agent: create a secured cluster, or join one'))
+  const up = ownFiles(program.command('up').description('start the agent: create a secured cluster, or join one'))
     .option('--json', 'print JSON, and ask no questions')
-    .addHelpText('before', examples('polycast up', 'polycast up --join 10.0.0.1:7947 --token pc1.… --tag role=web'))
+    .addHelpText(
+      'before',
+      examples('polycast up', 'polycast up --join 10.0.0.1:7947 --token pc1.… --tag role=web', 'polycast up --ssh hosts.txt'),
+    )
     .optionsGroup('Joining a cluster:')
     .option('--token <token>', 'join with this token from polycast up or token create; - reads it from standard input')
     .option('--join <addresses>', 'join through these seeds instead of searching the network: HOST[:PORT], comma-separated')
@@ -26,14 +30,21 @@ export function addUp(program: Command): void {
     .option('--no-outbound', 'be a member that others dial, and fail if they cannot')
     .option('--service', 'install the systemd service if it is missing, and enable it; needs root')
     .option('--no-service', 'run the agent in the background, until the next boot')
+  addSshFlags(up, ['name', 'data', 'config'])
     .addHelpText(
       'after',
       '\nOn a terminal it asks for a token if it finds a cluster, and offers to install the service.' +
         '\nWithout a terminal it fails if it needs a token, and installs no service.' +
         '\nWith --token and another --name, a clone becomes a machine of its own.' +
-        '\nExit code: 0 the machine can get deliveries; 3 an agent runs, but no member has reached it.',
+        '\nExit code: 0 the machine can get deliveries; 3 an agent runs, but no member has reached it.' +
+        '\nWith --ssh it installs, joins, repairs and upgrades the hosts, as services where it can. Exit code: 3 a host is not ready.',
     )
-    .action(standalone(async () => (await import('./up.ts')).up))
+    .action(
+      orOverSsh(
+        standalone(async () => (await import('./up.ts')).up),
+        async () => (await import('./up-over-ssh.ts')).upOverSsh,
+      ),
+    )
 }
 
 export function addAgentControl(program: Command): void {

@@ -20,7 +20,7 @@ import { ROOT } from './versions.ts'
 export const ADDRESSES = { machine: '192.0.2.1', neighbour: '192.0.2.2' } as const
 
 /** The last three are for the manual's example of a release. */
-const PACKAGES = ['systemd', 'passwd', 'libstdc++6', 'dbus', 'polkitd', 'curl']
+const PACKAGES = ['systemd', 'passwd', 'libstdc++6', 'sudo', 'dbus', 'polkitd', 'curl']
 
 /** `$1` is the installed system, `$2` an empty folder, and `$3` the folder that the machine sees as /mnt. */
 const BOOT = `set -e
@@ -95,6 +95,11 @@ export class EmptyDebian {
   /** Runs programs of this machine on that machine's network. */
   get launcher(): string[] {
     return ['nsenter', `--net=/proc/${this.#pid}/ns/net`]
+  }
+
+  /** A value for `--ssh-command` that opens a shell of this user, without sshd. */
+  loginAs(user: string): string {
+    return `nsenter --target ${this.#pid} --mount --net --pid --uts --ipc sh -c 'exec su -l ${user}' sh`
   }
 
   /** Starts a shell script as root. */

@@ -229,7 +229,7 @@ function isTheService(info: AgentInfo | undefined, { service }: Machine): boolea
 }
 
 /** The deb starts the service unsecured and on loopback, where it waits to be made a member. */
-function isWaitingService({ isSecured, info }: LocalAgent, { service }: Machine): boolean {
+export function isWaitingService({ isSecured, info }: LocalAgent, { service }: Machine): boolean {
   if (isSecured || info === undefined || service.state !== 'installed' || service.pid !== info.pid) return false
   return isLoopback(parseAddress(info.addresses.gossip, 0)?.host ?? '')
 }

@@ -68,6 +68,14 @@ export async function setTags(config: AgentConfig, set: Readonly<Record<string, 
   if (answer.error !== undefined) throw deserialiseError(answer.error)
 }
 
+/** Errors: those that the agent answers, api-unreachable. */
+export async function createToken(config: AgentConfig, order: InputOf<'POST /v1/tokens'>['body']): Promise<AnswerOf<'POST /v1/tokens'>> {
+  const answer = await request(config, 'POST /v1/tokens', true, order)
+  if (answer === undefined) throw fail('api-unreachable', { url: apiOf(config), reason: 'the seed has made no token' })
+  if (answer.error !== undefined) throw deserialiseError(answer.error)
+  return answer as AnswerOf<'POST /v1/tokens'>
+}
+
 /** Has the agent try all known addresses of seeds from now on. The caller checks afterwards whether it has met one. */
 export async function joinSeeds(config: AgentConfig, { addresses: { gossip } }: AgentInfo): Promise<void> {
   // The agent's own address ends its retirement, even if it knows of no seed.

@@ -11,7 +11,7 @@ import { readArguments, type AgentSettings } from './agent-settings.ts'
 import { ownCommand } from './own-command.ts'
 
 const UNIT = 'polycast.service'
-const UNIT_FILE = `/etc/systemd/system/${UNIT}`
+export const UNIT_FILE: string = `/etc/systemd/system/${UNIT}`
 const NOBODY = 65_534
 const SHOWN_LOG_LINES = 10
 export const SERVICE_LOG = 'journalctl -u polycast'
@@ -72,10 +72,10 @@ export function settingsOfUnit(shown: string): AgentSettings | undefined {
 }
 
 /** Makes the user, the configuration and the unit, each unless it exists. Returns the new files. Errors: service-failed. */
-export async function installService(): Promise<string[]> {
+export async function installService(command: readonly string[] = ownCommand()): Promise<string[]> {
   try {
     await run('systemd-sysusers', '--inline', 'u polycast - "Polycast agent" /var/lib/polycast')
-    const files = { [SYSTEM_CONFIG]: await shipped('agent.yaml'), [UNIT_FILE]: unitFor(await shipped(UNIT), ownCommand()) }
+    const files = { [SYSTEM_CONFIG]: await shipped('agent.yaml'), [UNIT_FILE]: unitFor(await shipped(UNIT), command) }
     const written: string[] = []
     for (const [file, text] of Object.entries(files)) if (await createFile(file, text)) written.push(file)
     await run('systemctl', 'daemon-reload')

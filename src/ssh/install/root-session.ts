@@ -1,0 +1,29 @@
+/** Starts a second process of Polycast on a host, as root. The login user's process calls it as the operator calls a host. */
+import { mkdtemp, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { ownCommand } from '../../agent/operations/setup/own-command.ts'
+import { shellWord } from '../../core/lib/escaped-text.ts'
+import { endText, HostSession } from '../connection/host-session.ts'
+import { RemoteShell } from '../connection/remote-shell.ts'
+import type { HostContext } from '../host/host-context.ts'
+import { copyRunningProgram } from '../program/running-program.ts'
+import { notSetUp } from './run-on-host.ts'
+
+/** The process ends with this one. Errors: host-not-set-up, ssh-failed, ssh-lost. */
+export async function startAsRoot({ version, atEnd }: HostContext, name: string): Promise<HostSession> {
+  // This command takes the place of ssh, and ignores the arguments for it.
+  const shell = new RemoteShell({ name, host: 'sudo', user: undefined, port: undefined }, `sudo -n -H sh -c 'cd /; exec sh' sh`)
+  atEnd(() => shell.close())
+  await shell.logIn()
+  // Root must leave no compiled code in the user's cache.
+  const start = (command: readonly string[]) =>
+    HostSession.start(shell, `NODE_DISABLE_COMPILE_CACHE=1 ${command.map(shellWord).join(' ')}`, version)
+  let started = await start(ownCommand())
+  if (started instanceof HostSession) return started
+  // Root usually cannot read a home on NFS.
+  const folder = await mkdtemp('/var/tmp/polycast-install-')
+  atEnd(() => rm(folder, { recursive: true, force: true }))
+  started = await start((await copyRunningProgram(join(folder, 'program'))).command)
+  if (started instanceof HostSession) return started
+  throw notSetUp(`with sudo, Polycast ${endText(started)}`, 'Name a folder that root can read with --ssh-cache')
+}
