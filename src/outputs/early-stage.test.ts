@@ -111,7 +111,7 @@ test('an output writes anew if the order, the destination or the staged files ha
     const bed = makeBed(context)
     const { stage, finish } = bed.begin()
     finish()
-    await stage.tree()
+    await stage.whenStaged()
     assert.equal(await bed.output(stage, change(bed) ?? {}), name !== 'nothing', name)
   }
 })
@@ -140,7 +140,7 @@ test('an output that removes the files of the machine does not take a stage in i
   fs.mkdirSync(bed.site)
   const { stage, finish } = bed.begin()
   finish()
-  await stage.tree()
+  await stage.whenStaged()
   assert.equal(await bed.output(stage, { placing: { delete: true } }), true)
 })
 

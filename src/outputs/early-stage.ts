@@ -1,6 +1,6 @@
 /**
  * Stages a directory while its content still arrives, if the destination is missing or empty. Nothing at such a destination depends on the
- * content's bytes, so the plan is known as soon as the tree is.
+ * content's bytes, so the plan is known as soon as the tree is. A single file is staged too, once its first bytes differ from the old one's.
  *
  * The output makes its own plan later, and takes the staged entries only if that is the same. So an early stage decides nothing: whenever
  * it fails or is dropped, the output does all the work itself, and reports the errors.
@@ -86,8 +86,8 @@ export class EarlyStage {
   }
 
   /** Waits until all is staged, and gives the content's tree. Undefined if the stage has failed. */
-  async tree(): Promise<Tree | undefined> {
-    return (await this.#staged)?.tree
+  whenStaged(): Promise<Pick<Staged, 'tree'> | undefined> {
+    return this.#staged
   }
 
   /** The staged entries, if they are exactly those that an output's steps make. */
@@ -96,7 +96,10 @@ export class EarlyStage {
     if (staged === undefined || this.#isStopped) return undefined
     const { staging } = staged
     const termsOf = ({ rights, placing, spared }: Job): unknown => [rights, placing.times, placing.delete === true, spared]
-    const [made, wanted] = [staged.steps, steps].map((all) => all.filter(({ action }) => action === 'make')) as [Step[], Step[]]
+    const [made, wanted] = [staged.steps, steps].map((all) => all.filter(({ action }) => action === 'make').map(withoutRecord)) as [
+      Step[],
+      Step[],
+    ]
     if (made.length === 0 || !isDeepStrictEqual([termsOf(staged.job), made], [termsOf(job), wanted])) return undefined
     this.#isTaken = true
     return staging
@@ -127,10 +130,11 @@ export class EarlyStage {
     await atDestination(dest, options, async (place) => {
       const path = shownPath(place, '')
       await outputTurns.at(path, async () => void EarlyStage.#begun.set(this, path))
-      if (this.#isStopped || !(await isVacant(place, options))) return
+      if (this.#isStopped || (tree !== undefined && !(await isVacant(place, options)))) return
       await withJob(place, this.#source, tree, options, host, async (job) => {
         const plan = await makePlan(job)
         const { steps } = plan
+        if (tree === undefined && steps[0]?.action !== 'make') return
         const bytes = job.source.totalBytes + BLOCK_BYTES * job.entries.count
         if (!(await this.#room.admit(this, steps[0]!.action === 'make' ? place.parent.real : path, bytes))) return
         await checkFeasible(job, plan)
@@ -150,6 +154,11 @@ export class EarlyStage {
       })
     })
   }
+}
+
+/** The record has ids that an arriving content does not know yet, and it does not affect the staged entry. */
+function withoutRecord(step: Step): Step {
+  return { ...step, record: undefined }
 }
 
 /** An order that removes the machine's files would take the staging directory in an empty destination for one of those. */

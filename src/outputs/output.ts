@@ -92,9 +92,9 @@ class Output {
   }
 
   async write(): Promise<Written> {
-    this.#tree = await this.#early?.tree()
-    // A stage without a tree has failed.
-    if (this.#tree === undefined) [this.#early, this.#tree] = [undefined, await readTree(this.#source)]
+    const staged = await this.#early?.whenStaged()
+    if (staged === undefined) this.#early = undefined
+    this.#tree = staged?.tree ?? (await readTree(this.#source))
     try {
       for (let disturbances = 0; ; await this.#place.directories.close()) {
         if (await this.#lock.isTaken()) await this.#lock.take()
@@ -166,7 +166,7 @@ async function carryOut(job: Job, plan: Plan, lock: OutputLock, staged?: Staging
     await source.detach?.(rangesOf(job, steps, 'fill'), true)
     const [first] = steps
     // Neither of these ways takes room.
-    if (source.treeBytes === 0 && first?.action === 'make') {
+    if (staged === undefined && source.treeBytes === 0 && first?.action === 'make') {
       if (await staging.cloneFile(first)) return { method: 'reflink', files: await commit() }
       if (await takeCopy(job, first, staging))
         return { method: 'move', files: await commit({ ...plan, steps: [{ ...first, action: 'given' }] }) }

@@ -144,9 +144,9 @@ export class StoreOperations extends Forwarder<OfStore> {
   }
 
   /**
-   * Stages the files of a directory that is being fetched, for an `output` with the same arguments. That pays only at a new destination
-   * with room and memory to spare, and nothing is done elsewhere. Resolves once an output has taken the files, or the signal has had
-   * them removed.
+   * Stages the files of a content that is being fetched, for an `output` with the same arguments. That pays only for a new directory or a
+   * large file on another disk, with room and memory to spare; nothing is done otherwise. Resolves once an output has taken the files, or
+   * the signal has had them removed.
    */
   async stageEarly(swarmId: string, dest: string, request: OutputRequest, signal: AbortSignal): Promise<void> {
     const stored = await this.#joined(swarmId, signal)

@@ -1,8 +1,10 @@
-/** Writes one content to paths of the machine: early, while a directory arrives, and when it is complete. */
-import { resolve } from 'node:path'
+/** Writes one content to paths of the machine: early, while it arrives, and when it is complete. */
+import { rename } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { canShareBlocks } from '../../../outputs/disk/shared-blocks.ts'
 import type { EarlyStage } from '../../../outputs/early-stage.ts'
 import { isPolycastError } from '../../base/errors.ts'
-import { rethrow, unlessNoSpace } from '../../base/errno.ts'
+import { errnoOf, rethrow, unlessNoSpace } from '../../base/errno.ts'
 import { onAbort } from '../../base/waiting.ts'
 import type { ContentHost } from './content-host.ts'
 import { ArrivingContent } from './placed/arriving-content.ts'
@@ -14,6 +16,8 @@ import { readStamp } from './content-sync.ts'
 
 /** A shorter directory has arrived before an early stage could begin. */
 const MIN_EARLY_BYTES = 1024 * 1024
+/** A shorter file is copied in a moment. */
+export const MIN_EARLY_FILE_BYTES = 64 * 1024 * 1024
 
 export class ContentOutput<Content extends ContentCore> {
   /** An output is renaming the files that hold the bytes. */
@@ -31,9 +35,11 @@ export class ContentOutput<Content extends ContentCore> {
 
   async stageEarly(dest: string, options: OutputOptions, signal: AbortSignal): Promise<void> {
     const content = this.#content
-    if (content.isRemoved || this.early !== undefined || content.placedAt !== undefined || content.isComplete) return
+    const isTooLate = (): boolean => content.isRemoved || this.early !== undefined || content.placedAt !== undefined || content.isComplete
+    if (isTooLate()) return
     const { treeBytes, expectedBytes = 0 } = content.manifest
-    if (treeBytes === 0 || expectedBytes < MIN_EARLY_BYTES) return
+    if (expectedBytes < (treeBytes === 0 ? MIN_EARLY_FILE_BYTES : MIN_EARLY_BYTES)) return
+    if (treeBytes === 0 && (!(await mustBeCopied(content.directory, dirname(dest))) || isTooLate())) return
     // The stage's chunks are claimed without a change of the data file.
     this.#sync.cleanStamp = undefined
     const source = new ArrivingContent(content, this.#host)
@@ -122,4 +128,10 @@ export class ContentOutput<Content extends ContentCore> {
     content.stamp = undefined
     await this.#sync.finishNow()
   }
+}
+
+/** Whether a file can be neither renamed nor cloned between two directories. Linux compares their mounts before it looks for the file. */
+async function mustBeCopied(from: string, to: string): Promise<boolean> {
+  const errno = await rename(join(from, 'no-such-file'), join(to, 'no-such-file')).catch(errnoOf)
+  return errno === 'EXDEV' && !((await canShareBlocks(from)) && (await canShareBlocks(to)))
 }

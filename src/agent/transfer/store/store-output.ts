@@ -40,7 +40,9 @@ export function beginEarlyStage(
   host: OutputHost,
   room: RoomForStages,
 ): EarlyStage {
-  return new EarlyStage(source, dest, options, { ...host, followCopy, records: undefined }, room)
+  // A directory is staged only at a vacant place. A file may replace another, whose record decides about its rights.
+  const records = source.treeBytes === 0 ? host.records : undefined
+  return new EarlyStage(source, dest, options, { ...host, followCopy, records }, room)
 }
 
 /**

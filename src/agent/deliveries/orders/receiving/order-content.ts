@@ -121,7 +121,7 @@ export class OrderContent {
     return result
   }
 
-  /** Has a directory's files staged while its fetch, which has just begun, is running. `write` takes them. */
+  /** Has a content's files staged while its fetch, which has just begun, is running. `write` takes them. */
   stageEarly({ path, roots }: ReleasePlace): void {
     const { dataPlane, log } = this.parts
     const { id, ticket, isRepair } = this.record

@@ -2,6 +2,7 @@
  * Reserves the memory for writing directories. An early stage only saves time, so it does not wait for memory: it begins only if that is
  * free. Its output takes the reservation over.
  */
+import { MIN_EARLY_FILE_BYTES } from '../../store/content-output.ts'
 import { listBytes, requireMemoryForChanges } from '../../../base/directory-memory.ts'
 import { Reservation } from '../../../base/memory/reservation.ts'
 import { spareMemoryBytes } from '../../../base/process-limits.ts'
@@ -33,7 +34,8 @@ export class OutputMemory {
 
   /** Runs `stage`, and holds its memory until a while after `fetched` has resolved. Rejects with `overloaded` if the memory is not free. */
   async forStage({ id, manifest }: StoredContent, fetched: Promise<unknown>, stage: () => Promise<void>): Promise<void> {
-    if (manifest.treeBytes === 0 || this.#stages.has(id)) return
+    const isSmallFile = manifest.treeBytes === 0 && (manifest.expectedBytes ?? 0) < MIN_EARLY_FILE_BYTES
+    if (isSmallFile || this.#stages.has(id)) return
     const memory = new Reservation(this.#host.budget)
     const release = (): void => void (this.#stages.get(id) === memory && this.#take(id)?.release())
     this.#stages.set(id, memory)
