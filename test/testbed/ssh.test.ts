@@ -96,6 +96,17 @@ test('hosts that fail get their causes, and a closed one gets its copy through s
     assert.ok(sentBytes() - before > SIZE / 4)
   })
 
+  await t.test('a file that passes through the disk of its destination resumes after Ctrl-C', async () => {
+    source(hosts, 'long', 4 * SIZE)
+    const send = ['send', 'long', '--ssh', 'web1', '--dest', '/srv/', '--json']
+    const running = hosts.start(0, ['polycast', ...send, '--rate', '500kB/s'])
+    await until('web1 has a part', () => /"haveBytes":\d{7}/.test(running.printed()))
+    running.kill('SIGINT')
+    await running.result
+    assert.ok(receiptsOf(await hosts.polycast(...send), 0)['web1']!.reusedBytes > 0)
+    assert.doesNotMatch(await hosts.must(1, 'ls -A /srv'), /polycast/)
+  })
+
   await t.test('an unknown host key is refused', async () => {
     const result = await hosts.polycast('send', name, '--ssh', 'web2', '--json', '--ssh-command', 'ssh -o UserKnownHostsFile=/dev/null')
     assert.equal(receiptsOf(result, 3)['web2']!.error!.params['variant'], 'host-key')

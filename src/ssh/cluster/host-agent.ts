@@ -2,10 +2,8 @@
 import { once } from 'node:events'
 import { createServer, type AddressInfo } from 'node:net'
 import { resolve } from 'node:path'
-import type { Worker } from 'node:worker_threads'
 import type { TrustMaterial } from '../../agent/base/certificates/material.ts'
 import { Queues } from '../../agent/base/queues.ts'
-import { startGossipThread } from '../../agent/cluster/gossip/gossip-thread.ts'
 import type { ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
 import type { HostContext } from '../host/host-context.ts'
 import { closePort } from '../host/peer-port.ts'
@@ -31,17 +29,17 @@ interface Membership extends SitePlace {
 }
 
 /** A process has one agent. Its hooks include those of earlier releases, which an undo runs. */
-let prepared: AgentWishes & { readonly dataDirectory: string; readonly gossipThread: Worker }
+let prepared: AgentWishes & { readonly dataDirectory: string }
 let releases: readonly ArchivedRelease[] = []
+let isUnfinished = false
 const writes = new Queues()
 
 /** Does the part of the start that needs no other host. Returns the releases that this host knows. Errors: host-unfit. */
 export async function prepareAgent(host: HostContext, wishes: AgentWishes): Promise<readonly ArchivedRelease[]> {
-  const gossipThread = startGossipThread()
   const state = await claimState(wishes)
-  host.atEnd(() => state.release())
+  host.atEnd(() => state.release(isUnfinished))
   const log = wishes.releaseDest === undefined ? undefined : await readReleaseLog(wishes.releaseDest)
-  prepared = { ...wishes, hooks: { ...log?.hooks, ...wishes.hooks }, dataDirectory: state.dataDirectory, gossipThread }
+  prepared = { ...wishes, hooks: { ...log?.hooks, ...wishes.hooks }, dataDirectory: state.dataDirectory }
   // A first release makes its destination only after its entry has come, and the operator may be gone by then.
   host.atEnd(() => keepReleases(host, releases))
   return log?.entries ?? []
@@ -49,7 +47,7 @@ export async function prepareAgent(host: HostContext, wishes: AgentWishes): Prom
 
 /** A host that is alone at its site opens no port to the network. Errors: those of `startAgent`. */
 export async function startHostAgent(host: HostContext, { site, address = LOOPBACK, port, material, now }: Membership): Promise<void> {
-  const { name, dataDirectory, hooks, hookTimeout, gossipThread } = prepared
+  const { name, dataDirectory, hooks, hookTimeout } = prepared
   const clockOffsetMs = now - Date.now()
   const server = createServer({ noDelay: true }, host.carry)
   await Promise.all([once(server.listen(0, LOOPBACK), 'listening'), closePort()])
@@ -63,9 +61,14 @@ export async function startHostAgent(host: HostContext, { site, address = LOOPBA
       ...(hookTimeout !== undefined && { 'hook-timeout': hookTimeout }),
     },
     temporary: { material, host: { entrance, site, clockOffsetMs } },
-    ...{ gossipThread, version: host.version, onFatal: host.crash },
+    version: host.version,
+    onFatal: host.crash,
   })
   host.atEnd(() => agent.stop())
+  host.atEnd(async () => {
+    const contents = await agent.services.node.dataPlane.contents()
+    isUnfinished = contents.length > 0 && contents.every(({ state }) => state !== 'complete')
+  })
 }
 
 /** Writes the entries of this command to the log of their destination. Errors: dest-not-writable, no-space. */

@@ -5,6 +5,7 @@
  *     PLACE/MACHINE.N/lock    held for the length of a command; a second command at the same time takes the next N
  *     PLACE/MACHINE.N/data    the data directory
  */
+import { existsSync } from 'node:fs'
 import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
@@ -32,8 +33,8 @@ export interface StateWishes {
 
 export interface StateFolder {
   readonly dataDirectory: string
-  /** To be called once the agent has stopped. */
-  release(): Promise<void>
+  /** To be called once the agent has stopped. `isUnfinished`: it has a part of a content. */
+  release(isUnfinished?: boolean): Promise<void>
 }
 
 /** Errors: host-unfit. */
@@ -41,9 +42,10 @@ export async function claimState({ name, cacheFolder, isCleaning, file }: StateW
   const own = `polycast-state-${process.getuid?.()}`
   const bases = cacheFolder === undefined ? ['/var/tmp', tmpdir(), userCache(), '/dev/shm'] : [cacheFolder]
   const places = bases.map((base) => resolve(base, own))
-  // A file that fits nowhere else may fit on the disk of its destination. That folder does not outlast the command.
+  // A file that fits nowhere else may fit on the disk of its destination. That folder stays only for a delivery that is to resume.
   const beside = file && resolve(dirname(file.dest), `.${own}`)
   const tries = [
+    ...(beside !== undefined && existsSync(beside) ? [{ place: beside, bytes: 0 }] : []),
     ...(file === undefined ? [] : [...places.slice(0, 3), beside!].map((place) => ({ place, bytes: file.bytes }))),
     ...places.map((place) => ({ place, bytes: 0 })),
   ]
@@ -56,8 +58,8 @@ export async function claimState({ name, cacheFolder, isCleaning, file }: StateW
       const dataDirectory = join(slot, 'data')
       await mkdir(dataDirectory, { recursive: true })
       await forgetCluster(dataDirectory)
-      const removed = [...(isCleaning ? places : []), ...(place === beside ? [place] : [])]
-      const release = async (): Promise<void> => {
+      const release = async (isUnfinished = false): Promise<void> => {
+        const removed = isCleaning ? [...places, place] : place === beside && !isUnfinished ? [place] : []
         await forgetCluster(dataDirectory).finally(() => lock.release())
         for (const one of removed) await removeIdleSlots(one)
       }

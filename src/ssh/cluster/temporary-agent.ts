@@ -1,13 +1,15 @@
 /** Runs an agent inside this process, for the length of one command. It reads no configuration file, and no variable of Polycast. */
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
-import type { Worker } from 'node:worker_threads'
 import type { TemporaryParts } from '../../agent/agent-context.ts'
 import { startAgent, type Agent } from '../../agent/agent.ts'
 import type { PolycastError } from '../../agent/base/errors.ts'
 import { LogTally } from '../../agent/base/monitoring/log-tally.ts'
 import { createLogger } from '../../agent/base/monitoring/log.ts'
 import { limitGarbage } from '../../agent/base/threads/garbage-limit.ts'
+import { serveHere } from '../../agent/base/threads/serve-thread.ts'
+import { GossipNode } from '../../agent/cluster/gossip/gossip-node.ts'
+import type { GossipOwner, GossipWorkerOptions } from '../../agent/cluster/gossip/gossip-protocol.ts'
 import { LogRing } from '../../agent/cluster/serf-rpc/log-tap.ts'
 import { loadConfig } from '../../agent/operations/config/load.ts'
 import type { RawValue } from '../../agent/operations/config/option-kinds.ts'
@@ -22,7 +24,6 @@ export interface TemporaryOptions {
   /** As for `polycast agent`. */
   readonly flags: Readonly<Record<string, RawValue>>
   readonly temporary: TemporaryParts
-  readonly gossipThread: Worker
   readonly version: string
   readonly onFatal: (error: PolycastError) => void
 }
@@ -34,6 +35,10 @@ export async function startTemporaryAgent({ flags, ...options }: TemporaryOption
   const destination = createWriteStream(join(config.dataDirectory, 'agent.log')).on('error', () => undefined)
   const agent = await startAgent({
     ...{ ...options, config, isAddressGiven: true, logRing: new LogRing(), logTally: new LogTally() },
+    // Gossip has no probes to answer in time here, so it needs no thread of its own.
+    gossipThread: serveHere<GossipWorkerOptions, GossipOwner>(
+      (settings, owner) => new GossipNode(settings, (events) => owner.tell('receive', events)),
+    ),
     log: createLogger({ level: config.logLevel, format: 'text', destination }),
     support: () => Promise.resolve({ config: '', log: [] }),
     onLeave: () => undefined,

@@ -8,7 +8,6 @@ import { parseAddress } from '../../agent/base/addresses.ts'
 import { asPolycastError, fail, type PolycastError } from '../../agent/base/errors.ts'
 import { awakeClock } from '../../agent/base/time/clock.ts'
 import { onAbort, unlessAborted, within } from '../../agent/base/waiting.ts'
-import { startGossipThread } from '../../agent/cluster/gossip/gossip-thread.ts'
 import type { ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
 import type { HostSession } from '../connection/host-session.ts'
 import { freeName } from '../host-list.ts'
@@ -91,7 +90,6 @@ export class TemporaryCluster {
     const { targets, version, isCleaning, onFatal } = this.#settings
     const name = freeName('operator', new Set(targets.map((target) => target.name)))
     this.#state = await claimState({ name: 'this machine', cacheFolder: undefined, isCleaning })
-    const gossipThread = startGossipThread()
     const { startTemporaryAgent } = await import('./temporary-agent.ts')
     this.#seed = await startTemporaryAgent({
       flags: { name, data: this.#state.dataDirectory, seed: 'true', bind: '127.0.0.1', 'swarm-port': '0' },
@@ -100,7 +98,8 @@ export class TemporaryCluster {
         membership: (gossip) => this.#lost.over(gossip),
         earlierReleases: () => this.history,
       },
-      ...{ gossipThread, version, onFatal },
+      version,
+      onFatal,
     })
     const { calls, records } = this.#seed.services.node
     calls.onChange((member) => this.#joins.get(member.name)?.())

@@ -118,7 +118,7 @@ export class RemoteShell {
   async handOver(commandLine: string): Promise<Pipes | ScriptResult> {
     // The shell keeps the program's error output, and prints it when the program has ended.
     const running = `{ errors=$(${commandLine} ${this.#mark}:ready 2>&1 >&3 3>&-); code=$?; } 3>&1`
-    this.#send(`${STOP_WRITING}; ${running}; printf '%s\\n' "$errors"; (exit $code)`)
+    this.#send(`${STOP_WRITING}; ${running}; ${KEEP_WRITING}; printf '%s\\n' "$errors"; (exit $code)`)
     const { word, output } = await this.#until(String.raw`ready|\d+`)
     if (word !== 'ready') return { code: Number(word), output }
     return { input: this.#ssh.stdout.off('data', this.#hear).pause(), output: this.#ssh.stdin }

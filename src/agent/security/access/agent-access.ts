@@ -13,13 +13,13 @@ import type { OrderGuardOptions } from './order-guard.ts'
 export class AgentAccess {
   readonly api: ApiAccess
   readonly orders: OrderGuard
-  #context: SecureContext
+  #check: PeerCheck
   #certificate: string
 
   constructor(dataDirectory: string, material: TrustMaterial, options: OrderGuardOptions) {
     this.api = new ApiAccess(dataDirectory, material, options.now)
     this.orders = new OrderGuard(material, options)
-    this.#context = new PeerCheck(material).context()
+    this.#check = new PeerCheck(material)
     this.#certificate = material.certificate
   }
 
@@ -29,13 +29,13 @@ export class AgentAccess {
   }
 
   /** The TLS context with which the API answers other machines. */
-  readonly context = (): SecureContext => this.#context
+  readonly context = (): SecureContext => this.#check.context()
 
   /** Switches to new certificates. */
   use(material: TrustMaterial): void {
     this.api.use(material)
     this.orders.use(material)
     this.#certificate = material.certificate
-    this.#context = new PeerCheck(material).context()
+    this.#check = new PeerCheck(material)
   }
 }
