@@ -44,7 +44,10 @@ test('too many hosts are refused before they are listed', () => {
 })
 
 test('any text is refused, or gives distinct names and hosts that are no options', () => {
-  const text = fc.string({ unit: fc.constantFrom('a', 'B', '1', '02', '[1-2]', '[', ']', '-', ':', '::', '@', ',', '.', '%', ' ', "'"), maxLength: 6 })
+  const text = fc.string({
+    unit: fc.constantFrom('a', 'B', '1', '02', '[1-2]', '[', ']', '-', ':', '::', '@', ',', '.', '%', ' ', "'"),
+    maxLength: 6,
+  })
   const holds = (entries: string[]): boolean => {
     try {
       const all = targets(...entries)

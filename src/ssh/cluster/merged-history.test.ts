@@ -20,7 +20,11 @@ function targetOf(logs: Record<string, ArchivedRelease[]>): string | undefined {
 }
 
 test('an entry belongs to the hosts that have it, and its latest account counts', () => {
-  const history = merged({ a: [release(1), release(2, { verdict: 'running', hasEnded: false })], b: [release(1), release(2)], c: [release(1)] })
+  const history = merged({
+    a: [release(1), release(2, { verdict: 'running', hasEnded: false })],
+    b: [release(1), release(2)],
+    c: [release(1)],
+  })
   assert.deepEqual(history, [release(1, { dest: '/srv/app' }), release(2, { dest: '/srv/app', selector: 'name=a,name=b' })])
 })
 

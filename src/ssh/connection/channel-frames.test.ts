@@ -28,12 +28,18 @@ test('frames come out as they went in however the stream is cut, and text after 
 
 test('a damaged stream gives only frames that it contains', () => {
   fc.assert(
-    fc.property(fc.array(frame, { minLength: 1 }), fc.nat(), fc.nat(255), fc.integer({ min: 1, max: 99 }), (frames, at, byte, pieceBytes) => {
-      const stream = encode(frames)
-      stream[at % stream.length] = byte
-      const again = encode(decode(stream, pieceBytes).frames)
-      assert.deepEqual(again, stream.subarray(0, again.length))
-    }),
+    fc.property(
+      fc.array(frame, { minLength: 1 }),
+      fc.nat(),
+      fc.nat(255),
+      fc.integer({ min: 1, max: 99 }),
+      (frames, at, byte, pieceBytes) => {
+        const stream = encode(frames)
+        stream[at % stream.length] = byte
+        const again = encode(decode(stream, pieceBytes).frames)
+        assert.deepEqual(again, stream.subarray(0, again.length))
+      },
+    ),
     { numRuns: 1000 },
   )
 })

@@ -10,14 +10,21 @@ import { Channels, WINDOW_BYTES } from './channels.ts'
 /** A socket that collects what is written to it, unless it is corked. */
 function socket() {
   const written: Buffer[] = []
-  const write = (bytes: Buffer, _encoding: unknown, done: () => void): void => void (written.push(bytes), done())
+  const write = (bytes: Buffer, _encoding: unknown, done: () => void): void => {
+    written.push(bytes)
+    done()
+  }
   return Object.assign(new Duplex({ read: () => undefined, write }), { written })
 }
 
 function pair(t: TestContext, ...accepted: Duplex[]) {
   const [up, down] = [new PassThrough(), new PassThrough()]
   const heard: unknown[] = []
-  const owner = { onMessage: (one: unknown) => heard.push(one), connect: () => accepted.shift(), onBroken: (why: string) => heard.push(why) }
+  const owner = {
+    onMessage: (one: unknown) => heard.push(one),
+    connect: () => accepted.shift(),
+    onBroken: (why: string) => heard.push(why),
+  }
   const [host, operator] = [new Channels({ input: down, output: up }, owner), new Channels({ input: up, output: down }, owner)]
   t.after(() => [host, operator].forEach((end) => end.close()))
   return { host, up, heard }
