@@ -1,6 +1,7 @@
 /**
  * Stages a directory while its content still arrives, if the destination is missing or empty. Nothing at such a destination depends on the
- * content's bytes, so the plan is known as soon as the tree is. A single file is staged too, once its first bytes differ from the old one's.
+ * content's bytes, so the plan is known as soon as the tree is.
+ * A single file is staged too, once it is known to differ from the old one.
  *
  * The output makes its own plan later, and takes the staged entries only if that is the same. So an early stage decides nothing: whenever
  * it fails or is dropped, the output does all the work itself, and reports the errors.
