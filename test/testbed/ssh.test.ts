@@ -145,16 +145,19 @@ test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t)
     await untilQuiet(hosts, 0, 1, 2)
   })
 
-  await t.test('a rollout whose operator is killed halfway can be undone', async () => {
+  await t.test('a rollout whose operator is killed halfway finishes its hook, and can be undone', async () => {
     await hosts.must(0, 'mkdir app; echo one >app/version')
     receiptsOf(await start('send', 'app', '--release', '--id', 'v1').result, 0)
     await hosts.must(0, 'echo two >app/version')
     assert.match((await start('send', 'app', '--release', '--id', 'v1').result).stdout, /already know a release v1/)
-    const hook = '[ $(hostname) = web1 ] || [ -e ~/waits ] || { touch ~/waits; sleep 999; }'
+    const hook = '[ $(hostname) = web1 ] || [ -e ~/waits ] || { touch ~/waits; until [ -e ~/go ]; do sleep 0.1; done; false; }'
     const running = start('send', 'app', '--release', '--batch', '1', '--then', hook)
     await until('the hook of web2 runs', () => existsSync(hosts.at(2, '/home/deploy/waits')))
     running.kill('SIGKILL')
-    await untilQuiet(hosts, 0, 1, 2)
+    await untilQuiet(hosts, 1)
+    await hosts.must(2, 'touch /home/deploy/go')
+    await untilQuiet(hosts, 0, 2)
+    assert.equal(await hosts.must(2, 'cat /home/deploy/app/current/version'), 'one\n', 'the failed hook has switched web2 back')
     receiptsOf(await start('undo', 'app').result, 0)
     for (const host of [1, 2]) assert.equal(await hosts.must(host, 'cat /home/deploy/app/current/version'), 'one\n')
   })

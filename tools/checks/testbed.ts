@@ -14,6 +14,8 @@ const COMMANDS = ['ip', 'tc', 'nft', 'nsenter', 'ping', 'curl']
 const GROUPS = [
   // These wait for a state, and count neither bytes nor packets.
   ['addresses', 'discovery', 'doctor', 'partition', 'reach', 'secured', 'serf'],
+  // These depend on no datagram and no timing.
+  ['ssh', 'ssh-up'],
   // These leave the cores mostly idle.
   ['gossip', 'lan', 'up'],
 ]

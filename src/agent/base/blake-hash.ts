@@ -7,6 +7,8 @@
 import type * as BlakeHash from '@napi-rs/blake-hash'
 import { loadAddon } from '../../outputs/disk/addons.ts'
 
+export const HASH_PACKAGE = '@napi-rs/blake-hash'
+
 const loaded = load()
 
 export const blake3UrlSafeBase64: typeof BlakeHash.blake3UrlSafeBase64 = loaded.blake3UrlSafeBase64
@@ -15,7 +17,7 @@ export type Blake3Hasher = BlakeHash.Blake3Hasher
 
 function load(): typeof BlakeHash {
   try {
-    return loadAddon('@napi-rs/blake-hash') as typeof BlakeHash
+    return loadAddon(HASH_PACKAGE) as typeof BlakeHash
   } catch (cause) {
     throw new Error('@napi-rs/blake-hash cannot be loaded from the installation', { cause })
   }

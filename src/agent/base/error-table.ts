@@ -1498,7 +1498,7 @@ export const ERRORS = {
 
   // Hosts that are reached by ssh.
   'ssh-failed': {
-    message: 'ssh could not log in to {host}: {reason}.',
+    message: 'The login to {host} has failed: {reason}.',
     advice: 'Check that ssh -o BatchMode=yes HOST true works from this machine.',
     variants: {
       'host-key': { advice: 'Log in once with ssh and check the host key, or add the key to known_hosts.' },
@@ -1509,11 +1509,11 @@ export const ERRORS = {
       dropped: { advice: 'The host or a jump host drops connections. Look at the log of its sshd, and at its MaxStartups.' },
       silent: { advice: 'Check that the host is up, and that its login scripts ask nothing. --ssh-timeout allows more time.' },
       'no-shell': {
-        message: 'ssh could not start a shell on {host}: {reason}.',
-        advice: 'The account must be able to run sh. One that is limited to sftp or to a forced command cannot be used.',
+        message: 'No shell has started on {host}: {reason}.',
+        advice: 'The account must be able to run sh with input. A limit to sftp, a forced command, ssh -n and StdinNull prevent that.',
       },
       local: {
-        message: 'ssh could not be started for {host}: {reason}.',
+        message: 'The ssh command could not be started for {host}: {reason}.',
         advice: 'Check that ssh or the program of --ssh-command is installed here, and that ulimit -n and -u allow for all hosts.',
       },
     },

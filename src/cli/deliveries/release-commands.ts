@@ -13,9 +13,9 @@ export async function showReleases(context: Context, dest: string | undefined): 
   context.report(list, () => (dest === undefined ? overview(list.destinations) : list.destinations.map(details).join('\n')))
 }
 
-/** After a cancel, the receipts do not tell which release a member runs. So the members are asked. Never rejects. */
-export async function tellWhoRunsWhat(context: Context, { id, state, isRelease, isDryRun, members }: DeliveryInfo): Promise<void> {
-  if (context.isJson || state !== 'cancelled' || isRelease !== true || isDryRun === true) return
+/** After a release was broken off, the receipts do not tell which release a member runs. So the members are asked. Never rejects. */
+export async function tellWhoRunsWhat(context: Context, { id, isRelease, isDryRun, members }: DeliveryInfo): Promise<void> {
+  if (context.isJson || isRelease !== true || isDryRun === true) return
   const asking = context.api.json('GET /v1/releases', { query: { dest: id }, signal: AbortSignal.timeout(ASKING_MS) })
   const list = await asking.catch(() => undefined)
   const { releases, members: asked = [] } = list?.destinations[0] ?? { releases: [] }

@@ -25,7 +25,7 @@ export interface UndoOptions {
 export async function cancelDelivery(context: Context, given: string): Promise<void> {
   const delivery = await withNamed(context, given, (id) => context.api.json('DELETE /v1/deliveries/{id}', { path: { id } }))
   tell(context, delivery)
-  await tellWhoRunsWhat(context, delivery)
+  if (delivery.state === 'cancelled') await tellWhoRunsWhat(context, delivery)
 }
 
 /** `deliveries pause`. */

@@ -58,7 +58,10 @@ export function addSend(program: Command): void {
     .option('--release', 'members write it to a folder below DEST/releases, and switch the link DEST/current to it')
     .option('--keep <count>', 'number of releases to keep on each member; 3 by default')
     .option('--shared <path>', 'link this path of a release to DEST/shared; end a directory with a slash; may be repeated', collect)
-    .option('--before <hook>', 'run this hook in the folder of a release before the switch; if it fails, the member does not switch')
+    .option(
+      '--before <hook>',
+      'run this hook in the folder of a release before the switch; if it fails, the member does not switch; with --ssh, a command',
+    )
     .option('--then <hook>', "run this hook from each member's configuration once the content is in place; with --ssh, a command")
     .option('--batch <sizes>', BATCH_HELP)
     .option('--max-failed <count>', MAX_FAILED_HELP)

@@ -10,8 +10,8 @@ import { TemporaryCluster, type ClusterSettings } from '../../ssh/cluster/tempor
 import { milliseconds } from '../arguments/duration.ts'
 import { keepKeys } from '../arguments/source-flags.ts'
 import { Context, type CommonOptions } from '../client/context.ts'
-import { asFailure, explain, failure, hasCode, INTERRUPTED } from '../client/failure.ts'
-import { showReleases } from '../deliveries/release-commands.ts'
+import { asFailure, explain, Failure, failure, hasCode, INTERRUPTED } from '../client/failure.ts'
+import { showReleases, tellWhoRunsWhat } from '../deliveries/release-commands.ts'
 import { orderUndo, type UndoOptions } from '../deliveries/steering-commands.ts'
 import { follow, sendOrderOf, type SendOptions } from '../send/send.ts'
 import { confirmIfEmpty, refuseEmptyRelease, warnOfIdleFlags } from '../send/source-checks.ts'
@@ -79,7 +79,12 @@ function atDestination(
 async function withOwnContext(flags: Flags, run: (context: Context) => Promise<number>): Promise<number> {
   const context = await Context.overSsh(flags, SSH_ADVICE)
   return run(context)
-    .catch((error: unknown) => (context.interrupted.aborted ? INTERRUPTED : Promise.reject(error)))
+    .catch(async (error: unknown) => {
+      if (context.interrupted.aborted) return INTERRUPTED
+      const { body } = await asFailure(error)
+      const advice = SSH_ADVICE[body.code]
+      throw advice === undefined ? error : new Failure({ ...body, advice })
+    })
     .finally(() => context.close())
 }
 
@@ -90,13 +95,13 @@ async function inCluster(
   job: Job,
   run: (cluster: TemporaryCluster, timeoutMs: number) => Promise<number>,
 ): Promise<number> {
-  const { hookTimeout } = flags
-  await milliseconds('--hook-timeout', hookTimeout)
+  const hookTimeoutMs = await milliseconds('--hook-timeout', flags.hookTimeout ?? '60s')
+  if (hookTimeoutMs < 100) throw await failure('usage', { reason: '--hook-timeout must be at least 100ms.' })
   const timeoutMs = (await milliseconds('--timeout', flags.timeout)) ?? 0
   const settings = await hostSettings(context, flags)
   const endsAt = performance.now() + timeoutMs
   const fatal = new AbortController()
-  const cluster = new TemporaryCluster({ ...settings, ...job, hookTimeout, onFatal: (error) => fatal.abort(error) })
+  const cluster = new TemporaryCluster({ ...settings, ...job, hookTimeoutMs, onFatal: (error) => fatal.abort(error) })
   try {
     await context.useAgent(await cluster.open())
     if (context.interrupted.aborted) return INTERRUPTED
@@ -113,25 +118,33 @@ async function followOverSsh(context: Context, cluster: TemporaryCluster, id: st
     if (event.event === 'done' || event.event === 'error') ended = event.delivery
   })
   // Nobody can resume it later, so the hosts that wait for their turn are told.
-  if (ended?.endedAt === undefined) await context.api.json('DELETE /v1/deliveries/{id}', { path: { id } })
-  if (ended !== undefined && !context.isJson) context.note(closingNotes(ended, cluster.sites))
+  if (ended?.endedAt === undefined) ended = await context.api.json('DELETE /v1/deliveries/{id}', { path: { id } })
+  if (!context.isJson) context.note(closingNotes(ended, cluster.sites))
+  if (code === 0) return code
+  if (ended.hook !== undefined) await cluster.settle()
+  await tellWhoRunsWhat(context, ended)
   return code
 }
 
-/** Hosts have no configuration, so `--before` and `--then` are commands. A hook's name is its first word and its hash. Errors: usage. */
+/** Hosts have no configuration, so `--before` and `--then` are commands. A hook's name is its flag and its hash. Errors: usage. */
 async function hooksOf({
   before,
   then: after,
 }: Pick<SendOptions, 'before' | 'then'>): Promise<Pick<Job, 'hooks'> & { names: Partial<SendOrder> }> {
   if (before?.trim() === '' || after?.trim() === '') throw await failure('usage', { reason: 'The command of --before or --then is empty.' })
   const hooks: Record<string, string> = {}
-  const define = (command: string): string => {
-    const [word = 'hook'] = /[a-z\d][\w.-]{0,31}(?=\s|;|$)/i.exec(command) ?? []
-    const name = `${word}-${hash('sha256', command).slice(0, 8)}`
+  const define = (flag: string, command: string): string => {
+    const name = `${flag}-${hash('sha256', command).slice(0, 8)}`
     hooks[name] = command
     return name
   }
-  return { hooks, names: { ...(before !== undefined && { before: define(before) }), ...(after !== undefined && { hook: define(after) }) } }
+  return {
+    hooks,
+    names: {
+      ...(before !== undefined && { before: define('before', before) }),
+      ...(after !== undefined && { hook: define('then', after) }),
+    },
+  }
 }
 
 /** A source or a step that is wrong fails here, before any login. Errors: usage, path-not-found, path-not-readable. */

@@ -2,8 +2,11 @@
 import { once } from 'node:events'
 import { createServer, type AddressInfo } from 'node:net'
 import { resolve } from 'node:path'
+import type { Agent } from '../../agent/agent.ts'
 import type { TrustMaterial } from '../../agent/base/certificates/material.ts'
 import { Queues } from '../../agent/base/queues.ts'
+import { awakeClock } from '../../agent/base/time/clock.ts'
+import { pause } from '../../agent/base/waiting.ts'
 import type { ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
 import type { HostContext } from '../host/host-context.ts'
 import { closePort } from '../host/peer-port.ts'
@@ -13,12 +16,13 @@ import { claimState, type StateWishes } from './state-folder.ts'
 import { startTemporaryAgent } from './temporary-agent.ts'
 
 const LOOPBACK = '127.0.0.1'
+const SETTLE_POLL_MS = 50
 
 export interface AgentWishes extends StateWishes {
   /** The destination of a release or an undo. */
   readonly releaseDest: string | undefined
   readonly hooks: ReleaseLog['hooks']
-  readonly hookTimeout: string | undefined
+  readonly hookTimeoutMs: number
 }
 
 interface Membership extends SitePlace {
@@ -31,6 +35,7 @@ interface Membership extends SitePlace {
 /** A process has one agent. Its hooks include those of earlier releases, which an undo runs. */
 let prepared: AgentWishes & { readonly dataDirectory: string }
 let releases: readonly ArchivedRelease[] = []
+let running: Agent | undefined
 let isUnfinished = false
 const writes = new Queues()
 
@@ -47,7 +52,7 @@ export async function prepareAgent(host: HostContext, wishes: AgentWishes): Prom
 
 /** A host that is alone at its site opens no port to the network. Errors: those of `startAgent`. */
 export async function startHostAgent(host: HostContext, { site, address = LOOPBACK, port, material, now }: Membership): Promise<void> {
-  const { name, dataDirectory, hooks, hookTimeout } = prepared
+  const { name, dataDirectory, hooks, hookTimeoutMs } = prepared
   const clockOffsetMs = now - Date.now()
   const server = createServer({ noDelay: true }, host.carry)
   await Promise.all([once(server.listen(0, LOOPBACK), 'listening'), closePort()])
@@ -55,10 +60,10 @@ export async function startHostAgent(host: HostContext, { site, address = LOOPBA
   const agent = await startTemporaryAgent({
     flags: {
       ...{ name, data: dataDirectory, bind: address, 'swarm-port': String(port) },
-      // A relative destination begins where the login does, as for scp.
+      // A relative destination begins in the home directory, as for scp.
       'dest-root': [process.cwd(), '/'],
       hook: Object.entries(hooks).map((hook) => hook.join('=')),
-      ...(hookTimeout !== undefined && { 'hook-timeout': hookTimeout }),
+      'hook-timeout': `${hookTimeoutMs}ms`,
     },
     temporary: { material, host: { entrance, site, clockOffsetMs } },
     version: host.version,
@@ -69,6 +74,19 @@ export async function startHostAgent(host: HostContext, { site, address = LOOPBA
     const contents = await agent.services.node.dataPlane.contents()
     isUnfinished = contents.length > 0 && contents.every(({ state }) => state !== 'complete')
   })
+  running = agent
+  host.atEnd(() => settleAgent(host, null), settlingMs())
+}
+
+/** Waits for a switch with a hook to end. Cut off, it would leave an unchecked release in use, or a service half restarted. */
+export async function settleAgent(_host: HostContext, _params: null): Promise<void> {
+  const endsAt = performance.now() + settlingMs()
+  while (running?.services.deliveries.inbounds.isPlacing === true && performance.now() < endsAt) await pause(awakeClock, SETTLE_POLL_MS)
+}
+
+/** A hook that fails runs a second time, for the way back. The rest is for the files. */
+function settlingMs(): number {
+  return Object.keys(prepared.hooks).length === 0 ? 0 : 3 * prepared.hookTimeoutMs
 }
 
 /** Writes the entries of this command to the log of their destination. Errors: dest-not-writable, no-space. */

@@ -15,6 +15,7 @@ import { lockDirectory, type DirectoryLock } from '../../agent/transfer/store/lo
 import { freeBytes } from '../../agent/transfer/store/space/free-space.ts'
 import { isPrivate, machineName, makePrivate, userCache } from '../private-folder.ts'
 
+const FOLDER = `polycast-state-${process.getuid?.()}`
 /** The most commands of one user that may use a machine at once. */
 const MAX_SLOTS = 64
 /** Room for the agent's own files. */
@@ -39,11 +40,10 @@ export interface StateFolder {
 
 /** Errors: host-unfit. */
 export async function claimState({ name, cacheFolder, isCleaning, file }: StateWishes): Promise<StateFolder> {
-  const own = `polycast-state-${process.getuid?.()}`
   const bases = cacheFolder === undefined ? ['/var/tmp', tmpdir(), userCache(), '/dev/shm'] : [cacheFolder]
-  const places = bases.map((base) => resolve(base, own))
+  const places = bases.map((base) => resolve(base, FOLDER))
   // A file that fits nowhere else may fit on the disk of its destination. That folder stays only for a delivery that is to resume.
-  const beside = file && resolve(dirname(file.dest), `.${own}`)
+  const beside = file && resolve(dirname(file.dest), `.${FOLDER}`)
   const tries = [
     ...(beside !== undefined && existsSync(beside) ? [{ place: beside, bytes: 0 }] : []),
     ...(file === undefined ? [] : [...places.slice(0, 3), beside!].map((place) => ({ place, bytes: file.bytes }))),
@@ -59,9 +59,9 @@ export async function claimState({ name, cacheFolder, isCleaning, file }: StateW
       await mkdir(dataDirectory, { recursive: true })
       await forgetCluster(dataDirectory)
       const release = async (isUnfinished = false): Promise<void> => {
-        const removed = isCleaning ? [...places, place] : place === beside && !isUnfinished ? [place] : []
+        const isRemoved = isCleaning || (place === beside && !isUnfinished)
         await forgetCluster(dataDirectory).finally(() => lock.release())
-        for (const one of removed) await removeIdleSlots(one)
+        if (isRemoved) await removeIdleSlots(place)
       }
       return { dataDirectory, release }
     } catch (error) {
@@ -73,6 +73,11 @@ export async function claimState({ name, cacheFolder, isCleaning, file }: StateW
     reason: `it has no folder to work in (${[...reasons.values()].join('; ')})`,
     variant: 'no-folder',
   })
+}
+
+/** Removes the state below a folder, as far as no command uses it. */
+export function removeState(base: string): Promise<void> {
+  return removeIdleSlots(join(base, FOLDER))
 }
 
 async function lockSlot(place: string): Promise<{ slot: string; lock: DirectoryLock }> {

@@ -23,8 +23,10 @@ import { claimState, type StateFolder } from './state-folder.ts'
 
 /** The time for each step on a host. Its process may answer pings while its disk hangs. */
 const STEP_MS = 60_000
+/** A host that takes longer than this to settle is named. */
+const NOTE_AFTER_MS = 2000
 
-export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' | 'releaseDest' | 'hooks' | 'hookTimeout'> {
+export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' | 'releaseDest' | 'hooks' | 'hookTimeoutMs'> {
   /** Called if the agent of this machine cannot go on. */
   readonly onFatal: (error: PolycastError) => void
 }
@@ -77,6 +79,15 @@ export class TemporaryCluster {
     return `http://${this.#seed!.info.addresses.http}`
   }
 
+  /** Waits for the hosts that are in the middle of a switch. Never rejects. */
+  async settle(): Promise<void> {
+    const settleHost = ({ session }: ReadyHost): Promise<void> => {
+      const note = (): void => this.#settings.note(`Waiting for the hook of ${session.name}; it goes on even if this command is ended.`)
+      return session.call('agent.settle', null).finally(awakeClock.schedule(NOTE_AFTER_MS, note))
+    }
+    await Promise.allSettled(this.#hosts.map(settleHost))
+  }
+
   /** Ends the hosts' processes and this machine's agent. */
   async close(): Promise<void> {
     await this.#shareReleases((name, { message }) =>
@@ -108,8 +119,8 @@ export class TemporaryCluster {
   }
 
   async #prepare(session: HostSession): Promise<ReadyHost> {
-    const { relayPort, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeout } = this.#settings
-    const wishes = { name: session.name, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeout }
+    const { relayPort, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs } = this.#settings
+    const wishes = { name: session.name, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs }
     const calls = Promise.all([session.call('port.open', { port: relayPort }), session.call('agent.prepare', wishes)])
     const [place, releases] = await step(session, calls)
     return { session, place, releases: validEntries(releases) }

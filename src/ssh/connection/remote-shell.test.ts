@@ -13,7 +13,7 @@ const TARGET = { name: 'web1', host: 'web1', user: 'deploy', port: 2222 }
 /** Logs in by an ssh that is this script, in a folder of its own. */
 function logIn(t: TestContext, script: string, connectTimeoutMs = 120_000) {
   const folder = mkdtempSync(join(tmpdir(), 'polycast-shell-'))
-  const sshCommand = `sh -c ${shellWord(`cd ${shellWord(folder)}; ${script}`)} ssh`
+  const sshCommand = `sh -c ${shellWord(`export HOME=${shellWord(folder)}; cd; ${script}`)} ssh`
   const opening = new Logins({ sshCommand, connectTimeoutMs }).open(TARGET, new AbortController().signal)
   t.after(async () => {
     await (await opening.catch(() => undefined))?.close()
@@ -22,14 +22,14 @@ function logIn(t: TestContext, script: string, connectTimeoutMs = 120_000) {
   return { folder, opening }
 }
 
-test('scripts get their input and give their output, whatever the login has printed', async (t) => {
-  const { folder, opening } = logIn(t, String.raw`echo "$@" >args; printf 'Welcome\n\377no line end'; echo warning >&2; exec sh`)
+test('scripts get their input and give their output, in the home, whatever the login script has done', async (t) => {
+  const { folder, opening } = logIn(t, String.raw`echo "$@" >args; printf 'Welcome\n\377no line end'; echo warning >&2; cd /; exec sh`)
   const shell = await opening
   assert.match(readFileSync(join(folder, 'args'), 'utf8'), /BatchMode=yes .* -l deploy -p 2222 web1 exec sh\n$/)
   assert.deepEqual(await shell.run('cat; printf größer; exit 3'), { code: 3, output: 'größer' })
   assert.deepEqual(await shell.run('head -c 4', [Buffer.from('a\nb\0')]), { code: 0, output: 'a\nb\0' })
   assert.deepEqual(await shell.handOver(`sh -c 'echo broken >&2; exit 9'`), { code: 9, output: 'broken\n' })
-  assert.deepEqual(await shell.run('echo usable'), { code: 0, output: 'usable\n' })
+  assert.deepEqual(await shell.run('ls'), { code: 0, output: 'args\n' })
 })
 
 test('input that a script leaves unread ends the shell, and does not run', async (t) => {

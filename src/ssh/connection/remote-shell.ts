@@ -95,9 +95,9 @@ export class RemoteShell {
     return lastWords(this.#errors)
   }
 
-  /** Resolves once the shell runs. Errors: ssh-failed. */
+  /** Resolves once the shell runs in the home directory, which a login script may have left. Errors: ssh-failed. */
   async logIn(): Promise<void> {
-    if (this.#ssh.pid !== undefined) this.#send(`${KEEP_WRITING}; trap ${shellWord(STOP_WRITING)} EXIT`)
+    if (this.#ssh.pid !== undefined) this.#send(`cd || cd /; ${KEEP_WRITING}; trap ${shellWord(STOP_WRITING)} EXIT`)
     await this.#result()
     this.#isLoggedIn = true
     this.#errors = ''

@@ -15,6 +15,7 @@ export interface HostCalls {
   'install.token': typeof Install.tokenAtHost
   'agent.prepare': typeof MemberAgent.prepareAgent
   'agent.start': typeof MemberAgent.startHostAgent
+  'agent.settle': typeof MemberAgent.settleAgent
   'releases.keep': typeof MemberAgent.keepReleases
 }
 
@@ -29,5 +30,6 @@ export const HOST_CALLS: { readonly [Name in keyof HostCalls]: () => Promise<Hos
   'install.token': async () => (await import('../install/install-calls.ts')).tokenAtHost,
   'agent.prepare': async () => (await import('../cluster/host-agent.ts')).prepareAgent,
   'agent.start': async () => (await import('../cluster/host-agent.ts')).startHostAgent,
+  'agent.settle': async () => (await import('../cluster/host-agent.ts')).settleAgent,
   'releases.keep': async () => (await import('../cluster/host-agent.ts')).keepReleases,
 }

@@ -8,8 +8,8 @@ export interface HostContext {
   readonly version: string
   /** Carries a connection to the operator's machine. */
   readonly carry: (socket: Duplex) => void
-  /** Adds a step to the end of the process. The last one added runs first. */
-  readonly atEnd: (step: () => unknown) => void
+  /** Adds a step to the end of the process. The last one added runs first. The process is killed if a step overruns its time. */
+  readonly atEnd: (step: () => unknown, furtherMs?: number) => void
   /** Ends the process, and tells the operator why. */
   readonly crash: (error: Error) => void
 }

@@ -1,11 +1,12 @@
 /** Polycast's process on a host. It answers the operator's calls on standard input and output, and ends with that connection. */
 import { explainOutermost } from '../../agent/base/errno.ts'
 import { serialiseError } from '../../agent/base/errors.ts'
+import { awakeClock } from '../../agent/base/time/clock.ts'
 import { Channels } from '../connection/channels.ts'
 import { HOST_CALLS, type HostCalls } from './host-calls.ts'
 import type { HostContext } from './host-context.ts'
 
-/** The time for an orderly end. The process then kills itself, since even an exit waits for a thread that hangs. */
+/** The time for each step of the end. The process then kills itself, since even an exit waits for a thread that hangs. */
 const END_MS = 10_000
 
 interface Call {
@@ -16,23 +17,23 @@ interface Call {
 
 /** `args` are the operator's version, and the line that tells the operator of the start. */
 export function serveOperator(version: string, [wanted, readyLine]: readonly string[]): void {
-  const steps: (() => unknown)[] = []
+  const steps: { run: () => unknown; limitMs: number }[] = []
   let isEnding = false
   const end = async (problem?: string): Promise<void> => {
     if (isEnding) return
     isEnding = true
     channels.close()
-    setTimeout(() => process.kill(process.pid, 'SIGKILL'), END_MS)
     for (let step = steps.pop(); step !== undefined; step = steps.pop())
       await Promise.resolve()
-        .then(step)
+        .then(step.run)
         .catch((error: unknown) => (problem ??= explainOutermost(error)))
+        .finally(awakeClock.schedule(step.limitMs, () => process.kill(process.pid, 'SIGKILL')))
     process.stderr.write(problem ?? '', () => process.exit(problem === undefined ? 0 : 1))
   }
   const host: HostContext = {
     version,
     carry: (socket) => channels.carry(socket),
-    atEnd: (step) => steps.push(step),
+    atEnd: (run, furtherMs = 0) => steps.push({ run, limitMs: END_MS + furtherMs }),
     crash: (error) => void end(error.message),
   }
   const answer = async ({ id, name, params }: Call): Promise<void> => {

@@ -12,7 +12,7 @@ import { notSetUp } from './run-on-host.ts'
 /** The process ends with this one. Errors: host-not-set-up, ssh-failed, ssh-lost. */
 export async function startAsRoot({ version, atEnd }: HostContext, name: string): Promise<HostSession> {
   // This command takes the place of ssh, and ignores the arguments for it.
-  const shell = new RemoteShell({ name, host: 'sudo', user: undefined, port: undefined }, `sudo -n -H sh -c 'cd /; exec sh' sh`)
+  const shell = new RemoteShell({ name, host: 'sudo', user: undefined, port: undefined }, `sudo -n -H sh -c 'exec sh' sh`)
   atEnd(() => shell.close())
   await shell.logIn()
   // Root must leave no compiled code in the user's cache.

@@ -19,7 +19,7 @@ const ABANDONED_MS = 10 * RENEW_MS
 interface Use {
   /** The folder of the running version. The host's own Polycast has none. */
   readonly folder: string | undefined
-  /** The roots to remove at the end. */
+  /** The roots to remove at the end, with the state beside them. */
   readonly cleaned: readonly string[]
 }
 
@@ -37,7 +37,8 @@ export async function useProgram(host: HostContext, { folder, cleaned }: Use): P
     host.atEnd(async () => {
       const compiled = join(tmpdir(), `polycast-code-${process.geteuid?.()}`)
       if (await isPrivate(compiled)) await remove(compiled)
-      for (const root of cleaned) await pruneCache(root, 0)
+      const { removeState } = await import('../cluster/state-folder.ts')
+      for (const root of cleaned) await Promise.all([pruneCache(root, 0), removeState(dirname(root))])
     })
   if (folder === undefined) return
   const mark = join(dirname(folder), `use.${basename(folder)}.${process.pid}.${machineName()}`)

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto'
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, readSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { HASH_PACKAGE } from '../../agent/base/blake-hash.ts'
 
 /** Contents by their paths in the package. */
 export type Files = Map<string, Buffer>
@@ -18,7 +19,7 @@ const BUNDLE = 'dist/bundle/program.code'
 /** The bundle begins with a hash of its rest. */
 const BUNDLE_HEAD_BYTES = 29
 /** The dependencies that are not in the bundle. AWS's packages add a tenth to the compressed app. */
-const UNBUNDLED = ['@napi-rs/blake-hash', 'koffi', '@bokuweb/zstd-wasm', '@aws-sdk/credential-providers', '@smithy/core']
+const UNBUNDLED = [HASH_PACKAGE, 'koffi', '@bokuweb/zstd-wasm', '@aws-sdk/credential-providers', '@smithy/core']
 const SKIPPED_NAME = /\.|^(?:node_modules|dist-es|dist-types|esm|web|vendor|doc)$/
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 

@@ -116,6 +116,11 @@ export class Inbounds {
     return this.#driver.machine.running.length
   }
 
+  /** Whether a delivery is in its final step, which no cancel stops. */
+  get isPlacing(): boolean {
+    return this.#driver.machine.running.some(({ isPlacing }) => isPlacing === true)
+  }
+
   /** As `Receiver.unfinished`. */
   get unfinished(): number {
     return this.#driver.machine.unfinished
