@@ -33,7 +33,7 @@ test('the executable loads every module and dependency, in workers too, and read
   const files = (await filesBelow(path.join(probe, 'dist'))).filter((file) => !/\.(?:d\.ts|map)$/.test(file))
   const isPage = (file: string): boolean => file.startsWith('dashboard/page/')
   const modules = files
-    .filter((file) => !isPage(file) && !/(?:main|worker|command-line)\.js$|^bundle\//.test(file))
+    .filter((file) => !isPage(file) && !/(?:main|worker|command-line|host-entry)\.js$|^bundle\//.test(file))
     .map((file) => `./${file}`)
   const others = ['../package.json', ...files.filter(isPage)]
   const manifest = await readJson<Record<string, object>>(path.join(ROOT, 'package.json'))
