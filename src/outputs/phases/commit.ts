@@ -83,6 +83,7 @@ export class Commit {
     const places = this.#steps.filter(({ action, below }) => action === 'make' && !below.includes('/'))
     for (const { home } of places) this.#homes.add(home)
     await this.#placeAll([...places.filter(({ found }) => found === undefined), ...places.filter(({ found }) => found !== undefined)])
+    await this.#staging.checkPlaced()
     for (const step of this.#steps) {
       if (step.action === 'fill') await this.#in(step, (directory) => this.#fill(directory, step))
       if (step.entry.kind !== 'directory' && needsChange(this.#job, step))

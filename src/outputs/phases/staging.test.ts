@@ -10,6 +10,7 @@ import type { OutputSource } from '../output-source.ts'
 import { writeOutput } from '../output.ts'
 import type { Placing } from '../placing.ts'
 import { SampleHost, SampleSource, stagesOf, temporaryDirectory, treeOf, type Files } from '../testing/sample-source.ts'
+import { Staging } from './staging.ts'
 
 function filesOf(text: string, count: number): Record<string, string> {
   return Object.fromEntries(Array.from({ length: count }, (_, index) => [`day/${index}.csv`, `${text} ${index}`]))
@@ -69,6 +70,27 @@ for (const [what, disturb] of Object.entries(DISTURBANCES)) {
     }
   })
 }
+
+test('a file that is removed between the last look and the rename is written again, unlike one that is taken afterwards', async (context) => {
+  const checkPlaced = Reflect.get(Staging.prototype, 'checkPlaced')
+  const mocked = context.mock.method(Staging.prototype, 'checkPlaced')
+  for (const [offsetMs, expected] of [
+    [-5000, ['0.csv', '1.csv']],
+    [5000, ['1.csv']],
+  ] as const) {
+    const bed = makeBed(context, () => undefined)
+    for (const placing of [{}, { replace: true }]) {
+      mocked.mock.mockImplementationOnce(function (this: Staging) {
+        const removedAt = new Date(fs.statSync(stagesOf(bed.host)[0]!).mtimeMs + offsetMs)
+        fs.rmSync(join(bed.site, 'day/0.csv'))
+        fs.utimesSync(join(bed.site, 'day'), removedAt, removedAt)
+        return checkPlaced.call(this)
+      })
+      await bed.deliver(filesOf(JSON.stringify(placing), 2), placing)
+      assert.deepEqual([fs.readdirSync(join(bed.site, 'day')), [...bed.host.asides]], [expected, []])
+    }
+  }
+})
 
 test('a staged file whose time alone has changed is taken', async (context) => {
   const bed = makeBed(context, ([file]) => fs.utimesSync(file!, 1, 1))

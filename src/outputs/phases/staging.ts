@@ -135,10 +135,38 @@ export class Staging {
         if (found === false && (await this.#isClosedOff(step))) continue
         if (!found || found.kind !== step.entry.kind || (found.kind === 'file' && !(await this.#hasBytes(step, found))))
           throw disturbed(path)
+        if (found.kind === 'directory') this.stamps.copy(step.index, looks, row)
         if (hasWarned || found.kind !== 'directory' || (step.rights.mode & 0o055 & ~found.mode) === 0) continue
         hasWarned = true
         warn(`${path} has the mode ${octal(found.mode)}, because the agent could not give it ${octal(step.rights.mode)}`)
       }
+    })
+  }
+
+  /**
+   * Rejects with `disturbed` if a new directory has lost an entry between `check` and its rename. That rename is the last change of its
+   * stage. Later changes are the machine's own, such as those of a job that takes delivered files.
+   */
+  async checkPlaced(): Promise<void> {
+    const job = this.#job
+    const lookAtPlaced = (
+      steps: Iterable<Step>,
+      each: (step: Step, found: Look | undefined | false) => Promise<void> | void,
+    ): Promise<void> =>
+      inBatches(job, steps, async (base, some, homeOf) => {
+        const places = some.map((step) => ({ home: homeOf(step), path: step.below }))
+        const looks = new Looks(await this.#batches('lookIn', base, places))
+        for (const [row, step] of some.entries()) await each(step, looks.at(row))
+      })
+    let hasChanged = false
+    await lookAtPlaced(this.#all('directory'), async (step, found) => {
+      if (hasChanged || !found || BigInt(found.mtimeNs) === this.stamps.stampAt(step.index).mtimeNs) return
+      const stage = await this.#in(step, this.stages.nameIn(step.home), lookAt)
+      hasChanged = stage === undefined || BigInt(found.mtimeNs) <= BigInt(stage.mtimeNs)
+    })
+    // On some file systems the rename itself changes a directory's mtime.
+    await lookAtPlaced(hasChanged ? withInner(job, this.#made) : [], (step, found) => {
+      if (found === undefined) throw disturbed(shownPath(job, step.entry.path))
     })
   }
 
