@@ -160,8 +160,9 @@ test('a look ahead serves its own order while it is recent, and not after anothe
   const other = await bed.receiver.node.publishing.publish({ path: small }, {}, () => undefined)
   let validMs = 0
   t.mock.method(LooksAhead, 'validMs', () => validMs)
-  for (const what of ['another order', 'old', 'output', 'used']) {
-    bed.write(2)
+  for (const [round, what] of ['another order', 'old', 'output', 'used'].entries()) {
+    // Each round changes another place. Otherwise a chunk of the first version may recur by chance, and cause a further look.
+    bed.write(3 + round)
     const { ticket, contentId } = await bed.publish()
     validMs = what === 'old' ? 0 : 600_000
     await contents.lookAhead(bed.dest, what === 'another order' ? 'another' : 'order')
