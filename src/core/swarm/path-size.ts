@@ -4,7 +4,7 @@
  * The method is BBR's (Cardwell et al., "BBR: Congestion-Based Congestion Control", 2016). The delay is the quickest round trip. The rate
  * is the bytes that were under way when something was sent, divided by its round trip. A queue lengthens the round trip as much as it adds
  * bytes, so it does not raise the estimate. Unlike BBR, this never drains the path in order to measure the delay again. It waits for a
- * moment when the path is empty anyway. docs/specs/02-swarm.md §3.
+ * moment when the path is empty anyway. docs/specs/25-links.md §1.
  */
 
 /** After this long a round trip over the empty path replaces the delay, even if it is longer, ms. */

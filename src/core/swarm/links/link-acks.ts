@@ -1,5 +1,5 @@
 /**
- * Decides after how many bytes the receiver of a link acknowledges (docs/specs/02-swarm.md §3).
+ * Decides after how many bytes the receiver of a link acknowledges (docs/specs/25-links.md §1).
  *
  * Acknowledgements should be rare, because each costs both sides as much as 64 KiB of data. But a sender whose window is full before one is
  * due waits for the receiver's timer. Only the sender knows its window, so it states it where the receiver's guess would be wrong. The

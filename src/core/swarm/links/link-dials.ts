@@ -1,6 +1,6 @@
 /**
  * The timeout of a dial, and the backoff for redialling an unreachable tracker. Hundreds of nodes that retry quickly can fill a slow link
- * with handshakes, so that no connection succeeds. docs/specs/02-swarm.md §3, §6.
+ * with handshakes, so that no connection succeeds. docs/specs/25-links.md §1, 02-swarm.md §6.
  */
 
 /** After a dial times out, the next timeout grows by this factor, because the link may be full. The second factor caps the growth. */

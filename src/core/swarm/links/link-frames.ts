@@ -28,7 +28,7 @@ export interface Hello {
 export type LinkMessage =
   /**
    * `meant` names the member expected at the other end; empty accepts any. It is undefined from older versions, which name no member and
-   * read no addressee in calls. With `lane` the connection is for the lanes' bundle of that token (docs/specs/02-swarm.md §8).
+   * read no addressee in calls. With `lane` the connection is for the lanes' bundle of that token (docs/specs/25-links.md §2).
    */
   | {
       readonly type: 'hello'

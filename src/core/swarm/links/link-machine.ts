@@ -1,5 +1,5 @@
 /**
- * One end of a connection between two nodes (docs/specs/02-swarm.md §2, §3).
+ * One end of a connection between two nodes (docs/specs/25-links.md §1, 02-swarm.md §2).
  *
  * Both sides begin with a hello. The receiver of chunk data acknowledges it, and the sender limits its unacknowledged data to a window
  * (`link-window.ts`). A silent link is pinged, and ended if the silence lasts (`link-silence.ts`). All links of a node share an uplink and

@@ -1,6 +1,6 @@
 /**
  * Detects that the other end of a link is gone. A silent link is pinged, and ended if no answer comes. So a host that lost power is noticed
- * long before TCP would give up. docs/specs/02-swarm.md §3.
+ * long before TCP would give up. docs/specs/25-links.md §1.
  */
 
 /** How often links are checked, ms. */

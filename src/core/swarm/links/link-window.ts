@@ -6,7 +6,7 @@
  * (`uplink.ts`).
  *
  * A window grows beyond `MAX_QUEUED_BYTES` only as far as the path holds the bytes (`path-size.ts`), or as the link's lanes need them.
- * docs/specs/02-swarm.md §3.
+ * docs/specs/25-links.md §1.
  */
 import { ACK_WITHIN_MS } from './link-acks.ts'
 import { PathSize } from '../path-size.ts'

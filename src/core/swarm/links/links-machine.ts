@@ -1,5 +1,5 @@
 /**
- * The state that all links of a node share: the uplink, and one timer for acknowledgements and liveness checks. docs/specs/02-swarm.md §3.
+ * The state that all links of a node share: the uplink, and one timer for acknowledgements and liveness checks. docs/specs/25-links.md §1.
  */
 import { ACK_WITHIN_MS } from './link-acks.ts'
 import { LinkMachine, type LinkIdentity, type LinkOutlet, type LinkShared } from './link-machine.ts'

@@ -1,6 +1,6 @@
 /**
  * A bundle is the connections that carry one content from the lanes of one node to those of another, beside their link
- * (docs/specs/02-swarm.md §8). This file has the part that both ends share: their connections, and how the bundle ends.
+ * (docs/specs/25-links.md §2). This file has the part that both ends share: their connections, and how the bundle ends.
  *
  * Its bytes count against the link's window and are acknowledged on the link. When a bundle ends, some are still under way. So the ends
  * tell each other their totals, and the receiver acknowledges the difference. A connection that breaks ends the link, as a break of the

@@ -1,5 +1,5 @@
 /**
- * Encrypts the records of a lane's connection with AES-128-GCM (docs/specs/02-swarm.md §8). The key comes from the connection's TLS
+ * Encrypts the records of a lane's connection with AES-128-GCM (docs/specs/25-links.md §2). The key comes from the connection's TLS
  * handshake and serves one direction. The nonce is the record's number, so no record can be dropped, repeated or moved.
  *
  * It calls the OpenSSL inside Node directly (EVP_EncryptInit(3)). `node:crypto` returns a new buffer for every piece, which doubles the

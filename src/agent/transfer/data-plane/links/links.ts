@@ -123,7 +123,7 @@ export class Links {
   }
 
   /**
-   * Asks the other ends to close all links, and resolves with whether no connection is left (docs/specs/02-swarm.md §3). This end closes
+   * Asks the other ends to close all links, and resolves with whether no connection is left (docs/specs/25-links.md §1). This end closes
    * none itself, because a call might be on its way. `ask` makes the call `swarm.close`.
    */
   async requestClose(ask: (link: Link, frames: number) => Promise<unknown>): Promise<boolean> {

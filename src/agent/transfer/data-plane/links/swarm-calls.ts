@@ -15,7 +15,7 @@ export interface SwarmCalls {
   'swarm.lanes-end': { token: string; bytes: number }
   /** Asks an outbound member of the same site to take part in a swarm. The answer says whether it does. */
   'swarm.share': { swarmId: string; trackers: readonly string[]; pass: string | undefined }
-  /** Asks the other end to close the link, if it has sent exactly this many frames of contents and calls (docs/specs/02-swarm.md §3). */
+  /** Asks the other end to close the link, if it has sent exactly this many frames of contents and calls (docs/specs/25-links.md §1). */
   'swarm.close': { frames: number }
 }
 

@@ -1,5 +1,5 @@
 /**
- * The bytes on a lane's connection (docs/specs/02-swarm.md §8). They flow one way, and are all about one content.
+ * The bytes on a lane's connection (docs/specs/25-links.md §2). They flow one way, and are all about one content.
  *
  *     stream = { head [ chunks ] }
  *     head   = u32 first chunk | u32 count | u32 length of the chunks | u32 flags
