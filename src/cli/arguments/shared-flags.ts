@@ -1,5 +1,6 @@
 /** Helpers that the rows of the table of commands share. */
-import { InvalidArgumentError, type Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
+import { PRIORITIES } from '../../core/lib/priority.ts'
 
 /** Adds a command that talks to an agent. */
 export function apiCommand(parent: Command, usage: string, description: string): Command {
@@ -24,6 +25,16 @@ export const SELECTOR_HELP =
   'names (web1,web2), a file of names (@FILE) or tags: different tags must all match (role=web,zone=eu), a repeated tag matches either value (role=web,role=db)'
 
 export const REQUIRE_ALL_HELP = 'wait for members that are stopped or dead, for --timeout or else 30s, and fail if one stays away'
+
+/** `--priority`, in upper or lower case. */
+export function priorityFlag(): Option {
+  const help = "low yields to other traffic, high goes before other transfers; by default the agent's option priority"
+  return new Option('--priority <level>', help).choices(PRIORITIES).argParser((text) => {
+    const priority = PRIORITIES.find((one) => one === text.trim().toLowerCase())
+    if (priority === undefined) throw new InvalidArgumentError('Give low, normal or high.')
+    return priority
+  })
+}
 
 /** For flags that may be repeated. */
 export function collect(value: string, before: string[] | undefined): string[] {

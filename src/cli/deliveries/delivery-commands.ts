@@ -60,11 +60,12 @@ export async function showDelivery(context: Context, given: string | undefined):
     return exitCode
   }
   const limit = delivery.rateBytesPerSec === undefined ? '' : `, at most ${formatBytes(delivery.rateBytesPerSec)}/s from each machine`
+  const priority = delivery.priority === undefined ? '' : `, ${delivery.priority} priority`
   const what = delivery.undoes === undefined ? delivery.source : `undo of ${delivery.undoes}`
   const driver = delivery.driver === undefined ? '' : `; ${delivery.driver} has taken it over from ${delivery.origin}`
   const by = delivery.orderedBy === undefined ? '' : `; ordered with the token ${delivery.orderedBy}`
   context.print(
-    `${printable(what)} to ${printable(shortSelector(delivery.selector))}: ${stateText(delivery)}${limit}${printable(by + driver)}\n`,
+    `${printable(what)} to ${printable(shortSelector(delivery.selector))}: ${stateText(delivery)}${priority}${limit}${printable(by + driver)}\n`,
   )
   if (delivery.endedAt === undefined) context.print(rolloutLine(delivery.rollout))
   // Members that lack the content come first, because the user looks for them.

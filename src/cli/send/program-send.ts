@@ -1,6 +1,15 @@
 /** The flags and help of `polycast send`. */
 import type { Command } from 'commander'
-import { collect, examples, REQUIRE_ALL_HELP, SELECTOR_HELP, verbose, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
+import {
+  collect,
+  examples,
+  REQUIRE_ALL_HELP,
+  SELECTOR_HELP,
+  verbose,
+  apiCommand,
+  oneSelector,
+  priorityFlag,
+} from '../arguments/shared-flags.ts'
 import { BATCH_HELP, MAX_FAILED_HELP } from '../deliveries/program-deliveries.ts'
 import { addS3Flags, FRESH_HELP, HEADER_HELP, KEY_HELP, NO_STALE_HELP, STALE_HELP } from '../arguments/program-source.ts'
 import type { RuleFlag } from '../arguments/rule-flags.ts'
@@ -29,6 +38,7 @@ export function addSend(program: Command): void {
     .option('-n, --dry-run', 'print what each member would write, replace and remove, and change nothing')
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')
     .option('--rate <rate>', "limit each machine's upload for this delivery: 20mbit, 5MB/s")
+    .addOption(priorityFlag())
     .option('--no-compress', 'send every byte as it is; by default text is compressed on links where that saves time')
     .option(
       '--id <id>',

@@ -1,5 +1,6 @@
 /** `polycast send`: a delivery with a receipt from each member. */
 import { isAbsolute } from 'node:path'
+import type { Priority } from '../../core/lib/priority.ts'
 import { onAbort } from '../../agent/base/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
@@ -28,6 +29,7 @@ export interface SendOptions extends CommonOptions, SourceFlags {
   readonly dest?: string
   readonly timeout?: string
   readonly rate?: string
+  readonly priority?: Priority
   readonly compress?: boolean
   readonly name?: string
   readonly mkdir?: boolean
@@ -244,6 +246,7 @@ export async function sendOrderOf(source: string, options: SendOptions, api: Con
     ...(options.dest === undefined ? {} : { dest: options.dest }),
     ...(options.timeout === undefined ? {} : { timeoutMs: await milliseconds('--timeout', options.timeout) }),
     ...(options.rate === undefined ? {} : { rateBytesPerSec: await bytesPerSecond('--rate', options.rate) }),
+    ...(options.priority && { priority: options.priority }),
     ...(options.compress === false && { compress: false }),
     ...(options.name === undefined ? {} : { name: options.name }),
     ...(options.mkdir === true ? { createDirectories: true } : {}),

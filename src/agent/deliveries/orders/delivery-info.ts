@@ -4,7 +4,7 @@
  */
 import { z } from 'zod'
 import type { Inferred } from '../../base/inferred.ts'
-import { byteCount as bytes, errorBody, milliseconds } from '../../cluster/calls/call-fields.ts'
+import { byteCount as bytes, errorBody, milliseconds, priority } from '../../cluster/calls/call-fields.ts'
 import { deliveryMember, memberState, receipt } from './receipt-fields.ts'
 
 export type { DeliveryMember, Receipt } from './receipt-fields.ts'
@@ -63,6 +63,7 @@ export const deliveryInfo = z.object({
   rateBytesPerSec: optional(
     z.number().describe('the most that any machine sends for it, bytes per second; left out where there is no limit'),
   ),
+  priority: optional(priority.describe("left out where each machine's option applies")),
   requiresAll: optional(z.boolean().describe('it was ordered with `requireAll`')),
   leftOut: optional(text.describe('the node that the order was given to, if the selector matches it and `here` does not say so')),
   isHereForbidden: optional(z.boolean().describe('the token that ordered it may not deliver to `leftOut`, so `here` would be refused')),

@@ -7,7 +7,7 @@ import { isAmount } from '../../../core/lib/amount.ts'
 import type { OrderSignature } from '../../security/access/signed-order.ts'
 import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
 import type { FileAttributes, Placing } from '../../transfer/data-plane/output-request.ts'
-import { bytes, errorBody, hex, nodeName, nothing, rules, ticket, time } from '../../cluster/calls/call-fields.ts'
+import { bytes, errorBody, hex, nodeName, nothing, priority, rules, ticket, time } from '../../cluster/calls/call-fields.ts'
 import { receipt } from './receipt-fields.ts'
 import type { ToldLead } from '../../../core/delivery/lead.ts'
 import { steps } from './rolling/steps.ts'
@@ -62,8 +62,8 @@ export const orderSignature: z.ZodType<OrderSignature> = z.object({
 })
 
 /**
- * `content.limit`: limits the rate at which the called node sends a content, for `forMs`. A rate of 0 is no limit. Earlier versions do not
- * know the call.
+ * `content.limit`: sets the rate and the priority at which the called node sends a content, for `forMs`. A rate of 0 is no limit.
+ * Earlier versions do not know the call.
  */
 export type LimitParams = Inferred<typeof limitParams>
 const limitParams = z.object({
@@ -71,6 +71,7 @@ const limitParams = z.object({
   id: z.string().min(1).max(64),
   swarmId: hex,
   bytesPerSec: bytes,
+  priority: z.exactOptional(priority),
   forMs: z.number().min(0).max(3_600_000),
 })
 
@@ -114,6 +115,8 @@ const offerParams = z.object({
   remainingMs: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
   /** The limit on the rate at which the called node relays the content; absent for no limit. Version 0.1 ignores it. */
   rateBytesPerSec: z.exactOptional(z.number().positive().max(Number.MAX_SAFE_INTEGER)),
+  /** Without one, the called node's option applies. It is not signed, so older agents can ignore it. */
+  priority: z.exactOptional(priority),
   /** The called node asks its peers for plain runs. Older agents ignore it, and get plain runs anyway. */
   isUncompressed: z.exactOptional(z.literal(true)),
   /** How often to report progress to the origin. 0 means never, because the tracker sees the progress. */

@@ -3,6 +3,7 @@
  * Only the API loads the schemas. All other code imports the types.
  */
 import { z } from 'zod'
+import { priority } from '../../cluster/calls/call-fields.ts'
 import { MAX_SELECTOR_CHARACTERS } from '../../cluster/membership/selector.ts'
 import type { Inferred } from '../../base/inferred.ts'
 import { placingFields } from './delivery-messages.ts'
@@ -71,6 +72,9 @@ const rateBytesPerSec = z
   .max(Number.MAX_SAFE_INTEGER)
   .refine((rate) => rate === 0 || rate >= MIN_RATE_BYTES_PER_SEC, `${MIN_RATE_BYTES_PER_SEC} is the least, or 0 for no limit`)
   .describe('the most that any machine sends for it, bytes per second; 0 is no limit')
+export const orderPriority = priority.describe(
+  '`low` yields to other traffic, `high` goes before other transfers; by default the option priority',
+)
 export const orderId = z
   .string()
   .regex(/^[A-Za-z0-9._-]{1,128}$/)
@@ -120,6 +124,7 @@ export const sendOrder = z.strictObject({
   createDirectories: optional(z.boolean().describe('create directories of the destination that are missing')),
   timeoutMs: optional(timeoutMs),
   rateBytesPerSec: optional(rateBytesPerSec),
+  priority: optional(orderPriority),
   compress: optional(z.boolean().describe('false: no byte of it is compressed on its way; by default that happens where it saves time')),
   name: optional(text.min(1).max(255).describe('the name of the content; by default its base name')),
   headers: optional(headers),

@@ -76,6 +76,7 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
     ...(order.ended === undefined ? {} : { endedAt: order.ended.at }),
     timeoutMs: order.timeoutMs,
     ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
+    ...(order.priority && { priority: order.priority }),
     ...(warnings.length === 0 ? {} : { warnings }),
     ...(order.requiresAll === true && { requiresAll: true }),
     ...(order.leftOut === undefined ? {} : { leftOut: order.leftOut }),

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import type { Lead } from '../../../../core/delivery/lead.ts'
 import type { Rollout } from '../../../../core/delivery/order.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
-import { bytes, errorBody, hex, nodeName, rules, ticket, time } from '../../../cluster/calls/call-fields.ts'
+import { bytes, errorBody, hex, nodeName, priority, rules, ticket, time } from '../../../cluster/calls/call-fields.ts'
 import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import type { RecordedSource } from '../../contents/source-name.ts'
@@ -58,6 +58,8 @@ export const shownOrder = z.object({
   timeoutMs: time,
   /** The limit on each machine's sending rate; undefined for no limit. */
   rateBytesPerSec: optional(time),
+  /** Without one, each machine's option applies. */
+  priority: optional(priority),
   isUncompressed: yes,
   /** The time of the order, by the wall clock. */
   createdAt: time,

@@ -252,6 +252,7 @@ export class Orders {
       ...(choice === undefined ? {} : { choice }),
       timeoutMs,
       ...(order.rateBytesPerSec === undefined || order.rateBytesPerSec === 0 ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
+      ...(order.priority && { priority: order.priority }),
       ...((order.compress === false || this.#parts.isUncompressed) && { isUncompressed: true }),
       createdAt,
       givenAt,

@@ -129,6 +129,7 @@ function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTrack
     order: { series, number, ageMs: Math.max(0, ageMs) },
     ...(order.timeoutMs === 0 ? {} : { remainingMs: Math.max(0, order.timeoutMs - ageMs) }),
     ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
+    ...(order.priority && { priority: order.priority }),
     ...(order.isUncompressed === true && { isUncompressed: true }),
     progressMs: isTracker ? 0 : RECEIVER_PROGRESS_MS,
     ...(signed === undefined ? {} : { signed }),
