@@ -1,4 +1,5 @@
 /** Options of the parts that move and keep bytes: the store, destinations, the swarm and deliveries. */
+import { PRIORITIES } from '../../../core/lib/priority.ts'
 
 export const STORE_OPTIONS = {
   quotaBytes: {
@@ -153,6 +154,15 @@ export const SWARM_OPTIONS = {
     zeroIsNone: true,
     summary: 'maximum bytes per second received from peers and sources; 0 is no limit',
     doc: 'The most that this node receives from all peers and sources together, in bytes per second, or in bits with a unit such as 50mbit. 0 is no limit.',
+  },
+  priority: {
+    key: 'priority',
+    kind: 'choice',
+    choices: PRIORITIES,
+    default: 'normal',
+    isLive: true,
+    summary: 'priority of transfers that name none',
+    doc: 'The priority of the transfers that name none with --priority. With low they take only the bandwidth that other traffic leaves. With normal they take about as much as one TCP connection. With high they go before other deliveries. Choose low on machines whose services must not notice a delivery.',
   },
   compress: {
     key: 'compress',

@@ -40,6 +40,7 @@ export function dataPlaneSettings(
     stallTimeoutMs: config.swarmStallTimeoutMs,
     uploadRateBytesPerSec: config.uploadRateBytesPerSec,
     downloadRateBytesPerSec: config.downloadRateBytesPerSec,
+    priority: config.priority,
     isCompressing: config.compress,
     dialTimeoutMs: config.dialTimeoutMs,
     restMs: config.restAfterMs,

@@ -3,6 +3,7 @@
  * The main thread calls the public methods of this class and of its public parts (`threads/thread-port.ts`).
  */
 import { randomBytes } from 'node:crypto'
+import type { Priority } from '../../../core/lib/priority.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'
 import { maxKeptEntries } from '../../base/directory-memory.ts'
 import { fail } from '../../base/errors.ts'
@@ -77,7 +78,7 @@ export class DataNode {
   readonly places: MemberPlaces
   /** Set in a secured cluster. */
   readonly outbound: OutboundPlane | undefined
-  readonly #options: NodeSettings & { advertise: string; swarmPort: number; zone: string }
+  readonly #options: NodeSettings & { advertise: string; swarmPort: number; zone: string; priority: Priority }
   readonly #node: NodeParts
   readonly #owner: Remote<DataNodeOwner>
   readonly #lanes: NodeLanes
@@ -220,8 +221,9 @@ export class DataNode {
     void this.links.moved()
   }
 
-  async setLimits({ zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast }: WorkerLimits): Promise<void> {
+  async setLimits({ zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, priority, multicast }: WorkerLimits): Promise<void> {
     this.#options.zone = zone
+    this.#options.priority = priority
     this.#node.uploadLimit.set(uploadRateBytesPerSec)
     this.#node.downloadLimit.set(downloadRateBytesPerSec)
     if (this.#node.multicast !== undefined) this.#node.multicast.settings = multicast
@@ -274,6 +276,7 @@ export class DataNode {
       ...{ options, earlier, uploadLimit, now },
       counts: { ...earlier.stats },
       downloadLimit: new RateLimit(options.downloadRateBytesPerSec, now),
+      priorityLimits: { low: new RateLimit(0, now), normal: new RateLimit(0, now), high: new RateLimit(0, now) },
       multicast: settings.isOn ? { settings, sessions: new NodeSessions(), findings, shares, reached: [], keys: [] } : undefined,
       passes: trust && new SwarmPasses(name, trust.key, earlier.passes),
       calls: new LinkCalls(name, (...call) => this.#serve(...call)),

@@ -6,6 +6,7 @@ import { X509Certificate } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { Worker } from 'node:worker_threads'
+import type { Priority } from '../../../core/lib/priority.ts'
 import { asPolycastError, fail } from '../../base/errors.ts'
 import { handOver, lend, type Remote } from '../../base/threads/thread-port.ts'
 import { systemClock } from '../../base/time/clock.ts'
@@ -190,10 +191,15 @@ export class AgentDataPlane extends PlaneThread {
   /**
    * Marks a delivery of a content as running until the returned function is called. The store keeps the content, and this node sends it at
    * no more than the delivery's rate (0 for no limit). With several deliveries the highest rate counts.
-   * `isUncompressed` asks the peers for plain runs.
+   * `isUncompressed` asks the peers for plain runs. The content has the highest priority that its users name, or else the default.
    */
-  beginDelivery(swarmId: string, bytesPerSec: number, isUncompressed?: boolean): () => void {
-    return untilStopped((signal) => this.part('sessions').call('deliver', swarmId, bytesPerSec, signal, isUncompressed))
+  beginDelivery(swarmId: string, bytesPerSec: number, isUncompressed?: boolean, priority?: Priority): () => void {
+    return untilStopped((signal) => this.part('sessions').call('deliver', swarmId, bytesPerSec, signal, isUncompressed, priority))
+  }
+
+  /** Gives a content at least this priority until the returned function is called. It is for a user that joins the fetch of another. */
+  prioritise(swarmId: string, priority: Priority): () => void {
+    return untilStopped((signal) => this.part('sessions').call('prioritise', swarmId, priority, signal))
   }
 
   /**
@@ -267,8 +273,8 @@ export class AgentDataPlane extends PlaneThread {
   }
 
   /** Sets new limits. If the quota shrinks, contents that nobody needs are evicted. */
-  async setLimits({ zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast }: WorkerLimits): Promise<void> {
-    const limits = { zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, multicast }
+  async setLimits({ zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, priority, multicast }: WorkerLimits): Promise<void> {
+    const limits = { zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, priority, multicast }
     // Only an open store can evict contents.
     const isNewQuota = !isDeepStrictEqual(storeLimits, this.settings.storeLimits)
     const evicted = isNewQuota ? this.use((thread) => thread.remote.call('setLimits', limits)) : undefined

@@ -1,4 +1,5 @@
 /** The settings of the data plane's thread, and the calls that it may make to the main thread. Its own calls are those of `DataNode`. */
+import type { Priority } from '../../../core/lib/priority.ts'
 import type { LogFunction } from '../../base/coded-log.ts'
 import type { ThreadClaims } from '../../base/memory/thread-claims.ts'
 import type { RateMode } from '../../../core/multicast/packets/session-types.ts'
@@ -32,6 +33,8 @@ export interface WorkerOptions {
   readonly stallTimeoutMs: number
   readonly uploadRateBytesPerSec: number
   readonly downloadRateBytesPerSec: number
+  /** The priority of contents whose users name none. */
+  readonly priority: Priority
   readonly isCompressing: boolean
   readonly dialTimeoutMs: number
   /** The time without use after which the thread ends; 0 for never. */
@@ -69,7 +72,10 @@ export interface NodeSettings extends WorkerOptions {
 }
 
 /** The settings that can change while the worker runs. */
-export type WorkerLimits = Pick<WorkerOptions, 'zone' | 'storeLimits' | 'uploadRateBytesPerSec' | 'downloadRateBytesPerSec' | 'multicast'>
+export type WorkerLimits = Pick<
+  WorkerOptions,
+  'zone' | 'storeLimits' | 'uploadRateBytesPerSec' | 'downloadRateBytesPerSec' | 'priority' | 'multicast'
+>
 
 /** How contents are sent by multicast. */
 export interface MulticastSettings {

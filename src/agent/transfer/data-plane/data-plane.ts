@@ -10,7 +10,7 @@ import type { StoreOperations } from './store-operations.ts'
 export type * from './plane-types.ts'
 
 type PublishingMethods = 'publish' | 'publishIfChanged' | 'publishMade' | 'withPass'
-type TransferMethods = 'fetch' | 'supply' | 'watchSwarm' | 'beginDelivery'
+type TransferMethods = 'fetch' | 'supply' | 'watchSwarm' | 'beginDelivery' | 'prioritise'
 type CallMethods = 'swarmPort' | 'call' | 'onCall' | 'expectCalls' | 'awake'
 
 /** Contents and transfers of this node, and calls to others: the part of the data plane that the fake of the tests has too. */

@@ -1,4 +1,5 @@
 /** The parts of a data node that most of its other parts need. `DataNode` makes them. */
+import type { Priority } from '../../../core/lib/priority.ts'
 import type { LogFunction } from '../../base/coded-log.ts'
 import type { Budget } from '../../base/memory/memory-budget.ts'
 import type { DataPlaneStats } from '../../base/monitoring/metrics.ts'
@@ -13,7 +14,7 @@ import type { RateLimit } from './rates/rate-limit.ts'
 import type { SavedState } from './rest/saved-state.ts'
 
 export interface NodeParts {
-  /** The settings at the start of the thread. Address, port and zone follow their changes. */
+  /** The settings at the start of the thread. Address, port, zone and priority follow their changes. */
   readonly options: WorkerOptions
   /** Left by the last thread. */
   readonly earlier: SavedState
@@ -22,6 +23,8 @@ export interface NodeParts {
   /** For all contents together. */
   readonly uploadLimit: RateLimit
   readonly downloadLimit: RateLimit
+  /** For sending all contents of one priority. They follow the traffic that is not Polycast's. */
+  readonly priorityLimits: Readonly<Record<Priority, RateLimit>>
   /** Undefined if multicast is turned off. */
   readonly multicast: MulticastPart | undefined
   /** Undefined outside a secured cluster. */

@@ -3,6 +3,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { readFile, rename, stat, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
+import type { Priority } from '../../../../core/lib/priority.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
 import { checkFixedTags } from '../../../transfer/data-plane/links/call-checks.ts'
 import type {
@@ -46,6 +47,8 @@ export class FakeNode implements DataPlane {
   readonly watchers: Map<string, Set<(progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void>> = new Map()
   /** The upload limits of the deliveries under way. */
   readonly uploadLimits: Set<{ readonly swarmId: string; readonly bytesPerSec: number }> = new Set()
+  /** The priorities that running deliveries and fetches have named. */
+  readonly priorities: Set<{ readonly swarmId: string; readonly priority: Priority }> = new Set()
   readonly sent: Map<string, number> = new Map()
   readonly peers: Map<string, Map<string, SwarmPeerProgress>> = new Map()
   readonly cluster: FakeCluster
@@ -206,9 +209,12 @@ export class FakeNode implements DataPlane {
     return this.cluster.hasPasses ? { ...ticket, pass: `pass of ${this.name}` } : ticket
   }
 
-  fetch(ticket: Ticket, options: { isForImages?: boolean } = {}): Transfer {
+  fetch(ticket: Ticket, options: { isForImages?: boolean; priority?: Priority | undefined } = {}): Transfer {
     this.fetched(ticket)
-    return new FakeTransfer(this, ticket, options.isForImages === true)
+    const transfer = new FakeTransfer(this, ticket, options.isForImages === true)
+    const end = options.priority && this.prioritise(ticket.swarmId, options.priority)
+    if (end !== undefined) transfer.done.then(end, end)
+    return transfer
   }
 
   watchSwarm(swarmId: string, listener: (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void): () => void {
@@ -217,10 +223,20 @@ export class FakeNode implements DataPlane {
     return () => watchers.delete(listener)
   }
 
-  beginDelivery(swarmId: string, bytesPerSec: number): () => void {
+  beginDelivery(swarmId: string, bytesPerSec: number, _isUncompressed?: boolean, priority?: Priority): () => void {
     const limit = { swarmId, bytesPerSec }
     this.uploadLimits.add(limit)
-    return () => this.uploadLimits.delete(limit)
+    const end = priority && this.prioritise(swarmId, priority)
+    return () => {
+      this.uploadLimits.delete(limit)
+      end?.()
+    }
+  }
+
+  prioritise(swarmId: string, priority: Priority): () => void {
+    const user = { swarmId, priority }
+    this.priorities.add(user)
+    return () => this.priorities.delete(user)
   }
 
   checkRoom(): Promise<void> {

@@ -11,7 +11,12 @@ const RUN_BYTES = 100
 class Bed {
   now = 0
   readonly upload: RateLimit = new RateLimit(0, () => this.now)
-  readonly pump: Pump = new Pump(this.upload, () => this.now)
+  readonly priorityLimits = {
+    low: new RateLimit(0, () => this.now),
+    normal: new RateLimit(0, () => this.now),
+    high: new RateLimit(0, () => this.now),
+  }
+  readonly pump: Pump = new Pump({ uploadLimit: this.upload, priorityLimits: this.priorityLimits, now: () => this.now })
   /** The session and link of each send, in order. */
   readonly sent: string[] = []
 

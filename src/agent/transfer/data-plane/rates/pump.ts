@@ -2,14 +2,17 @@
  * Fills links with the sessions' data. Each link is filled as far as it has room, and its contents take turns. The node's upload rate
  * limits all contents together, and each content is also limited by the rate of its deliveries.
  */
+import { PRIORITIES, type Priority } from '../../../../core/lib/priority.ts'
 import { addTo } from '../../../../core/lib/multimaps.ts'
 import type { Link } from '../links/link.ts'
+import type { NodeParts } from '../node-parts.ts'
 import type { RateLimit } from './rate-limit.ts'
 import { RateTurns } from './rate-turns.ts'
 
 /** `Session` documents these. */
 export interface PumpedSession {
   readonly uploadLimit: RateLimit
+  readonly priority: Priority | undefined
   sendNext(link: Link, now: number): number
   flush(): void
 }
@@ -18,6 +21,12 @@ const SOON = Promise.resolve()
 
 export class Pump {
   sentBytes = 0
+  /** The part of `sentBytes` that each priority has sent. */
+  readonly sentBytesOf: Record<Priority, number> = { low: 0, normal: 0, high: 0 }
+  readonly #priorityLimits: NodeParts['priorityLimits']
+  readonly #priorityTurns: Map<Priority, RateTurns<Link>> = new Map()
+  /** The offers that wait for the limit of their priority. */
+  readonly #parked: Map<Link, Set<PumpedSession>> = new Map()
   readonly #uploadLimit: RateLimit
   readonly #now: () => number
   readonly #offers: Map<Link, Set<PumpedSession>> = new Map()
@@ -28,7 +37,10 @@ export class Pump {
   /** Links that wait for the rate of a session. */
   readonly #sessionTurns: Map<PumpedSession, RateTurns<Link>> = new Map()
 
-  constructor(uploadLimit: RateLimit, now: () => number) {
+  constructor({ uploadLimit, priorityLimits, now }: Pick<NodeParts, 'uploadLimit' | 'priorityLimits' | 'now'>) {
+    this.#priorityLimits = priorityLimits
+    for (const priority of PRIORITIES)
+      this.#priorityTurns.set(priority, new RateTurns(priorityLimits[priority], (link) => this.#unpark(link)))
     this.#uploadLimit = uploadLimit
     this.#now = now
     this.#turns = new RateTurns(uploadLimit, (link) => this.fill(link))
@@ -60,6 +72,10 @@ export class Pump {
       if (session === undefined) return
       // The offer is taken before the session is asked, because a session that finds nothing may offer again during that call.
       offered.delete(session)
+      if (session.priority !== undefined && !this.#priorityTurns.get(session.priority)!.admits(link)) {
+        addTo(this.#parked, link, session)
+        continue
+      }
       // It is offered again when it is this link's turn.
       if (!this.#turnsOf(session).admits(link)) continue
       const bytes = session.sendNext(link, this.#now())
@@ -76,30 +92,40 @@ export class Pump {
     this.sentBytes += bytes
     this.#uploadLimit.take(bytes)
     session.uploadLimit.take(bytes)
+    if (session.priority === undefined) return
+    this.sentBytesOf[session.priority] += bytes
+    this.#priorityLimits[session.priority].take(bytes)
   }
 
   /** Called when a rate has changed. */
   ratesChanged(): void {
     this.#turns.release()
-    for (const turns of this.#sessionTurns.values()) turns.release()
+    for (const turns of [...this.#priorityTurns.values(), ...this.#sessionTurns.values()]) turns.release()
   }
 
   linkClosed(link: Link): void {
     this.#offers.delete(link)
+    this.#parked.delete(link)
     this.#due.delete(link)
     this.#turns.forget(link)
-    for (const turns of this.#sessionTurns.values()) turns.forget(link)
+    for (const turns of [...this.#priorityTurns.values(), ...this.#sessionTurns.values()]) turns.forget(link)
   }
 
   sessionEnded(session: PumpedSession): void {
-    for (const offered of this.#offers.values()) offered.delete(session)
+    for (const offered of [...this.#offers.values(), ...this.#parked.values()]) offered.delete(session)
     this.#sessionTurns.get(session)?.stop()
     this.#sessionTurns.delete(session)
   }
 
   stop(): void {
     this.#turns.stop()
-    for (const turns of this.#sessionTurns.values()) turns.stop()
+    for (const turns of [...this.#priorityTurns.values(), ...this.#sessionTurns.values()]) turns.stop()
+  }
+
+  #unpark(link: Link): void {
+    for (const session of this.#parked.get(link) ?? []) addTo(this.#offers, link, session)
+    this.#parked.delete(link)
+    this.fill(link)
   }
 
   #turnsOf(session: PumpedSession): RateTurns<Link> {

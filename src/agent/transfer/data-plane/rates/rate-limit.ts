@@ -27,6 +27,13 @@ export class RateLimit {
     this.#filledAt = this.#now()
   }
 
+  /** Changes the rate and keeps the debt, for a limit that changes many times a second. */
+  adjust(bytesPerSec: number): void {
+    if (bytesPerSec === 0 || this.#bytesPerSec === 0) return this.set(bytesPerSec)
+    this.waitMs()
+    this.#bytesPerSec = bytesPerSec
+  }
+
   /** How long to wait until something may be sent, ms; 0 for now. */
   waitMs(): number {
     if (this.#bytesPerSec === 0) return 0

@@ -8,6 +8,7 @@
  * The store owns the content, and a session follows it. A publication, an upload or another session may fill the content, and the
  * machine's files that hold it may change.
  */
+import type { Priority } from '../../../../core/lib/priority.ts'
 import { Random } from '../../../../core/lib/random.ts'
 import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { SwarmPeer } from '../../../../core/swarm/peer.ts'
@@ -188,6 +189,11 @@ export class Session implements SessionState {
   /** The lowest of the limits on sending the content; Infinity for none. */
   get uploadBytesPerSec(): number {
     return Math.min(this.host.uploadLimit.bytesPerSec, this.uploadLimit.bytesPerSec)
+  }
+
+  /** Undefined for topics and live streams, which wait for no other content and hold none back. */
+  get priority(): Priority | undefined {
+    return this.view.isLive ? undefined : (this.host.priorityOf(this.swarmId) ?? this.host.options.priority)
   }
 
   progress(): TransferProgress {

@@ -1,4 +1,5 @@
 /** The node as its sessions see it, which `swarm-sessions.ts` implements, and a session as its parts see it. */
+import type { Priority } from '../../../../core/lib/priority.ts'
 import type { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Link } from '../links/link.ts'
 import type { ContentMulticast } from '../multicast/content-multicast.ts'
@@ -16,6 +17,8 @@ export interface SessionHost<Session> extends NodeParts {
   readonly pump: Pump
   /** The upload limit of a content. The session also counts its multicast traffic against it. */
   uploadLimitOf(swarmId: string): RateLimit
+  /** The priority that the content's users on this node have named, if any. */
+  priorityOf(swarmId: string): Priority | undefined
   /** Whether an order on this node follows the content's swarm. */
   isWatched(swarmId: string): boolean
   /** Whether a running delivery of the content has turned compression off. */
@@ -26,7 +29,7 @@ export interface SessionHost<Session> extends NodeParts {
 }
 
 /** `session.ts` implements and documents it. */
-export interface SessionState extends Omit<MulticastSession, 'host' | 'peers' | 'intake'>, Pick<PumpedSession, 'sendNext'> {
+export interface SessionState extends Omit<MulticastSession, 'host' | 'peers' | 'intake'>, Pick<PumpedSession, 'sendNext' | 'priority'> {
   readonly host: SessionHost<this>
   readonly peerBytes: PeerBytes
   readonly readAhead: ReadAhead

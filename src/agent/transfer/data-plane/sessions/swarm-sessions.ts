@@ -2,11 +2,13 @@
  * The sessions of this node, one for each swarm that it takes part in. This class opens and ends them, routes the messages of links
  * to them, and keeps the watches and rates that the main thread has set for their contents.
  */
+import type { Priority } from '../../../../core/lib/priority.ts'
 import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { whenAborted } from '../../../base/waiting.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { Caller, SwarmListener, SwarmPeerProgress } from '../plane-types.ts'
+import { ContentPriorities } from '../rates/content-priorities.ts'
 import { DeliveryRates } from '../rates/delivery-rates.ts'
 import type { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Link } from '../links/link.ts'
@@ -51,11 +53,12 @@ export class SwarmSessions {
   readonly #opening: Map<string, { links: Set<Link>; early: { link: Link; message: SwarmMessage }[] }> = new Map()
   readonly #watches: Set<Watch> = new Set()
   readonly #rates: DeliveryRates
+  readonly #priorities: ContentPriorities = new ContentPriorities()
   /** The running deliveries that have turned compression off. */
   readonly #uncompressed: Set<{ readonly swarmId: string }> = new Set()
 
   constructor(node: NodeParts, lanes: BundleHost) {
-    this.pump = new Pump(node.uploadLimit, node.now)
+    this.pump = new Pump(node)
     this.#rates = new DeliveryRates(node.now)
     this.meters = new TransferMeters(node, lanes.pool)
     this.details = new SwarmDetails(node.earlier.details)
@@ -66,12 +69,14 @@ export class SwarmSessions {
       isWatched: (swarmId) => this.#isWatched(swarmId),
       isUncompressed: (swarmId) => [...this.#uncompressed].some((delivery) => delivery.swarmId === swarmId),
       uploadLimitOf: (swarmId) => this.#rates.limitOf(swarmId),
+      priorityOf: (swarmId) => this.#priorities.of(swarmId),
       linkChanged: (session, link) => this.meters.linkChanged(session, link),
       sessionEnded: (session) => {
         this.meters.end(session)
         this.#sessions.delete(session.swarmId)
         this.details.keep(session)
         this.#rates.forget(session.swarmId)
+        this.#priorities.forget(session.swarmId)
         this.pump.sessionEnded(session)
         addBytes(node.counts, session)
       },
@@ -146,7 +151,8 @@ export class SwarmSessions {
   }
 
   /** Counts a delivery as under way until the signal aborts. See `DataPlane.beginDelivery`. */
-  deliver(swarmId: string, bytesPerSec: number, signal: AbortSignal, isUncompressed = false): Promise<void> {
+  deliver(swarmId: string, bytesPerSec: number, signal: AbortSignal, isUncompressed = false, priority?: Priority): Promise<void> {
+    const endPriority = priority && this.beginPriority(swarmId, priority)
     const end = this.#rates.begin(swarmId, bytesPerSec)
     const session = this.#sessions.get(swarmId)
     if (session !== undefined) this.meters.begin(session)
@@ -159,9 +165,24 @@ export class SwarmSessions {
     const release = this.#host.store().need(swarmId)
     return whenAborted(signal, () => {
       this.#uncompressed.delete(delivery)
+      endPriority?.()
       if (end()) this.#lastDeliveryEnded(swarmId)
       release()
     })
+  }
+
+  /** See `DataPlane.prioritise`. */
+  prioritise(swarmId: string, priority: Priority, signal: AbortSignal): Promise<void> {
+    return whenAborted(signal, this.beginPriority(swarmId, priority))
+  }
+
+  /** Gives a content at least this priority until the returned function is called. */
+  beginPriority(swarmId: string, priority: Priority): () => void {
+    const end = this.#priorities.begin(swarmId, priority)
+    return () => {
+      end()
+      if (!this.#sessions.has(swarmId)) this.#priorities.forget(swarmId)
+    }
   }
 
   rateChanged(...sessions: (Session | undefined)[]): void {
