@@ -70,6 +70,8 @@ export class LinkWindow implements UplinkUser {
   lanes = 0
   /** Whether the full window stood still until the last acknowledgement, for as long as the receiver's timer takes. */
   hasWaited = false
+  /** How long the last acknowledged frame waited on its way there, ms. */
+  waitMs = 0
   readonly #limits: WindowLimits
   readonly #uplink: Uplink<LinkWindow>
   readonly #onRoom: () => void
@@ -190,7 +192,7 @@ export class LinkWindow implements UplinkUser {
       this.#quickestMs = tripMs
       this.#quickestAt = now
     }
-    const waitMs = this.#waitMs(frame.at, arrivedAt, now)
+    const waitMs = (this.waitMs = this.#waitMs(frame.at, arrivedAt, now))
     const { delayMs, rate } = this.#path
     this.#uplink.measured(ackedBytes, frame.loadBytes, tripMs, waitMs, Math.min(this.helloMs, delayMs), now)
     // The wait of the acknowledgement in the other side's queue. On a long path it adds up to one more product.
