@@ -83,7 +83,8 @@ async function openDeliveries(
   const membership = temporary?.membership?.(gossip) ?? gossip
   const { openServices } = await import('./deliveries/orders/node-services.ts')
   const machine = { dataDirectory: config.dataDirectory, clock: systemClock, uptime: systemUptime }
-  const node = { ...machine, dataPlane, membership, log: context.log('deliveries'), joined: context.joined }
+  const defaultPriority = () => context.config.priority
+  const node = { ...machine, dataPlane, membership, defaultPriority, log: context.log('deliveries'), joined: context.joined }
   return openServices(node, {
     destRoots,
     hooks,

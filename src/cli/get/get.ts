@@ -1,4 +1,5 @@
 /** `polycast get`: brings a URL or a content id to this machine. */
+import type { Priority } from '../../core/lib/priority.ts'
 import type { GetEvent, GetResult } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { Absence, eventsToTheEnd } from '../client/agent-absence.ts'
@@ -14,6 +15,7 @@ import type { PathOutput } from './write-content.ts'
 export interface GetOptions extends SourceFlags {
   readonly output?: string
   readonly digest?: string
+  readonly priority?: Priority
   readonly overwrite?: boolean
   readonly include?: readonly string[]
   readonly exclude?: readonly string[]
@@ -40,6 +42,7 @@ export async function get(context: Context, given: string, options: GetOptions):
   const order: GetOrder = {
     source,
     ...(options.digest === undefined ? {} : { digest: options.digest }),
+    ...(options.priority && { priority: options.priority }),
     ...(await sourceFields(source, { ...options, rules }, context.api)),
   }
   await keepKeys(order, options, context)

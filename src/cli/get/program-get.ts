@@ -1,6 +1,6 @@
 /** The flags and help of `polycast get`. */
 import type { Command } from 'commander'
-import { collect, examples, verbose, apiCommand } from '../arguments/shared-flags.ts'
+import { collect, examples, verbose, apiCommand, priorityFlag } from '../arguments/shared-flags.ts'
 import { addS3Flags, FRESH_HELP, HEADER_HELP, KEY_HELP, NO_STALE_HELP, STALE_HELP } from '../arguments/program-source.ts'
 import { withAgent } from '../arguments/actions.ts'
 
@@ -13,6 +13,7 @@ export function addGet(program: Command): void {
     .option('--no-overwrite', 'replace nothing')
     .option('--digest <digest>', 'check the bytes: sha256:… or blake3:…')
     .optionsGroup('The source:')
+    .addOption(priorityFlag())
     .option('--fresh', FRESH_HELP)
     .option('--header <header>', HEADER_HELP, collect)
     .option('--source-key <key>', KEY_HELP)

@@ -1,4 +1,5 @@
 /** `polycast image pull`: an image to the stores of members, with a receipt from each. */
+import type { Priority } from '../../core/lib/priority.ts'
 import type { PullOrder } from '../../agent/images/distribution/preheat/preheat-info.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
@@ -12,6 +13,7 @@ export interface PullOptions {
   readonly to: string
   readonly platform?: readonly string[]
   readonly timeout?: string
+  readonly priority?: Priority
   readonly authfile?: string
 }
 
@@ -24,7 +26,7 @@ export async function pullImage(context: Context, image: string, options: PullOp
 async function orderOf(
   context: Context,
   image: string,
-  { to, platform, timeout, authfile }: PullOptions,
+  { to, platform, timeout, priority, authfile }: PullOptions,
 ): Promise<PullOrder & { id: string }> {
   const { formatImage, parseImage } = await import('../../agent/images/distribution/reference.ts')
   const { newId } = await import('../../agent/deliveries/orders/ids.ts')
@@ -38,6 +40,7 @@ async function orderOf(
     selector: to,
     ...(platform === undefined ? {} : { platforms: platform.flatMap((list) => list.split(',')) }),
     ...(timeout === undefined ? {} : { timeoutMs: await milliseconds('--timeout', timeout) }),
+    ...(priority && { priority }),
     ...(login === undefined ? {} : { login: { ...login } }),
   }
 }

@@ -1,7 +1,7 @@
 /** The commands about container images: names, flags, help. */
 import type { Command } from 'commander'
 import type { ImageAction } from '../../agent/images/distribution/image-info.ts'
-import { collect, SELECTOR_HELP, verbose, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
+import { collect, SELECTOR_HELP, verbose, apiCommand, oneSelector, priorityFlag } from '../arguments/shared-flags.ts'
 import { standalone, withAgent } from '../arguments/actions.ts'
 
 const ENGINES = 'which engine: auto (all that are here), containerd, docker, podman, crio, k3s (RKE2 too)'
@@ -48,6 +48,7 @@ function addPulls(image: Command): void {
     .requiredOption('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`, oneSelector)
     .option('--platform <platform>', "linux/arm64, or all; may be repeated; by default each machine's own", collect)
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')
+    .addOption(priorityFlag())
     .option('--authfile <file>', 'where the login for a private image is saved; by default where docker login and podman login save it')
     .addHelpText(
       'after',

@@ -10,3 +10,8 @@ export interface Yielding {
   /** The rate of that traffic. It is 0 where only a growing delay shows the traffic. */
   readonly bytesPerSec: number
 }
+
+/** The most work that may run at once before work of this priority is refused. `high` has a reserve of a quarter above the limit. */
+export function limitFor(priority: Priority | undefined, limit: number): number {
+  return priority === 'high' ? Math.ceil(1.25 * limit) : limit
+}

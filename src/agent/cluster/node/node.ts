@@ -1,6 +1,7 @@
 /** The parts of a running node that all of its services share. A service takes the whole value, or picks the fields that it needs. */
 import { setMaxListeners } from 'node:events'
 import { join } from 'node:path'
+import type { Priority } from '../../../core/lib/priority.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { SteadyTime, type TimeMark, type Uptime } from '../../base/time/steady-time.ts'
 import { Calls, type ServiceLog } from '../calls/member-calls.ts'
@@ -19,6 +20,8 @@ export interface Node {
   readonly time: SteadyTime
   readonly log: ServiceLog
   readonly isSecured: boolean
+  /** The option `priority`, which a reload may change. */
+  readonly defaultPriority: () => Priority
   /** Resolves when the other members are known, or the wait for them has timed out. */
   readonly joined: Promise<void>
   /** Aborts when the node's services stop. */

@@ -2,6 +2,7 @@
  * Brings a content into this node's store. A content that is already here needs no call. Any other is fetched from its provider. If the
  * provider dies during the transfer, the next one is asked.
  */
+import type { Priority } from '../../../core/lib/priority.ts'
 import { isFault } from '../../../core/delivery/fault.ts'
 import { onAbort, pause, unlessAborted } from '../../base/waiting.ts'
 import type { Ticket, TransferProgress } from '../../transfer/data-plane/data-plane.ts'
@@ -38,6 +39,7 @@ export interface AcquireOptions {
   readonly mayBeStale?: boolean
   /** The time of the order, by this node's steady time. Default: now. */
   readonly since?: number
+  readonly priority?: Priority
   readonly signal: AbortSignal
   /** The store keeps the content until this aborts. */
   readonly keptUntil?: AbortSignal
@@ -110,6 +112,7 @@ export class ContentFetcher {
       take: async (opened, attempt) => {
         const { publication, source: url, warnings = [] } = opened
         letGo = this.#keep(opened.ticket.swarmId, options)
+        if (options.priority !== undefined) onAbort(attempt, this.#parts.dataPlane.prioritise(opened.ticket.swarmId, options.priority))
         const acquired = await (publication === undefined
           ? this.#fetch(follower, opened, options, url !== undefined)
           : this.#ownPublication(publication, { ...options, signal: attempt }))

@@ -105,7 +105,7 @@ export class Deliveries {
   #endMarking: () => void = () => undefined
 
   private constructor(node: Node, contents: Contents, ledger: Ledger, options: DeliveriesOptions) {
-    const { dataDirectory, dataPlane, calls, records, clock, time, log, closing } = node
+    const { dataDirectory, dataPlane, calls, records, clock, time, log, closing, defaultPriority } = node
     const { transfers, listings, publisher, locator, fetcher } = contents
     const callTimeoutMs = options.callTimeoutMs ?? DEFAULT_CALL_TIMEOUT_MS
     const destRoots = options.destRoots ?? [join(dataDirectory, 'files')]
@@ -114,7 +114,7 @@ export class Deliveries {
     this.#transfers = transfers
     this.payloads = new Payloads({ ...node, publisher, fetcher, callTimeoutMs }, join(dataDirectory, 'payloads'))
     const ticketSupplier = new TicketSupplier({ calls, time, publisher, locator, listings })
-    this.#gets = new Gets({ dataPlane, ledger, clock, time, log, publisher, fetcher })
+    this.#gets = new Gets({ ...node, ledger, publisher, fetcher })
     const ranks = new Ranks({ ...node, ledger })
     this.inbounds = new Inbounds({
       ranks,
@@ -125,6 +125,7 @@ export class Deliveries {
       time,
       log,
       transfers,
+      defaultPriority,
       images: options.images,
       hooks: options.hooks ?? NO_HOOKS,
       destRoots,
@@ -133,10 +134,10 @@ export class Deliveries {
       maxInbound: options.maxInbound ?? DEFAULT_MAX_INBOUND,
       callTimeoutMs,
     })
-    this.#rates = new SupplyRates({ dataPlane, calls, clock, log, callTimeoutMs })
+    this.#rates = new SupplyRates({ dataPlane, calls, clock, log, defaultPriority, callTimeoutMs })
     const { guard, decisions, apiPlace, graceMs = DEFAULT_GRACE_MS, timeoutMs = 0, isUncompressed = false } = options
     calls.handle(ORDERS_POLICY, () => Promise.resolve({ takesFromMembers: guard?.mayMembersOrder !== false }))
-    const common = { dataPlane, ledger, calls, clock, time, log, guard, ticketSupplier, ranks, closing }
+    const common = { dataPlane, ledger, calls, clock, time, log, guard, ticketSupplier, ranks, closing, defaultPriority }
     const outbounds = new Outbounds({
       ...{ ...common, publisher, transfers, records, decisions, apiPlace, graceMs, callTimeoutMs },
       rates: this.#rates,

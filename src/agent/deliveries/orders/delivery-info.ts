@@ -144,6 +144,7 @@ export const getInfo = z.object({
   source: text,
   output: optional(text),
   digest: optional(text),
+  priority: optional(priority.describe("left out where the agent's option applies")),
   createdAt: time,
   endedAt: optional(time),
   haveBytes: bytes,

@@ -3,6 +3,7 @@
  * destination: each receiver fetches the image's blobs into its store. images/preheat implements the parts that know about images.
  */
 import { z } from 'zod'
+import type { Priority } from '../../../core/lib/priority.ts'
 import { bytes, time } from '../../cluster/calls/call-fields.ts'
 import type { Receipt } from './delivery-info.ts'
 import type { Callee } from '../../cluster/calls/member-calls.ts'
@@ -38,6 +39,7 @@ export function pinnedName({ repository, digest }: OrderedImage): string {
 export interface ReceivedPull {
   readonly id: string
   readonly image: OrderedImage
+  readonly priority: Priority | undefined
   readonly progressMs: number
   /** The coordinator, which a failover changes. */
   readonly coordinator: () => Callee

@@ -162,6 +162,7 @@ export const getOrder = z.strictObject({
   output: optional(text.min(1).max(4096).describe("absolute path on the agent's machine to write it to")),
   overwrite: optional(z.boolean().describe('replace an existing path; by default files are replaced and directories are not')),
   digest: optional(text.max(200).describe('sha256:…, sha512:… or blake3:… of the bytes')),
+  priority: optional(orderPriority),
   headers: optional(headers),
   fresh: optional(fresh),
   staleIfError: optional(staleIfError),

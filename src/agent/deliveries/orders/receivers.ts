@@ -49,6 +49,7 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
     ...absenceWarning(order, order.departed, 'Not included, because they have left the cluster'),
     ...revokedWarning(order),
     ...platformWarning(order),
+    ...priorityWarning(order),
     ...(order.unshared ?? []).map(unsharedWarning),
   ]
   return {
@@ -106,11 +107,20 @@ function revokedWarning({ revoked = [], members }: ShownOrder): string[] {
   return names.length === 0 ? [] : [`Not included, because they were revoked: ${names.toSorted().join(', ')}${others}.`]
 }
 
+function priorityWarning({ priority, ignoringPriority: names }: ShownOrder): string[] {
+  if (names === undefined) return []
+  return [`These members ignore the priority ${priority}, because their agents are too old: ${listOf(names.toSorted())}.`]
+}
+
+function listOf(names: readonly string[]): string {
+  return names.slice(0, MAX_DEPARTED).join(', ') + (names.length > MAX_DEPARTED ? ' and others' : '')
+}
+
 function platformWarning({ name, members }: ShownOrder): string[] {
   const receipts = Object.values(members).filter((receipt) => receipt?.otherPlatform !== undefined)
   if (receipts.length === 0) return []
   const names = receipts.map((receipt) => receipt!.member).toSorted()
-  const listed = names.slice(0, MAX_DEPARTED).join(', ') + (names.length > MAX_DEPARTED ? ' and others' : '')
+  const listed = listOf(names)
   return [
     `${name} is only for ${receipts[0]!.otherPlatform}. These members have another platform, and may not be able to run it: ${listed}.`,
   ]

@@ -2,6 +2,7 @@
  * The inputs, outputs and options of the `Receiver`. It passes two payloads on without reading most of them: the `Terms` of an order, which
  * say what to fetch and where to put it, and the `Receipt`. The numbers `request`, `call`, `write` and `run` pair inputs with outputs.
  */
+import type { Priority } from '../../lib/priority.ts'
 import type { Random } from '../../lib/random.ts'
 import type { MemberReceipt } from '../receipt.ts'
 import type { Inbound, ReceiverEntry, ReceiverLedger } from './receiver-ledger.ts'
@@ -19,6 +20,7 @@ export interface OrderTerms {
   readonly isStanding?: true
   /** The standing order has served its first members. */
   readonly isThrough?: true
+  readonly priority?: Priority
   readonly placing?: { readonly dryRun?: true }
   readonly steps?: { readonly isRelease?: true; readonly isBatched?: true; readonly hook?: string; readonly undoes?: string }
 }

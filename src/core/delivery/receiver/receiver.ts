@@ -6,6 +6,7 @@
  * changes nothing. An offer with a later attempt replaces the run, unless that has begun to change its destination.
  * rivals.ts keeps two rollouts to one destination apart.
  */
+import { limitFor } from '../../lib/priority.ts'
 import { assert } from '../../lib/assert.ts'
 import { rankOf } from '../order.ts'
 import { isLoss, wasTooLate } from '../receipt.ts'
@@ -206,7 +207,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
 
   #offer(offer: Offer<Terms>): void {
     if (!this.#isToBeRun(offer)) return
-    if (!this.#inbounds.has(offer.id) && this.#running.size >= this.#context.options.maxInbound)
+    if (!this.#inbounds.has(offer.id) && this.#running.size >= limitFor(offer.terms.priority, this.#context.options.maxInbound))
       return void this.#refuse(offer, { code: 'overloaded', params: { reason: `it receives ${this.#running.size} deliveries already` } })
     this.#checking.set(offer.request, offer)
     this.#context.outputs.push({ type: 'check', offer, origin: originOf(offer) })

@@ -29,7 +29,13 @@ test('a blob that an abandoned transfer completes takes no hold at the next prov
     known: { contentOfDigest: () => 'cc' },
     register: { notePart: () => undefined, parts: () => [] },
     readings: { find: () => undefined, forgetFailure: () => undefined },
-    dataPlane: { beginDelivery: hold, content: () => Promise.resolve(undefined), read: () => Promise.resolve(new Uint8Array(2 ** 21)) },
+    defaultPriority: () => 'normal',
+    dataPlane: {
+      beginDelivery: hold,
+      prioritise: hold,
+      content: () => Promise.resolve(undefined),
+      read: () => Promise.resolve(new Uint8Array(2 ** 21)),
+    },
     transfers: { join: () => ({ done: transferred.then(() => ({ contentId: 'cc', totalBytes: 2 ** 21 })), release: hold() }) },
     rebuilding: { clock, blobCalls, held: () => Promise.resolve({ contentId: 'aa' }) },
   } as unknown as ArrivalParts

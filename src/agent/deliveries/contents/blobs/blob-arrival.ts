@@ -17,6 +17,7 @@ import { discard, keepAsBase, keepWhole, removeParts } from './blob-cleanup.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import { LockedOut, notShown, type BlobLocks } from './blob-locks.ts'
 import type { AskParams, AskResult, BlobOffer } from './blob-messages.ts'
+import { BlobPriority } from './blob-priority.ts'
 import { untilProviderLost } from './blob-provider-watch.ts'
 import { KnownElsewhere } from './blob-readings.ts'
 import type { BlobReading, BlobReadings, ReadOrder, SourcedOrder } from './blob-readings.ts'
@@ -29,7 +30,7 @@ import { Rebuilding, type RebuildingParts, type WantedBlob } from './rebuilding.
 import { isOfTheSource } from './resuming-blob.ts'
 import type { TransferResult, Transfers } from '../transfers.ts'
 
-export interface ArrivalParts extends Pick<Node, 'dataPlane' | 'clock' | 'log' | 'joined' | 'closing'> {
+export interface ArrivalParts extends Pick<Node, 'dataPlane' | 'clock' | 'log' | 'joined' | 'closing' | 'defaultPriority'> {
   readonly waiters: ChangeWaiters
   readonly blobCalls: BlobCalls
   readonly register: BlobRegister
@@ -87,6 +88,7 @@ export class BlobArrival implements BlobBytes {
   #rebuilding: Rebuilding | undefined
   #onRebuild: WantedBlob['onOutcome'] = () => undefined
   readonly #follower: ProviderFollower
+  readonly #priority: BlobPriority
   /** Goes to the coordinator with the next question. */
   #report: Report = {}
   #users = 0
@@ -108,6 +110,7 @@ export class BlobArrival implements BlobBytes {
     this.#parts = parts
     this.digest = digest
     this.#follower = new ProviderFollower(parts)
+    this.#priority = new BlobPriority(parts)
     setMaxListeners(0, this.#ended.signal)
     const unlisten = onAbort(parts.closing, () => this.#ended.abort())
     const settled = new Promise<Sealed>((resolve) => (this.#settle = resolve))
@@ -128,7 +131,7 @@ export class BlobArrival implements BlobBytes {
     const { size, older = [] } = order
     const source = hasSource(order) ? order : undefined
     this.#users++
-    this.#orders.add(order)
+    this.#priority.update(this.#orders.add(order))
     for (const digest of older) this.#older.add(digest)
     this.#onRebuild = order.onRebuild ?? this.#onRebuild
     this.totalBytes ??= size
@@ -138,6 +141,7 @@ export class BlobArrival implements BlobBytes {
     }
     const release = (): void => {
       this.#orders.delete(order)
+      this.#priority.update(this.#orders)
       if (source !== undefined) this.#sources.delete(source)
       // A client may get all bytes and leave while the disk still syncs. The blob must still be recorded, as a base for its next build.
       const isAboutToEnd = !this.isOver && this.#handedBytes >= (this.totalBytes ?? Infinity)
@@ -266,13 +270,14 @@ export class BlobArrival implements BlobBytes {
       this.#comeBy(here.contentId, 'disk')
       return this.#sealed(here)
     }
+    const endPriority = this.#priority.applyTo(ticket.swarmId)
     const hold = this.#follower.join(ticket, { isForImages: true })
     const former = this.#holds.splice(0)
-    this.#holds.push(() => hold.release())
+    this.#holds.push(() => hold.release(), endPriority)
     register.notePart(this.digest, ticket.swarmId)
     this.#comeBy(ticket.swarmId, 'peers')
     for (const release of former) release()
-    void rebuilding?.run(ticket.swarmId)
+    void rebuilding?.run(ticket.swarmId, this.#priority)
     const done = hold.done.then((result) => {
       // A blob that is still being read comes at the registry's pace, which says nothing about the links between nodes.
       if (isWhole) this.#notePace(result, this.#parts.clock.now() - begunAt)
@@ -317,7 +322,7 @@ export class BlobArrival implements BlobBytes {
     const { ticket } = await orCancelled(reading.begun, signal)
     if (reading.isStoring) return this.#sealed(await orCancelled(reading.sealed, signal))
     // The earlier holds stay until the blob is whole, because other nodes may still give parts of the previous content.
-    this.#holds.push(publisher.want(ticket.swarmId))
+    this.#holds.push(publisher.want(ticket.swarmId), this.#priority.applyTo(ticket.swarmId))
     this.totalBytes ??= reading.totalBytes
     this.#comeBy(ticket.swarmId, 'registry')
     if (this.#older.size > 0) this.#parts.reads(this.digest, [...this.#older])

@@ -2,6 +2,7 @@
  * Blobs by the digest of their bytes, as container registries name them. A client opens a blob here and reads it while it still arrives.
  * The bytes come from this node's disk, from other members, or from the registry, which one node reads for the whole cluster.
  */
+import type { Priority } from '../../../../core/lib/priority.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import type { Validator } from '../../../transfer/sources/source.ts'
 import type { SourceTls } from '../../../transfer/sources/source-tls.ts'
@@ -24,6 +25,12 @@ export interface BlobSource extends BlobPlace {
   readonly locate?: (broken?: PolycastError) => Promise<BlobPlace>
 }
 
+/** The terms of an order that brings a blob before any client needs it. */
+export interface Preload {
+  /** Without one, this node's option applies. */
+  readonly priority?: Priority | undefined
+}
+
 /** A request for a blob. */
 export interface BlobOrder {
   /** `sha256:…`, or `sha512:…`. With `version` it is only a name, made by `versionName`. */
@@ -32,6 +39,8 @@ export interface BlobOrder {
   readonly version?: Validator | undefined
   /** It is a file of the cache for models and packages, and not a blob of a registry. */
   readonly isForCache?: boolean
+  /** Without it a client waits for the blob, which then goes before preloads. */
+  readonly preload?: Preload | undefined
   /** The length in bytes, if a manifest gave it. */
   readonly size?: number | undefined
   /** Blobs that may be older builds of it, the likeliest first. Parts that they share with it need not be transferred. */

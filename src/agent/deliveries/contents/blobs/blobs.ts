@@ -4,6 +4,7 @@
  * The coordinator of a digest (blob-coordinator.ts) chooses one node of the cluster to read the registry (blob-readings.ts). All other
  * nodes that need the blob fetch it from that node while it arrives (blob-arrival.ts).
  */
+import { limitFor } from '../../../../core/lib/priority.ts'
 import type { DataPlane } from '../../../transfer/data-plane/data-plane.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
 import { ChangeWaiters } from './change-waiters.ts'
@@ -16,6 +17,7 @@ import { BlobLocks } from './blob-locks.ts'
 import { BLOB_DIFFERENCE, BLOB_STANDING, joinOlder } from './blob-messages.ts'
 import type { BlobStatus, StatusParams } from './blob-messages.ts'
 import { BlobPaces } from './blob-paces.ts'
+import { priorityOf } from './blob-priority.ts'
 import { BlobReadings } from './blob-readings.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply } from './blob-supply.ts'
@@ -32,7 +34,10 @@ import type { Transfers } from '../transfers.ts'
 import { BlobHolders } from './blob-holders.ts'
 import { removeParts } from './blob-cleanup.ts'
 
-export interface BlobsParts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log' | 'joined' | 'isSecured' | 'closing'> {
+export interface BlobsParts extends Pick<
+  Node,
+  'dataPlane' | 'calls' | 'clock' | 'log' | 'joined' | 'isSecured' | 'closing' | 'defaultPriority'
+> {
   /** The time of the node's start, by its clock. */
   readonly startedAt: number
   readonly known: KnownContents
@@ -138,7 +143,7 @@ export class Blobs implements BlobSupply {
     if (closing.aborted) throw fail('shutting-down', {})
     const running = this.#arrivals.get(digest)
     if (running?.isOver === false) return running.use(order)
-    if (this.#arrivals.size >= MAX_ARRIVALS)
+    if (this.#arrivals.size >= limitFor(priorityOf(order, this.#parts.defaultPriority()), MAX_ARRIVALS))
       throw fail('overloaded', { reason: `${this.#arrivals.size} blobs are on their way here already` })
     const arrival = new BlobArrival(this.#parts, digest)
     this.#arrivals.set(digest, arrival)

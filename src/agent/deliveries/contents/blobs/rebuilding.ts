@@ -13,6 +13,7 @@ import type { BlobCalls } from './blob-calls.ts'
 import { MIN_BLOB_BYTES, type BlobHere } from './blob-differences.ts'
 import { MAX_OLDER } from './blob-messages.ts'
 import type { BlobPaces } from './blob-paces.ts'
+import type { BlobPriority } from './blob-priority.ts'
 import type { RebuildOutcome } from './blob-supply.ts'
 import { borrowedPieces, eagerPieces } from '../pieces.ts'
 import type { Transfers } from '../transfers.ts'
@@ -89,19 +90,19 @@ export class Rebuilding {
   }
 
   /** Supplies rebuilt bytes to the blob's swarm, so that peers are not asked for them. Resolves when the rebuild ends; never rejects. */
-  async run(swarmId: string): Promise<void> {
+  async run(swarmId: string, priority?: BlobPriority): Promise<void> {
     const found = await this.#found
     if (found === undefined) return
     if (this.#signal.aborted) return this.#blob.onOutcome('overtaken')
     this.hasBegun = true
-    let outcome = await this.#run(swarmId, found)
+    let outcome = await this.#run(swarmId, found, priority)
     if (outcome === 'no-difference') {
       // The provider has given the difference up, and may have a better one. Peers send plain bytes meanwhile. A third try would cost
       // more than it could save, because each difference starts at the blob's first byte.
       const next = await this.#find(await this.#bases())
       // If the provider stands by its difference, this node's older build could not be taken apart.
       if (next?.older === found.older) outcome = 'failed'
-      else if (next !== undefined) outcome = await this.#run(swarmId, next)
+      else if (next !== undefined) outcome = await this.#run(swarmId, next, priority)
     }
     this.isDone = outcome === 'done'
     this.#blob.onOutcome(outcome)
@@ -141,12 +142,13 @@ export class Rebuilding {
     return olderId === undefined ? undefined : { older: answer.older, olderId, difference: answer.ticket }
   }
 
-  async #run(swarmId: string, { olderId, difference }: Found): Promise<RebuildOutcome> {
+  async #run(swarmId: string, { olderId, difference }: Found, priority: BlobPriority | undefined): Promise<RebuildOutcome> {
     const { dataPlane, clock, log, transfers, layers } = this.#parts
     const { digest, totalBytes = 0 } = this.#blob
     const ended = new AbortController()
     const signal = AbortSignal.any([this.#signal, ended.signal])
     const letGo = dataPlane.beginDelivery(olderId, 0)
+    const endPriority = priority?.applyTo(difference.swarmId)
     const fetching = transfers.join(difference, () => undefined, { isForImages: true })
     fetching.done.catch((error: unknown) => ended.abort(error))
     const supply = dataPlane.supply(swarmId)
@@ -182,6 +184,7 @@ export class Rebuilding {
       supply.end()
       ended.abort()
       fetching.release()
+      endPriority?.()
       letGo()
     }
   }

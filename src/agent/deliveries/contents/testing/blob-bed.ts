@@ -123,6 +123,7 @@ export class BlobBed {
       locator,
       transfers,
       joined,
+      defaultPriority: () => node.defaultPriority,
       startedAt: clock.now(),
       layers: new LayerDifferences({ directory: join(node.disk.directory, 'scratch'), keepFreeBytes: 0 }),
       ...this.#options,

@@ -49,6 +49,7 @@ export class FakeNode implements DataPlane {
   readonly uploadLimits: Set<{ readonly swarmId: string; readonly bytesPerSec: number }> = new Set()
   /** The priorities that running deliveries and fetches have named. */
   readonly priorities: Set<{ readonly swarmId: string; readonly priority: Priority }> = new Set()
+  defaultPriority: Priority = 'normal'
   readonly sent: Map<string, number> = new Map()
   readonly peers: Map<string, Map<string, SwarmPeerProgress>> = new Map()
   readonly cluster: FakeCluster

@@ -2,6 +2,7 @@
 import { constants } from 'node:fs'
 import { access, lstat, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import type { Priority } from '../../../../core/lib/priority.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import type { DataPlane, TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
 import { NO_PROGRESS } from '../../../transfer/data-plane/plane-types.ts'
@@ -32,6 +33,7 @@ export interface GetParts {
   readonly clock: Clock
   readonly time: SteadyTime
   readonly log: ServiceLog
+  readonly defaultPriority: () => Priority
   readonly publisher: ContentPublisher
   readonly fetcher: ContentFetcher
 }
@@ -255,6 +257,7 @@ export class RunningGet implements Get {
     return this.#parts.fetcher.acquire(this.#source, {
       isFresh,
       mayBeStale: this.#record.mayBeStale === true,
+      priority: this.#record.priority ?? this.#parts.defaultPriority(),
       since: this.#since,
       signal: this.#abort.signal,
       keptUntil: this.#keeping.signal,
@@ -313,6 +316,7 @@ export function infoOf(record: GetRecord): GetInfo {
     source: sourceText(record),
     ...(record.output === undefined ? {} : { output: record.output }),
     ...(record.digest === undefined ? {} : { digest: record.digest }),
+    ...(record.priority && { priority: record.priority }),
     createdAt: record.createdAt,
     ...(ended === undefined ? {} : { endedAt: ended.at }),
     haveBytes: bytes ?? 0,

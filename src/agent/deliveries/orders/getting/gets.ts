@@ -6,6 +6,7 @@
  * something else at the output path.
  */
 import { isAbsolute, resolve } from 'node:path'
+import { limitFor } from '../../../../core/lib/priority.ts'
 import { asPolycastError, deserialiseError, fail, serialiseError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import type { GetInfo } from '../delivery-info.ts'
@@ -45,7 +46,8 @@ export class Gets {
       if (!isAttended) this.#leaveAlone(known.id)
       return known
     }
-    if (this.#running.size >= MAX_RUNNING) throw fail('overloaded', { reason: `${this.#running.size} gets run already` })
+    if (this.#running.size >= limitFor(order.priority, MAX_RUNNING))
+      throw fail('overloaded', { reason: `${this.#running.size} gets run already` })
     const source = parseGetSource(order.source, order.headers, order.sourceKey, order.s3, order.hub)
     const digest = order.digest === undefined ? undefined : parseDigest(order.digest)
     if (order.output !== undefined && !isAbsolute(order.output))
@@ -56,6 +58,7 @@ export class Gets {
       ...(order.output === undefined ? {} : { output: resolve(order.output) }),
       ...(order.overwrite === undefined ? {} : { overwrite: order.overwrite }),
       ...(digest === undefined ? {} : { digest: digest.text }),
+      ...(order.priority && { priority: order.priority }),
       isFresh: order.fresh === true,
       isAttended,
       ...((order.staleIfError ?? order.fresh !== true) ? { mayBeStale: true } : {}),

@@ -1,5 +1,6 @@
 /** The records of a node's ledger, and its limits. */
 import type { z } from 'zod'
+import type { Priority } from '../../../../core/lib/priority.ts'
 import type { Lead } from '../../../../core/delivery/lead.ts'
 import type { OrderTime } from '../../../../core/delivery/order-clock.ts'
 import type { OrderChange } from '../../../../core/delivery/order.ts'
@@ -53,6 +54,7 @@ export interface GetRecord {
   output?: string
   overwrite?: boolean
   digest?: string
+  priority?: Priority
   isFresh: boolean
   mayBeStale?: boolean
   /** A client waits for it, and a restart ends it; earlier versions left it out. */

@@ -60,6 +60,8 @@ export const shownOrder = z.object({
   rateBytesPerSec: optional(time),
   /** Without one, each machine's option applies. */
   priority: optional(priority),
+  /** Some of the members whose agents were too old for priorities at the time of the order. */
+  ignoringPriority: optional(z.array(nodeName)),
   isUncompressed: yes,
   /** The time of the order, by the wall clock. */
   createdAt: time,

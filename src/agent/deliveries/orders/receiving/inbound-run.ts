@@ -35,8 +35,9 @@ export class InboundRun {
     this.#record = record
     this.#content = new OrderContent(parts, record, this.#abort.signal, isResumed)
     this.#kind = kindOf(this.#content)
+    const { ticket, rateBytesPerSec = 0, isUncompressed, priority = parts.defaultPriority() } = record
     // This comes first. After a restart most of the content may be here already, and the store must not evict it.
-    this.#endDelivery = parts.dataPlane.beginDelivery(record.ticket.swarmId, record.rateBytesPerSec ?? 0, record.isUncompressed)
+    this.#endDelivery = parts.dataPlane.beginDelivery(ticket.swarmId, rateBytesPerSec, isUncompressed, priority)
   }
 
   take(step: Step): Promise<StepResult<Receipt>> {

@@ -1,4 +1,5 @@
 /** The kinds of order. They share the receiver's protocol, and differ only in what they fetch and in their final step. */
+import type { Priority } from '../../../../core/lib/priority.ts'
 import type { LockOwner } from '../../../../outputs/placing.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
 import type { Clock } from '../../../base/time/clock.ts'
@@ -19,6 +20,7 @@ export interface ReceivingParts {
   readonly clock: Clock
   readonly time: SteadyTime
   readonly log: ServiceLog
+  readonly defaultPriority: () => Priority
   readonly transfers: Transfers
   readonly hooks: Hooks
   readonly images: () => Promise<ImageKind>

@@ -3,6 +3,7 @@
  */
 import { stat } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
+import type { Priority } from '../../../../core/lib/priority.ts'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
@@ -36,6 +37,7 @@ import { loggable, parseSendSource, withoutHeaders } from '../../contents/source
 import type { SourceName } from '../../contents/source-name.ts'
 import { choiceOf, isSameChoice, isSameHubChoice, sparing } from './order-choice.ts'
 import { expectedName } from './order-opening.ts'
+import { priorityFields } from './order-priority.ts'
 import { NO_SUPPLY, type Supply } from './ticket-supplier.ts'
 import type { Outbounds } from './outbounds.ts'
 import { giveNotice } from './receiver-calls.ts'
@@ -53,6 +55,7 @@ interface Parts extends Pick<OutboundParts, 'ledger' | 'calls' | 'clock' | 'time
   /** The timeout of orders that have none; 0 is no limit. */
   readonly timeoutMs: number
   readonly isUncompressed: boolean
+  readonly defaultPriority: () => Priority
 }
 
 /** How an order is given; `abort` ends with the delivery. */
@@ -152,7 +155,8 @@ export class Orders {
     const timeoutMs = order.timeoutMs ?? (planned.standing === undefined ? this.#parts.timeoutMs : 0)
     const record: OrderRecord = { id: newId('undo', createdAt), createdAt, givenAt: this.#nextGivenAt(), timeoutMs, ...planned }
     if (this.#parts.isUncompressed) record.isUncompressed = true
-    Object.assign(record, await this.#rank(record, Object.keys(record.members)))
+    const names = Object.keys(record.members)
+    Object.assign(record, priorityFields(this.#parts, undefined, names), await this.#rank(record, names))
     if (record.standing !== undefined) record.replaces = await cluster.standingLike(record)
     return this.#outbounds.begin(record, { source: planned.source, supply, abort, signer })
   }
@@ -161,14 +165,15 @@ export class Orders {
   async pull(
     order: Required<Pick<OrderRecord, 'id' | 'name' | 'selector' | 'timeoutMs' | 'warnings' | 'image'>>,
     members: readonly string[],
-    signer: OrderSigner | undefined,
+    { signer, priority }: { readonly signer?: OrderSigner | undefined; readonly priority?: Priority },
   ): Promise<Outbound> {
-    this.#outbounds.mustHaveRoom()
+    this.#outbounds.mustHaveRoom(priority)
     const source = { kind: 'id', id: pinnedName(order.image) } as const
     const record: OrderRecord = {
       ...order,
       ...{ source, dest: '', createDirectories: false, here: true, ticket: NO_TICKET, isTracker: false, attempt: 0 },
       ...absentOf(this.#parts, order.selector),
+      ...priorityFields(this.#parts, priority, members),
       createdAt: this.#parts.clock.now(),
       givenAt: this.#nextGivenAt(),
       members: Object.fromEntries(members.map((name) => [name, null])),
@@ -221,7 +226,7 @@ export class Orders {
   async #send(order: SendOrder & { id: string }, { abort, isKept, ageMs, signer }: Giving): Promise<Delivery> {
     const { id } = order
     const { guard, calls, clock, time, dataDirectory } = this.#parts
-    this.#outbounds.mustHaveRoom()
+    this.#outbounds.mustHaveRoom(order.priority)
     const isDryRun = order.dryRun === true
     const { isStanding, ...steps } = courseOf(order)
     const [createdAt, givenAt] = [clock.now(), this.#nextGivenAt()]
@@ -252,7 +257,7 @@ export class Orders {
       ...(choice === undefined ? {} : { choice }),
       timeoutMs,
       ...(order.rateBytesPerSec === undefined || order.rateBytesPerSec === 0 ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
-      ...(order.priority && { priority: order.priority }),
+      ...priorityFields(this.#parts, order.priority, names),
       ...((order.compress === false || this.#parts.isUncompressed) && { isUncompressed: true }),
       createdAt,
       givenAt,
@@ -365,6 +370,8 @@ export class Orders {
     if (!isSameTarget(info, order)) throw fail('bad-request', { reason: other + laxity })
     const { placing: recorded = {}, choice, name, createDirectories, rateBytesPerSec = 0, steps } = this.#parts.ledger.orders.get(id) ?? {}
     if ((order.rateBytesPerSec ?? 0) !== rateBytesPerSec) throw fail('bad-request', { reason: `${other}, at another rate` })
+    if (order.priority !== undefined && order.priority !== (info.priority ?? 'normal'))
+      throw fail('bad-request', { reason: `${other}, with another priority` })
     const { spare: _spare, dryRun: _dryRun, ...placing } = recorded
     if (!isSameChoice(order, choice) || !isSameHubChoice(order.hub, this.#parts.ledger.orders.get(id)?.source))
       throw fail('bad-request', { reason: `${other}, with other excluded files` })

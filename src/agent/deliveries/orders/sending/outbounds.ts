@@ -1,4 +1,5 @@
 /** The deliveries that this node drives, be they its own or inherited: it starts them, finds them, and answers their receivers. */
+import { limitFor, type Priority } from '../../../../core/lib/priority.ts'
 import type { Answer, ReceiverRequest } from '../../../../core/delivery/coordinator/coordinator-types.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
@@ -185,9 +186,10 @@ export class Outbounds {
   }
 
   /** Errors: shutting-down, overloaded. */
-  mustHaveRoom(): void {
+  mustHaveRoom(priority?: Priority): void {
     if (this.#parts.closing.aborted) throw fail('shutting-down', {})
-    if (this.#running.size >= MAX_OUTBOUND) throw fail('overloaded', { reason: `${this.#running.size} deliveries run already` })
+    if (this.#running.size >= limitFor(priority, MAX_OUTBOUND))
+      throw fail('overloaded', { reason: `${this.#running.size} deliveries run already` })
   }
 
   /** Records a new order and starts it. Resolves when two nodes have it, or no other one answers. Errors: delivery-moved, by `isSame`. */

@@ -1,6 +1,6 @@
 /**
- * Applies a delivery's rate limit to the node that supplies its content: this node, or the member that is the swarm's tracker. Receivers
- * get the limit with the offer.
+ * Applies a delivery's rate limit and priority to the node that supplies its content: this node, or the member that is the swarm's
+ * tracker. Receivers get both with the offer.
  *
  * On another member the limit expires and is renewed periodically. A member that loses contact with this node thus returns to its full
  * rate.
@@ -14,7 +14,7 @@ import type { LimitParams } from '../delivery-messages.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Supply } from './ticket-supplier.ts'
 
-interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log'> {
+interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log' | 'defaultPriority'> {
   readonly callTimeoutMs: number
 }
 
@@ -38,11 +38,12 @@ export class SupplyRates {
   }
 
   /** Holds the rate of an order for its present supply until the function returned is called. */
-  begin({ id, rateBytesPerSec = 0 }: OrderRecord, { ticket, isTracker }: Supply): () => void {
+  begin({ id, rateBytesPerSec = 0, priority }: OrderRecord, { ticket, isTracker }: Supply): () => void {
     const { swarmId, trackers } = ticket
-    if (isTracker) return this.#parts.dataPlane.beginDelivery(swarmId, rateBytesPerSec)
+    if (isTracker) return this.#parts.dataPlane.beginDelivery(swarmId, rateBytesPerSec, false, priority ?? this.#parts.defaultPriority())
     const over = new AbortController()
-    void this.#tell({ id: randomUUID(), swarmId, bytesPerSec: rateBytesPerSec }, { id, tracker: trackers[0] ?? '', over: over.signal })
+    const params = { id: randomUUID(), swarmId, bytesPerSec: rateBytesPerSec, ...(priority && { priority }) }
+    void this.#tell(params, { id, tracker: trackers[0] ?? '', over: over.signal })
     return () => {
       over.abort()
     }
@@ -80,13 +81,13 @@ export class SupplyRates {
     }
   }
 
-  #hold({ id, swarmId, bytesPerSec, forMs }: LimitParams, from: string): void {
+  #hold({ id, swarmId, bytesPerSec, priority = this.#parts.defaultPriority(), forMs }: LimitParams, from: string): void {
     const { dataPlane, clock } = this.#parts
     const key = JSON.stringify([from, id])
     const before = this.#held.get(key)
     if (before === undefined && this.#held.size >= MAX_HELD) throw fail('overloaded', { reason: `${MAX_HELD} deliveries have a rate here` })
     if (forMs > 0) {
-      const endDelivery = dataPlane.beginDelivery(swarmId, bytesPerSec)
+      const endDelivery = dataPlane.beginDelivery(swarmId, bytesPerSec, false, priority)
       const end = (): void => {
         cancel()
         endDelivery()

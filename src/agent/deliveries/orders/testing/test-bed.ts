@@ -37,7 +37,10 @@ export async function openTestNode(
   options: Partial<DeliveriesOptions> = {},
 ): Promise<TestNode> {
   const place = { dataDirectory: fake.disk.directory, dataPlane: fake, membership: fake.membership, joined: Promise.resolve() }
-  const { deliveries, ...services } = await openServices({ ...place, ...given }, { images: noImages, ...options })
+  const { deliveries, ...services } = await openServices(
+    { ...place, defaultPriority: () => fake.defaultPriority, ...given },
+    { images: noImages, ...options },
+  )
   return Object.assign(deliveries, services.node, { ...services, pins: services.contents.pins })
 }
 

@@ -237,7 +237,8 @@ export class ImageDownload {
     const { repository, isPublic } = this.#pull.image
     const { digest, size } = listed
     const { signal } = this.#abort
-    const request = { repository, blob: listed, credential: undefined }
+    const preload = { priority: this.#pull.priority }
+    const request = { repository, blob: listed, credential: undefined, preload }
     if (isPublic && (await isOnlyInline(this.#parts, request))) return undefined
     for (let isFirst = true; ; isFirst = false) {
       if (this.#onlyInline.includes(digest) && inlineBytes(listed) !== undefined) return undefined
@@ -247,7 +248,7 @@ export class ImageDownload {
       }
       const key = this.#keys.get(digest)
       try {
-        const blob = await supply.open({ digest, size, ...(key === undefined ? {} : { key: () => Promise.resolve(key) }) }, signal)
+        const blob = await supply.open({ digest, size, preload, ...(key === undefined ? {} : { key: () => Promise.resolve(key) }) }, signal)
         // With the key, local engines get the blob even while the registry is down.
         if (key !== undefined) orders.learnKey({ repository, digest }, key)
         return await finish(blob)

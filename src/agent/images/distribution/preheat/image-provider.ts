@@ -3,7 +3,8 @@
  * member has with its own login, so that they spread through the cluster from here. In a secured cluster it also sends the keys of these
  * blobs.
  */
-import type { ArrivingBlob } from '../../../deliveries/contents/blobs/blob-supply.ts'
+import type { Priority } from '../../../../core/lib/priority.ts'
+import type { ArrivingBlob, Preload } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import { asPolycastError, fail, type PolycastError } from '../../../base/errors.ts'
 import type { KnownManifest } from '../metadata/image-knowledge.ts'
 import type { Descriptor } from '../oci-manifest.ts'
@@ -80,8 +81,8 @@ export class ImageProvider {
   }
 
   /** Supplies the manifests and blobs that a member lacks, if they belong to the image. Resolves once `told` has all there is for them. */
-  async give(digests: readonly string[]): Promise<void> {
-    await Promise.all(digests.map((digest) => this.#give(digest))).catch((error: unknown) => this.#failed(error))
+  async give(digests: readonly string[], priority: Priority | undefined): Promise<void> {
+    await Promise.all(digests.map((digest) => this.#give(digest, { priority }))).catch((error: unknown) => this.#failed(error))
   }
 
   /** Stops reading and releases the blobs. */
@@ -90,23 +91,23 @@ export class ImageProvider {
     for (const blob of this.#held.splice(0)) blob.release()
   }
 
-  async #give(digest: string): Promise<void> {
+  async #give(digest: string, preload: Preload): Promise<void> {
     const manifest = this.#known.flatMap(({ content }) => content.manifests).find((one) => one.digest === digest)
     const blob = this.#known.flatMap(({ content }) => content.blobs).find((one) => one.digest === digest)
     if (((digest === this.#known[0]!.digest ? this.#known[0] : manifest)?.size ?? 0) > MAX_TOLD_BYTES) {
       const name = formatImage({ ...this.#repository, digest })
       throw fail('image-unsupported', { name, reason: `it needs a login, and its manifest is longer than ${MAX_TOLD_BYTES} bytes` })
     }
-    const giving = this.#given.get(digest) ?? (manifest === undefined ? blob && this.#giveBlob(blob) : this.#tell(manifest))
+    const giving = this.#given.get(digest) ?? (manifest === undefined ? blob && this.#giveBlob(blob, preload) : this.#tell(manifest))
     if (giving !== undefined) this.#given.set(digest, giving)
     return giving
   }
 
-  async #giveBlob(listed: Descriptor): Promise<void> {
+  async #giveBlob(listed: Descriptor, preload: Preload): Promise<void> {
     const { orders, access } = this.#parts
     const { digest, size } = listed
     const blob = { repository: this.#repository, digest, size, credential: this.#credential }
-    const request = { ...blob, blob: listed }
+    const request = { ...blob, blob: listed, preload }
     if (await isOnlyInline(this.#parts, request)) return void this.#inline.push(digest)
     // A public repository is read with a login only once the registry has accepted that.
     if (this.#isPublic) await access.registryOnBlob(this.#repository, digest, this.#credential)

@@ -89,7 +89,7 @@ export class ImagePulls {
         ? []
         : [`The registry does not answer (${causeIn(stale.reason)}): this is what ${name} stood for ${minutes} min ago.`]
     const ordered = { repository, ...(tag === undefined ? {} : { tag }), digest, mediaType, size, isPublic, ageMs, platforms }
-    const begin = () => deliveries.orders.pull({ id, name, selector, timeoutMs, warnings, image: ordered }, members, order.signer)
+    const begin = () => deliveries.orders.pull({ id, name, selector, timeoutMs, warnings, image: ordered }, members, order)
     return coordination.provide(id, found, begin).catch(async (error: unknown) => {
       // Another node has recorded a pull with this id while the image was being resolved here.
       if (!isPolycastError(error, 'delivery-moved')) throw error

@@ -1,5 +1,5 @@
 /** Opens a blob that a manifest lists, at its registry or wherever else engines find it. */
-import type { ArrivingBlob, BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
+import type { ArrivingBlob, BlobSupply, Preload } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import { inlineBytes, type Descriptor } from '../oci-manifest.ts'
 import type { Repository } from '../reference.ts'
 import type { Credential } from '../registry/credential.ts'
@@ -16,6 +16,7 @@ export interface ListedBlob {
   readonly repository: Repository
   readonly blob: Descriptor
   readonly credential: Credential
+  readonly preload: Preload
 }
 
 /** Whether a blob exists only within its manifest. One that the registry has too is brought, since some engines ask for it. */
@@ -25,14 +26,14 @@ export async function isOnlyInline(parts: ListedBlobParts, listed: ListedBlob): 
 
 /** A foreign layer that the registry lacks comes from its URLs, without any credential. Errors: as `BlobOrders.open`, `unlessRefused`. */
 export async function openListed(parts: ListedBlobParts, listed: ListedBlob, signal: AbortSignal): Promise<ArrivingBlob> {
-  const { repository, blob, credential } = listed
+  const { repository, blob, credential, preload } = listed
   const { digest, size, urls } = blob
   if (urls === undefined || (await statusOf(parts, listed)) === 200)
-    return unlessRefused({ ...repository, digest }, await parts.orders.open({ repository, digest, size, credential }, signal))
+    return unlessRefused({ ...repository, digest }, await parts.orders.open({ repository, digest, size, credential, preload }, signal))
   let failure: unknown
   for (const url of urls) {
     try {
-      return await parts.supply.open({ digest, size, source: { url, headers: {} }, isPublic: true }, signal)
+      return await parts.supply.open({ digest, size, source: { url, headers: {} }, isPublic: true, preload }, signal)
     } catch (error) {
       failure = error
     }

@@ -1,7 +1,7 @@
 /** An order to bring an image to the stores of members, as the HTTP API has it. All other code imports only its type. */
 import { z } from 'zod'
 import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
-import { orderId } from '../../../deliveries/orders/order-requests.ts'
+import { orderId, orderPriority } from '../../../deliveries/orders/order-requests.ts'
 import { optional, text } from '../../../base/api-fields.ts'
 import { request } from '../../../base/named-objects.ts'
 import type { Inferred } from '../../../base/inferred.ts'
@@ -21,6 +21,7 @@ export const pullOrder = request('PullOrder', 'An order to bring an image to the
       .describe("linux/arm64, or all for every one and the attestations; by default each member's own"),
   ),
   timeoutMs: optional(z.int().min(0).max(Number.MAX_SAFE_INTEGER).describe('0, the default, is no limit')),
+  priority: optional(orderPriority),
   login: optional(
     z
       .strictObject({

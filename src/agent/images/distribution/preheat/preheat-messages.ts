@@ -1,6 +1,6 @@
 /** The messages between nodes about orders that bring images to their stores (docs/specs/12-images.md §5). */
 import { z } from 'zod'
-import { errorBody, hex, nothing } from '../../../cluster/calls/call-fields.ts'
+import { errorBody, hex, nothing, priority } from '../../../cluster/calls/call-fields.ts'
 import { cancelResult, orderSignature, toldLead } from '../../../deliveries/orders/delivery-messages.ts'
 import { receipt } from '../../../deliveries/orders/receipt-fields.ts'
 import { MAX_SHARED_CHARACTERS } from '../registry/registry-response.ts'
@@ -45,6 +45,7 @@ const bringParams = z.object({
   lead: z.exactOptional(toldLead),
   attempt: z.exactOptional(bytes),
   remainingMs: z.exactOptional(milliseconds),
+  priority: z.exactOptional(priority),
   signed: z.exactOptional(orderSignature),
 })
 

@@ -69,7 +69,7 @@ export class PullCoordination {
 
   async offer(to: Callee, offer: OfferParams & { image: OrderedImage }, options: CallOptions): Promise<ReceiverStateResult> {
     const { calls, clock, deliveries } = this.#parts
-    const { id, image, lead, attempt, remainingMs, signed } = offer
+    const { id, image, lead, attempt, remainingMs, priority, signed } = offer
     const pull = deliveries.outbounds.find(id)
     if (pull === undefined) throw fail('delivery-moved', { id, driver: 'another node' })
     const provider = this.#providers.get(id)
@@ -86,7 +86,7 @@ export class PullCoordination {
     ])
     this.#offered.set(pull, offered.set(to.name, { told, lacks, cancelRepeat }))
     const params = {
-      ...{ id, ...image, attempt, ...(lead && { lead }), ...(signed && { signed }) },
+      ...{ id, ...image, attempt, ...(lead && { lead }), ...(priority && { priority }), ...(signed && { signed }) },
       ...(remainingMs === undefined ? {} : { remainingMs }),
       ...metadata,
       ageMs: image.ageMs + (offer.order?.ageMs ?? 0),
@@ -122,7 +122,7 @@ export class PullCoordination {
   async #supply(pull: Outbound, member: string, lacks: readonly string[]): Promise<void> {
     const provider = this.#providers.get(pull.id)
     if (provider === undefined) return this.#missLogin(pull)
-    await provider.give(lacks)
+    await provider.give(lacks, pull.order.priority)
     // The member retries blobs by itself, but new manifests and keys need another offer.
     const offered = this.#offered.get(pull)?.get(member)
     if (offered !== undefined) offered.lacks = lacks

@@ -32,10 +32,10 @@ export class PullReception {
 
   /** Answers `images.bring`. Errors: as `Inbounds.offer`. */
   async offered(params: BringParams, from: Caller): Promise<Standing> {
-    const { id, lead, attempt = 0, remainingMs, signed, progressMs, ...rest } = params
+    const { id, lead, attempt = 0, remainingMs, priority, signed, progressMs, ...rest } = params
     const { manifests: _manifests, keys: _keys, login: _login, route: _route, inline: _inline, hasLogin: _hasLogin, ...image } = rest
     const terms = { image, ticket: NO_TICKET, name: pinnedName(image), dest: '', createDirectories: false, progressMs }
-    const offer = { id, attempt, ...terms, ...(lead && { lead }), ...(signed && { signed }) }
+    const offer = { id, attempt, ...terms, ...(lead && { lead }), ...(priority && { priority }), ...(signed && { signed }) }
     const key = `${from.name} ${id}`
     remember(this.#waiting, key, params, MAX_WAITING)
     const answer = await this.#parts.deliveries.inbounds

@@ -1,6 +1,6 @@
 /** The calls by which a member has a seed ask a registry that only seeds may reach (docs/specs/12-images.md §9). */
 import { z } from 'zod'
-import { hex } from '../../../cluster/calls/call-fields.ts'
+import { hex, priority } from '../../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import { isDigest, isRepositoryName, registryHost, type Repository } from '../reference.ts'
 import { MAX_SHARED_CHARACTERS } from './registry-response.ts'
@@ -44,6 +44,7 @@ const fetchParams = z.object({
   size: z.int().min(0).optional(),
   /** The caller wants the blob's key in place of the blob. */
   isForKey: z.boolean(),
+  preload: z.object({ priority: priority.optional() }).optional(),
 })
 const fetchResult = z.object({ key: hex.optional() })
 

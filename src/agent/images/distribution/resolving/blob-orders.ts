@@ -34,7 +34,7 @@ export interface BlobOrdersParts {
 }
 
 /** A blob of a repository, and the credential of the client that needs it. */
-export interface BlobRequest {
+export interface BlobRequest extends Pick<BlobOrder, 'preload'> {
   readonly repository: Repository
   readonly digest: string
   readonly size: number | undefined
@@ -89,7 +89,7 @@ export class BlobOrders {
         throw error
       },
     )
-    const order = { digest, size, ...way }
+    const order = { digest, size, preload: blob.preload, ...way }
     if (!isSecured) return order
     const key = async (signal: AbortSignal): Promise<string> => {
       const known = (isLetIn ? this.keyOf(blob) : undefined) ?? (await this.#readKey({ ...blob, credential: shown }, way, signal))

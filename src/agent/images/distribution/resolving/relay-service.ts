@@ -73,9 +73,9 @@ export class RelayService {
 
   async #fetch(params: FetchParams): Promise<{ key?: string | undefined }> {
     const { orders, log } = this.#parts
-    const { digest, size, isForKey } = params
+    const { digest, size, isForKey, preload } = params
     const { signal } = this.#closed
-    const request = { repository: this.#routed(params), digest, size, credential: undefined }
+    const request = { repository: this.#routed(params), digest, size, credential: undefined, preload }
     if (isForKey) return { key: await (await orders.order(request)).key?.(signal) }
     const blob = unlessRefused(request.repository, await orders.open(request, signal))
     void orCancelled(blob.whole, signal)

@@ -13,6 +13,7 @@ export function pullKind(content: OrderContent, image: OrderedImage): OrderKind 
         id: record.id,
         // A pull may be resumed long after its offer.
         image: { ...image, ageMs: image.ageMs + Math.max(0, parts.time.now() - record.receivedAt) },
+        priority: record.priority,
         progressMs: record.progressMs,
         coordinator: () => coordinatorOf(record),
         signal,
