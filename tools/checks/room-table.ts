@@ -111,6 +111,12 @@ export const ROOMS: readonly Room[] = [
     isPure: true,
   },
   {
+    folder: 'src/core/sharing',
+    about: 'paces transfers beside other traffic, by the counters of the interface and by delay (docs/specs/24-sharing.md)',
+    mayImport: ['src/core/lib'],
+    isPure: true,
+  },
+  {
     folder: 'src/core/live',
     about: 'the formats of topics and streams: batches, records, positions, names; cuts MPEG-TS at key frames',
     mayImport: ['src/core/lib', 'src/core/wire'],
@@ -169,7 +175,7 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom(
     'data-plane',
-    'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `outbound/`: the ways to members that only dial; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `compression/`, `multicast/`, `live/`, `rates/`, `meters/`, `buffers/`',
+    'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `outbound/`: the ways to members that only dial; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `compression/`, `multicast/`, `live/`, `rates/`, `sharing/`, `meters/`, `buffers/`',
     'threads monitoring network certificates sources store multicast',
   ),
   agentRoom('membership', 'members, tags and selectors'),

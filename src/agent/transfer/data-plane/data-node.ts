@@ -47,6 +47,7 @@ import { INITIAL_STATE, type SavedState } from './rest/saved-state.ts'
 import { isSlowToOpen, recoverPartial } from './rest/reopening.ts'
 import { OutboundPlane } from './outbound/outbound-plane.ts'
 import { SiteSharing } from './outbound/site-sharing.ts'
+import { NodeSharing } from './sharing/node-sharing.ts'
 
 const PROGRESS_MS = 400
 /** The log code of each event of the store. Events without one are not warnings. */
@@ -149,6 +150,7 @@ export class DataNode {
 
   async close(): Promise<void> {
     this.#progress.stop()
+    this.#node.sharing.stop()
     this.publishing.stop()
     this.sessions.close()
     this.links.close()
@@ -278,6 +280,7 @@ export class DataNode {
       downloadLimit: new RateLimit(options.downloadRateBytesPerSec, now),
       priorityLimits: { low: new RateLimit(0, now), normal: new RateLimit(0, now), high: new RateLimit(0, now) },
       multicast: settings.isOn ? { settings, sessions: new NodeSessions(), findings, shares, reached: [], keys: [] } : undefined,
+      sharing: this.#makeSharing(),
       passes: trust && new SwarmPasses(name, trust.key, earlier.passes),
       calls: new LinkCalls(name, (...call) => this.#serve(...call)),
       budget: budgetThrough({
@@ -295,6 +298,17 @@ export class DataNode {
       wake: () => this.#progress.wake(),
       log: (...entry) => this.#owner.tell('log', ...entry),
     }
+  }
+
+  #makeSharing(): NodeSharing {
+    return new NodeSharing({
+      now,
+      sessions: () => this.sessions.all(),
+      sourceBytes: () => this.#node.counts['source.receivedBytes'],
+      leftBytesPerSec: () => Infinity,
+      fill: (link) => this.sessions.pump.fill(link),
+      askPace: (link, pace) => this.#node.calls.ask(link, 'swarm.pace', pace),
+    })
   }
 
   #makeLanes(): NodeLanes {
@@ -360,6 +374,7 @@ export class DataNode {
     if (isCall('swarm.head')) return this.fetching.serveHead(asked, from)
     if (isCall('swarm.share')) return this.#sharing.serve(asked)
     if (isCall('swarm.accuse')) return this.sessions.serveAccusation(asked, from)
+    if (isCall('swarm.pace')) return this.#node.sharing.servePace(asked, link)
     if (isCall('swarm.probe')) return this.#node.downloadLimit.bytesPerSec === Infinity
     return this.outbound?.serve(method, params, from) ?? this.#serveInMainThread(method, params, from)
   }

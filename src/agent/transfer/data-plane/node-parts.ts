@@ -12,6 +12,7 @@ import type { MulticastPart } from './multicast/multicast-hosts.ts'
 import type { LinkRate } from './plane-types.ts'
 import type { RateLimit } from './rates/rate-limit.ts'
 import type { SavedState } from './rest/saved-state.ts'
+import type { NodeSharing } from './sharing/node-sharing.ts'
 
 export interface NodeParts {
   /** The settings at the start of the thread. Address, port, zone and priority follow their changes. */
@@ -25,6 +26,7 @@ export interface NodeParts {
   readonly downloadLimit: RateLimit
   /** For sending all contents of one priority. They follow the traffic that is not Polycast's. */
   readonly priorityLimits: Readonly<Record<Priority, RateLimit>>
+  readonly sharing: NodeSharing
   /** Undefined if multicast is turned off. */
   readonly multicast: MulticastPart | undefined
   /** Undefined outside a secured cluster. */

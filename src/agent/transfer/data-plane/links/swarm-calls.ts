@@ -9,6 +9,8 @@ export interface SwarmCalls {
   'swarm.accuse': { swarmId: string; peer: string }
   /** Tests a peer's spare capacity (docs/specs/02-swarm.md §6). The answer is false if the peer limits its download rate. */
   'swarm.probe': { padding: string }
+  /** Asks the other end to send each priority at no more than these bytes/s (docs/specs/24-sharing.md §4). */
+  'swarm.pace': { low: number; normal: number; high: number }
   /** Opens a bundle. The answer says whether the receiver accepts it. */
   'swarm.lanes': { swarmId: string; token: string }
   /** Ends a bundle after so many bytes. The answer is the other end's total. */
@@ -25,6 +27,7 @@ export const SWARM_CALL_TIMEOUTS_MS: Readonly<Record<keyof SwarmCalls, number>> 
   'swarm.head': 10_000,
   'swarm.accuse': 10_000,
   'swarm.probe': 10_000,
+  'swarm.pace': 10_000,
   'swarm.lanes': 30_000,
   'swarm.lanes-end': 30_000,
   'swarm.share': 10_000,

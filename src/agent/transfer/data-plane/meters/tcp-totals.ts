@@ -9,6 +9,8 @@ const OPTION = 11
 const AT = {
   rtt: 68,
   totalRetrans: 100,
+  bytesAcked: 120,
+  bytesReceived: 128,
   minRtt: 148,
   dataSegsOut: 156,
   deliveryRate: 160,
@@ -17,6 +19,7 @@ const AT = {
   sndbufLimited: 184,
   end: 192,
 } as const
+const BYTES_SENT_AT = 200
 
 /** The counts of packets wrap at 2³². Undefined also for a closed socket, whose descriptor is -1. */
 export function tcpTotals(descriptor: number): Required<TcpFacts> | undefined {
@@ -37,6 +40,14 @@ export function tcpTotals(descriptor: number): Required<TcpFacts> | undefined {
 export function deliveryRate(descriptor: number): number | undefined {
   const info = infoOf(descriptor)
   return info && Number(info.getBigUint64(AT.deliveryRate, true))
+}
+
+/** The payload that a connection has sent and received. Before Linux 4.19, only acknowledged bytes count as sent. */
+export function tcpBytes(descriptor: number): { readonly up: number; readonly down: number } | undefined {
+  const info = infoOf(descriptor)
+  if (info === undefined) return undefined
+  const sentAt = info.byteLength > BYTES_SENT_AT ? BYTES_SENT_AT : AT.bytesAcked
+  return { up: Number(info.getBigUint64(sentAt, true)), down: Number(info.getBigUint64(AT.bytesReceived, true)) }
 }
 
 function infoOf(descriptor: number): DataView | undefined {

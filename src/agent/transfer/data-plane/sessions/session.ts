@@ -335,10 +335,17 @@ export class Session implements SessionState {
 
   /** Sends the next range on a link with room, or in its lanes. Returns its bytes on the wire, or 0 if there is none. */
   sendNext(link: Link, now: number): number {
-    if (this.io.isBusy(link) || this.lanes.isAwaited(link)) return 0
+    const { sharing } = this.host
+    if (this.io.isBusy(link) || this.lanes.isAwaited(link) || !sharing.admits(link, this)) return 0
+    const bytes = this.#sendRange(link, sharing.frameBytes(link, this), now)
+    if (bytes > 0) sharing.sent(link, this, bytes)
+    return bytes
+  }
+
+  #sendRange(link: Link, mostBytes: number, now: number): number {
     // Windows and rates count the bytes on the wire, and the peer machine counts those of the content.
     const share = this.compression.shareOn(link)
-    const partBytes = Math.max(MIN_PART_BYTES, Math.min(link.window.sizeBytes, this.uploadBytesPerSec)) / share
+    const partBytes = Math.min(mostBytes, Math.max(MIN_PART_BYTES, Math.min(link.window.sizeBytes, this.uploadBytesPerSec))) / share
     const mostChunks = Math.ceil(partBytes / this.view.manifest.averageBytes)
     const load = this.peer.isMesh ? link.meshLoad(now) : undefined
     const range = this.peer.nextUpload(link.name, now, load && { limitBytes: load.limitBytes / share, waitMs: load.waitMs }, mostChunks)

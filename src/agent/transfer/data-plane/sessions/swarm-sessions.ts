@@ -118,6 +118,7 @@ export class SwarmSessions {
       this.meters.begin(session)
     }
     this.#host.wake()
+    this.#host.sharing.wake()
     this.pump.fillAll()
     return session
   }
@@ -221,6 +222,7 @@ export class SwarmSessions {
 
   linkClosed(link: Link): void {
     this.pump.linkClosed(link)
+    this.#host.sharing.linkClosed(link)
     for (const session of this.#sessions.values()) session.linkClosed(link)
     this.pump.fillAll()
   }

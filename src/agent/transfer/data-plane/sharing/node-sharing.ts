@@ -1,0 +1,188 @@
+/** Drives the machine by which this node's transfers yield to foreign traffic (`core/sharing/sharing-machine.ts`). */
+import { addTo } from '../../../../core/lib/multimaps.ts'
+import { PRIORITIES, type Priority, type Yielding } from '../../../../core/lib/priority.ts'
+import type { PathReading } from '../../../../core/sharing/delay-control.ts'
+import { byPriority, readLimits, type Limits } from '../../../../core/sharing/priority-limits.ts'
+import { LAPSE_MS, ROUND_MS, SharingMachine, type Direction, type SharingOutlet } from '../../../../core/sharing/sharing-machine.ts'
+import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
+import { markLowerEffort } from '../../multicast/sockets/lower-effort.ts'
+import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
+import type { Link } from '../links/link.ts'
+import type { Unchecked } from '../links/swarm-calls.ts'
+import { tcpTotals } from '../meters/tcp-totals.ts'
+import { RateLimit } from '../rates/rate-limit.ts'
+import { TrafficMeter } from './traffic-meter.ts'
+
+/** `Session` documents these. */
+export interface PacedSession {
+  readonly priority: Priority | undefined
+  offer(link: Link): void
+}
+
+interface MeasuredSession extends PacedSession {
+  readonly sentBytes: number
+  readonly receivedBytes: number
+  readonly peers: { readonly links: Iterable<Link> }
+  readonly lanes: { connectionsOf(link: Link): readonly { readonly fd: number }[] }
+  readonly multicast: { readonly isActive: boolean } | undefined
+}
+
+export interface SharingHost {
+  sessions(): readonly MeasuredSession[]
+  /** All bytes that this node has read from sources. */
+  sourceBytes(): number
+  /** The part of the downlink that transfers of a higher priority leave. */
+  leftBytesPerSec(priority: Priority): number
+  fill(link: Link): void
+  askPace(link: Link, pace: Limits): Promise<unknown>
+  now(): number
+}
+
+/** Rounds get longer if measuring would take more than this share of the time, as it does with thousands of connections. */
+const MAX_MEASURING_SHARE = 0.02
+
+export class NodeSharing implements SharingOutlet<Link> {
+  /** For all downloads from sources that have a priority. */
+  readonly sourceLimits: Readonly<Record<Priority, RateLimit>>
+  readonly #host: SharingHost
+  readonly #machine: SharingMachine<Link> = new SharingMachine(this)
+  readonly #timer: DeadlineTimer
+  /** The sessions that wait for a link's turn. */
+  readonly #refused: Map<Link, Set<PacedSession>> = new Map()
+  /** The counts at the last round. */
+  readonly #receivedBytes: WeakMap<Link, number> = new WeakMap()
+  #last = { at: 0, sourceBytes: 0, movedBytes: 0, costMs: 0 }
+  #movedAt = -Infinity
+  #roundAt = Infinity
+  /** Set while chunks move. */
+  #meter: TrafficMeter | undefined
+
+  constructor(host: SharingHost) {
+    this.#host = host
+    this.sourceLimits = byPriority(() => new RateLimit(0, () => host.now()))
+    this.#timer = new DeadlineTimer(() => this.#due(), { clock: host, isLazy: true })
+  }
+
+  /** A session has begun. Rounds go on until the last one has ended. */
+  wake(): void {
+    if (this.#roundAt === Infinity) this.#roundAt = this.#host.now() + ROUND_MS
+    this.#arm()
+  }
+
+  stop(): void {
+    this.#timer.stop()
+  }
+
+  /** Whether a session may send on a link now. If not, it is told to offer again when it may. */
+  admits(link: Link, session: PacedSession): boolean {
+    const { priority } = session
+    if (priority === undefined || this.#machine.admits(link, priority, this.#host.now())) return true
+    addTo(this.#refused, link, session)
+    this.#arm()
+    return false
+  }
+
+  /** The most bytes that a session's next frame on a link should have. */
+  frameBytes(link: Link, { priority }: PacedSession): number {
+    return priority === undefined ? Infinity : this.#machine.frameBytes(link, priority)
+  }
+
+  /** Topics and live streams count as `high`, so that they take the mark off their link. */
+  sent(link: Link, { priority = 'high' }: PacedSession, bytes: number): void {
+    if (!link.isClosed) this.#machine.sent(link, priority, bytes, this.#host.now())
+    if (priority === 'low') this.#arm()
+  }
+
+  servePace(pace: Unchecked<'swarm.pace'>, link: Link): void {
+    if (!link.isClosed) this.#machine.paced(link, readLimits(pace), this.#host.now())
+    this.wake()
+  }
+
+  linkClosed(link: Link): void {
+    this.#machine.forget(link)
+    this.#refused.delete(link)
+  }
+
+  /** The node's limit for a priority beside foreign traffic; Infinity for none. */
+  limitBytesPerSec(direction: Direction, priority: Priority): number {
+    return this.#machine.limitBytesPerSec(direction, priority)
+  }
+
+  /** The foreign traffic for which a session's priority is being held back, if any. */
+  yielding({ priority }: PacedSession): Yielding | undefined {
+    return priority && (this.#machine.yielding('down', priority) ?? this.#machine.yielding('up', priority))
+  }
+
+  // ---- outputs of the machine ----
+
+  readPath(link: Link): PathReading {
+    const { arrivedBytes, waitMs } = link.window
+    return { arrivedBytes, waitMs, tcp: tcpTotals(this.#lowLanes(link)[0] ?? descriptorOf(link.socket)) }
+  }
+
+  isOnUplink({ socket }: Link): boolean {
+    return this.#meter?.isOnUplink(socket.localAddress ?? '', socket.remoteAddress ?? '') === true
+  }
+
+  onTurn(link: Link): void {
+    for (const session of this.#refused.get(link) ?? []) session.offer(link)
+    this.#refused.delete(link)
+    this.#host.fill(link)
+  }
+
+  tellPace(link: Link, pace: Limits): void {
+    // An older agent does not know the call, and any peer may be gone.
+    this.#host.askPace(link, pace).catch(() => undefined)
+  }
+
+  mark(link: Link, isLowerEffort: boolean): void {
+    markLowerEffort(descriptorOf(link.socket), isLowerEffort)
+    for (const { lanes, priority } of this.#host.sessions())
+      for (const { fd } of lanes.connectionsOf(link)) markLowerEffort(fd, priority === 'low')
+  }
+
+  /** The descriptors of the lanes that carry the priority `low` beside a link. */
+  #lowLanes(link: Link): number[] {
+    return this.#host.sessions().flatMap(({ lanes, priority }) => (priority === 'low' ? lanes.connectionsOf(link).map(({ fd }) => fd) : []))
+  }
+
+  // ---- rounds ----
+
+  #arm(): void {
+    this.#timer.arm(Math.min(this.#roundAt, this.#machine.nextDeadline()))
+  }
+
+  #due(): void {
+    if (this.#host.now() >= this.#roundAt) this.#round(this.#host.now())
+    this.#machine.handleTimeout(this.#host.now())
+    this.#arm()
+  }
+
+  #round(now: number): void {
+    const [host, last] = [this.#host, this.#last]
+    const sessions = host.sessions().filter(({ priority }) => priority !== undefined)
+    const sourceBytes = host.sourceBytes()
+    const movedBytes = sessions.reduce((sum, { sentBytes, receivedBytes }) => sum + sentBytes + receivedBytes, sourceBytes)
+    if (movedBytes > last.movedBytes) this.#movedAt = now
+    this.#meter = now - this.#movedAt > LAPSE_MS ? undefined : (this.#meter ?? new TrafficMeter())
+    const hasMulticast = sessions.some(({ multicast }) => multicast?.isActive === true)
+    const { up, down } = this.#meter?.read(sourceBytes - last.sourceBytes, hasMulticast, now) ?? {}
+    const costMs = host.now() - now
+    const perSec = (bytes: number): number => (1000 * bytes) / (now - last.at)
+    const received = new Map<Link, number>()
+    for (const link of new Set(sessions.flatMap(({ peers }) => [...peers.links]))) {
+      received.set(link, perSec(link.receivedBytes - (this.#receivedBytes.get(link) ?? link.receivedBytes)))
+      this.#receivedBytes.set(link, link.receivedBytes)
+    }
+    const left = byPriority((priority) => host.leftBytesPerSec(priority))
+    this.#machine.measured({ up, down, received, left, sourceBytesPerSec: perSec(sourceBytes - last.sourceBytes) }, now, Date.now())
+    for (const priority of PRIORITIES) {
+      const bytesPerSec = this.#machine.sourceBytesPerSec(priority)
+      this.sourceLimits[priority].adjust(bytesPerSec === Infinity ? 0 : bytesPerSec)
+    }
+    this.#last = { at: now, sourceBytes, movedBytes, costMs }
+    // A single slow reading has only waited for the CPU.
+    const roundMs = Math.min(LAPSE_MS / 2, Math.max(ROUND_MS, Math.min(costMs, last.costMs) / MAX_MEASURING_SHARE))
+    this.#roundAt = sessions.length > 0 || this.#meter !== undefined ? now + roundMs : Infinity
+  }
+}

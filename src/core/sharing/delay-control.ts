@@ -1,0 +1,77 @@
+/**
+ * The rate of the priority `low` on one link, by the queue on its path (docs/specs/24-sharing.md §3).
+ *
+ * It follows LEDBAT++ (draft-irtf-iccrg-ledbat-plus-plus): above a target delay the decrease is multiplicative, in proportion to the
+ * excess, and at most a half. It departs from it in two ways. It sets a rate, because a window of one chunk already fills a LAN. And its
+ * target is lower on quick and short paths, whose buffers overflow long before 60 ms.
+ */
+import { RecentLeast } from '../lib/recent-least.ts'
+import { MIN_BYTES_PER_SEC } from './priority-limits.ts'
+
+/** A reading of a link. The counts are totals since its start. */
+export interface PathReading {
+  readonly arrivedBytes: number
+  /** How long the last acknowledged frame waited on its way there, in the sender's socket and for the receiver's CPU too, ms. */
+  readonly waitMs: number
+  /** The kernel's figures, where it tells them. */
+  readonly tcp: { readonly rttMs: number; readonly minRttMs: number; readonly resentPackets: number } | undefined
+}
+
+/** The target is `baseMs`, a share of the round trip for jitter, and the time of the node's own bursts, up to LEDBAT++'s `maxMs`. */
+const TARGET = { baseMs: 6, ofTrip: 0.1, burstBytes: 32 * 1024, maxMs: 60 } as const
+/** The queue is the least of this many readings. A queue that empties in between is only a burst. */
+const QUEUE = { steps: 4, spanMs: 3000 } as const
+/** The rate changes by this share in a step, for each target by which the queue is too long or too short. */
+const GAIN = 0.25
+/** The share of its highest rate that a link keeps against any queue. */
+const GUARANTEED = 1 / 32
+/** The time over which the rate of arrival is smoothed, ms. */
+const SMOOTHED_MS = 400
+
+export class DelayControl {
+  /** Infinity until the first queue, and again once the link uses little of its rate. */
+  bytesPerSec: number = Infinity
+  #last: PathReading | undefined
+  #lastAt = 0
+  readonly #queues: RecentLeast = new RecentLeast(QUEUE.steps, QUEUE.spanMs)
+  #arrivedBytesPerSec = 0
+  #peakBytesPerSec = 0
+
+  /** Whether the rate is so far down that the link's own data cannot be the cause of the queue. */
+  get isYielding(): boolean {
+    return this.bytesPerSec <= 4 * this.#leastBytesPerSec
+  }
+
+  /** Takes a step if data has arrived and a round trip has passed since the last one. The node has sent at up to `nodeBytesPerSec`. */
+  measured(reading: PathReading, nodeBytesPerSec: number, now: number): void {
+    const { arrivedBytes, waitMs, tcp } = reading
+    const last = this.#last
+    const elapsedMs = now - this.#lastAt
+    if (last !== undefined && (arrivedBytes === last.arrivedBytes || elapsedMs <= (tcp?.rttMs ?? 0))) return
+    this.#last = reading
+    this.#lastAt = now
+    if (last === undefined) return void this.#queues.add(0, now)
+    const weight = this.#peakBytesPerSec === 0 ? 1 : Math.min(1, elapsedMs / SMOOTHED_MS)
+    this.#arrivedBytesPerSec += weight * ((1000 * (arrivedBytes - last.arrivedBytes)) / elapsedMs - this.#arrivedBytesPerSec)
+    this.#peakBytesPerSec = Math.max(this.#peakBytesPerSec, this.#arrivedBytesPerSec)
+
+    // Both overstate the queue: the round trip by the way back, and the frame's wait by the two processes.
+    const queueMs = Math.min(waitMs, tcp === undefined ? Infinity : tcp.rttMs - tcp.minRttMs)
+    const ownMs = TARGET.baseMs + TARGET.ofTrip * (tcp?.minRttMs ?? Infinity) + (1000 * TARGET.burstBytes) / nodeBytesPerSec
+    const load = Math.max(0, this.#queues.add(queueMs, now)) / Math.min(TARGET.maxMs, ownMs)
+    // Loss without any queue is the line's own, and yielding would help nobody.
+    const hasOverflowed = tcp?.resentPackets !== last.tcp?.resentPackets && load > GAIN
+    if (load > 1 || hasOverflowed) {
+      const kept = hasOverflowed ? 0.5 : Math.max(0.5, 1 - GAIN * (load - 1))
+      this.bytesPerSec = Math.max(this.#leastBytesPerSec, kept * Math.min(this.bytesPerSec, (1 + GAIN) * this.#arrivedBytesPerSec))
+    } else if (load < 1) {
+      // Slow links grow by a greater share, so that links which share a queue move towards equal rates.
+      this.bytesPerSec += GAIN * (1 - load) * Math.max(this.bytesPerSec, Math.sqrt(this.bytesPerSec * this.#peakBytesPerSec))
+    }
+    if (this.bytesPerSec > 4 * Math.max(MIN_BYTES_PER_SEC, this.#peakBytesPerSec)) this.bytesPerSec = Infinity
+  }
+
+  get #leastBytesPerSec(): number {
+    return Math.max(MIN_BYTES_PER_SEC, GUARANTEED * this.#peakBytesPerSec)
+  }
+}

@@ -1,0 +1,25 @@
+/** Spaces sends evenly at a rate that changes often. Unlike a configured limit it allows hardly any burst, since a burst is a queue. */
+
+/** Unused time is made up for as far back as this, because timers are late, ms. A paced frame holds the bytes of this time. */
+export const BURST_MS = 20
+/** The longest wait after a send, so that a large chunk at a low rate does not look like a stalled transfer, ms. */
+export const MAX_PAUSE_MS = 4000
+
+export class Pacer {
+  /** Infinity for no limit. */
+  bytesPerSec: number = Infinity
+  /** When the next send is allowed. */
+  dueAt: number = -Infinity
+
+  /** Changes the rate. Bytes that were sent ahead are paid for at the new one. */
+  set(bytesPerSec: number, now: number): void {
+    if (this.dueAt > now) this.dueAt = now + Math.min(MAX_PAUSE_MS, ((this.dueAt - now) * this.bytesPerSec) / bytesPerSec)
+    if (bytesPerSec === Infinity) this.dueAt = -Infinity
+    this.bytesPerSec = bytesPerSec
+  }
+
+  sent(bytes: number, now: number): void {
+    if (this.bytesPerSec === Infinity) return
+    this.dueAt = Math.min(now + MAX_PAUSE_MS, Math.max(this.dueAt, now - BURST_MS) + (1000 * bytes) / this.bytesPerSec)
+  }
+}

@@ -1,0 +1,255 @@
+/**
+ * Decides when a node's links may send beside traffic that is not Polycast's (docs/specs/24-sharing.md).
+ *
+ * Three things pace a link: the node's share of its uplink, the pace that the receiver has asked for, and for the priority `low` the
+ * queue on the path. Like a link's machine it calls its outlet directly, because it is asked
+ * before every frame.
+ */
+import { PRIORITIES, type Priority, type Yielding } from '../lib/priority.ts'
+import { DelayControl, type PathReading } from './delay-control.ts'
+import { InterfaceShare, type Traffic } from './interface-share.ts'
+import { BURST_MS, MAX_PAUSE_MS, Pacer } from './pacer.ts'
+import { byPriority, MIN_BYTES_PER_SEC, NO_LIMITS, type Limits } from './priority-limits.ts'
+import { SenderPaces } from './sender-paces.ts'
+
+export type Direction = 'up' | 'down'
+
+/** The measurements of a round. A direction is undefined if its traffic is unknown, or has moved to another interface. */
+export interface Round<Link> extends Readonly<Record<Direction, Traffic | undefined>> {
+  /** The rates at which links have received, and at which sources were read, bytes/s. */
+  readonly received: ReadonlyMap<Link, number>
+  readonly sourceBytesPerSec: number
+  /** The part of the downlink that transfers of a higher priority leave to each priority. */
+  readonly left: Limits
+}
+
+/** The driver's side of the machine. */
+export interface SharingOutlet<Link> {
+  readPath(link: Link): PathReading
+  /** Whether a link passes the interface whose uplink is measured. */
+  isOnUplink(link: Link): boolean
+  /** A link that `admits` has refused may send now. */
+  onTurn(link: Link): void
+  /** Asks the other end to keep a pace. */
+  tellPace(link: Link, pace: Limits): void
+  /** Sets whether the link's packets are marked as lower effort. It is repeated while they are, for connections that are new. */
+  mark(link: Link, isLowerEffort: boolean): void
+}
+
+/** The time between two calls of `measured`, ms. */
+export const ROUND_MS = 300
+/** The time between two readings of a path that carries the priority `low`, ms. */
+const READ_EVERY_MS = 100
+/** A pace lapses, and a link counts as unused, after this long, ms. */
+export const LAPSE_MS: number = MAX_PAUSE_MS + 1000
+/** A link stays unmarked for this long after data of a higher priority, ms. */
+const UNMARKED_MS = 1000
+/** A limit holds transfers back if they use this share of it. */
+const HELD_SHARE = 0.7
+
+type Pacers = Readonly<Record<Priority, Pacer>>
+
+/** The sending side of a link. */
+interface Path<Link> {
+  readonly pacers: Pacers
+  readonly turns: Readonly<Record<Priority, Turn<Link>>>
+  /** The receiver's pace. */
+  pace: Limits
+  pacedAt: number
+  /** Set while the link carries the priority `low`. */
+  delay: DelayControl | undefined
+  lowAt: number
+  higherAt: number
+  isMarked: boolean
+}
+
+interface Turn<Link> {
+  readonly link: Link
+  readonly priority: Priority
+}
+
+export class SharingMachine<Link> {
+  readonly #outlet: SharingOutlet<Link>
+  readonly #shares: Record<Direction, InterfaceShare> = { up: new InterfaceShare(), down: new InterfaceShare() }
+  readonly #uplink: Pacers = byPriority(() => new Pacer())
+  readonly #paths: Map<Link, Path<Link>> = new Map()
+  /** The longest waiting first. */
+  readonly #waiting: Set<Turn<Link>> = new Set()
+  /** When each link last brought data. */
+  readonly #senders: Map<Link, number> = new Map()
+  readonly #paces: SenderPaces = new SenderPaces()
+  #isPacing = false
+  /** The highest rate at which the node has sent in a round. */
+  #peakBytesPerSec = 0
+  #turnAt = Infinity
+  #readAt = Infinity
+
+  constructor(outlet: SharingOutlet<Link>) {
+    this.#outlet = outlet
+  }
+
+  /** Whether a link may send now; if not, `onTurn` follows. */
+  admits(link: Link, priority: Priority, now: number): boolean {
+    const turn = this.#pathOf(link).turns[priority]
+    const dueAt = this.#dueAt(turn)
+    if (dueAt <= now) return true
+    this.#waiting.add(turn)
+    this.#turnAt = Math.min(this.#turnAt, dueAt)
+    return false
+  }
+
+  /** The most bytes that a link's next frame should have; Infinity if the link is not paced. */
+  frameBytes(link: Link, priority: Priority): number {
+    return (Math.min(this.#pathOf(link).pacers[priority].bytesPerSec, this.#uplinkOf(link, priority)?.bytesPerSec ?? Infinity) * BURST_MS) / 1000
+  }
+
+  sent(link: Link, priority: Priority, bytes: number, now: number): void {
+    const path = this.#pathOf(link)
+    path.pacers[priority].sent(bytes, now)
+    this.#uplinkOf(link, priority)?.sent(bytes, now)
+    if (priority === 'low') {
+      path.lowAt = now
+      path.delay ??= new DelayControl()
+      this.#readAt = Math.min(this.#readAt, now + READ_EVERY_MS)
+    } else path.higherAt = now
+    this.#mark(link, path, now)
+  }
+
+  /** The other end of a link has asked for a pace. */
+  paced(link: Link, pace: Limits, now: number): void {
+    const path = this.#pathOf(link)
+    path.pace = pace
+    path.pacedAt = now
+    this.#setRates(path, now)
+    this.#release(now)
+  }
+
+  /** Takes the measurements of a round. `wallMs` is the time on a clock that the nodes have in common. */
+  measured(round: Round<Link>, now: number, wallMs: number = now): void {
+    for (const direction of ['up', 'down'] as const) {
+      const traffic = round[direction]
+      if (traffic === undefined) this.#shares[direction] = new InterfaceShare()
+      else this.#shares[direction].measured(traffic, wallMs)
+    }
+    const { limits, traffic } = this.#shares.up
+    this.#peakBytesPerSec = Math.max(this.#peakBytesPerSec, traffic.own)
+    for (const priority of PRIORITIES) this.#uplink[priority].set(limits[priority], now)
+    for (const [link, path] of this.#paths) {
+      this.#setRates(path, now)
+      if (path.isMarked) this.#outlet.mark(link, true)
+    }
+    this.#paceSenders(round, now)
+    this.#release(now)
+  }
+
+  /** The node's limit for a priority; Infinity for none. */
+  limitBytesPerSec(direction: Direction, priority: Priority): number {
+    return this.#shares[direction].limits[priority]
+  }
+
+  /** The part of the downlink's limit that downloads from sources get together. */
+  sourceBytesPerSec(priority: Priority): number {
+    return this.#paces.pace[priority]
+  }
+
+  /** The traffic for which a priority is being held back in a direction, if any. */
+  yielding(direction: Direction, priority: Priority): Yielding | undefined {
+    const { own, foreign } = this.#shares[direction].traffic
+    if (own >= HELD_SHARE * this.limitBytesPerSec(direction, priority)) return { to: 'traffic', bytesPerSec: Math.round(foreign) }
+    if (direction === 'down' || priority !== 'low') return undefined
+    const delays = [...this.#paths.values()].flatMap(({ delay }) => delay ?? [])
+    return 2 * delays.filter(({ isYielding }) => isYielding).length > delays.length ? { to: 'traffic', bytesPerSec: 0 } : undefined
+  }
+
+  /** A link has ended. */
+  forget(link: Link): void {
+    for (const turn of this.#waiting) if (turn.link === link) this.#waiting.delete(turn)
+    this.#paths.delete(link)
+    this.#senders.delete(link)
+  }
+
+  nextDeadline(): number {
+    return Math.min(this.#turnAt, this.#readAt)
+  }
+
+  handleTimeout(now: number): void {
+    if (now >= this.#readAt) this.#readPaths(now)
+    this.#release(now)
+  }
+
+  #readPaths(now: number): void {
+    this.#readAt = Infinity
+    for (const [link, path] of this.#paths) {
+      if (path.delay === undefined) continue
+      this.#readAt = now + READ_EVERY_MS
+      if (now - path.lowAt > LAPSE_MS) path.delay = undefined
+      else path.delay.measured(this.#outlet.readPath(link), this.#peakBytesPerSec, now)
+      this.#setRates(path, now)
+      this.#mark(link, path, now)
+    }
+  }
+
+  #setRates({ pacers, pace, pacedAt, delay }: Path<Link>, now: number): void {
+    const { low, normal, high } = now - pacedAt > LAPSE_MS ? NO_LIMITS : pace
+    pacers.low.set(Math.min(low, delay?.bytesPerSec ?? Infinity), now)
+    pacers.normal.set(normal, now)
+    pacers.high.set(high, now)
+  }
+
+  #mark(link: Link, path: Path<Link>, now: number): void {
+    const isMarked = path.delay !== undefined && now - path.higherAt > UNMARKED_MS
+    if (isMarked !== path.isMarked) this.#outlet.mark(link, (path.isMarked = isMarked))
+  }
+
+  #paceSenders({ received, sourceBytesPerSec, down, left }: Round<Link>, now: number): void {
+    for (const [link, bytesPerSec] of received) if (bytesPerSec > MIN_BYTES_PER_SEC) this.#senders.set(link, now)
+    for (const [link, at] of this.#senders) if (now - at > LAPSE_MS) this.#senders.delete(link)
+    const rates = [...this.#senders.keys()].map((link) => received.get(link) ?? 0)
+    this.#paces.divide(this.#shares.down.limits, sourceBytesPerSec > 0 ? [...rates, sourceBytesPerSec] : rates, down?.own ?? 0)
+    const pace = byPriority((priority) => Math.min(this.#paces.pace[priority], Math.ceil(left[priority] / rates.length)))
+    const wasPacing = this.#isPacing
+    this.#isPacing = PRIORITIES.some((priority) => pace[priority] < Infinity)
+    if (wasPacing || this.#isPacing) for (const link of this.#senders.keys()) this.#outlet.tellPace(link, pace)
+  }
+
+  /** Gives the waiting links their turns. A link that is refused again goes to the end. */
+  #release(now: number): void {
+    this.#turnAt = Infinity
+    for (const turn of Array.from(this.#waiting)) {
+      if (!this.#waiting.has(turn)) continue
+      const dueAt = this.#dueAt(turn)
+      if (dueAt > now) this.#turnAt = Math.min(this.#turnAt, dueAt)
+      else {
+        this.#waiting.delete(turn)
+        this.#outlet.onTurn(turn.link)
+      }
+    }
+  }
+
+  #dueAt({ link, priority }: Turn<Link>): number {
+    return Math.max(this.#pathOf(link).pacers[priority].dueAt, this.#uplinkOf(link, priority)?.dueAt ?? -Infinity)
+  }
+
+  /** The uplink's pacer, if it limits a link. */
+  #uplinkOf(link: Link, priority: Priority): Pacer | undefined {
+    const pacer = this.#uplink[priority]
+    return pacer.bytesPerSec < Infinity && this.#outlet.isOnUplink(link) ? pacer : undefined
+  }
+
+  #pathOf(link: Link): Path<Link> {
+    const known = this.#paths.get(link)
+    if (known !== undefined) return known
+    const path: Path<Link> = {
+      pacers: byPriority(() => new Pacer()),
+      turns: byPriority((priority) => ({ link, priority })),
+      pace: NO_LIMITS,
+      pacedAt: -Infinity,
+      delay: undefined,
+      lowAt: -Infinity,
+      higherAt: -Infinity,
+      isMarked: false,
+    }
+    this.#paths.set(link, path)
+    return path
+  }
+}
