@@ -51,7 +51,7 @@ export class Neighbourhood {
     }
     if (neighbours.has(id)) this.down(id, now)
     // Refusing the origin would also end the contact with its tracker.
-    const isNeeded = this.#state.isMesh && this.#contacts.isOrigin(id)
+    const isNeeded = this.#local !== undefined && this.#contacts.isOrigin(id)
     const hasOwnPlace = isOutboundAddress(address ?? '') && this.#outbound < this.#state.limits.outboundNeighbours
     if (neighbours.size >= this.limit && !hasOwnPlace && !this.#makeRoom(now) && !isNeeded) {
       this.#state.send(id, { type: 'close', reason: `${this.limit} neighbours are the limit, and all are in use` })
@@ -61,7 +61,7 @@ export class Neighbourhood {
     neighbour.isOrigin = this.#contacts.isOrigin(id)
     neighbour.isRemote = this.#isRemote(neighbour)
     neighbour.tripMs = tripMs
-    if (this.#state.isMesh) neighbour.beginMesh()
+    if (this.#local !== undefined) neighbour.beginMesh()
     neighbour.activeAt = now
     neighbours.set(id, neighbour)
     if (neighbour.isOutbound) this.#outbound++

@@ -14,6 +14,7 @@ import type { Neighbour } from './neighbour.ts'
 import { isOutboundAddress } from '../lib/outbound-address.ts'
 import { Pace } from './pace.ts'
 import { DEFAULT_PEER_LIMITS, LIVE_PEER_LIMITS, type PeerLimits, type PeerOptions, type PeerOutput } from './peer-types.ts'
+import type { Strategy } from './strategy.ts'
 import { Timers } from '../lib/timers.ts'
 
 export type TimerName = 'tick' | 'have' | 'fastHave' | 'announce' | 'pick' | 'peers'
@@ -36,7 +37,10 @@ export class PeerState {
   stripes = 1
   /** Per stripe the planned parent's id; empty before there is a plan. */
   parents: (string | undefined)[] = []
-  isMesh = false
+  /** The peer machine sets it at once, and replaces it when the kind of plan changes. */
+  strategy!: Strategy
+  /** When a neighbour last made a request, ms. */
+  askedAt: number = -Infinity
   /** This node gives a mesh its new runs. */
   isFeeding = false
   /** In a mesh: how long the last upload had to wait in this node's uplink, and when that was, ms. */

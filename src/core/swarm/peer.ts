@@ -21,12 +21,18 @@ import { Availability } from './availability.ts'
 import { Downloads } from './download.ts'
 import type { PlanMessage, SwarmMessage } from './frames.ts'
 import type { Ranges } from './ranges.ts'
-import { HandOut, withhold } from './hand-out.ts'
+import { HandOut, withhold } from './trees/hand-out.ts'
+import { TreeFetching } from './trees/tree-fetching.ts'
+import { TreeReporting } from './trees/tree-reporting.ts'
 import { ManifestExchange } from './manifest-exchange.ts'
 import { MAX_CHUNKS, type Neighbour, type Subscription } from './neighbour.ts'
 import { Neighbourhood } from './neighbourhood.ts'
 import { PeerState } from './peer-state.ts'
 import type { PeerInput, PeerLimits, PeerOptions, PeerOutput, PeerStatus } from './peer-types.ts'
+import { Suppliers } from './suppliers.ts'
+import { WithheldRuns } from './withheld-runs.ts'
+import { MeshFetching } from './mesh/mesh-fetching.ts'
+import { MeshReporting } from './mesh/mesh-reporting.ts'
 import { SuperSeeding } from './mesh/super-seeding.ts'
 import type { OriginLoad } from './planning/tracker-types.ts'
 import type { UplinkLoad } from './uplink.ts'
@@ -50,6 +56,8 @@ export class SwarmPeer {
   readonly #announcements: Announcements
   readonly #neighbourhood: Neighbourhood
   readonly #downloads: Downloads
+  readonly #suppliers: Suppliers
+  readonly #withheld: WithheldRuns
   readonly #manifest: ManifestExchange
   /** The origin's part while there are trees, and in a mesh. */
   #handOut: HandOut | undefined
@@ -59,8 +67,6 @@ export class SwarmPeer {
   #reuseAskedTo = 0
   #haveBytes = 0
   #receivedBytes = 0
-  /** The bytes sent in a mesh. */
-  #sentBytes = 0
   #duplicateBytes = 0
   #badBytes = 0
   #lastProgressAt: number
@@ -76,9 +82,12 @@ export class SwarmPeer {
     this.options = options
     const state = new PeerState(options, have)
     this.#state = state
+    this.#suppliers = new Suppliers(state, now)
+    this.#withheld = new WithheldRuns(state)
+    this.#useTrees(now)
     this.#announcements = new Announcements(state, now)
     this.#neighbourhood = new Neighbourhood(state, this.#announcements, (neighbour, at) => this.#left(neighbour, at))
-    this.#downloads = new Downloads(state, this.#neighbourhood, now)
+    this.#downloads = new Downloads(state, this.#neighbourhood, this.#suppliers, this.#withheld)
     this.#manifest = new ManifestExchange(state, (neighbour, at) => this.#subscribe(neighbour, at), now)
     this.#handOut = options.isOrigin ? new HandOut(state) : undefined
     this.#lastProgressAt = now
@@ -123,7 +132,7 @@ export class SwarmPeer {
   }
 
   get isMesh(): boolean {
-    return this.#state.isMesh
+    return this.#state.strategy.fetching instanceof MeshFetching
   }
 
   /** At the origin: the number of its chunks that no peer has or was sent. */
@@ -219,10 +228,10 @@ export class SwarmPeer {
           this.#announcements.tellEveryone(now)
           break
         case 'fastHave':
-          this.#announcements.tellAsking(now)
+          this.#announcements.tellEarly(now)
           break
         case 'announce':
-          this.#announcements.announce(this.#haveBytes, this.#sentBytes, this.isDone ? [] : this.#downloads.lateStripes(), now)
+          this.#announcements.announce(this.#haveBytes, now)
           break
         case 'pick':
           this.#downloads.pick(now)
@@ -240,7 +249,7 @@ export class SwarmPeer {
    * A mesh does better on uneven links if the driver tells it the load of the `uplink`. A run goes in parts of `mostChunks`.
    */
   nextUpload(id: string, now: number, uplink?: UplinkLoad, mostChunks: number = Infinity): ChunkRange | undefined {
-    const { have, content, neighbours, runChunks } = this.#state
+    const { have, content, neighbours, runChunks, strategy } = this.#state
     const neighbour = neighbours.get(id)
     if (neighbour === undefined) return undefined
     const partChunks =
@@ -254,22 +263,18 @@ export class SwarmPeer {
         ? takeNext(neighbour, have, content.knownChunks, runChunks, handOut?.holdFrom(now), mostAsked, mostChunks)
         : seeding.next(neighbour, now, mostChunks, uplink?.waitMs)
     if (range === undefined) neighbour.isOffered = false
-    else if (this.#state.isMesh && this.#seeding === undefined) this.#sentInMesh(neighbour, range, uplink?.waitMs ?? 0, now)
-    else handOut?.sent(range, now)
+    else if (handOut !== undefined) handOut.sent(range, now)
+    else if (
+      this.#seeding === undefined &&
+      strategy.reporting.sent?.(content.rangeBytes(range.firstChunk, range.count), uplink?.waitMs ?? 0, now)
+    )
+      this.#announcements.tell(neighbour)
     return range
   }
 
   /** The origin's parts that apply to a neighbour. An outbound one is served in full, and its chunks do not count as handed out. */
   #originFor({ isOutbound }: Neighbour): { readonly handOut?: HandOut | undefined; readonly seeding?: SuperSeeding | undefined } {
     return isOutbound ? {} : { handOut: this.#handOut, seeding: this.#seeding }
-  }
-
-  #sentInMesh(to: Neighbour, { firstChunk, count }: ChunkRange, waitMs: number, now: number): void {
-    this.#state.uplinkWaitMs = waitMs
-    this.#state.uploadedAt = now
-    this.#sentBytes += this.#state.content.rangeBytes(firstChunk, count)
-    // The neighbour chooses its next request when these chunks arrive.
-    this.#announcements.tell(to)
   }
 
   // ---- neighbours ----
@@ -293,10 +298,11 @@ export class SwarmPeer {
     const state = this.#state
     if (plan.runChunks !== state.runChunks) this.#changeRuns(plan.runChunks, now)
     const lastParents = state.parents
-    state.isMesh = plan.mesh !== undefined
+    if (plan.mesh !== undefined) this.#useMesh()
+    else if (this.isMesh) this.#useTrees(now)
     state.stripes = plan.stripes
     state.parents = plan.parents.map((index) => (index < 0 ? undefined : plan.peers[index]?.id))
-    if (state.parents.join() !== lastParents.join()) this.#announcements.parentsChanged()
+    if (state.parents.join() !== lastParents.join()) state.strategy.reporting.parentsChanged?.()
     this.#downloads.planned(plan, lastParents, now)
     this.#neighbourhood.follow(plan, now)
     for (const neighbour of state.neighbours.values()) this.#subscribe(neighbour, now)
@@ -308,7 +314,8 @@ export class SwarmPeer {
     if (plan.mesh !== undefined) {
       this.#seeding ??= new SuperSeeding(this.#state, this.#announcements, this.#handOut?.released ?? new Bitfield(0), now)
       this.#handOut = undefined
-      this.#state.isMesh = this.#state.isFeeding = true
+      this.#useMesh()
+      this.#state.isFeeding = true
       this.#seeding.ranks.set(to, rank)
     }
     // The plan waits behind a window of data. Until the peer answers it, the origin would send the same runs to it and to its successor.
@@ -316,6 +323,17 @@ export class SwarmPeer {
     plan.parents.forEach((parent, stripe) => (mask |= plan.peers[parent]?.id === this.options.id ? 1 << stripe : 0))
     const neighbour = this.#state.neighbours.get(to)
     if (this.#seeding === undefined || mask === 0 || neighbour?.isOutbound === true) neighbour?.narrow(mask)
+  }
+
+  #useTrees(now: number): void {
+    const fetching = new TreeFetching(this.#state, this.#suppliers, this.#withheld, now)
+    this.#state.strategy = { fetching, reporting: new TreeReporting(this.#state, fetching.lateness, now) }
+  }
+
+  #useMesh(): void {
+    if (this.isMesh) return
+    const fetching = new MeshFetching(this.#state, this.#suppliers)
+    this.#state.strategy = { fetching, reporting: new MeshReporting(this.#state, fetching.siteLink) }
   }
 
   #changeRuns(runChunks: number, now: number): void {
@@ -401,8 +419,7 @@ export class SwarmPeer {
         neighbour.clearTo = message.to
         return this.#state.offer(neighbour)
       case 'withheld':
-        this.#downloads.withheld(neighbour, message.ranges, now)
-        return this.#state.isMesh ? undefined : this.#downloads.pickSoon(now)
+        return this.#downloads.withheld(neighbour, message.ranges, now)
       case 'manifest': {
         const error = this.#manifest.accept(message.part)
         return error === undefined ? this.#grow(now) : this.#neighbourhood.drop(from, error.message)
@@ -521,7 +538,7 @@ export class SwarmPeer {
     }
     if (have.hasRange(firstChunk, count)) this.#duplicateBytes += bytes
     else this.#take(neighbour, firstChunk, count, payload, now)
-    this.#announcements.checkParents(neighbour, firstChunk, count, now)
+    if (this.#state.strategy.reporting.received?.(neighbour, firstChunk, count, now)) this.#announcements.announceSoon(now)
     this.#downloads.arrived(neighbour, firstChunk, bytes, now)
   }
 
@@ -564,7 +581,7 @@ export class SwarmPeer {
       if (child === from || child.subscription === undefined) continue
       if (this.#seeding === undefined || child.isOutbound) pushFresh(child, child.subscription, firstChunk, count, now)
       if (!child.isOffered) this.#state.offer(child)
-      else if (child.hasFresh()) this.#announcements.checkChild(child, now)
+      else if (child.hasFresh() && this.#state.strategy.reporting.queued?.(child, now)) this.#announcements.announceSoon(now)
     }
     if (have.count === content.knownChunks) this.#checkDone(now)
   }

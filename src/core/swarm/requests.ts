@@ -21,8 +21,6 @@ interface Asked {
 
 /** A peer that sends more slowly than this is useless, bytes per ms. */
 const USEFUL_RATE = 32
-/** In a mesh many wait for their turn at a thin uplink, and their requests move elsewhere meanwhile. So timeouts are longer there. */
-const MESH_TIMES = 2
 /** The first pause for a neighbour that withdrew a requested run, ms. */
 const TAKEN_BACK_PAUSE_MS = 100
 
@@ -217,8 +215,8 @@ export class Requests {
   }
 
   #timeoutMs(neighbour: Neighbour): number {
-    const { isMesh, limits, pace } = this.#state
-    return Math.max((isMesh ? MESH_TIMES : 1) * limits.minRequestTimeoutMs * pace.slowness, 6 * neighbour.latencyMs)
+    const { limits, pace, strategy } = this.#state
+    return Math.max(strategy.fetching.timeoutTimes * limits.minRequestTimeoutMs * pace.slowness, 6 * neighbour.latencyMs)
   }
 
   #forget(neighbour: Neighbour, run: number): void {

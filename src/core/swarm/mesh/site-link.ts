@@ -12,7 +12,7 @@ import type { PlanMessage } from '../frames.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
 import type { Ranges } from '../ranges.ts'
-import { MIN_STUCK_MS, STUCK_TIMES } from './suppliers.ts'
+import { MIN_STUCK_MS, STUCK_TIMES } from '../suppliers.ts'
 
 /** The window aims at answers that wait this long between the sites, ms. */
 const AIMED_WAIT_MS = 300

@@ -5,8 +5,8 @@
  * all that it has of the stripe, and still gains the other stripe. So a parent is to blame if it is not connected, or keeps runs back, or
  * gains little itself. A slow line or a slow downlink here slows both stripes alike, and blames nobody.
  */
-import type { Neighbour } from './neighbour.ts'
-import type { PeerState } from './peer-state.ts'
+import type { Neighbour } from '../neighbour.ts'
+import type { PeerState } from '../peer-state.ts'
 
 /** A period lasts at least this long, and until one stripe has brought `PERIOD_RUNS`. */
 const PERIOD_MS = 700

@@ -8,10 +8,10 @@
  * holders are gone. So a run that the parent could have sent for seconds counts as late in two more cases. Either the parent sent later
  * runs of the stripe seconds ago, or it has sent none for longer than usual.
  *
- * `download.ts` acts on late runs, and handles the runs that have no parent.
+ * `tree-fetching.ts` acts on late runs, and handles the runs that have no parent.
  */
-import type { Neighbour } from './neighbour.ts'
-import type { PeerState } from './peer-state.ts'
+import type { Neighbour } from '../neighbour.ts'
+import type { PeerState } from '../peer-state.ts'
 
 const MAX_LATE_MS = 5000
 /** The stream counts as over once one of this many last runs has arrived. */
@@ -105,7 +105,6 @@ export class Lateness {
     this.#arrivedAt.fill(now)
     this.#changedAt.fill(now)
     this.#forgetFronts()
-    for (const neighbour of this.#state.neighbours.values()) neighbour.owesSince = Infinity
   }
 
   cameByPlan(run: number, now: number): void {
@@ -158,7 +157,7 @@ export class Lateness {
     }
     this.#runs = []
     this.#counts = new Array<number>(state.stripes).fill(0)
-    if (state.isDone || state.isMesh || state.parents.length === 0) return
+    if (state.isDone || state.parents.length === 0) return
     const lateMs = Math.min(MAX_LATE_MS * slowness, Math.max(state.limits.minLateMs * slowness, this.usualMs))
     const isTail = this.isTail()
     const isPatient = this.#isPatient()

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Bitfield } from '../../lib/bitfield.ts'
-import { Random } from '../../lib/random.ts'
-import type { ContentView } from '../content-view.ts'
-import { Neighbour } from '../neighbour.ts'
-import { PeerState } from '../peer-state.ts'
+import { Bitfield } from '../lib/bitfield.ts'
+import { Random } from '../lib/random.ts'
+import type { ContentView } from './content-view.ts'
+import { MeshFetching } from './mesh/mesh-fetching.ts'
+import { MeshReporting } from './mesh/mesh-reporting.ts'
+import { Neighbour } from './neighbour.ts'
+import { PeerState } from './peer-state.ts'
 import { Suppliers } from './suppliers.ts'
 
 /** A neighbour's rate in runs per second, and its round trip in ms. */
@@ -17,8 +19,9 @@ function download(supplies: readonly Supply[], ms: number, downRunsPerSec = Infi
   const content = { knownChunks: 1e6, runChunks: 1, rangeBytes: (_: number, count: number) => count * RUN_BYTES } as ContentView
   const options = { id: 'me', address: '', zone: '', content, isOrigin: false, canReuse: false, random: new Random(1) }
   const state = new PeerState(options, new Bitfield(0))
-  state.isMesh = true
-  const suppliers = new Suppliers(state)
+  const suppliers = new Suppliers(state, 0)
+  const fetching = new MeshFetching(state, suppliers)
+  state.strategy = { fetching, reporting: new MeshReporting(state, fetching.siteLink) }
   const ends = supplies.map(([runsPerSec, tripMs], index) => {
     const neighbour = Object.assign(new Neighbour(`p${index}`, undefined, 0), { tripMs })
     neighbour.beginMesh()

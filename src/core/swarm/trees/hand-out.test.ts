@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { Bitfield } from '../lib/bitfield.ts'
-import { Random } from '../lib/random.ts'
-import type { ContentView } from './content-view.ts'
+import { Bitfield } from '../../lib/bitfield.ts'
+import { Random } from '../../lib/random.ts'
+import type { ContentView } from '../content-view.ts'
 import { HandOut, withhold } from './hand-out.ts'
-import { Neighbour } from './neighbour.ts'
-import { PeerState } from './peer-state.ts'
-import { noteAsked, takeNext } from './upload.ts'
+import { Neighbour } from '../neighbour.ts'
+import { PeerState } from '../peer-state.ts'
+import { noteAsked, takeNext } from '../upload.ts'
 
 const STRIPES = 4
 const RUN_CHUNKS = 2

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Bitfield } from '../lib/bitfield.ts'
-import { Random } from '../lib/random.ts'
-import type { ContentView } from './content-view.ts'
+import { Bitfield } from '../../lib/bitfield.ts'
+import { Random } from '../../lib/random.ts'
+import type { ContentView } from '../content-view.ts'
 import { FailingParents } from './failing-parents.ts'
-import { Neighbour } from './neighbour.ts'
-import { PeerState } from './peer-state.ts'
+import { Neighbour } from '../neighbour.ts'
+import { PeerState } from '../peer-state.ts'
 
 const CHUNKS = 400
 const STEP_MS = 20

@@ -5,24 +5,22 @@
  * neighbour supplies as much as its uplink can. A second window for each neighbour keeps the peer from queueing at a slow one while the
  * others have nothing. Both follow the time of the answers, as in FAST TCP. docs/specs/02-swarm.md §5.
  */
-import { RecentLeast } from '../../lib/recent-least.ts'
-import { RecentRate } from '../../lib/recent-rate.ts'
-import type { Neighbour } from '../neighbour.ts'
-import type { PeerState } from '../peer-state.ts'
+import { RecentLeast } from '../lib/recent-least.ts'
+import { RecentRate } from '../lib/recent-rate.ts'
+import type { Neighbour } from './neighbour.ts'
+import type { PeerState } from './peer-state.ts'
+import type { Answer } from './strategy.ts'
 
 /**
  * The windows aim at answers that wait this long beyond `PATH_TIMES` the path's delay and this node's own uplink, ms. For the window of
  * all requests only the quickest of the last answers counts, because only a queue at this end delays them all.
  */
 const NEIGHBOUR_WAIT_MS = 250
-const OWN_WAIT_MS = 200
+export const OWN_WAIT_MS = 200
 const PATH_TIMES = 1.5
 const ANSWER_SAMPLES = 4
 /** A neighbour may have two requests if it answers within this many times the quickest. */
 const TWO_RUNS_TIMES = 1.5
-/** The least window for all requests on a short path. The repairs of trees come in bursts, and may have `REPAIR_BYTES` on quick links. */
-const MIN_RUNS = 6
-const REPAIR_BYTES = 1024 * 1024
 /** Below this share of its peak the downlink has room, and slow neighbours hold the places. Up to `EXTRA_…` more are then allowed. */
 const IDLE_SHARE = 0.7
 const EXTRA_RUNS = 16
@@ -32,8 +30,6 @@ export const STUCK_TIMES = 3
 export const MIN_STUCK_MS = 1000
 /** A neighbour is not asked if it takes twice as long as the quickest, plus `SLOWER_MS`. */
 const SLOWER_MS = 100
-/** A link that was made behind a queue seems long. So its delay is capped at the quickest answer, plus this for other sites, ms. */
-const LONGER_REMOTE_MS = 150
 /** The wait in this node's uplink counts up to `MAX_UPLINK_WAIT_MS`, and only for `UPLOADING_MS` after an upload. */
 const MAX_UPLINK_WAIT_MS = 500
 const UPLOADING_MS = 1000
@@ -48,26 +44,29 @@ export class Suppliers {
   answerMs = 100
   /** The bytes that arrive from neighbours, asked for or not. */
   readonly rate: RecentRate = new RecentRate(400, 20_000)
+  /** When the last of them came, ms. */
+  arrivedAt: number
   readonly #state: PeerState
   readonly #answers: RecentLeast = new RecentLeast(ANSWER_SAMPLES, Infinity)
   /** The quickest of the last answers, and of all, ms. */
-  #leastMs = 0
-  #quickestMs = Infinity
+  leastMs = 0
+  quickestMs: number = Infinity
   #windowBytes = 0
   /** The shortest round trip to a neighbour, ms. */
-  #delayMs = 0
+  delayMs = 0
 
-  constructor(state: PeerState) {
+  constructor(state: PeerState, now: number) {
+    this.arrivedAt = now
     this.#state = state
   }
 
-  /** A requested run is here. Returns how long it has waited in queues that are not this node's, ms. */
-  answered(neighbour: Neighbour, latencyMs: number, bytes: number, now: number): number {
+  /** A requested run is here. */
+  answered(neighbour: Neighbour, latencyMs: number, bytes: number, now: number): Answer {
     const { uplinkWaitMs, uploadedAt } = this.#state
     neighbour.answered(latencyMs)
     this.answerMs += (latencyMs - this.answerMs) / 8
-    const leastMs = (this.#leastMs = this.#answers.add(latencyMs, now))
-    this.#quickestMs = Math.min(this.#quickestMs, latencyMs)
+    const leastMs = (this.leastMs = this.#answers.add(latencyMs, now))
+    this.quickestMs = Math.min(this.quickestMs, latencyMs)
     const pathMs = PATH_TIMES * neighbour.delayMs + (now - uploadedAt < UPLOADING_MS ? Math.min(MAX_UPLINK_WAIT_MS, uplinkWaitMs) : 0)
     // A window grows only while it is used, and at most doubles in a round trip.
     const adapted = (windowBytes: number, openBytes: number, aimMs: number, tookMs: number): number =>
@@ -76,18 +75,14 @@ export class Suppliers {
     const windowBytes = adapted(Math.max(bytes, neighbour.windowBytes), neighbour.outstandingBytes, pathMs + NEIGHBOUR_WAIT_MS, latencyMs)
     neighbour.windowBytes = Math.max(windowBytes, latencyMs < TWO_RUNS_TIMES * leastMs ? 2 * bytes : bytes)
     this.#windowBytes = adapted(this.#limitBytes(), this.#openBytes(now), pathMs + OWN_WAIT_MS, leastMs)
-    return Math.max(1, latencyMs - pathMs - leastMs)
+    return { latencyMs, waitMs: Math.max(1, latencyMs - pathMs - leastMs) }
   }
 
   tick(): void {
-    const { isMesh, neighbours } = this.#state
-    if (neighbours.size > 0) this.#delayMs = Infinity
+    const { neighbours } = this.#state
+    if (neighbours.size > 0) this.delayMs = Infinity
     for (const neighbour of neighbours.values()) {
-      this.#delayMs = Math.min(this.#delayMs, neighbour.delayMs)
-      if (isMesh) neighbour.maxDelayMs = this.#quickestMs + (neighbour.isRemote ? LONGER_REMOTE_MS : 0)
-      // The origin puts off repeats while it has new runs, so its last answers say nothing about the next one.
-      if (isMesh && neighbour.isOrigin && neighbour.outstanding.size === 0 && this.#leastMs > 0)
-        neighbour.latencyMs = Math.min(neighbour.latencyMs, this.#leastMs)
+      this.delayMs = Math.min(this.delayMs, neighbour.delayMs)
       neighbour.drySearches = 0
     }
   }
@@ -116,15 +111,11 @@ export class Suppliers {
   }
 
   #limitBytes(): number {
-    const { isMesh, pace } = this.#state
-    return Math.max(
-      this.#windowBytes,
-      isMesh ? MIN_RUNS * (1 + this.#delayMs / OWN_WAIT_MS) * this.#state.runBytes(0) : REPAIR_BYTES / pace.slowness,
-    )
+    return Math.max(this.#windowBytes, this.#state.strategy.fetching.leastWindowBytes())
   }
 
   #openBytes(now: number): number {
-    const stuckMs = Math.max(MIN_STUCK_MS, STUCK_TIMES * this.#leastMs)
+    const stuckMs = Math.max(MIN_STUCK_MS, STUCK_TIMES * this.leastMs)
     let bytes = 0
     for (const one of this.#state.neighbours.values())
       if (one.outstandingBytes > 0 && one.answerMs(now) < stuckMs) bytes += one.outstandingBytes

@@ -6,11 +6,11 @@
  * slow, does not hold up the others. A peer that subscribes late is told which chunks were handed out before, and gets them from other
  * peers.
  */
-import { Bitfield } from '../lib/bitfield.ts'
-import type { Neighbour } from './neighbour.ts'
-import type { PeerState } from './peer-state.ts'
-import { appendRange, splitRanges } from './ranges.ts'
-import type { ChunkRange } from './upload.ts'
+import { Bitfield } from '../../lib/bitfield.ts'
+import type { Neighbour } from '../neighbour.ts'
+import type { PeerState } from '../peer-state.ts'
+import { appendRange, splitRanges } from '../ranges.ts'
+import type { ChunkRange } from '../upload.ts'
 
 /** How many runs a stripe may be ahead of the first chunk not yet handed out. */
 const LEAD_RUNS = 48

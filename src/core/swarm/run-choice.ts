@@ -1,6 +1,6 @@
 /** Chooses the run to request from a neighbour: the rarest of a random sample of those that it has and this peer lacks. */
-import type { Neighbour } from '../neighbour.ts'
-import type { PeerState } from '../peer-state.ts'
+import type { Neighbour } from './neighbour.ts'
+import type { PeerState } from './peer-state.ts'
 
 /** The sample ends with this many runs that may be requested, or after this many were looked at. */
 const SAMPLE_RUNS = 8

@@ -1,0 +1,101 @@
+/** Reporting in trees: neighbours that make requests hear of new chunks early, and the tracker hears which peers hold up a tree. */
+import type { Neighbour } from '../neighbour.ts'
+import type { PeerState } from '../peer-state.ts'
+import type { Reporting } from '../strategy.ts'
+import { FailingParents } from './failing-parents.ts'
+import type { Lateness } from './lateness.ts'
+
+/** A neighbour counts as asking for this long after its last request, ms. */
+const ASKING_MS = 1000
+/** A child is slow if, for this long, it has this many more fresh runs waiting than the child with the fewest. */
+const SLOW_CHILD_RUNS = 6
+export const SLOW_CHILD_MS = 150
+/** The period over which a peer checks whether it keeps up with sending to its children, ms. */
+const LOAD_PERIOD_MS = 500
+/** A peer is overloaded when more than this share of the runs queued for its children in a period stays unsent. */
+const OVERLOAD_SHARE = 0.5
+
+export class TreeReporting implements Reporting {
+  readonly #state: PeerState
+  readonly #lateness: Lateness
+  /** Only an outbound peer judges its parents. */
+  readonly #failingParents: FailingParents | undefined
+  #loadCheckedAt: number
+  #isOverloaded = false
+  /** Children reported as slow, and when. */
+  readonly #reportedAt: Map<string, number> = new Map()
+
+  constructor(state: PeerState, lateness: Lateness, now: number) {
+    this.#state = state
+    this.#lateness = lateness
+    this.#failingParents = state.isOutbound ? new FailingParents(state) : undefined
+    this.#loadCheckedAt = now
+  }
+
+  gained(_count: number, now: number): number {
+    const { askedAt, limits, pace } = this.#state
+    return now - askedAt < ASKING_MS ? now + limits.fastHaveIntervalMs * pace.slowness : Infinity
+  }
+
+  toTellEarly(untold: Neighbour[], _newestChunk: number, now: number): Neighbour[] {
+    return untold.filter(({ askedAt }) => now - askedAt < ASKING_MS)
+  }
+
+  received(from: Neighbour, firstChunk: number, count: number, now: number): boolean {
+    return this.#failingParents?.arrived(from, firstChunk, count, now) === true
+  }
+
+  queued(child: Neighbour, now: number): boolean {
+    const { isOutbound, pace } = this.#state
+    if (isOutbound || child.freshCount() < SLOW_CHILD_RUNS || now - child.freshSince < SLOW_CHILD_MS * pace.slowness) return false
+    if (now - (this.#reportedAt.get(child.id) ?? -Infinity) < LOAD_PERIOD_MS * pace.slowness) return false
+    this.#reportedAt.set(child.id, now)
+    return true
+  }
+
+  parentsChanged(): void {
+    this.#failingParents?.reset()
+  }
+
+  report(now: number): ReturnType<Reporting['report']> {
+    const { isDone, heldFrom } = this.#state
+    const lateStripes = isDone || heldFrom < Infinity ? [] : this.#lateness.lateStripes()
+    return { lateStripes, slowPeers: this.#failingParents?.take(now) ?? this.#slowPeers(now) }
+  }
+
+  /**
+   * The peers to report as slow: children with a much longer backlog than the others, and this peer itself if it cannot keep up. An equal
+   * backlog at all children means either a burst or an overload of this peer. Watching a whole period tells the two apart.
+   */
+  #slowPeers(now: number): string[] {
+    let least = Infinity
+    let waiting = 0
+    let pushed = 0
+    const children: Neighbour[] = []
+    for (const neighbour of this.#state.neighbours.values()) {
+      // The line of an outbound site says nothing about the trees.
+      if (!neighbour.isChild || neighbour.isOutbound) continue
+      // A child that has not cleared the waiting runs is not slow.
+      if (neighbour.hasFresh() && neighbour.fresh[neighbour.freshHead]! >= neighbour.clearTo) continue
+      children.push(neighbour)
+      least = Math.min(least, neighbour.freshCount())
+      waiting += neighbour.freshCount()
+      pushed += neighbour.freshPushed
+    }
+    if (now - this.#loadCheckedAt > LOAD_PERIOD_MS * this.#state.pace.slowness) {
+      const before = children.reduce((sum, child) => sum + child.freshWaitingBefore, 0)
+      this.#isOverloaded = children.length > 1 && least >= SLOW_CHILD_RUNS && waiting - before > OVERLOAD_SHARE * pushed
+      this.#loadCheckedAt = now
+      for (const child of children) {
+        child.freshWaitingBefore = child.freshCount()
+        child.freshPushed = 0
+      }
+    }
+    const base = children.length > 1 ? least : 0
+    const slow = children.filter(
+      (child) => child.freshCount() >= base + SLOW_CHILD_RUNS && now - child.freshSince >= SLOW_CHILD_MS * this.#state.pace.slowness,
+    )
+    const ids = slow.map((child) => child.id)
+    return this.#isOverloaded && !this.#state.options.isOrigin ? [...ids, this.#state.options.id] : ids
+  }
+}
