@@ -21,8 +21,10 @@ export interface PathReading {
 const TARGET = { baseMs: 6, ofTrip: 0.1, burstBytes: 32 * 1024, maxMs: 60 } as const
 /** The queue is the least of this many readings. A queue that empties in between is only a burst. */
 const QUEUE = { steps: 4, spanMs: 3000 } as const
-/** The rate changes by this share in a step, for each target by which the queue is too long or too short. */
-const GAIN = 0.25
+/** A queue above the target takes this share off the rate, for each multiple of the target. */
+const DECREASE = 0.13
+/** Below the target the rate grows ever faster, until a step adds this share. */
+const INCREASE = { share: 0.25, afterMs: 1500 } as const
 /** The share of its highest rate that a link keeps against any queue. */
 const GUARANTEED = 1 / 32
 /** The time over which the rate of arrival is smoothed, ms. */
@@ -33,6 +35,9 @@ export class DelayControl {
   bytesPerSec: number = Infinity
   #last: PathReading | undefined
   #lastAt = 0
+  #decreasedAt = -Infinity
+  /** Since when no queue has stood above the target. */
+  #calmAt = 0
   readonly #queues: RecentLeast = new RecentLeast(QUEUE.steps, QUEUE.spanMs)
   #arrivedBytesPerSec = 0
   #peakBytesPerSec = 0
@@ -58,17 +63,30 @@ export class DelayControl {
     // Both overstate the queue: the round trip by the way back, and the frame's wait by the two processes.
     const queueMs = Math.min(waitMs, tcp === undefined ? Infinity : tcp.rttMs - tcp.minRttMs)
     const ownMs = TARGET.baseMs + TARGET.ofTrip * (tcp?.minRttMs ?? Infinity) + (1000 * TARGET.burstBytes) / nodeBytesPerSec
-    const load = Math.max(0, this.#queues.add(queueMs, now)) / Math.min(TARGET.maxMs, ownMs)
+    const targetMs = Math.min(TARGET.maxMs, ownMs)
+    const standing = this.#queues.add(queueMs, now) / targetMs
     // Loss without any queue is the line's own, and yielding would help nobody.
-    const hasOverflowed = tcp?.resentPackets !== last.tcp?.resentPackets && load > GAIN
-    if (load > 1 || hasOverflowed) {
-      const kept = hasOverflowed ? 0.5 : Math.max(0.5, 1 - GAIN * (load - 1))
-      this.bytesPerSec = Math.max(this.#leastBytesPerSec, kept * Math.min(this.bytesPerSec, (1 + GAIN) * this.#arrivedBytesPerSec))
-    } else if (load < 1) {
-      // Slow links grow by a greater share, so that links which share a queue move towards equal rates.
-      this.bytesPerSec += GAIN * (1 - load) * Math.max(this.bytesPerSec, Math.sqrt(this.bytesPerSec * this.#peakBytesPerSec))
-    }
+    const hasOverflowed = tcp?.resentPackets !== last.tcp?.resentPackets && standing > 0.5
+    if (standing > 1 || hasOverflowed) this.#decrease(Math.max(standing, hasOverflowed ? 2 : 1), waitMs, now)
+    else if (queueMs <= targetMs) this.#increase(now)
+  }
+
+  /** `standing` is the queue as a multiple of the target. */
+  #decrease(standing: number, waitMs: number, now: number): void {
+    this.#calmAt = now
+    // Data that was sent before the last decrease says nothing about it.
+    if (now - waitMs - SMOOTHED_MS / 2 < this.#decreasedAt) return
+    this.#decreasedAt = now
+    const kept = Math.max(0.5, 1 - DECREASE * standing)
+    this.bytesPerSec = Math.max(this.#leastBytesPerSec, kept * Math.min(this.bytesPerSec, this.#arrivedBytesPerSec / (1 - DECREASE)))
+  }
+
+  /** Slow links grow by a greater share, so that links which share a queue move towards equal rates. */
+  #increase(now: number): void {
     if (this.bytesPerSec > 4 * Math.max(MIN_BYTES_PER_SEC, this.#peakBytesPerSec)) this.bytesPerSec = Infinity
+    if (this.bytesPerSec === Infinity) return
+    const gain = INCREASE.share * Math.min(1, (now - this.#calmAt) / INCREASE.afterMs)
+    this.bytesPerSec += gain * Math.sqrt(this.bytesPerSec * Math.max(this.bytesPerSec, this.#peakBytesPerSec))
   }
 
   get #leastBytesPerSec(): number {

@@ -15,13 +15,14 @@ export interface Traffic {
 
 /** The parts of the capacity that transfers keep against any traffic. One TCP connection beside another gets half. */
 const GUARANTEED = { low: 0.1, normal: 0.5 } as const
-/** Foreign traffic begins when it exceeds this share of all traffic for so many rounds in a row, and ends in the same way. */
+/** The number of recent rounds that are judged together. A single one may be far off, if the process had to wait for the CPU. */
+const ROUNDS = 3
+/** Foreign traffic begins when it exceeds this share of all traffic in each of those rounds, and ends when it does in none. */
 const NOTICED_SHARE = 0.03
-const NOTICED_ROUNDS = 3
 const CAPACITY_MEMORY_MS = 10_000
 /** The interface may be full if its traffic is within this share of the earlier capacity. */
-const FULL_WITHIN = 0.15
-/** The margin is the smaller of these shares of the foreign traffic and of the room beside it. It doubles while that traffic grows. */
+const FULL_WITHIN = 0.1
+/** The margin is the smaller of these shares of the foreign traffic and of the room beside it. */
 const MARGIN = { ofForeign: 0.5, ofRoom: 0.3 } as const
 /** A probe for more capacity offers `low` a multiple of the room. It goes on for as long as it finds more. */
 const PROBE = { everyMs: 4000, rounds: 2, gain: 1.5 } as const
@@ -30,7 +31,7 @@ const TRIAL = { everyMs: 8000, rounds: 5, maxMs: 30_000, pauseMs: 1000 } as cons
 
 export class InterfaceShare {
   limits: Limits = NO_LIMITS
-  /** The mean of the last two rounds. */
+  /** The medians of the recent rounds. */
   traffic: Traffic = { own: 0, foreign: 0 }
   #rounds: Traffic[] = []
   #totals: { readonly bytesPerSec: number; readonly at: number }[] = []
@@ -43,25 +44,23 @@ export class InterfaceShare {
 
   /** Takes a round's traffic, and sets the limits. Nodes whose clocks agree begin their probes and repeated trials together. */
   measured(round: Traffic, now: number): void {
-    const [before, wasShared] = [this.traffic, this.#isShared]
-    const last = this.#rounds.at(-1) ?? round
-    this.#rounds = [...this.#rounds, round].slice(-NOTICED_ROUNDS)
-    const total = (round.own + round.foreign + last.own + last.foreign) / 2
-    const foreign = Math.max(0, (round.foreign + last.foreign) / 2)
-    this.traffic = { own: total - foreign, foreign }
+    const rounds = (this.#rounds = [...this.#rounds, round].slice(-ROUNDS))
+    this.traffic = { own: median(rounds.map(({ own }) => own)), foreign: Math.max(0, median(rounds.map(({ foreign }) => foreign))) }
+    const total = median(rounds.map(({ own, foreign }) => own + foreign))
     this.#totals = this.#totals.filter(({ at }) => now - at < CAPACITY_MEMORY_MS)
     const earlier = Math.max(0, ...this.#totals.map(({ bytesPerSec }) => bytesPerSec))
     this.#totals.push({ bytesPerSec: total, at: now })
     if (!this.#noticeForeign(now)) return
 
     const capacity = Math.max(earlier, total)
-    const room = capacity - foreign
-    const margin = Math.min(MARGIN.ofForeign * foreign, MARGIN.ofRoom * room)
-    const isGrowing = !wasShared || foreign > before.foreign + margin / 4
-    const allowed = room - (isGrowing ? 2 : 1) * margin
-    const limit = (share: number): number => Math.max(MIN_BYTES_PER_SEC, share * capacity, allowed)
-    const isProbing = this.#probe(total - earlier > FULL_WITHIN * room, isGrowing, now)
-    this.#try(total / earlier, Math.min(margin, room - GUARANTEED.normal * capacity), now)
+    // A service that pauses for a moment keeps its share.
+    const room = Math.max(0, capacity - Math.max(...rounds.map(({ foreign }) => foreign)))
+    const margin = Math.min(MARGIN.ofForeign * (capacity - room), MARGIN.ofRoom * room)
+    // Data in the sockets' buffers goes out whatever the limit is, so an excess is taken off until they have drained.
+    const excess = Math.max(0, round.own - (room - margin))
+    const limit = (share: number): number => Math.max(MIN_BYTES_PER_SEC, share * capacity, room - margin - 2 * excess)
+    const isProbing = this.#probe(total - earlier > FULL_WITHIN * room, now)
+    this.#try(total / earlier, now)
     const normal = this.#trial === undefined ? Infinity : limit(GUARANTEED.normal)
     this.limits = { low: Math.max(limit(GUARANTEED.low), isProbing ? PROBE.gain * room : 0), normal, high: normal }
   }
@@ -69,7 +68,7 @@ export class InterfaceShare {
   /** Returns whether there is foreign traffic, and lifts the limits if not. */
   #noticeForeign(now: number): boolean {
     const shared = this.#rounds.filter(({ own, foreign }) => foreign > MIN_BYTES_PER_SEC + NOTICED_SHARE * (own + foreign)).length
-    this.#isShared = this.#isShared ? shared > 0 : shared === NOTICED_ROUNDS
+    this.#isShared = this.#isShared ? shared > 0 : shared === ROUNDS
     if (this.#isShared) return true
     this.limits = NO_LIMITS
     this.#trial = undefined
@@ -80,24 +79,25 @@ export class InterfaceShare {
   }
 
   /** Returns whether the next round is part of a probe. */
-  #probe(hasFoundMore: boolean, isForeignGrowing: boolean, now: number): boolean {
-    if ((hasFoundMore && this.#probeRounds >= -1) || (now >= this.#probeAt && !isForeignGrowing)) {
+  #probe(hasFoundMore: boolean, now: number): boolean {
+    if ((hasFoundMore && this.#probeRounds >= -1) || now >= this.#probeAt) {
       this.#probeRounds = PROBE.rounds
       this.#probeAt = nextMultiple(now + PROBE.everyMs / 2, PROBE.everyMs)
     }
     return this.#probeRounds-- > 0
   }
 
-  /** Begins, extends or ends a trial. `load` is the traffic as a share of the earlier capacity. A trial would free `leftBytesPerSec`. */
-  #try(load: number, leftBytesPerSec: number, now: number): void {
+  /** Begins, extends or ends a trial. `load` is the traffic as a share of the earlier capacity. */
+  #try(load: number, now: number): void {
     const { own, foreign } = this.traffic
     const trial = this.#trial
     if (trial === undefined) {
       if (now < this.#trialAt || Math.abs(load - 1) > FULL_WITHIN || own <= foreign) return
-      this.#trial = { gainedBytesPerSec: foreign + leftBytesPerSec / 2, endAt: now + TRIAL.maxMs, rounds: TRIAL.rounds }
+      this.#trial = { gainedBytesPerSec: foreign + Math.min(MARGIN.ofForeign * foreign, (own - foreign) / 2) / 2, endAt: now + TRIAL.maxMs, rounds: TRIAL.rounds }
       return
     }
-    trial.rounds = foreign > trial.gainedBytesPerSec ? TRIAL.rounds : trial.rounds - 1
+    if (this.#rounds.every((round) => round.foreign > trial.gainedBytesPerSec)) trial.rounds = TRIAL.rounds
+    else if (own < (1 + FULL_WITHIN) * this.limits.normal) trial.rounds--
     if (trial.rounds > 0 && now < trial.endAt && load < 1 + FULL_WITHIN) return
     this.#trial = undefined
     // The next trial has to begin with the foreign traffic squeezed, or it would see no gain.
@@ -107,4 +107,9 @@ export class InterfaceShare {
 
 function nextMultiple(time: number, periodMs: number): number {
   return (Math.floor(time / periodMs) + 1) * periodMs
+}
+
+/** Of two values, the lower one. */
+function median(values: readonly number[]): number {
+  return values.toSorted((a, b) => a - b)[(values.length - 1) >> 1]!
 }

@@ -306,6 +306,7 @@ export class DataNode {
       sessions: () => this.sessions.all(),
       sourceBytes: () => this.#node.counts['source.receivedBytes'],
       leftBytesPerSec: () => Infinity,
+      linkCount: () => this.links.count,
       fill: (link) => this.sessions.pump.fill(link),
       askPace: (link, pace) => this.#node.calls.ask(link, 'swarm.pace', pace),
     })

@@ -33,13 +33,14 @@ export interface SharingHost {
   sourceBytes(): number
   /** The part of the downlink that transfers of a higher priority leave. */
   leftBytesPerSec(priority: Priority): number
+  linkCount(): number
   fill(link: Link): void
   askPace(link: Link, pace: Limits): Promise<unknown>
   now(): number
 }
 
-/** Rounds get longer if measuring would take more than this share of the time, as it does with thousands of connections. */
-const MAX_MEASURING_SHARE = 0.02
+/** Measuring takes a system call for each connection. So with thousands of links, a round lasts this long for each, ms. */
+const ROUND_MS_PER_LINK = 0.25
 
 export class NodeSharing implements SharingOutlet<Link> {
   /** For all downloads from sources that have a priority. */
@@ -51,7 +52,7 @@ export class NodeSharing implements SharingOutlet<Link> {
   readonly #refused: Map<Link, Set<PacedSession>> = new Map()
   /** The counts at the last round. */
   readonly #receivedBytes: WeakMap<Link, number> = new WeakMap()
-  #last = { at: 0, sourceBytes: 0, movedBytes: 0, costMs: 0 }
+  #last = { at: 0, sourceBytes: 0, movedBytes: 0 }
   #movedAt = -Infinity
   #roundAt = Infinity
   /** Set while chunks move. */
@@ -166,8 +167,7 @@ export class NodeSharing implements SharingOutlet<Link> {
     if (movedBytes > last.movedBytes) this.#movedAt = now
     this.#meter = now - this.#movedAt > LAPSE_MS ? undefined : (this.#meter ?? new TrafficMeter())
     const hasMulticast = sessions.some(({ multicast }) => multicast?.isActive === true)
-    const { up, down } = this.#meter?.read(sourceBytes - last.sourceBytes, hasMulticast, now) ?? {}
-    const costMs = host.now() - now
+    const { up, down } = this.#meter?.read(sourceBytes - last.sourceBytes, hasMulticast) ?? {}
     const perSec = (bytes: number): number => (1000 * bytes) / (now - last.at)
     const received = new Map<Link, number>()
     for (const link of new Set(sessions.flatMap(({ peers }) => [...peers.links]))) {
@@ -180,9 +180,8 @@ export class NodeSharing implements SharingOutlet<Link> {
       const bytesPerSec = this.#machine.sourceBytesPerSec(priority)
       this.sourceLimits[priority].adjust(bytesPerSec === Infinity ? 0 : bytesPerSec)
     }
-    this.#last = { at: now, sourceBytes, movedBytes, costMs }
-    // A single slow reading has only waited for the CPU.
-    const roundMs = Math.min(LAPSE_MS / 2, Math.max(ROUND_MS, Math.min(costMs, last.costMs) / MAX_MEASURING_SHARE))
+    this.#last = { at: now, sourceBytes, movedBytes }
+    const roundMs = Math.min(LAPSE_MS / 2, Math.max(ROUND_MS, ROUND_MS_PER_LINK * host.linkCount()))
     this.#roundAt = sessions.length > 0 || this.#meter !== undefined ? now + roundMs : Infinity
   }
 }

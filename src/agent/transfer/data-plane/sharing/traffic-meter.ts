@@ -13,6 +13,7 @@ type Address = Pick<InterfaceAddress, 'name' | 'address' | 'family' | 'isLoopbac
 /** The system's figures; tests replace them. */
 export interface TrafficSystem {
   readonly connections: Pick<OwnConnections, 'read'>
+  now(): number
   counters(): ReadonlyMap<string, Counters>
   multicast(): Bytes
   addresses(): readonly Address[]
@@ -52,16 +53,16 @@ export class TrafficMeter {
    * The traffic since the last call. `sourceBytes` were read from sources meanwhile, perhaps on connections that are closed by now.
    * With `hasMulticast`, all multicast counts as own.
    */
-  read(sourceBytes: number, hasMulticast: boolean, now: number): Record<Direction, Traffic | undefined> {
+  read(sourceBytes: number, hasMulticast: boolean): Record<Direction, Traffic | undefined> {
     const system = this.#system
-    if (now - this.#listedAt > ADDRESSES_MS) {
+    if (system.now() - this.#listedAt > ADDRESSES_MS) {
       // An alias such as eth0:1 has no counters of its own.
       this.#addresses = new Map(system.addresses().map((one) => [one.address, { ...one, name: one.name.replace(/:.*/, '') }]))
-      this.#listedAt = now
+      this.#listedAt = system.now()
     }
     const moved = system.connections.read()
     const last = this.#last
-    const next = (this.#last = { at: now, counters: system.counters(), multicast: hasMulticast ? system.multicast() : undefined })
+    const next = (this.#last = { counters: system.counters(), at: system.now(), multicast: hasMulticast ? system.multicast() : undefined })
     const trafficOf = (direction: Direction): Traffic | undefined => {
       if (!this.#keepsWatching(direction, moved) || last === undefined) return undefined
       const { name } = this.#watched[direction]!
@@ -70,7 +71,7 @@ export class TrafficMeter {
       const multicast = last.multicast && next.multicast ? next.multicast[direction] - last.multicast[direction] : 0
       const own = Math.max(this.#ownBytes(name, direction, moved), direction === 'down' ? Math.min(sourceBytes, total) : 0) + multicast
       const foreign = total - own - ACKNOWLEDGING_SHARE * this.#ownBytes(name, direction === 'up' ? 'down' : 'up', moved)
-      return { own: (1000 * own) / (now - last.at), foreign: (1000 * foreign) / (now - last.at) }
+      return { own: (1000 * own) / (next.at - last.at), foreign: (1000 * foreign) / (next.at - last.at) }
     }
     return { up: trafficOf('up'), down: trafficOf('down') }
   }
@@ -117,6 +118,7 @@ function bare(address: string): string {
 function realSystem(): TrafficSystem {
   return {
     connections: new OwnConnections(),
+    now: () => performance.now(),
     counters: interfaceCounters,
     multicast: multicastBytes,
     addresses: listAddresses,
