@@ -80,28 +80,29 @@ export function createGossip(context: AgentContext, parts: GossipParts): GossipC
   gossip.onConflict(onFatal)
   onAbort(context.closing, () => gossip.noteStopping())
   context.onStop('gossip', (options) => (context.temporary === undefined ? gossip.leave(options) : gossip.close()))
+  tellPlaces(dataPlane, gossip)
   if (access === undefined) return gossip
   if (config.gossipEncryption !== 'required')
     log.warn(
       { logCode: 'gossip-still-open', option: 'gossip-encryption' },
       'deliveries are encrypted, and gossip is not yet: others can read and forge it',
     )
-  tellPlaces(dataPlane, gossip)
   return gossip
 }
 
-/** Passes the members' swarm addresses from gossip to the data plane. */
+/** Passes the members' swarm addresses and zones from gossip to the data plane. */
 function tellPlaces(dataPlane: AgentDataPlane, gossip: GossipClient): void {
   gossip.onChange((member) => dataPlane.noteMembers([placeOf(member)]))
   dataPlane.noteMembers(gossip.members().map(placeOf))
 }
 
 function placeOf(member: Member): MemberPlace {
-  const { name, address, swarmPort, protocol, outbound } = member
+  const { name, address, swarmPort, protocol, outbound, tags } = member
   const lanAddress = formatAddress(address, swarmPort)
   return {
     name,
     address: swarmAddressOf(member),
+    ...(tags['zone'] !== undefined && { zone: tags['zone'] }),
     ...(!hasFeature(protocol, 'outbound-members') && { isOlder: true }),
     ...(outbound && { outbound: { seed: outbound.seed, site: outbound.site, lanAddress, isLive: isLive(member) } }),
   }

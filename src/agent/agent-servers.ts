@@ -97,7 +97,7 @@ function apiParts(context: AgentContext, { gossip, services, access, doctor, own
         ? { cluster: [...seedFindings(gossip.members()), ...unseenFindings(gossip.members())] }
         : {}),
     }),
-    rates: () => ({ upload: context.config.uploadRateBytesPerSec, download: context.config.downloadRateBytesPerSec }),
+    rates: () => context.config,
     openapi: async () => {
       const { openapiDocument } = await import('./api/http/openapi.ts')
       return JSON.stringify(openapiDocument(context.version))

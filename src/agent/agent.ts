@@ -8,6 +8,7 @@
 import { mkdir } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
+import { followTimetables, RATE_OPTIONS } from './operations/config/timed-rates.ts'
 import type { AgentAccess } from './security/access/agent-access.ts'
 import { formatAddress, isUnspecified } from './base/addresses.ts'
 import { systemClock, awakeClock } from './base/time/clock.ts'
@@ -68,7 +69,7 @@ export interface Agent {
 }
 
 /** Limits that commands change. */
-const LIMITS = ['uploadRateBytesPerSec', 'downloadRateBytesPerSec'] as const
+const LIMITS = Object.values(RATE_OPTIONS)
 /** How long orders wait after a start for the first member that answers. Without members they would reach nobody. */
 const MEETING_MS = 3_000
 
@@ -108,6 +109,7 @@ class RunningAgent implements Agent {
   #handlers: EventHandlers | undefined
   #serfRpc: SerfRpcServer | undefined
   #readiness: Readiness = { status: 'not-ready', reason: 'it is starting' }
+  #stopTimetables: (() => void) | undefined
   #stopping: Promise<void> | undefined
   #resolveJoined: (met?: Promise<void>) => void = () => undefined
 
@@ -188,6 +190,9 @@ class RunningAgent implements Agent {
     void import('./deliveries/orders/node-services.ts')
     const dataPlane = (this.#dataPlane = await starting)
     context.onStop('data plane', () => dataPlane.close())
+    // A timetable may have reached its next entry while the data plane started.
+    if (LIMITS.some((name) => typeof config[name] !== 'number')) await this.#setLimits(config)
+    onAbort(context.closing, () => this.#stopTimetables?.())
     await directory.take()
     const access = material && (await openAccess(context, material))
     const applyTags = (): Promise<void> => this.#setLimits(context.config)
@@ -265,8 +270,7 @@ class RunningAgent implements Agent {
       },
       trust: () => trust?.office() ?? Promise.reject(fail('not-secured', {})),
       seeds: serveSeedChanges(calls, { calls, records, renewer: trust?.renewer, announce, ordersOfSeed, isHandedTo }, systemClock),
-      setRates: ({ upload, download }) =>
-        this.#setLimits({ ...context.config, uploadRateBytesPerSec: upload, downloadRateBytesPerSec: download }),
+      setRates: (rates) => this.#setLimits({ ...context.config, ...rates }),
       metrics: () => renderMetrics(context, { dataPlane, gossip, deliveries, live: services.live, serfRpc: this.#serfRpc, access }),
     }
     await this.#servers.start({ gossip, services, access, doctor, own })
@@ -303,7 +307,7 @@ class RunningAgent implements Agent {
     const ownTags = this.#ownTags
     if (this.#stopping !== undefined || gossip === undefined || ownTags === undefined) return
     // A limit that a command has set since stays, unless the configuration has changed it as well.
-    const kept = LIMITS.filter((name) => config[name] === before[name]).map((name) => [name, this.#context.config[name]])
+    const kept = LIMITS.filter((name) => isDeepStrictEqual(config[name], before[name])).map((name) => [name, this.#context.config[name]])
     await this.#setLimits({ ...config, ...(Object.fromEntries(kept) as Pick<AgentConfig, (typeof LIMITS)[number]>) })
     this.#handlers?.configure(handlerSettings(config))
     if (!isDeepStrictEqual(before.apiAliases, config.apiAliases)) this.#trust?.renewer.renewSoon()
@@ -322,6 +326,9 @@ class RunningAgent implements Agent {
 
   async #setLimits(config: AgentConfig): Promise<void> {
     this.#context.config = config
+    this.#stopTimetables?.()
+    // A thread that has failed is reported elsewhere, and its successor starts with the new limits.
+    this.#stopTimetables = followTimetables(config, systemClock, () => void this.#setLimits(this.#context.config).catch(() => undefined))
     await this.#dataPlane?.setLimits(dataPlaneSettings(config, { advertise: undefined, tags: this.#ownTags?.all ?? config.tags }))
   }
 

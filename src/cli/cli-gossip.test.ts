@@ -35,7 +35,16 @@ test('rates are changed one by one', async (t) => {
   const refused = await run(api, 'rate', '--upload', 'fast')
   assert.equal(refused.code, 2)
   assert.match(refused.stderr, /--upload fast: write bytes per second/)
-  assert.deepEqual(api.rates, { upload: 2_500_000, download: 10_000_000 })
+  assert.deepEqual(api.rates, { uploadRateBytesPerSec: 2_500_000, downloadRateBytesPerSec: 10_000_000, offsiteRateBytesPerSec: 0 })
+})
+
+test('with a timetable, the rates are the numbers of this moment', async (t) => {
+  const api = await TestApi.open(t, ['n1'])
+  const upload = '08:00,1MB 18:00,8mbit'
+  const { stdout } = await run(api, 'rate', '--upload', upload, '--offsite', '2MB:off', '--json')
+  assert.deepEqual(JSON.parse(stdout), { upload: 1e6, download: 0, offsite: { upload: 2e6, download: 0 }, timetables: { upload } })
+  assert.match((await run(api, 'rate')).stdout, /now, by the timetable 08:00,1MB 18:00,8mbit\n.*\noffsite {3}16.0 Mbit.* up, no limit down/)
+  assert.match((await run(api, 'rate', '--offsite', '25:00,1MB')).stderr, /the time must be from 00:00 to 23:59/)
 })
 
 test('join, forget, tags, rtt, leave', async (t) => {

@@ -18,8 +18,9 @@ export function addCluster(program: Command): void {
     .option('--delete <key>', 'remove a tag; may be repeated', collect)
     .action(withAgent(async () => (await import('./cluster-commands.ts')).tags))
   apiCommand(program, 'rate', 'show or change the bandwidth limits of this node')
-    .option('--upload <rate>', 'such as 20mbit or 10MB; 0 is no limit')
+    .option('--upload <rate>', 'such as 20mbit, 10MB or the timetable "08:00,10MB 18:00,off"; 0 is no limit')
     .option('--download <rate>', 'the same for downloads; with a limit the node receives nothing by multicast')
+    .option('--offsite <rate>', 'the same for the traffic to and from other sites')
     .action(withAgent(async () => (await import('./rate-command.ts')).rate))
   const join = program
     .command('join <address...>')

@@ -1,16 +1,27 @@
 /** `polycast rate`: how much a node may send and take. */
-import type { RatesChange } from '../../agent/api/http/schemas/schemas.ts'
+import type { Rates, RatesChange } from '../../agent/api/http/schemas/schemas.ts'
 import type { Context } from '../client/context.ts'
-import { bytesPerSecond } from '../arguments/duration.ts'
+import { failure } from '../client/failure.ts'
 import { formatBytes, formatLinkRate } from '../terminal/formatting.ts'
 
 /** Shows the limits, after it has changed those that are given. */
-export async function rate(context: Context, { upload, download }: RatesChange): Promise<void> {
-  if (upload !== undefined) await bytesPerSecond('--upload', upload)
-  if (download !== undefined) await bytesPerSecond('--download', download)
-  const isChange = upload !== undefined || download !== undefined
-  const rates = await (isChange ? context.api.json('PUT /v1/rates', { body: { upload, download } }) : context.api.json('GET /v1/rates'))
-  context.report(rates, () => `upload    ${limitText(rates.upload)}\ndownload  ${limitText(rates.download)}\n`)
+export async function rate(context: Context, { upload, download, offsite }: RatesChange): Promise<void> {
+  const { parseTimedRate } = await import('../../agent/operations/config/timetable.ts')
+  const body = { upload, download, offsite }
+  for (const [flag, text] of Object.entries(body)) {
+    const parsed = text === undefined ? undefined : parseTimedRate(text)
+    if (typeof parsed === 'string') throw await failure('usage', { reason: `--${flag} ${text}: ${parsed}.` })
+  }
+  const isChange = Object.values(body).some((text) => text !== undefined)
+  const rates = await (isChange ? context.api.json('PUT /v1/rates', { body }) : context.api.json('GET /v1/rates'))
+  context.report(rates, () => ratesText(rates))
+}
+
+function ratesText({ upload, download, offsite, timetables = {} }: Rates): string {
+  const line = (name: keyof typeof timetables, limit: string): string =>
+    `${name.padEnd(10)}${limit}${timetables[name] === undefined ? '' : ` now, by the timetable ${timetables[name]}`}\n`
+  const offsiteLine = offsite && line('offsite', `${limitText(offsite.upload)} up, ${limitText(offsite.download)} down`)
+  return line('upload', limitText(upload)) + line('download', limitText(download)) + (offsiteLine ?? '')
 }
 
 function limitText(bytesPerSec: number): string {

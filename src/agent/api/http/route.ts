@@ -1,5 +1,6 @@
 /** A route of the HTTP API is one row of a table. Requests are checked against that table, and the OpenAPI document is made from it. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { RateSettings } from '../../operations/config/timed-rates.ts'
 import type { z } from 'zod'
 import type { ApiCaller, ApiRole } from '../../security/access/api-access.ts'
 import type { BroughtContents } from '../../security/access/brought-contents.ts'
@@ -17,7 +18,7 @@ import type { Images } from '../../images/distribution/images.ts'
 import type { Live } from '../../live/loading/live-service.ts'
 import type { SeedChanges } from '../../security/trust/seed-changes.ts'
 import type { TrustOffice } from '../../security/trust/trust-office.ts'
-import type { AgentInfo, AgentStatus, Rates, Readiness, SupportData } from './schemas/schemas.ts'
+import type { AgentInfo, AgentStatus, Readiness, SupportData } from './schemas/schemas.ts'
 import type { WhyService } from '../../operations/why/why-service.ts'
 import type { PlayRules } from './play-listener.ts'
 import type { S3Sources } from '../../deliveries/contents/s3/s3-sources.ts'
@@ -59,9 +60,9 @@ export interface ApiParts {
   tryPort: AgentDataPlane['tryPort']
   /** Examines a member or an address, or this node and its members. */
   doctor(target?: string): Promise<FullReport>
-  rates(): Rates
+  rates(): RateSettings
   /** The new rates hold until the next start, or until the configuration is reloaded. */
-  setRates(rates: Rates): Promise<void>
+  setRates(rates: Partial<RateSettings>): Promise<void>
   /** The text for /metrics and its content type. */
   metrics(): Promise<{ text: string; contentType: string }>
   /** The OpenAPI document, as JSON. */

@@ -38,6 +38,13 @@ export function flagText(row: OptionRow): string {
 /** The placeholder for an option's value in help and reference. */
 export function placeholderOf(row: OptionRow): string {
   if (row.placeholder !== undefined) return row.placeholder
-  const byKind: Partial<Record<OptionRow['kind'], string>> = { bytes: 'SIZE', space: 'SIZE', rate: 'RATE', duration: 'TIME', integer: 'N' }
+  const byKind: Partial<Record<OptionRow['kind'], string>> = {
+    bytes: 'SIZE',
+    space: 'SIZE',
+    rate: 'RATE',
+    'timed-rate': 'RATE',
+    duration: 'TIME',
+    integer: 'N',
+  }
   return byKind[row.kind] ?? 'VALUE'
 }

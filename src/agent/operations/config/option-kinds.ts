@@ -17,6 +17,7 @@ import { tagsProblem } from '../../cluster/membership/member.ts'
 import { parseHook } from '../../deliveries/releases/hook-spec.ts'
 import { parseUpstream } from '../../deliveries/cache/upstream.ts'
 import { parseProxy } from '../../transfer/sources/proxies/proxy.ts'
+import { formatTimedRate, parseTimedRate, type TimedRate } from './timetable.ts'
 import { formatBytes, formatDuration, formatRate, parseBytes, parseDuration, parseRate } from './units.ts'
 import type { OptionRow } from './option.ts'
 
@@ -72,6 +73,11 @@ function readerOf(row: OptionRow, start: PathStart): Read<unknown> {
       return space(row)
     case 'rate':
       return number(row, parseRate, (bytes) => `${formatRate(bytes)}/s`)
+    case 'timed-rate':
+      return then(text, (given) => {
+        const rate = parseTimedRate(given, row.min)
+        return typeof rate === 'string' ? new Refusal(rate) : rate
+      })
     case 'duration':
       return number(row, parseDuration, formatDuration)
     case 'boolean':
@@ -137,6 +143,7 @@ function readerOf(row: OptionRow, start: PathStart): Read<unknown> {
 /** Formats a checked value as the file would have it: a text, a list or a map. Possible credentials are left out. */
 export function formatValue(row: OptionRow, value: unknown): RawValue {
   if (row.kind === 'proxy') return withoutUser(String(value))
+  if (row.kind === 'timed-rate') return formatTimedRate(value as TimedRate)
   if (typeof value === 'number') {
     if (row.kind === 'space' && value > 0 && value <= 1) return `${Number((100 * value).toPrecision(6))}%`
     if (row.kind === 'space' || row.kind === 'bytes') return formatBytes(value)

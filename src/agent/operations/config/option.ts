@@ -4,6 +4,7 @@
  * The rows are in the `options-*.ts` files, and `options.ts` joins them. `option-kinds.ts` reads, checks and formats values. `resolve.ts`
  * decides which source wins.
  */
+import type { TimedRate } from './timetable.ts'
 
 /** The value that an option of each kind has once it was read: bytes, bytes per second and milliseconds are plain numbers. */
 export interface KindValues {
@@ -14,6 +15,7 @@ export interface KindValues {
   /** Bytes, or up to 1 a share of the disk. */
   readonly space: number
   readonly rate: number
+  readonly 'timed-rate': TimedRate
   readonly duration: number
   readonly boolean: boolean
   readonly choice: string

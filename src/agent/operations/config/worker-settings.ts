@@ -3,6 +3,7 @@ import { isSeedBy } from '../../cluster/membership/member.ts'
 import { join } from 'node:path'
 import { isLoopback } from '../../base/addresses.ts'
 import type { AgentConfig } from './options.ts'
+import { limitsAt } from './timed-rates.ts'
 import type { S3Settings } from '../../deliveries/contents/s3/s3-settings.ts'
 import type { WorkerOptions } from '../../transfer/data-plane/data-plane-protocol.ts'
 import type { GossipWorkerOptions } from '../../cluster/gossip/gossip-protocol.ts'
@@ -21,6 +22,7 @@ export function dataPlaneSettings(
   config: AgentConfig,
   { advertise, tags, trust }: Found & { readonly trust?: TrustMaterial | undefined },
 ): WorkerOptions {
+  const limits = limitsAt(config, Date.now())
   return {
     trust,
     dataDirectory: config.dataDirectory,
@@ -38,8 +40,9 @@ export function dataPlaneSettings(
     uploadWindowBytes: config.swarmUploadWindowBytes,
     requestTimeoutMs: config.swarmRequestTimeoutMs,
     stallTimeoutMs: config.swarmStallTimeoutMs,
-    uploadRateBytesPerSec: config.uploadRateBytesPerSec,
-    downloadRateBytesPerSec: config.downloadRateBytesPerSec,
+    uploadRateBytesPerSec: limits.upload,
+    downloadRateBytesPerSec: limits.download,
+    offsiteBytesPerSec: limits.offsite,
     priority: config.priority,
     isCompressing: config.compress,
     dialTimeoutMs: config.dialTimeoutMs,
@@ -47,7 +50,7 @@ export function dataPlaneSettings(
     multicast: {
       isOn: config.multicast,
       use: config.multicastUse,
-      isReceiving: config.downloadRateBytesPerSec === 0,
+      isReceiving: limits.download === 0,
       minReceivers: config.multicastMinReceivers,
       minBytes: config.multicastMinBytes,
       mode: config.multicastMode,

@@ -14,6 +14,7 @@ const POLICIES: Readonly<Record<Kind, 'shown' | 'listed' | 'host' | 'commands' |
   bytes: 'shown',
   space: 'shown',
   rate: 'shown',
+  'timed-rate': 'shown',
   duration: 'shown',
   boolean: 'shown',
   choice: 'shown',

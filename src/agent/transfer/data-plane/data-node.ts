@@ -35,6 +35,8 @@ import { makeCall, type CalledNode, type OutgoingCall } from './links/call-check
 import { LinkCalls } from './links/link-calls.ts'
 import { KeepingAside } from './publishing/keeping-aside.ts'
 import { Publishing } from './publishing/publishing.ts'
+import { OffsiteLimits } from './rates/offsite-limits.ts'
+import { Precedence } from './rates/precedence.ts'
 import { RateLimit } from './rates/rate-limit.ts'
 import { StoreOperations } from './store-operations.ts'
 import { UploadIntake } from './uploads/upload-intake.ts'
@@ -223,11 +225,13 @@ export class DataNode {
     void this.links.moved()
   }
 
-  async setLimits({ zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, priority, multicast }: WorkerLimits): Promise<void> {
+  async setLimits(limits: WorkerLimits): Promise<void> {
+    const { zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, offsiteBytesPerSec, priority, multicast } = limits
     this.#options.zone = zone
     this.#options.priority = priority
     this.#node.uploadLimit.set(uploadRateBytesPerSec)
     this.#node.downloadLimit.set(downloadRateBytesPerSec)
+    this.#node.offsite.set(offsiteBytesPerSec)
     if (this.#node.multicast !== undefined) this.#node.multicast.settings = multicast
     this.sessions.rateChanged(...this.sessions.all())
     for (const { compression } of this.sessions.all()) compression.tellAll()
@@ -274,11 +278,14 @@ export class DataNode {
     const { name, trust, multicast: settings, saved: earlier = INITIAL_STATE } = options
     const uploadLimit = new RateLimit(options.uploadRateBytesPerSec, now)
     const [findings, shares] = [new Findings(earlier.findings), new LimitShares(uploadLimit)]
+    const self = () => ({ name, address: this.#node.address(), zone: this.#node.zone() })
+    const offsite = new OffsiteLimits({ self, placeOf: (peer) => this.places.byName(peer), now })
+    offsite.set(options.offsiteBytesPerSec)
     return {
-      ...{ options, earlier, uploadLimit, now },
+      ...{ options, earlier, uploadLimit, offsite, now },
       counts: { ...earlier.stats },
       downloadLimit: new RateLimit(options.downloadRateBytesPerSec, now),
-      priorityLimits: { low: new RateLimit(0, now), normal: new RateLimit(0, now), high: new RateLimit(0, now) },
+      precedence: new Precedence(now),
       multicast: settings.isOn ? { settings, sessions: new NodeSessions(), findings, shares, reached: [], keys: [] } : undefined,
       sharing: this.#makeSharing(),
       passes: trust && new SwarmPasses(name, trust.key, earlier.passes),
@@ -305,8 +312,8 @@ export class DataNode {
       now,
       sessions: () => this.sessions.all(),
       sourceBytes: () => this.#node.counts['source.receivedBytes'],
-      leftBytesPerSec: () => Infinity,
       linkCount: () => this.links.count,
+      leftBytesPerSec: (priority) => this.sessions.leftBytesPerSec(priority),
       fill: (link) => this.sessions.pump.fill(link),
       askPace: (link, pace) => this.#node.calls.ask(link, 'swarm.pace', pace),
     })
@@ -376,7 +383,8 @@ export class DataNode {
     if (isCall('swarm.share')) return this.#sharing.serve(asked)
     if (isCall('swarm.accuse')) return this.sessions.serveAccusation(asked, from)
     if (isCall('swarm.pace')) return this.#node.sharing.servePace(asked, link)
-    if (isCall('swarm.probe')) return this.#node.downloadLimit.bytesPerSec === Infinity
+    if (isCall('swarm.priority')) return this.sessions.servePriority(asked, link)
+    if (isCall('swarm.probe')) return link.mostReadBytes === Infinity
     return this.outbound?.serve(method, params, from) ?? this.#serveInMainThread(method, params, from)
   }
 

@@ -273,8 +273,9 @@ export class AgentDataPlane extends PlaneThread {
   }
 
   /** Sets new limits. If the quota shrinks, contents that nobody needs are evicted. */
-  async setLimits({ zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, priority, multicast }: WorkerLimits): Promise<void> {
-    const limits = { zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, priority, multicast }
+  async setLimits(settings: WorkerLimits): Promise<void> {
+    const { zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, offsiteBytesPerSec, priority, multicast } = settings
+    const limits = { zone, storeLimits, uploadRateBytesPerSec, downloadRateBytesPerSec, offsiteBytesPerSec, priority, multicast }
     // Only an open store can evict contents.
     const isNewQuota = !isDeepStrictEqual(storeLimits, this.settings.storeLimits)
     const evicted = isNewQuota ? this.use((thread) => thread.remote.call('setLimits', limits)) : undefined

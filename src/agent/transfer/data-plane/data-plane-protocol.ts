@@ -33,6 +33,8 @@ export interface WorkerOptions {
   readonly stallTimeoutMs: number
   readonly uploadRateBytesPerSec: number
   readonly downloadRateBytesPerSec: number
+  /** The limits on the traffic with other sites; 0 for none. */
+  readonly offsiteBytesPerSec: { readonly upload: number; readonly download: number }
   /** The priority of contents whose users name none. */
   readonly priority: Priority
   readonly isCompressing: boolean
@@ -74,7 +76,7 @@ export interface NodeSettings extends WorkerOptions {
 /** The settings that can change while the worker runs. */
 export type WorkerLimits = Pick<
   WorkerOptions,
-  'zone' | 'storeLimits' | 'uploadRateBytesPerSec' | 'downloadRateBytesPerSec' | 'priority' | 'multicast'
+  'zone' | 'storeLimits' | 'uploadRateBytesPerSec' | 'downloadRateBytesPerSec' | 'offsiteBytesPerSec' | 'priority' | 'multicast'
 >
 
 /** How contents are sent by multicast. */

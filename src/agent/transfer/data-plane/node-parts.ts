@@ -1,5 +1,4 @@
 /** The parts of a data node that most of its other parts need. `DataNode` makes them. */
-import type { Priority } from '../../../core/lib/priority.ts'
 import type { LogFunction } from '../../base/coded-log.ts'
 import type { Budget } from '../../base/memory/memory-budget.ts'
 import type { DataPlaneStats } from '../../base/monitoring/metrics.ts'
@@ -10,6 +9,8 @@ import type { Link } from './links/link.ts'
 import type { SwarmPasses } from './links/swarm-passes.ts'
 import type { MulticastPart } from './multicast/multicast-hosts.ts'
 import type { LinkRate } from './plane-types.ts'
+import type { OffsiteLimits } from './rates/offsite-limits.ts'
+import type { Precedence } from './rates/precedence.ts'
 import type { RateLimit } from './rates/rate-limit.ts'
 import type { SavedState } from './rest/saved-state.ts'
 import type { NodeSharing } from './sharing/node-sharing.ts'
@@ -24,9 +25,9 @@ export interface NodeParts {
   /** For all contents together. */
   readonly uploadLimit: RateLimit
   readonly downloadLimit: RateLimit
-  /** For sending all contents of one priority. They follow the traffic that is not Polycast's. */
-  readonly priorityLimits: Readonly<Record<Priority, RateLimit>>
   readonly sharing: NodeSharing
+  readonly offsite: OffsiteLimits
+  readonly precedence: Precedence
   /** Undefined if multicast is turned off. */
   readonly multicast: MulticastPart | undefined
   /** Undefined outside a secured cluster. */

@@ -1,5 +1,4 @@
 /** The values that the main thread and the data plane's thread exchange. Other folders import the types from `data-plane.ts`. */
-import type { Priority } from '../../../core/lib/priority.ts'
 import type { SourceTls } from '../sources/source-tls.ts'
 import type { SourceChoice } from '../../base/source-choice.ts'
 import type { Listing, SignObjects } from '../sources/kinds/listed-source.ts'
@@ -137,8 +136,6 @@ export interface FetchOptions {
   readonly dest?: string | undefined
   /** The order that wants it, for `lookAhead`. */
   readonly orderId?: string
-  /** The content has at least this priority while it is fetched. Without it, the content's other users or the node's default decide. */
-  readonly priority?: Priority | undefined
 }
 
 /** All bytes of a short content, which have the digest that was announced. */

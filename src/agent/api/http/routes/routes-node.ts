@@ -2,11 +2,14 @@
 import { z } from 'zod'
 import { readValue, Refusal } from '../../../operations/config/option-kinds.ts'
 import { optionRow, type OptionName } from '../../../operations/config/options.ts'
+import { limitsAt, RATE_OPTIONS, type RateSettings } from '../../../operations/config/timed-rates.ts'
+import type { TimedRate } from '../../../operations/config/timetable.ts'
 import { fail } from '../../../base/errors.ts'
 import { json, routesOf, ok } from '../route.ts'
-import { agentInfo, agentStatus, health, rates, ratesChange, readiness, supportData } from '../schemas/schemas.ts'
+import { agentInfo, agentStatus, health, rates, ratesChange, readiness, supportData, type Rates } from '../schemas/schemas.ts'
 
 const route = routesOf('operation')
+const RATE_KEYS = Object.keys(RATE_OPTIONS) as (keyof typeof RATE_OPTIONS)[]
 
 /** The rows for the node, the checks and the document. */
 export const NODE_ROUTES = [
@@ -39,7 +42,7 @@ export const NODE_ROUTES = [
     tag: 'cluster',
     summary: 'How much this node may send and take',
     responses: { 200: json('Its limits.', rates) },
-    handle: ({ parts }) => ok(parts.rates()),
+    handle: ({ parts }) => ok(ratesNow(parts.rates())),
   }),
   route({
     method: 'PUT',
@@ -52,14 +55,12 @@ export const NODE_ROUTES = [
     body: ratesChange,
     responses: { 200: json('Its limits from now on.', rates) },
     errors: ['bad-request'],
-    async handle({ parts, body: { upload, download } }) {
-      const before = parts.rates()
-      const changed = {
-        upload: upload === undefined ? before.upload : rateOf('uploadRateBytesPerSec', upload),
-        download: download === undefined ? before.download : rateOf('downloadRateBytesPerSec', download),
-      }
-      await parts.setRates(changed)
-      return ok(changed)
+    async handle({ parts, body }) {
+      const changes = RATE_KEYS.flatMap((key) =>
+        body[key] === undefined ? [] : [[RATE_OPTIONS[key], rateOf(RATE_OPTIONS[key], body[key])] as const],
+      )
+      await parts.setRates(Object.fromEntries(changes))
+      return ok(ratesNow(parts.rates()))
     },
   }),
   route({
@@ -139,9 +140,23 @@ export const NODE_ROUTES = [
 ]
 
 /** Parses a rate as its option does. */
-function rateOf(name: OptionName, text: string): number {
+function rateOf(name: OptionName, text: string): TimedRate {
   const row = optionRow(name)
   const value = readValue(row, { baseDirectory: '', homeDirectory: '' }, text)
   if (value instanceof Refusal) throw fail('bad-request', { reason: `the ${row.key} cannot be "${text}": ${value.reason}` })
-  return value as number
+  return value as TimedRate
+}
+
+function ratesNow(settings: RateSettings): Rates {
+  const { upload, download, offsite } = limitsAt(settings, Date.now())
+  const timetables = RATE_KEYS.flatMap((key) => {
+    const rate = settings[RATE_OPTIONS[key]]
+    return typeof rate === 'number' || rate.slots.length === 1 ? [] : [[key, rate.text] as const]
+  })
+  return {
+    upload,
+    download,
+    ...(settings.offsiteRateBytesPerSec !== 0 && { offsite }),
+    ...(timetables.length > 0 && { timetables: Object.fromEntries(timetables) }),
+  }
 }

@@ -177,14 +177,22 @@ export type Rates = Inferred<typeof rates>
 export const rates = answer('Rates', 'How much the node may send and take, bytes per second; 0 is no limit.', {
   upload: z.number(),
   download: z.number(),
+  offsite: z
+    .object({ upload: z.number(), download: z.number() })
+    .optional()
+    .describe('the limits to and from other sites, if offsite-rate is set'),
+  timetables: z
+    .object({ upload: text.optional(), download: text.optional(), offsite: text.optional() })
+    .optional()
+    .describe('the timetables, if there are any; the numbers are then the limits at this moment'),
 })
 
 /** New rates, each written as for its option: `20mbit`, `10MB`, `0`. */
 export type RatesChange = Inferred<typeof ratesChange>
 export const ratesChange = request(
   'RatesChange',
-  'Rates as their options take them, such as 20mbit, 10MB or 0; an absent one stays unchanged.',
-  { upload: optional(text), download: optional(text) },
+  'Rates as their options take them, such as 20mbit, 10MB, 0 or "08:00,10MB 18:00,off"; an absent one stays unchanged.',
+  { upload: optional(text), download: optional(text), offsite: optional(text) },
 )
 
 /** The parts of `polycast support` that only the running agent has. Both are free of secrets. */

@@ -17,7 +17,7 @@ import { MockRegistry } from '../../../images/distribution/testing/mock-registry
 import { testOffice } from '../../../security/trust/testing/test-office.ts'
 import type { TrustOffice } from '../../../security/trust/trust-office.ts'
 import { openapiReference } from '../openapi.ts'
-import type { Rates } from '../schemas/schemas.ts'
+import type { RateSettings } from '../../../operations/config/timed-rates.ts'
 import { testLive } from '../../../live/chains/testing/test-live.ts'
 import { startHttpServer } from '../api-server.ts'
 import type { HttpServer } from '../api-server.ts'
@@ -52,7 +52,7 @@ export class TestApi {
   joined: Promise<void> = Promise.resolve()
   decided: (selector: string) => Promise<void> = () => Promise.resolve()
   isStopping = false
-  rates: Rates = { upload: 0, download: 0 }
+  rates: RateSettings = { uploadRateBytesPerSec: 0, downloadRateBytesPerSec: 0, offsiteRateBytesPerSec: 0 }
   /** How often the agent was told to leave. */
   leaves: number = 0
   readonly gossip: FakeGossip
@@ -140,7 +140,7 @@ export class TestApi {
         tryPort: async (_address, name) => ({ result: api.stopped.has(name) ? 'refused' : 'answered', reason: '' }),
         doctor: async (target) => ({ ...(await api.gossip.doctor(target)), links: api.links, receivers: machineSpeeds(api.links, 'to') }),
         rates: () => api.rates,
-        setRates: async (rates) => void (api.rates = rates),
+        setRates: async (rates) => void (api.rates = { ...api.rates, ...rates }),
         readiness: () => (api.isReady ? { status: 'ready' } : { status: 'not-ready', reason: 'the test says so' }),
         status: () => Promise.resolve({ transfers: 0, logCodes: [] }),
         support: () => Promise.resolve({ config: 'name: n1\n', log: [] }),

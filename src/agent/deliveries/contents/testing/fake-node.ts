@@ -210,12 +210,9 @@ export class FakeNode implements DataPlane {
     return this.cluster.hasPasses ? { ...ticket, pass: `pass of ${this.name}` } : ticket
   }
 
-  fetch(ticket: Ticket, options: { isForImages?: boolean; priority?: Priority | undefined } = {}): Transfer {
+  fetch(ticket: Ticket, options: { isForImages?: boolean } = {}): Transfer {
     this.fetched(ticket)
-    const transfer = new FakeTransfer(this, ticket, options.isForImages === true)
-    const end = options.priority && this.prioritise(ticket.swarmId, options.priority)
-    if (end !== undefined) transfer.done.then(end, end)
-    return transfer
+    return new FakeTransfer(this, ticket, options.isForImages === true)
   }
 
   watchSwarm(swarmId: string, listener: (progress: { sentBytes: number; peers: SwarmPeerProgress[] }) => void): () => void {

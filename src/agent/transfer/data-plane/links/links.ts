@@ -17,6 +17,7 @@ import { errnoOf, isConnectionRefused } from '../../../base/errno.ts'
 import { parseAddress } from '../../../base/addresses.ts'
 import type { TrustMaterial } from '../../../base/certificates/material.ts'
 import type { PortAnswer } from '../plane-types.ts'
+import type { OffsiteLimits } from '../rates/offsite-limits.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
 import { openDataPort } from './data-port.ts'
 import { Link, type DetachedConnection, type Hello, type LinkOptions, type LinkOwner } from './link.ts'
@@ -35,6 +36,7 @@ export interface LinksOptions {
   readonly maxWindowBytes: number
   readonly dialTimeoutMs: number
   readonly downloadLimit: RateLimit
+  readonly offsite: Pick<OffsiteLimits, 'of'>
   /** Gets the bytes of connections that are gone. */
   readonly counts: DataPlaneStats
   /** Set on a secured node, whose links are all encrypted. */
@@ -364,9 +366,11 @@ export class Links {
   }
 
   readonly #taken = (link: Link, count: number): number => {
-    const { downloadLimit } = this.#options
+    const { downloadLimit, offsite } = this.#options
+    const offsiteLimit = offsite.of('download', link.remote)
     downloadLimit.take(count)
-    const waitMs = downloadLimit.waitMs()
+    offsiteLimit?.take(count)
+    const waitMs = Math.max(downloadLimit.waitMs(), offsiteLimit?.waitMs() ?? 0)
     link.restForLimit(waitMs)
     this.#timer.arm(this.#machine.nextDeadline())
     return waitMs
@@ -377,12 +381,12 @@ export class Links {
   }
 
   #link(socket: Socket, other: Pick<LinkOptions, 'meant' | 'peer' | 'lane'>, ends: LinkEnds): Link {
-    const { self, owner, now, downloadLimit } = this.#options
+    const { self, owner, now, downloadLimit, offsite } = this.#options
     let isRight = false
-    const link = new Link(socket, {
+    const link: Link = new Link(socket, {
       ...other,
       ...{ self: self(), owner, links: this.#machine, rates: this.rates, now, onTaken: this.#taken, onLane: ends.onLane },
-      downloadBytesPerSec: () => downloadLimit.bytesPerSec,
+      downloadBytesPerSec: () => Math.min(downloadLimit.bytesPerSec, offsite.of('download', link.remote)?.bytesPerSec ?? Infinity),
       onHello: (which) => {
         const remote = which.remote!
         const certified = which.peer?.identity.name ?? remote.name

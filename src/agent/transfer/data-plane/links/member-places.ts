@@ -12,6 +12,7 @@ import { outboundName } from '../../../../core/lib/outbound-address.ts'
 export interface MemberPlace {
   readonly name: string
   readonly address: string
+  readonly zone?: string
   /** It does not know of outbound members. */
   readonly isOlder?: true
   /** `lanAddress` is its swarm address at its own site. */

@@ -11,6 +11,8 @@ export interface SwarmCalls {
   'swarm.probe': { padding: string }
   /** Asks the other end to send each priority at no more than these bytes/s (docs/specs/24-sharing.md §4). */
   'swarm.pace': { low: number; normal: number; high: number }
+  /** Tells a neighbour the priority at which this node fetches a content, if it does (docs/specs/24-sharing.md). */
+  'swarm.priority': { swarmId: string; priority: string | undefined }
   /** Opens a bundle. The answer says whether the receiver accepts it. */
   'swarm.lanes': { swarmId: string; token: string }
   /** Ends a bundle after so many bytes. The answer is the other end's total. */
@@ -28,6 +30,7 @@ export const SWARM_CALL_TIMEOUTS_MS: Readonly<Record<keyof SwarmCalls, number>> 
   'swarm.accuse': 10_000,
   'swarm.probe': 10_000,
   'swarm.pace': 10_000,
+  'swarm.priority': 10_000,
   'swarm.lanes': 30_000,
   'swarm.lanes-end': 30_000,
   'swarm.share': 10_000,

@@ -80,9 +80,10 @@ export class Publishing {
     const memory = new Reservation(this.#host.budget)
     const orderedAt = Date.now()
     let session: Session | undefined
+    const priority: UrlOrder['priority'] = () => session?.priority ?? this.#host.options.priority
     const attempt = async (): Promise<Awaited<PublishedContent['sealed']> | undefined> => {
       const [abort, meter] = [new AbortController(), new SourceMeter()]
-      const opening = { held, isForImages: options.isForImages === true, onOtherVersion, meter, memory, signal: abort.signal }
+      const opening = { held, isForImages: options.isForImages === true, priority, onOtherVersion, meter, memory, signal: abort.signal }
       const isLate = 'path' in input && memory.waitedMs > MAX_UNCHECKED_WAIT_MS
       try {
         const opened = await this.#open('url' in input ? { ...input, signAgain } : isLate ? { orderedAt, ...input } : input, opening)

@@ -12,7 +12,7 @@ import type { Store } from '../../store/contract.ts'
 import { randomBytes } from '../../store/testing/store-fixture.ts'
 import type { UrlInput } from '../data-plane.ts'
 import { SourceMeter } from '../meters/source-meter.ts'
-import { RateLimit } from '../rates/rate-limit.ts'
+import { nodeLimits } from '../testing/node-limits.ts'
 import { UrlInputs } from './url-inputs.ts'
 import { INITIAL_STATE } from '../rest/saved-state.ts'
 
@@ -58,13 +58,13 @@ async function read(
   held?: string,
 ): Promise<[way: 'ranges' | 'stream', receivedBytes: number]> {
   const settings = { ...SETTINGS, maxConnections, proxies: NO_PROXIES }
-  const downloadLimit = new RateLimit(0, () => 0)
   const counts = { ...INITIAL_STATE.stats }
-  const inputs = new UrlInputs({ settings, counts, downloadLimit, store: () => store, bringing: () => undefined, log: () => undefined })
+  const inputs = new UrlInputs({ settings, counts, ...nodeLimits(), store: () => store, bringing: () => undefined, log: () => undefined })
   const { signal } = new AbortController()
   const { stream } = (await inputs.open(input, {
     held,
     isForImages: true,
+    priority: () => 'normal',
     onOtherVersion: assert.fail,
     meter: new SourceMeter(),
     signal,

@@ -4,6 +4,7 @@
  * A large source that gives ranges becomes a download, which the lanes write into the store side by side. Any other is one stream.
  */
 import { isDeepStrictEqual } from 'node:util'
+import type { Priority } from '../../../../core/lib/priority.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { createSource, registryHeadTimeoutMs, withDefaults, type HttpSourceOptions } from '../../sources/http-source.ts'
@@ -26,9 +27,10 @@ import { continued, heldOrMissing, heldThenRest, type HeldPart } from './held-pa
 import type { IngestStream } from './ingest-stream.ts'
 import type { OpenedInput } from './opened-input.ts'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
+import { SourceLimit, type SourceLimitHost } from '../rates/source-limit.ts'
 import type { NodeParts } from '../node-parts.ts'
 
-export interface UrlInputsHost extends Pick<NodeParts, 'counts' | 'downloadLimit' | 'store' | 'log'> {
+export interface UrlInputsHost extends SourceLimitHost, Pick<NodeParts, 'counts' | 'store' | 'log'> {
   readonly settings: WorkerOptions['source']
   /** The session that brings a content here, where one does. */
   readonly bringing: (stored: StoredContent) => Session | undefined
@@ -39,6 +41,7 @@ export interface UrlOrder {
   /** The version that the caller has whole. */
   readonly held: string | undefined
   readonly isForImages: boolean
+  readonly priority: () => Priority
   /** Called before the first byte that has another validator than the first answer, such as one from a mirror. */
   readonly onOtherVersion: () => void
   /** Is told what keeps the reading from more connections. */
@@ -81,6 +84,7 @@ class UrlOpening {
   readonly #host: UrlInputsHost
   readonly #input: UrlInput
   readonly #order: UrlOrder
+  readonly #limit: SourceLimit
   readonly #http: HttpSourceOptions
   /** Ends the first answer, if ranges take its place. */
   readonly #first = new AbortController()
@@ -90,6 +94,7 @@ class UrlOpening {
     this.#host = host
     this.#input = input
     this.#order = order
+    this.#limit = new SourceLimit(host, input.listing?.at ?? input.url, order.priority)
     const headTimeoutMs = order.isForImages ? registryHeadTimeoutMs(host.settings) : undefined
     this.#http = {
       ...host.settings,
@@ -288,12 +293,12 @@ class UrlOpening {
   }
 
   #download(plan: DownloadPlan): DownloadedBytes {
-    const { settings, downloadLimit: limit } = this.#host
+    const { settings } = this.#host
     const options = {
       settings: { ...settings, tls: this.#input.tls },
       retrying: withDefaults(this.#http),
       maxConnections: settings.maxConnections,
-      limit,
+      limit: this.#limit,
       onReceived: (bytes: number) => this.#count(bytes),
       onLimit: (isReached: boolean) => this.#order.meter.reached(isReached ? settings.maxConnections : undefined),
       onStream: () => this.#order.meter.gaveNoRanges(),
@@ -330,7 +335,7 @@ class UrlOpening {
     for await (const chunk of chunks) {
       this.#count(chunk.length)
       yield chunk
-      await this.#host.downloadLimit.taken(chunk.length)
+      await this.#limit.taken(chunk.length)
     }
   }
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import type { Link } from '../links/link.ts'
+import { nodeLimits } from '../testing/node-limits.ts'
 import { Pump } from './pump.ts'
 import { RateLimit } from './rate-limit.ts'
 import type { Session } from '../sessions/session.ts'
@@ -10,13 +11,8 @@ const RUN_BYTES = 100
 
 class Bed {
   now = 0
-  readonly upload: RateLimit = new RateLimit(0, () => this.now)
-  readonly priorityLimits = {
-    low: new RateLimit(0, () => this.now),
-    normal: new RateLimit(0, () => this.now),
-    high: new RateLimit(0, () => this.now),
-  }
-  readonly pump: Pump = new Pump({ uploadLimit: this.upload, priorityLimits: this.priorityLimits, now: () => this.now })
+  readonly limits = nodeLimits(() => this.now)
+  readonly pump: Pump = new Pump(this.limits)
   /** The session and link of each send, in order. */
   readonly sent: string[] = []
 
@@ -76,7 +72,7 @@ test('the upload rate is shared by all links', (t) => {
   mock.timers.enable({ apis: ['setTimeout'] })
   t.after(() => mock.timers.reset())
   const bed = new Bed()
-  bed.upload.set(10_000)
+  bed.limits.uploadLimit.set(10_000)
   const session = bed.session('s', 0)
   for (const name of ['a', 'b', 'c', 'd']) bed.pump.offer(bed.link(name), session)
   bed.pump.fillAll()

@@ -1,8 +1,9 @@
 /**
  * Fills links with the sessions' data. Each link is filled as far as it has room, and its contents take turns. The node's upload rate
- * limits all contents together, and each content is also limited by the rate of its deliveries.
+ * limits all contents together. A content also waits for the rate of its deliveries, for the room that higher priorities leave, and on a
+ * link to another site for the rate between sites.
  */
-import { PRIORITIES, type Priority } from '../../../../core/lib/priority.ts'
+import type { Priority } from '../../../../core/lib/priority.ts'
 import { addTo } from '../../../../core/lib/multimaps.ts'
 import type { Link } from '../links/link.ts'
 import type { NodeParts } from '../node-parts.ts'
@@ -17,33 +18,29 @@ export interface PumpedSession {
   flush(): void
 }
 
+type PumpHost = Pick<NodeParts, 'uploadLimit' | 'offsite' | 'precedence' | 'now'>
+
+/** The offers that wait for one limit. */
+interface Waiting {
+  readonly turns: RateTurns<Link>
+  readonly offers: Map<Link, Set<PumpedSession>>
+}
+
 const SOON = Promise.resolve()
 
 export class Pump {
   sentBytes = 0
-  /** The part of `sentBytes` that each priority has sent. */
-  readonly sentBytesOf: Record<Priority, number> = { low: 0, normal: 0, high: 0 }
-  readonly #priorityLimits: NodeParts['priorityLimits']
-  readonly #priorityTurns: Map<Priority, RateTurns<Link>> = new Map()
-  /** The offers that wait for the limit of their priority. */
-  readonly #parked: Map<Link, Set<PumpedSession>> = new Map()
-  readonly #uploadLimit: RateLimit
-  readonly #now: () => number
+  readonly #host: PumpHost
   readonly #offers: Map<Link, Set<PumpedSession>> = new Map()
   readonly #due: Set<Link> = new Set()
   #isDue = false
   /** Links that wait for the upload rate. */
   readonly #turns: RateTurns<Link>
-  /** Links that wait for the rate of a session. */
-  readonly #sessionTurns: Map<PumpedSession, RateTurns<Link>> = new Map()
+  readonly #waiting: Map<RateLimit, Waiting> = new Map()
 
-  constructor({ uploadLimit, priorityLimits, now }: Pick<NodeParts, 'uploadLimit' | 'priorityLimits' | 'now'>) {
-    this.#priorityLimits = priorityLimits
-    for (const priority of PRIORITIES)
-      this.#priorityTurns.set(priority, new RateTurns(priorityLimits[priority], (link) => this.#unpark(link)))
-    this.#uploadLimit = uploadLimit
-    this.#now = now
-    this.#turns = new RateTurns(uploadLimit, (link) => this.fill(link))
+  constructor(host: PumpHost) {
+    this.#host = host
+    this.#turns = new RateTurns(host.uploadLimit, (link) => this.fill(link))
   }
 
   /** A session has something for a link: it is asked for it soon. */
@@ -72,70 +69,75 @@ export class Pump {
       if (session === undefined) return
       // The offer is taken before the session is asked, because a session that finds nothing may offer again during that call.
       offered.delete(session)
-      if (session.priority !== undefined && !this.#priorityTurns.get(session.priority)!.admits(link)) {
-        addTo(this.#parked, link, session)
-        continue
-      }
       // It is offered again when it is this link's turn.
-      if (!this.#turnsOf(session).admits(link)) continue
-      const bytes = session.sendNext(link, this.#now())
+      if (!this.#limitsOf(link, session).every((limit) => this.#admits(limit, link, session))) continue
+      const bytes = session.sendNext(link, this.#host.now())
       if (bytes > 0) {
         offered.add(session)
-        this.count(session, bytes)
+        this.count(link, session, bytes)
       }
       session.flush()
     }
   }
 
   /** Counts bytes on the wire against the rates. A negative number corrects an estimate. */
-  count(session: PumpedSession, bytes: number): void {
+  count(link: Link, session: PumpedSession, bytes: number): void {
     this.sentBytes += bytes
-    this.#uploadLimit.take(bytes)
-    session.uploadLimit.take(bytes)
-    if (session.priority === undefined) return
-    this.sentBytesOf[session.priority] += bytes
-    this.#priorityLimits[session.priority].take(bytes)
+    this.#host.uploadLimit.take(bytes)
+    for (const limit of this.#limitsOf(link, session)) limit?.take(bytes)
   }
 
   /** Called when a rate has changed. */
   ratesChanged(): void {
     this.#turns.release()
-    for (const turns of [...this.#priorityTurns.values(), ...this.#sessionTurns.values()]) turns.release()
+    for (const { turns } of this.#waiting.values()) turns.release()
   }
 
   linkClosed(link: Link): void {
     this.#offers.delete(link)
-    this.#parked.delete(link)
     this.#due.delete(link)
     this.#turns.forget(link)
-    for (const turns of [...this.#priorityTurns.values(), ...this.#sessionTurns.values()]) turns.forget(link)
+    for (const { turns, offers } of this.#waiting.values()) {
+      turns.forget(link)
+      offers.delete(link)
+    }
   }
 
   sessionEnded(session: PumpedSession): void {
-    for (const offered of [...this.#offers.values(), ...this.#parked.values()]) offered.delete(session)
-    this.#sessionTurns.get(session)?.stop()
-    this.#sessionTurns.delete(session)
+    this.#waiting.get(session.uploadLimit)?.turns.stop()
+    this.#waiting.delete(session.uploadLimit)
+    for (const offered of this.#offers.values()) offered.delete(session)
+    for (const { offers } of this.#waiting.values()) for (const offered of offers.values()) offered.delete(session)
   }
 
   stop(): void {
     this.#turns.stop()
-    for (const turns of [...this.#priorityTurns.values(), ...this.#sessionTurns.values()]) turns.stop()
+    for (const { turns } of this.#waiting.values()) turns.stop()
   }
 
-  #unpark(link: Link): void {
-    for (const session of this.#parked.get(link) ?? []) addTo(this.#offers, link, session)
-    this.#parked.delete(link)
-    this.fill(link)
+  #limitsOf(link: Link, { uploadLimit, priority }: PumpedSession): (RateLimit | undefined)[] {
+    const { precedence, offsite } = this.#host
+    return [uploadLimit, priority && precedence.limit('up', priority), offsite.of('upload', link.remote)]
   }
 
-  #turnsOf(session: PumpedSession): RateTurns<Link> {
-    const known = this.#sessionTurns.get(session)
+  #admits(limit: RateLimit | undefined, link: Link, session: PumpedSession): boolean {
+    if (limit === undefined || limit.bytesPerSec === Infinity) return true
+    const { turns, offers } = this.#waitingFor(limit)
+    if (turns.admits(link)) return true
+    addTo(offers, link, session)
+    return false
+  }
+
+  #waitingFor(limit: RateLimit): Waiting {
+    const known = this.#waiting.get(limit)
     if (known !== undefined) return known
-    const turns = new RateTurns<Link>(session.uploadLimit, (link) => {
-      addTo(this.#offers, link, session)
+    const offers: Waiting['offers'] = new Map()
+    const turns = new RateTurns<Link>(limit, (link) => {
+      for (const session of offers.get(link) ?? []) addTo(this.#offers, link, session)
+      offers.delete(link)
       this.fill(link)
     })
-    this.#sessionTurns.set(session, turns)
-    return turns
+    this.#waiting.set(limit, { turns, offers })
+    return { turns, offers }
   }
 }

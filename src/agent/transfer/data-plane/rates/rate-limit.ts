@@ -27,8 +27,9 @@ export class RateLimit {
     this.#filledAt = this.#now()
   }
 
-  /** Changes the rate and keeps the debt, for a limit that changes many times a second. */
+  /** Changes the rate and keeps the debt, for a limit that changes many times a second. Infinity lifts it. */
   adjust(bytesPerSec: number): void {
+    if (bytesPerSec === Infinity) return this.set(0)
     if (bytesPerSec === 0 || this.#bytesPerSec === 0) return this.set(bytesPerSec)
     this.waitMs()
     this.#bytesPerSec = bytesPerSec

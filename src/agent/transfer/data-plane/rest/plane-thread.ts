@@ -242,9 +242,11 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
     )
   }
 
-  /** Notes new addresses of members. In a secured cluster no other addresses are dialled. */
+  /** Notes new addresses of members. In a secured cluster no other addresses are dialled. An open one needs only the zones. */
   noteMembers(members: readonly MemberPlace[]): void {
-    const changed = members.filter((place) => !isDeepStrictEqual(this.#places.get(place.name), place))
+    const isNeeded = ({ name, zone }: MemberPlace): boolean =>
+      this.#settings.trust !== undefined || zone !== undefined || this.#places.has(name)
+    const changed = members.filter((place) => isNeeded(place) && !isDeepStrictEqual(this.#places.get(place.name), place))
     for (const place of changed) this.#places.set(place.name, place)
     if (changed.length > 0) this.#thread?.part('places').tell('note', changed)
   }

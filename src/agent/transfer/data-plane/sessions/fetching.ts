@@ -49,7 +49,6 @@ export class Fetching {
   /** Resolves once the content is whole and synced. See `DataPlane.fetch`. */
   async fetch(ticket: Ticket, options: FetchOptions, onProgress: ProgressListener, signal: AbortSignal): Promise<CompletedTransfer> {
     const release = this.#host.store().need(ticket.swarmId)
-    const endPriority = options.priority && this.#host.sessions.beginPriority(ticket.swarmId, options.priority)
     if (options.orderId !== undefined) this.#host.store().looksAhead.claim(options.orderId)
     try {
       for (;;) {
@@ -57,7 +56,6 @@ export class Fetching {
         if (completed !== undefined) return completed
       }
     } finally {
-      endPriority?.()
       release()
     }
   }

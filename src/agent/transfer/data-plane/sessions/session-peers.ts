@@ -130,6 +130,7 @@ export class SessionPeers {
     this.#links.set(link.name, link)
     host.linkChanged(this.#session, link)
     this.#session.compression.tell(link)
+    this.#session.priorities.met(link)
     // The machine knows an outbound neighbour by its address. The plan gives it the addresses of the others.
     const address = link.remote?.address ?? ''
     const up = { type: 'neighbour-up', id: link.name, tripMs: link.tripMs, isOlder: !link.readsMesh } as const
@@ -171,12 +172,15 @@ export class SessionPeers {
         link?.send(swarmId, link.readsMesh ? output.message : withoutMesh(output.message))
         return peer.handle({ type: 'planned', to: output.to, plan: output.message, rank: output.rank }, host.now())
       }
-      case 'send':
+      case 'send': {
+        const link = this.#links.get(output.to)
         this.#session.lanes.content.follow()
-        this.#links.get(output.to)?.send(swarmId, output.message)
+        link?.send(swarmId, output.message)
+        if (link === undefined || output.message.type !== 'close') return
         // With a `close` the machine forgets the neighbour. Its next message makes it a neighbour again.
-        if (output.message.type === 'close') this.#links.delete(output.to)
-        return
+        this.#links.delete(output.to)
+        return this.#session.priorities.forget(link)
+      }
       case 'announce':
         return this.contact.link?.send(swarmId, this.contact.link.readsMesh ? output.message : withoutMesh(output.message))
       case 'uploadable': {
@@ -295,8 +299,9 @@ export class SessionPeers {
 
   /** The other end of a link has no part in the swarm any more. */
   #forget(link: Link, isNeighbour: boolean): void {
-    const { host, peer, lanes, multicast } = this.#session
+    const { host, peer, lanes, multicast, priorities } = this.#session
     lanes.forget(link)
+    priorities.forget(link)
     if (this.#tracked.get(link.name) === link) {
       this.#tracked.delete(link.name)
       this.tracker?.handle({ type: 'gone', id: link.name }, host.now())

@@ -1,6 +1,7 @@
 /** A session without peers: bytes that are made on this node, waits, and a stall. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
+import { nodeLimits } from '../testing/node-limits.ts'
 import { Manifest } from '../../../../core/content/index.ts'
 import { fail } from '../../../base/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'
@@ -20,11 +21,11 @@ function openSession(t: TestContext, stored: StoredContent, canReuse: boolean, m
     store: () => ({ count: canReuse ? 2 : 1 }),
     address: () => 'n1:1',
     zone: () => '',
-    now: () => 0,
+    ...nodeLimits(),
     uploadLimitOf: () => ({ bytesPerSec: Infinity }),
-    uploadLimit: { bytesPerSec: Infinity },
     pump: { sentBytes: 0 },
     lanes: {},
+    prioritiesOf: () => [],
     linkChanged: () => undefined,
     sessionEnded: () => undefined,
     ...more,

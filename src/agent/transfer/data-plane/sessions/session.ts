@@ -8,7 +8,7 @@
  * The store owns the content, and a session follows it. A publication, an upload or another session may fill the content, and the
  * machine's files that hold it may change.
  */
-import type { Priority } from '../../../../core/lib/priority.ts'
+import type { Priority, Yielding } from '../../../../core/lib/priority.ts'
 import { Random } from '../../../../core/lib/random.ts'
 import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { SwarmPeer } from '../../../../core/swarm/peer.ts'
@@ -27,6 +27,7 @@ import type { Run } from '../lanes/thread/run-records.ts'
 import type { Link } from '../links/link.ts'
 import { ContentMulticast } from '../multicast/content-multicast.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
+import { SessionPriority } from '../rates/session-priority.ts'
 import type { TransferProgress } from '../plane-types.ts'
 import { PeerBytes } from '../meters/peer-bytes.ts'
 import { Arrivals } from './arrivals.ts'
@@ -61,8 +62,12 @@ interface Waiter {
 const IDLE_MS = 60_000
 /** A cancelled transfer continues this long, because it may be ordered again at once. */
 const GIVEN_UP_MS = 1000
+/** A session counts as sending for this long after a run. */
+const SENDING_MS = 1000
 /** A slow link gets a longer run in parts, so that its peer sees progress and relays sooner. */
 const MIN_PART_BYTES = 128 * 1024
+/** A content that is held back goes in small parts, so that each of its peers still gets some in time. */
+const HELD_PARTS_PER_SEC = 16
 
 export class Session implements SessionState {
   readonly host: SessionHost<Session>
@@ -83,6 +88,7 @@ export class Session implements SessionState {
   readonly arrivals: Arrivals
   /** How much of the content this node may send, for the deliveries that it takes part in. */
   readonly uploadLimit: RateLimit
+  readonly priorities: SessionPriority<Link>
   /** Bytes of chunks sent to peers, and all bytes sent by multicast, both before compression. */
   sentBytes = 0
   /** When every chunk was here and durable, by the host's clock. */
@@ -100,6 +106,7 @@ export class Session implements SessionState {
   readonly #waiters: Set<Waiter> = new Set()
   readonly #idleMs: number
   #users = 0
+  #sentAt = -Infinity
   #idleSince: number
   #givenUpAt = Infinity
   #isFinishing = false
@@ -112,6 +119,7 @@ export class Session implements SessionState {
     this.stored = stored
     this.isOrigin = isOrigin
     this.uploadLimit = host.uploadLimitOf(swarmId)
+    this.priorities = this.#makePriorities()
     this.#idleSince = host.now()
     this.#driver = new MachineDriver(this.#machines(), host, (output) => this.#carryOut(output), { isLazy: true })
     this.peers = new SessionPeers(this, trackers)
@@ -193,7 +201,25 @@ export class Session implements SessionState {
 
   /** Undefined for topics and live streams, which wait for no other content and hold none back. */
   get priority(): Priority | undefined {
-    return this.view.isLive ? undefined : (this.host.priorityOf(this.swarmId) ?? this.host.options.priority)
+    return this.view.isLive ? undefined : this.priorities.value
+  }
+
+  /** Set while the content holds back for other traffic. */
+  get yielding(): Yielding | undefined {
+    return this.host.precedence.yielding(this) ?? this.host.sharing.yielding(this)
+  }
+
+  /** The bytes of chunks that were sent or received, after compression. */
+  wireBytes(direction: 'up' | 'down'): number {
+    const { savedSentBytes, savedReceivedBytes } = this.compression
+    return direction === 'up' ? this.sentBytes - savedSentBytes : this.receivedBytes - savedReceivedBytes
+  }
+
+  /** Whether more bytes are likely to follow. Neighbours say whether they fetch, except at the priority normal. */
+  isPending(direction: 'up' | 'down'): boolean {
+    if (direction === 'down' || !this.peer.isDone) return !this.peer.isDone
+    if (this.host.isWatched(this.swarmId) || this.multicast?.isActive === true) return true
+    return this.priority === 'normal' ? this.host.now() - this.#sentAt < SENDING_MS : this.priorities.isNeighbourFetching
   }
 
   progress(): TransferProgress {
@@ -345,7 +371,7 @@ export class Session implements SessionState {
   #sendRange(link: Link, mostBytes: number, now: number): number {
     // Windows and rates count the bytes on the wire, and the peer machine counts those of the content.
     const share = this.compression.shareOn(link)
-    const partBytes = Math.min(mostBytes, Math.max(MIN_PART_BYTES, Math.min(link.window.sizeBytes, this.uploadBytesPerSec))) / share
+    const partBytes = Math.min(mostBytes, this.#partBytes(link)) / share
     const mostChunks = Math.ceil(partBytes / this.view.manifest.averageBytes)
     const load = this.peer.isMesh ? link.meshLoad(now) : undefined
     const range = this.peer.nextUpload(link.name, now, load && { limitBytes: load.limitBytes / share, waitMs: load.waitMs }, mostChunks)
@@ -355,6 +381,7 @@ export class Session implements SessionState {
     this.readAhead.look()
     const run = { firstChunk, count, bytes: this.view.rangeBytes(firstChunk, count) }
     this.sentBytes += run.bytes
+    this.#sentAt = now
     this.peerBytes.add(link.name, 'sentBytes', run.bytes)
     const compressed = this.compression.kept(link, run)
     const isTried = compressed === undefined && this.compression.wantsNext(link)
@@ -369,6 +396,14 @@ export class Session implements SessionState {
     return expectedBytes ?? run.bytes
   }
 
+  /** The most bytes on the wire for one frame. */
+  #partBytes(link: Link): number {
+    const { offsite, precedence } = this.host
+    const bytesPerSec = Math.min(this.uploadBytesPerSec, offsite.of('upload', link.remote)?.bytesPerSec ?? Infinity)
+    const usualBytes = Math.max(MIN_PART_BYTES, Math.min(link.window.sizeBytes, bytesPerSec))
+    return Math.min(usualBytes, precedence.limitBytesPerSec('up', this.priority) / HELD_PARTS_PER_SEC)
+  }
+
   /** With `expectedBytes` the run is compressed. The rates have counted that many for it. */
   async readAndSend(link: Link, run: Run, expectedBytes?: number): Promise<void> {
     const { firstChunk, count, bytes } = run
@@ -376,7 +411,7 @@ export class Session implements SessionState {
     // The peer is told, and asks another one.
     if (payload === undefined) link.send(this.swarmId, { type: 'lost', ranges: [firstChunk, count] })
     else if (expectedBytes === undefined) this.#sendData(link, run, payload)
-    else this.host.pump.count(this, this.#sendData(link, run, this.compression.compress(run, payload)) - expectedBytes)
+    else this.host.pump.count(link, this, this.#sendData(link, run, this.compression.compress(run, payload)) - expectedBytes)
     this.#isLossFelt ||= payload === undefined && this.hasLost
     this.checkSupply()
     this.offer(link)
@@ -485,6 +520,18 @@ export class Session implements SessionState {
 
   // ---- wiring ----
 
+  #makePriorities(): SessionPriority<Link> {
+    const { host, swarmId } = this
+    return new SessionPriority({
+      named: () => host.prioritiesOf(swarmId),
+      usual: () => (this.view.isLive ? 'normal' : host.options.priority),
+      isFetching: () => !this.isOrigin && !this.peer.isDone,
+      // An older agent does not know the call, and any peer may be gone.
+      tell: (link, priority) => void host.calls.ask(link, 'swarm.priority', { swarmId, priority }).catch(() => undefined),
+      changed: () => host.priorityChanged(this),
+    })
+  }
+
   /** Peer and tracker as one machine. The tracker has no timers, and its plans follow the peer's outputs. */
   #machines(): DrivenMachine<PeerInput, PeerOutput | TrackerOutput> {
     return {
@@ -508,6 +555,7 @@ export class Session implements SessionState {
       case 'reuse':
         return this.intake.reuse(output.fromChunk, output.upTo)
       case 'complete':
+        this.priorities.update()
         this.multicast?.origin?.grew()
         if (!this.#isFinishing) void this.#finish()
         return

@@ -4,6 +4,7 @@ import type { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Link } from '../links/link.ts'
 import type { ContentMulticast } from '../multicast/content-multicast.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
+import type { SessionPriority } from '../rates/session-priority.ts'
 import type { BundleHost } from '../lanes/lane-bundle.ts'
 import type { ReadAhead } from './read-ahead.ts'
 import type { Arrivals } from './arrivals.ts'
@@ -17,8 +18,9 @@ export interface SessionHost<Session> extends NodeParts {
   readonly pump: Pump
   /** The upload limit of a content. The session also counts its multicast traffic against it. */
   uploadLimitOf(swarmId: string): RateLimit
-  /** The priority that the content's users on this node have named, if any. */
-  priorityOf(swarmId: string): Priority | undefined
+  /** The priorities that the content's users on this node name. */
+  prioritiesOf(swarmId: string): Priority[]
+  priorityChanged(session: Session): void
   /** Whether an order on this node follows the content's swarm. */
   isWatched(swarmId: string): boolean
   /** Whether a running delivery of the content has turned compression off. */
@@ -31,6 +33,7 @@ export interface SessionHost<Session> extends NodeParts {
 /** `session.ts` implements and documents it. */
 export interface SessionState extends Omit<MulticastSession, 'host' | 'peers' | 'intake'>, Pick<PumpedSession, 'sendNext' | 'priority'> {
   readonly host: SessionHost<this>
+  readonly priorities: SessionPriority<Link>
   readonly peerBytes: PeerBytes
   readonly readAhead: ReadAhead
   readonly lanes: SessionLanes

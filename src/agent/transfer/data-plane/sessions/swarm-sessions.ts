@@ -8,7 +8,6 @@ import { whenAborted } from '../../../base/waiting.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { Caller, SwarmListener, SwarmPeerProgress } from '../plane-types.ts'
-import { ContentPriorities } from '../rates/content-priorities.ts'
 import { DeliveryRates } from '../rates/delivery-rates.ts'
 import type { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Link } from '../links/link.ts'
@@ -53,7 +52,8 @@ export class SwarmSessions {
   readonly #opening: Map<string, { links: Set<Link>; early: { link: Link; message: SwarmMessage }[] }> = new Map()
   readonly #watches: Set<Watch> = new Set()
   readonly #rates: DeliveryRates
-  readonly #priorities: ContentPriorities = new ContentPriorities()
+  /** The running deliveries and fetches that name a priority. */
+  readonly #prioritised: Set<{ readonly swarmId: string; readonly priority: Priority }> = new Set()
   /** The running deliveries that have turned compression off. */
   readonly #uncompressed: Set<{ readonly swarmId: string }> = new Set()
 
@@ -69,14 +69,14 @@ export class SwarmSessions {
       isWatched: (swarmId) => this.#isWatched(swarmId),
       isUncompressed: (swarmId) => [...this.#uncompressed].some((delivery) => delivery.swarmId === swarmId),
       uploadLimitOf: (swarmId) => this.#rates.limitOf(swarmId),
-      priorityOf: (swarmId) => this.#priorities.of(swarmId),
+      prioritiesOf: (swarmId) => [...this.#prioritised].flatMap((user) => (user.swarmId === swarmId ? [user.priority] : [])),
+      priorityChanged: (session) => this.#makeRoomFor(session),
       linkChanged: (session, link) => this.meters.linkChanged(session, link),
       sessionEnded: (session) => {
         this.meters.end(session)
         this.#sessions.delete(session.swarmId)
         this.details.keep(session)
         this.#rates.forget(session.swarmId)
-        this.#priorities.forget(session.swarmId)
         this.pump.sessionEnded(session)
         addBytes(node.counts, session)
       },
@@ -116,6 +116,7 @@ export class SwarmSessions {
     if (!session.isEnded) {
       this.#sessions.set(swarmId, session)
       this.meters.begin(session)
+      this.#makeRoomFor(session)
     }
     this.#host.wake()
     this.#host.sharing.wake()
@@ -153,7 +154,7 @@ export class SwarmSessions {
 
   /** Counts a delivery as under way until the signal aborts. See `DataPlane.beginDelivery`. */
   deliver(swarmId: string, bytesPerSec: number, signal: AbortSignal, isUncompressed = false, priority?: Priority): Promise<void> {
-    const endPriority = priority && this.beginPriority(swarmId, priority)
+    const endPriority = priority && this.#beginPriority(swarmId, priority)
     const end = this.#rates.begin(swarmId, bytesPerSec)
     const session = this.#sessions.get(swarmId)
     if (session !== undefined) this.meters.begin(session)
@@ -174,16 +175,29 @@ export class SwarmSessions {
 
   /** See `DataPlane.prioritise`. */
   prioritise(swarmId: string, priority: Priority, signal: AbortSignal): Promise<void> {
-    return whenAborted(signal, this.beginPriority(swarmId, priority))
+    return whenAborted(signal, this.#beginPriority(swarmId, priority))
   }
 
   /** Gives a content at least this priority until the returned function is called. */
-  beginPriority(swarmId: string, priority: Priority): () => void {
-    const end = this.#priorities.begin(swarmId, priority)
+  #beginPriority(swarmId: string, priority: Priority): () => void {
+    const user = { swarmId, priority }
+    this.#prioritised.add(user)
+    this.#sessions.get(swarmId)?.priorities.update()
     return () => {
-      end()
-      if (!this.#sessions.has(swarmId)) this.#priorities.forget(swarmId)
+      this.#prioritised.delete(user)
+      this.#sessions.get(swarmId)?.priorities.update()
     }
+  }
+
+  /** Holds lower priorities back for a session that begins or has a new priority. It is expected to take no less than a second. */
+  #makeRoomFor(session: Session): void {
+    const { priority, stored, uploadBytesPerSec } = session
+    if (priority === undefined) return
+    this.#host.precedence.release(this.all())
+    const { expectedBytes = Infinity } = stored.manifest
+    this.#host.precedence.expect('up', priority, Math.min(expectedBytes, uploadBytesPerSec))
+    if (!session.isOrigin && session.isPending('down')) this.#host.precedence.expect('down', priority, expectedBytes)
+    for (const { multicast } of this.#sessions.values()) multicast?.origin?.rateChanged()
   }
 
   rateChanged(...sessions: (Session | undefined)[]): void {
@@ -239,6 +253,10 @@ export class SwarmSessions {
       return
     const message = `${from.name} got wrong bytes from peer ${peer}, which is no longer used to pass the content on`
     this.#host.log('warn', message, { logCode: 'peer-sent-wrong-bytes', peer, by: from.name, content: swarmId })
+  }
+
+  servePriority({ swarmId, priority }: Unchecked<'swarm.priority'>, link: Link): void {
+    if (typeof swarmId === 'string') this.#sessions.get(swarmId)?.priorities.heard(link, priority)
   }
 
   /** Tells a peer why this node does not serve a content to it. The default reason is that the content is not here. */
@@ -302,6 +320,14 @@ export class SwarmSessions {
       if (session.isGivenUp(now())) session.end('the transfer was cancelled')
       else if (session.isIdle(now())) session.end('the session was idle for too long')
     }
+    this.#host.precedence.tick(this.all())
+    this.rateChanged(...this.all())
+  }
+
+  /** The part of the downlink that higher priorities leave to a priority; Infinity if nothing is fetched at it. */
+  leftBytesPerSec(priority: Priority): number {
+    const isFetched = this.all().some((session) => session.priority === priority && session.isPending('down'))
+    return isFetched ? this.#host.precedence.limitBytesPerSec('down', priority) : Infinity
   }
 
   /** Whether a content of the store is watched here, or another node is fetching it from this one. */

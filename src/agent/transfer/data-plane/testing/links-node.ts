@@ -39,6 +39,7 @@ export class LinksNode {
       onOutbound: (_purpose, { socket }) => socket.destroy(),
       counts: { ...INITIAL_STATE.stats },
       downloadLimit: this.downloadLimit,
+      offsite: { of: () => undefined },
       now,
       trust,
       strangers: { serve: async (socket) => void this.joiners.push(socket), noteRefused: (_address, reason) => this.refused.push(reason) },

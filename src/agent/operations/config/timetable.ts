@@ -1,0 +1,87 @@
+/**
+ * Rates that follow the machine's local time, written as for rclone's `--bwlimit`.
+ *
+ *     timetable = rates | entry { ( space | ";" ) entry }
+ *     entry     = [ weekday "-" ] HH ":" MM "," rates
+ *     rates     = rate [ ":" rate ]                         upload, then download
+ *     rate      = "off" | a rate of `units.ts`
+ *
+ * An entry holds until the next one of the week. One without a weekday stands for all seven days, and of two for the same minute the later
+ * one counts. There are two departures from rclone. A bare number is bytes, as in all options here, and not KiB. And the week wraps around
+ * to its latest entry, as rclone's manual describes it, whereas its code takes the entry that was written last.
+ */
+import { formatRate, parseRate } from './units.ts'
+
+/** Bytes per second; 0 is no limit. */
+export interface RatePair {
+  readonly upload: number
+  readonly download: number
+}
+
+export interface Timetable {
+  /** As it was written. */
+  readonly text: string
+  /** In the order of their minutes, which count from Sunday 00:00. */
+  readonly slots: readonly (RatePair & { readonly minute: number })[]
+}
+
+/** A number holds at all times, and in both directions. */
+export type TimedRate = number | Timetable
+
+const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday']
+const DAY_MINUTES = 24 * 60
+/** A space before a unit, as in `10 MB`, or beside a comma separates nothing. */
+const BETWEEN_ENTRIES = /[\s,]*;[\s;]*|,? (?=(?:[a-z]+-)*\d+:\d+ ?,)|(?<!,) (?=\d|[a-z]+-)/i
+
+/** Parses a rate or a timetable whose limits are at least `minBytesPerSec`. A string explains the problem. */
+export function parseTimedRate(given: string, minBytesPerSec: number = 0): TimedRate | string {
+  const text = given.trim().replaceAll(/\s+/g, ' ')
+  if (!/\d:\d\d(?![\w.])|:.*,|,.*:/.test(text)) {
+    const rates = parsePair(text, minBytesPerSec)
+    if (typeof rates === 'string') return rates
+    return rates.upload === rates.download ? rates.upload : { text, slots: [{ minute: 0, ...rates }] }
+  }
+  const slots = []
+  for (const entry of text.split(BETWEEN_ENTRIES).filter((one) => one !== '')) {
+    const parsed = parseEntry(entry, minBytesPerSec)
+    if (typeof parsed === 'string') return `in "${entry}", ${parsed}`
+    slots.push(...parsed)
+  }
+  return { text, slots: slots.sort((a, b) => a.minute - b.minute) }
+}
+
+/** The limits at a time, by the reading of the local clock. So an hour that daylight saving time repeats has its entries twice. */
+export function ratesAt(rate: TimedRate, at: Date): RatePair {
+  if (typeof rate === 'number') return { upload: rate, download: rate }
+  const now = at.getDay() * DAY_MINUTES + at.getHours() * 60 + at.getMinutes()
+  const { upload, download } = rate.slots.findLast(({ minute }) => minute <= now) ?? rate.slots.at(-1)!
+  return { upload, download }
+}
+
+export function formatTimedRate(rate: TimedRate): string {
+  return typeof rate === 'number' ? formatRate(rate) : rate.text
+}
+
+function parseEntry(entry: string, minBytesPerSec: number): Timetable['slots'] | string {
+  const match = /^(?:(\S+)-)?(\d\d?):(\d\d) ?,([^,]*)$/.exec(entry)
+  if (match === null) return 'write HH:MM,RATE or WEEKDAY-HH:MM,RATE, as in "08:00,10MB Sat-00:00,off"'
+  const [weekday, hour, minute] = [match[1]?.toLowerCase(), Number(match[2]), Number(match[3])]
+  const days = WEEKDAYS.flatMap((name, day) => ([undefined, name, name.slice(0, 3)].includes(weekday) ? [day] : []))
+  if (days.length === 0) return `${match[1]} is not a weekday: write a single day, such as Mon or Monday`
+  if (hour > 23 || minute > 59) return 'the time must be from 00:00 to 23:59'
+  const rates = parsePair(match[4]!, minBytesPerSec)
+  return typeof rates === 'string' ? rates : days.map((day) => ({ minute: day * DAY_MINUTES + hour * 60 + minute, ...rates }))
+}
+
+function parsePair(text: string, minBytesPerSec: number): RatePair | string {
+  const [upload = 0, download = upload, more] = text.split(':').map((one) => parseLimit(one, minBytesPerSec))
+  if (more !== undefined) return 'write one rate, or two as UPLOAD:DOWNLOAD'
+  if (typeof upload === 'string') return upload
+  return typeof download === 'string' ? download : { upload, download }
+}
+
+function parseLimit(text: string, minBytesPerSec: number): number | string {
+  const rate = text.trim().toLowerCase() === 'off' ? 0 : parseRate(text)
+  if (typeof rate === 'string' || rate === 0 || rate >= minBytesPerSec) return rate
+  return `${formatRate(minBytesPerSec)}/s is the least, or 0 for none`
+}

@@ -1,0 +1,117 @@
+/** Lets the contents of a higher priority go first. It measures each priority's traffic, and keeps the limits of the lower ones. */
+import { PRIORITIES, type Priority, type Yielding } from '../../../../core/lib/priority.ts'
+import { Leftover } from '../../../../core/sharing/leftover.ts'
+import { RateLimit } from './rate-limit.ts'
+
+const DIRECTIONS = ['up', 'down'] as const
+type Direction = (typeof DIRECTIONS)[number]
+
+/** `Session` documents these. */
+export interface RankedSession {
+  readonly priority: Priority | undefined
+  wireBytes(direction: Direction): number
+  isPending(direction: Direction): boolean
+}
+
+/** One priority in one direction. */
+interface Flow {
+  readonly leftover: Leftover
+  readonly limit: RateLimit
+  /** The bytes of this period, and the rate of the last. */
+  bytes: number
+  bytesPerSec: number
+}
+
+export class Precedence {
+  readonly #now: () => number
+  readonly #flows: Record<Direction, Record<Priority, Flow>>
+  readonly #counted: Record<Direction, WeakMap<RankedSession, number>> = { up: new WeakMap(), down: new WeakMap() }
+  #tickedAt: number
+
+  constructor(now: () => number) {
+    const flow = (): Flow => ({ leftover: new Leftover(), limit: new RateLimit(0, now), bytes: 0, bytesPerSec: 0 })
+    const flows = (): Record<Priority, Flow> => ({ low: flow(), normal: flow(), high: flow() })
+    this.#flows = { up: flows(), down: flows() }
+    this.#now = now
+    this.#tickedAt = now()
+  }
+
+  /** The limit for all contents of a priority together. */
+  limit(direction: Direction, priority: Priority): RateLimit {
+    return this.#flows[direction][priority].limit
+  }
+
+  /** Infinity for no limit, and for the missing priority of topics and streams. */
+  limitBytesPerSec(direction: Direction, priority: Priority | undefined): number {
+    return priority === undefined ? Infinity : this.limit(direction, priority).bytesPerSec
+  }
+
+  /** The rate of a priority in the last period. */
+  usedBytesPerSec(direction: Direction, priority: Priority): number {
+    return this.#flows[direction][priority].bytesPerSec
+  }
+
+  /** Set while a session's priority uses much of its limit, or the higher ones have most of the link. */
+  yielding({ priority }: RankedSession): Yielding | undefined {
+    if (priority === undefined) return undefined
+    const rates = DIRECTIONS.flatMap((direction) => {
+      const { limit, leftover, bytesPerSec } = this.#flows[direction][priority]
+      return limit.bytesPerSec <= bytesPerSec + leftover.higherBytesPerSec ? [leftover.higherBytesPerSec] : []
+    })
+    return rates.length === 0 ? undefined : { to: 'priority', bytesPerSec: Math.round(Math.max(...rates)) }
+  }
+
+  /** Makes room for a transfer that is about to use up to this rate. */
+  expect(direction: Direction, priority: Priority, bytesPerSec: number): void {
+    for (const lower of PRIORITIES.slice(0, PRIORITIES.indexOf(priority))) {
+      const { leftover, limit } = this.#flows[direction][lower]
+      leftover.expect(bytesPerSec)
+      limit.adjust(leftover.bytesPerSec)
+    }
+  }
+
+  /** Counts bytes from a source, which no session counts. */
+  downloaded(priority: Priority, bytes: number): void {
+    this.#flows.down[priority].bytes += bytes
+  }
+
+  /** Ends a period, and sets the limits for the next. */
+  tick(sessions: readonly RankedSession[]): void {
+    const periodMs = Math.max(1, this.#now() - this.#tickedAt)
+    this.#tickedAt += periodMs
+    for (const direction of DIRECTIONS) {
+      const flows = this.#flows[direction]
+      for (const session of sessions) this.#count(direction, session)
+      const allBytes = PRIORITIES.reduce((sum, priority) => sum + flows[priority].bytes, 0)
+      let higherBytes = 0
+      for (const priority of PRIORITIES.toReversed()) {
+        const flow = flows[priority]
+        flow.leftover.measured(higherBytes, allBytes, periodMs)
+        flow.limit.adjust(flow.leftover.bytesPerSec)
+        higherBytes += flow.bytes
+        flow.bytesPerSec = (1000 * flow.bytes) / periodMs
+        flow.bytes = 0
+      }
+    }
+    this.release(sessions)
+  }
+
+  /** Lifts the limits of the priorities above which no transfer is left. */
+  release(sessions: readonly RankedSession[]): void {
+    for (const direction of DIRECTIONS) {
+      for (const priority of PRIORITIES.toReversed()) {
+        const { leftover, limit } = this.#flows[direction][priority]
+        leftover.release()
+        limit.adjust(Infinity)
+        if (sessions.some((session) => session.priority === priority && session.isPending(direction))) break
+      }
+    }
+  }
+
+  #count(direction: Direction, session: RankedSession): void {
+    if (session.priority === undefined) return
+    const bytes = session.wireBytes(direction)
+    this.#flows[direction][session.priority].bytes += Math.max(0, bytes - (this.#counted[direction].get(session) ?? 0))
+    this.#counted[direction].set(session, bytes)
+  }
+}
