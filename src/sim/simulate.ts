@@ -1,6 +1,7 @@
 /** Runs one swarm scenario. The result has its figures, which are exact for its seed, and its violations. F is the size of the content. */
 import { OUTBOUND_SCENARIOS } from './outbound-scenarios.ts'
 import { rounded, type Figures, type Outcome, type Runnable, exceeded, runnables } from './scenario.ts'
+import { STRAGGLER_SCENARIOS } from './straggler-scenarios.ts'
 import { SCENARIOS, type Scenario } from './swarm-scenarios.ts'
 import { UNEVEN_SCENARIOS } from './uneven-scenarios.ts'
 import { SwarmWorld } from './swarm-world.ts'
@@ -8,7 +9,7 @@ import { SwarmWorld } from './swarm-world.ts'
 /** The scenarios as `main.ts` runs them. */
 export const SWARM_RUNNABLES: readonly Runnable[] = runnables(
   'swarm',
-  [...SCENARIOS, ...UNEVEN_SCENARIOS, ...OUTBOUND_SCENARIOS],
+  [...SCENARIOS, ...UNEVEN_SCENARIOS, ...STRAGGLER_SCENARIOS, ...OUTBOUND_SCENARIOS],
   simulate,
   describe,
 )

@@ -105,6 +105,8 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   links: SwarmLinks
   /** The hosts that the peer machine knows as neighbours. */
   readonly neighbours: Set<number> = new Set()
+  /** The neighbours whose next frame answers a ping. */
+  readonly #pinged: Set<number> = new Set()
   readonly #random: Random
   #trackers: TrackerDials
   /** Counts its lives, so that callbacks from an earlier life are ignored. */
@@ -144,7 +146,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     const have = new Bitfield(this.content.knownChunks)
     for (const [first, count] of this.disk.ranges()) have.setRange(first, count)
     const { isLive = false } = this.world.options
-    return new SwarmPeer({ id, address, zone, content, isOrigin, isLive, canReuse, pathMs: this.#pathMs, random: this.#random }, have, now)
+    return new SwarmPeer({ id, address, zone, content, isOrigin, isLive, canReuse, canPing: true, pathMs: this.#pathMs, random: this.#random }, have, now)
   }
 
   #newTracker(): SwarmTracker {
@@ -233,6 +235,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   }
 
   receive(from: number, frame: unknown, now: number): void {
+    if (this.#pinged.delete(from)) this.peer.handle({ type: 'heard', from: idOf(from) }, now)
     const message = this.links.receive(from, frame as Frame, now)
     if (message?.type === 'announce') this.#track({ type: 'announce', from: idOf(from), message, origin: this.#load() }, now)
     else if (message !== undefined) this.#heard(from, message, now)
@@ -329,6 +332,9 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
       case 'uploadable':
         if (this.behaviour === 'honest' || this.behaviour === 'wrong-bytes') this.links.offer(indexOf(output.to))
         return
+      case 'ping':
+        this.#pinged.add(indexOf(output.to))
+        return this.links.ping(indexOf(output.to), now)
       case 'connect':
         return this.#connect(indexOf(output.id))
       case 'write':

@@ -214,6 +214,10 @@ export class SwarmLinks {
     if (this.has(to)) this.put(to, frameBytes(message) + PACKET_HEADER_BYTES, { kind: 'swarm', message, bytes: 0 })
   }
 
+  ping(to: number, now: number): void {
+    this.#all.get(to)?.machine.ping(now)
+  }
+
   probe(to: number, bytes: number): void {
     if (this.has(to)) this.put(to, bytes + PACKET_HEADER_BYTES, { kind: 'probe' })
   }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../core/lib/random.ts'
+import { forceMesh } from '../core/swarm/planning/testing/tracked-swarm.ts'
 import { RIGHT_BYTES, WRONG_BYTES } from './bytes-only-content.ts'
 import { SwarmWorld } from './swarm-world.ts'
 import type { SwarmWorldOptions } from './swarm-host.ts'
@@ -143,9 +144,7 @@ test('a small content reaches peers that join one after the other without a paus
 
 test('a mesh follows a source whose segments end inside runs, and the origin sends it about once', () => {
   const swarm = world({ contentBytes: 4 * MIB, chunkBytes: 8 * 1024, segmentChunks: 3, sourceBytesPerSec: RATE / 2 })
-  const progress = { type: 'announce', address: '', zone: '', haveBytes: 0, isComplete: false, lateStripes: [], lostPeers: [] } as const
-  const overload = { type: 'announce', from: 'n1', message: { ...progress, haveBytes: 4 * MIB - 1, slowPeers: ['n1'] } } as const
-  swarm.network.at(10, (now) => swarm.hosts[0]!.tracker!.handle(overload, now))
+  swarm.network.at(10, (now) => forceMesh(swarm.hosts[0]!.tracker!, now, 'n11', 'n12'))
   // The source takes 670 ms. A run that no single peer has would be repeated by the origin a second later.
   swarm.run(1000)
   assert.ok(swarm.hosts[0]!.tracker!.isMesh)

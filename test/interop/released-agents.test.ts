@@ -117,26 +117,31 @@ test('agents before 0.3 get plain bytes while later ones get compressed ones', {
   for (const agent of [new1, new2]) assert.equal(await agent.metric('polycast_swarm_dropped_peers_total'), 0)
 })
 
-test('agents of all releases go on when the trees become a mesh', { skip: skipWithout(VERSION_0_1) }, async (t) => {
-  const cluster = await Cluster.open(t)
-  const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3]
-  const rates: Record<string, string[]> = { origin: ['--upload-rate', '4MiB'], slow: ['--download-rate', '128KiB'] }
-  const [origin, slow, ...old] = (await cluster.startAll(['origin', 'slow', ...released], (name) =>
-    released.includes(name) ? { main: programOf(name) } : { flags: [...rates[name]!, '--no-multicast'] },
-  )) as [Agent, Agent, ...Agent[]]
-  const bytes = sampleBytes('mesh', 24 * MIB)
-  const { id } = await origin.begin(await cluster.file('mesh.bin', bytes), { selector: 'all', dest: 'mesh.bin' })
-  await until('the swarm is a mesh', () => origin.logged('becomes a mesh').length > 0)
-  for (const { name } of old)
-    await until(`${name} does not wait for the slow one`, async () => (await origin.haveBytes(id, name)) === bytes.length)
-  await slow.api('PUT', '/v1/rates', { download: '0' })
-  const delivery = await origin.ended(id)
-  t.diagnostic(
-    `${(delivery.sentBytes / bytes.length).toFixed(2)} copies; ${old.map(({ name }) => receiptOf(delivery, name).durationMs).join(', ')} ms`,
-  )
-  for (const member of [slow, ...old]) assert.equal(await hashOf(member.received('mesh.bin')), sha256(bytes), member.name)
-  for (const agent of cluster.agents) assert.deepEqual(agent.logged('was dropped'), [], agent.name)
-})
+for (const [situation, slowNames] of [
+  ['one peer is slow', ['slow']],
+  ['slow peers turn the trees into a mesh', ['slow-1', 'slow-2', 'slow-3']],
+] as const)
+  test(`agents of all releases go on when ${situation}`, { skip: skipWithout(VERSION_0_1) }, async (t) => {
+    const cluster = await Cluster.open(t)
+    const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3]
+    const rateOf = (name: string): string[] => (name === 'origin' ? ['--upload-rate', '4MiB'] : ['--download-rate', '128KiB'])
+    const [origin, ...old] = (await cluster.startAll(['origin', ...slowNames, ...released], (name) =>
+      released.includes(name) ? { main: programOf(name) } : { flags: [...rateOf(name), '--no-multicast'] },
+    )) as [Agent, ...Agent[]]
+    const slow = old.splice(0, slowNames.length)
+    const bytes = sampleBytes('mesh', 24 * MIB)
+    const { id } = await origin.begin(await cluster.file('mesh.bin', bytes), { selector: 'all', dest: 'mesh.bin' })
+    if (slow.length > 1) await until('the swarm is a mesh', () => origin.logged('becomes a mesh').length > 0)
+    for (const { name } of old)
+      await until(`${name} does not wait for a slow peer`, async () => (await origin.haveBytes(id, name)) === bytes.length)
+    for (const one of slow) await one.api('PUT', '/v1/rates', { download: '0' })
+    const delivery = await origin.ended(id)
+    t.diagnostic(
+      `${(delivery.sentBytes / bytes.length).toFixed(2)} copies; ${old.map(({ name }) => receiptOf(delivery, name).durationMs).join(', ')} ms`,
+    )
+    for (const member of [...slow, ...old]) assert.equal(await hashOf(member.received('mesh.bin')), sha256(bytes), member.name)
+    for (const agent of cluster.agents) assert.deepEqual(agent.logged('was dropped'), [], agent.name)
+  })
 
 test('images, streams and topics go in both directions with agents of version 0.2', { skip: skipWithout(VERSION_0_2) }, async (t) => {
   const cluster = await Cluster.open(t)

@@ -14,14 +14,13 @@ import { mergeRanges, splitRanges, type Ranges } from './ranges.ts'
  * When runs are rare, neighbours and tracker are told less often, but at least this often, ms. All announcements to the tracker cross the
  * origin's link: 300 peers that announced every two seconds filled half of a 200 kbit/s link.
  */
-const MAX_HAVE_PAUSE_MS = 10_000
 const MAX_ANNOUNCE_PAUSE_MS = 15_000
 /** The same for the roots of an outbound site, because the tracker replaces a slow supplier only when it hears of them. */
 const MAX_ROOT_PAUSE_MS = 2000
 /** Two announcements to the tracker are at least this long apart, ms. */
 const ANNOUNCE_PAUSE_MS = 50
 /** While multicast brings everything, neighbours are told this many times less often, since they get the same chunks anyway. */
-const HELD_TIMES = 8
+export const HELD_TIMES = 8
 const MAX_REPORTED = 32
 
 export class Announcements {
@@ -96,7 +95,7 @@ export class Announcements {
     const { timers, limits, pace } = this.#state
     const youngMs = Math.max(limits.fastHaveIntervalMs, (now - this.#startedAt) / 4)
     const times = Math.max(pace.slowness, this.#state.heldFrom === 0 ? HELD_TIMES : 1)
-    timers.set('have', now + Math.min(limits.haveIntervalMs * times, MAX_HAVE_PAUSE_MS, youngMs))
+    timers.set('have', now + Math.min(limits.haveIntervalMs * times, MAX_ANNOUNCE_PAUSE_MS, youngMs))
     if (this.#log.length === 0) return
     this.#tellThese(this.#state.neighbours.values())
     this.#base += this.#log.length

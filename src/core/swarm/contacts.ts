@@ -8,8 +8,6 @@
 import type { NamedPeer, PeerAddress } from './frames.ts'
 import type { PeerLimits } from './peer-types.ts'
 
-/** Limit for concurrent attempts to connect to peers that neighbours named. */
-const MAX_PENDING = 8
 /** Limit for remembered addresses that did not answer. */
 const MAX_UNREACHABLE = 256
 const UNREACHABLE_MS = 30_000
@@ -102,7 +100,7 @@ export class Contacts {
   follow(named: readonly NamedPeer[], neighbours: ReadonlyMap<string, unknown>, now: number): NamedPeer[] {
     const chosen: NamedPeer[] = []
     for (const peer of named) {
-      if (neighbours.size + this.#pending.size >= this.#limits.wantedNeighbours || this.#pending.size >= MAX_PENDING) break
+      if (neighbours.size + this.#pending.size >= this.#limits.wantedNeighbours) break
       if (peer.id === this.#ownId || neighbours.has(peer.id) || this.#pending.has(peer.id) || this.isBanned(peer.id, now)) continue
       if ((this.#unreachable.get(peer.id) ?? -Infinity) > now) continue
       this.#pending.add(peer.id)

@@ -91,6 +91,11 @@ export class Downloads {
     this.#requests.refused(neighbour, run, now)
   }
 
+  /** Leaves the runs that were requested from a silent neighbour to others. */
+  withdrawFrom(neighbour: Neighbour): void {
+    this.#requests.withdraw(neighbour, [...neighbour.outstanding.keys()])
+  }
+
   neighbourGone(neighbour: Neighbour, now: number): void {
     this.#requests.neighbourGone(neighbour)
     this.#fetching.neighbourGone?.(neighbour, now)

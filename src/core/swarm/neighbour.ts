@@ -103,6 +103,10 @@ export class Neighbour {
   takenBack = 0
   /** Until when nothing more is asked of it, ms. */
   snubbedUntil = 0
+  /** Since when it has left a ping unanswered for too long, ms. */
+  silentSince: number = Infinity
+  /** At the origin: the tracker has made it a leaf, so the chunks that it was sent may never reach the others. */
+  isLeaf = false
   /** When it last sent chunks, ms. */
   receivedAt: number = -Infinity
   /** When it last sent anything but announcements of its chunks, ms. */

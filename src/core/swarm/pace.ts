@@ -30,6 +30,8 @@ export class Pace {
   #metAt: number | undefined
   #firstMs: number | undefined
   #limit = Infinity
+  /** Whether a run has come. */
+  hasArrivals = false
 
   /** The factor for timeouts, at least 1. */
   get slowness(): number {
@@ -55,6 +57,7 @@ export class Pace {
   /** A run has come. */
   arrived(now: number): void {
     this.begun(now)
+    this.hasArrivals = true
     this.#arrivals.note(1, now)
   }
 

@@ -114,6 +114,7 @@ class Player {
         content: this.#content,
         isOrigin: settings.has('origin'),
         canReuse: settings.has('reuse'),
+        canPing: settings.has('pings'),
         random: new Random(settings.get('seed') ?? 'script'),
         limits: { ...SCRIPT_LIMITS, ...limits },
       },
@@ -160,6 +161,7 @@ class Player {
     if (subject === 'reused') return this.#handle({ type: 'reused', upTo: Number(verb) })
     if (subject === 'read') return this.#read(Number(verb), rest.includes('sealed'))
     if (subject === 'room') return this.#room(verb, Number(rest[0] ?? Infinity))
+    if (verb === 'answers') return this.#handle({ type: 'heard', from: subject })
     if (verb === 'up') return this.#handle({ type: 'neighbour-up', id: subject, address: `${subject}:1`, isOlder: rest.includes('older') })
     assert.equal(verb, 'down', `an event that there is: ${event}`)
     this.#handle({ type: 'neighbour-down', id: subject })
@@ -271,6 +273,8 @@ function describe(output: PeerOutput): string {
       const named = Object.entries(lists).filter(([, list]) => list.length > 0)
       return [`tracker < ${haveBytes} bytes${isComplete ? ', complete' : ''}`, ...named.map((list) => list.flat().join(' '))].join(', ')
     }
+    case 'ping':
+      return `ping ${output.to}`
     case 'uploadable':
       return `something for ${output.to}`
     case 'write':

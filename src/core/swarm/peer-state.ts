@@ -46,6 +46,8 @@ export class PeerState {
   /** In a mesh: how long the last upload had to wait in this node's uplink, and when that was, ms. */
   uplinkWaitMs = 0
   uploadedAt = 0
+  /** The present interval of the timer `tick`, ms. */
+  tickMs = 0
   isTrackerUp = true
   /** Parents may send chunks below this. */
   clearedTo = 0

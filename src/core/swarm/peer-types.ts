@@ -19,6 +19,8 @@ export type PeerInput =
    * `wrongChunk` names the first that does not match the manifest; otherwise that is -1. No `write` follows.
    */
   | { readonly type: 'received'; readonly from: string; readonly firstChunk: number; readonly count: number; readonly wrongChunk: number }
+  /** Answers the output `ping`: some bytes have come from that neighbour since. */
+  | { readonly type: 'heard'; readonly from: string }
   /** Chunks are here that no neighbour sent: read from the source, or found on this node's disk. */
   | { readonly type: 'stored'; readonly firstChunk: number; readonly count: number }
   /** The content's view has new entries that did not come from a neighbour. */
@@ -56,6 +58,8 @@ export type PeerOutput =
   | { readonly type: 'uploadable'; readonly to: string }
   /** Verified bytes of new chunks. `from` is '' if no neighbour sent them. */
   | { readonly type: 'write'; readonly from: string; readonly firstChunk: number; readonly count: number; readonly payload: Uint8Array }
+  /** Only with the option `canPing`: ask a neighbour for a sign of life; answered by `heard`. */
+  | { readonly type: 'ping'; readonly to: string }
   /** Make a connection; answered by `neighbour-up` or `neighbour-down`. */
   | { readonly type: 'connect'; readonly id: string; readonly address: string }
   /** The neighbour broke the rules: close its connection and say why. The tracker should hear of wrong bytes (`accused`). */
@@ -81,6 +85,8 @@ export interface PeerOptions {
   readonly isOrigin: boolean
   /** Look for chunks on this node's disk before any are sent. */
   readonly canReuse: boolean
+  /** The driver carries out `ping`. A frozen parent is then replaced within a few round trips, and not only when its runs are late. */
+  readonly canPing?: boolean
   /** The content is consumed while it is made. Its source sets the pace, and a late run is soon useless (docs/specs/16-chains.md §4). */
   readonly isLive?: boolean
   /** The shortest round trip to a neighbour that the connection has had, ms. It is asked only in a mesh of several sites. */

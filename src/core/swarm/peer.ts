@@ -16,14 +16,16 @@
  * supplies hashing through `ContentView`. docs/specs/02-swarm.md has the states, the timers and their reasons.
  */
 import { Bitfield } from '../lib/bitfield.ts'
-import { Announcements } from './announcements.ts'
+import { Announcements, HELD_TIMES } from './announcements.ts'
 import { Availability } from './availability.ts'
 import { Downloads } from './download.ts'
 import type { PlanMessage, SwarmMessage } from './frames.ts'
 import type { Ranges } from './ranges.ts'
 import { HandOut, withhold } from './trees/hand-out.ts'
+import { SilentNeighbours } from './trees/silent-neighbours.ts'
 import { TreeFetching } from './trees/tree-fetching.ts'
 import { TreeReporting } from './trees/tree-reporting.ts'
+import { SETTLING_MS } from './judging/measures.ts'
 import { ManifestExchange } from './manifest-exchange.ts'
 import { MAX_CHUNKS, type Neighbour, type Subscription } from './neighbour.ts'
 import { Neighbourhood } from './neighbourhood.ts'
@@ -40,8 +42,6 @@ import { noteAsked, noteServed, pushFresh, takeNext, type ChunkRange } from './u
 
 /** On slow links the tick interval grows by at most this factor. */
 const MAX_TICK_TIMES = 10
-/** While another route brings all chunks of a known manifest, no request is open, and the tick interval grows by this factor. */
-const HELD_TICK_TIMES = 5
 /** A mesh sends runs in parts, of which this many fill the uplink. A whole run would block a thin one. */
 const UPLINK_PARTS = 4
 /** A complete receiver rests after this long without an input. Its timers then run only once in `REST_MS`. */
@@ -58,6 +58,7 @@ export class SwarmPeer {
   readonly #downloads: Downloads
   readonly #suppliers: Suppliers
   readonly #withheld: WithheldRuns
+  readonly #silence: SilentNeighbours
   readonly #manifest: ManifestExchange
   /** The origin's part while there are trees, and in a mesh. */
   #handOut: HandOut | undefined
@@ -84,6 +85,7 @@ export class SwarmPeer {
     this.#state = state
     this.#suppliers = new Suppliers(state, now)
     this.#withheld = new WithheldRuns(state)
+    this.#silence = new SilentNeighbours(state)
     this.#useTrees(now)
     this.#announcements = new Announcements(state, now)
     this.#neighbourhood = new Neighbourhood(state, this.#announcements, (neighbour, at) => this.#left(neighbour, at))
@@ -186,6 +188,8 @@ export class SwarmPeer {
         return this.#neighbourUp(input, now)
       case 'neighbour-down':
         return this.#neighbourhood.down(input.id, now)
+      case 'heard':
+        return this.#silence.heard(input.from, now)
       case 'stored':
         this.#grow(now)
         return this.#gain(undefined, input.firstChunk, input.count, now)
@@ -294,6 +298,15 @@ export class SwarmPeer {
     this.#downloads.pickSoon(now)
   }
 
+  #silent(neighbour: Neighbour, now: number): void {
+    this.#downloads.withdrawFrom(neighbour)
+    // In a partition, thousands of peers must not keep reporting at each tick.
+    if (neighbour.mask === 0 || now - neighbour.silentSince > SETTLING_MS) return
+    // An outbound site never tries a lost machine again.
+    if (this.#state.isOutbound) this.#announcements.announceSoon(now)
+    else this.#announcements.reportLost(neighbour.id, now)
+  }
+
   #plan(plan: PlanMessage, now: number): void {
     const state = this.#state
     if (plan.runChunks !== state.runChunks) this.#changeRuns(plan.runChunks, now)
@@ -322,6 +335,7 @@ export class SwarmPeer {
     let mask = 0
     plan.parents.forEach((parent, stripe) => (mask |= plan.peers[parent]?.id === this.options.id ? 1 << stripe : 0))
     const neighbour = this.#state.neighbours.get(to)
+    if (neighbour !== undefined) neighbour.isLeaf = rank > 0
     if (this.#seeding === undefined || mask === 0 || neighbour?.isOutbound === true) neighbour?.narrow(mask)
   }
 
@@ -358,8 +372,8 @@ export class SwarmPeer {
     this.#manifest.prefer(neighbour, now)
     const wantsManifest = this.#manifest.isWantedFrom(neighbour)
     if (mask === neighbour.mask && wantsManifest === neighbour.isManifestParent) return
-    // A complete neighbour gets no announcements. A site often returns to such a supplier, which would then send the chunks again.
-    if (state.isOutbound && (mask & ~neighbour.mask) !== 0 && state.isFull(neighbour)) this.#announcements.tellAll(neighbour)
+    // A complete neighbour gets no announcements. As a parent it would then send the chunks again.
+    if ((mask & ~neighbour.mask) !== 0 && state.isFull(neighbour)) this.#announcements.tellAll(neighbour)
     else this.#announcements.tell(neighbour)
     neighbour.mask = mask
     neighbour.isManifestParent = wantsManifest
@@ -712,8 +726,10 @@ export class SwarmPeer {
   #tick(now: number): void {
     // When runs are seconds apart, nothing that the tick checks changes any faster.
     const times = this.options.isOrigin ? 1 : Math.min(MAX_TICK_TIMES, Math.max(1, this.#state.pace.slowness / 4))
+    // While another route brings all chunks of a known manifest, no request is open.
     const isHeld = this.#state.heldFrom === 0 && this.#state.content.isComplete
-    this.#state.timers.set('tick', now + this.limits.tickMs * Math.max(times, isHeld ? HELD_TICK_TIMES : 1))
+    this.#state.tickMs = this.limits.tickMs * Math.max(times, isHeld ? HELD_TIMES : 1)
+    this.#state.timers.set('tick', now + this.#state.tickMs)
     this.#neighbourhood.dismissIdle(now)
     this.#seeding?.tick(now)
     // Chunks that the origin held back may be due now.
@@ -721,6 +737,7 @@ export class SwarmPeer {
       for (const one of this.#state.neighbours.values()) if (one.isChild || one.asked.length > 0) this.#state.offer(one)
     }
     if (!this.isDone) this.#manifest.tick(now)
+    if (!this.isMesh) for (const neighbour of this.#silence.tick(now)) this.#silent(neighbour, now)
     this.#downloads.tick(now)
   }
 

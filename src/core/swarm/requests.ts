@@ -112,6 +112,13 @@ export class Requests {
     this.#host.drop(neighbour.id, reason, now + silentBanMs)
   }
 
+  /** Stops waiting for runs that were requested from a neighbour. */
+  withdraw(neighbour: Neighbour, runs: readonly number[]): void {
+    for (const run of runs) this.#forget(neighbour, run)
+    // If the neighbour is their parent, it will not push them either.
+    this.#withheld.cancel(neighbour, runs)
+  }
+
   neighbourGone(neighbour: Neighbour): void {
     for (const run of neighbour.outstanding.keys()) {
       if (this.#asked.get(run)?.from === neighbour.id) this.#asked.delete(run)
@@ -172,9 +179,7 @@ export class Requests {
       if (now - at > (run === triedWith ? Math.max(patienceMs, state.runBytes(run) / USEFUL_RATE) : patienceMs)) overdue.push(run)
     }
     if (overdue.length === 0) return false
-    for (const run of overdue) this.#forget(neighbour, run)
-    // If the neighbour is their parent, it will not push them either.
-    this.#withheld.cancel(neighbour, overdue)
+    this.withdraw(neighbour, overdue)
     if (!isSilent) return false
     neighbour.snub(now, timeoutMs)
     const most = isUnproven(neighbour) ? state.limits.maxStrikesUnproven : state.limits.maxStrikes

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { forceMesh } from '../../../core/swarm/planning/testing/tracked-swarm.ts'
 import { until } from '../../base/testing/test-time.ts'
 import { DataNode } from './data-node.ts'
 import type { Ticket } from './data-plane.ts'
@@ -53,11 +54,7 @@ test('a chosen limit for neighbours holds for the origin of a mesh, which otherw
     const ticket = await publish(origin, randomBytes(50_000))
     await fetch(receiver, ticket)
     const session = origin.node.sessions.get(ticket.swarmId)!
-    const overloaded = { type: 'announce', address: '127.0.0.1:1', zone: '', haveBytes: 0, isComplete: false } as const
-    session.peers.tracker!.handle(
-      { type: 'announce', from: 'thin', message: { ...overloaded, lateStripes: [], slowPeers: ['thin'], lostPeers: [] } },
-      0,
-    )
+    forceMesh(session.peers.tracker!, 0)
     session.flush()
     assert.deepEqual([session.peer.isMesh, session.peer.maxNeighbours], [true, limit])
   }

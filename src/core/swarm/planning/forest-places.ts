@@ -76,7 +76,8 @@ export class ForestPlaces {
       const depth = candidate.depths[stripe]!
       if (depth >= UNATTACHED) continue
       if (!node.isSlow && freeSlots(candidate, stripe) <= 0) continue
-      let score = depth + (node.isSlow ? FAR * candidate.usedBySlow : 0)
+      // A slow node takes a little from its siblings. So it goes where a slot is free, or else deep down, where they have no subtrees.
+      let score = node.isSlow ? FAR * (candidate.usedBySlow - freeSlots(candidate, stripe)) - Math.min(...candidate.depths) : depth
       if (!isHost(candidate, stripe) && !node.isSlow) score += this.#canLend(candidate) ? LENDING_DEPTH : 4 * LENDING_DEPTH
       score += this.#faults(candidate, node, stripe)
       if (score >= bestScore) continue

@@ -192,8 +192,8 @@ test('the trees stay while the bytes given to sites explain a lag, and become a 
   for (const [siteRuns, isMesh] of [[1000, false] as const, [10, true] as const]) {
     const swarm = new Swarm('p q r s t u a.0')
     swarm.announce('a.0', { haveBytes: siteRuns * RUN_BYTES })
-    swarm.announce('p', { haveBytes: 1000 * RUN_BYTES })
-    swarm.announce('u', { haveBytes: 100 * RUN_BYTES, slowPeers: ['u'] })
+    for (let step = 1; step <= 8; step++, swarm.now += 200)
+      for (const id of 'pqrstu') swarm.announce(id, { haveBytes: step * (id < 's' ? 100 : 10) * RUN_BYTES })
     assert.equal(swarm.tracker.isMesh, isMesh)
     assert.equal(swarm.plans.get('a.0')!.mesh, undefined)
   }

@@ -8,18 +8,15 @@
  * Cost: constant for a report of progress, and one pass over the row for a change. docs/specs/22-outbound.md §6.
  */
 import type { AnnounceMessage, PeerAddress, PlanMessage } from '../frames.ts'
+import { SETTLING_MS, TAIL_RUNS } from '../judging/measures.ts'
 import { Row, type Machine } from './site-row.ts'
 import { SiteSuppliers } from './site-suppliers.ts'
 import type { TrackedPeer, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 import { STRIPES } from './twin-trees.ts'
 
-/** A machine is behind if another has this many more runs. Fewer may be on their way to it. */
-const BEHIND_RUNS = 32
 /** A head must bring a root this many bytes per ms in each period, or the line is used after all. */
 const MIN_LAN_RATE = 1000
 const ROOT_PERIOD_MS = 2000
-/** A complaint is remembered for this long, and on slow links until the site has gained `BEHIND_RUNS`. */
-const COMPLAINT_MS = 1500
 /** A machine stays a leaf at least this long, and twice as long each further time. */
 const PROBATION_MS = 2000
 /** A leaf may relay again if it has gained this share of the site's gain meanwhile. */
@@ -36,7 +33,7 @@ export class OutboundPlan {
 
   constructor(options: TrackerOptions) {
     this.#options = options
-    this.#behindBytes = BEHIND_RUNS * options.runBytes
+    this.#behindBytes = TAIL_RUNS * options.runBytes
     this.suppliers = new SiteSuppliers(options, (feed) => this.#changed.add(feed as Row))
   }
 
@@ -163,7 +160,7 @@ export class OutboundPlan {
   #isNamedAgain(parent: Machine, now: number): boolean {
     const { named, row } = parent
     parent.named = { at: now, siteBytes: row.haveBytes }
-    return named !== undefined && (now - named.at <= COMPLAINT_MS || row.haveBytes - named.siteBytes <= this.#behindBytes)
+    return named !== undefined && (now - named.at <= SETTLING_MS || row.haveBytes - named.siteBytes <= this.#behindBytes)
   }
 
   /** A lost machine becomes a leaf. A machine that has lost two others may be isolated itself. */

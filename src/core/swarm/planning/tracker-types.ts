@@ -20,7 +20,7 @@ export interface TrackerOutput {
   readonly type: 'plan'
   readonly to: string
   readonly message: PlanMessage
-  /** In a mesh: how well the peer suits new runs; 0 is the best. The driver passes it to the origin's peer machine with `planned`. */
+  /** How well the peer suits new runs: 0 is the best, and a leaf of the trees has 1. The driver passes it on with `planned`. */
   readonly rank?: number
 }
 
@@ -31,6 +31,8 @@ export interface OriginLoad {
   readonly haveBytes: number
   /** Runs wait for the links, and not for the source. It must be false under a limit on the rate, which a probe would pass. */
   readonly isHeldUp: boolean
+  /** It holds the content back for other traffic. Its peers may do so too, and are not slow for good. */
+  readonly isYielding?: boolean
   /** The bytes that it has sent: of this content, and of all contents. */
   readonly sentBytes: number
   readonly uplinkBytes: number

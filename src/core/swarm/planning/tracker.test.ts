@@ -1,98 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../../lib/random.ts'
-import type { AnnounceMessage, PlanMessage } from '../frames.ts'
-import type { OriginLoad, TrackerLimits, TrackerOptions } from './tracker-types.ts'
+import { announce, childrenOf, innerEdge, join, parentsIn, plansOf, progress, RUN_BYTES, trackerWith } from './testing/tracked-swarm.ts'
+import type { TrackerLimits } from './tracker-types.ts'
 import { SwarmTracker } from './tracker.ts'
-
-const RUN_BYTES = 64 * 1024
-/** The bytes that a peer of the usual rate gets in one period. */
-const STEP_BYTES = 50 * RUN_BYTES
-const STEP_MS = 200
-const LIVE = { isLive: true }
-
-function trackerWith(limits: Partial<TrackerLimits> = {}, options: Partial<TrackerOptions> = {}): SwarmTracker {
-  return new SwarmTracker({
-    originId: 'origin',
-    originAddress: 'origin:1',
-    originZone: '',
-    runChunks: 4,
-    runBytes: RUN_BYTES,
-    random: new Random('tracker'),
-    canMesh: true,
-    limits,
-    ...options,
-  })
-}
-
-function announce(tracker: SwarmTracker, id: string, now: number, what: Partial<AnnounceMessage> = {}, load?: Partial<OriginLoad>): void {
-  const message: AnnounceMessage = {
-    type: 'announce',
-    address: `${id}:1`,
-    zone: '',
-    haveBytes: 0,
-    isComplete: false,
-    lateStripes: [],
-    slowPeers: [],
-    lostPeers: [],
-    ...what,
-  }
-  const origin = { cpuWaitMs: 0, haveBytes: 0, isHeldUp: false, sentBytes: Infinity, uplinkBytes: 0, ...load }
-  tracker.handle({ type: 'announce', from: id, message, ...(load && { origin }) }, now)
-}
-
-function join(tracker: SwarmTracker, count: number): string[] {
-  const ids = Array.from({ length: count }, (_, peer) => `p${peer}`)
-  for (const id of ids) announce(tracker, id, 0)
-  return ids
-}
-
-function rootsOf(tracker: SwarmTracker): string[] {
-  return tracker.forest().origin.children.flatMap((children) => [...children].map(({ id }) => id))
-}
-
-/** All peers announce their progress `steps` times, at a relative rate of 1 unless another is given. */
-function progress(
-  tracker: SwarmTracker,
-  ids: readonly string[],
-  from: number,
-  steps: number,
-  rateOf: (id: string) => number = () => 1,
-): number {
-  const have = new Map(tracker.peers().map((peer) => [peer.id, peer.haveBytes]))
-  let now = from
-  for (let step = 0; step < steps; step++) {
-    now += STEP_MS
-    for (const id of ids) {
-      have.set(id, (have.get(id) ?? 0) + STEP_BYTES * rateOf(id))
-      announce(tracker, id, now, { haveBytes: have.get(id)! })
-    }
-  }
-  return now
-}
-
-/** The last plan of each peer since the last call. */
-function plansOf(tracker: SwarmTracker): Map<string, PlanMessage> {
-  return new Map(tracker.drain().map(({ to, message }) => [to, message]))
-}
-
-function parentsIn(plan: PlanMessage): (string | undefined)[] {
-  return plan.parents.map((index) => (index < 0 ? undefined : plan.peers[index]!.id))
-}
-
-function childrenOf(tracker: SwarmTracker, id: string): string[] {
-  const nodes = [...tracker.forest().nodes.values()]
-  return nodes.filter((node) => node.parents.some((parent) => parent?.id === id)).map((node) => node.id)
-}
-
-/** A peer that gets a stripe from the origin, one that gets it from that one, and the stripe. */
-function innerEdge(tracker: SwarmTracker): { parent: string; child: string; stripe: number } {
-  for (const node of tracker.forest().nodes.values()) {
-    const stripe = node.parents.findIndex((parent, index) => parent?.parents[index]?.isOrigin)
-    if (stripe >= 0) return { parent: node.parents[stripe]!.id, child: node.id, stripe }
-  }
-  return assert.fail('nobody has a peer as parent')
-}
 
 test('the first peer gets all stripes from the origin, by an address that it can dial', () => {
   const tracker = trackerWith()
@@ -222,175 +133,6 @@ test('a peer to which a stripe comes late is moved, but not again within the pau
   assert.equal(plansOf(tracker).size, 0, 'it was moved just now')
 })
 
-test('the trees stay while all keep the pace, also if a peer began late or is held up for a moment', () => {
-  const tracker = trackerWith()
-  const ids = join(tracker, 40)
-  let now = progress(tracker, ids, 0, 5, (id) => (id === 'p7' ? 0 : 1))
-  for (let round = 0; round < 5; round++) {
-    now = progress(tracker, ids, now, 3)
-    now = progress(tracker, ids, now, 1, (id) => (id === 'p3' ? 0.1 : 1))
-  }
-  assert.ok(!tracker.isMesh)
-})
-
-test('the trees become a mesh for all when a peer keeps falling behind, however many are slow', () => {
-  for (const slow of [1, 39]) {
-    const tracker = trackerWith()
-    const ids = join(tracker, 40)
-    progress(tracker, ids, 0, 6, (id) => (ids.indexOf(id) >= ids.length - slow ? 0.7 : 1))
-    assert.equal([...plansOf(tracker).values()].filter(({ mesh }) => mesh !== undefined).length, 40)
-  }
-})
-
-test('one slow period is enough if a parent reports a backlog, but not if a stranger does or the peer keeps the pace', () => {
-  const isMeshAfter = (isParent: boolean, rate: number): boolean => {
-    const tracker = trackerWith()
-    const ids = join(tracker, 40)
-    const now = progress(tracker, ids, 0, 3)
-    const reporter = ids.find((id) => id !== 'p39' && childrenOf(tracker, id).includes('p39') === isParent)!
-    announce(tracker, reporter, now, { haveBytes: 3 * STEP_BYTES, slowPeers: ['p39'] })
-    progress(tracker, ids, now, 1, (id) => (id === 'p39' ? rate : 1))
-    return tracker.isMesh
-  }
-  assert.deepEqual([isMeshAfter(true, 0.1), isMeshAfter(false, 0.1), isMeshAfter(true, 1)], [true, false, false])
-})
-
-test('a peer that reports overload ends the trees, unless that may be a burst of the origin; in a live content it becomes a leaf', () => {
-  const overload = (tracker: SwarmTracker, isRoot: boolean, haveBytes = 0): string => {
-    const id = join(tracker, 40).find((one) => childrenOf(tracker, one).length > 0 && rootsOf(tracker).includes(one) === isRoot)!
-    announce(tracker, id, 1000, { slowPeers: [id], haveBytes })
-    return id
-  }
-  const [inner, root, ahead, live] = [trackerWith(), trackerWith(), trackerWith(), trackerWith({}, LIVE)]
-  overload(inner, false)
-  overload(root, true)
-  overload(ahead, true, STEP_BYTES)
-  const leaf = overload(live, true)
-  assert.deepEqual([inner.isMesh, root.isMesh, ahead.isMesh, live.isMesh, childrenOf(live, leaf)], [true, false, true, false, []])
-})
-
-test('the trees end for a peer that gets only a run or two in each period', () => {
-  const tracker = trackerWith()
-  const ids = join(tracker, 8)
-  for (let step = 1; step <= 6; step++)
-    for (const id of ids)
-      announce(tracker, id, step * STEP_MS, { haveBytes: id === 'p7' ? Math.ceil(1.5 * step) * RUN_BYTES : step * STEP_BYTES })
-  assert.ok(tracker.isMesh)
-})
-
-test('the trees end for a slow peer after the first one has finished, but not for one that keeps the pace', () => {
-  const isMeshAfter = (rate: number): boolean => {
-    const tracker = trackerWith()
-    join(tracker, 2)
-    for (let step = 1; step <= 9; step++) {
-      if (step <= 2) announce(tracker, 'p0', step * STEP_MS, { haveBytes: step * STEP_BYTES, isComplete: step === 2 })
-      announce(tracker, 'p1', step * STEP_MS, { haveBytes: 2 * step * STEP_BYTES * rate })
-    }
-    return tracker.isMesh
-  }
-  assert.deepEqual([isMeshAfter(0.1), isMeshAfter(1)], [true, false])
-})
-
-test('the trees end for a peer far behind while the leader waits, unless the leader waits for the source', () => {
-  const isMeshAfter = (originSteps: number): boolean => {
-    const tracker = trackerWith()
-    join(tracker, 2)
-    const origin = { haveBytes: originSteps * STEP_BYTES }
-    for (let step = 1; step <= 20; step++) {
-      announce(tracker, 'p0', step * STEP_MS, { haveBytes: Math.min(4, step) * STEP_BYTES }, origin)
-      if (step % 5 === 0) announce(tracker, 'p1', step * STEP_MS, { haveBytes: step * RUN_BYTES }, origin)
-    }
-    return tracker.isMesh
-  }
-  assert.deepEqual([isMeshAfter(8), isMeshAfter(4)], [true, false])
-})
-
-test('a peer that has found some of the content on its disk neither hides a slow one nor ends the trees', () => {
-  const isMeshAfter = (rate: number): boolean => {
-    const tracker = trackerWith()
-    const ids = join(tracker, 8)
-    for (let step = 1; step <= 12; step++) {
-      const steps = (id: string): number => (id === 'p0' ? 2 * step : id === 'p7' ? rate * step : step)
-      for (const id of ids) announce(tracker, id, step * STEP_MS, { haveBytes: steps(id) * STEP_BYTES }, { sentBytes: step * STEP_BYTES })
-    }
-    return tracker.isMesh
-  }
-  assert.deepEqual([isMeshAfter(0.2), isMeshAfter(1)], [true, false])
-})
-
-test('the trees end when a burst reaches a peer faster than the content, and bursts keep to their budget', () => {
-  const contentBytes = 100 * STEP_BYTES
-  /** Every probe takes 1 ms, and its bytes pass at `rate` times the content's. */
-  const run = (
-    rate: number,
-    { canTakeMore = true, isHeldUp = true, contents = 1, options = {} } = {},
-  ): { isMesh: boolean; share: number } => {
-    const tracker = trackerWith({}, options)
-    const ids = join(tracker, 8)
-    let sentBytes = 0
-    for (let step = 1; step <= 100 && !tracker.isMesh; step++) {
-      let now = step * STEP_MS
-      const haveBytes = step * STEP_BYTES
-      const load = { haveBytes: contentBytes, isHeldUp, sentBytes: haveBytes, uplinkBytes: contents * haveBytes }
-      for (const id of ids) announce(tracker, id, now, { haveBytes }, load)
-      for (let probe; (probe = tracker.nextProbe(now)) !== undefined; sentBytes += probe.bytes) {
-        assert.ok(!rootsOf(tracker).includes(probe.to))
-        now += 1 + probe.bytes / ((rate * STEP_BYTES) / STEP_MS)
-        tracker.handle({ type: 'probed', from: probe.to, canTakeMore }, now)
-      }
-    }
-    return { isMesh: tracker.isMesh, share: sentBytes / contentBytes }
-  }
-  const equal = run(1)
-  assert.ok(!equal.isMesh && equal.share > 0.004 && equal.share < 0.0075, `bursts of ${equal.share} of the content`)
-  assert.ok(run(3).isMesh)
-  assert.ok(!run(3, { contents: 3 }).isMesh, 'other contents fill the link')
-  assert.deepEqual(run(3, { isHeldUp: false }), { isMesh: false, share: 0 }, 'the source is the limit')
-  assert.deepEqual(run(3, { canTakeMore: false }), { isMesh: false, share: 0 }, 'a peer with a limit on its rate')
-  assert.deepEqual(run(3, { options: LIVE }), { isMesh: false, share: 0 }, 'a live content')
-})
-
-test('while the origin is short of CPU, a fast transfer keeps its trees until a peer has fallen behind for long', () => {
-  /** The step in which the trees end. One peer has 0.7 of the others' rate. */
-  const lastStep = (cpuWaitMs: number, rate: number): number => {
-    const tracker = trackerWith()
-    const ids = join(tracker, 8)
-    let step = 0
-    while (!tracker.isMesh && ++step < 100) {
-      for (const id of ids)
-        announce(tracker, id, step * STEP_MS, { haveBytes: step * STEP_BYTES * rate * (id === 'p7' ? 0.7 : 1) }, { cpuWaitMs })
-    }
-    return step
-  }
-  assert.equal(lastStep(15, 1), lastStep(1, 1) + 9)
-  assert.equal(lastStep(15, 0.1), lastStep(1, 0.1), 'a slow transfer is not the cause of the shortage')
-  assert.equal(lastStep(200, 0.1), 100, 'on an overloaded machine the trees stay')
-})
-
-test('in a live content, a peer that keeps starving its children becomes a leaf', () => {
-  const tracker = trackerWith({ reparentPauseMs: 1000 }, LIVE)
-  join(tracker, 40)
-  const { nodes } = tracker.forest()
-  for (let count = 0; count < 30 && nodes.get('p0')!.canPassOn; count++) {
-    const [child] = childrenOf(tracker, 'p0')
-    const stripe = nodes.get(child ?? '')?.parents.findIndex((parent) => parent?.id === 'p0') ?? -1
-    if (stripe >= 0) announce(tracker, child!, count, { lateStripes: [stripe] })
-    // The next peer to join gets the slot.
-    announce(tracker, `q${count}`, count)
-  }
-  assert.deepEqual(
-    [...nodes.values()].filter(({ canPassOn }) => !canPassOn).map(({ id }) => id),
-    ['p0'],
-  )
-})
-
-test('when half of all are leaves, no more are made', () => {
-  const tracker = trackerWith({}, LIVE)
-  for (const id of join(tracker, 20)) announce(tracker, id, 1000, { slowPeers: [id] })
-  const leaves = [...tracker.forest().nodes.values()].filter((node) => !node.canPassOn)
-  assert.equal(leaves.length, 10)
-})
-
 test('the trees enter each subnet once for each stripe, although no zone is set', () => {
   const tracker = trackerWith()
   for (let peer = 0; peer < 60; peer++) announce(tracker, `p${peer}`, 0, { address: `10.0.${peer % 3}.${peer}:1` })
@@ -399,36 +141,6 @@ test('the trees enter each subnet once for each stripe, although no zone is set'
     node.parents.filter((one) => subnetOf(one!.id) !== subnetOf(node.id)),
   )
   assert.equal(crossing.length, 3 * 2)
-})
-
-test('the trees end if the links hold up the origin and three subnets are far from it', () => {
-  const isMeshWith = (subnets: number, tripMs: number, isHeldUp: boolean): boolean => {
-    const tracker = trackerWith({}, { pathMs: () => tripMs })
-    for (let step = 0; step < 8; step++) {
-      const load = { isHeldUp, uplinkBytes: step * STEP_BYTES }
-      for (let peer = 0; peer < 6; peer++) announce(tracker, `p${peer}`, step * STEP_MS, { address: `10.0.${peer % subnets}.9:1` }, load)
-    }
-    return tracker.isMesh
-  }
-  const outcomes = [isMeshWith(3, 20, true), isMeshWith(2, 20, true), isMeshWith(3, 1, true), isMeshWith(3, 20, false)]
-  assert.deepEqual(outcomes, [true, false, false, false])
-})
-
-test('the trees end when a peer stays far behind one that is complete, or has found most on its own disk', () => {
-  const isMeshWith = (source: Partial<AnnounceMessage>, haveBytes: number, steps: number, sentBytes = 0, gain = 0): boolean => {
-    const tracker = trackerWith()
-    announce(tracker, 'source', 0, { haveBytes: 10 * STEP_BYTES, ...source }, { sentBytes })
-    for (let step = 0; step < steps; step++)
-      announce(tracker, 'other', step * STEP_MS, { haveBytes: haveBytes + step * gain }, { sentBytes })
-    return tracker.isMesh
-  }
-  const complete = { isComplete: true }
-  assert.deepEqual([isMeshWith(complete, 8 * STEP_BYTES, 4), isMeshWith({}, 0, 4)], [true, true])
-  assert.ok(!isMeshWith(complete, 0, 2), 'a short transfer')
-  assert.ok(!isMeshWith(complete, 0, 8, 0, STEP_BYTES), 'it catches up')
-  assert.ok(!isMeshWith(complete, 9.5 * STEP_BYTES, 4), 'the usual lag')
-  assert.ok(!isMeshWith({}, 8 * STEP_BYTES, 4), 'both have found most of it')
-  assert.ok(!isMeshWith({}, 0, 4, 10 * STEP_BYTES), 'it has joined late')
 })
 
 test('a peer that has everything needs no parent', () => {
@@ -485,11 +197,11 @@ void test('no peer is made a leaf if multicast reaches none of the tracked peers
   assert.ok([...tracker.forest().nodes.values()].every((node) => node.canPassOn))
 })
 
-/** A tracker whose trees have ended, because a peer has reported overload. */
+/** A tracker whose trees have ended, because half of its peers are slow. */
 function meshOf(count: number, limits: Partial<TrackerLimits> = {}): { tracker: SwarmTracker; ids: string[] } {
   const tracker = trackerWith(limits)
   const ids = join(tracker, count)
-  announce(tracker, ids.at(-1)!, 0, { slowPeers: [ids.at(-1)!] })
+  progress(tracker, ids, -2000, 8, (id) => (ids.indexOf(id) % 2 === 0 ? 1 : 0.1))
   assert.ok(tracker.isMesh)
   return { tracker, ids }
 }

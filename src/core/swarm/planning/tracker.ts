@@ -3,8 +3,7 @@
  *
  * A peer joins by announcing itself, and gets a new plan whenever its place changes. There are two kinds of plan. Trees (`tree-plan.ts`)
  * cost the least, but give every peer the same load, so they suit only equal links. A mesh (`mesh-plan.ts`) lets each link carry what it
- * can. A swarm begins with trees, and becomes a mesh for good as soon as one peer cannot carry its load, or they leave capacity unused.
- * A live content stays in its trees, which have the least delay, and an overloaded peer becomes a leaf.
+ * can. A swarm begins with trees, and `judge.ts` says when a peer becomes a leaf, or the trees become a mesh for good.
  * Outbound peers are in neither plan. They get the content from those peers, by a plan of their own (`outbound-plan.ts`).
  *
  * The tracker holds nothing that the peers cannot tell it again: a restarted tracker plans from the announcements that come in. Peers go on
@@ -12,37 +11,30 @@
  */
 import type { AnnounceMessage } from '../frames.ts'
 import { isOutboundAddress } from '../../lib/outbound-address.ts'
-import { HeadStarts } from './head-starts.ts'
+import { Judge, type Verdict } from '../judging/judge.ts'
 import { MeshPlan } from './mesh-plan.ts'
 import { OutboundPlan } from './outbound-plan.ts'
 import { STALE_RUNS } from './site-suppliers.ts'
-import { FAR_MS, siteOf } from './sites.ts'
 import type { ForestNode, StripeForest } from './stripe-forest.ts'
 import { DEFAULT_TRACKER_LIMITS } from './tracker-types.ts'
 import type { Probe, TrackedPeer, TrackerInput, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 import { TreePlan } from './tree-plan.ts'
-import { TreeProbes } from './tree-probes.ts'
 
 /** An accusation cannot be checked, so one peer is believed only this often. */
 const MAX_ACCUSATIONS = 4
-/** With this many far subnets, the trees may enter one site several times, and all its peers are slow alike. Only a mesh finds that out. */
-const MANY_FAR_SUBNETS = 3
 
 export class SwarmTracker {
   readonly #options: TrackerOptions
   readonly #limits: TrackerLimits
   readonly #trees: TreePlan
-  readonly #probes: TreeProbes
-  readonly #headStarts: HeadStarts
+  readonly #judge: Judge
   readonly #outbound: OutboundPlan
-  readonly #canMesh: boolean
   /** Once there is a mesh, the trees are no longer kept up. */
   #mesh: MeshPlan | undefined
   readonly #peers: Map<string, TrackedPeer> = new Map()
   readonly #banned: Set<string> = new Set()
   /** Peers that are said to have sent wrong bytes, each with its accuser. A new connection does not clear an entry. */
   readonly #distrusted: Map<string, string> = new Map()
-  readonly #farSubnets: Set<string> = new Set()
   readonly #outputs: TrackerOutput[] = []
   /** The peers that get the content by multicast. */
   #covered: ReadonlySet<string> = new Set()
@@ -50,10 +42,11 @@ export class SwarmTracker {
   constructor(options: TrackerOptions) {
     this.#options = options
     this.#limits = { ...DEFAULT_TRACKER_LIMITS, ...options.limits }
-    this.#canMesh = options.canMesh === true && options.isLive !== true
     this.#trees = new TreePlan(options, this.#limits)
-    this.#probes = new TreeProbes(this.#trees.forest)
-    this.#headStarts = new HeadStarts(options.runBytes)
+    this.#judge = new Judge(options, this.#limits, this.forest(), {
+      hasMulticast: () => this.#covered.size > 0,
+      isDueToSites: (node) => this.#isDueToSites(node),
+    })
     this.#outbound = new OutboundPlan(options)
   }
 
@@ -81,19 +74,19 @@ export class SwarmTracker {
 
   /** The probe that the origin should send now, if any. The driver asks after each input, and must answer each probe with `probed`. */
   nextProbe(now: number): Probe | undefined {
-    return this.#mayProbe(now) ? this.#probes.next(now) : undefined
+    return this.isMesh ? undefined : this.#judge.nextProbe(now)
   }
 
   handle(input: TrackerInput, now: number): void {
     switch (input.type) {
       case 'announce':
-        if (input.origin !== undefined) for (const part of [this.#trees.lag, this.#probes]) part.note(input.origin, now)
+        if (input.origin !== undefined) this.#judge.noteOrigin(input.origin, now)
         if (input.origin !== undefined) this.#mesh?.originSent(input.origin.sentBytes, now)
         if (input.origin !== undefined) this.#outbound.suppliers.noteOrigin(input.origin.haveBytes)
-        this.#announce(input.from, input.message, input.origin?.sentBytes ?? Infinity, now)
+        this.#announce(input.from, input.message, now)
         break
       case 'probed':
-        if (this.#probes.answered(input.from, input.canTakeMore, now) && this.#mayProbe(now)) this.#becomeMesh()
+        if (!this.isMesh) this.#carryOut(this.#judge.probed(input.from, input.canTakeMore, now))
         break
       case 'banned':
         this.#banned.add(input.id)
@@ -114,7 +107,7 @@ export class SwarmTracker {
     for (const output of [...plan.takePlans(now), ...this.#outbound.takePlans()]) this.#outputs.push(output)
   }
 
-  #announce(id: string, message: AnnounceMessage, originSentBytes: number, now: number): void {
+  #announce(id: string, message: AnnounceMessage, now: number): void {
     const known = this.#peers.get(id)
     if (this.#banned.has(id) || id === this.#options.originId || (known === undefined && this.#peers.size >= this.#limits.maxPeers)) return
     const { address, zone } = known ?? message
@@ -124,13 +117,10 @@ export class SwarmTracker {
     if (isOutboundAddress(address)) return this.#outbound.reported(peer, message, now)
     if (!this.#distrusted.has(id)) this.#outbound.suppliers.note(peer)
     if (this.#mesh !== undefined) return this.#mesh.reported(id, message, now)
-    const isBehind = this.#headStarts.isBehind(peer, originSentBytes, this.#trees.lag.periodMs, now)
-    if (isBehind && this.#mayEndTrees(now) && !this.#isDueToSites(this.forest().nodes.get(id)!)) return this.#becomeMesh()
-    if (known === undefined && zone === '' && this.#canMesh) this.#noteSubnet(id, siteOf(address, ''))
-    if (this.#farSubnets.size === MANY_FAR_SUBNETS && this.#probes.isHeldUp && this.#mayProbe(now)) return this.#becomeMesh()
-    const strained = this.#trees.reported(id, message, now).filter((node) => !this.#isDueToSites(node))
-    if (!this.#canMesh) for (const node of strained) this.#trees.makeLeaf(node)
-    else if (strained.length > 0 && !this.#trees.lag.isStarved(now)) this.#becomeMesh()
+    const node = this.forest().nodes.get(id)!
+    if (known === undefined) this.#carryOut(this.#judge.joined(node, address, zone))
+    const lateParents = this.#trees.reported(id, message, now)
+    this.#carryOut(this.#judge.announced(node, message, lateParents, now))
   }
 
   /** Whether a peer and its children lag by no more than the bytes that went to outbound sites. A mesh would not bring those back. */
@@ -142,18 +132,18 @@ export class SwarmTracker {
     return [...this.forest().nodes.values()].every(({ haveBytes }) => haveBytes <= mostBytes)
   }
 
-  #noteSubnet(id: string, subnet: string): void {
-    const { originAddress, pathMs } = this.#options
-    const isNew = this.#farSubnets.size < MANY_FAR_SUBNETS && subnet !== siteOf(originAddress, '')
-    if (isNew && (pathMs?.(id) ?? 0) >= FAR_MS) this.#farSubnets.add(subnet)
-  }
-
-  #mayProbe(now: number): boolean {
-    return this.#mayEndTrees(now) && !this.#trees.lag.isUnsteady(now)
-  }
-
-  #mayEndTrees(now: number): boolean {
-    return this.#canMesh && !this.isMesh && this.#covered.size === 0 && !this.#trees.lag.isStarved(now)
+  #carryOut(verdict: Verdict): void {
+    switch (verdict.type) {
+      case 'keep':
+        return
+      case 'leaf':
+        return verdict.fault === 'weak' ? this.#trees.makeLeaf(verdict.node) : this.forest().markSlow(verdict.node)
+      case 'relay':
+        this.forest().restore(verdict.node)
+        return this.#distrusted.has(verdict.node.id) ? this.#trees.makeLeaf(verdict.node) : undefined
+      case 'mesh':
+        return this.#becomeMesh()
+    }
   }
 
   #becomeMesh(): void {
@@ -168,7 +158,8 @@ export class SwarmTracker {
   }
 
   #remove(id: string): void {
-    this.#headStarts.forget(id)
+    const node = this.forest().nodes.get(id)
+    if (node !== undefined) this.#judge.forget(node)
     const peer = this.#peers.get(id)
     if (peer === undefined) return
     this.#peers.delete(id)

@@ -1,23 +1,16 @@
 /**
  * Plans trees: a parent for each stripe (`stripe-forest.ts`), and a few extra neighbours for the runs that the trees do not bring.
  *
- * A peer that loses its parent, or to which a stripe comes late, gets another one. `reported` names the peers that cannot carry their load.
+ * A peer that loses its parent, or to which a stripe comes late, gets another one.
  * docs/specs/02-swarm.md §6.
  */
 import type { AnnounceMessage, PeerAddress, PlanMessage } from '../frames.ts'
 import { siteOf } from './sites.ts'
 import { StripeForest, type ForestNode } from './stripe-forest.ts'
 import type { TrackedPeer, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
-import { TreeLag } from './tree-lag.ts'
 
-/** A peer is at fault after this many complaints that each follow the last within `COMPLAINT_PAUSES` pauses. */
-const MAX_COMPLAINTS = 3
-const COMPLAINT_PAUSES = 4
 /** Limit for the peers that are moved down in one stripe at a time, to make way for a peer that multicast reaches. */
 const MAX_UNCOVERED_MOVES = 8
-/** A child is far behind if it has less than this share of its parent's bytes, apart from the runs that a child always lags. */
-const FAR_BEHIND_SHARE = 0.5
-const LAG_RUNS = 9
 /** The most recent children of the origin that are named to a new one. */
 const MAX_ROOTS = 6
 
@@ -28,14 +21,10 @@ interface Member {
   readonly extra: Set<string>
   /** By stripe: when it last got another parent for a complaint, ms. */
   readonly movedAt: number[]
-  /** The recent complaints that it has made or caused, and the time of the last one, ms. */
-  complaints: number
-  complainedAt: number
 }
 
 export class TreePlan {
   readonly forest: StripeForest
-  readonly lag: TreeLag
   readonly #options: TrackerOptions
   readonly #limits: TrackerLimits
   readonly #members: Map<string, Member> = new Map()
@@ -52,13 +41,12 @@ export class TreePlan {
     const { originId, runBytes } = options
     const originZone = this.#zoneOf(options.originAddress, options.originZone)
     this.forest = new StripeForest({ originId, originZone, stripes: limits.stripes, slackBytes: 64 * runBytes })
-    this.lag = new TreeLag(runBytes, limits.ratePeriodMs)
   }
 
   add({ id, address, zone, haveBytes, isComplete }: TrackedPeer): void {
     const node = this.forest.add(id, this.#zoneOf(address, zone), haveBytes, isComplete)
     const movedAt = new Array<number>(this.#limits.stripes).fill(-Infinity)
-    const member: Member = { node, address, extra: new Set(), movedAt, complaints: 0, complainedAt: -Infinity }
+    const member: Member = { node, address, extra: new Set(), movedAt }
     this.#members.set(id, member)
     this.#giveNeighbours(member)
     this.#named.push(node)
@@ -68,7 +56,6 @@ export class TreePlan {
     this.#uncovered.delete(this.#members.get(id)!.node)
     this.#members.delete(id)
     this.forest.remove(id)
-    this.lag.forget(id)
     this.#unname(id)
   }
 
@@ -86,32 +73,20 @@ export class TreePlan {
     if (leaves + 1 <= Math.max(1, this.#limits.maxSlowShare * this.forest.nodes.size)) this.forest.markWeak(node)
   }
 
-  /** Takes a peer's announcement, and returns the peers that cannot carry their load. */
+  /** Takes a peer's announcement, and returns the parents that it leaves because their stripes come late. */
   reported(id: string, { haveBytes, isComplete, lateStripes, lostPeers, slowPeers }: AnnounceMessage, now: number): ForestNode[] {
     const member = this.#members.get(id)!
     const { node } = member
     node.haveBytes = haveBytes
     node.lateStripes = lateStripes
     if (isComplete) this.forest.markComplete(node)
-    for (const lost of lostPeers) {
+    // A parent that is named as slow stays until the judge has decided, which takes a second report.
+    const isJudged = (parent: string = ''): boolean => slowPeers.includes(parent)
+    for (const lost of lostPeers.filter((one) => !isJudged(one))) {
       if (member.extra.delete(lost)) this.#giveNeighbours(member)
       for (const [stripe, parent] of node.parents.entries()) if (parent?.id === lost) this.forest.reparent(node, stripe)
     }
-    const isOverloaded = slowPeers.includes(id)
-    for (const children of node.children)
-      for (const child of children) if (isOverloaded || slowPeers.includes(child.id)) this.lag.noteBacklog(child.id)
-    const isBehind = this.lag.isFallingBehind(id, haveBytes, node.isComplete, now)
-    const blamed = lateStripes.flatMap((stripe) => this.#late(member, stripe, now))
-    const isLive = this.#options.isLive === true
-    if (this.lag.isUnsteady(now) && !isLive) return isBehind ? [node] : []
-    return isBehind || (isOverloaded && (isLive || !this.#isBurst(node))) ? [node, ...blamed] : blamed
-  }
-
-  /** Whether a peer's overload may be a burst of a strong origin, with which the trees keep up all the same. */
-  #isBurst({ parents, children, haveBytes }: ForestNode): boolean {
-    const isHeldUp = (child: ForestNode): boolean =>
-      child.haveBytes + LAG_RUNS * this.#options.runBytes < FAR_BEHIND_SHARE * haveBytes || this.lag.hasSlowedDown(child.id)
-    return parents.includes(this.forest.origin) && !children.some((some) => [...some].some(isHeldUp))
+    return node.isSlow ? [] : lateStripes.flatMap((stripe) => (isJudged(node.parents[stripe]?.id) ? [] : this.#late(member, stripe, now)))
   }
 
   /**
@@ -136,7 +111,7 @@ export class TreePlan {
 
   /** The plans that have changed since the last call. */
   takePlans(): TrackerOutput[] {
-    return this.forest.takeChanged().map((node) => ({ type: 'plan', to: node.id, message: this.#planOf(node) }))
+    return this.forest.takeChanged().map((node) => ({ type: 'plan', to: node.id, message: this.#planOf(node), ...(!node.canPassOn && { rank: 1 }) }))
   }
 
   #planOf(node: ForestNode): PlanMessage {
@@ -164,7 +139,7 @@ export class TreePlan {
     return this.#options.isLive === true ? zone : siteOf(address, zone)
   }
 
-  /** Gives the peer another parent. Either end may be at fault. The faulty one will also be part of the next complaints. */
+  /** Gives the peer another parent. Returns the last one, if that is to blame. */
   #late({ node, movedAt }: Member, stripe: number, now: number): ForestNode[] {
     const parent = node.parents[stripe]
     const { reparentPauseMs } = this.#limits
@@ -173,12 +148,7 @@ export class TreePlan {
       return []
     movedAt[stripe] = now
     this.forest.reparent(node, stripe)
-    return [node, parent].filter(({ id }) => {
-      const end = this.#members.get(id)!
-      end.complaints = now - end.complainedAt > COMPLAINT_PAUSES * reparentPauseMs ? 1 : end.complaints + 1
-      end.complainedAt = now
-      return end.complaints >= MAX_COMPLAINTS
-    })
+    return [parent]
   }
 
   #unname(id: string): void {

@@ -1,23 +1,16 @@
 /**
- * Finds the parent that holds up an outbound peer, by comparing the peer's stripes over a period. docs/specs/22-outbound.md §6.
+ * Finds the parent that holds up a peer, by comparing the peer's stripes over a period. docs/specs/02-swarm.md §5.
  *
  * A failing machine starves one stripe of its whole subtree, and only its own children should name it. A parent further down passes on
  * all that it has of the stripe, and still gains the other stripe. So a parent is to blame if it is not connected, or keeps runs back, or
  * gains little itself. A slow line or a slow downlink here slows both stripes alike, and blames nobody.
  */
+import { PERIOD_RUNS, PERIODS, STARVED_SHARE, THIN_SHARE } from '../judging/measures.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
 
 /** A period lasts at least this long, and until one stripe has brought `PERIOD_RUNS`. */
 const PERIOD_MS = 700
-const PERIOD_RUNS = 16
-/** A stripe is starved if it brings less than this share of the best one. */
-const STARVED_SHARE = 0.25
-/** A stripe below this share counts only after `THIN_PERIODS` in a row, because full links are shared unevenly for a while. */
-const THIN_SHARE = 0.6
-const THIN_PERIODS = 4
-/** A parent counts as unreachable if its dial takes this much longer than the other parent's. */
-const DIAL_LAG_MS = 600
 
 /** A stripe in the current period. */
 interface Tally {
@@ -52,12 +45,12 @@ export class FailingParents {
     this.#halfConnectedAt = Infinity
   }
 
-  /** The parents that are unreachable, or have failed in a period since the last call. */
+  /** The parents that have failed in a period since the last call, or whose dial takes a period longer than the other parent's. */
   take(now: number): string[] {
     const { parents, neighbours, isDone } = this.#state
     const absent = parents.flatMap((id) => (isDone || id === undefined || neighbours.has(id) ? [] : id))
     this.#halfConnectedAt = absent.length === 1 ? Math.min(now, this.#halfConnectedAt) : Infinity
-    return [...this.#failing.splice(0), ...(now - this.#halfConnectedAt >= DIAL_LAG_MS ? absent : [])]
+    return [...this.#failing.splice(0), ...(now - this.#halfConnectedAt >= PERIOD_MS ? absent : [])]
   }
 
   /** Chunks came from a neighbour. Returns whether a period has ended in which a parent failed. */
@@ -98,7 +91,7 @@ export class FailingParents {
     const tally = this.#tallies[stripe]!
     const isThin = tally.chunks < THIN_SHARE * bestChunks && this.#isParentsFault(stripe, bestChunks)
     tally.thinPeriods = isThin ? tally.thinPeriods + 1 : 0
-    return isThin && (tally.chunks < STARVED_SHARE * bestChunks || tally.thinPeriods >= THIN_PERIODS)
+    return isThin && (tally.chunks < STARVED_SHARE * bestChunks || tally.thinPeriods > PERIODS)
   }
 
   #isParentsFault(stripe: number, bestChunks: number): boolean {

@@ -10,12 +10,11 @@
  *
  * `tree-fetching.ts` acts on late runs, and handles the runs that have no parent.
  */
+import { TAIL_RUNS } from '../judging/measures.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
 
 const MAX_LATE_MS = 5000
-/** The stream counts as over once one of this many last runs has arrived. */
-const TAIL_RUNS = 32
 /** A parent has stalled if it has a missing run but sends nothing of the stripe for this long, ms. */
 const STALL_MS = 1500
 /** A parent has forgotten its runs when its stripe is quiet for this many usual gaps, or for `maxQuietMs` if that is less. */

@@ -73,14 +73,15 @@ export class TreeFetching implements Fetching {
     const state = this.#state
     if (state.parents.length === 0 || this.#withheld.has(run)) return false
     const stripe = state.stripeOf(run)
-    if (state.parentOf(stripe) !== undefined) return true
+    const parent = state.parentOf(stripe)
+    if (parent !== undefined) return now - parent.silentSince < PLAN_GRACE_MS
     // The parent is being dialled or was just lost. There will be one in a moment.
     return state.isTrackerUp && state.parents[stripe] !== undefined && now - this.lateness.changedAt(stripe) < PLAN_GRACE_MS
   }
 
   hasUncovered(): boolean {
     if (this.#withheld.size > 0 || this.#state.parents.length === 0) return true
-    for (let stripe = 0; stripe < this.#state.stripes; stripe++) if (this.#state.parentOf(stripe) === undefined) return true
+    for (let stripe = 0; stripe < this.#state.stripes; stripe++) if (this.#state.parentOf(stripe)?.silentSince !== Infinity) return true
     return false
   }
 

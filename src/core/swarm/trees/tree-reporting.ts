@@ -1,4 +1,5 @@
 /** Reporting in trees: neighbours that make requests hear of new chunks early, and the tracker hears which peers hold up a tree. */
+import { THIN_SHARE } from '../judging/measures.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
 import type { Reporting } from '../strategy.ts'
@@ -12,13 +13,11 @@ const SLOW_CHILD_RUNS = 6
 export const SLOW_CHILD_MS = 150
 /** The period over which a peer checks whether it keeps up with sending to its children, ms. */
 const LOAD_PERIOD_MS = 500
-/** A peer is overloaded when more than this share of the runs queued for its children in a period stays unsent. */
-const OVERLOAD_SHARE = 0.5
 
 export class TreeReporting implements Reporting {
   readonly #state: PeerState
   readonly #lateness: Lateness
-  /** Only an outbound peer judges its parents. */
+  /** The stripes of a live content differ with its source, so only an outbound peer compares them. */
   readonly #failingParents: FailingParents | undefined
   #loadCheckedAt: number
   #isOverloaded = false
@@ -28,7 +27,7 @@ export class TreeReporting implements Reporting {
   constructor(state: PeerState, lateness: Lateness, now: number) {
     this.#state = state
     this.#lateness = lateness
-    this.#failingParents = state.isOutbound ? new FailingParents(state) : undefined
+    this.#failingParents = state.isOutbound || state.options.isLive !== true ? new FailingParents(state) : undefined
     this.#loadCheckedAt = now
   }
 
@@ -57,10 +56,17 @@ export class TreeReporting implements Reporting {
     this.#failingParents?.reset()
   }
 
+  /** A parent that fails is named as slow, and its stripe as late. Without the stripe, the name could mean a child. */
   report(now: number): ReturnType<Reporting['report']> {
-    const { isDone, heldFrom } = this.#state
-    const lateStripes = isDone || heldFrom < Infinity ? [] : this.#lateness.lateStripes()
-    return { lateStripes, slowPeers: this.#failingParents?.take(now) ?? this.#slowPeers(now) }
+    const { isDone, isOutbound, heldFrom, neighbours, parents } = this.#state
+    const isFetching = !isDone && heldFrom === Infinity
+    const silent = parents.flatMap((id = '') => ((neighbours.get(id)?.silentSince ?? Infinity) <= now ? id : []))
+    // Only in an outbound site does a slow dial count. Elsewhere it is mostly due to a busy start, and other neighbours fill the gap.
+    const failing = [...(this.#failingParents?.take(now) ?? []).filter((id) => isOutbound || neighbours.has(id)), ...silent]
+    const late = isFetching ? this.#lateness.lateStripes() : []
+    if (isOutbound) return { lateStripes: late, slowPeers: failing }
+    const lateStripes = [...parents.keys()].filter((stripe) => late.includes(stripe) || (isFetching && failing.includes(parents[stripe]!)))
+    return { lateStripes, slowPeers: [...new Set([...(isFetching ? failing : silent), ...this.#slowPeers(now)])] }
   }
 
   /**
@@ -69,8 +75,6 @@ export class TreeReporting implements Reporting {
    */
   #slowPeers(now: number): string[] {
     let least = Infinity
-    let waiting = 0
-    let pushed = 0
     const children: Neighbour[] = []
     for (const neighbour of this.#state.neighbours.values()) {
       // The line of an outbound site says nothing about the trees.
@@ -79,12 +83,10 @@ export class TreeReporting implements Reporting {
       if (neighbour.hasFresh() && neighbour.fresh[neighbour.freshHead]! >= neighbour.clearTo) continue
       children.push(neighbour)
       least = Math.min(least, neighbour.freshCount())
-      waiting += neighbour.freshCount()
-      pushed += neighbour.freshPushed
     }
     if (now - this.#loadCheckedAt > LOAD_PERIOD_MS * this.#state.pace.slowness) {
-      const before = children.reduce((sum, child) => sum + child.freshWaitingBefore, 0)
-      this.#isOverloaded = children.length > 1 && least >= SLOW_CHILD_RUNS && waiting - before > OVERLOAD_SHARE * pushed
+      const pilesUp = (child: Neighbour): boolean => child.freshCount() - child.freshWaitingBefore > (1 - THIN_SHARE) * child.freshPushed
+      this.#isOverloaded = children.length > 1 && least >= SLOW_CHILD_RUNS && children.every(pilesUp)
       this.#loadCheckedAt = now
       for (const child of children) {
         child.freshWaitingBefore = child.freshCount()

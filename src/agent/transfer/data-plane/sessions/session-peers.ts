@@ -188,6 +188,8 @@ export class SessionPeers {
         if (link !== undefined) host.pump.offer(link, this.#session)
         return
       }
+      case 'ping':
+        return void this.#ping(output.to)
       case 'connect':
         return void this.#connect(output.id, output.address)
       case 'misbehaved': {
@@ -210,6 +212,13 @@ export class SessionPeers {
     const link = await this.#session.host.dial(address, this.#names.get(address), isOptional)
     this.#names.set(address, link.name)
     return link
+  }
+
+  async #ping(id: string): Promise<void> {
+    const link = this.#links.get(id)
+    // While this node does not read, as under a download limit, the pause is its own.
+    const heard = await (link?.socket.isPaused() === true ? link : link?.answers())
+    if (heard !== undefined && !this.#session.isEnded) this.#session.handle({ type: 'heard', from: id })
   }
 
   async #connect(id: string, address: string): Promise<void> {
@@ -248,6 +257,7 @@ export class SessionPeers {
       cpuWaitMs,
       haveBytes,
       isHeldUp: (isHeldUp || readAhead.isWaiting) && uploadBytesPerSec === Infinity,
+      isYielding: session.yielding !== undefined,
       sentBytes,
       uplinkBytes: host.pump.sentBytes,
     }

@@ -157,6 +157,7 @@ export class Session implements SessionState {
         content: view,
         isOrigin,
         canReuse: (host.store().count > 1 || stored.present !== undefined) && !isOrigin && !view.isLive,
+        canPing: true,
         isLive: view.isLive,
         pathMs: (id) => this.peers.pathMs(id),
         random: new Random(`${name} ${swarmId}`),

@@ -10,6 +10,7 @@ import type { ReadAhead } from './read-ahead.ts'
 import type { Arrivals } from './arrivals.ts'
 import type { NodeParts } from '../node-parts.ts'
 import type { Pump, PumpedSession } from '../rates/pump.ts'
+import type { Yielding } from '../../../../core/lib/priority.ts'
 import type { PeerBytes } from '../meters/peer-bytes.ts'
 import type { MulticastSession } from '../multicast/multicast-hosts.ts'
 
@@ -39,6 +40,7 @@ export interface SessionState extends Omit<MulticastSession, 'host' | 'peers' | 
   readonly lanes: SessionLanes
   readonly multicast: ContentMulticast | undefined
   readonly arrivals: Arrivals
+  readonly yielding: Yielding | undefined
   readonly isEnded: boolean
   readonly isFinished: boolean
   fail(error: unknown): void

@@ -2,13 +2,11 @@
  * Tells when some peers have much that others still lack, as in a repeated delivery. In trees a peer gets a stripe from one parent, however
  * slow that is and however many others could send it. docs/specs/02-swarm.md §6.
  */
-import type { TrackedPeer } from './tracker-types.ts'
+import type { ForestNode } from '../planning/stripe-forest.ts'
+import { PERIODS, TAIL_RUNS } from './measures.ts'
 
-/** A head start counts if it has more runs than this. Smaller ones occur at the end of every transfer. */
-const AHEAD_RUNS = 32
 /** A peer that closes this share of its gap in `PERIODS` periods will catch up before a mesh would pay. */
 const CLOSED_SHARE = 1 / 4
-const PERIODS = 3
 
 export class HeadStarts {
   readonly #aheadBytes: number
@@ -18,14 +16,14 @@ export class HeadStarts {
   readonly #behind: Map<string, { readonly at: number; readonly bytes: number }> = new Map()
 
   constructor(runBytes: number) {
-    this.#aheadBytes = AHEAD_RUNS * runBytes
+    this.#aheadBytes = TAIL_RUNS * runBytes
   }
 
   /**
    * Notes a peer's progress, and returns whether it stays far behind such a peer. `sentBytes` are those of the origin, and `periodMs` is
    * that of `TreeLag`, which is long on long paths.
    */
-  isBehind({ id, haveBytes, isComplete }: TrackedPeer, sentBytes: number, periodMs: number, now: number): boolean {
+  isBehind({ id, haveBytes, isComplete }: ForestNode, sentBytes: number, periodMs: number, now: number): boolean {
     if (isComplete || haveBytes > sentBytes) this.#sourceBytes = Math.max(this.#sourceBytes, isComplete ? haveBytes : haveBytes / 2)
     const last = this.#behind.get(id)
     if (haveBytes + this.#aheadBytes >= this.#sourceBytes || now - (last?.at ?? -Infinity) < PERIODS * periodMs) return false

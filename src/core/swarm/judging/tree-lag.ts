@@ -1,28 +1,19 @@
 /**
- * Tells when the trees cannot carry a content at the origin's pace.
+ * Compares each peer's progress in the trees with the leader's, for the judge.
  *
  * On equal links every peer is a fixed time behind the first one, however deep it stands. Behind a link that is too slow, that lag keeps
- * growing. The cause need not be known: a slow downlink, a thin uplink and a shared link all look like this. docs/specs/02-swarm.md §6.
+ * growing. A slow downlink, a thin uplink above the peer and a shared link all look like this. docs/specs/02-swarm.md §6.
  */
-import type { OriginLoad } from './tracker-types.ts'
+import type { ForestNode } from '../planning/stripe-forest.ts'
+import type { OriginLoad } from '../planning/tracker-types.ts'
+import { KEEPING_UP, PERIOD_RUNS, PERIODS, SETTLING_MS, THIN_SHARE } from './measures.ts'
 
-/** A peer falls behind if it gains less than this share of what the leader gains, in `PERIODS` periods in a row. */
-const KEEPING_UP = 0.8
-const PERIODS = 3
-/** Each `HELD_MS` that the trees have lasted adds `PERIODS` more, up to `MAX_TIMES` as many in all. */
-const HELD_MS = 1500
+/** Each `SETTLING_MS` that the trees have lasted adds `PERIODS` to a verdict, up to this many times as many in all. */
 const MAX_TIMES = 4
-/** A peer whose rate has grown by this factor may still be speeding up. Its period then counts neither for it nor against it. */
-const SPEEDING_UP = 1.25
-/** A peer has slowed down if its last period had less than this share of its average rate. */
-const SLOWED_DOWN = 0.75
 /** A period's weight is multiplied by this if the peer gains less than half, and if a parent has a backlog for it. */
 const BAD_PERIOD = 1.75
-/** A period lasts until the leader has gained this many runs, so that a single run does not decide. */
-const PERIOD_RUNS = 16
-/** It also lasts as long as the first run took, up to this limit, ms. */
+/** A period lasts at least as long as the first run took, up to this limit, ms. */
 const MAX_PERIOD_MS = 3000
-const LONG_PERIOD_MS = 1500
 /** Below this rate a transfer takes little CPU, bytes per ms. */
 const FAST_RATE = 6000
 /** Timers run about 1 ms late on a machine with free cores. Above these delays it is short of CPU, or starved of it. */
@@ -31,16 +22,20 @@ const STARVED_WAIT_MS = 100
 /** A shortage counts for this long, because the origin has nothing left to send before the last peers have it all. */
 const SHORTAGE_MS = 5000
 
-interface Progress {
-  /** The start of the current period, with the peer's bytes and the leader's. */
-  at: number
+/** A moment, by the clock and by the leader's progress. */
+export interface Mark {
+  readonly at: number
+  readonly leaderBytes: number
+}
+
+/** The start of a peer's current period. */
+interface Progress extends Mark {
   bytes: number
-  leaderBytes: number
   /** Its rate in the period before, bytes per ms. */
   rate: number
   slowPeriods: number
-  /** A parent has reported a backlog for it in this period. */
-  hasBacklog: boolean
+  goodPeriods: number
+  share: number
 }
 
 export class TreeLag {
@@ -55,7 +50,7 @@ export class TreeLag {
   #leaderRate = 0
   #originBytes = 0
   /** The origin's sent bytes. A peer that has more has found them on its own disk, and they do not count for the lead. */
-  #sentBytes = Infinity
+  sentBytes: number = Infinity
   /** When the origin was last short of CPU, and when it was last starved of it, ms. */
   #shortAt = -Infinity
   #starvedAt = -Infinity
@@ -72,14 +67,17 @@ export class TreeLag {
   }
 
   /** Notes the progress of a peer, and returns whether it keeps falling behind. */
-  isFallingBehind(id: string, bytes: number, isComplete: boolean, now: number): boolean {
+  isFallingBehind({ id, haveBytes: bytes, isComplete }: ForestNode, hasBacklog: boolean, now: number): boolean {
     const last = this.#peers.get(id)
     if (isComplete) {
       if (last !== undefined && last.bytes > 0) this.#end ??= { at: now, bytes: this.#lead(bytes, now) }
+      this.forget(id)
       return false
     }
     const leaderBytes = this.#lead(bytes, now)
     let slowPeriods = 0
+    let goodPeriods = 0
+    let share = bytes / Math.max(1, leaderBytes)
     const gain = bytes - (last?.bytes ?? bytes)
     const rate = last === undefined || now === last.at ? 0 : gain / (now - last.at)
     // The first runs of a peer come when the trees above it have filled.
@@ -87,14 +85,16 @@ export class TreeLag {
       const leaderGain = leaderBytes - last.leaderBytes
       if (now - last.at < this.#periodMs) return false
       if (leaderGain < PERIOD_RUNS * this.#runBytes) return this.#holdsUpLeader(bytes, gain, now - last.at)
-      // One run more than before may be chance.
-      const isSpeedingUp = gain - this.#runBytes > SPEEDING_UP * last.rate * (now - last.at)
+      // The period of a peer that is still speeding up counts neither way. One run more than before may be chance.
+      const isSpeedingUp = KEEPING_UP * (gain - this.#runBytes) > last.rate * (now - last.at)
       const isBad = 2 * gain < leaderGain
-      const weight = isSpeedingUp && (!isBad || this.isUnsteady(now)) ? 0 : (last.hasBacklog ? BAD_PERIOD : 1) * (isBad ? BAD_PERIOD : 1)
+      const weight = isSpeedingUp && (!isBad || this.isUnsteady(now)) ? 0 : (hasBacklog ? BAD_PERIOD : 1) * (isBad ? BAD_PERIOD : 1)
       if (bytes < leaderBytes && gain < KEEPING_UP * leaderGain) slowPeriods = last.slowPeriods + weight
+      share = gain / leaderGain
+      if (share >= THIN_SHARE) goodPeriods = last.goodPeriods + 1
     }
-    this.#peers.set(id, { at: now, bytes, leaderBytes, rate, slowPeriods, hasBacklog: false })
-    const times = this.isUnsteady(now) ? MAX_TIMES : 1 + Math.floor((now - this.#firstAt) / (HELD_MS + this.#periodMs))
+    this.#peers.set(id, { at: now, bytes, leaderBytes, rate, slowPeriods, goodPeriods, share })
+    const times = this.isUnsteady(now) ? MAX_TIMES : 1 + Math.floor((now - this.#firstAt) / (SETTLING_MS + this.#periodMs))
     return slowPeriods >= PERIODS * Math.min(MAX_TIMES, times)
   }
 
@@ -102,28 +102,60 @@ export class TreeLag {
   #holdsUpLeader(bytes: number, gain: number, waitedMs: number): boolean {
     const periodBytes = PERIOD_RUNS * this.#runBytes
     const isFarBehind = 2 * bytes + periodBytes < this.#leaderBytes && this.#leaderBytes + periodBytes < this.#originBytes
-    return isFarBehind && waitedMs > HELD_MS + this.#periodMs && this.#leaderRate * waitedMs > 2 * Math.max(periodBytes, gain)
+    return isFarBehind && waitedMs > SETTLING_MS + this.#periodMs && this.#leaderRate * waitedMs > 2 * Math.max(periodBytes, gain)
   }
 
-  /** Whether a peer gains much less than it used to. That also shows a slow link at the top of a tree, which holds up the leader too. */
-  hasSlowedDown(id: string): boolean {
-    const last = this.#peers.get(id)
-    return (
-      last !== undefined && last.rate > 0 && last.rate * (last.at - this.#firstAt) < SLOWED_DOWN * Math.min(last.bytes, this.#sentBytes)
-    )
+  /** A peer's gain over the leader's, in its last period; before that, since the start. */
+  shareOf(id: string): number {
+    return this.#peers.get(id)?.share ?? 1
+  }
+
+  /** Whether a peer's last period counts against it. */
+  isLagging(id: string): boolean {
+    return (this.#peers.get(id)?.slowPeriods ?? 0) > 0
+  }
+
+  /** Whether a peer was just pardoned, or gains much more than the leader. */
+  isCatchingUp(id: string): boolean {
+    return (this.#peers.get(id)?.slowPeriods ?? 0) < 0 || KEEPING_UP * this.shareOf(id) > 1
+  }
+
+  /** Whether a peer has got enough in so many periods in a row. A leaf without a slot cannot get the full rate. */
+  hasKeptUp(id: string, periods: number): boolean {
+    return (this.#peers.get(id)?.goodPeriods ?? 0) >= periods
+  }
+
+  /** Whether a peer has less than half of another's bytes, apart from the runs that a child always lags. */
+  isFarBehind(peer: ForestNode, other: ForestNode): boolean {
+    return 2 * peer.haveBytes + PERIOD_RUNS * this.#runBytes < other.haveBytes
+  }
+
+  /** Clears a peer's record. Its present period does not count either. */
+  pardon(id: string): void {
+    const progress = this.#peers.get(id)
+    if (progress !== undefined) Object.assign(progress, { slowPeriods: -BAD_PERIOD, goodPeriods: 0 })
+  }
+
+  mark(now: number): Mark {
+    return { at: now, leaderBytes: this.#leaderBytes }
+  }
+
+  /** Whether a moment lies within the last few periods. */
+  isRecent({ at, leaderBytes }: Mark, now: number): boolean {
+    return now - at < SETTLING_MS || this.#leaderBytes - leaderBytes < PERIODS * PERIOD_RUNS * this.#runBytes
   }
 
   /** Notes a peer's bytes, and returns the leader's. */
   #lead(bytes: number, now: number): number {
     this.#startedAt ??= now
     // On long paths the first run takes several round trips, and so does each step of the growing windows.
-    if (this.#leaderBytes === 0 && Math.min(bytes, this.#sentBytes) > 0)
+    if (this.#leaderBytes === 0 && Math.min(bytes, this.sentBytes) > 0)
       this.#periodMs = Math.max(this.#periodMs, Math.min(MAX_PERIOD_MS, now - this.#startedAt))
     if (this.#leaderBytes === 0) this.#firstAt = now
-    this.#leaderRate = Math.max(this.#leaderRate, this.#leaderBytes / Math.max(HELD_MS, now - this.#firstAt))
+    this.#leaderRate = Math.max(this.#leaderRate, this.#leaderBytes / Math.max(SETTLING_MS, now - this.#firstAt))
     const end = this.#end
     const goneOnBytes = end === undefined ? 0 : (end.bytes * (now - this.#firstAt)) / Math.max(this.#periodMs, end.at - this.#firstAt)
-    return (this.#leaderBytes = Math.max(this.#leaderBytes, Math.min(bytes, this.#sentBytes), goneOnBytes))
+    return (this.#leaderBytes = Math.max(this.#leaderBytes, Math.min(bytes, this.sentBytes), goneOnBytes))
   }
 
   /**
@@ -132,7 +164,7 @@ export class TreeLag {
    */
   isUnsteady(now: number): boolean {
     const isFast = this.#leaderBytes > FAST_RATE * (now - this.#firstAt)
-    return this.#periodMs > LONG_PERIOD_MS || (isFast && now - this.#shortAt < SHORTAGE_MS)
+    return this.#periodMs > SETTLING_MS || (isFast && now - this.#shortAt < SHORTAGE_MS)
   }
 
   /** Whether the origin's machine is so overloaded that no measurement says anything about the links. */
@@ -142,15 +174,9 @@ export class TreeLag {
 
   note({ cpuWaitMs, haveBytes, sentBytes }: OriginLoad, now: number): void {
     this.#originBytes = haveBytes
-    this.#sentBytes = sentBytes
+    this.sentBytes = sentBytes
     if (cpuWaitMs > SHORT_WAIT_MS) this.#shortAt = now
     if (cpuWaitMs > STARVED_WAIT_MS) this.#starvedAt = now
-  }
-
-  /** A parent says that runs pile up for the peer. */
-  noteBacklog(id: string): void {
-    const progress = this.#peers.get(id)
-    if (progress !== undefined) progress.hasBacklog = true
   }
 
   forget(id: string): void {

@@ -5,8 +5,8 @@
  * links have no queue, and sends it a burst of padding. If that passes faster than all that the origin sends, both ends have room.
  * docs/specs/02-swarm.md §6.
  */
-import type { ForestNode, StripeForest } from './stripe-forest.ts'
-import type { OriginLoad, Probe } from './tracker-types.ts'
+import type { ForestNode, StripeForest } from '../planning/stripe-forest.ts'
+import type { OriginLoad, Probe } from '../planning/tracker-types.ts'
 
 /** The origin's rate is that of the last period of at least this length, or its average over all periods if that is more. */
 const PERIOD_MS = 400
@@ -58,6 +58,12 @@ export class TreeProbes {
     this.#marks = isHeldUp ? [...marks.slice(0, 1), { at: now, bytes: uplinkBytes }] : []
   }
 
+  /** The trees have changed, so the origin's rate is measured anew, and a burst under way proves nothing. */
+  restart(): void {
+    this.#marks = []
+    this.#rate = 0
+  }
+
   /** The probe to send now, if any. */
   next(now: number): Probe | undefined {
     const rate = this.#rate
@@ -85,7 +91,7 @@ export class TreeProbes {
       if (tookMs <= QUICK_TIMES * this.#quickestMs + 1) this.#due = { to: id, tripMs: tookMs }
     }
     if (open.inTimeMs > 0 || ++this.#emptyProbes % ROUND_PROBES === 0) this.#nextAt = now + PERIOD_MS
-    return canTakeMore && tookMs < open.inTimeMs
+    return canTakeMore && this.isHeldUp && tookMs < open.inTimeMs
   }
 
   #nextPeer(): string | undefined {

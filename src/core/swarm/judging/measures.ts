@@ -1,0 +1,16 @@
+/** The scale on which peers and their tracker compare progress: a stripe with the best stripe, and a peer with the leader. */
+
+/** A period lasts until the better side has gained this many runs, so that a single run does not decide. */
+export const PERIOD_RUNS = 16
+/** Full links are shared unevenly for a while, so a small difference must last for this many periods. */
+export const PERIODS = 3
+/** The worse side keeps up with this share of the better side's gain. Smaller differences are chance. */
+export const KEEPING_UP = 0.8
+/** Below this share it is thin, as a peer is that gets only one of its two stripes. */
+export const THIN_SHARE = 0.6
+/** Below this share it is starved, which no uneven sharing explains. */
+export const STARVED_SHARE = 0.25
+/** At the end of every transfer, peers are up to this many runs apart. */
+export const TAIL_RUNS = 32
+/** Trees on short paths settle within this time after a change, so a report is remembered at least as long, ms. */
+export const SETTLING_MS = 1500
