@@ -1,4 +1,5 @@
 /** `polycast deliveries`: the commands that look at deliveries. */
+import { yieldingText } from '../../core/lib/yielding-words.ts'
 import type { DeliveryMember, TransferInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { Context } from '../client/context.ts'
 import { noticeLine, receiptLines, rolloutLine, stateText, summary, warningLines } from './delivery-view.ts'
@@ -13,6 +14,7 @@ export async function listDeliveries(context: Context, options: { readonly here?
   // An agent of an earlier version does not list transfers.
   const { deliveries, transfers = [] } = await listOf(context, options.here === true ? 'node' : 'cluster')
   if (context.isJson) return context.printJson({ deliveries, transfers })
+  const hasPriorities = deliveries.some(({ priority }) => priority !== undefined)
   const rows = deliveries.map((delivery) => [
     delivery.id,
     stateText(delivery),
@@ -22,14 +24,16 @@ export async function listDeliveries(context: Context, options: { readonly here?
     shortSelector(delivery.selector),
     delivery.undoes === undefined ? delivery.source : `undo of ${delivery.undoes}`,
     delivery.orderedBy === undefined ? (delivery.origin ?? '') : `${delivery.origin ?? ''} (token ${delivery.orderedBy})`.trim(),
+    ...(hasPriorities ? [delivery.priority ?? ''] : []),
   ])
-  context.print(formatTable(['DELIVERY', 'STATE', '>DONE', '>SIZE', 'ORDERED', 'TO', 'SOURCE', 'FROM'], rows))
+  const titles = ['DELIVERY', 'STATE', '>DONE', '>SIZE', 'ORDERED', 'TO', 'SOURCE', 'FROM', ...(hasPriorities ? ['PRIORITY'] : [])]
+  context.print(formatTable(titles, rows))
   if (transfers.length > 0) context.print(`\nBeing transferred now:\n${transferTable(transfers)}`)
 }
 
 function transferTable(transfers: readonly TransferInfo[]): string {
-  const rows = transfers.map(({ kind, id, from, name, haveBytes, totalBytes, sentBytesPerSec, receivedBytesPerSec, leftMs }) => [
-    from === undefined ? KINDS[kind] : `${KINDS[kind]}, from ${from}`,
+  const rows = transfers.map(({ kind, id, from, name, haveBytes, totalBytes, sentBytesPerSec, receivedBytesPerSec, leftMs, yielding }) => [
+    `${KINDS[kind]}${from === undefined ? '' : `, from ${from}`}${yielding === undefined ? '' : ', yielding'}`,
     name,
     percent(haveBytes, totalBytes).trim(),
     rateText(receivedBytesPerSec),
@@ -68,6 +72,7 @@ export async function showDelivery(context: Context, given: string | undefined):
     `${printable(what)} to ${printable(shortSelector(delivery.selector))}: ${stateText(delivery)}${priority}${limit}${printable(by + driver)}\n`,
   )
   if (delivery.endedAt === undefined) context.print(rolloutLine(delivery.rollout))
+  if (delivery.yielding !== undefined) context.print(`${printable(yieldingText(delivery.yielding))}\n`)
   // Members that lack the content come first, because the user looks for them.
   const isDone = ({ receipt }: DeliveryMember): number => (receipt?.status === 'done' ? 1 : 0)
   const receiptLine = receiptLines(context.isVerbose, delivery)

@@ -5,6 +5,7 @@ import { explain } from '../client/failure.ts'
 import { compressedText, count, formatBytes, formatDuration, formatRate, formatTime, printable } from '../terminal/formatting.ts'
 import { bar, percent } from '../terminal/live-lines.ts'
 import { namesText } from '../terminal/outcome-view.ts'
+import { YieldingView } from '../terminal/yielding-view.ts'
 import { pathLines, previewSummary } from './preview-view.ts'
 import { TransferPace } from '../../core/lib/transfer-pace.ts'
 
@@ -19,6 +20,7 @@ export class DeliveryView {
   readonly #context: Context
   readonly #members = new Map<string, DeliveryMember>()
   readonly #paces = new Map<string, TransferPace>()
+  readonly #yielding: YieldingView
   #receiptLine: (receipt: Receipt) => string
   /** The last lines about batches and notices, so that each is printed once. */
   #rolloutLine = ''
@@ -28,6 +30,7 @@ export class DeliveryView {
 
   constructor(context: Context) {
     this.#context = context
+    this.#yielding = new YieldingView((text) => context.note(text))
     this.#receiptLine = receiptLines(context.isVerbose)
   }
 
@@ -90,7 +93,8 @@ export class DeliveryView {
     }
   }
 
-  #tellNews({ rollout, notice }: Pick<DeliveryInfo, 'rollout' | 'notice'>): void {
+  #tellNews({ rollout, notice, yielding }: Pick<DeliveryInfo, 'rollout' | 'notice' | 'yielding'>): void {
+    this.#yielding.take(yielding)
     // Batches pass faster than they could be reported. The receipts show them.
     const paused = rollout?.pausedBy === 'operator' ? `polycast: ${rolloutLine(rollout)}` : ''
     // A slow delivery may stand still again and again for the same cause.
@@ -128,7 +132,11 @@ export class DeliveryView {
         const what = STATE_WORDS[member.state] ?? `${formatBytes(member.haveBytes)}${this.#paceText(member.name)}`
         return `  ${printable(member.name).padEnd(width)}  ${bar(member.haveBytes, total)} ${percent(member.haveBytes, total)}  ${what}`
       })
-    return [`${done} of ${count(this.#members.size, 'member')} ended, ${formatBytes(this.#sentBytes)} sent from here`, ...lines]
+    return [
+      `${done} of ${count(this.#members.size, 'member')} ended, ${formatBytes(this.#sentBytes)} sent from here`,
+      ...this.#yielding.lines,
+      ...lines,
+    ]
   }
 }
 

@@ -7,6 +7,7 @@ import type { Context } from '../client/context.ts'
 import { explain, Failure, failure, INTERRUPTED } from '../client/failure.ts'
 import { compressedText, formatBytes, formatDuration, formatRate, printable, shortId } from '../terminal/formatting.ts'
 import { bar, percent } from '../terminal/live-lines.ts'
+import { YieldingView } from '../terminal/yielding-view.ts'
 import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
 import type { PathOutput } from './write-content.ts'
@@ -108,6 +109,7 @@ async function bring(
   { show, follow, absence }: Watcher,
 ): Promise<GetEvent | undefined> {
   const startedAt = performance.now()
+  const yielding = new YieldingView((text) => context.note(text))
   let lastNotice: string | undefined
   // Closing the connection cancels a get. The agent keeps the chunks that arrived.
   const give = (): AsyncIterable<GetEvent> => context.api.lines('POST /v1/gets', { body: order, signal })
@@ -123,11 +125,12 @@ async function bring(
       if (notice !== undefined && notice !== lastNotice && !(context.isJson && show !== undefined))
         context.note(`polycast: ${printable(notice)}\n`)
       lastNotice = notice ?? lastNotice
+      if (!context.isJson) yielding.take(event.yielding)
       // An older agent does not name the arriving content, and has no notices.
       const id = event.arrivingId ?? (notice === undefined && CONTENT_ID.test(order.source) ? order.source : undefined)
       if (id !== undefined) follow?.(id)
       // Progress would mix with a content that is written to the terminal.
-      if (show !== undefined || !process.stdout.isTTY) showProgress(context, event, performance.now() - startedAt)
+      if (show !== undefined || !process.stdout.isTTY) showProgress(context, event, performance.now() - startedAt, yielding.lines)
     }
     if (context.isJson && show !== undefined) context.printJson(show(event))
   }
@@ -190,12 +193,14 @@ function showProgress(
   { live }: Context,
   { haveBytes, totalBytes, receivedBytes, peers }: Extract<GetEvent, { event: 'progress' }>,
   ms: number,
+  moreLines: readonly string[],
 ): void {
   live.draw(() => {
     const total = totalBytes === undefined ? '' : ` of ${formatBytes(totalBytes)}`
     const from = peers === 0 ? '' : `, ${peers} ${peers === 1 ? 'peer' : 'peers'}`
     return [
       `${bar(haveBytes, totalBytes)} ${percent(haveBytes, totalBytes)}  ${formatBytes(haveBytes)}${total}  ${formatRate(receivedBytes, ms)}${from}`,
+      ...moreLines,
     ]
   })
 }

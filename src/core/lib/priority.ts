@@ -4,9 +4,12 @@
 export const PRIORITIES = ['low', 'normal', 'high'] as const
 export type Priority = (typeof PRIORITIES)[number]
 
-/** Why a transfer holds back: for traffic that is not Polycast's, or for a transfer of a higher priority. */
+/** A transfer yields to traffic that is not Polycast's, or to a transfer of a higher priority. */
+export const YIELD_CAUSES = ['traffic', 'priority'] as const
+
+/** Why a transfer holds back. */
 export interface Yielding {
-  readonly to: 'traffic' | 'priority'
+  readonly to: (typeof YIELD_CAUSES)[number]
   /** The rate of that traffic. It is 0 where only a growing delay shows the traffic. */
   readonly bytesPerSec: number
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import * as fc from 'fast-check'
-import { MemoryBudget, type Claim } from './memory-budget.ts'
+import { MemoryBudget, type Claim, type Urgency } from './memory-budget.ts'
 import { Reservation } from './reservation.ts'
 import { budgetThrough, ThreadClaims } from './thread-claims.ts'
 
@@ -11,8 +11,8 @@ const MIB = 2 ** 20
 function setUp() {
   const budget = new MemoryBudget(() => 80)
   const served: string[] = []
-  const ask = (name: string, bytes: number, isFinishing = false): Claim => {
-    const claim = budget.claim(isFinishing)
+  const ask = (name: string, bytes: number, urgency?: Urgency): Claim => {
+    const claim = budget.claim(urgency)
     void claim.waitFor(bytes).then(() => served.push(name))
     return claim
   }
@@ -36,9 +36,17 @@ test('work that finishes a delivery is served before earlier claims', async () =
   const { ask, served } = setUp()
   const first = ask('first', 70)
   ask('fetch', 70)
-  ask('output', 70, true)
+  ask('output', 70, 'finishing')
   first.release()
   assert.equal(await served(), 'first output')
+})
+
+test('high work is served after finishing work and before the rest, where low work keeps its place', async () => {
+  const { ask, served } = setUp()
+  const first = ask('first', 70)
+  for (const urgency of ['low', 'normal', 'high', 'finishing'] as const) ask(urgency, 20, urgency)
+  first.release()
+  assert.equal(await served(), 'first finishing high low normal')
 })
 
 test('a claim for more than the whole budget is served beside a small one', async () => {
@@ -75,21 +83,24 @@ test('the memory of a thread that has ended goes to others, whatever it held or 
 
 test('fuzz: work whose needs grow always ends, and the budget is never exceeded', async () => {
   const steps = fc.array(fc.record({ mib: fc.integer({ min: 0, max: 100 }), turns: fc.nat(3) }), { maxLength: 4 })
-  const property = fc.asyncProperty(fc.array(fc.tuple(steps, fc.boolean()), { maxLength: 20 }), async (works) => {
-    const budget = new MemoryBudget(() => 64 * MIB)
-    const run = async ([needs, isFinishing]: (typeof works)[number]): Promise<void> => {
-      const memory = new Reservation(budget, isFinishing)
-      await memory.run(async () => {
-        for (const { mib, turns } of needs) {
-          await memory.need(mib * MIB)
-          assert.ok(budget.reservedBytes <= 64 * MIB)
-          for (let turn = 0; turn < turns; turn++) await nextTurn()
-        }
-      })
-      memory.release()
-    }
-    await Promise.all(works.map(run))
-    assert.deepEqual([budget.reservedBytes, budget.waiting], [0, 0])
-  })
+  const property = fc.asyncProperty(
+    fc.array(fc.tuple(steps, fc.constantFrom<Urgency>('normal', 'high', 'finishing')), { maxLength: 20 }),
+    async (works) => {
+      const budget = new MemoryBudget(() => 64 * MIB)
+      const run = async ([needs, urgency]: (typeof works)[number]): Promise<void> => {
+        const memory = new Reservation(budget, urgency)
+        await memory.run(async () => {
+          for (const { mib, turns } of needs) {
+            await memory.need(mib * MIB)
+            assert.ok(budget.reservedBytes <= 64 * MIB)
+            for (let turn = 0; turn < turns; turn++) await nextTurn()
+          }
+        })
+        memory.release()
+      }
+      await Promise.all(works.map(run))
+      assert.deepEqual([budget.reservedBytes, budget.waiting], [0, 0])
+    },
+  )
   await fc.assert(property, { seed: 4, numRuns: 200 })
 })

@@ -7,6 +7,7 @@
  *
  * Claims are served in their order. A later one goes ahead only with memory that the first waiting one will not need.
  */
+import type { Priority } from '../../../core/lib/priority.ts'
 import { spareMemoryBytes } from '../process-limits.ts'
 import { unlessAborted } from '../waiting.ts'
 
@@ -20,9 +21,14 @@ export interface Claim {
   release(): void
 }
 
+/**
+ * `finishing` work completes a delivery and so frees memory. It is served first, and `high` work next. `low` work waits in line with the
+ * rest, so that it never starves.
+ */
+export type Urgency = Priority | 'finishing'
+
 export interface Budget {
-  /** Work with `isFinishing` completes a delivery and so frees memory. It is served before all other work. */
-  claim(isFinishing?: boolean): Claim
+  claim(urgency?: Urgency): Claim
 }
 
 interface Entry {
@@ -36,7 +42,7 @@ interface Entry {
 const MAX_SHARE = 7 / 8
 /** The budget's share of the spare memory. The rest is for garbage, and for caches and lists that outlast their work. */
 const BUDGET_SHARE = 3 / 4
-const FINISHING_RANKS = -(2 ** 50)
+const FIRST_RANKS: Readonly<Record<Urgency, number>> = { finishing: -(2 ** 50), high: -(2 ** 49), normal: 0, low: 0 }
 
 export class MemoryBudget implements Budget {
   readonly #capacity: () => number
@@ -62,8 +68,8 @@ export class MemoryBudget implements Budget {
     return this.#queue().length
   }
 
-  claim(isFinishing: boolean = false): Claim {
-    const entry: Entry = { rank: this.#claims++ + (isFinishing ? FINISHING_RANKS : 0), heldBytes: 0 }
+  claim(urgency: Urgency = 'normal'): Claim {
+    const entry: Entry = { rank: this.#claims++ + FIRST_RANKS[urgency], heldBytes: 0 }
     return {
       tryHold: async (bytes) => {
         if (!this.#take(entry, bytes, this.#queue()[0])) return false

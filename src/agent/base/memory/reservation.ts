@@ -1,6 +1,6 @@
 /** Runs work within a claim on the budget of memory, when the work learns its need only as it goes. */
 import { fail } from '../errors.ts'
-import type { Budget, Claim } from './memory-budget.ts'
+import type { Budget, Claim, Urgency } from './memory-budget.ts'
 
 /** Work that needs no more than this is not counted, so a short content never waits behind long ones. */
 export const UNCOUNTED_BYTES: number = 2 * 1024 * 1024
@@ -15,9 +15,8 @@ export class Reservation {
   /** The need for which the present attempt was refused. */
   #refusedBytes: number | undefined
 
-  /** See `Budget.claim`. */
-  constructor(budget: Budget, isFinishing: boolean = false) {
-    this.#claim = budget.claim(isFinishing)
+  constructor(budget: Budget, urgency?: Urgency) {
+    this.#claim = budget.claim(urgency)
   }
 
   /**

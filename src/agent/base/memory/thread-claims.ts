@@ -1,6 +1,6 @@
 /** The claims of a worker thread on the budget of memory. The main thread keeps them, and ends them when the thread is gone. */
 import { unlessAborted } from '../waiting.ts'
-import type { Budget, Claim } from './memory-budget.ts'
+import type { Budget, Claim, Urgency } from './memory-budget.ts'
 
 /** The main thread's end. The worker numbers its claims. */
 export class ThreadClaims {
@@ -13,9 +13,9 @@ export class ThreadClaims {
   }
 
   /** See `Claim`. With `mayWait` it is `waitFor`, and otherwise `tryHold`. */
-  async hold(id: number, bytes: number, { mayWait, isFinishing }: HoldOptions): Promise<boolean> {
+  async hold(id: number, bytes: number, { mayWait, urgency }: HoldOptions): Promise<boolean> {
     if (this.#isClosed) return false
-    const claim = this.#claims.get(id) ?? this.#budget.claim(isFinishing)
+    const claim = this.#claims.get(id) ?? this.#budget.claim(urgency)
     this.#claims.set(id, claim)
     return mayWait ? claim.waitFor(bytes).then(() => true) : claim.tryHold(bytes)
   }
@@ -34,19 +34,19 @@ export class ThreadClaims {
 
 interface HoldOptions {
   readonly mayWait: boolean
-  readonly isFinishing: boolean
+  readonly urgency: Urgency
 }
 
 /** The worker's end. `main` makes the calls to its `ThreadClaims`. A claim that never holds memory costs no message. */
 export function budgetThrough(main: Pick<ThreadClaims, 'hold' | 'release'>): Budget {
   let claims = 0
   return {
-    claim(isFinishing = false) {
+    claim(urgency = 'normal') {
       const id = claims++
       let isKnown = false
       const hold = (bytes: number, mayWait: boolean): Promise<boolean> => {
         isKnown = true
-        return main.hold(id, bytes, { mayWait, isFinishing })
+        return main.hold(id, bytes, { mayWait, urgency })
       }
       const release = (): void => void (isKnown && main.release(id))
       return {

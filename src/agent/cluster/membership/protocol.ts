@@ -20,7 +20,7 @@ const FEATURES = {
   'order-policy': 2,
   /** It lists outbound members, and answers forwarded calls. */
   'outbound-members': 2,
-  /** It heeds the priority of an order. Older agents take such an order too, and treat it as any other. */
+  /** It heeds the priority of an order, and answers `content.yielding`. Older agents take such an order as any other. */
   priorities: 3,
 } as const
 

@@ -3,6 +3,7 @@
  * is read.
  */
 import { basename } from 'node:path'
+import type { Priority } from '../../../core/lib/priority.ts'
 import type { PublishInput, PublishOptions, PublishedContent, Ticket, UrlInput } from '../../transfer/data-plane/data-plane.ts'
 import type { ContentInfo } from '../../transfer/store/content-info.ts'
 import type { Placing } from '../../transfer/data-plane/output-request.ts'
@@ -50,6 +51,8 @@ export interface PathOptions {
   readonly isFresh?: boolean | undefined
   /** Set where the path may have changed since it was ordered. */
   readonly again?: ReadingAgain | undefined
+  /** See `PublishOptions`. */
+  readonly priority?: Priority | undefined
   /** Ends a wait for memory. */
   readonly signal?: AbortSignal
 }
@@ -103,8 +106,8 @@ export class ContentPublisher {
   }
 
   /** Publishes the content of a URL, which must match the input's digest or version. Errors: source-…, digest-mismatch. */
-  blob(input: UrlInput): Promise<Publication> {
-    return this.#publish(input, { isForImages: true })
+  blob(input: UrlInput, priority: Priority): Promise<Publication> {
+    return this.#publish(input, { isForImages: true, priority })
   }
 
   /** Publishes bytes while this node produces them. */
@@ -236,7 +239,7 @@ export class ContentPublisher {
     input: PathInput,
     name: string,
     held: string | undefined,
-    { again, signal }: PathOptions,
+    { again, priority, signal }: PathOptions,
   ): Promise<Publication | undefined> {
     const { time } = this.#parts
     const { orderedAt = Date.now(), deadline = Infinity } = again ?? {}
@@ -244,7 +247,7 @@ export class ContentPublisher {
     const lastAt = Math.min(time.now() + PATIENCE_MS, deadline - 2 * STEADY_MS)
     for (let reading = 1; ; reading++) {
       try {
-        return await this.#publishIfChanged(reading === 1 && again === undefined ? input : { ...input, orderedAt }, held, { name }, signal)
+        return await this.#publishIfChanged(reading === 1 && again === undefined ? input : { ...input, orderedAt }, held, { name, priority }, signal)
       } catch (error) {
         const { code, params } = asPolycastError(error)
         if (code !== 'path-changed' || 'isFinal' in params || reading === MAX_READINGS || time.now() >= lastAt) throw error

@@ -26,6 +26,7 @@ import type { ApiPlace } from './failover/failover-messages.ts'
 import { Inbounds } from './receiving/inbound.ts'
 import { Payloads } from './payloads.ts'
 import { ORDERS_POLICY } from './delivery-messages.ts'
+import { YieldWatches } from './yield-watches.ts'
 import { Ranks } from './ranks.ts'
 import type { DeliveryObserver, MulticastReach } from './sending/outbound.ts'
 import { TicketSupplier } from './sending/ticket-supplier.ts'
@@ -114,7 +115,8 @@ export class Deliveries {
     this.#transfers = transfers
     this.payloads = new Payloads({ ...node, publisher, fetcher, callTimeoutMs }, join(dataDirectory, 'payloads'))
     const ticketSupplier = new TicketSupplier({ calls, time, publisher, locator, listings })
-    this.#gets = new Gets({ ...node, ledger, publisher, fetcher })
+    const yields = new YieldWatches(node)
+    this.#gets = new Gets({ ...node, ledger, publisher, fetcher, transfers, yields })
     const ranks = new Ranks({ ...node, ledger })
     this.inbounds = new Inbounds({
       ranks,
@@ -141,6 +143,7 @@ export class Deliveries {
     const outbounds = new Outbounds({
       ...{ ...common, publisher, transfers, records, decisions, apiPlace, graceMs, callTimeoutMs },
       rates: this.#rates,
+      yields,
       joined: node.joined,
       images: options.images,
       observer: options.observer ?? NO_OBSERVER,

@@ -6,6 +6,7 @@ import { z } from 'zod'
 import type { Inferred } from '../../base/inferred.ts'
 import { byteCount as bytes, errorBody, milliseconds, priority } from '../../cluster/calls/call-fields.ts'
 import { deliveryMember, memberState, receipt } from './receipt-fields.ts'
+import { yielding, yieldingMembers } from './yielding-fields.ts'
 
 export type { DeliveryMember, Receipt } from './receipt-fields.ts'
 
@@ -39,6 +40,7 @@ export const deliveryInfo = z.object({
   orderedBy: optional(text.describe('the name of the token that ordered it; left out if the operator of that node did')),
   driver: optional(text.describe('the node that coordinates it, if that is another one')),
   notice: optional(notice),
+  yielding: optional(yieldingMembers),
   isDryRun: optional(z.boolean().describe("nothing is written; sizes are those of the source's fingerprints")),
   isImage: optional(z.boolean().describe('an image pull; `source` is the image with its digest, and `dest` is empty')),
   isRelease: optional(z.boolean()),
@@ -93,6 +95,8 @@ export const transferInfo = z.object({
   totalBytes: optional(bytes),
   sentBytesPerSec: bytes.describe('over the last seconds'),
   receivedBytesPerSec: bytes.describe('over the last seconds'),
+  priority: optional(priority),
+  yielding: optional(yielding.describe('set while this node holds it back')),
   leftMs: optional(z.number().min(0)).describe('until this node has it, or until the slowest one that gets it from here does'),
 })
 
@@ -107,6 +111,7 @@ export const deliveryEvent = z.discriminatedUnion('event', [
     sentBytes: bytes,
     rollout: optional(rolloutInfo),
     notice: optional(notice),
+    yielding: optional(yieldingMembers),
     members: z.array(z.object({ name: text, state: memberState, haveBytes: bytes })).describe('those that changed'),
   }),
   z.object({ event: z.literal('receipt'), id: text, receipt }),
@@ -150,6 +155,7 @@ export const getInfo = z.object({
   haveBytes: bytes,
   totalBytes: optional(bytes),
   notice: optional(getNotice),
+  yielding: optional(yieldingMembers),
   result: optional(getResult),
   error: optional(errorBody),
 })
@@ -171,6 +177,7 @@ export const getEvent = z.discriminatedUnion('event', [
     receivedBytes: bytes,
     reusedBytes: bytes,
     peers: z.int(),
+    yielding: optional(yieldingMembers),
     notice: optional(getNotice),
   }),
   z.object({ event: z.literal('done'), get: getInfo, result: getResult }),

@@ -12,6 +12,7 @@ import { receipt } from './receipt-fields.ts'
 import type { ToldLead } from '../../../core/delivery/lead.ts'
 import { steps } from './rolling/steps.ts'
 import { readingNeeds } from './order-needs.ts'
+import { yielding } from './yielding-fields.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
@@ -189,6 +190,10 @@ const releaseInUse = z.object({ path: z.exactOptional(path), contentId: z.exactO
 export type TimeParams = Inferred<typeof timeParams>
 const timeParams = z.object({ time: z.exactOptional(time) })
 
+/** `content.yielding`: asks whether the called node holds a swarm back. Without one it asks about the blobs of images. */
+export type YieldingParams = Inferred<typeof yieldingParams>
+const yieldingParams = z.object({ swarmId: z.exactOptional(hex) })
+
 // The calls.
 export const ORDERS_TIME = nodeCall('orders.time', timeParams, timeParams)
 export const ORDERS_POLICY = nodeCall('orders.policy', nothing, z.object({ takesFromMembers: z.boolean() }))
@@ -203,3 +208,4 @@ export const DELIVERY_PROGRESS = nodeCall('delivery.progress', progressParams, n
 export const DELIVERY_WAIT = nodeCall('delivery.wait', askParams, waitResult)
 export const DELIVERY_CANCEL = nodeCall('delivery.cancel', cancelParams, cancelResult)
 export const CONTENT_LIMIT = nodeCall('content.limit', limitParams, nothing)
+export const CONTENT_YIELDING = nodeCall('content.yielding', yieldingParams, z.object({ yielding: z.exactOptional(yielding) }))

@@ -166,7 +166,14 @@ export function lastEventOf(delivery: DeliveryInfo): DeliveryEvent | undefined {
 }
 
 export function progressOf(
-  { id, sentBytes, totalBytes, rollout, notice }: Pick<DeliveryInfo, 'id' | 'sentBytes' | 'totalBytes' | 'rollout' | 'notice'>,
+  {
+    id,
+    sentBytes,
+    totalBytes,
+    rollout,
+    notice,
+    yielding,
+  }: Pick<DeliveryInfo, 'id' | 'sentBytes' | 'totalBytes' | 'rollout' | 'notice' | 'yielding'>,
   changed: readonly Omit<DeliveryMember, 'receipt'>[],
 ): DeliveryEvent {
   return {
@@ -176,6 +183,7 @@ export function progressOf(
     ...(totalBytes === undefined ? {} : { totalBytes }),
     ...(rollout === undefined ? {} : { rollout }),
     ...(notice === undefined ? {} : { notice }),
+    ...(yielding && { yielding }),
     members: changed.map(({ name, state, haveBytes }) => ({ name, state, haveBytes })),
   }
 }

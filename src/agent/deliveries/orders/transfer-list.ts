@@ -12,7 +12,7 @@ export interface RunningOrders {
 
 /** Lists each content once. This node's own order takes precedence over work for others. */
 export function transfersOf(swarms: readonly SwarmUnderWay[], { orders, inbounds, isWanted }: RunningOrders): TransferInfo[] {
-  return swarms.map(({ swarmId, ...swarm }): TransferInfo => {
+  return swarms.map(({ swarmId, isForImages: _isForImages, ...swarm }): TransferInfo => {
     const order = orders.find(({ ticket, contentId }) => ticket.swarmId === swarmId || contentId === swarmId)
     if (order !== undefined) {
       // Bytes read from this machine's disk do not count as received.

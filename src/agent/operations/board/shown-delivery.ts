@@ -1,4 +1,5 @@
 /** Condenses a delivery for the board: a letter and a number for each node, and the failures by their reasons. */
+import { yieldingText } from '../../../core/lib/yielding-words.ts'
 import { loggable } from '../../deliveries/contents/source-name.ts'
 import type { DeliveryInfo, DeliveryMember, RolloutInfo } from '../../deliveries/orders/delivery-info.ts'
 import { wasTooLate } from '../../../core/delivery/receipt.ts'
@@ -42,9 +43,12 @@ export function shownDelivery({ info, pace, members: paces }: PacedDelivery, nod
   }
 }
 
-function notesOf({ error, notice, warnings = [], members }: DeliveryInfo): string[] {
+function notesOf({ error, notice, priority, yielding, warnings = [], members }: DeliveryInfo): string[] {
   const isTold = error?.code === 'delivery-partial' || members.some(({ receipt }) => receipt?.error?.code === error?.code)
-  const notes = [...(error === undefined || isTold ? [] : [`${error.message} ${error.advice}`]), ...(notice ? [notice] : []), ...warnings]
+  const notes = [...(error === undefined || isTold ? [] : [`${error.message} ${error.advice}`]), ...(notice ? [notice] : [])]
+  if (priority !== undefined) notes.push(`Its priority is ${priority}.`)
+  if (yielding !== undefined) notes.push(`It is ${yieldingText(yielding)}.`)
+  notes.push(...warnings)
   return notes.length <= MAX_NOTES ? notes : [...notes.slice(0, MAX_NOTES), `${notes.length - MAX_NOTES} more warnings are left out here.`]
 }
 

@@ -29,6 +29,7 @@ import { diskFindings } from './full-disks.ts'
 import { closedToAll, isClosedToAll, portFindings, threadBlocked, transfersDown } from './port-findings.ts'
 import type { FullExamination, FullReport, LinkSpeed, PortTrial } from './report.ts'
 import { INTEREST_MS, machineSpeeds, slowLinks } from './slow-links.ts'
+import { tellingRates } from './telling-rates.ts'
 import { askStanding, type DoctorTrust } from './introductions.ts'
 import { withStanding } from './standing-findings.ts'
 import { examineOwnLink, examineThroughSeeds, type OutboundGossip } from './outbound-findings.ts'
@@ -192,8 +193,8 @@ export class Doctor {
   }
 
   async #rates(): Promise<ToldRate[]> {
-    const rates = await this.#dataPlane.linkRates()
-    return rates.map(({ at, ...rate }) => ({ ...rate, agoMs: Math.max(0, Date.now() - at) }))
+    const [rates, transfers] = await Promise.all([this.#dataPlane.linkRates(), this.#dataPlane.transferFacts()])
+    return tellingRates(rates, transfers).map(({ at, ...rate }) => ({ ...rate, agoMs: Math.max(0, Date.now() - at) }))
   }
 
   /** The receivers that could not keep up with this node's last multicast, if that was recent. */

@@ -16,6 +16,7 @@ export const CAUSES = [
   'zone',
   'buffers',
   'rate-limit',
+  'yielding',
   'hook',
   'batches',
   'failure',

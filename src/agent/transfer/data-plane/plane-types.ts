@@ -1,4 +1,5 @@
 /** The values that the main thread and the data plane's thread exchange. Other folders import the types from `data-plane.ts`. */
+import type { Priority, Yielding } from '../../../core/lib/priority.ts'
 import type { SourceTls } from '../sources/source-tls.ts'
 import type { SourceChoice } from '../../base/source-choice.ts'
 import type { Listing, SignObjects } from '../sources/kinds/listed-source.ts'
@@ -176,6 +177,8 @@ export interface UrlInput {
 
 export interface PublishOptions {
   readonly name?: string
+  /** Decides its place in the wait for memory. */
+  readonly priority?: Priority | undefined
   /** The approximate number of receivers. */
   readonly receivers?: number
   /** For container images, and no delivery: see `fetch`. */
@@ -215,6 +218,11 @@ export interface SwarmUnderWay {
   readonly receivedBytesPerSec: number
   /** The estimated time until the content is here, or on the tracker until the slowest receiver has it. */
   readonly leftMs?: number
+  /** Topics and live streams have none. */
+  readonly priority?: Priority
+  /** Set while this node holds it back. */
+  readonly yielding?: Yielding
+  readonly isForImages?: true
 }
 
 /** The rate of this node's last transfer to a member. */

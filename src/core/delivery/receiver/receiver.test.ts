@@ -354,3 +354,14 @@ test('an offer is accepted only once a power cut cannot take it back, and its fe
   script.release()
   assert.deepEqual(script.reply, { state: 'running' })
 })
+
+test('a receiver at its limit refuses further orders, but has a reserve for high ones', () => {
+  const script = new Script('fetch')
+  const replyTo = (number: number, priority: 'normal' | 'high'): unknown => {
+    script.order(number, { ...TERMS, priority })
+    return script.reply
+  }
+  for (let number = 1; number <= 8; number++) replyTo(number, 'normal')
+  const replies = [replyTo(9, 'normal'), replyTo(10, 'high'), replyTo(11, 'high'), replyTo(12, 'high')]
+  assert.deepEqual(replies, ['overloaded', { state: 'running' }, { state: 'running' }, 'overloaded'])
+})

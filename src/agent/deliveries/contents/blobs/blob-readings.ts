@@ -14,6 +14,7 @@ import type { BlobCalls } from './blob-calls.ts'
 import type { BlobHere } from './blob-differences.ts'
 import type { BlobLocks } from './blob-locks.ts'
 import type { BlobLocation } from './blob-messages.ts'
+import { priorityOf } from './blob-priority.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { BlobOrder } from './blob-supply.ts'
 import type { KnownContents } from '../known-contents.ts'
@@ -58,7 +59,7 @@ interface Progress {
   totalBytes?: number | undefined
 }
 
-interface Parts extends Pick<Node, 'dataPlane' | 'log' | 'closing'> {
+interface Parts extends Pick<Node, 'dataPlane' | 'log' | 'closing' | 'defaultPriority'> {
   readonly publisher: ContentPublisher
   readonly known: KnownContents
   readonly register: BlobRegister
@@ -170,7 +171,8 @@ export class BlobReadings {
       parts,
       ...(isForCache && { isForCache }),
     }
-    const publication = await publisher.blob({ ...input, onVerified }).catch((error: unknown) => {
+    const priority = priorityOf(by, this.#parts.defaultPriority())
+    const publication = await publisher.blob({ ...input, onVerified }, priority).catch((error: unknown) => {
       const { code, message: reason } = asPolycastError(error)
       if (progress.isStoring)
         log.warn(

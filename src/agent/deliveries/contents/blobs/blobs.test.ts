@@ -419,3 +419,22 @@ test('a thousand readers on 250 nodes that ask in the same moment get it by one 
   const asks = bed.cluster.calls.filter((call) => call.endsWith('blob.ask'))
   assert.ok(asks.length <= 300, `${asks.length} questions`)
 })
+
+test('a client that joins a low preload raises the blob until it leaves, at the reader and at a peer', async (t) => {
+  const bed = await BlobBed.open(t, ['n1', 'n2'])
+  const [reading, finish] = gate()
+  const { order } = bed.blob(randomBytes(20 * KIB), reading)
+  bed.node('n2').defaultPriority = 'low'
+  const preloads: ArrivingBlob[] = []
+  for (const [name, raised] of Object.entries({ n1: 'high', n2: 'normal' })) {
+    preloads.push(await bed.during(bed.of(name).open({ ...order, preload: { priority: 'low' } }, FOREVER)))
+    assert.equal(bed.node(name).namedPriorities, 'low')
+    const client = await bed.of(name).open(order, FOREVER)
+    assert.equal(bed.node(name).namedPriorities, raised)
+    client.release()
+    assert.equal(bed.node(name).namedPriorities, 'low')
+  }
+  finish()
+  await bed.during(Promise.all(preloads.map(({ whole }) => whole)))
+  assert.deepEqual([bed.node('n1').namedPriorities, bed.node('n2').namedPriorities], ['', ''])
+})

@@ -231,6 +231,11 @@ export class FakeNode implements DataPlane {
     }
   }
 
+  /** The priorities that running work has named, each once. */
+  get namedPriorities(): string {
+    return [...new Set(Array.from(this.priorities, ({ priority }) => priority))].join()
+  }
+
   prioritise(swarmId: string, priority: Priority): () => void {
     const user = { swarmId, priority }
     this.priorities.add(user)

@@ -76,7 +76,7 @@ export class Listing {
     const whole = live === undefined ? orderOf(records.held(subjectOf(id))) : ledger.orders.get(id)
     if (whole === undefined) return undefined
     const hindrance = live === undefined ? hindranceOf(id) : undefined
-    const { members, sentBytes, notice = hindrance } = live ?? infoOf(whole)
+    const { members, sentBytes, yielding, notice = hindrance } = live ?? infoOf(whole)
     const lapse = live?.lapse ?? (hindrance !== undefined && whole.standing !== undefined ? 'it has no coordinator' : undefined)
     const validity = { ...(lapse !== undefined && { lapse }), ...validityOf(whole, guard, calls.selfName) }
     const { source, rollout, warnings = [] } = whole
@@ -88,7 +88,7 @@ export class Listing {
       warnings: warnings.slice(0, MAX_WARNINGS),
       ...(rollout === undefined ? {} : { rollout: { ...rollout, turn: [] } }),
     })
-    return { order, members, sentBytes, validity, ...(notice === undefined ? {} : { notice }) }
+    return { order, members, sentBytes, validity, ...(yielding && { yielding }), ...(notice === undefined ? {} : { notice }) }
   }
 }
 

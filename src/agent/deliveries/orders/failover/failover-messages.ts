@@ -5,6 +5,7 @@ import { deliveryId, orderSignature } from '../delivery-messages.ts'
 import type { ShownOrder } from '../ledger/ledger-records.ts'
 import { shownOrder } from '../ledger/order-fields.ts'
 import { deliveryMember } from '../receipt-fields.ts'
+import { yieldingMembers } from '../yielding-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 
@@ -33,6 +34,7 @@ const shown = z.object({
   members: z.array(deliveryMember),
   sentBytes: bytes,
   notice: z.exactOptional(sentence),
+  yielding: z.exactOptional(yieldingMembers),
   /** Earlier versions leave it out. */
   validity: z.exactOptional(z.object({ validUntil: z.exactOptional(time), lapse: z.exactOptional(sentence) })),
 })

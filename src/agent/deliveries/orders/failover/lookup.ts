@@ -144,6 +144,7 @@ function orderOfShown({ order, members }: Shown): ShownOrder {
 }
 
 function infoOfShown(shown: Shown): DeliveryInfo {
-  const { members, sentBytes, notice, validity } = shown
-  return { ...infoOf(orderOfShown(shown), undefined, sentBytes), members, ...validity, ...(notice === undefined ? {} : { notice }) }
+  const { members, sentBytes, notice, yielding, validity } = shown
+  const live = { members, ...validity, ...(notice === undefined ? {} : { notice }), ...(yielding && { yielding }) }
+  return { ...infoOf(orderOfShown(shown), undefined, sentBytes), ...live }
 }

@@ -77,7 +77,8 @@ function* changesOf(before: DeliveryInfo, now: DeliveryInfo, receipts: Map<strin
   const changed = now.members.filter(
     ({ name, state, haveBytes }) => known.get(name)?.state !== state || known.get(name)?.haveBytes !== haveBytes,
   )
-  const isOther = now.notice !== before.notice || JSON.stringify(now.rollout) !== JSON.stringify(before.rollout)
+  const isOther =
+    now.notice !== before.notice || JSON.stringify([now.rollout, now.yielding]) !== JSON.stringify([before.rollout, before.yielding])
   if (changed.length > 0 || isOther) yield progressOf(now, changed)
   for (const { name, receipt } of now.members) {
     const told = receipts.get(name)

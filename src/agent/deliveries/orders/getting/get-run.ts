@@ -16,6 +16,8 @@ import type { GetRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { GetEvent, GetInfo, GetResult } from '../delivery-info.ts'
 import { wireBytesOf } from '../wire-bytes.ts'
+import type { YieldWatch, YieldWatches } from '../yield-watches.ts'
+import type { Transfers } from '../../contents/transfers.ts'
 import { digestOfBytes } from '../../contents/digest.ts'
 import type { Digest } from '../../contents/digest.ts'
 import type { ContentPublisher } from '../../contents/content-publisher.ts'
@@ -36,6 +38,8 @@ export interface GetParts {
   readonly defaultPriority: () => Priority
   readonly publisher: ContentPublisher
   readonly fetcher: ContentFetcher
+  readonly transfers: Transfers
+  readonly yields: YieldWatches
 }
 
 /** A get under way. */
@@ -49,6 +53,7 @@ export class RunningGet implements Get {
   readonly #listeners = new Set<(event: GetEvent) => void>()
   readonly #throttle: Throttle
   readonly #standstill: Standstill
+  readonly #yields: YieldWatch
   /** The work after the transfer, as "It waits for …" goes on. */
   #lastWork: string | undefined
   /** When it was ordered, by the steady time. */
@@ -76,6 +81,7 @@ export class RunningGet implements Get {
         id: record.id,
         ...arriving,
         ...progress,
+        ...this.#yields.shown,
         ...(notice && { notice }),
         ...(totalBytes === undefined ? {} : { totalBytes }),
       })
@@ -87,6 +93,13 @@ export class RunningGet implements Get {
         if (isNew) parts.log.info({ get: record.id, reason: this.#standstill.notice }, 'a get makes no progress')
         this.#throttle.poke()
       },
+    })
+    this.#yields = parts.yields.watch({
+      state: () => {
+        const swarmId = this.#arrivingId
+        return swarmId === undefined ? undefined : { swarmId, tracker: parts.transfers.ticketOf(swarmId)?.trackers[0], receivers: [] }
+      },
+      onChange: () => this.#throttle.poke(),
     })
     this.#standstill.moved()
     this.done = this.#run()
@@ -106,7 +119,7 @@ export class RunningGet implements Get {
     return {
       ...infoOf(this.#record),
       ...(this.#record.ended === undefined
-        ? { haveBytes, ...(notice && { notice }), ...(totalBytes === undefined ? {} : { totalBytes }) }
+        ? { haveBytes, ...this.#yields.shown, ...(notice && { notice }), ...(totalBytes === undefined ? {} : { totalBytes }) }
         : {}),
     }
   }
@@ -153,12 +166,14 @@ export class RunningGet implements Get {
       throw error
     } finally {
       this.#standstill.stop()
+      this.#yields.close()
       this.#throttle.close()
       this.#keeping.abort()
     }
   }
 
   async #explain(): Promise<string | undefined> {
+    this.#yields.poke()
     const opening = this.#source.kind === 'id' ? 'a member that has the content' : 'the source, which has not answered'
     const wait =
       this.#lastWork ??
@@ -263,6 +278,7 @@ export class RunningGet implements Get {
       keptUntil: this.#keeping.signal,
       onProgress: (progress, swarmId) => {
         if (progress.haveBytes !== this.#progress.haveBytes) this.#standstill.moved()
+        this.#yields.poke()
         this.#arrivingId = swarmId
         this.#progress = progress
         this.#throttle.poke()

@@ -55,6 +55,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
     name: isNamed ? order.name : undefined,
     placing: order.placing,
     choice: order.choice,
+    priority: order.priority,
     freshness: { ...freshness, ...(given && { since: given.since }) },
     again: given === undefined ? readingAgain(order) : checked,
     isKept: given?.isKept === true && !isDryRun,

@@ -19,6 +19,7 @@ import type { WatchedDelivery } from '../failover/watched-delivery.ts'
 import type { LedgerRecord, OrderRecord } from '../ledger/ledger-records.ts'
 import { validityOf } from '../order-words.ts'
 import { infoOf, lastEventOf, progressOf, shownRollout, shownTotal, tellSoFar } from '../receivers.ts'
+import type { WatchedTransfer, YieldWatch, YieldWatches } from '../yield-watches.ts'
 import { coordinatorOptions } from './coordinator-options.ts'
 import { explainDelivery, openingNotice } from './delivery-waits.ts'
 import { Followers } from './followers.ts'
@@ -36,6 +37,7 @@ export interface OutboundParts extends ReceiverCallParts, SupplyLineParts {
   readonly graceMs: number
   readonly observer: DeliveryObserver
   readonly multicast: MulticastReach
+  readonly yields: YieldWatches
 }
 
 /** The members that multicast reaches from this node. */
@@ -72,6 +74,7 @@ export class Outbound {
   readonly #coordinator: Coordinator<Request>
   readonly #driver: MachineDriver<CoordinatorInput<Request>, CoordinatorOutput<Request>>
   readonly #standstill: Standstill
+  readonly #yields: YieldWatch
   readonly #followers = new Followers()
   /** Follows the delivery at its new coordinator, after this node has stepped down. */
   #watched: WatchedDelivery | undefined
@@ -100,6 +103,10 @@ export class Outbound {
     this.#supply = this.#supplyLine(source)
     this.#coordinator = new Coordinator(coordinatorOptions(parts, order, this.#supply, source !== undefined))
     this.#driver = new MachineDriver(this.#coordinator, parts.time, (output) => this.#carryOut(output), { timers: parts.clock })
+    this.#yields = parts.yields.watch({
+      state: () => this.#transferState(),
+      onChange: () => this.handle({ type: 'progress', members: [] }),
+    })
     this.#standstill = new Standstill({
       clock: parts.clock,
       explain: () => this.#explain(),
@@ -122,7 +129,7 @@ export class Outbound {
   info(): DeliveryInfo {
     const progress = (name: string) => this.#coordinator.progressOf(name)
     if (this.#watched !== undefined) return this.#watched.info()
-    return { ...infoOf(this.order, progress, this.#supply.sentBytes), ...this.#shownNotice, ...this.validity }
+    return { ...infoOf(this.order, progress, this.#supply.sentBytes), ...this.#shownNotice, ...this.#yields.shown, ...this.validity }
   }
 
   /** Whether members that join later get a standing order. */
@@ -250,9 +257,12 @@ export class Outbound {
         this.#stood = this.info()
         return this.#then(this.#parts.endReplaced(order), (notice) => ({ type: 'replaced-ended', ...(notice ? { notice } : {}) }))
       case 'progress': {
-        if (output.members.length > 0) this.#standstill.moved()
+        if (output.members.length > 0) {
+          this.#standstill.moved()
+          this.#yields.poke()
+        }
         const shown = { id, sentBytes: this.#supply.sentBytes, ...shownTotal(order), ...shownRollout(order), ...this.#shownNotice }
-        return this.#followers.tell(progressOf(shown, output.members))
+        return this.#followers.tell(progressOf({ ...shown, ...this.#yields.shown }, output.members))
       }
       case 'receipt':
         observer.receipt(output.receipt)
@@ -273,6 +283,7 @@ export class Outbound {
       case 'halted':
         this.#endReading()
         this.#standstill.stop()
+        this.#yields.close()
         this.#abort.abort()
         this.#supply.unwatch()
         // An order can be cancelled before its start.
@@ -380,6 +391,14 @@ export class Outbound {
     return notice === '' ? {} : { notice }
   }
 
+  #transferState(): ReturnType<WatchedTransfer['state']> {
+    const { ticket, image } = this.order
+    const receiving = [...this.#coordinator.openMembers].filter(({ state }) => state === 'receiving')
+    if (receiving.length === 0) return undefined
+    const receivers = receiving.toSorted((a, b) => a.haveBytes - b.haveBytes).map(({ name }) => name)
+    return { ...(image === undefined && { swarmId: ticket.swarmId }), tracker: ticket.trackers[0], receivers }
+  }
+
   async #explain(): Promise<string | undefined> {
     const open = [...this.#coordinator.openMembers]
     if (open.length === 0 || this.#abort.signal.aborted) {
@@ -389,6 +408,7 @@ export class Outbound {
     }
     if (this.order.opening !== undefined) return openingNotice()
     if (this.#supply.isSought) return 'Waiting for the source, or for a member that has the content.'
+    this.#yields.poke()
     return explainDelivery(this.#parts, this.order, open)
   }
 

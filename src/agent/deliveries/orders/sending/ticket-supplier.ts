@@ -110,8 +110,8 @@ export class TicketSupplier {
    * content. If some receivers are done already, it must still give the same content. Errors: as `open`, path-changed, source-changed.
    */
   async #openAgain(order: OrderRecord, source: SourceName, how: Pick<ProviderOptions, 'avoid' | 'signal'>): Promise<Supply> {
-    const { contentId, name, placing, choice } = order
-    const options = { ...how, name, placing, choice }
+    const { contentId, name, placing, choice, priority } = order
+    const options = { ...how, name, placing, choice, priority }
     const isStandby = !isOwn(order, this.#parts.calls.selfName)
     // The holders know a standby neither as a receiver nor as the origin.
     const byId = { ...options, isForSource: (isStandby || order.returnsTo !== undefined) && contentId !== undefined }

@@ -359,3 +359,12 @@ test('an identity token is exchanged by the refresh grant, and a registry token 
   assert.equal((await pull(bed, node, { credential: { user: '<registrytoken>', password: token } })).state, 'done')
   await assert.rejects(pull(bed, node, { credential: { user: '<token>', password: 'other' } }), { code: 'image-forbidden' })
 })
+
+test("a pull's priority reaches every blob on every member", async (t) => {
+  const bed = await ImageBed.open(t)
+  bed.registry.push('team/app', 'v1', [LAYER])
+  const nodes = await Promise.all(NAMES.map((name) => bed.start(name)))
+  const opens = nodes.map(({ supply }) => t.mock.method(supply, 'open').mock)
+  assert.equal((await pull(bed, nodes[0]!, { priority: 'low' })).priority, 'low')
+  for (const { calls } of opens) assert.equal(calls.map(({ arguments: [order] }) => order.preload?.priority).join(), 'low,low')
+})

@@ -66,7 +66,7 @@ function onePartner(rttMs: number, onwardRttMs: number, changes: Parameters<type
 const ACKNOWLEDGED_LATE = { tcp: { ...tcp(0).tcp!, ...FAST } }
 /** `c` waited for a late run as long again. */
 const PAUSED = { receivingMs: 2.2 * MS, activeMs: 2.2 * MS, pausedMs: 1.2 * MS }
-const limit = (kind: 'delivery' | 'upload' | 'download' | 'multicast', ms = MS) => ({ limits: [{ kind, bytesPerSec: 10e6, ms }] })
+const limit = (kind: Witness['limits'][number]['kind'], ms = MS) => ({ limits: [{ kind, bytesPerSec: 10e6, ms }] })
 const reading = (readMs: number, waitMs: number, openMs = 10) => ({ source: { bytes: BYTES, readMs, openMs, waitMs } })
 const byMulticast = (repairPackets: number) => ({ s: { multicast: { packets: 70_000, repairPackets } }, c: { multicastBytes: BYTES } })
 const ONE_ZONE = Object.fromEntries(['s', 'a', 'b', 'c'].map((name) => [name, { zone: 'east' }]))
@@ -107,6 +107,8 @@ function onInterfaces(ofOrigin: number, ofReceiver: number): Evidence {
 const ONE_CORE = { cpu: { runMs: 0.9 * MS, queuedMs: 0, throttledMs: 0 } }
 const read = (more: Partial<SourceFacts>, waitMs = 0) => ({ source: { ...reading(MS, waitMs).source, ...more } })
 
+const yielded = (share: number, bytesPerSec = 2e6) => ({ yielded: [{ to: 'traffic' as const, ms: share * MS, bytesPerSec }] })
+
 /** The evidence, and the cause with its member. */
 const CASES: Record<string, [Evidence, string]> = {
   'links that are alike and full': [sampleEvidence(), 'nothing'],
@@ -120,9 +122,20 @@ const CASES: Record<string, [Evidence, string]> = {
     'rate-limit s',
   ],
   'the rate of multicast': [sampleEvidence({ ...byMulticast(0), s: limit('multicast') }), 'rate-limit s'],
+  'an offsite rate, which makes the link look slow': [slowToC({ a: { offsiteLimits: limit('offsite-download').limits } }), 'rate-limit a'],
   'a limit that was not reached': [sampleEvidence({ s: limit('upload', MS / 4) }), 'nothing'],
   "the receiver's own upload rate": [sampleEvidence({ c: limit('upload') }), 'nothing'],
   'a stopped agent, which makes the link look slow': [slowToC({ c: { frozenMs: 0.8 * MS } }), 'cpu c'],
+  'a receiver that yields, which makes its link look slow': [slowToC({ c: yielded(0.9) }), 'yielding c'],
+  'a reader that yields, which makes the source look slow': [sampleEvidence({ s: { ...yielded(0.9), ...reading(MS, MS) } }), 'yielding s'],
+  'several members that yield, of which one sees the traffic': [slowToC({ s: yielded(1, 0), c: yielded(0.8) }), 'yielding c'],
+  'yielding for a third of the time, and a link that looks slow': [slowToC({ s: yielded(0.3) }), 'yielding s'],
+  'yielding for a third of the time, and a slow disk': [slowToC({ c: { ...yielded(0.3), diskMs: 0.8 * MS } }), 'disk c'],
+  'yielding for a moment, and a slow link': [slowToC({ c: yielded(0.1) }), 'link c'],
+  'yielding under an upload rate, which all transfers use up together': [
+    sampleEvidence({ s: { ...limit('upload'), ...yielded(0.9) } }),
+    'yielding s',
+  ],
   'a short stop': [sampleEvidence({ c: { frozenMs: 0.2 * MS } }), 'nothing'],
   'a slow source': [sampleEvidence({ s: reading(MS, 0.9 * MS) }), 'source s'],
   'a slow source, and then a pause': [sampleEvidence({ s: reading(MS, MS), c: PAUSED }), 'source s'],

@@ -5,6 +5,7 @@
  * that accounts for most of the time is the verdict. A cause that can imitate another comes before it: a starved CPU makes the disk look
  * slow, and a slow disk makes the link look slow. Without enough evidence the verdict is `unknown`, and never a guess.
  */
+import { yieldingText } from '../../../../core/lib/yielding-words.ts'
 import { formatBytes, formatDuration, someNames } from '../../../../core/lib/quantities.ts'
 import { choiceText } from '../../../../core/multicast/choice/choice-words.ts'
 import type { Bound, Gap, Verdict, WhyReport } from '../why-report.ts'
@@ -23,13 +24,14 @@ import { bytesIn, timeShare } from './shares.ts'
 import { slowEnd } from './slow-end.ts'
 import { socketBuffers } from './socket-buffers.ts'
 import { wrongZone } from './wrong-zone.ts'
+import { mostlyYielding, partlyYielding, yieldingElsewhere } from './yielding-cause.ts'
 
 /** A shorter transfer is mostly its start, and shows no limit, ms. */
 const MIN_JUDGED_MS = 1000
 
 type Cause = (scene: Scene) => Verdict | undefined
 
-const MACHINE_LIMITS = [source, disk, frozenAgent]
+const MACHINE_LIMITS = [source, disk, frozenAgent, partlyYielding]
 const NETWORK_LIMITS = [loss, wrongZone, socketBuffers, sharedLink, slowEnd]
 
 const GAP_WORDS: Readonly<Record<Gap['reason'], string>> = {
@@ -52,7 +54,7 @@ function boundVerdictOf(scene: Scene): Verdict & { bound?: Bound } {
   const outside = outsideTransfer(scene) ?? tooShort(scene)
   if (outside !== undefined) return outside
   const verdict = verdictOf(scene)
-  const bound = boundOf(scene, verdict)
+  const bound = verdict.cause === 'yielding' ? undefined : boundOf(scene, verdict)
   return bound === undefined ? verdict : { ...verdictWith(bound, verdict, scene), bound }
 }
 
@@ -60,9 +62,10 @@ function verdictOf(scene: Scene): Verdict {
   const isFull = isFullyWitnessed(scene)
   const limits = isFull ? [...MACHINE_LIMITS, ...NETWORK_LIMITS] : MACHINE_LIMITS
   const verdict =
-    firstOf([rateLimit, starvedCpu, ...limits], scene) ??
+    firstOf([mostlyYielding, rateLimit, starvedCpu, ...limits], scene) ??
     betweenPauses([rateLimit, ...limits], scene) ??
-    firstOf(isFull ? [surelyFullLinks, crowdedCpu, multicast, fullLinks] : [crowdedCpu], scene)
+    firstOf(isFull ? [surelyFullLinks, crowdedCpu, multicast, fullLinks] : [crowdedCpu], scene) ??
+    yieldingElsewhere(scene)
   if (verdict !== undefined) return verdict
   return scene.standing !== undefined && hasFailed(scene.standing) ? failure(scene.standing) : unknown(scene)
 }
@@ -158,6 +161,7 @@ function notesOf({ delivery, witnesses, gaps, unasked, blobs = 0 }: Evidence, or
     return names.length === 0 ? [] : [`No measurements from ${someNames(names)}: ${words}.`]
   })
   if (delivery?.notice !== undefined) notes.push(delivery.notice)
+  if (delivery?.yielding !== undefined) notes.push(`At the moment it is ${yieldingText(delivery.yielding)}.`)
   const failed = delivery?.members.filter(hasFailed).map(({ name }) => name) ?? []
   if (failed.length > 0) notes.push(`${someNames(failed)} did not get it. See: polycast deliveries show ${delivery!.id}`)
   if (origin?.choice !== undefined) notes.push(`${origin.name} ${choiceText(origin.choice)}.`)

@@ -15,21 +15,26 @@ const LIMITS: Readonly<Record<LimitFacts['kind'], (name: string) => readonly [wo
   delivery: () => ["The delivery's own rate", 'Order it with a higher --rate, or with none.'],
   upload: (name) => [`The upload-rate of ${name}`, rateAdvice(name, 'upload')],
   download: (name) => [`The download-rate of ${name}`, rateAdvice(name, 'download')],
+  'offsite-upload': (name) => [`The offsite-rate of ${name}`, rateAdvice(name, 'offsite')],
+  'offsite-download': (name) => [`The offsite-rate of ${name}`, rateAdvice(name, 'offsite')],
   multicast: (name) => [`The multicast-rate of ${name}`, `Raise the option multicast-rate on ${name}, and reload its agent.`],
 }
 
 export function rateLimit(scene: Scene): Verdict | undefined {
-  const reached = involved(scene).flatMap((witness) => {
+  const near = involved(scene)
+  const reached = [...new Set([...near, ...scene.witnesses])].flatMap((witness) => {
     const wholeMs = witness === scene.receiver ? scene.ms : Math.max(scene.ms, witness.activeMs)
     // A limit on sending counts only where the receiver's bytes came from.
-    const counts = ({ kind }: LimitFacts): boolean => kind === 'download' || scene.suppliers.includes(witness)
-    return witness.limits.filter((limit) => counts(limit) && limit.ms >= MIN_SHARE * wholeMs).map((limit) => ({ witness, limit, wholeMs }))
+    const counts = ({ kind }: LimitFacts): boolean => (kind === 'download' ? near : scene.suppliers).includes(witness)
+    // All bytes of a site may pass through one member, far from the receiver.
+    const limits = [...witness.limits.filter(counts), ...(witness.offsiteLimits ?? [])]
+    return limits.filter((limit) => limit.ms >= MIN_SHARE * wholeMs).map((limit) => ({ witness, limit, wholeMs }))
   })
   const [first] = reached.toSorted((a, b) => b.limit.ms / b.wholeMs - a.limit.ms / a.wholeMs)
   if (first === undefined) return undefined
   const { witness, limit, wholeMs } = first
   const [words, advice] = LIMITS[limit.kind](witness.name)
-  const isTaking = limit.kind === 'download'
+  const isTaking = limit.kind === 'download' || limit.kind === 'offsite-download'
   const bytes = isTaking ? witness.receivedBytes + (witness.source?.bytes ?? 0) : witness.sentBytes
   return {
     cause: 'rate-limit',
@@ -119,6 +124,6 @@ function fewConnections({ connectionLimit, isWithoutRanges }: SourceFacts, name:
   ]
 }
 
-function rateAdvice(name: string, way: 'upload' | 'download'): string {
+function rateAdvice(name: string, way: 'upload' | 'download' | 'offsite'): string {
   return `On ${name}, polycast rate --${way} 0 lifts it. If the configuration sets ${way}-rate, change it there too.`
 }

@@ -56,7 +56,7 @@ export class OutputMemory {
     if (treeBytes === 0) return write()
     const entries = await readEntryCount(stored)
     const changes = await this.#changesAt(dest, stored, entries, request)
-    const memory = this.#take(stored.id) ?? new Reservation(this.#host.budget, true)
+    const memory = this.#take(stored.id) ?? new Reservation(this.#host.budget, 'finishing')
     try {
       await memory.run(() => memory.need(writingBytes(knownBytes) + listBytes(entries, changes)), signal)
       return await write()

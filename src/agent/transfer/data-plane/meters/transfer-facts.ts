@@ -3,9 +3,10 @@
  * newer agent may add some. The data plane's thread loads no zod, and imports only the types.
  */
 import { z } from 'zod'
+import { YIELD_CAUSES } from '../../../../core/lib/priority.ts'
 import { CHOICE_REASONS, type Choice } from '../../../../core/multicast/choice/way-choice.ts'
 import type { Inferred } from '../../../base/inferred.ts'
-import { MAX_OUTPACED, RATE_LIMIT_KINDS } from './transfer-limits.ts'
+import { MAX_OUTPACED, OFFSITE_LIMIT_KINDS, RATE_LIMIT_KINDS } from './transfer-limits.ts'
 
 const optional = z.exactOptional
 const amount = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
@@ -156,6 +157,10 @@ export const transferFacts = z.object({
   /** Missing if the agent is of a version without lanes. */
   lanes: optional(lanes),
   limits: z.array(limit).max(RATE_LIMIT_KINDS.length),
+  /** They are not in `limits`, where older agents refuse their kinds. */
+  offsiteLimits: optional(z.array(limit).max(OFFSITE_LIMIT_KINDS.length)),
+  /** The times during which the node held the transfer back, the longest first. Each has the mean rate of the other traffic, or 0. */
+  yielded: optional(z.array(z.object({ to: z.enum(YIELD_CAUSES), ms: amount, bytesPerSec: amount })).max(YIELD_CAUSES.length)),
   /** Of the node that read the source. */
   source: optional(source),
   /** Of a node that sent by multicast. */

@@ -11,7 +11,8 @@ import { PauseMeter } from './pause-meter.ts'
 import type { Session } from '../sessions/session.ts'
 import type { SourceMeter } from './source-meter.ts'
 import type { CpuFacts, LimitFacts, TransferFacts } from './transfer-facts.ts'
-import { MAX_OUTPACED, RATE_LIMIT_KINDS } from './transfer-limits.ts'
+import { MAX_OUTPACED, OFFSITE_LIMIT_KINDS, RATE_LIMIT_KINDS } from './transfer-limits.ts'
+import { YieldMeter } from './yield-meter.ts'
 import type { NodeParts } from '../node-parts.ts'
 
 /** The parts of a node that all its transfers share. */
@@ -50,6 +51,7 @@ export class TransferMeter {
   readonly #links: LinkMeter = new LinkMeter()
   readonly #lanes: LaneMeter
   readonly #pauses: PauseMeter = new PauseMeter()
+  readonly #yields: YieldMeter = new YieldMeter()
   readonly #begunAt: number
   readonly #wallAt: number = Date.now()
   readonly #first: Totals
@@ -97,6 +99,7 @@ export class TransferMeter {
     if (hasSent || !session.isFinished) this.#sentAt = now
     const gapMs = (session.finishedAt ?? now) - this.#readAt
     if (gapMs > FROZEN_MS) this.#frozenMs += gapMs
+    this.#yields.read(session.yielding, now - this.#readAt)
     this.#readAt = now
     this.#isPending = !session.isFinished
     for (const link of session.peers.links) {
@@ -130,6 +133,13 @@ export class TransferMeter {
     const grown = (key: keyof Totals): number => Math.max(0, this.#last[key] - this.#first[key])
     const outpaced = [...(session.multicast?.origin?.outpaced ?? [])].slice(0, MAX_OUTPACED)
     const choice = session.multicast?.origin?.chooser?.choice
+    const limits = [...this.#rates].map(([kind, [lowest, highest]]) => ({
+      kind,
+      bytesPerSec: lowest,
+      ms: grown(kind),
+      isChanged: lowest < highest,
+    }))
+    const offsiteLimits = limits.filter((limit) => OFFSITE_LIMIT_KINDS.some((kind) => kind === limit.kind))
     return {
       swarmId: session.swarmId,
       contentId: id,
@@ -151,12 +161,9 @@ export class TransferMeter {
       placingMs: this.#placingMs,
       cpu: { runMs: grown('runMs'), queuedMs: grown('queuedMs'), throttledMs: grown('throttledMs') },
       lanes: { threads: this.#node.options.threads, cores: this.#node.cores(), ...this.#lanes.facts() },
-      limits: [...this.#rates].map(([kind, [lowest, highest]]) => ({
-        kind,
-        bytesPerSec: lowest,
-        ms: grown(kind),
-        isChanged: lowest < highest,
-      })),
+      limits: limits.filter((limit) => !offsiteLimits.includes(limit)),
+      ...(offsiteLimits.length > 0 && { offsiteLimits }),
+      ...this.#yields.facts(),
       ...(this.source && { source: this.source.facts }),
       ...(this.#hasMulticast && { multicast: { packets: grown('packets'), repairPackets: grown('repairPackets'), outpaced } }),
       ...(choice && { choice }),
@@ -166,7 +173,7 @@ export class TransferMeter {
 
   #noteSettings(): void {
     const session = this.#session
-    const { options, uploadLimit, downloadLimit, multicast } = this.#node
+    const { options, uploadLimit, downloadLimit, offsite, multicast } = this.#node
     const isPlanning = session.peers.tracker !== undefined
     if (this.#origin === '') this.#origin = isPlanning ? options.name : (session.peers.contact.link?.name ?? '')
     this.#hasMulticast ||= isPlanning && session.multicast?.isActive === true
@@ -174,6 +181,8 @@ export class TransferMeter {
       delivery: session.uploadLimit.bytesPerSec,
       upload: uploadLimit.bytesPerSec,
       download: downloadLimit.bytesPerSec,
+      'offsite-upload': offsite.upload.bytesPerSec,
+      'offsite-download': offsite.download.bytesPerSec,
       multicast: (this.#hasMulticast && multicast?.settings.rateBytesPerSec) || Infinity,
     }
     for (const kind of RATE_LIMIT_KINDS) {
@@ -185,12 +194,14 @@ export class TransferMeter {
 
   #totals(): Totals {
     const session = this.#session
-    const { uploadLimit, downloadLimit, multicast, counts } = this.#node
+    const { uploadLimit, downloadLimit, offsite, multicast, counts } = this.#node
     return {
       ...this.#node.cpu(),
       delivery: session.uploadLimit.spentMs,
       upload: uploadLimit.spentMs,
       download: downloadLimit.spentMs,
+      'offsite-upload': offsite.upload.spentMs,
+      'offsite-download': offsite.download.spentMs,
       multicast: (1000 * counts['multicast.sentBytes']) / (multicast?.settings.rateBytesPerSec || Infinity),
       receivedBytes: session.receivedBytes,
       multicastBytes: session.intake.multicastBytes,

@@ -1,4 +1,5 @@
 /** Says what a transfer without progress waits for. Each answer completes the sentence "It waits for …". */
+import { rivalText } from '../../../../core/lib/yielding-words.ts'
 import { formatBytes } from '../../../../core/lib/quantities.ts'
 import { STANDSTILL_MS } from '../../../base/time/standstill.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
@@ -49,6 +50,7 @@ export class TransferWaits {
     if (session.isWaitingForDisk) return `the disk of ${session.lanes.content.slowCall?.path ?? stored.path}`
     const limit = spent(this.#host.downloadLimit, 'its download')
     if (limit !== undefined) return limit
+    if (session.yielding !== undefined) return `room beside ${rivalText(session.yielding)}`
     if (session.isOrigin) {
       // The reading may be held up by the receivers, unless one of them has all that was read.
       const tracked = session.trackedPeers()

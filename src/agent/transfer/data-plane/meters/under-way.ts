@@ -31,14 +31,19 @@ export class UnderWay {
     const isWaitedFor = !session.isFinished || session.trackedPeers().some(({ isComplete }) => !isComplete)
     if (!isWaitedFor && sentBytesPerSec + receivedBytesPerSec === 0) return undefined
     const leftMs = isWaitedFor ? paces?.progress.leftMs(totalBytes, now) : undefined
+    const { priority, yielding } = session
+    const { name, isForImages } = session.stored.info()
     return {
       swarmId: session.swarmId,
-      name: session.stored.info().name,
+      name,
       haveBytes,
       ...(totalBytes === undefined ? {} : { totalBytes }),
       sentBytesPerSec,
       receivedBytesPerSec,
       ...(leftMs === undefined ? {} : { leftMs: Math.round(leftMs) }),
+      ...(priority && { priority }),
+      ...(yielding && { yielding: { to: yielding.to, bytesPerSec: Math.round(yielding.bytesPerSec) } }),
+      ...(isForImages === true && { isForImages }),
     }
   }
 }

@@ -77,7 +77,7 @@ export class Publishing {
     signAgain?: UrlInput['signAgain'],
     signal?: AbortSignal,
   ): Promise<Awaited<PublishedContent['sealed']> | undefined> {
-    const memory = new Reservation(this.#host.budget)
+    const memory = new Reservation(this.#host.budget, options.priority)
     const orderedAt = Date.now()
     let session: Session | undefined
     const priority: UrlOrder['priority'] = () => session?.priority ?? this.#host.options.priority

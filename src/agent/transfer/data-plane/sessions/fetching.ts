@@ -67,7 +67,7 @@ export class Fetching {
     onProgress: ProgressListener,
     signal: AbortSignal,
   ): Promise<CompletedTransfer | undefined> {
-    const memory = new Reservation(this.#host.budget)
+    const memory = new Reservation(this.#host.budget, this.#host.sessions.isUrgent(ticket.swarmId) ? 'high' : 'normal')
     // A transfer that waits has no session yet. So no peer depends on it, and it cannot stall.
     const joining = memory.run(() => this.join(ticket, options, signal, memory), signal)
     const transfer: RunningTransfer = { swarmId: ticket.swarmId, joining, onProgress, memory }

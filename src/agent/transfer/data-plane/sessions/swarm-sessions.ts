@@ -173,6 +173,11 @@ export class SwarmSessions {
     })
   }
 
+  /** Whether a user on this node has named the priority `high` for a content, which need not have a session yet. */
+  isUrgent(swarmId: string): boolean {
+    return this.#host.prioritiesOf(swarmId).includes('high')
+  }
+
   /** See `DataPlane.prioritise`. */
   prioritise(swarmId: string, priority: Priority, signal: AbortSignal): Promise<void> {
     return whenAborted(signal, this.#beginPriority(swarmId, priority))

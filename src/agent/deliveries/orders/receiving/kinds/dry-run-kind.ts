@@ -30,7 +30,7 @@ const MAX_FINGERPRINTS_BYTES = 256 * 1024 * 1024
 export async function fetchAndPreview(content: OrderContent): Promise<Fetched> {
   const { parts, record, signal } = content
   const fetched = await content.fetch()
-  const memory = new Reservation(processBudget, true)
+  const memory = new Reservation(processBudget, 'finishing')
   const previewed = memory.run(() => previewFor(parts, record, fetched, memory), signal).finally(() => memory.release())
   return { outcome: await orCancelled(previewed, signal) }
 }
