@@ -234,7 +234,10 @@ export class DataNode {
     this.#node.offsite.set(offsiteBytesPerSec)
     if (this.#node.multicast !== undefined) this.#node.multicast.settings = multicast
     this.sessions.rateChanged(...this.sessions.all())
-    for (const { compression } of this.sessions.all()) compression.tellAll()
+    for (const session of this.sessions.all()) {
+      session.compression.tellAll()
+      session.multicast?.settingsChanged()
+    }
     await this.#store.setLimits(storeLimits)
   }
 
@@ -383,6 +386,7 @@ export class DataNode {
     if (isCall('swarm.share')) return this.#sharing.serve(asked)
     if (isCall('swarm.accuse')) return this.sessions.serveAccusation(asked, from)
     if (isCall('swarm.pace')) return this.#node.sharing.servePace(asked, link)
+    if (isCall('swarm.group-pace')) return this.sessions.serveGroupPace(asked, from)
     if (isCall('swarm.priority')) return this.sessions.servePriority(asked, link)
     if (isCall('swarm.probe')) return link.mostReadBytes === Infinity
     return this.outbound?.serve(method, params, from) ?? this.#serveInMainThread(method, params, from)

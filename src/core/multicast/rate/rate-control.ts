@@ -108,10 +108,12 @@ const MIN_YIELD = 0.5
 const SILENT_BYTES = 65_536
 /** The longest time that one step of growth covers, ms. */
 const MAX_STEP_MS = 100
+/** A rate that stood at its cap starts anew if the cap rises by this factor. Ordinary growth would take many seconds. */
+const RESTART_FACTOR = 1.5
 const PROACTIVE_EVERY_MS = 50
 
 export class SessionRate implements RateControl {
-  readonly #options: RateOptions
+  #options: RateOptions
   readonly #paths: Map<number, ReceiverPath> = new Map()
   readonly #sent: SendMeter
   readonly #slow: SlowReceivers
@@ -181,10 +183,20 @@ export class SessionRate implements RateControl {
   /** Caps the rate from now on, below the options' own limit. Infinity removes the cap. */
   limit(bytesPerSec: number, now: number): void {
     const { mode, initialBytesPerSec, mostBytesPerSec } = this.#options
+    const wasCapped = this.#rate >= this.#mostBytesPerSec
     this.#mostBytesPerSec = Math.min(mostBytesPerSec, bytesPerSec)
+    if (wasCapped && mode !== 'fixed' && this.#mostBytesPerSec >= RESTART_FACTOR * this.#rate) this.#isStarting = true
     // The other modes find their rate again through reports. `fixed` returns to its configured rate.
     const wanted = mode === 'fixed' ? initialBytesPerSec : this.#rate
     if (Math.min(wanted, this.#mostBytesPerSec) !== this.#rate) this.#set(wanted, now)
+  }
+
+  /** Changes between the two modes that follow reports. A fixed rate stays fixed. */
+  setScavenging(isScavenging: boolean): void {
+    if (this.#options.mode === 'fixed') return
+    this.#options = { ...this.#options, mode: isScavenging ? 'scavenger' : 'fair' }
+    this.#isCompetitive = false
+    this.#drain = undefined
   }
 
   isSlow(receiver: number): boolean {

@@ -13,6 +13,8 @@ export interface SwarmCalls {
   'swarm.pace': { low: number; normal: number; high: number }
   /** Tells a neighbour the priority at which this node fetches a content, if it does (docs/specs/24-sharing.md). */
   'swarm.priority': { swarmId: string; priority: string | undefined }
+  /** Asks an origin to multicast a content no faster. The answer is the pause before the next such call in ms, or false for "leave". */
+  'swarm.group-pace': { swarmId: string; bytesPerSec: number }
   /** Opens a bundle. The answer says whether the receiver accepts it. */
   'swarm.lanes': { swarmId: string; token: string }
   /** Ends a bundle after so many bytes. The answer is the other end's total. */
@@ -31,6 +33,7 @@ export const SWARM_CALL_TIMEOUTS_MS: Readonly<Record<keyof SwarmCalls, number>> 
   'swarm.probe': 10_000,
   'swarm.pace': 10_000,
   'swarm.priority': 10_000,
+  'swarm.group-pace': 10_000,
   'swarm.lanes': 30_000,
   'swarm.lanes-end': 30_000,
   'swarm.share': 10_000,

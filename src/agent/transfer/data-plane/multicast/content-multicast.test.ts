@@ -1,6 +1,7 @@
 /** When a receiver joins a session of a content whose manifest still grows, and when it is not invited at all. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { nodeLimits } from '../testing/node-limits.ts'
 import { Bitfield } from '../../../../core/lib/bitfield.ts'
 import { encodeInvitation } from '../../../../core/multicast/packets/invitation.ts'
 import { ContentMulticast } from './content-multicast.ts'
@@ -37,7 +38,8 @@ function joinsAfter(foundBytes: number): Promise<number> {
     }
     const part = { settings: { isReceiving: true }, sessions: { receive }, keys: [] }
     const session = {
-      host: { counts: {}, now: () => (now += 50) },
+      peers: { contact: {} },
+      host: { ...nodeLimits(), counts: {}, now: () => (now += 50) },
       stored: { have, info: () => ({ haveBytes: 600_000 }) },
       view: { knownChunks: have.length, isComplete: false, manifest: {} },
       peer: { have, wantedFrom: 0, isDone: false, options: { canReuse: true }, status: () => ({ receivedBytes: 600_000 - foundBytes }) },

@@ -5,6 +5,7 @@
 import { decodeProgressReport, encodeProgressReport, PROGRESS_QUESTION } from '../../../../core/multicast/choice/progress-report.ts'
 import { encodeNeeds } from '../../../../core/multicast/payload/needs.ts'
 import { MAX_APP_BYTES } from '../../../../core/multicast/packets/session-packets.ts'
+import { MIN_BYTES_PER_SEC } from '../../../../core/sharing/priority-limits.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
 import { BusyMeter } from '../meters/busy-meter.ts'
 import { MulticastIntake } from './multicast-intake.ts'
@@ -12,7 +13,9 @@ import { MulticastOrigin } from './multicast-origin.ts'
 import {
   intakeHostOf,
   INVITATION_FOLLOWS,
+  isLimitedOffsite,
   originHostOf,
+  spareBytesPerSec,
   tellOrigin,
   type After,
   type MulticastPart,
@@ -43,6 +46,8 @@ const DO_NOT_INVITE = 0
 const INVITE_AGAIN = 1
 /** How long a receiver waits for an invitation that the origin has announced, ms. */
 const ANNOUNCED_MS = 1000
+/** The longest pause between two reports of a receiver's limit. */
+const MAX_TELL_PAUSE_MS = 10_000
 
 export class ContentMulticast {
   /** Set on the node that plans the content's swarm. */
@@ -55,6 +60,8 @@ export class ContentMulticast {
   readonly #abstaining: Set<string> = new Set()
   readonly #busy: BusyMeter = new BusyMeter()
   #knownAt = 0
+  /** The limit that the origin was told last, and the earliest time to tell it again. */
+  #told = { bytesPerSec: Infinity, nextAt: 0 }
   /** A microtask that handles the growth is queued. */
   #isGrowing = false
   #isEnded = false
@@ -78,8 +85,8 @@ export class ContentMulticast {
   /** An invitation is announced by the ticket or by the origin; small contents do not wait for one. */
   expect(waitMs: number): void {
     const total = this.#session.view.manifest.expectedBytes
-    const { minBytes, isReceiving } = this.#part.settings
-    if (isReceiving && !this.#session.intake.isSupplied && (total === undefined || total >= minBytes)) this.#intake.expect(waitMs)
+    const { minBytes } = this.#part.settings
+    if (this.#mayReceive && (total === undefined || total >= minBytes)) this.#intake.expect(waitMs)
   }
 
   /** Handles an `invite`. Only the tracker may invite, because an invitation keeps a receiver from asking its peers. */
@@ -102,6 +109,7 @@ export class ContentMulticast {
   /** A receiver has left the swarm. */
   gone(name: string): void {
     this.#abstaining.delete(name)
+    this.origin?.receiverLimited(name, Infinity)
   }
 
   /** This node makes the content itself from now on. The few chunks that it lacks afterwards come by the swarm. */
@@ -130,6 +138,31 @@ export class ContentMulticast {
     })
   }
 
+  /** Called when the node's settings have changed. A new limit also applies to sessions that are running. */
+  settingsChanged(): void {
+    if (!this.#mayReceive) this.#intake.leave()
+    const tracked = this.#session.peers.tracker?.peers() ?? []
+    this.origin?.withdrawFrom(tracked.filter((one) => isLimitedOffsite(this.#session, one)).map(({ id }) => id))
+  }
+
+  /** Tells the origin how much this node can spare for the session, while that is limited. */
+  async tellLimit(): Promise<void> {
+    const { host, peers, swarmId } = this.#session
+    const { link } = peers.contact
+    const bytesPerSec = this.#intake.isActive ? spareBytesPerSec(this.#session, 'down') : Infinity
+    if (link === undefined || host.now() < this.#told.nextAt || Math.min(bytesPerSec, this.#told.bytesPerSec) === Infinity) return
+    this.#told = { bytesPerSec, nextAt: Infinity }
+    // An older origin does not know the call, and any origin may be gone.
+    const answer = await host.calls.ask(link, 'swarm.group-pace', { swarmId, bytesPerSec }).catch(() => undefined)
+    this.#told.nextAt = host.now() + (typeof answer === 'number' ? Math.min(answer, MAX_TELL_PAUSE_MS) : MAX_TELL_PAUSE_MS)
+    if (answer === false && !this.#isEnded) this.#intake.leave()
+  }
+
+  /** Answers `tellLimit`. Anything but a number is no limit, as JSON's null for Infinity is. */
+  serveLimit(from: string, bytesPerSec: unknown): number | false | undefined {
+    return this.origin?.receiverLimited(from, typeof bytesPerSec === 'number' ? Math.max(MIN_BYTES_PER_SEC, bytesPerSec) : Infinity)
+  }
+
   end(): void {
     this.#isEnded = true
     this.#intake.end()
@@ -138,8 +171,14 @@ export class ContentMulticast {
     this.#timers.clear()
   }
 
+  /** A session goes at its sender's pace, so a node with a limit on its downloads stays out. */
+  get #mayReceive(): boolean {
+    const { host, intake, peers } = this.#session
+    return this.#part.settings.isReceiving && !intake.isSupplied && host.offsite.of('download', peers.contact.link?.remote) === undefined
+  }
+
   #invited(invitation: Uint8Array): void {
-    if (this.#part.settings.isReceiving && !this.#session.intake.isSupplied) this.#intake.invited(invitation)
+    if (this.#mayReceive) this.#intake.invited(invitation)
     else tellOrigin(this.#session, new Uint8Array(0))
   }
 

@@ -1,4 +1,5 @@
 /** A content's session as the two sides of multicast see it. Their types come from here, and their tests supply fakes. */
+import type { Priority, Yielding } from '../../../../core/lib/priority.ts'
 import type { ManifestPart } from '../../../../core/swarm/frames.ts'
 import { PROGRESS_QUESTION } from '../../../../core/multicast/choice/progress-report.ts'
 import type { PeerInput } from '../../../../core/swarm/peer-types.ts'
@@ -16,6 +17,10 @@ import type { MulticastSettings } from '../data-plane-protocol.ts'
 import type { Link } from '../links/link.ts'
 import type { BusyMeter } from '../meters/busy-meter.ts'
 import type { ReachedNode } from '../plane-types.ts'
+import type { LinkCalls } from '../links/link-calls.ts'
+import type { OffsiteLimits } from '../rates/offsite-limits.ts'
+import type { Precedence } from '../rates/precedence.ts'
+import type { NodeSharing } from '../sharing/node-sharing.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
 import type { ContentIo } from '../sessions/content-io.ts'
 import type { ManifestView } from '../sessions/manifest-view.ts'
@@ -37,7 +42,18 @@ export interface MulticastPart {
 
 /** `Session` and its parts document these. */
 export interface MulticastSession {
-  readonly host: { readonly counts: DataPlaneStats; readonly uploadLimit: RateLimit; readonly log: LogFunction; readonly now: () => number }
+  readonly host: {
+    readonly counts: DataPlaneStats
+    readonly uploadLimit: RateLimit
+    readonly offsite: OffsiteLimits
+    readonly precedence: Precedence
+    readonly sharing: NodeSharing
+    readonly calls: LinkCalls
+    readonly log: LogFunction
+    readonly now: () => number
+  }
+  readonly priority: Priority | undefined
+  readonly yielding: Yielding | undefined
   readonly swarmId: string
   readonly stored: StoredContent
   readonly view: ManifestView
@@ -158,7 +174,8 @@ export function originHostOf(
     reached: () => part.reached,
     /** The primary key of the group; undefined where nothing is encrypted. */
     key: () => part.keys[0],
-    candidates: (): Iterable<Candidate> => (peers.tracker?.peers() ?? []).filter(({ id }) => !abstaining.has(id)),
+    candidates: (): Iterable<Candidate> =>
+      (peers.tracker?.peers() ?? []).filter((one) => !abstaining.has(one.id) && !isLimitedOffsite(session, one)),
     totalBytes: () => view.manifest.expectedBytes,
     /** Creates the source of one session's blocks. */
     blocks: (blockBytes: number): BlockSource => new ContentBlocks(content, blockBytes),
@@ -184,7 +201,21 @@ export function originHostOf(
     },
     /** The most that may be sent of the content now, all sessions together; Infinity for no limit. */
     uploadBytesPerSec: () => session.uploadBytesPerSec,
+    spareBytesPerSec: () => spareBytesPerSec(session, 'up'),
+    isLow: () => session.priority === 'low',
+    isYielding: () => session.yielding !== undefined,
   }
+}
+
+/** The rate that higher priorities and foreign traffic leave to a content on this node's link; Infinity for no limit. */
+export function spareBytesPerSec({ host, priority }: MulticastSession, direction: 'up' | 'down'): number {
+  if (priority === undefined) return Infinity
+  return Math.min(host.precedence.limitBytesPerSec(direction, priority), host.sharing.limitBytesPerSec(direction, priority))
+}
+
+/** Whether `offsite-rate` covers a receiver. It is left to the swarm, because a session has one rate for all. */
+export function isLimitedOffsite({ host }: MulticastSession, { id, address }: TrackedPeer): boolean {
+  return host.offsite.of('upload', { name: id, address }) !== undefined
 }
 
 /** Sends an `invite` to the tracker, if there is a link. */

@@ -43,6 +43,8 @@ class Bed {
   readonly unconnected: Set<string> = new Set()
   readonly origin: MulticastOrigin
   uploadBytesPerSec = Infinity
+  spareBytesPerSec = Infinity
+  isLow = false
 
   constructor(totalBytes: number | undefined = 10 * MIB, { isChoosing = false, findings = new Findings(), shares = sharesOf(0) } = {}) {
     this.origin = new MulticastOrigin({
@@ -94,6 +96,9 @@ class Bed {
       covered: (names) => (this.covered = [...names]),
       sent: (bytes) => (this.sentBytes += bytes),
       uploadBytesPerSec: () => this.uploadBytesPerSec,
+      spareBytesPerSec: () => this.spareBytesPerSec,
+      isLow: () => this.isLow,
+      isYielding: () => this.spareBytesPerSec < Infinity,
       log: (_level, message, fields) => this.logged.push({ message, ...fields }),
       now: () => this.time.now(),
       after: (ms, what) => this.time.schedule(ms, what),

@@ -7,6 +7,7 @@
  * that multicast does reach. docs/specs/11-multicast-transfer.md.
  */
 import { appendTo } from '../../../../core/lib/multimaps.ts'
+import { ReceiverLimits } from '../../../../core/multicast/rate/receiver-limits.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
 import type { ReachedNode } from '../plane-types.ts'
 import { Sending } from './multicast-sending.ts'
@@ -40,6 +41,7 @@ export class MulticastOrigin {
   readonly #dropped: Map<string, Dropped> = new Map()
   /** The interfaces whose last session had so much loss that TCP is slow. There a session pays off even for a single latecomer. */
   readonly #lossy: Set<string> = new Set()
+  readonly #receiverLimits: ReceiverLimits = new ReceiverLimits()
   readonly #looks: Throttle
   readonly #tells: Throttle
   /** The bytes of blocks that the sessions have taken. Sessions that run side by side count with their average. */
@@ -69,10 +71,28 @@ export class MulticastOrigin {
     for (const sending of this.#running.values()) if (sending.reached.delete(name)) this.#tells.poke()
   }
 
-  /** Divides the content's new upload limit among the running sessions. */
+  /** Divides the content's limits among the running sessions, and gives them its priority. */
   rateChanged(): void {
-    const share = this.#host.uploadBytesPerSec() / this.#running.size
-    for (const sending of this.#running.values()) sending.limit(share)
+    if (!this.isActive) return
+    const share = Math.min(this.#host.uploadBytesPerSec(), this.#host.spareBytesPerSec()) / this.#running.size
+    for (const sending of this.#running.values()) {
+      sending.setLow(this.#host.isLow())
+      sending.limit(Math.min(share, this.#receiverLimits.lowestOf(sending.reached)))
+    }
+  }
+
+  /** A receiver has only this rate to spare. Returns the pause before its next report in ms, or false if it is to leave its session. */
+  receiverLimited(name: string, bytesPerSec: number): number | false {
+    const [limits, now] = [this.#receiverLimits, this.#host.now()]
+    const group = [...this.#running.values()].find((sending) => sending.has(name))?.reached
+    limits.note(name, group === undefined ? Infinity : bytesPerSec, now)
+    if (group === undefined) return 0
+    return !this.#host.isLow() && limits.isHoldingUp(name, group, now) ? false : limits.pauseMs
+  }
+
+  /** Ends the sessions that have one of these receivers. The others are invited to a new one. */
+  withdrawFrom(names: readonly string[]): void {
+    for (const sending of this.#running.values()) if (names.some((name) => sending.has(name))) sending.withdraw()
   }
 
   /** There is more of the content, or it has its end. */
@@ -101,7 +121,11 @@ export class MulticastOrigin {
         totalBytes: host.totalBytes(),
         sessionBytes: this.#sessionBytes,
         isSessionWaiting: [...this.#running.values()].some((sending) => sending.isWaiting),
-        limitBytesPerSec: Math.min(host.uploadBytesPerSec(), host.settings.rateBytesPerSec || Infinity),
+        limitBytesPerSec: Math.min(
+          host.uploadBytesPerSec(),
+          host.isYielding() ? host.spareBytesPerSec() : Infinity,
+          host.settings.rateBytesPerSec || Infinity,
+        ),
       }),
       switched: () => {
         if (this.chooser?.choice?.way === 'multicast') this.changed()

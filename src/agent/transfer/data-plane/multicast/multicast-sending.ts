@@ -77,6 +77,7 @@ export class Sending {
   readonly #last = { sentBytes: 0, sourcePackets: 0, proactivePackets: 0, repairPackets: 0 }
   /** This session's part of its content's limit. */
   #limitBytesPerSec = Infinity
+  #isLow = false
   #endFlush: (() => void) | undefined
 
   constructor(host: OriginHost, nodes: readonly ReachedNode[], owner: SendingOwner) {
@@ -142,6 +143,11 @@ export class Sending {
   limit(bytesPerSec: number): void {
     this.#limitBytesPerSec = bytesPerSec
     this.shareChanged()
+  }
+
+  setLow(isLow: boolean): void {
+    if (isLow !== this.#isLow && !this.#isOver) this.#handle.setLow(isLow)
+    this.#isLow = isLow
   }
 
   shareChanged(): void {

@@ -32,7 +32,7 @@ export interface SessionHost<Session> extends NodeParts {
 }
 
 /** `session.ts` implements and documents it. */
-export interface SessionState extends Omit<MulticastSession, 'host' | 'peers' | 'intake'>, Pick<PumpedSession, 'sendNext' | 'priority'> {
+export interface SessionState extends Omit<MulticastSession, 'host' | 'peers' | 'intake'>, Pick<PumpedSession, 'sendNext'> {
   readonly host: SessionHost<this>
   readonly priorities: SessionPriority<Link>
   readonly peerBytes: PeerBytes

@@ -264,6 +264,12 @@ export class SwarmSessions {
     if (typeof swarmId === 'string') this.#sessions.get(swarmId)?.priorities.heard(link, priority)
   }
 
+  /** A stranger gets 0, whether the content is here or not. */
+  serveGroupPace({ swarmId, bytesPerSec }: Unchecked<'swarm.group-pace'>, from: Caller): number | false {
+    const session = typeof swarmId === 'string' ? this.#sessions.get(swarmId) : undefined
+    return session?.multicast?.serveLimit(from.name, bytesPerSec) ?? 0
+  }
+
   /** Tells a peer why this node does not serve a content to it. The default reason is that the content is not here. */
   turnAway(link: Link, swarmId: string, error: unknown = this.notHere(swarmId)): void {
     link.send(swarmId, { type: 'close', reason: JSON.stringify(serialiseError(error)) })
@@ -321,6 +327,7 @@ export class SwarmSessions {
       this.underWay.note(session, now())
       this.meters.tick(session)
       session.lanes.tick()
+      void session.multicast?.tellLimit()
       session.checkSupply()
       if (session.isGivenUp(now())) session.end('the transfer was cancelled')
       else if (session.isIdle(now())) session.end('the session was idle for too long')

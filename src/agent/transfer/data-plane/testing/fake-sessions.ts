@@ -16,6 +16,7 @@ export class FakeSender implements SenderHandle {
   readonly blocks: Uint8Array[] = []
   hasEnded = false
   isStopped = false
+  isLow = false
   limitBytesPerSec: number = Infinity
 
   constructor(settings: SenderSettings, listener: SenderListener) {
@@ -41,6 +42,10 @@ export class FakeSender implements SenderHandle {
 
   limit(bytesPerSec: number): void {
     this.limitBytesPerSec = bytesPerSec
+  }
+
+  setLow(isLow: boolean): void {
+    this.isLow = isLow
   }
 
   stop(): void {

@@ -8,6 +8,8 @@ import { fail } from '../../../base/errors.ts'
 import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
 import type { NetworkInterface } from '../../../base/network/interfaces.ts'
 import { openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
+import { markLowerEffort } from '../sockets/lower-effort.ts'
+import { handleOf } from '../sockets/system-calls.ts'
 import type { DriverOwner } from './driver-owner.ts'
 import type { Paced, Pacer } from './session-pacer.ts'
 import type { SenderEvent, SenderSettings } from './session-protocol.ts'
@@ -74,7 +76,8 @@ export class SenderDriver implements Paced {
   #toldBytes = 0
   #datagramBytes = 0
   #sendBufferBytes = MIN_SEND_BUFFER_BYTES
-  #isScavenger = false
+  #mode: SenderSettings['mode'] = 'fair'
+  #isLow = false
   #isOver = false
 
   constructor(owner: DriverOwner<SenderEvent>) {
@@ -86,7 +89,7 @@ export class SenderDriver implements Paced {
   async open(settings: SenderSettings, via: NetworkInterface, make: (now: number) => MulticastSender): Promise<void> {
     const { group, port, ttl, parameters } = settings
     this.#datagramBytes = parameters.datagramBytes
-    this.#isScavenger = settings.mode === 'scavenger'
+    this.#mode = settings.mode
     const control = await openLinkSocket({
       interface: via,
       ttl,
@@ -100,7 +103,7 @@ export class SenderDriver implements Paced {
         port,
         ttl,
         sendOnly: true,
-        sendBufferBytes: this.#isScavenger ? SCAVENGER_SEND_BUFFER_BYTES : this.#sendBufferBytes,
+        sendBufferBytes: this.isScavenger ? SCAVENGER_SEND_BUFFER_BYTES : this.#sendBufferBytes,
         onPacket: () => undefined,
         bulk: { sendBytes: parameters.datagramBytes },
       })
@@ -110,9 +113,22 @@ export class SenderDriver implements Paced {
     }
     this.#control = control
     if (this.#isOver) return this.close()
+    if (this.#isLow) this.setLow(true)
     const { maxPayloadBytes } = (this.#machine = make(performance.now()))
     this.#owner.onEvent({ type: 'open', address: via.address, controlPort: control.port, maxPayloadBytes })
     this.#pacer.wake(this)
+  }
+
+  get isScavenger(): boolean {
+    return this.#mode === 'scavenger' || (this.#mode === 'fair' && this.#isLow)
+  }
+
+  setLow(isLow: boolean): void {
+    this.#isLow = isLow
+    if (this.#data === undefined || this.#isOver) return
+    const { socket } = this.#data
+    markLowerEffort(handleOf(socket.raw)?.fd ?? -1, isLow)
+    socket.setSendBuffer(this.isScavenger ? SCAVENGER_SEND_BUFFER_BYTES : this.#sendBufferBytes)
   }
 
   stop(): void {
@@ -136,7 +152,7 @@ export class SenderDriver implements Paced {
     if (this.#isOver) return Infinity
     this.#hasBeenFull ||= isFull
     if (isFull) machine.handle({ type: 'blocked' }, now)
-    if (!this.#isScavenger) this.#fitSendBuffer()
+    if (!this.isScavenger) this.#fitSendBuffer()
     if (now - this.#statusAt >= STATUS_MS) this.#tellStatus(now)
     else if (socket.counters.sentBytes > this.#toldBytes * (1 + STATUS_SHARE)) this.#tellSent()
     if (isFull) return now + this.#fullMs()
@@ -169,7 +185,7 @@ export class SenderDriver implements Paced {
   }
 
   #fullMs(): number {
-    const bytes = this.#isScavenger ? SCAVENGER_SEND_BUFFER_BYTES : this.#sendBufferBytes
+    const bytes = this.isScavenger ? SCAVENGER_SEND_BUFFER_BYTES : this.#sendBufferBytes
     return Math.max(MIN_FULL_MS, Math.min((1000 * FULL_SHARE * bytes) / this.#machine!.rateBytesPerSec, MAX_STEP_MS))
   }
 

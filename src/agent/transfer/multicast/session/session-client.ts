@@ -36,6 +36,8 @@ export interface SenderHandle {
   end(): void
   /** Caps the rate from now on, bytes per second, below the session's own settings. Infinity removes the cap. */
   limit(bytesPerSec: number): void
+  /** With the priority low, a session scavenges and marks its datagrams as lower effort. */
+  setLow(isLow: boolean): void
   stop(): void
 }
 
@@ -94,6 +96,7 @@ export class NodeSessions implements MulticastSessions {
       block: (payload) => thread.tell('block', id, handOver(payload, [payload.buffer])),
       end: () => thread.tell('end', id),
       limit: (bytesPerSec) => thread.tell('limit', id, bytesPerSec),
+      setLow: (isLow) => thread.tell('setLow', id, isLow),
       stop: () => thread.tell('stop', id),
     }
   }

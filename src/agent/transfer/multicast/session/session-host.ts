@@ -55,6 +55,13 @@ export class SessionHost {
     this.#rates.get(id)?.limit(bytesPerSec, performance.now())
   }
 
+  setLow(id: number, isLow: boolean): void {
+    const driver = this.#senders.get(id)
+    if (driver === undefined) return
+    driver.setLow(isLow)
+    this.#rates.get(id)?.setScavenging(driver.isScavenger)
+  }
+
   stop(id: number): void {
     this.#senders.get(id)?.stop()
   }
