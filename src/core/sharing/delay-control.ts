@@ -20,7 +20,7 @@ export interface PathReading {
 /** The target is `baseMs`, a share of the round trip for jitter, and the time of the node's own bursts, up to LEDBAT++'s `maxMs`. */
 const TARGET = { baseMs: 6, ofTrip: 0.1, burstBytes: 32 * 1024, maxMs: 60 } as const
 /** The queue is the least of this many readings. A queue that empties in between is only a burst. */
-const QUEUE = { steps: 4, spanMs: 3000 } as const
+const QUEUE = { steps: 8, spanMs: 4000 } as const
 /** A queue above the target takes this share off the rate, for each multiple of the target. */
 const DECREASE = 0.13
 /** Below the target the rate grows ever faster, until a step adds this share. */
@@ -33,6 +33,9 @@ const SMOOTHED_MS = 400
 export class DelayControl {
   /** Infinity until the first queue, and again once the link uses little of its rate. */
   bytesPerSec: number = Infinity
+  /** When a reading last found hardly any queue, and when one last found more. */
+  emptyAt: number = -Infinity
+  queuedAt: number = -Infinity
   #last: PathReading | undefined
   #lastAt = 0
   #decreasedAt = -Infinity
@@ -64,6 +67,8 @@ export class DelayControl {
     const queueMs = Math.min(waitMs, tcp === undefined ? Infinity : tcp.rttMs - tcp.minRttMs)
     const ownMs = TARGET.baseMs + TARGET.ofTrip * (tcp?.minRttMs ?? Infinity) + (1000 * TARGET.burstBytes) / nodeBytesPerSec
     const targetMs = Math.min(TARGET.maxMs, ownMs)
+    if (queueMs > targetMs / 3) this.queuedAt = now
+    else this.emptyAt = now
     const standing = this.#queues.add(queueMs, now) / targetMs
     // Loss without any queue is the line's own, and yielding would help nobody.
     const hasOverflowed = tcp?.resentPackets !== last.tcp?.resentPackets && standing > 0.5

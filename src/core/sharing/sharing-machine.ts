@@ -7,6 +7,7 @@
  */
 import { PRIORITIES, type Priority, type Yielding } from '../lib/priority.ts'
 import { DelayControl, type PathReading } from './delay-control.ts'
+import { Headroom } from './headroom.ts'
 import { InterfaceShare, type Traffic } from './interface-share.ts'
 import { BURST_MS, MAX_PAUSE_MS, Pacer } from './pacer.ts'
 import { byPriority, MIN_BYTES_PER_SEC, NO_LIMITS, type Limits } from './priority-limits.ts'
@@ -79,8 +80,7 @@ export class SharingMachine<Link> {
   readonly #senders: Map<Link, number> = new Map()
   readonly #paces: SenderPaces = new SenderPaces()
   #isPacing = false
-  /** The highest rate at which the node has sent in a round. */
-  #peakBytesPerSec = 0
+  #headroom: Headroom = new Headroom()
   #turnAt = Infinity
   #readAt = Infinity
 
@@ -132,8 +132,9 @@ export class SharingMachine<Link> {
       else this.#shares[direction].measured(traffic, wallMs)
     }
     const { limits, traffic } = this.#shares.up
-    this.#peakBytesPerSec = Math.max(this.#peakBytesPerSec, traffic.own)
-    for (const priority of PRIORITIES) this.#uplink[priority].set(limits[priority], now)
+    if (round.up === undefined) this.#headroom = new Headroom()
+    const count = (key: 'emptyAt' | 'queuedAt'): number => this.#delays.filter((delay) => now - delay[key] <= ROUND_MS).length
+    setAll(this.#uplink, limits, this.#headroom.measured(traffic.own, count('queuedAt') > count('emptyAt'), now), now)
     for (const [link, path] of this.#paths) {
       this.#setRates(path, now)
       if (path.isMarked) this.#outlet.mark(link, true)
@@ -157,7 +158,7 @@ export class SharingMachine<Link> {
     const { own, foreign } = this.#shares[direction].traffic
     if (own >= HELD_SHARE * this.limitBytesPerSec(direction, priority)) return { to: 'traffic', bytesPerSec: Math.round(foreign) }
     if (direction === 'down' || priority !== 'low') return undefined
-    const delays = [...this.#paths.values()].flatMap(({ delay }) => delay ?? [])
+    const delays = this.#delays
     return 2 * delays.filter(({ isYielding }) => isYielding).length > delays.length ? { to: 'traffic', bytesPerSec: 0 } : undefined
   }
 
@@ -177,23 +178,24 @@ export class SharingMachine<Link> {
     this.#release(now)
   }
 
+  get #delays(): DelayControl[] {
+    return [...this.#paths.values()].flatMap(({ delay }) => delay ?? [])
+  }
+
   #readPaths(now: number): void {
     this.#readAt = Infinity
     for (const [link, path] of this.#paths) {
       if (path.delay === undefined) continue
       this.#readAt = now + READ_EVERY_MS
       if (now - path.lowAt > LAPSE_MS) path.delay = undefined
-      else path.delay.measured(this.#outlet.readPath(link), this.#peakBytesPerSec, now)
+      else path.delay.measured(this.#outlet.readPath(link), this.#headroom.peakBytesPerSec, now)
       this.#setRates(path, now)
       this.#mark(link, path, now)
     }
   }
 
   #setRates({ pacers, pace, pacedAt, delay }: Path<Link>, now: number): void {
-    const { low, normal, high } = now - pacedAt > LAPSE_MS ? NO_LIMITS : pace
-    pacers.low.set(Math.min(low, delay?.bytesPerSec ?? Infinity), now)
-    pacers.normal.set(normal, now)
-    pacers.high.set(high, now)
+    setAll(pacers, now - pacedAt > LAPSE_MS ? NO_LIMITS : pace, delay?.bytesPerSec ?? Infinity, now)
   }
 
   #mark(link: Link, path: Path<Link>, now: number): void {
@@ -252,4 +254,9 @@ export class SharingMachine<Link> {
     this.#paths.set(link, path)
     return path
   }
+}
+
+/** Sets pacers to their limits. That of `low` has a second one. */
+function setAll(pacers: Pacers, limits: Limits, lowBytesPerSec: number, now: number): void {
+  for (const priority of PRIORITIES) pacers[priority].set(Math.min(limits[priority], priority === 'low' ? lowBytesPerSec : Infinity), now)
 }
