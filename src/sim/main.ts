@@ -23,6 +23,7 @@ import { WHOLE_RUNNABLES } from './gossip/whole-scenarios.ts'
 import { MULTICAST_RUNNABLES } from './multicast/multicast-scenarios.ts'
 import { RANDOM_RUNNABLES } from './random-networks.ts'
 import type { Figures, Runnable } from './scenario.ts'
+import { SHARING_RUNNABLES } from './sharing/sharing-scenarios.ts'
 import { SWARM_RUNNABLES } from './simulate.ts'
 
 const FILE = new URL('../../src/sim/figures.json', import.meta.url)
@@ -34,6 +35,7 @@ const [command = 'run', ...names] = process.argv.slice(2)
 const all = [
   ...SWARM_RUNNABLES,
   ...RANDOM_RUNNABLES,
+  ...SHARING_RUNNABLES,
   ...GOSSIP_RUNNABLES,
   ...WHOLE_RUNNABLES,
   ...OVERLOAD_RUNNABLES,

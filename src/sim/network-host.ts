@@ -46,6 +46,9 @@ export class Host implements Work {
   timerEventAt: number = Infinity
   sentBytes = 0
   receivedBytes = 0
+  /** The parts of these two that belong to competing flows. */
+  foreignSentBytes = 0
+  foreignReceivedBytes = 0
   /** Acknowledgements of received frames. They pass the uplink before the next frame. */
   owedBytes = 0
   /** Frames that wait for the process to read them. The first `turnFrames` belong to its present turn. */
@@ -88,6 +91,15 @@ export interface Pipe {
   pacedAt: number
   /** False once the other end has closed the connection, even if this end does not know yet. */
   isOpen: boolean
+  /** Set for a competing flow. It is called in place of the receiver's handler. */
+  readonly onForeignFrame?: () => void
+}
+
+/** A connection of another program. It keeps a window of bytes under way, as far as its rate allows. */
+export interface FlowOptions {
+  readonly windowBytes: number
+  readonly bytesPerSec: number
+  readonly endAt: number
 }
 
 interface Outgoing {

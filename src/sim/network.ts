@@ -22,7 +22,7 @@
 import { assert } from '../core/lib/assert.ts'
 import { Random } from '../core/lib/random.ts'
 import { EventQueue } from '../core/lib/event-queue.ts'
-import { Host, type HostHandler, type HostOptions, type Pipe, type Site, type SiteOptions, type Transit } from './network-host.ts'
+import { Host, type FlowOptions, type HostHandler, type HostOptions, type Pipe, type Site, type SiteOptions, type Transit } from './network-host.ts'
 import { BYTE_MS, FRAME_MS, Processor } from './processor.ts'
 import { lossyRate, retransmission } from './tcp.ts'
 
@@ -57,6 +57,7 @@ const ACKNOWLEDGEMENT_BYTES = 66
 const PACKET_BYTES = 1514
 const DISK_BACKLOG_BYTES = 16 * 1024 * 1024
 const CORES = 2
+const FLOW_FRAME_BYTES = 32 * 1024
 
 export class Network {
   now = 0
@@ -114,6 +115,20 @@ export class Network {
     if (!pipe.isOpen) return this.#tellLater(pipe, 2 * this.#options.latencyMs)
     pipe.queue.push({ bytes, frame, number: this.#writtenFrames++ })
     this.#makeReady(pipe)
+  }
+
+  /** Begins a flow that competes with the hosts' own connections. Their handlers hear nothing of it. */
+  compete(from: number, to: number, { windowBytes, bytesPerSec, endAt }: FlowOptions): void {
+    let dueAt = this.now
+    const writeNext = (): void => {
+      this.at((dueAt += (1000 * FLOW_FRAME_BYTES) / bytesPerSec), (now) => {
+        if (now >= endAt) return
+        pipe.queue.push({ bytes: FLOW_FRAME_BYTES, frame: undefined, number: this.#writtenFrames++ })
+        this.#makeReady(pipe)
+      })
+    }
+    const pipe: Pipe = { ...newPipe(this.hosts[from]!, this.hosts[to]!), onForeignFrame: writeNext }
+    for (let bytes = 0; bytes < windowBytes; bytes += FLOW_FRAME_BYTES) writeNext()
   }
 
   /** Frames in the send buffers of a host. */
@@ -201,10 +216,9 @@ export class Network {
   }
 
   #connect(host: Host, other: Host): Pipe {
-    const isOpen = other.isUp
-    const pipe: Pipe = { from: host, to: other, queue: [], isReady: false, inFlightBytes: 0, lastArrival: 0, pacedAt: 0, isOpen }
+    const pipe = newPipe(host, other)
     host.pipes.set(other.index, pipe)
-    if (isOpen) other.pipes.set(host.index, { ...pipe, from: other, to: host, queue: [] })
+    if (pipe.isOpen) other.pipes.set(host.index, { ...pipe, from: other, to: host, queue: [] })
     return pipe
   }
 
@@ -234,6 +248,13 @@ export class Network {
   pathMs(from: number, to: number): number {
     const [here, there] = [this.hosts[from]!.site, this.hosts[to]!.site]
     return 2 * (this.#options.latencyMs + (here === there ? 0 : (here.options.latencyMs ?? 0) + (there.options.latencyMs ?? 0)))
+  }
+
+  /** How long a packet from one host to another would wait in queues now, ms. */
+  queueMs(from: number, to: number): number {
+    const [here, there] = [this.hosts[from]!, this.hosts[to]!]
+    const lines = here.site === there.site ? [] : [here.site.up.freeAt, there.site.down.freeAt]
+    return [here.upFreeAt, ...lines, there.downFreeAt].reduce((ms, freeAt) => ms + Math.max(0, freeAt - this.now), 0)
   }
 
   // ---- the run ----
@@ -301,6 +322,7 @@ export class Network {
     const { bytes, frame } = outgoing
     pipe.inFlightBytes += bytes
     host.sentBytes += bytes
+    if (pipe.onForeignFrame !== undefined) host.foreignSentBytes += bytes
     host.sending = { pipe, bytes, frame }
     host.upFreeAt = this.now + ((bytes + host.owedBytes) / host.options.upBytesPerSec) * 1000
     host.owedBytes = 0
@@ -379,7 +401,9 @@ export class Network {
     pipe.inFlightBytes -= bytes
     this.#makeReady(pipe)
     this.#trace(from.index, to.index, bytes)
-    to.handler.receive(from.index, frame, this.now)
+    if (pipe.onForeignFrame === undefined) return to.handler.receive(from.index, frame, this.now)
+    to.foreignReceivedBytes += bytes
+    pipe.onForeignFrame()
   }
 
   // ---- turns on a core ----
@@ -440,6 +464,10 @@ export class Network {
     hash = Math.imul(hash ^ Math.floor(this.now * 1000), 0x01000193)
     this.traceHash = hash >>> 0
   }
+}
+
+function newPipe(from: Host, to: Host): Pipe {
+  return { from, to, queue: [], isReady: false, inFlightBytes: 0, lastArrival: 0, pacedAt: 0, isOpen: to.isUp }
 }
 
 /** The index of the ready pipe whose frame the uplink takes next. */

@@ -2,6 +2,7 @@
  * One node of a simulated swarm. It runs the production peer machine, and at the origin also the tracker machine, and drives them as the
  * agent's session does. It can also be set to misbehave.
  */
+import type { Priority } from '../core/lib/priority.ts'
 import { Bitfield } from '../core/lib/bitfield.ts'
 import { Random } from '../core/lib/random.ts'
 import type { SwarmMessage } from '../core/swarm/frames.ts'
@@ -32,6 +33,8 @@ export interface SwarmWorldOptions extends NetworkOptions, ContentOptions {
   readonly peers: readonly HostOptions[]
   /** Each node has its site as the tag `zone`. Otherwise only the addresses differ between sites. */
   readonly hasZones?: boolean
+  /** If given, the nodes share their links with competing flows at this priority. */
+  readonly priority?: Priority
   /** The hosts of a subnet; 250 unless given. */
   readonly subnetHosts?: number
   /** When each peer joins, ms; 0 for all unless given. */
@@ -133,7 +136,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
       for (let chunk = 0; chunk < chunks; chunk++) if (options.hasChunk(index - 1, chunk, chunks)) this.disk.set(chunk)
     }
     this.peer = this.#newPeer(0)
-    this.links = new SwarmLinks(this, world.network)
+    this.links = new SwarmLinks(this, world.network, world.options.priority)
     this.#trackers = this.#newTrackers(0)
     if (this.isOrigin) this.tracker = this.#newTracker()
   }
@@ -180,7 +183,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     if (this.#life > 0) this.peer = this.#newPeer(now)
     this.#life++
     this.joinedAt = Math.min(this.joinedAt, now)
-    this.links = new SwarmLinks(this, this.world.network)
+    this.links = new SwarmLinks(this, this.world.network, this.world.options.priority)
     this.#trackers = this.#newTrackers(now)
     if (this.isOrigin) this.#feed(now)
     this.flush(now)
@@ -219,8 +222,9 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
 
   // ---- callbacks of the links and the network ----
 
-  nextData(to: number, now: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined {
-    const range = this.peer.nextUpload(idOf(to), now, this.peer.isMesh ? this.links.meshLoad(now) : undefined)
+  nextData(to: number, now: number, mostBytes: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined {
+    const mostChunks = Math.ceil(mostBytes / this.world.options.chunkBytes)
+    const range = this.peer.nextUpload(idOf(to), now, this.peer.isMesh ? this.links.meshLoad(now) : undefined, mostChunks)
     this.#carryOutAll(now)
     if (range === undefined) return undefined
     const { firstChunk, count } = range

@@ -2,6 +2,8 @@
  * The links of a simulated node. They run the production link machines, with the virtual network's send buffers in place of sockets. This
  * mirrors `links.ts`, `link.ts` and `pump.ts` of the agent's data plane, for one content and without bytes.
  */
+import type { Priority } from '../core/lib/priority.ts'
+import type { Limits } from '../core/sharing/priority-limits.ts'
 import type { SwarmMessage } from '../core/swarm/frames.ts'
 import { DialPatience } from '../core/swarm/links/link-dials.ts'
 import type { Hello, LinkMessage } from '../core/swarm/links/link-frames.ts'
@@ -11,11 +13,13 @@ import { LinksMachine } from '../core/swarm/links/links-machine.ts'
 import type { UplinkLoad } from '../core/swarm/uplink.ts'
 import { frameBytes, linkFrameBytes } from './frame-bytes.ts'
 import type { Network } from './network.ts'
+import { HostSharing } from './sharing/host-sharing.ts'
 
 /** A frame between two nodes. `bytes` is the size of the chunks in it. */
 export type Frame =
   | { readonly kind: 'link'; readonly message: LinkMessage }
   | { readonly kind: 'swarm'; readonly message: SwarmMessage; readonly bytes: number }
+  | { readonly kind: 'pace'; readonly pace: Limits }
   | { readonly kind: 'probe' | 'probed' }
 
 /** The Ethernet, IP and TCP headers of a packet. Data travels in full packets, so its headers are part of the link rate instead. */
@@ -29,7 +33,7 @@ export interface SwarmLinksOwner {
   readonly index: number
   readonly id: string
   /** The next chunks for a neighbour, as a message and its size; undefined if there are none now. */
-  nextData(to: number, now: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined
+  nextData(to: number, now: number, mostBytes: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined
   linkDown(other: number, now: number): void
   /** A peer has answered a probe. */
   probed(from: number, now: number): void
@@ -90,10 +94,17 @@ export class SwarmLinks {
   readonly #all: Map<number, SwarmLink> = new Map()
   /** Links that were offered data since they were last filled. */
   readonly #due: Set<SwarmLink> = new Set()
+  readonly #sharing: HostSharing | undefined
 
-  constructor(owner: SwarmLinksOwner, network: Network) {
+  constructor(owner: SwarmLinksOwner, network: Network, priority?: Priority) {
     this.#owner = owner
     this.#network = network
+    if (priority === undefined) return
+    this.#sharing = new HostSharing(network, owner.index, priority, {
+      windowOf: (other) => this.#all.get(other)!.machine.window,
+      onTurn: (other) => this.fill(this.#all.get(other)!),
+      tellPace: (other, pace) => this.has(other) && this.put(other, 2 * PACKET_HEADER_BYTES, { kind: 'pace', pace }),
+    })
   }
 
   meshLoad(now: number): UplinkLoad {
@@ -109,11 +120,12 @@ export class SwarmLinks {
   }
 
   nextDeadline(): number {
-    return this.#machine.nextDeadline()
+    return Math.min(this.#machine.nextDeadline(), this.#sharing?.nextDeadline() ?? Infinity)
   }
 
   handleTimeout(now: number): void {
     this.#machine.handleTimeout(now)
+    this.#sharing?.handleTimeout(now)
   }
 
   /** The most bytes in flight on any one link, for the checks. */
@@ -174,6 +186,7 @@ export class SwarmLinks {
     const { other } = link
     this.#due.delete(link)
     this.#all.delete(other)
+    this.#sharing?.machine.forget(other)
     if (!link.isReplaced) this.#network.disconnect(this.#owner.index, other)
     this.answered(link, false)
     this.#owner.linkDown(other, this.#network.now)
@@ -199,7 +212,9 @@ export class SwarmLinks {
     if (!link.machine.isGreeted(now)) return undefined
     if (frame.kind === 'probe') this.put(from, PACKET_HEADER_BYTES, { kind: 'probed' })
     if (frame.kind === 'probed') this.#owner.probed(from, now)
+    if (frame.kind === 'pace') this.#sharing?.machine.paced(from, frame.pace, now)
     if (frame.kind !== 'swarm') return undefined
+    this.#sharing?.received(from, frame.bytes)
     if (frame.bytes > 0) link.machine.received(frame.bytes, now)
     return frame.message
   }
@@ -238,11 +253,14 @@ export class SwarmLinks {
   fill(link: SwarmLink): void {
     this.#due.delete(link)
     const { now } = this.#network
+    const sharing = this.#sharing
     while (link.isOffered && !link.machine.isEnded && link.machine.window.hasRoom(now)) {
-      const data = this.#owner.nextData(link.other, now)
+      if (sharing?.machine.admits(link.other, sharing.priority, now) === false) return
+      const data = this.#owner.nextData(link.other, now, sharing?.machine.frameBytes(link.other, sharing.priority) ?? Infinity)
       link.isOffered = data !== undefined
       if (data === undefined) return
       link.machine.sent(data.bytes, now)
+      sharing?.machine.sent(link.other, sharing.priority, data.bytes, now)
       this.put(link.other, data.bytes + DATA_HEADER_BYTES, { kind: 'swarm', message: data.message, bytes: data.bytes })
     }
   }

@@ -19,8 +19,8 @@ export interface PathReading {
 
 /** The target is `baseMs`, a share of the round trip for jitter, and the time of the node's own bursts, up to LEDBAT++'s `maxMs`. */
 const TARGET = { baseMs: 6, ofTrip: 0.1, burstBytes: 32 * 1024, maxMs: 60 } as const
-/** The queue is the least of this many readings. A queue that empties in between is only a burst. */
-const QUEUE = { steps: 8, spanMs: 4000 } as const
+/** The queue is the least of this many readings, and of all in this time. One that empties in between is only a burst. */
+const QUEUE = { readings: 3, spanMs: 700 } as const
 /** A queue above the target takes this share off the rate, for each multiple of the target. */
 const DECREASE = 0.13
 /** Below the target the rate grows ever faster, until a step adds this share. */
@@ -41,7 +41,7 @@ export class DelayControl {
   #decreasedAt = -Infinity
   /** Since when no queue has stood above the target. */
   #calmAt = 0
-  readonly #queues: RecentLeast = new RecentLeast(QUEUE.steps, QUEUE.spanMs)
+  readonly #queues: readonly RecentLeast[] = [new RecentLeast(QUEUE.readings, Infinity), new RecentLeast(Infinity, QUEUE.spanMs)]
   #arrivedBytesPerSec = 0
   #peakBytesPerSec = 0
 
@@ -58,7 +58,7 @@ export class DelayControl {
     if (last !== undefined && (arrivedBytes === last.arrivedBytes || elapsedMs <= (tcp?.rttMs ?? 0))) return
     this.#last = reading
     this.#lastAt = now
-    if (last === undefined) return void this.#queues.add(0, now)
+    if (last === undefined) return void this.#standingMs(0, now)
     const weight = this.#peakBytesPerSec === 0 ? 1 : Math.min(1, elapsedMs / SMOOTHED_MS)
     this.#arrivedBytesPerSec += weight * ((1000 * (arrivedBytes - last.arrivedBytes)) / elapsedMs - this.#arrivedBytesPerSec)
     this.#peakBytesPerSec = Math.max(this.#peakBytesPerSec, this.#arrivedBytesPerSec)
@@ -69,11 +69,15 @@ export class DelayControl {
     const targetMs = Math.min(TARGET.maxMs, ownMs)
     if (queueMs > targetMs / 3) this.queuedAt = now
     else this.emptyAt = now
-    const standing = this.#queues.add(queueMs, now) / targetMs
+    const standing = this.#standingMs(queueMs, now) / targetMs
     // Loss without any queue is the line's own, and yielding would help nobody.
-    const hasOverflowed = tcp?.resentPackets !== last.tcp?.resentPackets && standing > 0.5
+    const hasOverflowed = tcp?.resentPackets !== last.tcp?.resentPackets && (standing > 0.5 || queueMs > targetMs)
     if (standing > 1 || hasOverflowed) this.#decrease(Math.max(standing, hasOverflowed ? 2 : 1), waitMs, now)
     else if (queueMs <= targetMs) this.#increase(now)
+  }
+
+  #standingMs(queueMs: number, now: number): number {
+    return Math.min(...this.#queues.map((recent) => recent.add(queueMs, now)))
   }
 
   /** `standing` is the queue as a multiple of the target. */

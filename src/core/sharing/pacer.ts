@@ -1,7 +1,7 @@
-/** Spaces sends evenly at a rate that changes often. Unlike a configured limit it allows hardly any burst, since a burst is a queue. */
+/** Spaces sends evenly at a rate that changes often. Unlike a configured limit it allows little burst, since a burst is a queue. */
 
-/** Unused time is made up for as far back as this, because timers are late, ms. A paced frame holds the bytes of this time. */
-export const BURST_MS = 20
+/** Unused time is made up for as far back as this, because timers are late on a busy machine, ms. */
+const BURST_MS = 50
 /** The longest wait after a send, so that a large chunk at a low rate does not look like a stalled transfer, ms. */
 export const MAX_PAUSE_MS = 4000
 

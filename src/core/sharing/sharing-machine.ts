@@ -9,7 +9,7 @@ import { PRIORITIES, type Priority, type Yielding } from '../lib/priority.ts'
 import { DelayControl, type PathReading } from './delay-control.ts'
 import { Headroom } from './headroom.ts'
 import { InterfaceShare, type Traffic } from './interface-share.ts'
-import { BURST_MS, MAX_PAUSE_MS, Pacer } from './pacer.ts'
+import { MAX_PAUSE_MS, Pacer } from './pacer.ts'
 import { byPriority, MIN_BYTES_PER_SEC, NO_LIMITS, type Limits } from './priority-limits.ts'
 import { SenderPaces } from './sender-paces.ts'
 
@@ -43,6 +43,8 @@ export const ROUND_MS = 300
 const READ_EVERY_MS = 100
 /** A pace lapses, and a link counts as unused, after this long, ms. */
 export const LAPSE_MS: number = MAX_PAUSE_MS + 1000
+/** A paced frame holds the bytes of this time, or one chunk, ms. */
+const FRAME_MS = 20
 /** A link stays unmarked for this long after data of a higher priority, ms. */
 const UNMARKED_MS = 1000
 /** A limit holds transfers back if they use this share of it. */
@@ -100,7 +102,7 @@ export class SharingMachine<Link> {
 
   /** The most bytes that a link's next frame should have; Infinity if the link is not paced. */
   frameBytes(link: Link, priority: Priority): number {
-    return (Math.min(this.#pathOf(link).pacers[priority].bytesPerSec, this.#uplinkOf(link, priority)?.bytesPerSec ?? Infinity) * BURST_MS) / 1000
+    return (Math.min(this.#pathOf(link).pacers[priority].bytesPerSec, this.#uplinkOf(link, priority)?.bytesPerSec ?? Infinity) * FRAME_MS) / 1000
   }
 
   sent(link: Link, priority: Priority, bytes: number, now: number): void {

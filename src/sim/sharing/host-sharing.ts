@@ -1,0 +1,62 @@
+/** Drives the sharing machine of a simulated node, as `node-sharing.ts` does in the agent. Links are known by the other host's index. */
+import type { Priority } from '../../core/lib/priority.ts'
+import type { PathReading } from '../../core/sharing/delay-control.ts'
+import { NO_LIMITS, type Limits } from '../../core/sharing/priority-limits.ts'
+import { ROUND_MS, SharingMachine, type SharingOutlet } from '../../core/sharing/sharing-machine.ts'
+import type { Network } from '../network.ts'
+
+/** The node's links. */
+export interface SharedLinks {
+  readonly windowOf: (other: number) => { readonly arrivedBytes: number; readonly waitMs: number }
+  readonly onTurn: (other: number) => void
+  readonly tellPace: (other: number, pace: Limits) => void
+}
+
+export class HostSharing {
+  readonly machine: SharingMachine<number>
+  readonly priority: Priority
+  readonly #network: Network
+  readonly #index: number
+  /** The bytes that each link has brought in this round. */
+  readonly #received: Map<number, number> = new Map()
+  #last = { at: 0, sentBytes: 0, receivedBytes: 0, foreignSentBytes: 0, foreignReceivedBytes: 0 }
+
+  constructor(network: Network, index: number, priority: Priority, { windowOf, onTurn, tellPace }: SharedLinks) {
+    this.#network = network
+    this.#index = index
+    this.priority = priority
+    const readPath = (other: number): PathReading => {
+      const { arrivedBytes, waitMs } = windowOf(other)
+      const minRttMs = network.pathMs(index, other)
+      return { arrivedBytes, waitMs, tcp: { minRttMs, rttMs: minRttMs + network.queueMs(index, other), resentPackets: 0 } }
+    }
+    const outlet: SharingOutlet<number> = { readPath, onTurn, tellPace, isOnUplink: () => true, mark: () => undefined }
+    this.machine = new SharingMachine(outlet)
+  }
+
+  received(other: number, bytes: number): void {
+    this.#received.set(other, (this.#received.get(other) ?? 0) + bytes)
+  }
+
+  nextDeadline(): number {
+    return Math.min(this.#last.at + ROUND_MS, this.machine.nextDeadline())
+  }
+
+  handleTimeout(now: number): void {
+    if (now >= this.#last.at + ROUND_MS) this.#round(now)
+    this.machine.handleTimeout(now)
+  }
+
+  #round(now: number): void {
+    const { sentBytes, receivedBytes, foreignSentBytes, foreignReceivedBytes } = this.#network.hosts[this.#index]!
+    const last = this.#last
+    this.#last = { at: now, sentBytes, receivedBytes, foreignSentBytes, foreignReceivedBytes }
+    const perSec = (bytes: number): number => (1000 * bytes) / (now - last.at)
+    const split = (all: number, foreign: number) => ({ own: perSec(all - foreign), foreign: perSec(foreign) })
+    const up = split(sentBytes - last.sentBytes, foreignSentBytes - last.foreignSentBytes)
+    const down = split(receivedBytes - last.receivedBytes, foreignReceivedBytes - last.foreignReceivedBytes)
+    const received = new Map(Array.from(this.#received, ([other, bytes]) => [other, perSec(bytes)]))
+    this.#received.clear()
+    this.machine.measured({ up, down, received, sourceBytesPerSec: 0, left: NO_LIMITS }, now)
+  }
+}
