@@ -17,14 +17,16 @@ export interface PathReading {
   readonly tcp: { readonly rttMs: number; readonly minRttMs: number; readonly resentPackets: number } | undefined
 }
 
+/** The time between two readings, ms. */
+export const READ_EVERY_MS = 100
 /** The target is `baseMs`, a share of the round trip for jitter, and the time of the node's own bursts, up to LEDBAT++'s `maxMs`. */
-const TARGET = { baseMs: 6, ofTrip: 0.1, burstBytes: 32 * 1024, maxMs: 60 } as const
+const TARGET = { baseMs: 10, ofTrip: 0.1, burstBytes: 24 * 1024, maxMs: 60 } as const
 /** The queue is the least of this many readings, and of all in this time. One that empties in between is only a burst. */
 const QUEUE = { readings: 3, spanMs: 700 } as const
 /** A queue above the target takes this share off the rate, for each multiple of the target. */
 const DECREASE = 0.13
-/** Below the target the rate grows ever faster, until a step adds this share. */
-const INCREASE = { share: 0.25, afterMs: 1500 } as const
+/** Below the target the rate grows ever faster, until a step adds this share. A link with rare readings makes up for some steps. */
+const INCREASE = { share: 0.25, afterMs: 1500, maxSteps: 3 } as const
 /** The share of its highest rate that a link keeps against any queue. */
 const GUARANTEED = 1 / 32
 /** The time over which the rate of arrival is smoothed, ms. */
@@ -67,13 +69,13 @@ export class DelayControl {
     const queueMs = Math.min(waitMs, tcp === undefined ? Infinity : tcp.rttMs - tcp.minRttMs)
     const ownMs = TARGET.baseMs + TARGET.ofTrip * (tcp?.minRttMs ?? Infinity) + (1000 * TARGET.burstBytes) / nodeBytesPerSec
     const targetMs = Math.min(TARGET.maxMs, ownMs)
-    if (queueMs > targetMs / 3) this.queuedAt = now
+    if (queueMs > targetMs / 2) this.queuedAt = now
     else this.emptyAt = now
     const standing = this.#standingMs(queueMs, now) / targetMs
     // Loss without any queue is the line's own, and yielding would help nobody.
     const hasOverflowed = tcp?.resentPackets !== last.tcp?.resentPackets && (standing > 0.5 || queueMs > targetMs)
     if (standing > 1 || hasOverflowed) this.#decrease(Math.max(standing, hasOverflowed ? 2 : 1), waitMs, now)
-    else if (queueMs <= targetMs) this.#increase(now)
+    else if (queueMs <= targetMs) this.#increase(elapsedMs / Math.max(READ_EVERY_MS, tcp?.rttMs ?? 0), now)
   }
 
   #standingMs(queueMs: number, now: number): number {
@@ -91,10 +93,10 @@ export class DelayControl {
   }
 
   /** Slow links grow by a greater share, so that links which share a queue move towards equal rates. */
-  #increase(now: number): void {
+  #increase(steps: number, now: number): void {
     if (this.bytesPerSec > 4 * Math.max(MIN_BYTES_PER_SEC, this.#peakBytesPerSec)) this.bytesPerSec = Infinity
     if (this.bytesPerSec === Infinity) return
-    const gain = INCREASE.share * Math.min(1, (now - this.#calmAt) / INCREASE.afterMs)
+    const gain = Math.min(INCREASE.maxSteps, steps) * INCREASE.share * Math.min(1, (now - this.#calmAt) / INCREASE.afterMs)
     this.bytesPerSec += gain * Math.sqrt(this.bytesPerSec * Math.max(this.bytesPerSec, this.#peakBytesPerSec))
   }
 

@@ -3,7 +3,9 @@
 /** Unused time is made up for as far back as this, because timers are late on a busy machine, ms. */
 const BURST_MS = 50
 /** The longest wait after a send, so that a large chunk at a low rate does not look like a stalled transfer, ms. */
-export const MAX_PAUSE_MS = 4000
+const MAX_PAUSE_MS = 4000
+/** A link without data for this long is unused, and not merely paced. A receiver's pace lapses after the same time, ms. */
+export const LAPSE_MS: number = MAX_PAUSE_MS + 1000
 
 export class Pacer {
   /** Infinity for no limit. */

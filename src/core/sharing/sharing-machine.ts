@@ -6,22 +6,19 @@
  * before every frame.
  */
 import { PRIORITIES, type Priority, type Yielding } from '../lib/priority.ts'
-import { DelayControl, type PathReading } from './delay-control.ts'
+import { DelayControl, READ_EVERY_MS, type PathReading } from './delay-control.ts'
 import { Headroom } from './headroom.ts'
 import { InterfaceShare, type Traffic } from './interface-share.ts'
-import { MAX_PAUSE_MS, Pacer } from './pacer.ts'
-import { byPriority, MIN_BYTES_PER_SEC, NO_LIMITS, type Limits } from './priority-limits.ts'
-import { SenderPaces } from './sender-paces.ts'
+import { LAPSE_MS, Pacer } from './pacer.ts'
+import { byPriority, NO_LIMITS, type Limits } from './priority-limits.ts'
+import { SenderPaces, type Allowance, type Intake } from './sender-paces.ts'
 
 export type Direction = 'up' | 'down'
 
 /** The measurements of a round. A direction is undefined if its traffic is unknown, or has moved to another interface. */
-export interface Round<Link> extends Readonly<Record<Direction, Traffic | undefined>> {
-  /** The rates at which links have received, and at which sources were read, bytes/s. */
-  readonly received: ReadonlyMap<Link, number>
-  readonly sourceBytesPerSec: number
+export interface Round<Link> extends Intake<Link>, Readonly<Record<Direction, Traffic | undefined>> {
   /** The part of the downlink that transfers of a higher priority leave to each priority. */
-  readonly left: Limits
+  readonly left: Allowance
 }
 
 /** The driver's side of the machine. */
@@ -39,10 +36,6 @@ export interface SharingOutlet<Link> {
 
 /** The time between two calls of `measured`, ms. */
 export const ROUND_MS = 300
-/** The time between two readings of a path that carries the priority `low`, ms. */
-const READ_EVERY_MS = 100
-/** A pace lapses, and a link counts as unused, after this long, ms. */
-export const LAPSE_MS: number = MAX_PAUSE_MS + 1000
 /** A paced frame holds the bytes of this time, or one chunk, ms. */
 const FRAME_MS = 20
 /** A link stays unmarked for this long after data of a higher priority, ms. */
@@ -78,10 +71,7 @@ export class SharingMachine<Link> {
   readonly #paths: Map<Link, Path<Link>> = new Map()
   /** The longest waiting first. */
   readonly #waiting: Set<Turn<Link>> = new Set()
-  /** When each link last brought data. */
-  readonly #senders: Map<Link, number> = new Map()
-  readonly #paces: SenderPaces = new SenderPaces()
-  #isPacing = false
+  readonly #paces: SenderPaces<Link> = new SenderPaces()
   #headroom: Headroom = new Headroom()
   #turnAt = Infinity
   #readAt = Infinity
@@ -141,7 +131,8 @@ export class SharingMachine<Link> {
       this.#setRates(path, now)
       if (path.isMarked) this.#outlet.mark(link, true)
     }
-    this.#paceSenders(round, now)
+    const downlink = { limits: this.#shares.down.limits, used: byPriority(() => round.down?.own ?? 0) }
+    for (const link of this.#paces.divide([downlink, round.left], round, now)) this.#outlet.tellPace(link, this.#paces.pace)
     this.#release(now)
   }
 
@@ -168,7 +159,6 @@ export class SharingMachine<Link> {
   forget(link: Link): void {
     for (const turn of this.#waiting) if (turn.link === link) this.#waiting.delete(turn)
     this.#paths.delete(link)
-    this.#senders.delete(link)
   }
 
   nextDeadline(): number {
@@ -203,17 +193,6 @@ export class SharingMachine<Link> {
   #mark(link: Link, path: Path<Link>, now: number): void {
     const isMarked = path.delay !== undefined && now - path.higherAt > UNMARKED_MS
     if (isMarked !== path.isMarked) this.#outlet.mark(link, (path.isMarked = isMarked))
-  }
-
-  #paceSenders({ received, sourceBytesPerSec, down, left }: Round<Link>, now: number): void {
-    for (const [link, bytesPerSec] of received) if (bytesPerSec > MIN_BYTES_PER_SEC) this.#senders.set(link, now)
-    for (const [link, at] of this.#senders) if (now - at > LAPSE_MS) this.#senders.delete(link)
-    const rates = [...this.#senders.keys()].map((link) => received.get(link) ?? 0)
-    this.#paces.divide(this.#shares.down.limits, sourceBytesPerSec > 0 ? [...rates, sourceBytesPerSec] : rates, down?.own ?? 0)
-    const pace = byPriority((priority) => Math.min(this.#paces.pace[priority], Math.ceil(left[priority] / rates.length)))
-    const wasPacing = this.#isPacing
-    this.#isPacing = PRIORITIES.some((priority) => pace[priority] < Infinity)
-    if (wasPacing || this.#isPacing) for (const link of this.#senders.keys()) this.#outlet.tellPace(link, pace)
   }
 
   /** Gives the waiting links their turns. A link that is refused again goes to the end. */

@@ -56,7 +56,7 @@ export class HostSharing {
     const up = split(sentBytes - last.sentBytes, foreignSentBytes - last.foreignSentBytes)
     const down = split(receivedBytes - last.receivedBytes, foreignReceivedBytes - last.foreignReceivedBytes)
     const received = new Map(Array.from(this.#received, ([other, bytes]) => [other, perSec(bytes)]))
-    this.#received.clear()
-    this.machine.measured({ up, down, received, sourceBytesPerSec: 0, left: NO_LIMITS }, now)
+    for (const other of received.keys()) this.#received.set(other, 0)
+    this.machine.measured({ up, down, received, sourceBytesPerSec: 0, left: { limits: NO_LIMITS, used: NO_LIMITS } }, now)
   }
 }

@@ -316,7 +316,7 @@ export class DataNode {
       sessions: () => this.sessions.all(),
       sourceBytes: () => this.#node.counts['source.receivedBytes'],
       linkCount: () => this.links.count,
-      leftBytesPerSec: (priority) => this.sessions.leftBytesPerSec(priority),
+      precedence: () => this.#node.precedence,
       fill: (link) => this.sessions.pump.fill(link),
       askPace: (link, pace) => this.#node.calls.ask(link, 'swarm.pace', pace),
     })

@@ -2,14 +2,16 @@
 import { addTo } from '../../../../core/lib/multimaps.ts'
 import { PRIORITIES, type Priority, type Yielding } from '../../../../core/lib/priority.ts'
 import type { PathReading } from '../../../../core/sharing/delay-control.ts'
+import { LAPSE_MS } from '../../../../core/sharing/pacer.ts'
 import { byPriority, readLimits, type Limits } from '../../../../core/sharing/priority-limits.ts'
-import { LAPSE_MS, ROUND_MS, SharingMachine, type Direction, type SharingOutlet } from '../../../../core/sharing/sharing-machine.ts'
+import { ROUND_MS, SharingMachine, type Direction, type SharingOutlet } from '../../../../core/sharing/sharing-machine.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
 import { markLowerEffort } from '../../multicast/sockets/lower-effort.ts'
 import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import type { Link } from '../links/link.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
 import { tcpTotals } from '../meters/tcp-totals.ts'
+import type { Precedence } from '../rates/precedence.ts'
 import { RateLimit } from '../rates/rate-limit.ts'
 import { TrafficMeter } from './traffic-meter.ts'
 
@@ -31,8 +33,7 @@ export interface SharingHost {
   sessions(): readonly MeasuredSession[]
   /** All bytes that this node has read from sources. */
   sourceBytes(): number
-  /** The part of the downlink that transfers of a higher priority leave. */
-  leftBytesPerSec(priority: Priority): number
+  precedence(): Precedence
   linkCount(): number
   fill(link: Link): void
   askPace(link: Link, pace: Limits): Promise<unknown>
@@ -174,12 +175,10 @@ export class NodeSharing implements SharingOutlet<Link> {
       received.set(link, perSec(link.receivedBytes - (this.#receivedBytes.get(link) ?? link.receivedBytes)))
       this.#receivedBytes.set(link, link.receivedBytes)
     }
-    const left = byPriority((priority) => host.leftBytesPerSec(priority))
+    const left = {
+ limits: byPriority((priority) => host.precedence().limitBytesPerSec('down', priority)), used: byPriority((priority) => host.precedence().usedBytesPerSec('down', priority)) }
     this.#machine.measured({ up, down, received, left, sourceBytesPerSec: perSec(sourceBytes - last.sourceBytes) }, now, Date.now())
-    for (const priority of PRIORITIES) {
-      const bytesPerSec = this.#machine.sourceBytesPerSec(priority)
-      this.sourceLimits[priority].adjust(bytesPerSec === Infinity ? 0 : bytesPerSec)
-    }
+    for (const priority of PRIORITIES) this.sourceLimits[priority].adjust(this.#machine.sourceBytesPerSec(priority))
     this.#last = { at: now, sourceBytes, movedBytes }
     const roundMs = Math.min(LAPSE_MS / 2, Math.max(ROUND_MS, ROUND_MS_PER_LINK * host.linkCount()))
     this.#roundAt = sessions.length > 0 || this.#meter !== undefined ? now + roundMs : Infinity
