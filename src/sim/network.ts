@@ -22,7 +22,16 @@
 import { assert } from '../core/lib/assert.ts'
 import { Random } from '../core/lib/random.ts'
 import { EventQueue } from '../core/lib/event-queue.ts'
-import { Host, type FlowOptions, type HostHandler, type HostOptions, type Pipe, type Site, type SiteOptions, type Transit } from './network-host.ts'
+import {
+  Host,
+  type FlowOptions,
+  type HostHandler,
+  type HostOptions,
+  type Pipe,
+  type Site,
+  type SiteOptions,
+  type Transit,
+} from './network-host.ts'
 import { BYTE_MS, FRAME_MS, Processor } from './processor.ts'
 import { lossyRate, retransmission } from './tcp.ts'
 

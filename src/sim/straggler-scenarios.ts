@@ -3,7 +3,12 @@ import type { Scenario, Variation } from './swarm-scenarios.ts'
 import { link, uneven } from './uneven-scenarios.ts'
 
 /** `slow` of the peers have `share` of the rate. They are spread evenly over the order of joining, from the peer `first` on. */
-function slowAmong(name: string, slow: number, receivers: number, { mbits = 3, megabytes = 8, share = 0.1, first = 4, ...variation }: Shape): Scenario {
+function slowAmong(
+  name: string,
+  slow: number,
+  receivers: number,
+  { mbits = 3, megabytes = 8, share = 0.1, first = 4, ...variation }: Shape,
+): Scenario {
   const isSlow = (peer: number): boolean => peer % (receivers / slow) === first
   return uneven(name, `${slow} of ${receivers} peers at ${mbits} Mbit/s have ${share} of the rate, peer ${first} first`, {
     ...{ megabytes, receivers, bound: mbits, origin: link(mbits), peer: (peer) => link(isSlow(peer) ? share * mbits : mbits) },

@@ -149,7 +149,11 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     const have = new Bitfield(this.content.knownChunks)
     for (const [first, count] of this.disk.ranges()) have.setRange(first, count)
     const { isLive = false } = this.world.options
-    return new SwarmPeer({ id, address, zone, content, isOrigin, isLive, canReuse, canPing: true, pathMs: this.#pathMs, random: this.#random }, have, now)
+    return new SwarmPeer(
+      { id, address, zone, content, isOrigin, isLive, canReuse, canPing: true, pathMs: this.#pathMs, random: this.#random },
+      have,
+      now,
+    )
   }
 
   #newTracker(): SwarmTracker {

@@ -22,7 +22,11 @@ interface Shape extends Variation {
   readonly peer: (peer: number) => HostOptions
 }
 
-export function uneven(name: string, what: string, { megabytes, receivers = RECEIVERS, bound, origin, peer, ...variation }: Shape): Scenario {
+export function uneven(
+  name: string,
+  what: string,
+  { megabytes, receivers = RECEIVERS, bound, origin, peer, ...variation }: Shape,
+): Scenario {
   const peers = Array.from({ length: receivers }, (_, index) => peer(index))
   const contentBytes = megabytes * 1e6
   const { counted = () => true } = variation

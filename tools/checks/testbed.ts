@@ -13,7 +13,7 @@ const COMMANDS = ['ip', 'tc', 'nft', 'nsenter', 'ping', 'curl']
  */
 const GROUPS = [
   // These wait for a state, and count neither bytes nor packets.
-  ['addresses', 'discovery', 'doctor', 'partition', 'reach', 'secured', 'serf'],
+  ['addresses', 'discovery', 'doctor', 'partition', 'reach', 'secured', 'serf', 'sharing'],
   // These depend on no datagram and no timing.
   ['ssh', 'ssh-up'],
   // These leave the cores mostly idle.

@@ -47,7 +47,8 @@ export class InterfaceShare {
     const rounds = (this.#rounds = [...this.#rounds, round].slice(-ROUNDS))
     this.traffic = { own: median(rounds.map(({ own }) => own)), foreign: Math.max(0, median(rounds.map(({ foreign }) => foreign))) }
     const total = median(rounds.map(({ own, foreign }) => own + foreign))
-    this.#totals = this.#totals.filter(({ at }) => now - at < CAPACITY_MEMORY_MS)
+    // A trial's margin keeps the traffic below the capacity, which would be forgotten.
+    if (this.#trial === undefined) this.#totals = this.#totals.filter(({ at }) => now - at < CAPACITY_MEMORY_MS)
     const earlier = Math.max(0, ...this.#totals.map(({ bytesPerSec }) => bytesPerSec))
     this.#totals.push({ bytesPerSec: total, at: now })
     if (!this.#noticeForeign(now)) return
@@ -93,7 +94,11 @@ export class InterfaceShare {
     const trial = this.#trial
     if (trial === undefined) {
       if (now < this.#trialAt || Math.abs(load - 1) > FULL_WITHIN || own <= foreign) return
-      this.#trial = { gainedBytesPerSec: foreign + Math.min(MARGIN.ofForeign * foreign, (own - foreign) / 2) / 2, endAt: now + TRIAL.maxMs, rounds: TRIAL.rounds }
+      this.#trial = {
+        gainedBytesPerSec: foreign + Math.min(MARGIN.ofForeign * foreign, (own - foreign) / 2) / 2,
+        endAt: now + TRIAL.maxMs,
+        rounds: TRIAL.rounds,
+      }
       return
     }
     if (this.#rounds.every((round) => round.foreign > trial.gainedBytesPerSec)) trial.rounds = TRIAL.rounds

@@ -40,8 +40,8 @@ export const ROUND_MS = 300
 const FRAME_MS = 20
 /** A link stays unmarked for this long after data of a higher priority, ms. */
 const UNMARKED_MS = 1000
-/** A limit holds transfers back if they use this share of it. */
-const HELD_SHARE = 0.7
+/** Transfers are said to yield if they use this share of their limit, and foreign traffic is at least this share of theirs. */
+const YIELDING = { ofLimit: 0.5, ofOwn: 0.25 } as const
 
 type Pacers = Readonly<Record<Priority, Pacer>>
 
@@ -92,7 +92,9 @@ export class SharingMachine<Link> {
 
   /** The most bytes that a link's next frame should have; Infinity if the link is not paced. */
   frameBytes(link: Link, priority: Priority): number {
-    return (Math.min(this.#pathOf(link).pacers[priority].bytesPerSec, this.#uplinkOf(link, priority)?.bytesPerSec ?? Infinity) * FRAME_MS) / 1000
+    return (
+      (Math.min(this.#pathOf(link).pacers[priority].bytesPerSec, this.#uplinkOf(link, priority)?.bytesPerSec ?? Infinity) * FRAME_MS) / 1000
+    )
   }
 
   sent(link: Link, priority: Priority, bytes: number, now: number): void {
@@ -149,10 +151,12 @@ export class SharingMachine<Link> {
   /** The traffic for which a priority is being held back in a direction, if any. */
   yielding(direction: Direction, priority: Priority): Yielding | undefined {
     const { own, foreign } = this.#shares[direction].traffic
-    if (own >= HELD_SHARE * this.limitBytesPerSec(direction, priority)) return { to: 'traffic', bytesPerSec: Math.round(foreign) }
+    const isHeld = own >= YIELDING.ofLimit * this.limitBytesPerSec(direction, priority)
+    if (isHeld && foreign >= YIELDING.ofOwn * own) return { to: 'traffic', bytesPerSec: Math.round(foreign) }
     if (direction === 'down' || priority !== 'low') return undefined
     const delays = this.#delays
-    return 2 * delays.filter(({ isYielding }) => isYielding).length > delays.length ? { to: 'traffic', bytesPerSec: 0 } : undefined
+    const bytesPerSec = foreign > own ? Math.round(foreign) : 0
+    return 2 * delays.filter(({ isYielding }) => isYielding).length > delays.length ? { to: 'traffic', bytesPerSec } : undefined
   }
 
   /** A link has ended. */

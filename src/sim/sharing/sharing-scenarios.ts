@@ -25,12 +25,37 @@ interface SharingScenario {
 }
 
 const SCENARIOS: readonly SharingScenario[] = [
-  { name: 'low-alone', what: 'low priority on idle links', priority: 'low', within: 1.25 },
-  { name: 'low-relays', what: 'low priority; one peer downloads from another', priority: 'low', flow: { from: 3, to: 4, gets: 0.75 }, within: 2 },
-  { name: 'low-origin', what: 'low priority; the origin serves a download', priority: 'low', flow: { from: 0, to: OUTSIDER, gets: 0.75 }, within: 2 },
-  { name: 'low-line', what: 'low priority; a download between two other hosts shares the line of the peers', priority: 'low', flow: { from: OUTSIDER, to: FAR_OUTSIDER, gets: 0.75 }, hasLine: true, within: 2.5 },
+  { name: 'low-alone', what: 'low priority on idle links', priority: 'low', within: 1.35 },
+  {
+    name: 'low-relays',
+    what: 'low priority; one peer downloads from another',
+    priority: 'low',
+    flow: { from: 3, to: 4, gets: 0.75 },
+    within: 2,
+  },
+  {
+    name: 'low-origin',
+    what: 'low priority; the origin serves a download',
+    priority: 'low',
+    flow: { from: 0, to: OUTSIDER, gets: 0.75 },
+    within: 2,
+  },
+  {
+    name: 'low-line',
+    what: 'low priority; a download between two other hosts shares the line of the peers',
+    priority: 'low',
+    flow: { from: OUTSIDER, to: FAR_OUTSIDER, gets: 0.75 },
+    hasLine: true,
+    within: 2.5,
+  },
   { name: 'normal-relays', what: 'one peer downloads from another', priority: 'normal', flow: { from: 3, to: 4, gets: 0.4 }, within: 1.7 },
-  { name: 'normal-light', what: 'the origin serves a stream of a twentieth of its rate', priority: 'normal', flow: { from: 0, to: OUTSIDER, wants: 0.05, gets: 0.049 }, within: 1.15 },
+  {
+    name: 'normal-light',
+    what: 'the origin serves a stream of a twentieth of its rate',
+    priority: 'normal',
+    flow: { from: 0, to: OUTSIDER, wants: 0.05, gets: 0.049 },
+    within: 1.15,
+  },
 ]
 
 export const SHARING_RUNNABLES: readonly Runnable[] = runnables('sharing', SCENARIOS, run, describe)

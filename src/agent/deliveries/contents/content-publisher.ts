@@ -247,7 +247,12 @@ export class ContentPublisher {
     const lastAt = Math.min(time.now() + PATIENCE_MS, deadline - 2 * STEADY_MS)
     for (let reading = 1; ; reading++) {
       try {
-        return await this.#publishIfChanged(reading === 1 && again === undefined ? input : { ...input, orderedAt }, held, { name, priority }, signal)
+        return await this.#publishIfChanged(
+          reading === 1 && again === undefined ? input : { ...input, orderedAt },
+          held,
+          { name, priority },
+          signal,
+        )
       } catch (error) {
         const { code, params } = asPolycastError(error)
         if (code !== 'path-changed' || 'isFinal' in params || reading === MAX_READINGS || time.now() >= lastAt) throw error

@@ -111,7 +111,9 @@ export class TreePlan {
 
   /** The plans that have changed since the last call. */
   takePlans(): TrackerOutput[] {
-    return this.forest.takeChanged().map((node) => ({ type: 'plan', to: node.id, message: this.#planOf(node), ...(!node.canPassOn && { rank: 1 }) }))
+    return this.forest
+      .takeChanged()
+      .map((node) => ({ type: 'plan', to: node.id, message: this.#planOf(node), ...(!node.canPassOn && { rank: 1 }) }))
   }
 
   #planOf(node: ForestNode): PlanMessage {

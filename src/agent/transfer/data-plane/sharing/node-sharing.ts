@@ -176,7 +176,9 @@ export class NodeSharing implements SharingOutlet<Link> {
       this.#receivedBytes.set(link, link.receivedBytes)
     }
     const left = {
- limits: byPriority((priority) => host.precedence().limitBytesPerSec('down', priority)), used: byPriority((priority) => host.precedence().usedBytesPerSec('down', priority)) }
+      limits: byPriority((priority) => host.precedence().limitBytesPerSec('down', priority)),
+      used: byPriority((priority) => host.precedence().usedBytesPerSec('down', priority)),
+    }
     this.#machine.measured({ up, down, received, left, sourceBytesPerSec: perSec(sourceBytes - last.sourceBytes) }, now, Date.now())
     for (const priority of PRIORITIES) this.sourceLimits[priority].adjust(this.#machine.sourceBytesPerSec(priority))
     this.#last = { at: now, sourceBytes, movedBytes }

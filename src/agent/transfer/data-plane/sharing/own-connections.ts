@@ -42,7 +42,12 @@ export class OwnConnections {
       const ends = `${local.address} ${local.port} ${remote.address} ${remote.port}`
       const { up = 0, down = 0 } = earlier.get(ends) ?? {}
       current.set(descriptor, { ...totals, ends })
-      moved.set(ends, { local: local.address, remote: remote.address, up: Math.max(0, totals.up - up), down: Math.max(0, totals.down - down) })
+      moved.set(ends, {
+        local: local.address,
+        remote: remote.address,
+        up: Math.max(0, totals.up - up),
+        down: Math.max(0, totals.down - down),
+      })
     }
     this.#last = current
     return [...moved.values()]

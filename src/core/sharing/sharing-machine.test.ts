@@ -1,0 +1,115 @@
+/** Turns, paces and marks of a node's links. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import * as fc from 'fast-check'
+import { LAPSE_MS } from './pacer.ts'
+import { NO_LIMITS, readLimits, type Limits } from './priority-limits.ts'
+import { ROUND_MS, SharingMachine, type Round } from './sharing-machine.ts'
+
+const QUIET: Round<string> = {
+  up: undefined,
+  down: undefined,
+  received: new Map(),
+  sourceBytesPerSec: 0,
+  left: { limits: NO_LIMITS, used: NO_LIMITS },
+}
+/** A full link of 10 MB/s, on which `low` is down to its tenth. */
+const SHARED = { own: 1e6, foreign: 9e6 }
+
+class Bed {
+  now = 0
+  readonly turns: string[] = []
+  readonly told = new Map<string, Limits>()
+  readonly marks = new Map<string, boolean>()
+  readonly machine: SharingMachine<string> = new SharingMachine({
+    readPath: () => ({ arrivedBytes: 0, waitMs: 0, tcp: undefined }),
+    isOnUplink: (link) => link !== 'local',
+    onTurn: (link) => {
+      this.turns.push(link)
+      this.machine.sent(link, 'low', 100_000, this.now)
+      this.machine.admits(link, 'low', this.now)
+    },
+    tellPace: (link, pace) => void this.told.set(link, pace),
+    mark: (link, isMarked) => void this.marks.set(link, isMarked),
+  })
+
+  rounds(count: number, round: Partial<Round<string>> = {}): void {
+    for (let done = 0; done < count; done++) {
+      const endAt = this.now + ROUND_MS
+      while (this.machine.nextDeadline() <= endAt) this.machine.handleTimeout((this.now = this.machine.nextDeadline()))
+      this.machine.measured({ ...QUIET, ...round }, (this.now = endAt))
+    }
+  }
+}
+
+test('on a shared uplink the links take turns, and one within the machine does not wait', () => {
+  const bed = new Bed()
+  const { machine } = bed
+  bed.rounds(3, { up: SHARED })
+  machine.sent('a', 'low', 100_000, bed.now)
+  assert.deepEqual(
+    ['a', 'b', 'gone', 'local'].map((link) => machine.admits(link, 'low', bed.now)),
+    [false, false, false, true],
+  )
+  machine.forget('gone')
+  bed.rounds(2, { up: SHARED })
+  assert.equal(bed.turns.join(''), 'ababab')
+  assert.deepEqual(machine.yielding('up', 'low'), { to: 'traffic', bytesPerSec: SHARED.foreign })
+  assert.equal(machine.yielding('up', 'normal'), undefined)
+})
+
+test('on a shared downlink a quick sender gets the share that a slow one leaves, and a silent neighbour is told too', () => {
+  const bed = new Bed()
+  const quick = (): number => Math.min(3e6, bed.told.get('quick')?.low ?? Infinity)
+  for (let round = 0; round < 12; round++) {
+    const own = quick() + 1e5
+    bed.rounds(1, { down: { own, foreign: 1e7 - own }, received: new Map(Object.entries({ quick: quick(), slow: 1e5, silent: 0 })) })
+  }
+  assert.ok(Math.abs(quick() - 9e5) < 1e5, String(quick()))
+  assert.ok(bed.told.get('silent')!.low < Infinity)
+  bed.rounds(3, { down: { own: 1e6, foreign: 0 }, received: new Map([['quick', 1e6]]) })
+  assert.deepEqual(bed.told.get('quick'), NO_LIMITS)
+})
+
+test('without foreign traffic, normal is not paced, tells nothing and needs no timer', () => {
+  const bed = new Bed()
+  bed.rounds(10, { up: { own: 1e7, foreign: 1e4 }, down: { own: 1e7, foreign: 1e4 }, received: new Map([['a', 1e7]]) })
+  bed.machine.sent('a', 'normal', 1e9, bed.now)
+  assert.ok(bed.machine.admits('a', 'normal', bed.now))
+  assert.deepEqual([bed.told.size, bed.marks.size, bed.machine.nextDeadline()], [0, 0, Infinity])
+})
+
+test("a receiver's pace holds for its priority only, and lapses", () => {
+  const bed = new Bed()
+  bed.machine.paced('a', { ...NO_LIMITS, low: 1000 }, 0)
+  bed.machine.sent('a', 'low', 1000, 0)
+  assert.deepEqual([bed.machine.admits('a', 'low', 0), bed.machine.admits('a', 'high', 0)], [false, true])
+  bed.rounds(LAPSE_MS / ROUND_MS + 1)
+  assert.equal(bed.machine.frameBytes('a', 'low'), Infinity)
+})
+
+test('whatever pace a peer asks for, the link sends again before it counts as unused', () => {
+  fc.assert(
+    fc.property(fc.array(fc.oneof(fc.jsonValue(), fc.double())), (rates) => {
+      const { machine } = new Bed()
+      for (const low of rates) {
+        machine.paced('a', readLimits({ low }), 0)
+        machine.sent('a', 'low', 2 ** 24, 0)
+      }
+      return machine.frameBytes('a', 'low') > 0 && machine.admits('a', 'low', LAPSE_MS - 1)
+    }),
+  )
+})
+
+test('a link is marked only while it carries nothing but low', () => {
+  const bed = new Bed()
+  const marks = (['low', 'normal', 'low'] as const).map((priority) => {
+    bed.machine.sent('a', priority, 1, 0)
+    return bed.marks.get('a')
+  })
+  assert.deepEqual(marks, [true, false, false])
+  bed.rounds(5)
+  assert.equal(bed.marks.get('a'), true)
+  bed.rounds(LAPSE_MS / ROUND_MS)
+  assert.deepEqual([bed.marks.get('a'), bed.machine.nextDeadline()], [false, Infinity])
+})
