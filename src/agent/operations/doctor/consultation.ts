@@ -3,7 +3,6 @@
  * query. They come from other nodes, so unreadable ones are ignored.
  */
 import { utf8Encode } from '../../../core/lib/bytes.ts'
-import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
 import { lazySchema, type Accepted } from '../../base/lazy-schema.ts'
 
 /** A Serf response has room for 1024 bytes with all its fields. A reply and the reason in it are cut to these limits. */
@@ -42,6 +41,8 @@ const reply = lazySchema((z) => {
     ),
     /** The receivers that could not keep up with the member's last multicast. */
     outpaced: z.exactOptional(z.array(z.string().min(1).max(255)).max(MAX_OUTPACED_BYTES)),
+    /** The time since the end of the member's last transfer that yielded. */
+    yieldedAgoMs: z.exactOptional(amount),
     /** The reason why the member's thread for transfers cannot start. It comes in the place of `port`. */
     down: z.exactOptional(z.string().max(MAX_REASON)),
     /** A directory of the member whose disk is full. */
@@ -59,11 +60,12 @@ export function decodeQuestion(payload: Uint8Array): Question | undefined {
 }
 
 /** Encodes a reply. Names and links that do not fit are dropped from the end. */
-export function encodeReply({ port, links = [], outpaced = [], down, disk }: Reply): Uint8Array {
-  const told: { port?: PortAnswer; links: ToldRate[]; outpaced?: string[]; down?: string; disk?: FullDisk } = { links: [] }
+export function encodeReply({ port, links = [], outpaced = [], yieldedAgoMs, down, disk }: Reply): Uint8Array {
+  const told: { -readonly [Key in keyof Reply]: Reply[Key] } & { links: ToldRate[] } = { links: [] }
   const names = outpaced.filter((_, at) => utf8Encode(JSON.stringify(outpaced.slice(0, at + 1))).length <= MAX_OUTPACED_BYTES)
   if (names.length > 0) told.outpaced = names
   if (port !== undefined) told.port = { result: port.result, reason: port.reason.slice(0, MAX_REASON) }
+  if (yieldedAgoMs !== undefined) told.yieldedAgoMs = yieldedAgoMs
   if (down !== undefined) told.down = down.slice(0, MAX_REASON)
   if (disk !== undefined) told.disk = { ...disk, path: disk.path.slice(0, MAX_PATH) }
   let bytes = utf8Encode(JSON.stringify(told)).length

@@ -189,6 +189,17 @@ test('a receiver with one sender is named if the origin says that multicast left
   assert.deepEqual(await codes(), ['web2 link-slow'])
 })
 
+test('a link is not called slow if its receiver has yielded meanwhile', async () => {
+  const ward = new Ward(['deploy1', 'web1', 'web2'])
+  const links = [{ member: 'web2', bytesPerSec: 1_200_000, bytes: 6_000_000, agoMs: 1000 }]
+  ward.replies.set('web1', encodeReply({ port: ANSWERED, links, outpaced: ['web2'] }))
+  const codesAfter = async (yieldedAgoMs: number): Promise<string[]> => {
+    ward.replies.set('web2', encodeReply({ port: ANSWERED, yieldedAgoMs }))
+    return (await ward.doctor.examine()).examined.flatMap(({ findings }) => findings.map(({ code }) => code))
+  }
+  assert.deepEqual([await codesAfter(1000), await codesAfter(600_000)], [[], ['link-slow']])
+})
+
 test('a machine with many busy links is still judged by its fastest one', async () => {
   const names = Array.from({ length: 60 }, (_, k) => `m${k}`)
   const ward = new Ward(['deploy1', ...names])

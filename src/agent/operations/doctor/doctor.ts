@@ -29,7 +29,7 @@ import { diskFindings } from './full-disks.ts'
 import { closedToAll, isClosedToAll, portFindings, threadBlocked, transfersDown } from './port-findings.ts'
 import type { FullExamination, FullReport, LinkSpeed, PortTrial } from './report.ts'
 import { INTEREST_MS, machineSpeeds, slowLinks } from './slow-links.ts'
-import { tellingRates } from './telling-rates.ts'
+import { lastYielded, withoutYielded } from './yielded-links.ts'
 import { askStanding, type DoctorTrust } from './introductions.ts'
 import { withStanding } from './standing-findings.ts'
 import { examineOwnLink, examineThroughSeeds, type OutboundGossip } from './outbound-findings.ts'
@@ -136,20 +136,22 @@ export class Doctor {
     })
     // Other members may know the target's speed even if this node has sent it nothing.
     const meant = target === undefined ? undefined : report.examined.find(({ status }) => status !== 'self')?.name
-    const [to, replies, told, own, ownOutpaced] = await Promise.all([
+    const [to, replies, told, own, ownOutpaced, ownYielded] = await Promise.all([
       Promise.all(tried.map((member) => this.#try(member))),
       this.#askAll(tried),
       meant === undefined || !members.has(meant) ? new Map<string, Reply>() : this.#ask({ links: meant }, undefined, ASK_LINKS_MS),
       this.#rates(),
       this.#outpaced(),
+      this.#yielded(),
     ])
     const trials = new Map(
       tried.map(({ name, swarmPort }, at) => [name, { port: swarmPort, to: to[at]!, from: wayBack(replies.get(name)) }]),
     )
-    const links = [[this.#gossip.self.name, { links: own }] as const, ...replies, ...told].flatMap(([name, reply]) => speedsOf(name, reply))
+    const all = [[this.#gossip.self.name, { links: own, ...ownYielded }] as const, ...replies, ...told]
+    const links = all.flatMap(([name, reply]) => speedsOf(name, reply))
     const outpaced = new Set([...ownOutpaced, ...[...replies.values(), ...told.values()].flatMap((reply) => reply.outpaced ?? [])])
     // Judge by all links, also those that the report has no room for: a machine is at least as fast as its fastest link.
-    const slow = slowLinks(slowestFirst(links, undefined), Date.now(), outpaced)
+    const slow = slowLinks(withoutYielded(slowestFirst(links, undefined), new Map<string, Reply>(all), Date.now()), Date.now(), outpaced)
     const wanted = slowestFirst(links, meant)
     const examined = this.#judge(report, members, trials, replies).map((one) => {
       const finding = slow.machines.get(one.name) ?? (one.status === 'self' ? slow.shared : undefined)
@@ -193,14 +195,18 @@ export class Doctor {
   }
 
   async #rates(): Promise<ToldRate[]> {
-    const [rates, transfers] = await Promise.all([this.#dataPlane.linkRates(), this.#dataPlane.transferFacts()])
-    return tellingRates(rates, transfers).map(({ at, ...rate }) => ({ ...rate, agoMs: Math.max(0, Date.now() - at) }))
+    const rates = await this.#dataPlane.linkRates()
+    return rates.map(({ at, ...rate }) => ({ ...rate, agoMs: Math.max(0, Date.now() - at) }))
   }
 
   /** The receivers that could not keep up with this node's last multicast, if that was recent. */
   async #outpaced(): Promise<readonly string[]> {
     const sent = (await this.#dataPlane.transferFacts()).filter(({ multicast, begunAt }) => multicast && Date.now() - begunAt < INTEREST_MS)
     return sent.toSorted((a, b) => b.begunAt - a.begunAt)[0]?.multicast?.outpaced ?? []
+  }
+
+  async #yielded(): Promise<Pick<Reply, 'yieldedAgoMs'>> {
+    return lastYielded(await this.#dataPlane.transferFacts(), Date.now())
   }
 
   // ---- asking ----
@@ -247,7 +253,10 @@ export class Doctor {
     const first = asked === true ? from : asked
     const links = asked === true || rates.some((rate) => rate.member === asked) ? slowestOf(rates, first) : []
     if (port === undefined && disk === undefined && links.length === 0 && outpaced.length === 0) return
-    await this.#gossip.respond(id, encodeReply({ ...(port && { port }), ...(disk && { disk }), links, outpaced }))
+    await this.#gossip.respond(
+      id,
+      encodeReply({ ...(port && { port }), ...(disk && { disk }), links, outpaced, ...(await this.#yielded()) }),
+    )
   }
 
   /** Tries the asker's port. Returns undefined if too many attempts are running, or the member has no port for deliveries. */

@@ -119,7 +119,8 @@ function overlap(a: LinkSpeed, b: LinkSpeed): boolean {
   return beginOf(a) <= b.at && beginOf(b) <= a.at
 }
 
-function beginOf({ bytes, bytesPerSec, at }: LinkSpeed): number {
+/** The latest time at which the transfer can have begun. */
+export function beginOf({ bytes, bytesPerSec, at }: LinkSpeed): number {
   return at - (1000 * bytes) / Math.max(1, bytesPerSec)
 }
 
