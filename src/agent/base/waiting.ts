@@ -66,6 +66,7 @@ export async function within<T>(
     return await Promise.race([work, pause(clock, timeoutMs, over.signal) as Promise<undefined>])
   } finally {
     unlisten()
-    over.abort()
+    // Without a reason Node makes an error with a stack, and this runs for each block of a source.
+    over.abort('over')
   }
 }

@@ -6,11 +6,14 @@ import { performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
 import { systemClock, type Clock } from '../time/clock.ts'
+import { pause } from '../waiting.ts'
 import { returnFreeMemory } from './free-memory.ts'
 
 export interface ThreadHeap {
   /** The time that the thread has not spent waiting, ms. */
   busyMs(): number
+  /** The CPU time of all threads of the process, ms. */
+  processMs(): number
   /** The memory that the heap takes. */
   bytes(): number
   collect(): Promise<void>
@@ -19,12 +22,20 @@ export interface ThreadHeap {
 const LOOK_MS = 10_000
 /** A thread rests if it has worked less than this between two looks. */
 const MAX_BUSY_MS = 500
+/** A collection takes about 100 ms of CPU, which a transfer in another thread would miss. So it waits for a calm moment, up to a minute. */
+const CALM_MS = 250
+const MAX_CALM_CPU_MS = 25
+const MAX_CALM_LOOKS = 240
 /** A heap is collected again when it has grown by this factor. */
 const GROWTH = 1.2
 
 /** The heap of this thread. */
 export const OWN_HEAP: ThreadHeap = {
   busyMs: () => performance.eventLoopUtilization().active,
+  processMs: () => {
+    const { user, system } = process.cpuUsage()
+    return (user + system) / 1000
+  },
   bytes: () => getHeapStatistics().total_physical_size,
   collect: collectAndShrink,
 }
@@ -36,13 +47,23 @@ export function collectAtRest(heap: ThreadHeap = OWN_HEAP, clock: Pick<Clock, 's
     const busyBefore = heap.busyMs()
     clock.schedule(LOOK_MS, () => {
       if (heap.busyMs() - busyBefore >= MAX_BUSY_MS || heap.bytes() < GROWTH * keptBytes) return wait()
-      void heap.collect().then(() => {
-        keptBytes = heap.bytes()
-        wait()
-      })
+      void untilCalm(heap, clock)
+        .then(() => heap.collect())
+        .then(() => {
+          keptBytes = heap.bytes()
+          wait()
+        })
     })
   }
   wait()
+}
+
+async function untilCalm(heap: ThreadHeap, clock: Pick<Clock, 'schedule'>): Promise<void> {
+  for (let look = 0; look < MAX_CALM_LOOKS; look++) {
+    const before = heap.processMs()
+    await pause(clock, CALM_MS)
+    if (heap.processMs() - before < MAX_CALM_CPU_MS) return
+  }
 }
 
 /** Only the inspector offers a collection that gives pages back. A session within the thread opens no port. */
