@@ -42,3 +42,23 @@ test('a delivery with a rate leaves the rest of each uplink to others, and its r
     assert.equal((await sender.cli('send', file, '--to', 'all', '--rate', '0')).code, 0)
   })
 })
+
+test('offsite-rate slows only the transfers between zones, at the sender or at the receiver', async (t) => {
+  const cluster = await Cluster.open(t)
+  const flags = (name: string): string[] => [
+    '--tag',
+    `zone=${name === 'far' ? 'b' : 'a'}`,
+    '--offsite-rate',
+    '00:00,20kB:off 12:00,21kB:off',
+  ]
+  const [sender, , far] = (await cluster.startAll(['s', 'near', 'far'], (name) => ({ flags: flags(name) }))) as [Agent, Agent, Agent]
+  for (const limited of [sender, far]) {
+    if (limited === far) await far.cli('rate', '--offsite', '20kB')
+    const file = (name: string): Promise<string> => cluster.file(name + limited.name, sampleBytes(name + limited.name, 8 * MIB))
+    const { id } = await sender.begin(await file('far'), { selector: 'zone=b', dest: 'big' })
+    assert.equal((await sender.send(await file('near'), { selector: 'zone=a', dest: 'big' })).state, 'done')
+    assert.equal((await sender.delivery(id)).state, 'running')
+    await limited.cli('rate', '--offsite', 'off')
+    assert.equal((await sender.ended(id)).state, 'done')
+  }
+})

@@ -16,7 +16,7 @@ const NEED_KEPT = 0.5
 /** A rate is steady if it differs from the need by less than this share of the capacity. */
 const STEADY_SHARE = 0.1
 /** The factor by which either side may grow in one period. */
-const GROWTH = 1.75
+const GROWTH = 1.5
 
 export class Leftover {
   /** The last measured rate of the higher priorities. */

@@ -128,6 +128,18 @@ test('a limit holds from the moment it is set, and what it took away comes back 
   within(shareIn(world, 1000), 0.5, 1.01, 'some seconds after the limit')
 })
 
+test('when a low limit ends, the rate is back within a second, also if the session began under it', () => {
+  for (const freeMs of [0, 1000]) {
+    const { world, rate } = bedOf({ mostBytesPerSec: LINK }, three())
+    world.run(freeMs)
+    rate.limit(LINK / 20, freeMs)
+    world.run(1000)
+    rate.limit(Infinity, freeMs + 1000)
+    world.run(500)
+    within(shareIn(world, 500), 0.8, 1.01, `free for ${freeMs} ms before`)
+  }
+})
+
 test('a fixed rate is lower as long as a limit is, and never higher', () => {
   const rate = new SessionRate({ mode: 'fixed', initialBytesPerSec: 10 * MB, mostBytesPerSec: 10 * MB }, 0)
   const rates = [2 * MB, 20 * MB, 1 * MB, Infinity].map((limit, now) => {

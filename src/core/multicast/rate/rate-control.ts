@@ -108,8 +108,6 @@ const MIN_YIELD = 0.5
 const SILENT_BYTES = 65_536
 /** The longest time that one step of growth covers, ms. */
 const MAX_STEP_MS = 100
-/** A rate that stood at its cap starts anew if the cap rises by this factor. Ordinary growth would take many seconds. */
-const RESTART_FACTOR = 1.5
 const PROACTIVE_EVERY_MS = 50
 
 export class SessionRate implements RateControl {
@@ -120,6 +118,8 @@ export class SessionRate implements RateControl {
   /** The upper bound of the rate: the option's, or a lower one set by `limit`. */
   #mostBytesPerSec: number
   #rate: number
+  /** The rate that `limit` has cut; 0 if the cap is above it. */
+  #rateBeforeCap = 0
   #found: number | undefined
   #proactive = 0
   #proactiveAt = -Infinity
@@ -183,11 +183,14 @@ export class SessionRate implements RateControl {
   /** Caps the rate from now on, below the options' own limit. Infinity removes the cap. */
   limit(bytesPerSec: number, now: number): void {
     const { mode, initialBytesPerSec, mostBytesPerSec } = this.#options
-    const wasCapped = this.#rate >= this.#mostBytesPerSec
-    this.#mostBytesPerSec = Math.min(mostBytesPerSec, bytesPerSec)
-    if (wasCapped && mode !== 'fixed' && this.#mostBytesPerSec >= RESTART_FACTOR * this.#rate) this.#isStarting = true
-    // The other modes find their rate again through reports. `fixed` returns to its configured rate.
-    const wanted = mode === 'fixed' ? initialBytesPerSec : this.#rate
+    const before = this.#mostBytesPerSec
+    const most = (this.#mostBytesPerSec = Math.min(mostBytesPerSec, bytesPerSec))
+    if (most < this.#rate && !this.#isStarting) this.#rateBeforeCap = Math.max(this.#rateBeforeCap, this.#rate)
+    // Growth alone would take many seconds. So the rate rises with its cap to where it was, or starts anew if it was never free.
+    const risen = Math.max(this.#rate, Math.min(this.#rateBeforeCap, this.#rate * (most / before)))
+    if (mode !== 'fixed' && this.#rateBeforeCap === 0 && this.#rate >= before && most > before) this.#isStarting = true
+    if (most >= this.#rateBeforeCap) this.#rateBeforeCap = 0
+    const wanted = mode === 'fixed' ? initialBytesPerSec : risen
     if (Math.min(wanted, this.#mostBytesPerSec) !== this.#rate) this.#set(wanted, now)
   }
 

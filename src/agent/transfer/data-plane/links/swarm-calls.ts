@@ -13,7 +13,7 @@ export interface SwarmCalls {
   'swarm.pace': { low: number; normal: number; high: number }
   /** Tells a neighbour the priority at which this node fetches a content, if it does (docs/specs/24-sharing.md). */
   'swarm.priority': { swarmId: string; priority: string | undefined }
-  /** Asks an origin to multicast a content no faster. The answer is the pause before the next such call in ms, or false for "leave". */
+  /** Asks an origin to multicast a content no faster. The answer is a `LimitAnswer` (docs/specs/24-sharing.md). */
   'swarm.group-pace': { swarmId: string; bytesPerSec: number }
   /** Opens a bundle. The answer says whether the receiver accepts it. */
   'swarm.lanes': { swarmId: string; token: string }

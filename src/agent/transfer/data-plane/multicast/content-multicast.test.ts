@@ -71,7 +71,7 @@ test('no session is begun for receivers that make the content themselves, until 
       view: { manifest: { expectedBytes: totalBytes } },
       uploadBytesPerSec: Infinity,
       peer: { options: {} },
-      host: { counts: {}, now: () => 0 },
+      host: { ...nodeLimits(), counts: {}, now: () => 0 },
     }
     const multicast = new ContentMulticast(part as unknown as MulticastPart, { ...common, ...session } as unknown as MulticastSession)
     t.after(() => multicast.end())

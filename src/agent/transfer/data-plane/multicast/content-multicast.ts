@@ -9,7 +9,7 @@ import { MIN_BYTES_PER_SEC } from '../../../../core/sharing/priority-limits.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
 import { BusyMeter } from '../meters/busy-meter.ts'
 import { MulticastIntake } from './multicast-intake.ts'
-import { MulticastOrigin } from './multicast-origin.ts'
+import { MulticastOrigin, type LimitAnswer } from './multicast-origin.ts'
 import {
   intakeHostOf,
   INVITATION_FOLLOWS,
@@ -147,19 +147,21 @@ export class ContentMulticast {
 
   /** Tells the origin how much this node can spare for the session, while that is limited. */
   async tellLimit(): Promise<void> {
-    const { host, peers, swarmId } = this.#session
+    const { host, peers, swarmId, priority } = this.#session
     const { link } = peers.contact
     const bytesPerSec = this.#intake.isActive ? spareBytesPerSec(this.#session, 'down') : Infinity
     if (link === undefined || host.now() < this.#told.nextAt || Math.min(bytesPerSec, this.#told.bytesPerSec) === Infinity) return
     this.#told = { bytesPerSec, nextAt: Infinity }
     // An older origin does not know the call, and any origin may be gone.
-    const answer = await host.calls.ask(link, 'swarm.group-pace', { swarmId, bytesPerSec }).catch(() => undefined)
-    this.#told.nextAt = host.now() + (typeof answer === 'number' ? Math.min(answer, MAX_TELL_PAUSE_MS) : MAX_TELL_PAUSE_MS)
-    if (answer === false && !this.#isEnded) this.#intake.leave()
+    const answer = await host.calls.ask(link, 'swarm.group-pace', { swarmId, bytesPerSec }).catch(() => ({ pauseMs: Infinity }))
+const { pauseMs, isHoldingUp } = Object(answer) as Record<keyof LimitAnswer, unknown>
+    this.#told.nextAt = host.now() + Math.min(MAX_TELL_PAUSE_MS, typeof pauseMs === 'number' ? pauseMs : 0)
+    // Beside foreign traffic a session keeps half of the link, which its group can bear.
+    if (isHoldingUp === true && !this.#isEnded && host.precedence.limitBytesPerSec('down', priority) < Infinity) this.#intake.leave()
   }
 
   /** Answers `tellLimit`. Anything but a number is no limit, as JSON's null for Infinity is. */
-  serveLimit(from: string, bytesPerSec: unknown): number | false | undefined {
+  serveLimit(from: string, bytesPerSec: unknown): LimitAnswer | undefined {
     return this.origin?.receiverLimited(from, typeof bytesPerSec === 'number' ? Math.max(MIN_BYTES_PER_SEC, bytesPerSec) : Infinity)
   }
 

@@ -533,3 +533,38 @@ test('only a few of many receivers are asked for their progress', () => {
   bed.arrive(...Array.from({ length: 1000 }, (_, k) => `n${k}`))
   assert.equal(bed.asked.length, 15)
 })
+
+function hearing(...names: string[]): Bed {
+  const bed = new Bed()
+  bed.arrive(...names)
+  bed.open()
+  for (const name of names) bed.sender.say({ type: 'reached', name })
+  return bed
+}
+
+void test('a session keeps to the lowest rate that its sender or a receiver can spare, and strangers have no say', () => {
+  const bed = hearing('a', 'b', 'c')
+  const limitAfter = (name: string, bytesPerSec: number): number => {
+    bed.origin.receiverLimited(name, bytesPerSec)
+    bed.origin.rateChanged()
+    return bed.sender.limitBytesPerSec
+  }
+  bed.spareBytesPerSec = 900
+  assert.deepEqual([limitAfter('stranger', 1), limitAfter('a', 300), limitAfter('b', 500), limitAfter('a', Infinity)], [900, 300, 300, 500])
+})
+
+void test('a receiver that alone is limited for long is told that it holds up the group, unless the priority is low', () => {
+  for (const [isLow, limited, isHoldingUp] of [
+    [false, ['a'], true],
+    [true, ['a'], false],
+    [false, ['a', 'b'], false],
+  ] as const) {
+    const bed = hearing('a', 'b', 'c')
+    bed.isLow = isLow
+    bed.origin.rateChanged()
+    assert.equal(bed.sender.isLow, isLow)
+    for (const name of limited) assert.equal(bed.origin.receiverLimited(name, 100)?.isHoldingUp, false)
+    bed.time.advance(6000)
+    assert.equal(bed.origin.receiverLimited('a', 100)?.isHoldingUp, isHoldingUp)
+  }
+})

@@ -24,6 +24,12 @@ const SERVED_MS = 1500
 /** The UDP payload that the smallest network allowed by IPv4 lets through. */
 const MIN_DATAGRAM_BYTES = 512
 
+/** `ReceiverLimits` documents these. */
+export interface LimitAnswer {
+readonly pauseMs: number
+readonly isHoldingUp: boolean
+}
+
 interface Dropped {
   readonly until: number
   readonly times: number
@@ -81,13 +87,12 @@ export class MulticastOrigin {
     }
   }
 
-  /** A receiver has only this rate to spare. Returns the pause before its next report in ms, or false if it is to leave its session. */
-  receiverLimited(name: string, bytesPerSec: number): number | false {
+  /** A receiver has only this rate to spare. The answer is undefined if it is in no session. */
+  receiverLimited(name: string, bytesPerSec: number): LimitAnswer | undefined {
     const [limits, now] = [this.#receiverLimits, this.#host.now()]
     const group = [...this.#running.values()].find((sending) => sending.has(name))?.reached
     limits.note(name, group === undefined ? Infinity : bytesPerSec, now)
-    if (group === undefined) return 0
-    return !this.#host.isLow() && limits.isHoldingUp(name, group, now) ? false : limits.pauseMs
+    return group && { pauseMs: limits.pauseMs, isHoldingUp: !this.#host.isLow() && limits.isHoldingUp(name, group, now) }
   }
 
   /** Ends the sessions that have one of these receivers. The others are invited to a new one. */

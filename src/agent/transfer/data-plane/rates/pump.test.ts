@@ -16,8 +16,8 @@ class Bed {
   /** The session and link of each send, in order. */
   readonly sent: string[] = []
 
-  link(name: string): Link {
-    return { name, hasRoom: () => this.sent.length < 10_000 } as unknown as Link
+  link(name: string, address = '10.0.0.2:1'): Link {
+    return { name, remote: { name, address }, hasRoom: () => this.sent.length < 10_000 } as unknown as Link
   }
 
   /** A session that always has data for every link. */
@@ -107,4 +107,32 @@ test('a session that offers again while it finds nothing to send is asked again'
   bed.pump.offer(link, session)
   bed.pump.fillAll()
   assert.deepEqual(bed.sent, ['growing to a'])
+})
+
+test('the rate between sites holds up only the links to other sites', (t) => {
+  const bed = new Bed()
+  t.after(() => bed.pump.stop())
+  bed.limits.offsite.set({ upload: 1000, download: 0 })
+  const session = bed.session('s', 0, 500)
+  for (const link of [bed.link('far', '10.0.1.2:1'), bed.link('near')]) bed.pump.offer(link, session)
+  bed.pump.fillAll()
+  assert.deepEqual([bed.count('far'), bed.count('near')], [1, 499])
+})
+
+test('beside a high content, a normal one trickles on every link until that ends, and a stream is not held', (t) => {
+  mock.timers.enable({ apis: ['setTimeout'] })
+  t.after(() => mock.timers.reset())
+  const bed = new Bed()
+  bed.limits.precedence.expect('up', 'high', Infinity)
+  for (const priority of ['normal', 'high', undefined]) {
+    const session = Object.assign(bed.session(priority ?? 'stream', 0, 2000), { priority })
+    for (const name of ['a', 'b']) bed.pump.offer(bed.link(name), session)
+  }
+  bed.pump.fillAll()
+  bed.run(1000)
+  assert.deepEqual([bed.count('high'), bed.count('stream')], [2000, 2000])
+  assert.ok(bed.count('normal') < 400 && bed.count('normal to a') > 100 && bed.count('normal to b') > 100)
+  bed.limits.precedence.tick([])
+  bed.pump.ratesChanged()
+  assert.equal(bed.count('normal'), 2000)
 })

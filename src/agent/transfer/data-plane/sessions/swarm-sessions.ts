@@ -264,10 +264,10 @@ export class SwarmSessions {
     if (typeof swarmId === 'string') this.#sessions.get(swarmId)?.priorities.heard(link, priority)
   }
 
-  /** A stranger gets 0, whether the content is here or not. */
-  serveGroupPace({ swarmId, bytesPerSec }: Unchecked<'swarm.group-pace'>, from: Caller): number | false {
+  /** A stranger gets no answer, whether the content is here or not. */
+  serveGroupPace({ swarmId, bytesPerSec }: Unchecked<'swarm.group-pace'>, from: Caller): unknown {
     const session = typeof swarmId === 'string' ? this.#sessions.get(swarmId) : undefined
-    return session?.multicast?.serveLimit(from.name, bytesPerSec) ?? 0
+    return session?.multicast?.serveLimit(from.name, bytesPerSec)
   }
 
   /** Tells a peer why this node does not serve a content to it. The default reason is that the content is not here. */
