@@ -11,12 +11,12 @@
 const TRICKLE_SHARE = 1 / 20
 const MIN_TRICKLE_BYTES_PER_SEC = 32 * 1024
 /** The shares of the capacity and of the need that are remembered after a second. */
-const CAPACITY_KEPT = 0.95
+const CAPACITY_KEPT = 0.98
 const NEED_KEPT = 0.5
 /** A rate is steady if it differs from the need by less than this share of the capacity. */
 const STEADY_SHARE = 0.1
 /** The factor by which either side may grow in one period. */
-const GROWTH = 1.5
+const GROWTH = 1.6
 
 export class Leftover {
   /** The last measured rate of the higher priorities. */
