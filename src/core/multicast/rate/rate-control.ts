@@ -132,6 +132,8 @@ export class SessionRate implements RateControl {
   /** Receivers that were heard since the last doubling. */
   readonly #heard: Set<number> = new Set()
   #futileYields = 0
+  /** The receiver whose queue has caused the last yield. */
+  #yieldedTo = -1
   #futileCuts = 0
   #cutAt = -Infinity
   #rateBeforeCuts = 0
@@ -276,8 +278,10 @@ export class SessionRate implements RateControl {
     const isWhole = this.#isWhole(path)
     if (path.queueMs <= limitMs) path.queuedSince = undefined
     else path.queuedSince ??= now
-    if (isWhole && path.queueMs < fairQueueMs / 2) this.#futileYields = 0
-    if (isWhole && path.queueMs < DRAINED_SHARE * fairQueueMs) this.#isCompetitive = false
+    // A competing flow may pass only one receiver's port. The others then say nothing about it.
+    const isWitness = isWhole && (path.receiver === this.#yieldedTo || !this.#paths.has(this.#yieldedTo))
+    if (isWitness && path.queueMs < fairQueueMs / 2) this.#futileYields = 0
+    if (isWitness && path.queueMs < DRAINED_SHARE * fairQueueMs) this.#isCompetitive = false
     if (path.isBusy) return isWhole ? this.#set(Math.min(this.#rate, path.pace), now) : undefined
     if (this.#drain?.path === path && path.queueMs < DRAINED_SHARE * Math.min(limitMs, this.#drain.queueMs))
       return this.#refill(this.#drain, now)
@@ -352,6 +356,7 @@ export class SessionRate implements RateControl {
     const usedBytesPerSec = isCommon ? Math.min(this.#rate, Math.max(MIN_YIELD * this.#rate, through)) : this.#rate
     if (this.#futileYields === 0) this.#rateBeforeYields = usedBytesPerSec
     this.#futileYields++
+    this.#yieldedTo = path.receiver
     if (this.#futileYields > this.#options.mostFutileYields) {
       this.#futileYields = 0
       this.#isCompetitive = true
