@@ -88,6 +88,12 @@ export const ROOMS: readonly Room[] = [
     isPure: true,
   },
   {
+    folder: 'src/core/paths',
+    about: 'tells random loss from congestion, and decides how many connections a long path gets',
+    mayImport: ['src/core/lib'],
+    isPure: true,
+  },
+  {
     folder: 'src/core/gossip',
     about:
       '`codec/`: the wire format of memberlist and Serf; `swim/`: membership (SWIM with Lifeguard); `serf/`: tags, events, queries ' +
@@ -175,7 +181,7 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom(
     'data-plane',
-    'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `outbound/`: the ways to members that only dial; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `compression/`, `multicast/`, `live/`, `rates/`, `sharing/`, `meters/`, `buffers/`',
+    'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `paths/`: parallel connections on lossy paths; `outbound/`: the ways to members that only dial; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `compression/`, `multicast/`, `live/`, `rates/`, `sharing/`, `meters/`, `buffers/`',
     'threads monitoring network certificates sources store multicast',
   ),
   agentRoom('membership', 'members, tags and selectors'),

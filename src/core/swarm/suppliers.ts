@@ -107,7 +107,7 @@ export class Suppliers {
       best = neighbour
       bestMs = nextMs
     }
-    return best !== undefined && !isMuchSlower(best.answerMs(now), quickestMs) ? best : undefined
+    return best !== undefined && !isMuchSlower(best.answerMs(now) - best.delayMs, quickestMs) ? best : undefined
   }
 
   #limitBytes(): number {

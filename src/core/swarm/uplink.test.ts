@@ -60,6 +60,7 @@ class Sender implements UplinkUser {
   underWayBytes = 0
   movedAt = 0
   helloMs = 1
+  networkWaitMs = Infinity
   ackedBytes = 0
   windowBytes = 128 * 1024
   leftBytes = Infinity
@@ -195,6 +196,22 @@ test('two links on long paths have only their own windows, and an ended link fre
   world.uplink.add(first!, -128 * 1024)
   world.uplink.forget(first!, world.now)
   assert.deepEqual([first!.underWayBytes, third!.underWayBytes], [0, 128 * 1024])
+})
+
+test("a relay's long links have only their own windows, unless the kernel sees a queue", () => {
+  for (const [networkWaitMs, receivedAt, isFree] of [
+    [5, 0, true],
+    [200, 0, false],
+    [5, -Infinity, false],
+  ] as const) {
+    const { senders, uplink, now } = new World(0, 4)
+    uplink.receivedAt = now + receivedAt
+    for (const sender of senders) Object.assign(sender, { networkWaitMs }).pump()
+    assert.equal(
+      senders.every(({ underWayBytes }) => underWayBytes === 128 * 1024),
+      isFree,
+    )
+  }
 })
 
 test('frames from the time of a far higher limit do not raise it again while the queue is full', () => {

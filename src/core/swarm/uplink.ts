@@ -5,8 +5,8 @@
  * requests and acknowledgements would wait behind it, and its download would suffer. So the sum has a window too, which keeps the
  * queue short. Links that find no room take turns.
  *
- * Data on links that acknowledge nothing is not counted, so that peers that do not read cannot hold up the others. docs/specs/02-swarm.md
- * §3.
+ * Data on links that acknowledge nothing is not counted, so that peers that do not read cannot hold up the others. docs/specs/25-links.md
+ * §1.
  */
 import { RecentLeast } from '../lib/recent-least.ts'
 
@@ -48,6 +48,8 @@ export interface UplinkUser {
   readonly movedAt: number
   /** The round trip of its hello, ms; Infinity if the other side does not tell. */
   readonly helloMs: number
+  /** How long its packets wait in the network, ms; Infinity unless its path is long and the kernel tells. */
+  readonly networkWaitMs: number
 }
 
 /** The limit for the data under way on all links, and the time that data waits in the uplink's queue, ms. */
@@ -86,6 +88,9 @@ export class Uplink<User extends UplinkUser> {
 
   /** Whether a link may send now; if not, its turn comes. */
   admits(user: User, now: number): boolean {
+    // Over long paths the limit would take many seconds to grow, although the kernel sees no queue. An origin gets one run
+    // for each link, because it judges its own rate by the runs that it hands out.
+    if (user.networkWaitMs < AIMED_WAIT_MS && (this.isRelaying(now) || user.underWayBytes === 0)) return true
     if (this.#mayBegin(user, now) || ((this.#waiting.size === 0 || this.#turn === user) && this.#hasRoom(user, now))) return true
     this.#waiting.add(user)
     return false
@@ -111,6 +116,11 @@ export class Uplink<User extends UplinkUser> {
     return now - this.#meshAt <= RECENT_MS
   }
 
+  /** Whether data has come lately. */
+  isRelaying(now: number): boolean {
+    return now - this.receivedAt < RECENT_MS
+  }
+
   /** The bytes under way on all links. */
   get underWayBytes(): number {
     return this.#underWayBytes
@@ -123,7 +133,7 @@ export class Uplink<User extends UplinkUser> {
    */
   measured(bytes: number, loadBytes: number, tripMs: number, linkWaitMs: number, delayMs: number, now: number): void {
     if (tripMs <= 0) return
-    const meshMs = now - this.receivedAt >= RECENT_MS ? SENDER_WAIT_MS : this.limitBytes < THIN_BYTES ? THIN_WAIT_MS : AIMED_WAIT_MS
+    const meshMs = !this.isRelaying(now) ? SENDER_WAIT_MS : this.limitBytes < THIN_BYTES ? THIN_WAIT_MS : AIMED_WAIT_MS
     const aimMs = this.servesMesh(now) ? meshMs : TREE_WAIT_MS
     this.#tripMs += (tripMs - this.#tripMs) / 8
     // A link that was made behind a queue takes that for its delay, and sees too little wait. So its longer delay counts as wait.

@@ -25,6 +25,7 @@ import { FileThreads } from './lanes/file-threads.ts'
 import { TreeInputs } from './publishing/tree-inputs.ts'
 import { descriptors } from './lanes/descriptors.ts'
 import { NodeLanes } from './lanes/node-lanes.ts'
+import { LongPaths } from './paths/long-paths.ts'
 import { Strangers, type AskSelf } from './links/strangers.ts'
 import type { Hello, Link } from './links/link.ts'
 import { Links } from './links/links.ts'
@@ -85,6 +86,7 @@ export class DataNode {
   readonly #node: NodeParts
   readonly #owner: Remote<DataNodeOwner>
   readonly #lanes: NodeLanes
+  readonly #paths: LongPaths
   readonly #fileThreads: FileThreads
   readonly #waits: TransferWaits
   readonly #keepingAside: KeepingAside = new KeepingAside()
@@ -105,7 +107,8 @@ export class DataNode {
     const askSelf: AskSelf = (...call) => owner.call('serve', ...call, { name: options.name, address: node.address(), hasSeedRole: true })
     this.#strangers = new Strangers(options.dataDirectory, askSelf, node.log)
     this.#lanes = this.#makeLanes()
-    const sessions = (this.sessions = new SwarmSessions(node, this.#lanes))
+    this.#paths = new LongPaths(node)
+    const sessions = (this.sessions = new SwarmSessions(node, this.#lanes, this.#paths))
     this.#fileThreads = new FileThreads({ stallTimeoutMs: options.stallTimeoutMs, now }, options.dataDirectory)
     const trees = new TreeInputs({ ...node, threads: this.#fileThreads, maxFiles: options.maxDirectoryFiles })
     this.fetching = new Fetching({
@@ -349,7 +352,9 @@ export class DataNode {
       owner: {
         guard: passes && { passes, onUnproved: (link, swarmId) => sessions.turnAway(link, swarmId) },
         onHello: (link) => sessions.linkOpened(link),
-        onLane: (connection, token) => this.#lanes.adopt(connection, token),
+        onLane: (connection, token) => {
+          if (!this.#paths.adopt(connection, token)) this.#lanes.adopt(connection, token)
+        },
         onMessage: (link, swarmId, message, slab) => sessions.message(link, swarmId, message, slab),
         onCall: (link, frameType, body) => calls.receive(link, frameType, body),
         onRoom: (link) => sessions.pump.fill(link),
@@ -381,6 +386,7 @@ export class DataNode {
     const asked = Object(params) as object
     if (isCall('swarm.lanes')) return this.#lanes.serveOpen(asked, link)
     if (isCall('swarm.lanes-end')) return this.#lanes.serveEnd(asked, link)
+    if (isCall('swarm.parallel')) return this.#paths.serve(asked, link)
     if (isCall('swarm.close')) return this.links.serveClose(link, (asked as Unchecked<'swarm.close'>).frames)
     if (isCall('swarm.head')) return this.fetching.serveHead(asked, from)
     if (isCall('swarm.share')) return this.#sharing.serve(asked)

@@ -74,6 +74,7 @@ export class LinkMachine {
   /** When the hello was sent, and whether the other side has told its time of arrival. */
   readonly #openedAt: number
   #isTimed = false
+  #isParallel = false
 
   /** Creates the link for an established connection. `start` sends the hello. */
   constructor(identity: LinkIdentity, shared: LinkShared, outlet: LinkOutlet, now: number) {
@@ -96,6 +97,12 @@ export class LinkMachine {
       meant,
       ...(lane === undefined ? {} : { lane }),
     })
+  }
+
+  /** The connection carries chunks for another link, which counts them against the uplink. */
+  becomeParallel(): void {
+    this.#isParallel = true
+    this.window.ignoreUplink()
   }
 
   /** When something was last received, ms. */
@@ -170,7 +177,7 @@ export class LinkMachine {
 
   ping(now: number): void {
     // A lane would take the ping for the beginning of a run.
-    if (this.isEnded || this.lane !== undefined) return
+    if (this.isEnded || (this.lane !== undefined && !this.#isParallel)) return
     this.#silence.asked(now)
     this.#outlet.say({ type: 'ping', token: this.#acks.token })
   }

@@ -5,6 +5,8 @@ import { EventQueue } from '../../lib/event-queue.ts'
 import { Random } from '../../lib/random.ts'
 import type { LinkMessage } from './link-frames.ts'
 import type { LinkMachine } from './link-machine.ts'
+import { LinkWindow } from './link-window.ts'
+import { Uplink } from '../uplink.ts'
 import { LinksMachine } from './links-machine.ts'
 
 const KIB = 1024
@@ -141,6 +143,16 @@ test('a small window does not keep waiting for the timer of the acknowledgements
     const { used } = settled({ rate: FAST / 10, tripMs: 0.2, runBytes: 16 * KIB, maxWindowBytes }, 500).run(500)
     assert.ok(used > 0.95, `${used} of the rate with a window of ${maxWindowBytes}`)
   }
+})
+
+test('after a pause, a full window still grows', () => {
+  const window = new LinkWindow({ minWindowBytes: 256 * KIB, maxWindowBytes: MIB }, new Uplink(() => undefined), () => undefined)
+  window.sent(64 * KIB, 1000)
+  window.acknowledged(64 * KIB, 1100)
+  for (const bytes of [64 * KIB, 64 * KIB]) window.sent(bytes, 9000)
+  assert.equal(window.hasRoom(9000), false)
+  window.acknowledged(128 * KIB, 9100)
+  assert.equal(window.sizeBytes, 192 * KIB)
 })
 
 test('an older sender is acknowledged for every MiB', () => {

@@ -10,7 +10,7 @@
  */
 import { ACK_WITHIN_MS } from './link-acks.ts'
 import { PathSize } from '../path-size.ts'
-import type { Uplink, UplinkUser } from '../uplink.ts'
+import { Uplink, type UplinkUser } from '../uplink.ts'
 
 /** The largest window on a short path, where nearly all of it is a queue. Also the most bytes that a link holds in the process's memory. */
 export const MAX_QUEUED_BYTES: number = 8 * 1024 * 1024
@@ -68,12 +68,16 @@ export class LinkWindow implements UplinkUser {
   helloMs: number = Infinity
   /** The number of lanes that carry the link's data. The driver sets it. */
   lanes = 0
+  /** The number of connections that carry it otherwise. The driver sets it. */
+  connections = 1
+  /** On a long path the driver sets how long packets wait in the network, ms. Frames wait longer while TCP's own window is small. */
+  networkWaitMs: number = Infinity
   /** Whether the full window stood still until the last acknowledgement, for as long as the receiver's timer takes. */
   hasWaited = false
   /** How long the last acknowledged frame waited on its way there, ms. */
   waitMs = 0
   readonly #limits: WindowLimits
-  readonly #uplink: Uplink<LinkWindow>
+  #uplink: Uplink<LinkWindow>
   readonly #onRoom: () => void
   readonly #path: PathSize = new PathSize()
   #windowBytes = START_WINDOW_BYTES
@@ -102,8 +106,20 @@ export class LinkWindow implements UplinkUser {
     this.#onRoom = onRoom
   }
 
+  /** Takes an empty window off the node's uplink. */
+  ignoreUplink(): void {
+    this.#uplink = new Uplink(() => undefined)
+  }
+
+  /** Each parallel connection needs a run to send, and one that follows it. */
   get sizeBytes(): number {
-    return this.#windowBytes
+    if (this.connections === 1) return this.#windowBytes
+    return Math.min(this.#limits.maxWindowBytes, Math.max(this.#windowBytes, 2 * this.connections * START_WINDOW_BYTES))
+  }
+
+  /** The most bytes for one frame. On a long path each connection has several under way, so that it never waits for an acknowledgement. */
+  get partBytes(): number {
+    return this.networkWaitMs === Infinity ? this.#windowBytes : this.sizeBytes / (RUNS_PER_LANE * this.connections)
   }
 
   get underWayBytes(): number {
@@ -117,7 +133,7 @@ export class LinkWindow implements UplinkUser {
 
   /** Whether more data may be sent now; if not, `onRoom` follows. */
   hasRoom(now: number): boolean {
-    this.#wasFull = this.underWayBytes >= this.#windowBytes
+    this.#wasFull = this.underWayBytes >= this.sizeBytes
     return !this.#wasFull && this.#uplink.admits(this, now)
   }
 
@@ -136,6 +152,8 @@ export class LinkWindow implements UplinkUser {
   /** Data was handed over. */
   sent(bytes: number, now: number): void {
     if (this.isEmpty) this.movedAt = now
+    // A measurement across a long pause would make the link look slow, and keep its window small.
+    if (this.isEmpty && now - this.#ratedAt >= RATE_PERIOD_MS) this.#ratedAt = now
     const aheadBytes = this.#handedBytes - this.#ackedBytes
     this.#handedBytes += bytes
     this.#uplink.add(this, bytes)
@@ -194,7 +212,9 @@ export class LinkWindow implements UplinkUser {
     }
     const waitMs = (this.waitMs = this.#waitMs(frame.at, arrivedAt, now))
     const { delayMs, rate } = this.#path
-    this.#uplink.measured(ackedBytes, frame.loadBytes, tripMs, waitMs, Math.min(this.helloMs, delayMs), now)
+    // An origin gains nothing by handing out runs before TCP takes them, but parallel connections have to be kept busy.
+    const uplinkWaitMs = this.#uplink.isRelaying(now) || this.connections > 1 ? Math.min(waitMs, this.networkWaitMs) : waitMs
+    this.#uplink.measured(ackedBytes, frame.loadBytes, tripMs, uplinkWaitMs, Math.min(this.helloMs, delayMs), now)
     // The wait of the acknowledgement in the other side's queue. On a long path it adds up to one more product.
     const returnWaitMs = arrivedAt === undefined ? 0 : Math.max(0, tripMs - waitMs - delayMs)
     const neededBytes = PRODUCTS * this.#path.bytes + rate * Math.min(delayMs, returnWaitMs) + this.#laneBytes(frame.bytes)

@@ -102,9 +102,9 @@ export class MeshFetching implements Fetching {
     return isMuchSlower(otherMs, spare.answerMs(now)) ? spare : best
   }
 
-  costOf({ isRemote, drySearches }: Neighbour, run: number, now: number): number {
-    if (!isRemote) return 0
-    return drySearches === 0 ? this.siteLink.firstCopyCost(run, now) : this.siteLink.furtherCopyCost(run, now)
+  costOf(from: Neighbour, run: number, now: number): number {
+    if (!from.isRemote) return 0
+    return from.drySearches === 0 ? this.siteLink.firstCopyCost(run, now) : this.siteLink.furtherCopyCost(from, run, now)
   }
 
   mayAskOrigin(): boolean {

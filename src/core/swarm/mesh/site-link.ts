@@ -105,8 +105,9 @@ export class SiteLink {
     return ageMs < turn * TURN_MS ? Infinity : turn * TURN_COST
   }
 
-  /** The cost of fetching a run again, which the site has but is slow to pass on. */
-  furtherCopyCost(run: number, now: number): number {
+  /** The cost of fetching a run again, which the site has but would pass on later than `from`. */
+  furtherCopyCost(from: Neighbour, run: number, now: number): number {
+    if (this.#isAtSite(run, now, from.answerMs(now))) return Infinity
     return !this.#isSparing && now - this.#state.availability.seenAt(run) > MIN_OVERDUE_MS && this.#isAtSite(run, now) ? 0 : Infinity
   }
 
@@ -141,9 +142,10 @@ export class SiteLink {
     return Math.max(leastMs, OVERDUE_TIMES * this.#answerMs) * (this.#isSparing ? SPARING_TIMES : 1)
   }
 
-  #isAtSite(run: number, now: number): boolean {
+  #isAtSite(run: number, now: number, withinMs = Infinity): boolean {
     for (const one of this.#state.neighbours.values())
-      if (!one.isRemote && !one.isOrigin && one.snubbedUntil <= now && this.#state.hasAnnounced(one, run)) return true
+      if (!one.isRemote && !one.isOrigin && one.snubbedUntil <= now && this.#state.hasAnnounced(one, run) && one.answerMs(now) <= withinMs)
+        return true
     return false
   }
 

@@ -31,7 +31,7 @@ export interface CompressionOwner {
   readonly view: ManifestView
   readonly peer: { readonly isDone: boolean }
   readonly peers: { readonly links: Iterable<Link> }
-  readonly lanes: { connectionsOf(link: Link): readonly DetachedConnection[] }
+  readonly lanes: { connectionsOf(link: Link): readonly Pick<DetachedConnection, 'fd'>[] }
   readonly uploadBytesPerSec: number
 }
 

@@ -14,11 +14,18 @@ import { descriptors } from './descriptors.ts'
 import { laneFailure, type LanePool } from './lane-pool.ts'
 
 export const TOKEN_BYTES = 16
+const TOKEN = new RegExp(`^[0-9a-f]{${2 * TOKEN_BYTES}}$`)
+/** A peer whose further connections have failed gets none for this long. */
+export const FAILED_MS = 60_000
 /** A link is quick from this rate on. Below it the data plane's thread has time to spare. */
 export const QUICK_BYTES_PER_SEC = 25_000_000
 
 /** The other end may have closed a connection on purpose. Its call then comes within this time. */
 const BROKEN_MS = 2000
+
+export function isToken(value: unknown): value is string {
+  return typeof value === 'string' && TOKEN.test(value)
+}
 
 /** The node, as a bundle sees it. */
 export interface BundleHost {

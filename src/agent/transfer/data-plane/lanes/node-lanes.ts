@@ -3,7 +3,7 @@ import type { LinkCalls } from '../links/link-calls.ts'
 import type { DetachedConnection, Link } from '../links/link.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
 import { IncomingBundle } from './incoming-bundle.ts'
-import { QUICK_BYTES_PER_SEC, TOKEN_BYTES, type BundleHost, type LaneBundle } from './lane-bundle.ts'
+import { FAILED_MS, isToken, QUICK_BYTES_PER_SEC, type BundleHost, type LaneBundle } from './lane-bundle.ts'
 import { LanePool } from './lane-pool.ts'
 import type { SessionLanes } from './session-lanes.ts'
 import type { NodeParts } from '../node-parts.ts'
@@ -14,10 +14,6 @@ export interface NodeLanesHost extends Omit<NodeParts, 'dial'> {
   /** The lanes of a content's session, if this peer is its neighbour. */
   readonly lanesFor: (swarmId: string, peer: string) => SessionLanes | undefined
 }
-
-const TOKEN = new RegExp(`^[0-9a-f]{${2 * TOKEN_BYTES}}$`)
-/** A peer whose lanes have failed gets none for this long. */
-const FAILED_MS = 60_000
 
 export class NodeLanes implements BundleHost {
   readonly pool: LanePool
@@ -54,7 +50,7 @@ export class NodeLanes implements BundleHost {
 
   /** A stranger gets the same answer as for a content that is not here. */
   async serveOpen({ swarmId, token }: Unchecked<'swarm.lanes'>, link: Link): Promise<boolean> {
-    if (typeof swarmId !== 'string' || typeof token !== 'string' || !TOKEN.test(token)) return false
+    if (typeof swarmId !== 'string' || !isToken(token)) return false
     if (this.#host.downloadLimit.bytesPerSec < QUICK_BYTES_PER_SEC || isOutboundAddress(this.#host.address())) return false
     return (await this.#host.lanesFor(swarmId, link.name)?.accept(link, token)) ?? false
   }

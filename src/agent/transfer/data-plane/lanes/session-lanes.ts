@@ -92,8 +92,8 @@ export class SessionLanes {
   }
 
   /** The connections that send beside a link. */
-  connectionsOf(link: Link): DetachedConnection[] {
-    return this.#routes.get(link)?.bundle?.connections ?? []
+  connectionsOf(link: Link): Pick<DetachedConnection, 'fd'>[] {
+    return [...(this.#routes.get(link)?.bundle?.connections ?? []), ...link.parallel]
   }
 
   /** The reason on this node why a large content gets no lanes beside a link, if there is one. */
@@ -181,6 +181,8 @@ export class SessionLanes {
     const now = this.#host.now()
     if (route.bundle !== undefined) Object.assign(route, { bundle: undefined, notBefore: now + AGAIN_MS })
     if (bytes - route.bytes < SAMPLE_BYTES || now < route.notBefore) return undefined
+    // The few connections of a bundle would carry less over a lossy path.
+    if (link.window.connections > 1) return undefined
     const bytesPerSec = Math.min((1000 * (bytes - route.bytes)) / (busyMs - route.busyMs), this.#owner.uploadBytesPerSec)
     Object.assign(route, { bytes, busyMs })
     if (bytesPerSec < QUICK_BYTES_PER_SEC || !canHaveLanes(link) || this.#host.hasFailed(link) || !this.wouldPay) return undefined

@@ -72,7 +72,7 @@ export interface LinkOwner {
   /** Set on a secured node. A peer must prove a pass before it is heard about a content. `onUnproved` is called when it has not. */
   readonly guard?: { readonly passes: SwarmPasses; onUnproved(link: Link, swarmId: string): void } | undefined
   onHello(link: Link): void
-  /** A member has made a connection for the bundle of a token. The owner detaches or closes it, and hears no more of it. */
+  /** A member has made a connection for a token. The owner detaches, joins or closes it, and hears no more of it. */
   onLane(connection: Link, token: string): void
   /** Something was said about a content on a channel that `open` has named. */
   onMessage(link: Link, swarmId: string, message: SwarmMessage, slab: Slab): void
@@ -93,6 +93,8 @@ export interface LinkOptions extends LinkIdentity {
   readonly onClose: (link: Link, reason: string) => void
   /** For a connection that was dialled for a lane: the other side has accepted it. */
   readonly onLane?: ((link: Link) => void) | undefined
+  /** At the end that has dialled: makes another connection in the same way, whose hello has the token. */
+  readonly dialParallel?: ((token: string) => Promise<unknown>) | undefined
   /** Counts received bytes against the download rate, and returns how long to wait before more are read, ms. */
   readonly onTaken: (link: Link, count: number) => number
   /** The download limit; Infinity for none. */
@@ -108,6 +110,9 @@ export class Link implements LinkOutlet {
   readonly peer: Peer | undefined
   /** The chunks under way, of all contents, on this connection and on those of its lanes. */
   readonly window: LinkMachine['window']
+  /** The connections that carry its chunks over a lossy path, in either direction. */
+  readonly parallel: Set<Link> = new Set()
+  readonly dialParallel: LinkOptions['dialParallel']
   remote: Hello | undefined
   /** The other side's name; empty before its hello. */
   name = ''
@@ -138,8 +143,11 @@ export class Link implements LinkOutlet {
   /** When a pause for the download limit was last told by a ping, or first began. */
   #limitedAt: number | undefined
   #endPendingClose: (() => void) | undefined
-  /** The number of holds that pause reading. */
+  /** Set on a parallel connection: the link whose chunks it carries. */
+  #joined: { readonly link: Link; readonly onClose: (hasLostRuns: boolean, reason: string) => void } | undefined
+  /** The numbers of holds and rests that pause reading. A hold also pauses the parallel connections. */
   #holds = 0
+  #rests = 0
   /** Bytes of chunks that the socket holds because the kernel has not taken them yet. The window may be much larger. */
   #queuedBytes = 0
   /** Whether `hasRoom` has refused because of them. */
@@ -151,6 +159,7 @@ export class Link implements LinkOutlet {
   constructor(socket: Socket, options: LinkOptions) {
     this.socket = socket
     this.peer = options.peer
+    this.dialParallel = options.dialParallel
     this.#options = options
     this.heardAt = options.now()
     this.#machine = options.links.open(options, this, this.heardAt)
@@ -191,24 +200,37 @@ export class Link implements LinkOutlet {
 
   /** The kernel's shortest round trip, ms. Unlike the hello's, it does not grow on a busy machine. */
   get pathMs(): number | undefined {
-    return tcpTotals(descriptorOf(this.socket))?.minRttMs
+    return tcpTotals(this.fd)?.minRttMs
   }
 
   /** The kernel's last measurement of the network's rate towards the other side. */
   get deliveryBytesPerSec(): number | undefined {
-    return deliveryRate(descriptorOf(this.socket))
+    return deliveryRate(this.fd)
   }
 
-  // ---- lanes ----
+  /** The socket's descriptor; -1 once it is closed. */
+  get fd(): number {
+    return descriptorOf(this.socket)
+  }
 
-  /** The token of the bundle that this connection is for; undefined for a link. */
+  // ---- lanes and parallel connections ----
+
+  /** Makes this a parallel connection of a link. It carries only chunks, and ends with the link at the latest. */
+  join(link: Link, onClose: (hasLostRuns: boolean, reason: string) => void): void {
+    this.#joined = { link, onClose }
+    this.#machine.becomeParallel()
+    link.parallel.add(this)
+    this.#pauseOrResume()
+  }
+
+  /** The token of a lane's or a parallel connection; undefined for a link. */
   get lane(): string | undefined {
     return this.#machine.lane
   }
 
   /** Ends the link, but keeps its connection for a lane. If the process has no descriptor left, the connection ends too. */
   detach(onDetached: (connection: DetachedConnection) => void): void {
-    const fd = descriptors()!.hold(descriptorOf(this.socket))
+    const fd = descriptors()!.hold(this.fd)
     if (fd < 0) return this.close('there is no file descriptor for its lane')
     const key = this.peer && (this.socket as TLSSocket).exportKeyingMaterial(KEY_BYTES, LANE_KEY_LABEL, Buffer.from(this.lane!))
     this.hold()
@@ -293,15 +315,28 @@ export class Link implements LinkOutlet {
   /** Pauses reading until the returned function is called and all other holds are released. */
   hold(): () => void {
     this.#holds++
-    this.socket.pause()
+    this.#pauseOrResume()
     return () => {
-      if (--this.#holds === 0) this.socket.resume()
+      this.#holds--
+      this.#pauseOrResume()
     }
   }
 
   /** Reads nothing for so long, ms. */
   rest(waitMs: number): void {
-    if (waitMs > 0 && !this.isClosed) setTimeout(this.hold(), waitMs).unref()
+    if (waitMs <= 0 || this.isClosed) return
+    this.#rests++
+    this.socket.pause()
+    setTimeout(() => {
+      this.#rests--
+      this.#pauseOrResume()
+    }, waitMs).unref()
+  }
+
+  #pauseOrResume(): void {
+    if (this.#rests + (this.#joined?.link ?? this).#holds > 0) this.socket.pause()
+    else this.socket.resume()
+    for (const connection of this.parallel) connection.#pauseOrResume()
   }
 
   /** Reads nothing for so long, to keep the download limit. */
@@ -322,6 +357,7 @@ export class Link implements LinkOutlet {
     } else if (this.#machine.isGreeted(this.heardAt)) {
       const isCall = frameType === FRAME_TYPES.call || frameType === FRAME_TYPES.reply || frameType === FRAME_TYPES.gossip
       if (!isCall) return this.#content(frameType, channel, body, slab)
+      if (this.#joined !== undefined) return this.close('it made a call on a parallel connection')
       this.#machine.used(this.heardAt)
       this.#countFrame()
       this.#options.owner.onCall(this, frameType, body)
@@ -335,14 +371,24 @@ export class Link implements LinkOutlet {
     if (message.type === 'open' && !this.#channels.opened(channel, message.swarmId)) return this.close('it opened too many channels')
     const swarmId = this.#channels.theirs.get(channel)
     if (swarmId === undefined) return this.close('it used a channel that it had not opened')
-    if (message.type === 'data') this.#machine.received(body.length - DATA_PREAMBLE_BYTES, this.heardAt)
+    const link = this.#joined?.link ?? this
+    if (message.type === 'data') this.#received(body.length - DATA_PREAMBLE_BYTES)
     const { owner } = this.#options
     if (message.type === 'close') this.#channels.theirs.delete(channel)
     if (message.type === 'open' || message.type === 'close') this.#unproved.delete(channel)
     if (message.type === 'open' && owner.guard?.passes.admits(this.name, swarmId, message.proofs ?? new Uint8Array(0)) === false)
       this.#unproved.add(channel)
-    else if (this.#unproved.has(channel)) owner.guard?.onUnproved(this, swarmId)
-    else owner.onMessage(this, swarmId, message, slab)
+    else if (this.#unproved.has(channel)) owner.guard?.onUnproved(link, swarmId)
+    else if (link === this || message.type === 'data') owner.onMessage(link, swarmId, message, slab)
+  }
+
+  /** A parallel connection acknowledges at once, because the sender picks the next one by that. Its link acknowledges too. */
+  #received(bytes: number): void {
+    const link = this.#joined?.link
+    this.#machine.received(bytes, this.heardAt, link !== undefined)
+    if (link === undefined) return
+    link.hear()
+    link.#received(bytes)
   }
 
   #countFrame(): void {
@@ -386,23 +432,24 @@ export class Link implements LinkOutlet {
     if (message.type === 'close') this.forget(swarmId)
   }
 
-  /** Sends chunks; the payload is released once the kernel has it. */
-  sendData(swarmId: string, firstChunk: number, count: number, payload: Payload): void {
+  /** Sends chunks, on this connection or a parallel one. The payload is released once the kernel has it. */
+  sendData(swarmId: string, firstChunk: number, count: number, payload: Payload, carrier: Link = this): void {
     if (this.isClosed) return payload.release()
     const { bytes } = payload
-    const head = dataFrameHead(this.#channel(swarmId), firstChunk, count, bytes.length)
+    const head = dataFrameHead(carrier.#channel(swarmId), firstChunk, count, bytes.length)
     this.#handed(bytes.length)
-    this.sentFrames++
-    this.sentBytes += head.length + bytes.length
-    this.#queuedBytes += bytes.length
-    this.socket.cork()
-    this.socket.write(head)
-    this.socket.write(bytes, () => {
-      this.#queuedBytes -= bytes.length
+    if (carrier !== this) carrier.#handed(bytes.length)
+    carrier.sentFrames++
+    carrier.sentBytes += head.length + bytes.length
+    carrier.#queue(bytes.length)
+    carrier.socket.cork()
+    carrier.socket.write(head)
+    carrier.socket.write(bytes, () => {
+      carrier.#queue(-bytes.length)
       payload.release()
       if (this.#isQueueFull && this.hasRoom()) this.onRoom()
     })
-    this.socket.uncork()
+    carrier.socket.uncork()
   }
 
   sendCall(frameType: number, body: Uint8Array): void {
@@ -423,6 +470,7 @@ export class Link implements LinkOutlet {
   /** The channel of a content is not needed any more on this side. */
   forget(swarmId: string): void {
     this.#channels.ours.delete(swarmId)
+    for (const one of this.parallel) if (one.#channels.ours.has(swarmId)) one.send(swarmId, { type: 'close', reason: '' })
   }
 
   /** Notes that the other side was asked to close the link. Its next frame of a content or a call shows that it will not. */
@@ -438,6 +486,11 @@ export class Link implements LinkOutlet {
   /** Ends the connection; the other side is told why, if it can still be told. */
   close(reason: string): void {
     this.#machine.end(reason, this.#options.now())
+  }
+
+  #queue(bytes: number): void {
+    this.#queuedBytes += bytes
+    if (this.#joined !== undefined) this.#joined.link.#queuedBytes += bytes
   }
 
   #handed(bytes: number): number {
@@ -495,7 +548,7 @@ export class Link implements LinkOutlet {
   onAcknowledged(bytes: number, busyMs: number, now: number): void {
     this.acknowledgedBytes += bytes
     this.busyMs += busyMs
-    this.#options.rates.acknowledged(this.name, bytes, busyMs, now)
+    if (this.#joined === undefined) this.#options.rates.acknowledged(this.name, bytes, busyMs, now)
   }
 
   /** The link has become slow or silent. Any byte now shows that the other side is alive, so each one wakes the process. */
@@ -510,6 +563,9 @@ export class Link implements LinkOutlet {
     this.#reader.stop()
     this.#endPendingClose?.()
     for (const ended of this.#waiting.splice(0)) ended(undefined)
+    for (const connection of this.parallel) connection.close('its link has ended')
+    this.#joined?.link.parallel.delete(this)
+    this.#joined?.onClose(this.acknowledgedBytes < this.#handedBytes, reason)
     this.#options.onClose(this, reason)
   }
 }

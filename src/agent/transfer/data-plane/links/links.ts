@@ -58,12 +58,14 @@ interface LinkEnds {
   readonly onClose: (link: Link, reason: string) => void
 }
 
+type OtherEnd = Pick<LinkOptions, 'meant' | 'peer' | 'lane' | 'dialParallel'>
+
 /** The optional parts of a dial. */
 interface Dial {
   readonly onConnect?: () => void
   readonly way?: Way | undefined
-  /** Makes the connection one for a lane of this bundle. The dial then resolves nothing, and `onDetached` is called instead. */
-  readonly lane?: { readonly token: string; readonly onDetached: (connection: DetachedConnection) => void }
+  /** Puts a token into the hello. With `onDetached` the connection is for a lane, and that is called in place of resolving. */
+  readonly lane?: { readonly token: string; readonly onDetached?: (connection: DetachedConnection) => void }
 }
 
 const MAX_LINKS = 16_384
@@ -269,15 +271,17 @@ export class Links {
       const ends: LinkEnds = {
         onLane: (which) => {
           clearTimeout(timer)
-          which.detach(lane!.onDetached)
+          if (lane?.onDetached === undefined) which.close('it took a parallel connection for a lane')
+          else which.detach(lane.onDetached)
         },
         onHello: (which) => {
-          if (lane !== undefined) return
+          if (lane?.onDetached !== undefined) return
           clearTimeout(timer)
+          resolve(which)
+          if (lane !== undefined) return this.#options.owner.onLane(which, lane.token)
           this.#patience.answered(this.#options.now() - startedAt)
           if (this.#byAddress.get(address)?.name !== which.name) this.#byAddress.set(address, which)
           this.#greeted(which, true)
-          resolve(which)
         },
         onClose: (which, reason) => {
           clearTimeout(timer)
@@ -285,7 +289,8 @@ export class Links {
           reject(fail('member-unreachable', { address, reason }))
         },
       }
-      const other = { meant: name, lane: lane?.token }
+      const dialParallel = (token: string): Promise<Link> => this.#dial(address, name, { way, lane: { token } })
+      const other = { meant: name, lane: lane?.token, dialParallel }
       if (way !== undefined) {
         const link = ({ peer, socket: made }: Sealed): void => this.#linkSealed((socket = made), { ...other, peer }, ends)
         return void way(abort.signal).then(link, (error: Error) => giveUp(error.message, error))
@@ -376,11 +381,11 @@ export class Links {
     return waitMs
   }
 
-  #linkSealed(socket: TLSSocket, other: Pick<LinkOptions, 'meant' | 'peer' | 'lane'>, ends: LinkEnds): void {
+  #linkSealed(socket: TLSSocket, other: OtherEnd, ends: LinkEnds): void {
     sealedInto(socket, this.#link(socket, other, ends), this.#onTurn)
   }
 
-  #link(socket: Socket, other: Pick<LinkOptions, 'meant' | 'peer' | 'lane'>, ends: LinkEnds): Link {
+  #link(socket: Socket, other: OtherEnd, ends: LinkEnds): Link {
     const { self, owner, now, downloadLimit, offsite } = this.#options
     let isRight = false
     const link: Link = new Link(socket, {
@@ -439,7 +444,8 @@ export class Links {
     if (this.#byAddress.get(address) === link) this.#byAddress.delete(address)
     if (this.#byName.get(link.name) === link) {
       this.#byName.delete(link.name)
-      for (const other of this.#all) if (other.name === link.name && !other.isClosed) this.#byName.set(link.name, other)
+      for (const other of this.#all)
+        if (other.name === link.name && other.lane === undefined && !other.isClosed) this.#byName.set(link.name, other)
     }
     this.#options.owner.onClose(link, reason)
   }

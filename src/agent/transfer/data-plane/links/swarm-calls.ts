@@ -19,6 +19,8 @@ export interface SwarmCalls {
   'swarm.lanes': { swarmId: string; token: string }
   /** Ends a bundle after so many bytes. The answer is the other end's total. */
   'swarm.lanes-end': { token: string; bytes: number }
+  /** Asks for more parallel connections. The answer says whether the receiver accepts them (docs/specs/25-links.md §3). */
+  'swarm.parallel': { token: string; count: number }
   /** Asks an outbound member of the same site to take part in a swarm. The answer says whether it does. */
   'swarm.share': { swarmId: string; trackers: readonly string[]; pass: string | undefined }
   /** Asks the other end to close the link, if it has sent exactly this many frames of contents and calls (docs/specs/25-links.md §1). */
@@ -36,6 +38,7 @@ export const SWARM_CALL_TIMEOUTS_MS: Readonly<Record<keyof SwarmCalls, number>> 
   'swarm.group-pace': 10_000,
   'swarm.lanes': 30_000,
   'swarm.lanes-end': 30_000,
+  'swarm.parallel': 10_000,
   'swarm.share': 10_000,
   'swarm.close': 10_000,
 }

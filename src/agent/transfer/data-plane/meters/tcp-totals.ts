@@ -5,12 +5,17 @@ import type { TcpFacts } from './transfer-facts.ts'
 /** IPPROTO_TCP and TCP_INFO. */
 const LEVEL = 6
 const OPTION = 11
+/** TCP_CONGESTION. */
+const ALGORITHM_OPTION = 13
 /** Offsets in `struct tcp_info` of linux/tcp.h, which has these fields since Linux 4.10. Times are in microseconds. */
 const AT = {
+  unacked: 24,
   rtt: 68,
+  sndCwnd: 80,
   totalRetrans: 100,
   bytesAcked: 120,
   bytesReceived: 128,
+  notSentBytes: 144,
   minRtt: 148,
   dataSegsOut: 156,
   deliveryRate: 160,
@@ -24,7 +29,27 @@ const BYTES_SENT_AT = 200
 /** The counts of packets wrap at 2³². Undefined also for a closed socket, whose descriptor is -1. */
 export function tcpTotals(descriptor: number): Required<TcpFacts> | undefined {
   const info = infoOf(descriptor)
+  return info && totalsOf(info)
+}
+
+export interface SendingState extends Required<TcpFacts> {
+  /** Whether data waits for the congestion window. Linux lets a third of that empty before it sends a large segment. */
+  readonly isWindowFull: boolean
+}
+
+export function sendingState(descriptor: number): SendingState | undefined {
+  const info = infoOf(descriptor)
   if (info === undefined) return undefined
+  const field = (at: number): number => info.getUint32(at, true)
+  return { ...totalsOf(info), isWindowFull: field(AT.notSentBytes) > 0 && 3 * field(AT.unacked) >= 2 * field(AT.sndCwnd) }
+}
+
+/** Whether the connection's congestion control is BBR, which random loss does not slow down. */
+export function ignoresLoss(descriptor: number): boolean {
+  return new TextDecoder().decode(systemCalls()?.getOption(descriptor, LEVEL, ALGORITHM_OPTION)).startsWith('bbr')
+}
+
+function totalsOf(info: DataView): Required<TcpFacts> {
   return {
     packets: info.getUint32(AT.dataSegsOut, true),
     resentPackets: info.getUint32(AT.totalRetrans, true),

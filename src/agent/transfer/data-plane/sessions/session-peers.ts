@@ -185,8 +185,9 @@ export class SessionPeers {
         return this.contact.link?.send(swarmId, this.contact.link.readsMesh ? output.message : withoutMesh(output.message))
       case 'uploadable': {
         const link = this.#links.get(output.to)
-        if (link !== undefined) host.pump.offer(link, this.#session)
-        return
+        if (link === undefined) return
+        host.paths.watch(link)
+        return host.pump.offer(link, this.#session)
       }
       case 'ping':
         return void this.#ping(output.to)

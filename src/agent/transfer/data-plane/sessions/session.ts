@@ -401,7 +401,7 @@ export class Session implements SessionState {
   #partBytes(link: Link): number {
     const { offsite, precedence } = this.host
     const bytesPerSec = Math.min(this.uploadBytesPerSec, offsite.of('upload', link.remote)?.bytesPerSec ?? Infinity)
-    const usualBytes = Math.max(MIN_PART_BYTES, Math.min(link.window.sizeBytes, bytesPerSec))
+    const usualBytes = Math.max(MIN_PART_BYTES, Math.min(link.window.partBytes, bytesPerSec))
     return Math.min(usualBytes, precedence.limitBytesPerSec('up', this.priority) / HELD_PARTS_PER_SEC)
   }
 
@@ -423,7 +423,9 @@ export class Session implements SessionState {
   #sendData(link: Link, { firstChunk, count, bytes }: Run, payload: Payload): number {
     const wireBytes = payload.bytes.length
     this.compression.savedSentBytes += bytes - wireBytes
-    link.sendData(this.swarmId, firstChunk, count, payload)
+    // The receiver of a live content takes a run that was overtaken for lost.
+    const carrier = this.host.paths.carrier(link, !this.view.isLive && this.priority !== 'low')
+    link.sendData(this.swarmId, firstChunk, count, payload, carrier)
     return wireBytes
   }
 

@@ -5,6 +5,7 @@ import type { Link } from '../links/link.ts'
 import type { ContentMulticast } from '../multicast/content-multicast.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
 import type { SessionPriority } from '../rates/session-priority.ts'
+import type { LongPaths } from '../paths/long-paths.ts'
 import type { BundleHost } from '../lanes/lane-bundle.ts'
 import type { ReadAhead } from './read-ahead.ts'
 import type { Arrivals } from './arrivals.ts'
@@ -16,6 +17,7 @@ import type { MulticastSession } from '../multicast/multicast-hosts.ts'
 
 export interface SessionHost<Session> extends NodeParts {
   readonly lanes: BundleHost
+  readonly paths: LongPaths
   readonly pump: Pump
   /** The upload limit of a content. The session also counts its multicast traffic against it. */
   uploadLimitOf(swarmId: string): RateLimit

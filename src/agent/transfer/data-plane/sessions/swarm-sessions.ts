@@ -13,6 +13,7 @@ import type { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Link } from '../links/link.ts'
 import { Pump } from '../rates/pump.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
+import type { LongPaths } from '../paths/long-paths.ts'
 import type { BundleHost } from '../lanes/lane-bundle.ts'
 import type { SessionHost } from './swarm-session-host.ts'
 import { Session, type SessionOptions } from './session.ts'
@@ -57,7 +58,7 @@ export class SwarmSessions {
   /** The running deliveries that have turned compression off. */
   readonly #uncompressed: Set<{ readonly swarmId: string }> = new Set()
 
-  constructor(node: NodeParts, lanes: BundleHost) {
+  constructor(node: NodeParts, lanes: BundleHost, paths: LongPaths) {
     this.pump = new Pump(node)
     this.#rates = new DeliveryRates(node.now)
     this.meters = new TransferMeters(node, lanes.pool)
@@ -65,6 +66,7 @@ export class SwarmSessions {
     this.#host = {
       ...node,
       lanes,
+      paths,
       pump: this.pump,
       isWatched: (swarmId) => this.#isWatched(swarmId),
       isUncompressed: (swarmId) => [...this.#uncompressed].some((delivery) => delivery.swarmId === swarmId),

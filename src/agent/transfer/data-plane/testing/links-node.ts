@@ -26,6 +26,7 @@ export class LinksNode {
   address = ''
   last: Link | undefined
   onCall: (link: Link, frameType: number, body: Buffer) => void = () => undefined
+  onLane: (connection: Link, token: string) => void = (connection) => connection.close('this node has no lanes')
 
   readonly joiners: Socket[] = []
   readonly refused: string[] = []
@@ -44,7 +45,7 @@ export class LinksNode {
       trust,
       strangers: { serve: async (socket) => void this.joiners.push(socket), noteRefused: (_address, reason) => this.refused.push(reason) },
       owner: {
-        onLane: (connection) => connection.close('this node has no lanes'),
+        onLane: (connection, token) => this.onLane(connection, token),
         onHello: (link) => (this.last = link),
         onMessage: (_link, _swarmId, message) => {
           if (message.type === 'data') this.receivedBytes += message.payload.length
