@@ -1,21 +1,23 @@
 /**
  * Decides whether a swarm keeps its trees, makes a peer a leaf, or becomes a mesh. It reads the trees and never changes them.
  *
- * Trees cost the least, but one slow relay starves its subtree. So the judge first looks for that relay, and makes it a leaf. It answers
- * `mesh` only if leaves cannot help: too many peers are slow, a site's link is the limit, or the trees leave capacity unused.
- * docs/specs/02-swarm.md §6.
+ * Trees cost the least, but one slow relay starves its subtree. So the judge first looks for that relay (`suspects.ts`), and makes it a
+ * leaf. It answers `mesh` only if leaves cannot help: too many peers are slow, a site's link is the limit, or the trees leave capacity
+ * unused. docs/specs/02-swarm.md §6.
  */
 import type { AnnounceMessage } from '../frames.ts'
+import { NEIGHBOURS } from '../planning/mesh-plan.ts'
 import { FAR_MS, siteOf } from '../planning/sites.ts'
 import type { ForestNode, StripeForest } from '../planning/stripe-forest.ts'
 import type { OriginLoad, Probe, TrackerLimits, TrackerOptions } from '../planning/tracker-types.ts'
 import { HeadStarts } from './head-starts.ts'
-import { KEEPING_UP, STARVED_SHARE, THIN_SHARE } from './measures.ts'
+import { KEEPING_UP, THIN_SHARE } from './measures.ts'
+import { childrenOf, Suspects } from './suspects.ts'
 import { TreeLag, type Mark } from './tree-lag.ts'
 import { TreeProbes } from './tree-probes.ts'
 
 /** A `silent` peer does not answer, a `slow` one receives too little, and a `weak` one receives enough but sends too little. */
-export type Fault = 'silent' | 'slow' | 'weak'
+type Fault = 'silent' | 'slow' | 'weak'
 
 export type Verdict =
   | { readonly type: 'keep' | 'mesh' }
@@ -40,19 +42,6 @@ const MANY_FAR_SUBNETS = 3
 /** From this round trip on, TCP's slow start lasts so long that a sound relay looks slow, ms. */
 const LONG_PATH_MS = 20
 
-/** The recent reports against a peer. */
-interface Suspicion {
-  /** They lapse when `TreeLag.isRecent` no longer holds for this. */
-  mark: Mark
-  /** The child behind each report of its silence, since its own last announcement. */
-  silences: ForestNode[]
-  /** How often its children have named it as slow. */
-  complaints: number
-  /** The parents that have a backlog for it. */
-  backlogs: Set<ForestNode>
-  isOverloaded: boolean
-}
-
 export class Judge {
   readonly #options: TrackerOptions
   readonly #forest: StripeForest
@@ -61,7 +50,7 @@ export class Judge {
   readonly #lag: TreeLag
   readonly #probes: TreeProbes
   readonly #headStarts: HeadStarts
-  readonly #suspects: Map<ForestNode, Suspicion> = new Map()
+  readonly #suspects: Suspects
   readonly #leaves: Map<ForestNode, Fault> = new Map()
   /** How often each peer has been a leaf and has recovered. */
   readonly #recoveries: WeakMap<ForestNode, number> = new WeakMap()
@@ -74,8 +63,6 @@ export class Judge {
   #isHeldUp = false
   /** When the origin last held the content back. */
   #yielded: Mark | undefined
-  /** A peer that was just reported as silent. An answer to an empty probe clears it. */
-  #toAsk: string | undefined
 
   constructor(options: TrackerOptions, limits: TrackerLimits, forest: StripeForest, host: JudgeHost) {
     this.#options = options
@@ -83,6 +70,7 @@ export class Judge {
     this.#host = host
     this.#canMesh = options.canMesh === true && options.isLive !== true
     this.#lag = new TreeLag(options.runBytes, limits.ratePeriodMs)
+    this.#suspects = new Suspects(forest, this.#lag)
     this.#probes = new TreeProbes(forest)
     this.#headStarts = new HeadStarts(options.runBytes)
   }
@@ -99,7 +87,7 @@ export class Judge {
   /** The peer is about to leave the trees. */
   forget(node: ForestNode): void {
     if (this.#leaves.get(node) === 'slow' && this.#slowBefore.size < this.#forest.nodes.size) this.#slowBefore.add(node.id)
-    this.#suspects.delete(node)
+    this.#suspects.forget(node)
     this.#leaves.delete(node)
     this.#distant.delete(node)
     this.#lag.forget(node.id)
@@ -116,146 +104,83 @@ export class Judge {
 
   /** Takes a peer's announcement. `lateParents` are the parents that it has just left, because their stripes came late. */
   announced(node: ForestNode, message: AnnounceMessage, lateParents: readonly ForestNode[], now: number): Verdict {
-    const named = [...this.#noteSuspects(node, message, now), ...lateParents]
-    for (const parent of lateParents) this.#suspect(parent, now).complaints++
-    const isBehind = this.#lag.isFallingBehind(node, (this.#suspicionOf(node, now)?.backlogs.size ?? 0) > 0, now)
+    const suspects = this.#suspects
+    suspects.heard(node)
+    // A peer that had kept the pace until it fell silent has only paused.
+    if (this.#leaves.get(node) === 'silent' && this.#lag.shareOf(node.id) >= THIN_SHARE) return this.#relay(node)
+    const isStarved = this.#canMesh && this.#lag.isStarved(now)
+    const isSteady = !isStarved && !this.#lag.isUnsteady(now) && !this.#isYielding(now)
+    // A peer with a poor link finds fault with all its parents, so a leaf's reports do not count.
+    const named = this.#leaves.has(node) ? [] : suspects.note(node, message, now)
+    if (isSteady || !this.#canMesh) for (const parent of lateParents) suspects.complain(parent, now)
+    const isBehind = this.#lag.isFallingBehind(node, suspects.hasBacklog(node, now), now) && !isStarved
     if (node.isSlow && this.#lag.hasKeptUp(node.id, 2 * this.#trialsOf(node))) return this.#relay(node)
-    if (this.#lag.isStarved(now) && this.#canMesh) return { type: 'keep' }
-    const silent = named.find((one) => this.#isSilent(one))
-    if (silent !== undefined && 2 * this.#leaves.size < this.#forest.nodes.size) return this.#leaf(silent, 'silent')
-    if (!node.isSlow && this.#leavesRoomUnused(node, now)) return { type: 'mesh' }
-    const isSteady = !this.#lag.isUnsteady(now) && !this.#isYielding(now)
-    const culprit =
-      [...named, node].find((one) => this.#suspects.has(one) && this.#isProven(one, isSteady)) ??
-      (isBehind ? this.#culpritAbove(node, now) : undefined)
-    if (culprit === undefined || this.#host.isDueToSites(culprit)) return { type: 'keep' }
-    const fault = this.#isSlow(culprit) ? 'slow' : 'weak'
-    if (this.#canMesh && !this.#helpsAsLeaf(culprit, fault, now)) return { type: isSteady || isBehind ? 'mesh' : 'keep' }
-    if (!culprit.isSlow) return this.#leaf(culprit, this.#canMesh ? fault : 'weak')
-    // A silent leaf has turned out to be slow.
-    this.#leaves.set(culprit, fault)
-    return { type: 'keep' }
+    const silent = named.find((one) => !isStarved && suspects.isSilent(one, this.#trialsOf(one), now))
+    if (silent !== undefined) return this.#judgeSilent(silent, isSteady)
+    if (!node.isSlow && this.#isCapacityUnused(node, now)) return { type: 'mesh' }
+    const isProven = (one: ForestNode): boolean =>
+      this.#options.isLive === true ? suspects.failsLive(one, now) : suspects.isProven(one, isSteady, now)
+    const culprit = [...named, ...lateParents, node].find(isProven) ?? (isBehind ? suspects.causeOfLag(node, now) : undefined)
+    return culprit === undefined ? { type: 'keep' } : this.#judgeCulprit(culprit, isSteady || isBehind, now)
   }
 
   nextProbe(now: number): Probe | undefined {
-    const to = this.#toAsk
-    this.#toAsk = undefined
-    if (to !== undefined) return { to, bytes: 0 }
+    const to = this.#suspects.toAsk
+    this.#suspects.toAsk = undefined
+    if (to !== undefined && this.#options.canMesh === true) return { to, bytes: 0 }
     return this.#mayProbe(now) ? this.#probes.next(now) : undefined
   }
 
   probed(id: string, canTakeMore: boolean, now: number): Verdict {
     const node = this.#forest.nodes.get(id)
-    if (node !== undefined) this.#suspects.get(node)?.silences.splice(0)
+    if (node !== undefined) this.#suspects.heard(node)
     return { type: this.#probes.answered(id, canTakeMore, now) && this.#mayProbe(now) ? 'mesh' : 'keep' }
   }
 
-  // ---- evidence ----
-
-  /** Notes the peers that an announcement names, and returns them. A peer is believed about itself, its parents and its children. */
-  #noteSuspects(node: ForestNode, { slowPeers, lostPeers, lateStripes }: AnnounceMessage, now: number): ForestNode[] {
-    const own = this.#suspects.get(node)
-    if (own !== undefined) own.silences = []
-    // A peer with a poor link finds fault with all its parents.
-    return (this.#leaves.has(node) ? [] : slowPeers).flatMap((id) => {
-      const named = this.#forest.nodes.get(id)
-      if (named === undefined || named.isSlow) return []
-      if (named === node) this.#suspect(named, now).isOverloaded = true
-      else if (node.parents.includes(named) && lostPeers.includes(id)) {
-        if (this.#suspect(named, now).silences.push(node) === 1 && this.#options.canMesh === true) this.#toAsk = id
-      } else if (lateStripes.some((stripe) => node.parents[stripe] === named)) {
-        // A stripe that crosses a shared link is often thinner than the other.
-        if (named.zone !== node.zone && named.zone.members.size > 1) return []
-        this.#suspect(named, now).complaints++
-      } else if (named.parents.includes(node)) this.#suspect(named, now).backlogs.add(node)
-      else return []
-      return named
-    })
+  /**
+   * Each frozen relay delays its subtree, and trees have no capacity to make up for that. A small mesh has, and costs little. If half of
+   * all peers are silent, the network is at fault.
+   */
+  #judgeSilent(node: ForestNode, isSteady: boolean): Verdict {
+    const { size } = this.#forest.nodes
+    if (this.#canMesh && isSteady && size <= NEIGHBOURS && this.#leaves.size > 0) return { type: 'mesh' }
+    return 2 * this.#leaves.size < size ? this.#leaf(node, 'silent') : { type: 'keep' }
   }
 
-  #suspect(node: ForestNode, now: number): Suspicion {
-    const fresh = { silences: [], complaints: 0, backlogs: new Set<ForestNode>(), isOverloaded: false }
-    const suspicion = { ...(this.#suspicionOf(node, now) ?? fresh), mark: this.#lag.mark(now) }
-    this.#suspects.set(node, suspicion)
-    return suspicion
+  /** A mesh is for good, so it needs evidence that `isSure`. A wrong leaf soon relays again. */
+  #judgeCulprit(node: ForestNode, isSure: boolean, now: number): Verdict {
+    if (this.#host.isDueToSites(node)) return { type: 'keep' }
+    const fault = this.#suspects.isSlow(node, now) ? 'slow' : 'weak'
+    if (this.#canMesh && !this.#helpsAsLeaf(node, fault, now)) return { type: isSure ? 'mesh' : 'keep' }
+    if (!node.isSlow) return this.#leaf(node, this.#canMesh ? fault : 'weak')
+    // It is a leaf already, but may have been taken for a silent one.
+    this.#leaves.set(node, fault)
+    return { type: 'keep' }
   }
-
-  #suspicionOf(node: ForestNode, now: number): Suspicion | undefined {
-    const suspicion = this.#suspects.get(node)
-    if (suspicion === undefined || this.#lag.isRecent(suspicion.mark, now)) return suspicion
-    this.#suspects.delete(node)
-    return undefined
-  }
-
-  /** Children repeat their reports at each tick. One child alone may only have lost packets, so it has to insist for longer. */
-  #isSilent(node: ForestNode): boolean {
-    const { silences } = this.#suspects.get(node)!
-    return silences.length * new Set(silences).size >= 4 * this.#trialsOf(node)
-  }
-
-  /** One report may be chance, so it takes two signs. A relay that catches up on a gap has a backlog too, but its children keep the pace. */
-  #isProven(node: ForestNode, isSteady: boolean): boolean {
-    const { complaints, backlogs, isOverloaded } = this.#suspects.get(node)!
-    const children = childrenOf(node)
-    if (this.#options.isLive === true) return isOverloaded || complaints >= 2
-    const isStarved = ({ id }: ForestNode): boolean => this.#lag.shareOf(id) < (isSteady ? THIN_SHARE : STARVED_SHARE)
-    if (this.#isSlow(node)) return complaints + backlogs.size >= 2 && isStarved(node)
-    if (!isSteady) return false
-    const isFelt = children.some((child) => this.#lag.isFarBehind(child, node) || isStarved(child))
-    return !this.#lag.isCatchingUp(node.id) && (isOverloaded ? complaints > 0 || isFelt : complaints >= 2)
-  }
-
-  /** The cause of a peer's lag: the first peer on the way up that is suspected, or whose own parents keep the pace. */
-  #culpritAbove(behind: ForestNode, now: number): ForestNode {
-    const way = new Set([behind])
-    let highest = behind
-    for (highest of way) {
-      if (this.#suspicionOf(highest, now) !== undefined || highest.isSlow) break
-      const parents = highest.parents.flatMap((one) => (one === undefined || one.isOrigin ? [] : one))
-      const [slowest] = parents.sort((a, b) => this.#lag.shareOf(a.id) - this.#lag.shareOf(b.id))
-      const next = parents.find((one) => this.#suspicionOf(one, now) !== undefined)
-      if (next !== undefined) way.add(next)
-      else if (slowest !== undefined && this.#lag.isLagging(slowest.id)) way.add(slowest)
-    }
-    return highest
-  }
-
-  /** Whether a peer is short of downlink, and not of uplink. Then its children overtake it, since they get another stripe elsewhere. */
-  #isSlow(node: ForestNode): boolean {
-    if (node.isSlow || this.#lag.shareOf(node.id) < STARVED_SHARE) return true
-    const isOvertaken = childrenOf(node).every(({ haveBytes }) => haveBytes >= node.haveBytes)
-    const { isOverloaded = false, backlogs } = this.#suspects.get(node) ?? {}
-    return !isOverloaded && this.#lag.shareOf(node.id) < KEEPING_UP && ((backlogs?.size ?? 0) > 0 || isOvertaken)
-  }
-
-  // ---- verdicts ----
 
   /** Whether the others would keep their pace with this peer as one more leaf. */
   #helpsAsLeaf(node: ForestNode, fault: Fault, now: number): boolean {
     const { size } = this.#forest.nodes
     const isGateway = [...node.parents, ...childrenOf(node)].some((one) => one?.zone !== node.zone)
-    if ((isGateway && this.#hasLongPaths) || (fault === 'weak' && this.#leaves.has(node))) return false
-    // If a whole site is slow, its link is the limit.
-    const { members } = node.zone
-    if (
-      fault === 'slow' &&
-      !node.isSlow &&
-      members.size > 1 &&
-      members.size < size &&
-      ![...members].some((one) => this.#lag.isFarBehind(node, one) || this.#lag.shareOf(one.id) >= KEEPING_UP)
-    )
-      return false
+    if ((isGateway && this.#hasLongPaths) || (fault === 'weak' ? this.#leaves.has(node) : this.#isSiteSlow(node))) return false
     const leaves = new Map([...this.#leaves].filter(([one, its]) => its !== 'silent' && !one.isComplete)).set(node, fault)
-    for (const [one, { isOverloaded }] of this.#suspects)
-      if (fault === 'weak' && isOverloaded && this.#suspicionOf(one, now) !== undefined) leaves.set(one, 'weak')
+    // Where many uplinks are thin, trying them one by one would only delay the mesh.
+    if (fault === 'weak') for (const one of this.#suspects.overloaded(now)) leaves.set(one, 'weak')
     let copies = 0
     for (const [one, its] of leaves) copies += its === 'weak' ? 1 : Math.min(1, this.#lag.shareOf(one.id))
     return leaves.size <= Math.max(1, MAX_LEAF_SHARE * size) && copies <= 1 + SPARE_SHARE * size
   }
 
+  /** Whether the whole site of a slow relay is slow, so that the site's link is the limit. */
+  #isSiteSlow(node: ForestNode): boolean {
+    const { members } = node.zone
+    if (node.isSlow || members.size === 1 || members.size === this.#forest.nodes.size) return false
+    return ![...members].some((one) => this.#lag.isFarBehind(node, one) || this.#lag.shareOf(one.id) >= KEEPING_UP)
+  }
+
   #leaf(node: ForestNode, fault: Fault): Verdict {
     this.#leaves.set(node, fault)
-    this.#suspects.delete(node)
+    this.#suspects.forget(node)
     this.#lag.pardon(node.id)
     this.#pardonBelow(node)
     this.#probes.restart()
@@ -285,7 +210,7 @@ export class Judge {
   }
 
   /** Whether a mesh would use sources or links that the trees do not, although no peer is at fault. */
-  #leavesRoomUnused(node: ForestNode, now: number): boolean {
+  #isCapacityUnused(node: ForestNode, now: number): boolean {
     const isBehind = this.#headStarts.isBehind(node, this.#lag.sentBytes, this.#lag.periodMs, now)
     if (isBehind && this.#mayEndTrees(now) && !this.#host.isDueToSites(node)) return true
     return (
@@ -308,8 +233,4 @@ export class Judge {
   #isYielding(now: number): boolean {
     return this.#yielded !== undefined && this.#lag.isRecent(this.#yielded, now)
   }
-}
-
-function childrenOf({ children }: ForestNode): ForestNode[] {
-  return children.flatMap((some) => [...some]).filter(({ isSlow }) => !isSlow)
 }

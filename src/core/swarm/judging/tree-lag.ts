@@ -115,9 +115,9 @@ export class TreeLag {
     return (this.#peers.get(id)?.slowPeriods ?? 0) > 0
   }
 
-  /** Whether a peer was just pardoned, or gains much more than the leader. */
+  /** Whether a peer was just pardoned, or gains more than the leader by over one run in each stripe. */
   isCatchingUp(id: string): boolean {
-    return (this.#peers.get(id)?.slowPeriods ?? 0) < 0 || KEEPING_UP * this.shareOf(id) > 1
+    return (this.#peers.get(id)?.slowPeriods ?? 0) < 0 || this.shareOf(id) > 1 + 2 / PERIOD_RUNS
   }
 
   /** Whether a peer has got enough in so many periods in a row. A leaf without a slot cannot get the full rate. */

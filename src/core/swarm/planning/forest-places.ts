@@ -78,6 +78,8 @@ export class ForestPlaces {
       if (!node.isSlow && freeSlots(candidate, stripe) <= 0) continue
       // A slow node takes a little from its siblings. So it goes where a slot is free, or else deep down, where they have no subtrees.
       let score = node.isSlow ? FAR * (candidate.usedBySlow - freeSlots(candidate, stripe)) - Math.min(...candidate.depths) : depth
+      // With both stripes on one connection, it could never show that it has recovered.
+      if (node.isSlow && node.parents.includes(candidate)) score += BEHIND
       if (!isHost(candidate, stripe) && !node.isSlow) score += this.#canLend(candidate) ? LENDING_DEPTH : 4 * LENDING_DEPTH
       score += this.#faults(candidate, node, stripe)
       if (score >= bestScore) continue

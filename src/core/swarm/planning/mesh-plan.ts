@@ -43,7 +43,7 @@ const FULL_SHARE = 1 / 3
 const FIRST_PLACES = 12
 const PLACES_MS = 700
 /** The neighbours of a peer that sends as much as the others, and the most that a plan names. */
-const NEIGHBOURS = 12
+export const NEIGHBOURS = 12
 const MAX_NEIGHBOURS = 48
 /** The peers that the origin feeds at first. */
 const FIRST_FED = 24

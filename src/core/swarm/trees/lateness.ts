@@ -10,7 +10,7 @@
  *
  * `tree-fetching.ts` acts on late runs, and handles the runs that have no parent.
  */
-import { TAIL_RUNS } from '../judging/measures.ts'
+import { PERIOD_RUNS, TAIL_RUNS } from '../judging/measures.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
 
@@ -132,7 +132,15 @@ export class Lateness {
   /** Whether the stream is near its end, where nothing flows any more. */
   isTail(): boolean {
     const { content, runChunks } = this.#state
-    return content.isComplete && (this.#front + TAIL_RUNS) * runChunks >= content.knownChunks
+    return content.isComplete && ((this.#front + TAIL_RUNS) * runChunks >= content.knownChunks || this.#isLeftBehind())
+  }
+
+  /** Whether this peer still lacks much, while a neighbour that is not its parent has finished and has an uplink to spare. */
+  #isLeftBehind(): boolean {
+    const state = this.#state
+    if (state.isOutbound || state.content.knownChunks - state.have.count <= PERIOD_RUNS * state.runChunks) return false
+    for (const one of state.neighbours.values()) if (!one.isOrigin && one.mask === 0 && state.isFull(one)) return true
+    return false
   }
 
   /** Stripes without a parent, or with one that has let several runs come late. */
@@ -157,7 +165,7 @@ export class Lateness {
     this.#runs = []
     this.#counts = new Array<number>(state.stripes).fill(0)
     if (state.isDone || state.parents.length === 0) return
-    const lateMs = Math.min(MAX_LATE_MS * slowness, Math.max(state.limits.minLateMs * slowness, this.usualMs))
+    const lateMs = this.#isLeftBehind() ? state.limits.minLateMs : Math.min(MAX_LATE_MS * slowness, Math.max(state.limits.minLateMs * slowness, this.usualMs))
     const isTail = this.isTail()
     const isPatient = this.#isPatient()
     state.eachMissing(state.limits.pickWindowRuns, (run) => {

@@ -1,0 +1,150 @@
+/**
+ * Gathers the reports against the relays of the trees, and finds the relay that is at fault.
+ *
+ * A parent sees a backlog for a child with a slow downlink. A child sees that one of its stripes is thin, or that its parent is silent. A
+ * relay with a thin uplink sees its own overload. Each of these also happens by chance, or below the real cause, so it takes two signs.
+ * docs/specs/02-swarm.md §6.
+ */
+import type { AnnounceMessage } from '../frames.ts'
+import type { ForestNode, StripeForest } from '../planning/stripe-forest.ts'
+import { KEEPING_UP, STARVED_SHARE, THIN_SHARE } from './measures.ts'
+import type { Mark, TreeLag } from './tree-lag.ts'
+
+/** The recent reports against a peer. */
+interface Reports {
+  /** The time of the last one. */
+  readonly mark: Mark
+  /** The child behind each report of its silence, since it was last heard. */
+  silences: ForestNode[]
+  /** How often its children have named it as slow. */
+  complaints: number
+  /** The parents that have a backlog for it. */
+  readonly backlogs: Set<ForestNode>
+  isOverloaded: boolean
+}
+
+export class Suspects {
+  /** A peer that was just reported as silent, and that the origin should ask for a sign of life. */
+  toAsk: string | undefined
+  readonly #forest: StripeForest
+  readonly #lag: TreeLag
+  readonly #reports: Map<ForestNode, Reports> = new Map()
+
+  constructor(forest: StripeForest, lag: TreeLag) {
+    this.#forest = forest
+    this.#lag = lag
+  }
+
+  /** Notes the peers that an announcement names, and returns them. A peer is believed about itself, its parents and its children. */
+  note(from: ForestNode, { slowPeers, lostPeers, lateStripes }: AnnounceMessage, now: number): ForestNode[] {
+    return slowPeers.flatMap((id) => {
+      const named = this.#forest.nodes.get(id)
+      if (named === undefined || named.isSlow) return []
+      const stripe = lateStripes.find((late) => from.parents[late] === named)
+      if (named === from) this.#add(named, now).isOverloaded = true
+      else if (from.parents.includes(named) && lostPeers.includes(id)) {
+        if (this.#add(named, now).silences.push(from) === 1) this.toAsk = id
+      } else if (stripe !== undefined) {
+        if (!this.#isExcused(named, from, stripe, now)) this.complain(named, now)
+      } else if (named.parents.includes(from)) this.#add(named, now).backlogs.add(from)
+      return named
+    })
+  }
+
+  /** A child says that this parent holds it up. */
+  complain(parent: ForestNode, now: number): void {
+    this.#add(parent, now).complaints++
+  }
+
+  /** The origin has heard from a peer, so that is not silent. */
+  heard(node: ForestNode): void {
+    this.#reports.get(node)?.silences.splice(0)
+  }
+
+  forget(node: ForestNode): void {
+    this.#reports.delete(node)
+  }
+
+  hasBacklog(node: ForestNode, now: number): boolean {
+    return (this.#of(node, now)?.backlogs.size ?? 0) > 0
+  }
+
+  overloaded(now: number): ForestNode[] {
+    return [...this.#reports.keys()].filter((node) => this.#of(node, now)?.isOverloaded === true)
+  }
+
+  /**
+   * Whether a peer has been reported as silent `times` by each of two children. They repeat their reports at each tick. One child alone may
+   * only have lost packets, so it has to insist four times as long.
+   */
+  isSilent(node: ForestNode, times: number, now: number): boolean {
+    const silences = this.#of(node, now)?.silences ?? []
+    return silences.length * new Set(silences).size >= 4 * times
+  }
+
+  /** Whether a relay of a live content fails its children. Progress tells little there, because the source sets the pace. */
+  failsLive(node: ForestNode, now: number): boolean {
+    const { complaints = 0, isOverloaded = false } = this.#of(node, now) ?? {}
+    return isOverloaded || complaints >= 2
+  }
+
+  /** Whether the reports prove a peer's fault. While the swarm is not steady, only a starved peer stands out. */
+  isProven(node: ForestNode, isSteady: boolean, now: number): boolean {
+    const reports = this.#of(node, now)
+    if (reports === undefined) return false
+    const { complaints, backlogs, isOverloaded } = reports
+    const getsLittle = ({ id }: ForestNode): boolean => this.#lag.shareOf(id) < (isSteady ? THIN_SHARE : STARVED_SHARE)
+    if (this.isSlow(node, now)) return complaints + backlogs.size >= 2 && getsLittle(node)
+    // A relay that catches up on a gap, or gets a burst from a strong origin, has a backlog although its children keep the pace.
+    if (!isSteady || this.#lag.isCatchingUp(node.id)) return false
+    if (!isOverloaded) return complaints >= 2
+    return complaints > 0 || childrenOf(node).some((child) => this.#lag.isFarBehind(child, node) || getsLittle(child))
+  }
+
+  /** Whether a peer is short of downlink, and not of uplink. Its children then overtake it, since they get another stripe elsewhere. */
+  isSlow(node: ForestNode, now: number): boolean {
+    const share = this.#lag.shareOf(node.id)
+    if (node.isSlow || share < STARVED_SHARE) return true
+    if (share >= KEEPING_UP || this.#of(node, now)?.isOverloaded === true) return false
+    return this.hasBacklog(node, now) || childrenOf(node).every(({ haveBytes }) => haveBytes >= node.haveBytes)
+  }
+
+  /** The cause of a peer's lag: the first peer on the way up that is reported, or whose own parents keep the pace. */
+  causeOfLag(behind: ForestNode, now: number): ForestNode {
+    // The way changes stripes, so it may lead in a circle. The set ends it there.
+    const way = new Set([behind])
+    for (const node of way) {
+      if (this.#of(node, now) !== undefined || node.isSlow) break
+      const parents = node.parents.flatMap((one) => one ?? []).sort((a, b) => this.#lag.shareOf(a.id) - this.#lag.shareOf(b.id))
+      way.add(parents.find((one) => this.#of(one, now) !== undefined) ?? parents.find(({ id }) => this.#lag.isLagging(id)) ?? node)
+    }
+    return [...way].at(-1)!
+  }
+
+  /** Whether a thin stripe has another cause than this parent: it crosses a site's shared link, or a relay further up is suspected. */
+  #isExcused(parent: ForestNode, child: ForestNode, stripe: number, now: number): boolean {
+    if (parent.zone !== child.zone && parent.zone.members.size > 1) return true
+    for (let above = parent.parents[stripe]; above !== undefined; above = above.parents[stripe])
+      if ((this.#of(above, now)?.complaints ?? 0) > 0) return true
+    return false
+  }
+
+  #add(node: ForestNode, now: number): Reports {
+    const earlier = this.#of(node, now) ?? { silences: [], complaints: 0, backlogs: new Set<ForestNode>(), isOverloaded: false }
+    const reports = { ...earlier, mark: this.#lag.mark(now) }
+    this.#reports.set(node, reports)
+    return reports
+  }
+
+  #of(node: ForestNode, now: number): Reports | undefined {
+    const reports = this.#reports.get(node)
+    if (reports === undefined || this.#lag.isRecent(reports.mark, now)) return reports
+    this.#reports.delete(node)
+    return undefined
+  }
+}
+
+/** The children that are expected to keep the pace. */
+export function childrenOf({ children }: ForestNode): ForestNode[] {
+  return children.flatMap((some) => [...some]).filter(({ isSlow }) => !isSlow)
+}
