@@ -3,38 +3,48 @@
  *
  * Sending the higher one first is not enough, because the queues are in the kernel and the network, and other nodes fill them too.
  * Stopping the lower one would idle the links whenever the higher one is slow. So the lower one gets a rate: the most that the node has
- * carried lately, less the need of the higher ones. While their rate changes, they get room to grow. While it is steady, the lower one
- * may try for more, because the links may never have been full.
+ * carried lately, less the need of the higher ones. A margin stays free as well. Behind full queues, a higher transfer that is being
+ * squeezed would look like one that needs little. Now and then the lower one may try for more, because the links may never have been full.
  */
 
 /** The lower priority keeps this share of the capacity, and at least this rate, so that none of its timeouts fires. */
 const TRICKLE_SHARE = 1 / 20
 const MIN_TRICKLE_BYTES_PER_SEC = 32 * 1024
-/** The shares of the capacity and of the need that are remembered after a second. */
+/** The shares that are remembered after a second: of the capacity, and of the recent rates. */
 const CAPACITY_KEPT = 0.98
-const NEED_KEPT = 0.5
-/** A rate is steady if it differs from the need by less than this share of the capacity. */
-const STEADY_SHARE = 0.1
-/** The factor by which either side may grow in one period. */
-const GROWTH = 1.6
+const RATE_KEPT = 0.5
+/** The share of the capacity that stays free. */
+const MARGIN_SHARE = 0.2
+/** A probe offers a multiple of the spare rate. It goes on for as long as it finds more. */
+const PROBE = { everyMs: 5000, forMs: 500, gain: 2 } as const
+
+/** The rates of a period, bytes/s: of the higher priorities, and of all others. */
+export interface PeriodRates {
+  readonly higher: number
+  readonly lower: number
+}
 
 export class Leftover {
   /** The last measured rate of the higher priorities. */
   higherBytesPerSec = 0
+  /** The smoothed rate of all priorities, and its recent peak. A single period may hold the burst that fills a window. */
+  #total = 0
   #capacity = 0
   #need = 0
-  #isSteady = false
+  /** The rate that a probe offers; 0 outside probes. */
+  #probe = 0
+  #sinceExpectedMs = Infinity
 
   /** Infinity while the higher priorities need next to nothing. */
   get bytesPerSec(): number {
     if (this.#need <= TRICKLE_SHARE * this.#trickle) return Infinity
-    return Math.max(this.#trickle, this.#isSteady ? GROWTH * (this.#capacity - this.#need) : this.#capacity - GROWTH * this.#need)
+    return Math.max(this.#trickle, this.#probe, (1 - MARGIN_SHARE) * this.#capacity - this.#need)
   }
 
   /** A higher transfer begins, which could use up to this rate. It gets its room before its first byte, so that the queues drain. */
   expect(bytesPerSec: number): void {
-    this.#need = Math.min(this.#need + bytesPerSec, GROWTH * Math.max(this.#capacity, this.#trickle))
-    this.#isSteady = false
+    this.#need = Math.min(this.#need + bytesPerSec, Math.max(this.#capacity, this.#trickle) / RATE_KEPT)
+    if (bytesPerSec > this.#capacity) this.#probe = this.#sinceExpectedMs = 0
   }
 
   /** All higher transfers have ended. */
@@ -42,13 +52,22 @@ export class Leftover {
     this.#need = 0
   }
 
-  /** Takes the bytes of a period: of the higher priorities, and of all. */
-  measured(higherBytes: number, allBytes: number, periodMs: number): void {
-    const seconds = periodMs / 1000
-    const higher = (this.higherBytesPerSec = higherBytes / seconds)
-    this.#capacity = Math.max(allBytes / seconds, this.#capacity * CAPACITY_KEPT ** seconds)
-    this.#isSteady = Math.abs(higher - this.#need) < STEADY_SHARE * this.#capacity
-    this.#need = Math.max(higher, this.#need * NEED_KEPT ** seconds)
+  /** `wallMs` is the time of day. Nodes whose clocks agree probe together, which they must, because each one limits the others. */
+  measured({ higher, lower }: PeriodRates, periodMs: number, wallMs: number): void {
+    const kept = RATE_KEPT ** (periodMs / 1000)
+    const hasFoundMore = higher + lower > this.#capacity + MARGIN_SHARE * lower
+    // Data that was under way has still filled the link, so the higher priorities could not show their need.
+    const isDraining = lower > this.bytesPerSec + MARGIN_SHARE * this.#capacity
+    const spare = Math.max(this.#capacity, higher + lower) - Math.max(higher, this.#need)
+    // A probe that has slowed the higher priorities has found the link's capacity.
+    const isHarmful = this.#probe > 0 && this.higherBytesPerSec - higher > MARGIN_SHARE * lower
+    this.higherBytesPerSec = higher
+    this.#sinceExpectedMs += periodMs
+    this.#total = kept * this.#total + (1 - kept) * (higher + lower)
+    this.#capacity = Math.max(this.#total, this.#capacity * CAPACITY_KEPT ** (periodMs / 1000))
+    this.#need = Math.max(higher, isDraining ? this.#need : kept * this.#need)
+    const isDue = this.#sinceExpectedMs > PROBE.everyMs && wallMs % PROBE.everyMs < PROBE.forMs
+    this.#probe = (hasFoundMore || isDue) && !isDraining && !isHarmful ? PROBE.gain * spare : 0
   }
 
   get #trickle(): number {

@@ -79,6 +79,7 @@ export class Precedence {
   tick(sessions: readonly RankedSession[]): void {
     const periodMs = Math.max(1, this.#now() - this.#tickedAt)
     this.#tickedAt += periodMs
+    const perSec = (bytes: number): number => (1000 * bytes) / periodMs
     for (const direction of DIRECTIONS) {
       const flows = this.#flows[direction]
       for (const session of sessions) this.#count(direction, session)
@@ -86,10 +87,10 @@ export class Precedence {
       let higherBytes = 0
       for (const priority of PRIORITIES.toReversed()) {
         const flow = flows[priority]
-        flow.leftover.measured(higherBytes, allBytes, periodMs)
+        flow.leftover.measured({ higher: perSec(higherBytes), lower: perSec(allBytes - higherBytes) }, periodMs, Date.now())
         flow.limit.adjust(flow.leftover.bytesPerSec)
         higherBytes += flow.bytes
-        flow.bytesPerSec = (1000 * flow.bytes) / periodMs
+        flow.bytesPerSec = perSec(flow.bytes)
         flow.bytes = 0
       }
     }
