@@ -58,7 +58,7 @@ export const MULTICAST_OPTIONS = {
     default: 'fair',
     choices: ['fair', 'scavenger', 'fixed'],
     summary: 'how multicast shares the network: fair, scavenger or fixed',
-    doc: 'The rate control of multicast sessions. fair takes about as much of a link as one TCP connection would. scavenger yields to other traffic and takes only spare capacity. fixed sends at multicast-rate regardless of loss, for networks that are reserved for it.',
+    doc: 'The rate control of multicast sessions. fair takes about as much of a link as one TCP connection would. scavenger yields to other traffic and takes only spare capacity; with fair, contents of the priority low use it too. fixed sends at multicast-rate regardless of loss, for networks that are reserved for it.',
   },
   multicastRateBytesPerSec: {
     key: 'multicast-rate',

@@ -1,10 +1,10 @@
 /** Lets the contents of a higher priority go first. It measures each priority's traffic, and keeps the limits of the lower ones. */
 import { PRIORITIES, type Priority, type Yielding } from '../../../../core/lib/priority.ts'
 import { Leftover } from '../../../../core/sharing/leftover.ts'
+import type { Direction } from '../../../../core/sharing/sharing-machine.ts'
 import { RateLimit } from './rate-limit.ts'
 
 const DIRECTIONS = ['up', 'down'] as const
-type Direction = (typeof DIRECTIONS)[number]
 
 /** `Session` documents these. */
 export interface RankedSession {
@@ -51,12 +51,12 @@ export class Precedence {
     return this.#flows[direction][priority].bytesPerSec
   }
 
-  /** Set while a session's priority uses much of its limit, or the higher ones have most of the link. */
+  /** Set while a session's priority uses half of its limit, or the higher ones take more than that limit. */
   yielding({ priority }: RankedSession): Yielding | undefined {
     if (priority === undefined) return undefined
     const rates = DIRECTIONS.flatMap((direction) => {
       const { limit, leftover, bytesPerSec } = this.#flows[direction][priority]
-      return limit.bytesPerSec <= bytesPerSec + leftover.higherBytesPerSec ? [leftover.higherBytesPerSec] : []
+      return limit.bytesPerSec <= Math.max(2 * bytesPerSec, leftover.higherBytesPerSec) ? [leftover.higherBytesPerSec] : []
     })
     return rates.length === 0 ? undefined : { to: 'priority', bytesPerSec: Math.round(Math.max(...rates)) }
   }
