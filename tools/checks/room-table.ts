@@ -83,7 +83,7 @@ export const ROOMS: readonly Room[] = [
   },
   {
     folder: 'src/core/swarm',
-    about: 'frames, links, the peer machine, the tracker machine and the planners of trees and meshes',
+    about: 'frames and `links/`; the peer machine, with its strategies in `trees/` and `mesh/`; the tracker, in `planning/` and `judging/`',
     mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'],
     isPure: true,
   },
