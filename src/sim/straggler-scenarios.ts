@@ -39,7 +39,7 @@ export const STRAGGLER_SCENARIOS: readonly Scenario[] = [
   slowAmong('slow-5-of-30', 5, 30, { mbits: 20, megabytes: 32, first: 3, within: 1.25 }),
   slowAmong('slow-1-of-100', 1, 100, { mbits: 1, within: 1.25 }),
   slowAmong('slow-5-of-100', 5, 100, { within: 1.3 }),
-  slowAmong('slow-50-of-1000', 50, 1000, { mbits: 20, megabytes: 32, within: 1.5, options: { chunkBytes: 64 * 1024 } }),
+  slowAmong('slow-50-of-1000', 50, 1000, { mbits: 20, megabytes: 32, within: 1.4, options: { chunkBytes: 64 * 1024 } }),
   freezing('frozen-relays', 'three of eight relays freeze, one after the other', 8, [2, 5, 7], { within: 1.15, isMesh: true }),
   freezing('frozen-roots', 'both children of the origin freeze, and one more of eight', 8, [0, 1, 4], { within: 1.2, isMesh: true }),
   freezing('frozen-3-of-60', 'three high relays of 60 freeze', 60, [3, 0, 8], { within: 1.2 }),

@@ -96,6 +96,19 @@ test('a relay that one child finds silent stays as long as it answers the origin
   assert.deepEqual([outcomeIf(true), outcomeIf(false)], ['', 'leaf'])
 })
 
+test('a relay becomes a weak leaf only if both children complain within a while, and much later it gets another try', () => {
+  const { tracker, ids, now, relay, children, complaint } = underWay()
+  const later = now + 3_600_000
+  report(tracker, children[1]!, now, complaint)
+  for (let count = 0; count < 5; count++) report(tracker, children[0]!, later, complaint)
+  assert.equal(outcomeOf(tracker), '')
+  report(tracker, children[1]!, later, complaint)
+  const soon = progress(tracker, ids, later, 20)
+  assert.equal(outcomeOf(tracker), relay)
+  progress(tracker, ids, soon, 50)
+  assert.equal(outcomeOf(tracker), '')
+})
+
 test('reports about a relay count only from its own children', () => {
   const { tracker, ids, now, relay, children, silence } = underWay()
   for (const id of ids) if (id !== relay && !children.includes(id)) report(tracker, id, now, { ...silence, lateStripes: [] })

@@ -35,8 +35,10 @@ export interface JudgeHost {
 
 /** At most this share of the peers become leaves, and at least one. */
 const MAX_LEAF_SHARE = 0.2
-/** The trees have room for one copy more than the relays need. Each peer can send this share of a copy beyond that without harm. */
+/** Leaves receive without sending. The trees' spare slots carry one copy for them, and each relay may add this share of a copy. */
 const SPARE_SHARE = 0.02
+/** Only a trial shows whether a weak leaf can relay again, and a failed one delays its subtree. So it waits for this many periods. */
+const WEAK_PERIODS = 64
 /** With this many far subnets, the trees may enter one site several times, and all its peers are slow alike. Only a mesh finds that out. */
 const MANY_FAR_SUBNETS = 3
 /** From this round trip on, TCP's slow start lasts so long that a sound relay looks slow, ms. */
@@ -47,6 +49,7 @@ export class Judge {
   readonly #forest: StripeForest
   readonly #host: JudgeHost
   readonly #canMesh: boolean
+  readonly #maxSlowShare: number
   readonly #lag: TreeLag
   readonly #probes: TreeProbes
   readonly #headStarts: HeadStarts
@@ -69,6 +72,7 @@ export class Judge {
     this.#forest = forest
     this.#host = host
     this.#canMesh = options.canMesh === true && options.isLive !== true
+    this.#maxSlowShare = limits.maxSlowShare
     this.#lag = new TreeLag(options.runBytes, limits.ratePeriodMs)
     this.#suspects = new Suspects(forest, this.#lag)
     this.#probes = new TreeProbes(forest)
@@ -112,9 +116,10 @@ export class Judge {
     const isSteady = !isStarved && !this.#lag.isUnsteady(now) && !this.#isYielding(now)
     // A peer with a poor link finds fault with all its parents, so a leaf's reports do not count.
     const named = this.#leaves.has(node) ? [] : suspects.note(node, message, now)
-    if (isSteady || !this.#canMesh) for (const parent of lateParents) suspects.complain(parent, now)
+    if (isSteady || !this.#canMesh) for (const parent of lateParents) suspects.complain(parent, node, now)
     const isBehind = this.#lag.isFallingBehind(node, suspects.hasBacklog(node, now), now) && !isStarved
-    if (node.isSlow && this.#lag.hasKeptUp(node.id, 2 * this.#trialsOf(node))) return this.#relay(node)
+    if (this.#leaves.has(node) && this.#lag.hasKeptUp(node.id, (node.isSlow ? 2 : WEAK_PERIODS) * this.#trialsOf(node)))
+      return this.#relay(node)
     const silent = named.find((one) => !isStarved && suspects.isSilent(one, this.#trialsOf(one), now))
     if (silent !== undefined) return this.#judgeSilent(silent, isSteady)
     if (!node.isSlow && this.#isCapacityUnused(node, now)) return { type: 'mesh' }
@@ -138,16 +143,15 @@ export class Judge {
   }
 
   /**
-   * Each frozen relay delays its subtree, and trees have no capacity to make up for that. A small mesh has, and costs little. If half of
-   * all peers are silent, the network is at fault.
+   * Each frozen relay delays its subtree, and trees have no capacity to make up for that. A small mesh has, and costs little.
    */
   #judgeSilent(node: ForestNode, isSteady: boolean): Verdict {
     const { size } = this.#forest.nodes
     if (this.#canMesh && isSteady && size <= NEIGHBOURS && this.#leaves.size > 0) return { type: 'mesh' }
-    return 2 * this.#leaves.size < size ? this.#leaf(node, 'silent') : { type: 'keep' }
+    return this.#leaf(node, 'silent')
   }
 
-  /** A mesh is for good, so it needs evidence that `isSure`. A wrong leaf soon relays again. */
+  /** A mesh is for good, so it needs evidence that `isSure`. A leaf gets another try. */
   #judgeCulprit(node: ForestNode, isSure: boolean, now: number): Verdict {
     if (this.#host.isDueToSites(node)) return { type: 'keep' }
     const fault = this.#suspects.isSlow(node, now) ? 'slow' : 'weak'
@@ -168,7 +172,7 @@ export class Judge {
     if (fault === 'weak') for (const one of this.#suspects.overloaded(now)) leaves.set(one, 'weak')
     let copies = 0
     for (const [one, its] of leaves) copies += its === 'weak' ? 1 : Math.min(1, this.#lag.shareOf(one.id))
-    return leaves.size <= Math.max(1, MAX_LEAF_SHARE * size) && copies <= 1 + SPARE_SHARE * size
+    return leaves.size <= Math.max(1, Math.min(MAX_LEAF_SHARE, this.#maxSlowShare) * size) && copies <= 1 + SPARE_SHARE * size
   }
 
   /** Whether the whole site of a slow relay is slow, so that the site's link is the limit. */
@@ -179,6 +183,9 @@ export class Judge {
   }
 
   #leaf(node: ForestNode, fault: Fault): Verdict {
+    // If half of all peers seem to be at fault, the network is.
+    if (!this.#leaves.has(node) && this.#leaves.size + 1 > Math.max(1, this.#maxSlowShare * this.#forest.nodes.size))
+      return { type: 'keep' }
     this.#leaves.set(node, fault)
     this.#suspects.forget(node)
     this.#lag.pardon(node.id)

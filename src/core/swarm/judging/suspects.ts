@@ -7,7 +7,7 @@
  */
 import type { AnnounceMessage } from '../frames.ts'
 import type { ForestNode, StripeForest } from '../planning/stripe-forest.ts'
-import { KEEPING_UP, STARVED_SHARE, THIN_SHARE } from './measures.ts'
+import { KEEPING_UP, PERIODS, STARVED_SHARE, THIN_SHARE } from './measures.ts'
 import type { Mark, TreeLag } from './tree-lag.ts'
 
 /** The recent reports against a peer. */
@@ -15,9 +15,9 @@ interface Reports {
   /** The time of the last one. */
   readonly mark: Mark
   /** The child behind each report of its silence, since it was last heard. */
-  silences: ForestNode[]
-  /** How often its children have named it as slow. */
-  complaints: number
+  readonly silences: ForestNode[]
+  /** The child behind each report that it is slow. */
+  readonly complaints: ForestNode[]
   /** The parents that have a backlog for it. */
   readonly backlogs: Set<ForestNode>
   isOverloaded: boolean
@@ -45,18 +45,18 @@ export class Suspects {
       else if (from.parents.includes(named) && lostPeers.includes(id)) {
         if (this.#add(named, now).silences.push(from) === 1) this.toAsk = id
       } else if (stripe !== undefined) {
-        if (!this.#isExcused(named, from, stripe, now)) this.complain(named, now)
+        if (!this.#isExcused(named, from, stripe, now)) this.complain(named, from, now)
       } else if (named.parents.includes(from)) this.#add(named, now).backlogs.add(from)
       return named
     })
   }
 
   /** A child says that this parent holds it up. */
-  complain(parent: ForestNode, now: number): void {
-    this.#add(parent, now).complaints++
+  complain(parent: ForestNode, child: ForestNode, now: number): void {
+    this.#add(parent, now).complaints.push(child)
   }
 
-  /** The origin has heard from a peer, so that is not silent. */
+  /** The origin has heard from a peer, which refutes the reports of its silence. */
   heard(node: ForestNode): void {
     this.#reports.get(node)?.silences.splice(0)
   }
@@ -84,8 +84,8 @@ export class Suspects {
 
   /** Whether a relay of a live content fails its children. Progress tells little there, because the source sets the pace. */
   failsLive(node: ForestNode, now: number): boolean {
-    const { complaints = 0, isOverloaded = false } = this.#of(node, now) ?? {}
-    return isOverloaded || complaints >= 2
+    const { complaints = [], isOverloaded = false } = this.#of(node, now) ?? {}
+    return isOverloaded || complaints.length >= 2
   }
 
   /** Whether the reports prove a peer's fault. While the swarm is not steady, only a starved peer stands out. */
@@ -94,11 +94,12 @@ export class Suspects {
     if (reports === undefined) return false
     const { complaints, backlogs, isOverloaded } = reports
     const getsLittle = ({ id }: ForestNode): boolean => this.#lag.shareOf(id) < (isSteady ? THIN_SHARE : STARVED_SHARE)
-    if (this.isSlow(node, now)) return complaints + backlogs.size >= 2 && getsLittle(node)
+    if (this.isSlow(node, now)) return complaints.length + backlogs.size >= 2 && getsLittle(node)
     // A relay that catches up on a gap, or gets a burst from a strong origin, has a backlog although its children keep the pace.
     if (!isSteady || this.#lag.isCatchingUp(node.id)) return false
-    if (!isOverloaded) return complaints >= 2
-    return complaints > 0 || childrenOf(node).some((child) => this.#lag.isFarBehind(child, node) || getsLittle(child))
+    // If only one of two children complains, its own path may be at fault.
+    if (!isOverloaded) return complaints.length >= 2 && new Set(complaints).size >= Math.min(2, childrenOf(node).length)
+    return complaints.length > 0 || childrenOf(node).some((child) => this.#lag.isFarBehind(child, node) || getsLittle(child))
   }
 
   /** Whether a peer is short of downlink, and not of uplink. Its children then overtake it, since they get another stripe elsewhere. */
@@ -125,13 +126,15 @@ export class Suspects {
   #isExcused(parent: ForestNode, child: ForestNode, stripe: number, now: number): boolean {
     if (parent.zone !== child.zone && parent.zone.members.size > 1) return true
     for (let above = parent.parents[stripe]; above !== undefined; above = above.parents[stripe])
-      if ((this.#of(above, now)?.complaints ?? 0) > 0) return true
+      if ((this.#of(above, now)?.complaints.length ?? 0) > 0) return true
     return false
   }
 
   #add(node: ForestNode, now: number): Reports {
-    const earlier = this.#of(node, now) ?? { silences: [], complaints: 0, backlogs: new Set<ForestNode>(), isOverloaded: false }
+    const earlier = this.#of(node, now) ?? { silences: [], complaints: [], backlogs: new Set<ForestNode>(), isOverloaded: false }
     const reports = { ...earlier, mark: this.#lag.mark(now) }
+    // Only the last few complaints matter.
+    earlier.complaints.splice(0, earlier.complaints.length - PERIODS)
     this.#reports.set(node, reports)
     return reports
   }

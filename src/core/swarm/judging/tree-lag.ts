@@ -14,6 +14,8 @@ const MAX_TIMES = 4
 const BAD_PERIOD = 1.75
 /** A period lasts at least as long as the first run took, up to this limit, ms. */
 const MAX_PERIOD_MS = 3000
+/** A quiet topic may take hours for a few periods. No report is remembered for longer than this, ms. */
+const MAX_RECENT_MS = 60_000
 /** Below this rate a transfer takes little CPU, bytes per ms. */
 const FAST_RATE = 6000
 /** Timers run about 1 ms late on a machine with free cores. Above these delays it is short of CPU, or starved of it. */
@@ -142,6 +144,7 @@ export class TreeLag {
 
   /** Whether a moment lies within the last few periods. */
   isRecent({ at, leaderBytes }: Mark, now: number): boolean {
+    if (now - at > MAX_RECENT_MS) return false
     return now - at < SETTLING_MS || this.#leaderBytes - leaderBytes < PERIODS * PERIOD_RUNS * this.#runBytes
   }
 
