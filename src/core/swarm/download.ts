@@ -23,9 +23,8 @@ export interface DownloadHost extends RequestsHost {
 
 /** A request may be repeated at another neighbour after this long if something waits for it, ms. */
 const SLOW_MS = 150
-/** Below this share of its peak rate, a peer expects idle neighbours to answer within `IDLE_ANSWER_MS`. */
+/** Below this share of its peak rate, a peer expects idle neighbours to answer within `SLOW_MS`. */
 const STARVED_SHARE = 0.3
-const IDLE_ANSWER_MS = 150
 /** The least time between two picks, ms. */
 const PICK_PAUSE_MS = 5
 
@@ -268,7 +267,7 @@ export class Downloads {
     const mostMs = (now - this.#requests.askedAt(run)) / (isAwaited ? 2 : 4)
     const isStarved = isAwaited && this.#suppliers.rate.at(now) < STARVED_SHARE * this.#suppliers.rate.peak
     const expectedMs = (one: Neighbour): number =>
-      isStarved && one.outstanding.size === 0 ? one.delayMs + IDLE_ANSWER_MS : Math.max(one.latencyMs, one.answerMs(now))
+      isStarved && one.outstanding.size === 0 ? one.delayMs + SLOW_MS : Math.max(one.latencyMs, one.answerMs(now))
     const isQuick = (one: Neighbour): boolean => expectedMs(one) < mostMs && this.#fetching.mayRepeatAt(one, isAwaited, now)
     return this.#suppliers.best((one) => isQuick(one) && !one.outstanding.has(run) && this.#state.hasAnnounced(one, run), now)
   }

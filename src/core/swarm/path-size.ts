@@ -8,7 +8,11 @@
  */
 
 /** After this long a round trip over the empty path replaces the delay, even if it is longer, ms. */
-const DELAY_MEMORY_MS = 10_000
+export const DELAY_MEMORY_MS = 10_000
+/** An answer may take this many round trips although nothing is wrong, because TCP starts slowly and resends lost packets. */
+export const SLOW_ANSWER_TRIPS = 4
+/** No path has a round trip this long without queueing, ms. */
+export const MAX_TRIP_MS = 1000
 
 export class PathSize {
   /** The round trip without queueing, ms; Infinity until one was measured. */

@@ -19,10 +19,8 @@ const NEIGHBOUR_WAIT_MS = 250
 export const OWN_WAIT_MS = 200
 const PATH_TIMES = 1.5
 const ANSWER_SAMPLES = 4
-/** A neighbour may have two requests if it answers within this many times the quickest. */
-const TWO_RUNS_TIMES = 1.5
 /** Below this share of its peak the downlink has room, and slow neighbours hold the places. Up to `EXTRA_…` more are then allowed. */
-const IDLE_SHARE = 0.7
+export const IDLE_SHARE = 0.7
 const EXTRA_RUNS = 16
 const EXTRA_MS = 600
 /** Requests to a neighbour that takes this many times as long as the quickest, and `MIN_STUCK_MS`, take no place in the window. */
@@ -73,7 +71,7 @@ export class Suppliers {
       windowBytes +
       bytes * Math.max(-0.5, Math.min(2 * openBytes >= windowBytes ? 1 : 0, (aimMs - tookMs) / Math.max(1, tookMs - neighbour.delayMs)))
     const windowBytes = adapted(Math.max(bytes, neighbour.windowBytes), neighbour.outstandingBytes, pathMs + NEIGHBOUR_WAIT_MS, latencyMs)
-    neighbour.windowBytes = Math.max(windowBytes, latencyMs < TWO_RUNS_TIMES * leastMs ? 2 * bytes : bytes)
+    neighbour.windowBytes = Math.max(windowBytes, isMuchSlower(latencyMs, leastMs) ? bytes : 2 * bytes)
     this.#windowBytes = adapted(this.#limitBytes(), this.#openBytes(now), pathMs + OWN_WAIT_MS, leastMs)
     return { latencyMs, waitMs: Math.max(1, latencyMs - pathMs - leastMs) }
   }

@@ -9,12 +9,12 @@
  * §1.
  */
 import { RecentLeast } from '../lib/recent-least.ts'
+import { MAX_TRIP_MS, SLOW_ANSWER_TRIPS } from './path-size.ts'
 
 const START_BYTES = 64 * 1024
 const MIN_BYTES = 16 * 1024
 /** The least wait among the last frames is taken for the uplink's own queue. The others may have waited at their receivers. */
 const WAIT_SAMPLES = 6
-const WAIT_SPAN_MS = 2000
 /** The queue that a node aims at while it serves a mesh and receives data, ms. */
 const AIMED_WAIT_MS = 90
 /** The same while the limit is below `THIN_BYTES`. There each frame adds much to the queue. */
@@ -36,9 +36,6 @@ const RECENT_MS = 2000
 const FREE_LINKS = 2
 const FREE_TRIP_MS = 200
 const FREE_BYTES = 256 * 1024
-/** A link is not counted if it acknowledges nothing for this many usual round trips, and at least for `MIN_STALLED_MS`. */
-const STALLED_TRIPS = 4
-const MIN_STALLED_MS = 1000
 
 /** A link, as the uplink sees it. */
 export interface UplinkUser {
@@ -76,10 +73,10 @@ export class Uplink<User extends UplinkUser> {
   #underWayBytes = 0
   /** The least limit in trees. */
   #treeBytes = START_BYTES
-  readonly #waits: RecentLeast = new RecentLeast(WAIT_SAMPLES, WAIT_SPAN_MS)
-  readonly #delays: RecentLeast = new RecentLeast(WAIT_SAMPLES, WAIT_SPAN_MS)
+  readonly #waits: RecentLeast = new RecentLeast(WAIT_SAMPLES, RECENT_MS)
+  readonly #delays: RecentLeast = new RecentLeast(WAIT_SAMPLES, RECENT_MS)
   /** The smoothed round trip of data, ms. */
-  #tripMs = MIN_STALLED_MS
+  #tripMs = MAX_TRIP_MS
 
   /** `onTurn` is called when there is room for a link that `admits` refused. The link may have nothing left to send by then. */
   constructor(onTurn: (user: User) => void) {
@@ -180,7 +177,7 @@ export class Uplink<User extends UplinkUser> {
 
   #hasRoom(user: User, now: number): boolean {
     if (this.#underWayBytes < this.limitBytes) return true
-    const from = now - Math.max(MIN_STALLED_MS, STALLED_TRIPS * this.#tripMs)
+    const from = now - Math.max(MAX_TRIP_MS, SLOW_ANSWER_TRIPS * this.#tripMs)
     let bytes = 0
     let others = 0
     for (const other of this.#users) {

@@ -5,6 +5,7 @@
  * due waits for the receiver's timer. Only the sender knows its window, so it states it where the receiver's guess would be wrong. The
  * statement travels in the token of a ping, which older versions send back unread.
  */
+import { TOKEN_BYTES } from './link-frames.ts'
 
 /** Received data is acknowledged after this long at the latest, ms. */
 export const ACK_WITHIN_MS = 40
@@ -16,7 +17,6 @@ const MAX_GUESSED_BYTES = 1024 * 1024
 const ACKS_PER_WINDOW = 4
 /** All windows from this size on are stated as this size. */
 const LARGE_WINDOW_BYTES = 16 * 1024 * 1024
-const TOKEN_BYTES = 8
 
 export class LinkAcks {
   /** The windows that this side and the other side have stated last, bytes; 0 for none. */

@@ -2,12 +2,11 @@
  * The timeout of a dial, and the backoff for redialling an unreachable tracker. Hundreds of nodes that retry quickly can fill a slow link
  * with handshakes, so that no connection succeeds. docs/specs/25-links.md §1, 02-swarm.md §6.
  */
+import { SLOW_ANSWER_TRIPS } from '../path-size.ts'
 
 /** After a dial times out, the next timeout grows by this factor, because the link may be full. The second factor caps the growth. */
 const PATIENCE = 1.5
 const MAX_PATIENCE = 3
-/** After a successful dial, the next timeout is this many times its duration. */
-const DIAL_TRIPS = 4
 
 const REDIAL_FIRST_MS = 250
 /** Hundreds of peers that dial every 5 s fill a 200 kbit/s link with handshakes, so that no connection succeeds. */
@@ -38,7 +37,7 @@ export class DialPatience {
 
   /** A dial was answered after `afterMs`. */
   answered(afterMs: number): void {
-    this.#set(afterMs * DIAL_TRIPS)
+    this.#set(afterMs * SLOW_ANSWER_TRIPS)
   }
 
   #set(limitMs: number): void {

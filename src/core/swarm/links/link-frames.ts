@@ -13,7 +13,8 @@ import { FRAME_HEADER_BYTES, FRAME_TYPES, MAX_ID_BYTES, writeFrameHeader } from 
 export const PROTOCOL_VERSION = 1
 export const HIGHEST_VERSION = 3
 const INSTANCE_BYTES = 16
-const TOKEN_BYTES = 8
+/** The length of a ping's token. */
+export const TOKEN_BYTES = 8
 const MAX_REASON_BYTES = 1024
 
 /** The identity that one end claims. */

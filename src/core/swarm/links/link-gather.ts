@@ -14,7 +14,8 @@
  */
 const MIN_WAIT_MS = 40
 const MAX_WAIT_MS = 400
-const MIN_MISSING_BYTES = 2048
+/** Fewer bytes come in a packet or two, and are not worth gathering. */
+const MIN_GATHERED_BYTES = 2048
 /** Links faster than this get no waits, bytes per ms. For them, `wakeBytes` is enough. */
 const SLOW_LINK_RATE = 150
 /**
@@ -22,7 +23,6 @@ const SLOW_LINK_RATE = 150
  * notices in time that the other side is alive.
  */
 const WOKEN_AFTER_MS = 100
-const MIN_WOKEN_BYTES = 2048
 /** The weight of a measurement below the current estimate. It is small because slow data may just have been sent slowly. */
 const FALL = 1 / 4
 
@@ -43,7 +43,7 @@ export class LinkGather {
     if (this.#emptyAt !== undefined) this.#measure(now - this.#emptyAt)
     this.#emptyAt = missingBytes > 0 ? now : undefined
     this.#bytesSince = 0
-    if (this.#rate === 0 || this.#rate > SLOW_LINK_RATE || missingBytes < MIN_MISSING_BYTES) return 0
+    if (this.#rate === 0 || this.#rate > SLOW_LINK_RATE || missingBytes < MIN_GATHERED_BYTES) return 0
     const waitMs = Math.min(MAX_WAIT_MS, missingBytes / this.#rate)
     return waitMs < MIN_WAIT_MS ? 0 : waitMs
   }
@@ -51,7 +51,7 @@ export class LinkGather {
   /** How many bytes should gather before the process is woken, when the current frame lacks `missingBytes`. 1 means any byte. */
   wakeBytes(missingBytes: number): number {
     const bytes = Math.min(missingBytes, Math.floor(this.#rate * WOKEN_AFTER_MS))
-    return bytes < MIN_WOKEN_BYTES ? 1 : bytes
+    return bytes < MIN_GATHERED_BYTES ? 1 : bytes
   }
 
   #measure(elapsedMs: number): void {

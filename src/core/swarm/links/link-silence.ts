@@ -2,6 +2,7 @@
  * Detects that the other end of a link is gone. A silent link is pinged, and ended if no answer comes. So a host that lost power is noticed
  * long before TCP would give up. docs/specs/25-links.md §1.
  */
+import { SLOW_ANSWER_TRIPS } from '../path-size.ts'
 
 /** How often links are checked, ms. */
 export const LOOK_EVERY_MS = 1000
@@ -16,9 +17,8 @@ const IDLE_PING_AFTER_MS = 30_000
 const PING_AGAIN_MS = 5000
 /** Generous, because on a slow link that has just filled, a hello waits behind other data. */
 const HELLO_WITHIN_MS = 15_000
-/** The silence that ends a link: `SILENT_TRIPS` times the last round trip of a ping, within these bounds, ms. */
+/** The silence that ends a link: `SLOW_ANSWER_TRIPS` times the last round trip of a ping, within these bounds, ms. */
 const MIN_SILENCE_MS = 8000
-const SILENT_TRIPS = 4
 const MAX_SILENCE_MS = 30_000
 
 /** The result of a check: do nothing, ping, or end the link for a reason. */
@@ -76,7 +76,7 @@ export class LinkSilence {
     // A peer that falls silent in the middle of a transfer is not idle.
     const isIdle = this.heardAt - this.#usedAt > IDLE_MS && isEmpty
     const moreMs = isIdle ? this.#idlePingAfterMs - PING_AFTER_MS : 0
-    const patienceMs = Math.min(MAX_SILENCE_MS, Math.max(MIN_SILENCE_MS, SILENT_TRIPS * this.#tripMs)) + moreMs
+    const patienceMs = Math.min(MAX_SILENCE_MS, Math.max(MIN_SILENCE_MS, SLOW_ANSWER_TRIPS * this.#tripMs)) + moreMs
     if (silentMs > patienceMs) return { reason: `nothing was heard for ${Math.round(silentMs / 1000)} s` }
     return silentMs > PING_AFTER_MS + moreMs && now - this.#pingedAt > PING_AGAIN_MS ? 'ask' : 'nothing'
   }

@@ -9,7 +9,7 @@
  * docs/specs/25-links.md §1.
  */
 import { ACK_WITHIN_MS } from './link-acks.ts'
-import { PathSize } from '../path-size.ts'
+import { DELAY_MEMORY_MS, MAX_TRIP_MS, PathSize } from '../path-size.ts'
 import { Uplink, type UplinkUser } from '../uplink.ts'
 
 /** The largest window on a short path, where nearly all of it is a queue. Also the most bytes that a link holds in the process's memory. */
@@ -31,19 +31,11 @@ const START_WINDOW_BYTES = 128 * 1024
  * costs them more.
  */
 const MAX_WAIT_MS = 250
-/**
- * No path has a round trip this long without queueing, ms. The cap is needed because in a queue that never empties, even the quickest
- * acknowledgement has waited. A window neither grows beyond the bytes acknowledged in this time nor shrinks below them. When processes wait
- * for the CPU, small windows are acknowledged slowly too, and would otherwise keep shrinking.
- */
-const MAX_TRIP_MS = 1000
 /** A round trip at most this much longer than the receiver's timer is put down to that timer, if the path itself takes less, ms. */
 const TIMER_ERROR_MS = 10
 const MIN_WINDOW_BYTES = 32 * 1024
 /** The period over which the acknowledgement rate is measured, ms. */
 const RATE_PERIOD_MS = 500
-/** After this long the quickest round trip is measured afresh, ms. */
-const TRIP_MEMORY_MS = 10_000
 
 export interface WindowLimits {
   /** The window's lower bound on a fast link, and its upper bound, bytes. */
@@ -206,7 +198,7 @@ export class LinkWindow implements UplinkUser {
     this.#path.measured(tripMs, frame.bytes, frame.aheadBytes, now)
     const isTimersTrip = this.#path.delayMs < TIMER_ERROR_MS && tripMs >= ACK_WITHIN_MS && tripMs < ACK_WITHIN_MS + TIMER_ERROR_MS
     this.hasWaited = this.#wasFull && this.isEmpty && isTimersTrip
-    if (tripMs < this.#quickestMs || now - this.#quickestAt > TRIP_MEMORY_MS) {
+    if (tripMs < this.#quickestMs || now - this.#quickestAt > DELAY_MEMORY_MS) {
       this.#quickestMs = tripMs
       this.#quickestAt = now
     }
@@ -221,6 +213,7 @@ export class LinkWindow implements UplinkUser {
     const mostBytes = Math.min(this.#limits.maxWindowBytes, Math.max(MAX_QUEUED_BYTES, neededBytes))
     // A parent that slowed down for the queue of its child would hide that the child is overloaded.
     const allowedMs = MAX_WAIT_MS + (this.#uplink.servesMesh(now) ? 0 : returnWaitMs)
+    // In a queue that never empties even the quickest acknowledgement has waited, so there is a cap.
     const isLate = tripMs > Math.min(MAX_TRIP_MS, this.#quickestMs + allowedMs)
     if (isLate || this.#windowBytes > mostBytes)
       this.#windowBytes = Math.max(isLate ? this.#leastWindowBytes() : mostBytes, this.#windowBytes - ackedBytes / 2)

@@ -11,26 +11,21 @@ import { hashUnits } from '../../lib/text-hash.ts'
 import type { PlanMessage } from '../frames.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
+import { SLOW_ANSWER_TRIPS } from '../path-size.ts'
+import { GATEWAYS } from '../planning/sites.ts'
 import type { Ranges } from '../ranges.ts'
-import { MIN_STUCK_MS, STUCK_TIMES } from '../suppliers.ts'
+import { MIN_STUCK_MS, OWN_WAIT_MS, STUCK_TIMES } from '../suppliers.ts'
 
 /** The window aims at answers that wait this long between the sites, ms. */
 const AIMED_WAIT_MS = 300
-/** A gateway reports the link as full above this wait, ms. */
-const FULL_WAIT_MS = 200
 /** These times, and `MAX_PAUSE_MS`, grow with the slowness beyond this one. */
 const USUAL_SLOWNESS = 5
-/** A site's gateways may always have this many requests open together. */
-const SITE_RUNS = 12
 /** A neighbour whose answer has waited too long is left alone for this many times the excess. Many sites may share its site's link. */
 const PAUSE_TIMES = 8
 const MAX_PAUSE_MS = 3000
 /** Each gateway leaves a new run to the one before it for `TURN_MS`. Later it still prefers the runs in which its turn is early. */
 const TURN_MS = 100
-const TURN_COST = 0.5
-/** A fetch is overdue after this many times the time of an answer, and at least after `MIN_OVERDUE_MS`. */
-const OVERDUE_TIMES = 4
-const MIN_OVERDUE_MS = 1000
+/** A claim holds until its request would be stuck, and at least this long. */
 const MIN_CLAIM_MS = 2000
 /** A peer that spares the link waits this many times as long. */
 const SPARING_TIMES = 4
@@ -61,7 +56,8 @@ export class SiteLink {
 
   /** Whether the window allows one more request to another site. */
   hasRoom(now: number): boolean {
-    const leastRuns = this.#gateways === undefined ? 0 : SITE_RUNS / (1 + this.#gateways.length)
+    // A few gateways may have as many requests open together as a full set would.
+    const leastRuns = this.#gateways === undefined ? 0 : GATEWAYS / (1 + this.#gateways.length)
     return this.#openRuns(now) < Math.max(this.#windowRuns, leastRuns)
   }
 
@@ -85,8 +81,9 @@ export class SiteLink {
     const change = Math.max(-0.5, Math.min(2 * this.#openRuns(now) >= this.#windowRuns ? 1 : 0, (aimMs - waitMs) / waitMs))
     this.#windowRuns = Math.max(1, this.#windowRuns + change)
     this.#answerMs += (latencyMs - this.#answerMs) / (this.#answerMs === 0 ? 1 : 4)
-    this.#hasWaitedLong = waitMs > times * FULL_WAIT_MS
-    const pauseMs = Math.min(times * MAX_PAUSE_MS, PAUSE_TIMES * (waitMs - aimMs))
+    this.#hasWaitedLong = waitMs > times * OWN_WAIT_MS
+    // On a long path, TCP's slow start or a lost packet delays an answer without any queue.
+    const pauseMs = Math.min(times * MAX_PAUSE_MS, PAUSE_TIMES * (waitMs - aimMs - SLOW_ANSWER_TRIPS * neighbour.delayMs))
     neighbour.pausedUntil = pauseMs > 0 ? now + pauseMs * (0.5 + random.float()) : 0
   }
 
@@ -97,18 +94,18 @@ export class SiteLink {
     const ageMs = now - availability.seenAt(run)
     if (this.#gateways === undefined) {
       const waitedMs = this.#isSparing ? Math.min(ageMs, now - this.#servedAt) : ageMs
-      return waitedMs < this.#overdueMs(MIN_OVERDUE_MS) ? Infinity : 0
+      return waitedMs < this.#overdueMs(MIN_STUCK_MS) ? Infinity : 0
     }
     const own = hashUnits(options.id, run)
     let turn = 0
     for (const id of this.#gateways) if (hashUnits(id, run) > own) turn++
-    return ageMs < turn * TURN_MS ? Infinity : turn * TURN_COST
+    return ageMs < turn * TURN_MS ? Infinity : turn
   }
 
   /** The cost of fetching a run again, which the site has but would pass on later than `from`. */
   furtherCopyCost(from: Neighbour, run: number, now: number): number {
-    if (this.#isAtSite(run, now, from.answerMs(now))) return Infinity
-    return !this.#isSparing && now - this.#state.availability.seenAt(run) > MIN_OVERDUE_MS && this.#isAtSite(run, now) ? 0 : Infinity
+    if (this.#isSparing || now - this.#state.availability.seenAt(run) <= MIN_STUCK_MS) return Infinity
+    return this.#isAtSite(run, now) && !this.#isAtSite(run, now, from.answerMs(now)) ? 0 : Infinity
   }
 
   /** Tells the neighbours at this site of the first copies among runs that were just requested from another site. */
@@ -139,7 +136,7 @@ export class SiteLink {
   }
 
   #overdueMs(leastMs: number): number {
-    return Math.max(leastMs, OVERDUE_TIMES * this.#answerMs) * (this.#isSparing ? SPARING_TIMES : 1)
+    return Math.max(leastMs, STUCK_TIMES * this.#answerMs) * (this.#isSparing ? SPARING_TIMES : 1)
   }
 
   #isAtSite(run: number, now: number, withinMs = Infinity): boolean {

@@ -11,6 +11,7 @@ import type { Announcements } from '../announcements.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
 import { mergeRanges, splitRanges, type Ranges } from '../ranges.ts'
+import { IDLE_SHARE } from '../suppliers.ts'
 import { takeAsked, type ChunkRange } from '../upload.ts'
 
 /** The peers' time to spread a run: `PATIENCE_MS`, some round trips, and `PATIENCE_RUN_MS` times the content's slowness. */
@@ -23,10 +24,9 @@ const BEHIND_PATIENCE = 0.2
 /** While the link is busy with new runs, it repeats one run for this many new ones. */
 const NEW_PER_REPEAT = 32
 /**
- * The link has capacity to spare while it carries less than `SPARE_SHARE` of its peak. Delays cannot tell that, because the kernel lets a
+ * The link has capacity to spare while it carries less than `IDLE_SHARE` of its peak. Delays cannot tell that, because the kernel lets a
  * new flow pass the queues of the others. A rate fades with `RATE_MS`, and the peak with `PEAK_MS`.
  */
-const SPARE_SHARE = 0.7
 const RATE_MS = 400
 const PEAK_MS = 30_000
 /** If all data waits this long, the link is full, and a lower rate means that it has become slower than its peak. */
@@ -83,7 +83,7 @@ export class SuperSeeding {
   /** The next range for a neighbour whose link has room, of `most` chunks at most. */
   next(neighbour: Neighbour, now: number, most: number = Infinity, uplinkWaitMs: number = 0): ChunkRange | undefined {
     const { have, runChunks } = this.#state
-    if (uplinkWaitMs > FULL_WAIT_MS) this.#rate.peak = Math.min(this.#rate.peak, this.#rate.at(now) / SPARE_SHARE)
+    if (uplinkWaitMs > FULL_WAIT_MS) this.#rate.peak = Math.min(this.#rate.peak, this.#rate.at(now) / IDLE_SHARE)
     const take = (ranges: number[]): ChunkRange | undefined => takeAsked(ranges, neighbour.served, have, runChunks, most)
     let range = take(this.#begun.get(neighbour) ?? [])
     // A reader may ask for a run before it is handed out.
@@ -151,7 +151,7 @@ export class SuperSeeding {
 
   #hasSpare(now: number): boolean {
     // The peak was taken just after a run was sent, which matters on slow links.
-    return this.#rate.at(now) + this.#state.runChunks / RATE_MS <= SPARE_SHARE * this.#rate.peak
+    return this.#rate.at(now) + this.#state.runChunks / RATE_MS <= IDLE_SHARE * this.#rate.peak
   }
 
   #mayRepeat(now: number): boolean {

@@ -7,7 +7,7 @@
  * docs/specs/02-swarm.md §6.
  */
 import type { AnnounceMessage, PlanMessage } from '../frames.ts'
-import { siteOf, Sites } from './sites.ts'
+import { GATEWAYS, RACK_PEERS, siteOf, Sites } from './sites.ts'
 import type { TrackedPeer, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 import { UploadShares, type Uploader } from './upload-shares.ts'
 
@@ -35,20 +35,16 @@ export interface MeshNode extends Uploader {
   isSparing: boolean
 }
 
-/** The most gateways of a site, and their neighbours at other sites. */
-const GATEWAYS = 12
+/** A gateway's neighbours at other sites. */
 const REMOTE_NEIGHBOURS = 4
 /** A site's link is full if this share of its gateways say so. The other peers' places on it then halve, and else double in `PLACES_MS`. */
 const FULL_SHARE = 1 / 3
-const FIRST_PLACES = 12
 const PLACES_MS = 700
 /** The neighbours of a peer that sends as much as the others, and the most that a plan names. */
 export const NEIGHBOURS = 12
 const MAX_NEIGHBOURS = 48
 /** The peers that the origin feeds at first. */
 const FIRST_FED = 24
-/** Without zones, the origin's site gets the new runs first if it has this many peers. */
-const LARGE_HOME = 4
 /** A node gets further neighbours once its share of the sending calls for this many times their number. */
 const GROWTH = 1.5
 /** A node that has lost this many neighbours may have a low limit for them. It then gets no more than `MIN_NEIGHBOURS`. */
@@ -100,7 +96,8 @@ export class MeshPlan {
       lost: new WeakSet(),
       losses: 0,
       isWaiting: false,
-      isSparing: (this.#sites.get(site)?.length ?? 0) >= GATEWAYS + FIRST_PLACES,
+      // At first the site's link has as many places for other peers as for gateways.
+      isSparing: (this.#sites.get(site)?.length ?? 0) >= 2 * GATEWAYS,
       ...flags,
       ...this.#shares.begin(haveBytes),
     }
@@ -174,7 +171,8 @@ export class MeshPlan {
     const changed = [...this.#changed]
     this.#changed.clear()
     // A run that goes to another site has to be fetched back. But one that stays may cross the origin's site link once for each site.
-    const isHomeLarge = (this.#sites.get(this.#originSite)?.length ?? 0) >= LARGE_HOME
+    // Without zones, the origin's site gets the new runs first only if it may be a rack.
+    const isHomeLarge = (this.#sites.get(this.#originSite)?.length ?? 0) >= RACK_PEERS
     const rankOf = ({ isWeak, site, zone }: MeshNode): number =>
       (isWeak ? 2 : 0) + ((zone !== '' || isHomeLarge) && site !== this.#originSite ? 1 : 0)
     return changed.map((node) => ({ type: 'plan', to: node.id, message: this.#planOf(node), rank: rankOf(node) }))
@@ -250,7 +248,7 @@ export class MeshPlan {
 
   /** Lets more or fewer peers beside the gateways use a site's link. */
   #reviewLink(site: string, members: readonly MeshNode[], now: number): void {
-    const link = this.#links.get(site) ?? { places: FIRST_PLACES, changedAt: now }
+    const link = this.#links.get(site) ?? { places: GATEWAYS, changedAt: now }
     this.#links.set(site, link)
     const gateways = members.filter(({ isGateway }) => isGateway)
     const isFull = gateways.filter(({ isWaiting }) => isWaiting).length > FULL_SHARE * gateways.length

@@ -10,7 +10,9 @@
 export const NEAR_MS = 1
 export const FAR_MS = 4
 /** A subnet with this many peers may be a rack. */
-const RACK_PEERS = 4
+export const RACK_PEERS = 4
+/** The most gateways of a site. */
+export const GATEWAYS = 12
 
 interface Site {
   /** The shortest round trip from the origin, ms. */
