@@ -16,6 +16,7 @@ interface Conditions {
   /** Connections of other programs. */
   readonly others?: number
   readonly limitedShare?: number
+  readonly allowed?: number
 }
 
 class Line {
@@ -30,7 +31,10 @@ class Line {
   }
 
   /** Returns our share of the line, and the average number of our connections. */
-  run({ packets, buffer, loss = 0, others = 0, limitedShare = 1 }: Conditions, seconds: number): { share: number; connections: number } {
+  run(
+    { packets, buffer, loss = 0, others = 0, limitedShare = 1, allowed }: Conditions,
+    seconds: number,
+  ): { share: number; connections: number } {
     const steps = (1000 * seconds) / DELAY_MS
     const result = { share: 0, connections: 0 }
     for (let step = 0; step < steps; step++) {
@@ -43,7 +47,7 @@ class Line {
       this.#theirs = theirs.map(next)
       const losses = ours.filter((window, at) => this.#ours[at]! < window).length
       const queueMs = (DELAY_MS * Math.max(0, Math.min(buffer, load - packets))) / packets + 3 * this.#random.float()
-      this.count.sampled({ packets: sum(ours), losses, limitedShare, delayMs: DELAY_MS, queueMs }, (this.#now += DELAY_MS))
+      this.count.sampled({ packets: sum(ours), losses, limitedShare, delayMs: DELAY_MS, queueMs }, (this.#now += DELAY_MS), allowed)
       result.share += sum(ours) / Math.max(load, packets) / steps
       result.connections += ours.length / steps
     }
@@ -77,6 +81,10 @@ test('a path with random loss fills, and gets no more connections than that take
 test('a path that is too wide to fill gets the most connections', () => {
   const { connections } = settled({ ...LOSSY, packets: 40_000 })
   assert.ok(connections > 0.9 * MAX_CONNECTIONS && connections <= MAX_CONNECTIONS, `${connections}`)
+})
+
+test('when other paths need connections too, a path keeps only its share', () => {
+  assert.ok(settled(LOSSY, { ...LOSSY, allowed: 6 }).connections < 6.01)
 })
 
 test('a path keeps one connection if only its queue loses packets, or if something else limits the sender', () => {

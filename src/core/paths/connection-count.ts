@@ -57,7 +57,8 @@ export class ConnectionCount {
   #pauseMs = FIRST_PAUSE_MS
   #pausedUntil = -Infinity
 
-  sampled(sample: PathSample, now: number): void {
+  /** `allowed` is this path's share of the node's connections. */
+  sampled(sample: PathSample, now: number, allowed: number = Infinity): void {
     const { packets, losses, delayMs, queueMs } = sample
     const queuedMs = JITTER_MS + QUEUE_SHARE * delayMs
     // A queue that has overflowed may have drained by now.
@@ -70,6 +71,7 @@ export class ConnectionCount {
     if (this.#hasLossRisen(RISEN_DEVIATIONS - Number(this.#hasBackedOff))) this.#backOff(now)
     else if (this.#mostly((one) => one.queueMs > queuedMs)) this.#shrink(3 / 4)
     else if (now >= this.#pausedUntil && this.#isLimitedByLoss(queuedMs)) this.#grow()
+    if (this.wanted > allowed) this.#change(allowed)
   }
 
   /** Only so many of the wanted connections can be had. */

@@ -107,7 +107,7 @@ export class DataNode {
     const askSelf: AskSelf = (...call) => owner.call('serve', ...call, { name: options.name, address: node.address(), hasSeedRole: true })
     this.#strangers = new Strangers(options.dataDirectory, askSelf, node.log)
     this.#lanes = this.#makeLanes()
-    this.#paths = new LongPaths(node)
+    this.#paths = new LongPaths({ ...node, isNeighbour: (name) => this.sessions.all().some(({ peer }) => peer.neighbours.has(name)) })
     const sessions = (this.sessions = new SwarmSessions(node, this.#lanes, this.#paths))
     this.#fileThreads = new FileThreads({ stallTimeoutMs: options.stallTimeoutMs, now }, options.dataDirectory)
     const trees = new TreeInputs({ ...node, threads: this.#fileThreads, maxFiles: options.maxDirectoryFiles })

@@ -154,7 +154,7 @@ export class ContentMulticast {
     this.#told = { bytesPerSec, nextAt: Infinity }
     // An older origin does not know the call, and any origin may be gone.
     const answer = await host.calls.ask(link, 'swarm.group-pace', { swarmId, bytesPerSec }).catch(() => ({ pauseMs: Infinity }))
-const { pauseMs, isHoldingUp } = Object(answer) as Record<keyof LimitAnswer, unknown>
+    const { pauseMs, isHoldingUp } = Object(answer) as Record<keyof LimitAnswer, unknown>
     this.#told.nextAt = host.now() + Math.min(MAX_TELL_PAUSE_MS, typeof pauseMs === 'number' ? pauseMs : 0)
     // Beside foreign traffic a session keeps half of the link, which its group can bear.
     if (isHoldingUp === true && !this.#isEnded && host.precedence.limitBytesPerSec('down', priority) < Infinity) this.#intake.leave()

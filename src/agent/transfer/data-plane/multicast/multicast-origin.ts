@@ -26,8 +26,8 @@ const MIN_DATAGRAM_BYTES = 512
 
 /** `ReceiverLimits` documents these. */
 export interface LimitAnswer {
-readonly pauseMs: number
-readonly isHoldingUp: boolean
+  readonly pauseMs: number
+  readonly isHoldingUp: boolean
 }
 
 interface Dropped {

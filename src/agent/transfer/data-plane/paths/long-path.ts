@@ -43,6 +43,10 @@ export class LongPath {
     return this.#connections.size === 0 && !this.#isOpening && this.#host.now() - this.#movedAt > IDLE_MS
   }
 
+  get isLossy(): boolean {
+    return this.#count.wanted > 1
+  }
+
   /** The connection for the next run: the one with the fewest bytes under way. */
   next(): Link {
     this.#usedAt = this.#host.now()
@@ -59,12 +63,13 @@ export class LongPath {
     else this.#settle()
   }
 
-  tick(): void {
+  /** Samples the path, and opens or closes connections. It may use `allowed` of them. */
+  tick(allowed: number): void {
     const { link } = this
     const now = this.#host.now()
     if (link.isSending) this.#movedAt = now
     const isUsed = now - this.#usedAt <= IDLE_MS
-    if (!isUsed && this.#count.wanted > 1) this.#count = new ConnectionCount()
+    if (!isUsed && this.isLossy) this.#count = new ConnectionCount()
     const carriers = this.#carriers
     for (const [connection, neededAt] of this.#connections) {
       if (connection.isSending || carriers.includes(connection)) this.#connections.set(connection, now)
@@ -77,7 +82,7 @@ export class LongPath {
     if (sample === undefined) return
     link.window.networkWaitMs = sample.queueMs
     if (this.#isOpening || !isUsed) return
-    this.#count.sampled(sample, now)
+    this.#count.sampled(sample, now, allowed)
     if (this.#isShort) void this.#open()
   }
 

@@ -22,6 +22,7 @@ class End {
   queueMs = 0
   hasBbr = false
   isOlder = false
+  isInSwarm = true
   calls = 0
   sentBytes = 0
   #now = 0
@@ -34,7 +35,13 @@ class End {
       return this.paths.serve(Object(params) as object, link)
     })
     this.paths = new LongPaths(
-      { calls, now: () => this.#now, address: () => node.address, log: (...entry) => void this.logged.push(entry[1]) },
+      {
+        calls,
+        isNeighbour: () => this.isInSwarm,
+        now: () => this.#now,
+        address: () => node.address,
+        log: (...entry) => void this.logged.push(entry[1]),
+      },
       { sendingState: () => this.#state(), ignoresLoss: () => this.hasBbr },
     )
     node.onCall = (...call) => calls.receive(...call)
@@ -159,6 +166,9 @@ test('while a link is held for a slow disk, its parallel connections are not rea
 test('malformed and excessive wishes are declined, and a token admits only its member, as often as agreed', async (t) => {
   const [sender, receiver] = await linked(t)
   const serve = (token: unknown, count: unknown): boolean => receiver.paths.serve({ token, count }, receiver.link)
+  receiver.isInSwarm = false
+  assert.equal(serve(TOKEN, 1), false)
+  receiver.isInSwarm = true
   for (const count of [0, -1, 1.5, '2', undefined, 129]) assert.equal(serve(TOKEN, count), false)
   assert.deepEqual([serve('x', 1), serve(7, 1), serve(TOKEN, 1), serve(TOKEN, 1)], [false, false, true, false])
   const other = await LinksNode.open(t, 'c')

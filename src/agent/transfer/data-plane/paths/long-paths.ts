@@ -16,7 +16,10 @@ import type { NodeParts } from '../node-parts.ts'
 import { LongPath, type PathHost } from './long-path.ts'
 import type { ReadState } from './path-meter.ts'
 
-type LongPathsHost = Pick<NodeParts, 'calls' | 'now' | 'address' | 'log'>
+interface LongPathsHost extends Pick<NodeParts, 'calls' | 'now' | 'address' | 'log'> {
+  /** Whether a peer is this node's neighbour in any swarm. */
+  readonly isNeighbour: (peer: string) => boolean
+}
 
 interface Kernel {
   readonly sendingState: typeof sendingState
@@ -90,7 +93,9 @@ export class LongPaths implements PathHost {
   serve({ token, count }: Unchecked<'swarm.parallel'>, link: Link): boolean {
     if (!isToken(token) || this.#openings.has(token) || typeof count !== 'number' || !Number.isInteger(count) || count < 1) return false
     const agreed = [...this.#openings.values()].reduce((sum, one) => sum + (one.link === link ? one.missing : 0), link.parallel.size)
-    if (agreed + count > 2 * MAX_CONNECTIONS || this.#count + count > MAX_NODE_CONNECTIONS) return false
+    // A link gets no more than remain free, so that later senders get some too.
+    const mostConnections = Math.min(2 * MAX_CONNECTIONS, MAX_NODE_CONNECTIONS - this.#count - count)
+    if (agreed + count > mostConnections || !this.#host.isNeighbour(link.name)) return false
     void this.#expect(token, link, count, undefined)
     this.#dial(token, link, count)
     return true
@@ -136,8 +141,10 @@ export class LongPaths implements PathHost {
 
   /** Samples all paths. A timer calls it while there are any. */
   tick(): void {
+    // One share stays free for the next lossy path, and for the connections that this node receives on.
+    const shares = 1 + [...this.#paths.values()].filter(({ isLossy }) => isLossy).length
     for (const [link, path] of this.#paths) {
-      path.tick()
+      path.tick(Math.ceil(MAX_NODE_CONNECTIONS / shares))
       if (link.isClosed || path.isIdle) this.#paths.delete(link)
     }
     if (this.#paths.size > 0) return
