@@ -408,7 +408,7 @@ export const LOG_CODES = {
   'lanes-failed': {
     level: 'warn',
     meaning:
-      'The extra connections for a large content to or from a peer could not be made, or broke. For a minute one connection is used.',
+      'The extra connections to or from a peer, for a large content or a lossy path, could not be made, or broke. For a minute one connection is used.',
     advice: "If it repeats, check that a firewall lets both machines open several connections to each other's swarm port.",
     page: 'docs/reference/behaviour.md#lanes-on-fast-networks',
   },
