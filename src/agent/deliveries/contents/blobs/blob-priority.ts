@@ -5,7 +5,7 @@ import type { BlobOrder } from './blob-supply.ts'
 
 type Parts = Pick<Node, 'dataPlane' | 'defaultPriority'>
 
-/** A client that waits is one step above the node's option, and so above the preloads that name no priority. */
+/** A client that waits is one step above the node's option, which preloads have by default. There is no step above `high`. */
 export function priorityOf({ preload }: BlobOrder, option: Priority): Priority {
   if (preload !== undefined) return preload.priority ?? option
   return option === 'low' ? 'normal' : 'high'

@@ -44,7 +44,8 @@ const fetchParams = z.object({
   size: z.int().min(0).optional(),
   /** The caller wants the blob's key in place of the blob. */
   isForKey: z.boolean(),
-  preload: z.object({ priority: priority.optional() }).optional(),
+  /** That of a preload. For a client that waits, the member raises the priority once it fetches. */
+  priority: priority.optional(),
 })
 const fetchResult = z.object({ key: hex.optional() })
 

@@ -35,8 +35,8 @@ export class SeedRelay {
 
   /** Has a seed read a blob, and resolves once the cluster can give it. With `isForKey` it gives the blob's key. Errors: as `ask`. */
   async fetch(blob: Omit<FetchParams, 'places'>, route: Route, signal: AbortSignal): Promise<string | undefined> {
-    const { repository, digest, size, isForKey, preload } = blob
-    return (await this.#call(IMAGES_FETCH, { ...routedOf(repository, route), digest, size, isForKey, preload }, digest, signal)).key
+    const { repository, digest, size, isForKey, priority } = blob
+    return (await this.#call(IMAGES_FETCH, { ...routedOf(repository, route), digest, size, isForKey, priority }, digest, signal)).key
   }
 
   /** Tries the seeds in the order that the key gives. */

@@ -72,7 +72,7 @@ export class BlobOrders {
       if (!isPolycastError(error, 'content-not-found')) throw error
       const route = routes.of(blob.repository)
       if (!relay.isNeeded(route)) throw order.failure ?? error
-      await relay.fetch({ ...blob, isForKey: false }, route, signal)
+      await relay.fetch({ ...blob, isForKey: false, priority: blob.preload?.priority }, route, signal)
       return supply.open(order, signal)
     })
   }

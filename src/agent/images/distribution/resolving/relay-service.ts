@@ -73,9 +73,9 @@ export class RelayService {
 
   async #fetch(params: FetchParams): Promise<{ key?: string | undefined }> {
     const { orders, log } = this.#parts
-    const { digest, size, isForKey, preload } = params
+    const { digest, size, isForKey, priority } = params
     const { signal } = this.#closed
-    const request = { repository: this.#routed(params), digest, size, credential: undefined, preload }
+    const request = { repository: this.#routed(params), digest, size, credential: undefined, preload: { priority } }
     if (isForKey) return { key: await (await orders.order(request)).key?.(signal) }
     const blob = unlessRefused(request.repository, await orders.open(request, signal))
     void orCancelled(blob.whole, signal)
