@@ -1,5 +1,5 @@
 /** The base class of container engines, for the commands that set it up and check it. */
-import type { ProxyVariables } from '../core/lib/registry-settings.ts'
+import type { ProxyVariables } from '../core/lib/mirror/registry-settings.ts'
 import type { Draft } from './draft.ts'
 import type { Handover } from './handover/engine-handover.ts'
 import { serviceWords } from './handover/service-files.ts'

@@ -5,7 +5,7 @@
  * turn (its core/remotes/docker/config and hosts.md). So an entry in `_default` does not reach a registry with its own directory, which
  * needs its own entry. The files are read at each pull. The registry itself is asked after all hosts of its file.
  */
-import { ENGINE_HEADER } from '../core/lib/registry-settings.ts'
+import { ENGINE_HEADER } from '../core/lib/mirror/registry-settings.ts'
 import type { Draft } from './draft.ts'
 import { apply, type Edit } from './edit.ts'
 import type { Wish } from './engine.ts'

@@ -5,7 +5,7 @@
  */
 import { readFile } from 'node:fs/promises'
 import { connect } from 'node:net'
-import { MIRROR_PORT, PRIVILEGED_MIRROR_PORT, TUNNEL_REFUSAL } from '../core/lib/mirror-ports.ts'
+import { MIRROR_PORT, PRIVILEGED_MIRROR_PORT, TUNNEL_REFUSAL } from '../core/lib/mirror/mirror-ports.ts'
 import { parseMirror, type Mirror } from './image-names.ts'
 import { EngineFailure } from './setup-failure.ts'
 

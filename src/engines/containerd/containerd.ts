@@ -1,5 +1,5 @@
 /** containerd, as Kubernetes and nerdctl use it. */
-import type { ProxyVariables } from '../../core/lib/registry-settings.ts'
+import type { ProxyVariables } from '../../core/lib/mirror/registry-settings.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
 import { Draft } from '../draft.ts'
 import { type Action, Engine, type Installation, type PullCommand, type Way, type Wish } from '../engine.ts'

@@ -7,7 +7,7 @@
  *    names no other host. So a hosts file that is created here repeats them.
  */
 import { BlockList, isIP } from 'node:net'
-import type { ProxyVariables } from '../../core/lib/registry-settings.ts'
+import type { ProxyVariables } from '../../core/lib/mirror/registry-settings.ts'
 import { asRecord, asStrings } from '../../core/lib/unknown-values.ts'
 import { Draft } from '../draft.ts'
 import { type Action, Engine, type PullCommand, type Way, type Wish, type Installation } from '../engine.ts'

@@ -13,7 +13,7 @@ import {
   type SettingsEngine,
   type SettingsInput,
   type UpstreamSettings,
-} from '../../core/lib/registry-settings.ts'
+} from '../../core/lib/mirror/registry-settings.ts'
 import { asRecord, parseJson } from '../../core/lib/unknown-values.ts'
 import { digestOf } from '../change-record.ts'
 import type { Draft } from '../draft.ts'

@@ -1,5 +1,5 @@
 /** The flags and variables that the files of a service give to its program. They count where that program does not run. */
-import type { ProxyVariables } from '../../core/lib/registry-settings.ts'
+import type { ProxyVariables } from '../../core/lib/mirror/registry-settings.ts'
 import type { Machine } from '../machine.ts'
 
 /** The words of a service's files, without comments and quotes: its unit, its drop-ins, and the usual files of variables. */

@@ -1,5 +1,5 @@
 /** The places that an engine asks for a registry's images, in the form in which the agent takes them. */
-import type { HostSettings, UpstreamSettings } from '../../core/lib/registry-settings.ts'
+import type { HostSettings, UpstreamSettings } from '../../core/lib/mirror/registry-settings.ts'
 import type { Draft } from '../draft.ts'
 import { DOCKER_HUB } from '../image-names.ts'
 

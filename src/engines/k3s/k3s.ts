@@ -3,7 +3,7 @@
  * pkg/agent/containerd/config.go). A registry gets a file of its own if it has endpoints or is in `configs`. All others use that of `*`.
  */
 import { parse } from 'yaml'
-import type { ProxyVariables } from '../../core/lib/registry-settings.ts'
+import type { ProxyVariables } from '../../core/lib/mirror/registry-settings.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
 import type { Draft } from '../draft.ts'
 import { type Action, Engine, type PullCommand, type Way, type Wish, type Installation } from '../engine.ts'

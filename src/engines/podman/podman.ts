@@ -1,5 +1,5 @@
 /** Podman and CRI-O, which read the same files. Both need each registry to be named: there is no entry for all. */
-import type { ProxyVariables } from '../../core/lib/registry-settings.ts'
+import type { ProxyVariables } from '../../core/lib/mirror/registry-settings.ts'
 import { asStrings } from '../../core/lib/unknown-values.ts'
 import type { Draft } from '../draft.ts'
 import { type Action, Engine, type PullCommand, type Way, type Wish, type Installation } from '../engine.ts'

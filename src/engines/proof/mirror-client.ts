@@ -1,8 +1,8 @@
 /** The requests that `polycast image check` itself sends to the mirror. They carry no credential. */
 import { randomUUID } from 'node:crypto'
 import { request, type IncomingHttpHeaders } from 'node:http'
-import type { NotedRequest, NotedRequests } from '../../core/lib/mirror-requests.ts'
-import { ENGINE_HEADER } from '../../core/lib/registry-settings.ts'
+import type { NotedRequest, NotedRequests } from '../../core/lib/mirror/mirror-requests.ts'
+import { ENGINE_HEADER } from '../../core/lib/mirror/registry-settings.ts'
 import { asRecord, errorCode, parseJson } from '../../core/lib/unknown-values.ts'
 import type { Mirror } from '../image-names.ts'
 import { portOf } from '../mirror-address.ts'

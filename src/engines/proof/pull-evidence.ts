@@ -1,5 +1,5 @@
 /** Decides by the mirror's answers whether a pull came through it (docs/specs/12-images.md §8). */
-import type { NotedRequest } from '../../core/lib/mirror-requests.ts'
+import type { NotedRequest } from '../../core/lib/mirror/mirror-requests.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
 import { messageOf, refusalOf, type MirrorAnswer } from './mirror-client.ts'
 

@@ -2,7 +2,7 @@
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { ENGINE_SETTINGS_DIRECTORY, type RegistrySettingsFile } from '../../core/lib/registry-settings.ts'
+import { ENGINE_SETTINGS_DIRECTORY, type RegistrySettingsFile } from '../../core/lib/mirror/registry-settings.ts'
 import { temporaryDirectory } from '../../outputs/testing/sample-source.ts'
 import { Machine } from '../machine.ts'
 import { setUp, type SetupOrder, type SetupReport } from '../setup.ts'

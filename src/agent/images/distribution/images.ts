@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { isLoopback } from '../../base/addresses.ts'
 import type { OrderGuard } from '../../security/access/order-guard.ts'
-import { MIN_BLOB_BYTES } from '../../deliveries/contents/blobs/blob-differences.ts'
+import { MIN_BLOB_BYTES } from '../../deliveries/contents/blobs/differences/blob-differences.ts'
 import type { BlobOrder, BlobSupply, RebuildOutcome } from '../../deliveries/contents/blobs/blob-supply.ts'
 import type { AgentConfig } from '../../operations/config/options.ts'
 import { allowAllButMetadata } from '../../transfer/sources/address-filter.ts'

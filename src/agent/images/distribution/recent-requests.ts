@@ -1,7 +1,7 @@
 /** Remembers the mirror's last requests and their answers. `polycast image check` proves by them that an engine's pull came here. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { NotedRequest, NotedRequests } from '../../../core/lib/mirror-requests.ts'
-import { ENGINE_HEADER } from '../../../core/lib/registry-settings.ts'
+import type { NotedRequest, NotedRequests } from '../../../core/lib/mirror/mirror-requests.ts'
+import { ENGINE_HEADER } from '../../../core/lib/mirror/registry-settings.ts'
 
 /** The oldest request is forgotten beyond this number. */
 const MAX_REQUESTS = 4096

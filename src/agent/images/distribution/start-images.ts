@@ -5,7 +5,7 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { MIRROR_PORT, PRIVILEGED_MIRROR_PORT, TUNNEL_REFUSAL } from '../../../core/lib/mirror-ports.ts'
+import { MIRROR_PORT, PRIVILEGED_MIRROR_PORT, TUNNEL_REFUSAL } from '../../../core/lib/mirror/mirror-ports.ts'
 import { formatAddress, isLoopback, parseListenAddress } from '../../base/addresses.ts'
 import { parseSelector } from '../../cluster/membership/selector.ts'
 import { asPolycastError } from '../../base/errors.ts'

@@ -1,5 +1,5 @@
 /** Options of the mirror of container images. */
-import { ENGINE_SETTINGS_DIRECTORY } from '../../../core/lib/registry-settings.ts'
+import { ENGINE_SETTINGS_DIRECTORY } from '../../../core/lib/mirror/registry-settings.ts'
 
 export const IMAGE_OPTIONS = {
   mirror: {

@@ -5,7 +5,7 @@
  * This module is pure: `load.ts` gathers the file, the variables and the facts of the machine.
  */
 
-import { MIRROR_PORT } from '../../../core/lib/mirror-ports.ts'
+import { MIRROR_PORT } from '../../../core/lib/mirror/mirror-ports.ts'
 import { dirname, join } from 'node:path'
 import { fail } from '../../base/errors.ts'
 import { isHandlerVariable } from '../../cluster/gossip/handlers/handler-call.ts'

@@ -1,6 +1,6 @@
 /** The shapes of the routes that list image pulls and the mirror's requests. */
 import { z } from 'zod'
-import type { NotedRequest, NotedRequests } from '../../../../core/lib/mirror-requests.ts'
+import type { NotedRequest, NotedRequests } from '../../../../core/lib/mirror/mirror-requests.ts'
 import { deliveryInfo } from './schemas.ts'
 import { answer } from '../../../base/named-objects.ts'
 import { optional, text } from '../../../base/api-fields.ts'

@@ -26,7 +26,7 @@ import type { ArrivingBlob, BlobOrder } from './blob-supply.ts'
 import type { KnownContents } from '../known-contents.ts'
 import type { BlobBytes, BlobHold } from './opened-blob.ts'
 import type { ContentPublisher, Sealed } from '../content-publisher.ts'
-import { Rebuilding, type RebuildingParts, type WantedBlob } from './rebuilding.ts'
+import { Rebuilding, type RebuildingParts, type WantedBlob } from './differences/rebuilding.ts'
 import { isOfTheSource } from './resuming-blob.ts'
 import type { TransferResult, Transfers } from '../transfers.ts'
 

@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import test from 'node:test'
 import { fail } from '../../../base/errors.ts'
 import { until } from '../../../base/testing/test-time.ts'
-import { MIN_BLOB_BYTES } from '../../../deliveries/contents/blobs/blob-differences.ts'
+import { MIN_BLOB_BYTES } from '../../../deliveries/contents/blobs/differences/blob-differences.ts'
 import { ImageBed, type ImageNode, type MirrorAnswer } from '../testing/image-bed.ts'
 import { digestOf, OCI_INDEX, OCI_MANIFEST, type MockManifest } from '../testing/mock-registry.ts'
 

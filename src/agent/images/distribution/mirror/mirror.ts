@@ -5,7 +5,7 @@
  * An answer may begin late, while its data is being found, but a body that has begun does not stall. Pushes are refused.
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
-import { ENGINE_HEADER } from '../../../../core/lib/registry-settings.ts'
+import { ENGINE_HEADER } from '../../../../core/lib/mirror/registry-settings.ts'
 import { planAnswer, serveBlob } from '../../../deliveries/contents/blobs/serve-blob.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { within } from '../../../base/waiting.ts'

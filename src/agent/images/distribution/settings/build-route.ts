@@ -1,7 +1,12 @@
 /** Builds the route of a repository from the operator's settings and one engine's (docs/specs/12-images.md §6). */
 import { hash } from 'node:crypto'
 import { dirname, resolve } from 'node:path'
-import type { HostSettings, RegistrySettings, RegistrySettingsFile, UpstreamSettings } from '../../../../core/lib/registry-settings.ts'
+import type {
+  HostSettings,
+  RegistrySettings,
+  RegistrySettingsFile,
+  UpstreamSettings,
+} from '../../../../core/lib/mirror/registry-settings.ts'
 import { isLoopback, parseAddress } from '../../../base/addresses.ts'
 import { explainError } from '../../../base/errno.ts'
 import { fail, type PolycastError } from '../../../base/errors.ts'

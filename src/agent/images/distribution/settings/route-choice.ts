@@ -3,7 +3,7 @@
  * by its own settings, whereas a guess might give it another image.
  */
 import { join } from 'node:path'
-import { ENGINE_SETTINGS_DIRECTORY, SETTINGS_ENGINES, type SettingsEngine } from '../../../../core/lib/registry-settings.ts'
+import { ENGINE_SETTINGS_DIRECTORY, SETTINGS_ENGINES, type SettingsEngine } from '../../../../core/lib/mirror/registry-settings.ts'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import { explainError } from '../../../base/errno.ts'
 import { isPolycastError } from '../../../base/errors.ts'

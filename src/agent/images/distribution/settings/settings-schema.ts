@@ -1,6 +1,6 @@
 /** Checks a file with settings of registries (docs/specs/12-images.md §6). An unknown field is an error: it may be a misspelt `blocked`. */
 import { z } from 'zod'
-import type { RegistrySettingsFile } from '../../../../core/lib/registry-settings.ts'
+import type { RegistrySettingsFile } from '../../../../core/lib/mirror/registry-settings.ts'
 import { isRepositoryName, registryHost } from '../reference.ts'
 
 const path = z.string().min(1).max(4096)

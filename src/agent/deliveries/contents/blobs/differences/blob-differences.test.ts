@@ -4,12 +4,12 @@ import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { gzipSync } from 'node:zlib'
-import { someFiles, tarOf, type TarFile } from '../../../../core/layers/testing/tar-fixture.ts'
-import { Random } from '../../../../core/lib/random.ts'
-import { fail } from '../../../base/errors.ts'
+import { someFiles, tarOf, type TarFile } from '../../../../../core/layers/testing/tar-fixture.ts'
+import { Random } from '../../../../../core/lib/random.ts'
+import { fail } from '../../../../base/errors.ts'
 import { BlobDifferences } from './blob-differences.ts'
 import type { DifferencesParts } from './blob-differences.ts'
-import { differenceParams, joinOlder, splitOlder } from './blob-messages.ts'
+import { differenceParams, joinOlder, splitOlder } from '../blob-messages.ts'
 
 const blob = (last: string): string => `sha256:${last.repeat(64)}`
 

@@ -1,7 +1,7 @@
 /** Compares a blob with older ones by samples of their beginnings. Samples are cached, because the next build meets the same blobs. */
-import { remember } from '../../../base/remember.ts'
-import type { Node } from '../../../cluster/node/node.ts'
-import { likeness, sampleLayer, type LayerSample } from '../../../transfer/layers/layer-sample.ts'
+import { remember } from '../../../../base/remember.ts'
+import type { Node } from '../../../../cluster/node/node.ts'
+import { likeness, sampleLayer, type LayerSample } from '../../../../transfer/layers/layer-sample.ts'
 
 /** A blob of this node. Its samples are kept by digest, because its content gets another id when it becomes whole. */
 interface Sampled {

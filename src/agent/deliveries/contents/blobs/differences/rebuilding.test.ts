@@ -1,14 +1,14 @@
 /** How long a node waits for a difference before it asks for the plain blob, and how it reports a failed rebuild. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { realPlane } from '../../../transfer/data-plane/testing/real-plane.ts'
-import { fail } from '../../../base/errors.ts'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
-import { gate, pass, until } from '../../../base/testing/test-time.ts'
-import type { DifferenceParams } from './blob-messages.ts'
-import type { RebuildOutcome } from './blob-supply.ts'
+import { realPlane } from '../../../../transfer/data-plane/testing/real-plane.ts'
+import { fail } from '../../../../base/errors.ts'
+import { ManualClock } from '../../../../base/testing/manual-clock.ts'
+import { gate, pass, until } from '../../../../base/testing/test-time.ts'
+import type { DifferenceParams } from '../blob-messages.ts'
+import type { RebuildOutcome } from '../blob-supply.ts'
 import { Rebuilding, type RebuildingParts } from './rebuilding.ts'
-import { Transfers } from '../transfers.ts'
+import { Transfers } from '../../transfers.ts'
 
 /** Asks a provider that says that it makes the difference, and never begins. */
 function askSlowProvider(isWhole: boolean): { clock: ManualClock; isWaiting: () => boolean } {

@@ -2,21 +2,21 @@
  * Rebuilds a blob on this node from an older build and a difference, while the blob's transfer runs. Each rebuilt chunk is verified like a
  * chunk from a peer. Chunks that are missing or wrong come from the peers.
  */
-import { pause } from '../../../base/waiting.ts'
-import type { Ticket } from '../../../transfer/data-plane/data-plane.ts'
-import { asPolycastError, fail } from '../../../base/errors.ts'
-import { type ErrorCode } from '../../../base/error-table.ts'
-import { canAffordDifferences, type LayerDifferences } from '../../../transfer/layers/layer-differences.ts'
-import type { Node } from '../../../cluster/node/node.ts'
-import { orCancelled } from '../content-fetcher.ts'
-import type { BlobCalls } from './blob-calls.ts'
+import { pause } from '../../../../base/waiting.ts'
+import type { Ticket } from '../../../../transfer/data-plane/data-plane.ts'
+import { asPolycastError, fail } from '../../../../base/errors.ts'
+import { type ErrorCode } from '../../../../base/error-table.ts'
+import { canAffordDifferences, type LayerDifferences } from '../../../../transfer/layers/layer-differences.ts'
+import type { Node } from '../../../../cluster/node/node.ts'
+import { orCancelled } from '../../content-fetcher.ts'
+import type { BlobCalls } from '../blob-calls.ts'
 import { MIN_BLOB_BYTES, type BlobHere } from './blob-differences.ts'
-import { MAX_OLDER } from './blob-messages.ts'
+import { MAX_OLDER } from '../blob-messages.ts'
 import type { BlobPaces } from './blob-paces.ts'
-import type { BlobPriority } from './blob-priority.ts'
-import type { RebuildOutcome } from './blob-supply.ts'
-import { borrowedPieces, eagerPieces } from '../pieces.ts'
-import type { Transfers } from '../transfers.ts'
+import type { BlobPriority } from '../blob-priority.ts'
+import type { RebuildOutcome } from '../blob-supply.ts'
+import { borrowedPieces, eagerPieces } from '../../pieces.ts'
+import type { Transfers } from '../../transfers.ts'
 
 export interface RebuildingParts extends Pick<Node, 'dataPlane' | 'clock' | 'log'> {
   readonly transfers: Transfers

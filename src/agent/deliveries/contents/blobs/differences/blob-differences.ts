@@ -5,15 +5,15 @@
  * Each difference is a content of its own. It can be fetched while it is being made, even while the newer blob is still arriving. One that
  * grows too long ends early, and the next question about the blob gets another older build or none.
  */
-import type { PublishedContent, Ticket } from '../../../transfer/data-plane/data-plane.ts'
-import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
-import { canAffordDifferences, type LayerDifferences } from '../../../transfer/layers/layer-differences.ts'
+import type { PublishedContent, Ticket } from '../../../../transfer/data-plane/data-plane.ts'
+import { asPolycastError, isPolycastError } from '../../../../base/errors.ts'
+import { canAffordDifferences, type LayerDifferences } from '../../../../transfer/layers/layer-differences.ts'
 import { BlobLikeness } from './blob-likeness.ts'
-import { MAX_OLDER, type DifferenceParams, type DifferenceResult } from './blob-messages.ts'
-import { borrowedPieces, eagerPieces } from '../pieces.ts'
-import { remember } from '../../../base/remember.ts'
-import type { Node } from '../../../cluster/node/node.ts'
-import type { ContentPublisher } from '../content-publisher.ts'
+import { MAX_OLDER, type DifferenceParams, type DifferenceResult } from '../blob-messages.ts'
+import { borrowedPieces, eagerPieces } from '../../pieces.ts'
+import { remember } from '../../../../base/remember.ts'
+import type { Node } from '../../../../cluster/node/node.ts'
+import type { ContentPublisher } from '../../content-publisher.ts'
 
 /** A blob of this node, whole or on its way. */
 export interface BlobHere {
