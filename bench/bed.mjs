@@ -26,6 +26,7 @@ export const STARTED_TOGETHER = 64
 const JOIN_RETRY = '40s'
 const READY_LIMIT_MS = 240_000
 const STOP_LIMIT_MS = 5000
+const INTERRUPTED = 130
 
 // ---- hosts ----------------------------------------------------------------------
 
@@ -49,6 +50,34 @@ export async function onBed(up, parent, measure) {
     bed('down')
     rmSync(directory, { recursive: true, force: true })
   }
+}
+
+/** Like `onBed`, but a failure is returned as `errors`, so that later runs still take place. */
+export async function attemptOnBed(up, parent, measure) {
+  try {
+    return await onBed(up, parent, measure)
+  } catch (error) {
+    // Ctrl-C has ended a command of the testbed, before this process could handle the signal.
+    if (error.signal === 'SIGINT') process.exit(INTERRUPTED)
+    return { errors: [error.message.trim()] }
+  }
+}
+
+/** Makes a folder in memory. The folder and the testbed are removed when this process ends, also by a signal. */
+export function folderUntilExit(name) {
+  const folder = mkdtempSync(`/dev/shm/polycast-${name}-`)
+  // `down` ends all processes on the hosts. It also removes a testbed that was only half made.
+  process.on('exit', () => {
+    bed('down')
+    rmSync(folder, { recursive: true, force: true })
+  })
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(INTERRUPTED))
+  return folder
+}
+
+/** Runs commands of `ip`, `tc` or `bridge` on a host, or on the switch `sw`; gives their output. */
+export function batch(namespace, program, commands) {
+  return execFileSync(program, ['-n', `tb-${prefix}-${namespace}`, '-batch', '-'], { input: `${commands.join('\n')}\n`, encoding: 'utf8' })
 }
 
 /** The address of each host by its name. */
@@ -166,7 +195,7 @@ export function startAgent({
     child.stdout.resume()
   })()
   ready.catch(() => {})
-  return { child, ready }
+  return { host: `h${k}`, child, ready }
 }
 
 /**

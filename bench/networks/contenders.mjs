@@ -42,6 +42,10 @@ function polycastOf(program) {
       await startAgents({ n, addresses, directory, agents: processes, program, flags: ['no-multicast'] })
     }
 
+    signal(host, signal) {
+      this.run.processes.find((agent) => agent.host === host).child.kill(signal)
+    }
+
     send() {
       const { source, limitMs } = this.run
       return this.start(0, 'sender', [process.execPath, program, 'send', source, '--to', 'role=receiver', '--timeout', `${limitMs}ms`])

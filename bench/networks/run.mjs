@@ -2,23 +2,25 @@
  * Measures one delivery on each uneven network, by each contender in turns. Prints a table in Markdown, and a line for each run on standard
  * error. README.md beside this file has the options.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import {
-  bed,
+  attemptOnBed,
   counters,
+  folderUntilExit,
   machineCpu,
   machineShare,
   makeFile,
   median,
-  onBed,
   parseBytes,
   round,
   STARTED_TOGETHER,
   table,
   wrongCopies,
 } from '../bed.mjs'
+import { DELAY_PROGRAMS } from '../delay.mjs'
+import { atLeast, namesIn } from '../flags.mjs'
 import { missingPrograms } from '../peers/peer.mjs'
 import { chartOf } from './chart.mjs'
 import { CONTENDERS, polycastIn } from './contenders.mjs'
@@ -31,28 +33,35 @@ const USAGE = `usage: npm run bench -- networks [--shapes A,B] [--contenders A,B
   contenders: ${Object.keys(CONTENDERS).join(', ')}`
 /** With fewer, a site or a group of receivers would be empty. */
 const MIN_RECEIVERS = 2
-/** A run is given up after this time, plus twice the bound for each receiver. Downloads from the origin take up to one bound for each. */
-const SPARE_MS = 60_000
+/**
+ * A run is given up after this time, plus twice the bound for each receiver. Downloads from the origin take up to one bound for each, and
+ * one connection takes minutes on a long path with loss.
+ */
+const SPARE_MS = 180_000
 /** Pieces of 64 KiB for libtorrent. A piece of its usual size would take a second on a thin uplink. */
 const PIECE_POWER = '16'
-const INTERRUPTED = 130
 
-const { shapes, contenders, n, rounds, size, json, svg } = readOptions()
-const parent = mkdtempSync('/dev/shm/polycast-networks-')
-// `down` ends all processes on the hosts. It also removes a testbed that was only half made.
-process.on('exit', () => {
-  bed('down')
-  rmSync(parent, { recursive: true, force: true })
-})
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(INTERRUPTED))
+const { shapes, contenders, receiverCount, rounds, size, json, svg } = readOptions()
+const parent = folderUntilExit('networks')
 
-const works = shapes.map((shape) => ({ shape, network: networkOf(SHAPES[shape], n), bytes: size ?? SHAPES[shape].megabytes * 1e6 }))
+const works = shapes.map((shape) => ({
+  shape,
+  network: networkOf(SHAPES[shape], receiverCount),
+  bytes: size ?? SHAPES[shape].megabytes * 1e6,
+}))
 const runs = []
 save()
 for (let turn = 1; turn <= rounds; turn++) {
   for (const work of works) {
     for (const [contender, Tool] of contenders) {
-      const run = { shape: work.shape, contender, run: turn, n, f: work.bytes, ...(await attempt(work, Tool)) }
+      const run = {
+        shape: work.shape,
+        contender,
+        run: turn,
+        n: work.network.receivers.length,
+        f: work.bytes,
+        ...(await attempt(work, Tool)),
+      }
       runs.push(run)
       save()
       const outcome = run.errors.length > 0 ? `FAILED: ${run.errors.join('; ')}` : `${Math.max(...Object.values(run.seconds))} s`
@@ -71,7 +80,7 @@ function readOptions() {
         shapes: { type: 'string', default: Object.keys(SHAPES).join(',') },
         contenders: { type: 'string', default: Object.keys(CONTENDERS).join(',') },
         checkout: { type: 'string', multiple: true, default: [] },
-        receivers: { type: 'string', default: '8' },
+        receivers: { type: 'string' },
         runs: { type: 'string', default: '1' },
         size: { type: 'string' },
         json: { type: 'string' },
@@ -81,25 +90,21 @@ function readOptions() {
     const options = {
       shapes: namesIn(SHAPES, values.shapes),
       contenders: contendersOf(values),
-      n: atLeast(MIN_RECEIVERS, Number(values.receivers), '--receivers'),
+      receiverCount: values.receivers === undefined ? undefined : atLeast(MIN_RECEIVERS, Number(values.receivers), '--receivers'),
       rounds: atLeast(1, Number(values.runs), '--runs'),
       size: values.size === undefined ? undefined : atLeast(1, parseBytes(values.size), '--size'),
       json: values.json,
       svg: values.svg,
     }
+    const hasDelay = options.shapes.some((shape) => SHAPES[shape].sites?.tripsMs !== undefined)
+    const missing = [...options.contenders.values(), { needs: hasDelay ? DELAY_PROGRAMS : [] }].flatMap((tool) => missingPrograms(tool))
+    if (missing.length > 0) throw new Error(`not installed or not built: ${missing.join(', ')}`)
     if (process.getuid() !== 0) throw new Error('the testbed needs root')
     return options
   } catch (error) {
     process.stderr.write(`NOT MEASURED: ${error.message}\n${USAGE}\n`)
     return process.exit(2)
   }
-}
-
-function namesIn(known, list) {
-  const names = [...new Set(list.split(','))]
-  const unknown = names.find((name) => !Object.hasOwn(known, name))
-  if (unknown !== undefined) throw new Error(`"${unknown}" is not known`)
-  return names
 }
 
 function contendersOf(values) {
@@ -109,45 +114,36 @@ function contendersOf(values) {
     if (name === undefined || chosen.has(name)) throw new Error(`--checkout ${checkout}: give NAME=DIR, with a name of its own`)
     chosen.set(name, polycastIn(directory))
   }
-  const missing = [...chosen.values()].flatMap((Tool) => missingPrograms(Tool))
-  if (missing.length > 0) throw new Error(`not installed or not built: ${missing.join(', ')}`)
   return chosen
 }
 
-function atLeast(least, value, flag) {
-  if (!Number.isInteger(value) || value < least) throw new Error(`${flag} must be a whole number of at least ${least}`)
-  return value
-}
-
-/** One run on a new testbed. A failure becomes the run's error, so that the other runs still take place. */
-async function attempt(work, Tool) {
-  const up = [String(n), '--rate', 'none', ...(n > STARTED_TOGETHER ? ['--no-arp'] : [])]
-  try {
-    return await onBed(up, parent, (place) => measure(work, Tool, place))
-  } catch (error) {
-    // Ctrl-C has ended a command of the testbed, before this process could handle the signal.
-    if (error.signal === 'SIGINT') process.exit(INTERRUPTED)
-    return { errors: [error.message.trim()] }
-  }
+/** One run on a new testbed. */
+function attempt(work, Tool) {
+  const { receivers, bufferMs, lossPercent } = work.network
+  const up = [receivers.length, '--rate', 'none', '--buffer', bufferMs, '--loss', lossPercent].map(String)
+  if (receivers.length > STARTED_TOGETHER) up.push('--no-arp')
+  return attemptOnBed(up, parent, (place) => measure(work, Tool, place))
 }
 
 async function measure({ network, bytes }, Tool, { directory, processes }) {
-  const { receivers, links, change, sites, groups } = network
+  const { receivers, awaited, links, change, freezes, groups } = network
+  const n = receivers.length
   setLinks(links)
-  const addresses = makeSites(sites)
+  const addresses = await makeSites(network, { directory, processes })
   const source = makeFile(join(directory, 'payload.bin'), bytes)
-  const limitMs = Math.ceil(SPARE_MS + 2 * n * boundOf(network, receivers, bytes) * 1000)
+  const limitMs = Math.ceil(SPARE_MS + 2 * n * boundOf(network, awaited, bytes) * 1000)
   const peer = new Tool({
-    ...{ n, receivers, addresses, directory, processes, source, limitMs, piecePower: PIECE_POWER },
+    ...{ n, receivers, awaited, addresses, directory, processes, source, limitMs, piecePower: PIECE_POWER },
     // A plain download hashes nothing. Its copy is compared after the time has ended.
     hashCommand: 'true',
   })
-  let timer
+  const timers = []
   try {
     await peer.prepare()
     const before = { sent: counters().h0.tx, machine: machineCpu() }
     const delivery = peer.deliver()
-    if (change !== undefined) timer = setTimeout(() => setLinks(change.links, links), change.afterSec * 1000)
+    if (change !== undefined) timers.push(setTimeout(() => setLinks(change.links, links), change.afterSec * 1000))
+    for (const { host, afterSec } of freezes) timers.push(setTimeout(() => peer.signal(host, 'SIGSTOP'), afterSec * 1000))
     const { times, errors } = await delivery
     const after = { sent: counters().h0.tx, machine: machineCpu() }
     await peer.end()
@@ -161,7 +157,7 @@ async function measure({ network, bytes }, Tool, { directory, processes }) {
       errors: [...new Set(errors)],
     }
   } finally {
-    clearTimeout(timer)
+    for (const timer of timers) clearTimeout(timer)
     await peer.end()
   }
 }
@@ -207,7 +203,7 @@ function chart() {
       ratios: names.map((contender) => medianOf(shape, contender, (run) => run.groups[name].ratio).value),
     })),
   )
-  return chartOf(`Time until the last of ${n} receivers has the file; shorter is better`, names, rows)
+  return chartOf('Time until the last receiver has the file; shorter is better', names, rows)
 }
 
 function cellOf(shape, contender, figure) {

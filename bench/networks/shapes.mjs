@@ -1,24 +1,28 @@
 /** The uneven networks of this bench, and the least time that their links allow. Rates are in Mbit/s. */
 
 /** The share of a link's rate that is TCP's payload: 1448 bytes of 1514. */
-const PAYLOAD = 0.956
-/** The pattern of links repeats after this many receivers. */
-const PERIOD = 8
+export const PAYLOAD = 0.956
 const STRAGGLER = [3]
 const THIN = [2, 5, 7]
 const OLD = [1, 3, 5, 7]
 
 /**
- * A shape has these fields. A place is a receiver's number in the pattern, 1 to 8.
+ * A shape has these fields. A place is a receiver's number in the pattern, from 1 to `receiverCount`.
  *
  * - `title`: its label in the chart.
  * - `megabytes`: the file's size.
+ * - `receiverCount`: the number of receivers. If a run has more, the pattern repeats.
  * - `rate`: every link in both directions, unless another field changes it.
  * - `up`: the uplink of every receiver.
  * - `originPerReceiver`: the origin's link, for each receiver.
+ * - `bufferMs`: the buffer of each port of the switch, and of each site's link.
+ * - `lossPercent`: the packets that are dropped at random on the way to each host.
  * - `except`: the receivers at `places` have this `down` or `up`. With `afterSec`, their uplinks change only that long into the delivery.
- * - `sites`: the receivers are dealt in order to `count` sites, each behind one link of `rate`. The origin is outside all of them.
+ *   `freezeAfterSec` has, for each place, the time at which its programs stop running.
+ * - `sites`: the receivers are dealt in order to `count` sites, each behind one link of `rate`, if given.
+ *   The origin is outside all of them. `tripsMs` has each site's round trip to it.
  * - `counted`: the groups whose last receiver is timed, by name. `usual` are the receivers outside `except`. By default all count.
+ * - `awaited`: with `usual`, the run does not wait for the receivers of `except`.
  */
 export const SHAPES = {
   even: { title: 'equal links', megabytes: 32, rate: 20 },
@@ -41,27 +45,76 @@ export const SHAPES = {
   },
   'sites-without-tags': { title: 'two sites behind slow links', megabytes: 16, rate: 40, sites: { count: 2, rate: 10 } },
   'busy-uplinks': { title: 'uplinks that become busy', megabytes: 32, rate: 20, except: { places: THIN, up: 2, afterSec: 4 } },
+  'one-slow-among-many': {
+    title: 'one slow among many',
+    megabytes: 8,
+    receiverCount: 32,
+    rate: 3,
+    except: { places: [7], down: 0.3, up: 0.3 },
+    counted: { other: 'usual' },
+    awaited: 'usual',
+  },
+  'three-freeze': {
+    title: 'three machines freeze',
+    megabytes: 32,
+    rate: 20,
+    except: { places: [2, 5, 7], freezeAfterSec: [4, 7, 10] },
+    counted: { other: 'usual' },
+    awaited: 'usual',
+  },
+  'far-apart': {
+    title: 'machines far apart',
+    megabytes: 64,
+    rate: 30,
+    bufferMs: 100,
+    sites: { count: 8, tripsMs: [20, 40, 60, 80, 100, 120, 140, 160] },
+  },
+  'three-regions': {
+    title: 'three regions',
+    megabytes: 100,
+    receiverCount: 9,
+    rate: 100,
+    bufferMs: 60,
+    sites: { count: 3, rate: 50, tripsMs: [10, 80, 160] },
+  },
+  'long-and-lossy': {
+    title: 'a long path with loss',
+    megabytes: 50,
+    receiverCount: 1,
+    rate: 50,
+    bufferMs: 80,
+    lossPercent: 0.3,
+    sites: { count: 1, tripsMs: [80] },
+  },
 }
 
 /**
- * A shape with `n` receivers. `links` has the `host`, `down` and `up` of the origin and then of each receiver. `change`, if there is one,
- * has the `links` that hold from `afterSec` on. `sites` have a `rate` and their `hosts`; `groups` have a `name` and their `hosts`.
+ * A shape with `n` receivers, or with its own number. `links` has the `host`, `down` and `up` of the origin and then of each receiver.
+ * `change`, if there is one, has the `links` that hold from `afterSec` on. `freezes` have a `host` and `afterSec`. `sites` have a `rate`,
+ * a `tripMs` and their `hosts`; `groups` have a `name` and their `hosts`.
  */
-export function networkOf({ rate, up = rate, originPerReceiver, except, sites, counted = { all: 'all' } }, n) {
-  const { places = [], afterSec, ...exceptRates } = except ?? {}
-  const receivers = Array.from({ length: n }, (_, i) => `h${i + 1}`)
-  const excepted = receivers.filter((_, i) => places.includes((i % PERIOD) + 1))
+export function networkOf(shape, n) {
+  const { rate, up = rate, originPerReceiver, except, sites } = shape
+  const { receiverCount = 8, bufferMs = 20, lossPercent = 0, counted = { all: 'all' }, awaited = 'all' } = shape
+  const { places = [], afterSec, freezeAfterSec, ...exceptRates } = except ?? {}
+  const receivers = Array.from({ length: n ?? receiverCount }, (_, i) => `h${i + 1}`)
+  const excepted = receivers.filter((_, i) => places.includes((i % receiverCount) + 1))
   const kinds = { all: receivers, except: excepted, usual: receivers.filter((host) => !excepted.includes(host)) }
-  const originRate = originPerReceiver === undefined ? rate : originPerReceiver * n
+  const originRate = originPerReceiver === undefined ? rate : originPerReceiver * receivers.length
   const usual = [{ host: 'h0', down: originRate, up: originRate }, ...receivers.map((host) => ({ host, down: rate, up }))]
   const uneven = usual.map((link) => (excepted.includes(link.host) ? { ...link, ...exceptRates } : link))
   return {
     receivers,
+    awaited: kinds[awaited],
+    bufferMs,
+    lossPercent,
+    freezes: freezeAfterSec === undefined ? [] : excepted.map((host, i) => ({ host, afterSec: freezeAfterSec[i % places.length] })),
     links: afterSec === undefined ? uneven : usual,
     change: afterSec === undefined ? undefined : { afterSec, links: uneven },
     sites: Array.from({ length: sites?.count ?? 0 }, (_, site) => ({
-      rate: sites.rate,
-      hosts: receivers.filter((_host, i) => Math.floor((i * sites.count) / n) === site),
+      rate: sites.rate ?? Infinity,
+      tripMs: sites.tripsMs?.[site],
+      hosts: receivers.filter((_host, i) => Math.floor((i * sites.count) / receivers.length) === site),
     })),
     groups: Object.entries(counted).map(([name, kind]) => ({ name, hosts: kinds[kind] })),
   }

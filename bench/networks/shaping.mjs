@@ -1,10 +1,10 @@
 /** Gives the testbed the links and the sites of a network (`shapes.mjs`). */
-import { execFileSync } from 'node:child_process'
-import { addressesOfHosts, bed, prefix } from '../bed.mjs'
+import { addressesOfHosts, batch, bed } from '../bed.mjs'
+import { delayPort } from '../delay.mjs'
 
-/** A site's link is shaped like a slow port of the testbed's switch. */
+/** A site's link is shaped like a port of the testbed's switch. */
 const BURST_MS = 5
-const QUEUE_BYTES = 128 * 1024
+const MIN_QUEUE_BYTES = 128 * 1024
 
 /** Sets the links that differ from the `present` ones, or all of them. */
 export function setLinks(links, present = []) {
@@ -14,11 +14,11 @@ export function setLinks(links, present = []) {
 
 /**
  * Moves the hosts of each site to a switch of their own, which has one link to the origin's switch. A site also gets its own /24, as a real
- * one has. Gives the address of every host by its name.
+ * one has. Gives the address of every host by its name. `place` comes from `onBed`.
  */
-export function makeSites(sites) {
+export async function makeSites({ sites, bufferMs }, place) {
   const addresses = addressesOfHosts()
-  for (const [i, { rate, hosts }] of sites.entries()) {
+  for (const [i, { rate, tripMs, hosts }] of sites.entries()) {
     const [bridge, inner, outer] = [`site${i}`, `from-site${i}`, `to-site${i}`]
     batch('sw', 'ip', [
       `link add name ${bridge} up type bridge mcast_snooping 0 forward_delay 0`,
@@ -26,16 +26,16 @@ export function makeSites(sites) {
       `link set ${outer} master br0 up`,
       ...[inner, ...hosts].map((port) => `link set ${port} master ${bridge} up`),
     ])
-    const shaper = `tbf rate ${rate}mbit burst ${(rate * 1000 * BURST_MS) / 8} limit ${QUEUE_BYTES}`
-    batch('sw', 'tc', [`qdisc add dev ${inner} root ${shaper}`, `qdisc add dev ${outer} root ${shaper}`])
+    if (rate !== Infinity) {
+      const bytesIn = (ms) => (rate * 1000 * ms) / 8
+      const shaper = `tbf rate ${rate}mbit burst ${bytesIn(BURST_MS)} limit ${Math.max(MIN_QUEUE_BYTES, bytesIn(bufferMs))}`
+      batch('sw', 'tc', [`qdisc add dev ${inner} root ${shaper}`, `qdisc add dev ${outer} root ${shaper}`])
+    }
+    if (tripMs !== undefined) await delayPort(outer, tripMs, place)
     for (const [j, host] of hosts.entries()) {
       addresses.set(host, `10.77.${i + 1}.${j + 1}`)
       batch(host, 'ip', ['addr flush dev eth0', `addr add ${addresses.get(host)}/16 brd + dev eth0`])
     }
   }
   return addresses
-}
-
-function batch(namespace, program, commands) {
-  execFileSync(program, ['-n', `tb-${prefix}-${namespace}`, '-batch', '-'], { input: `${commands.join('\n')}\n` })
 }

@@ -22,6 +22,7 @@ export function missingPrograms({ needs }) {
 /**
  * One run of a tool. `run` has `n`, the names of the `receivers`, `addresses` by host, a `directory`, the `source` file, `bitsPerSec`,
  * `mtu`, `limitMs`, and the `hashCommand` with which a receiver hashes its copy. BitTorrent takes pieces of 2^`piecePower` bytes, if given.
+ * With `awaited`, the run waits only for these receivers.
  */
 export class Peer {
   children = []
@@ -60,14 +61,15 @@ export class Peer {
     return join(this.run.directory, host)
   }
 
-  /** Gives the seconds of each receiver that has the file, and an error for each of the others. */
+  /** Gives the seconds of each awaited receiver that has the file, and an error for each of the others. */
   async deliver() {
+    const { receivers, awaited = receivers } = this.run
     for (const one of this.children) one.cpuBefore = cpuOfProgram(one)
     const begunAtMs = Date.now()
     const sender = this.send()
     let senderEndedAtMs
     sender?.ended.then(() => (senderEndedAtMs = Date.now()))
-    const missing = () => this.run.receivers.filter((host) => !existsSync(this.done(host)))
+    const missing = () => awaited.filter((host) => !existsSync(this.done(host)))
     for (;;) {
       const overdueMs = Date.now() - begunAtMs - this.run.limitMs
       // A sender that has ended has given up on the receivers that are left. The others may still be hashing.
@@ -76,8 +78,8 @@ export class Peer {
       await new Promise((done) => setTimeout(done, POLL_MS))
     }
     const late = missing()
-    const there = this.run.receivers.filter((host) => !late.includes(host))
-    if (late.length === 0) await before(KILL_AFTER_MS, sender?.ended)
+    const there = awaited.filter((host) => !late.includes(host))
+    if (there.length === receivers.length) await before(KILL_AFTER_MS, sender?.ended)
     return {
       times: new Map(there.map((host) => [host, (statSync(this.done(host)).ctimeMs - begunAtMs) / 1000])),
       errors: late.map(() => (senderEndedAtMs === undefined ? 'timeout' : 'given up by the sender')),
@@ -98,6 +100,11 @@ export class Peer {
     const pids = this.children.filter(({ role }) => role === 'receiver').flatMap(({ child }) => processesOfGroup(child.pid))
     const peaks = pids.map((pid) => memoryOf(pid))
     return { rss: Math.max(0, ...peaks.map(({ rss }) => rss)), anon: Math.max(0, ...peaks.map(({ anon }) => anon)) }
+  }
+
+  /** Sends a signal to the tool's programs on a host. */
+  signal(host, signal) {
+    for (const { k, child } of this.children) if (`h${k}` === host) signalGroup(child, signal)
   }
 
   async end() {
