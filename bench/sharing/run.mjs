@@ -1,0 +1,66 @@
+/**
+ * Measures how a delivery shares its links with a service and with another delivery. Prints a table in Markdown, and a line for each run on
+ * standard error. README.md beside this file has the method.
+ */
+import { parseArgs } from 'node:util'
+import {
+  addressesOfHosts,
+  attemptOnBed,
+  cli,
+  folderUntilExit,
+  machineCpu,
+  machineShare,
+  round,
+  spread,
+  startAgents,
+  table,
+} from '../bed.mjs'
+import { atLeast, namesIn } from '../flags.mjs'
+import { missingPrograms } from '../peers/peer.mjs'
+import { LINK_MBIT, RECEIVERS, SITUATIONS } from './situations.mjs'
+
+const USAGE = `usage: npm run bench -- sharing [--situations A,B] [--runs R]
+  situations: ${Object.keys(SITUATIONS).join(', ')}`
+const UP = [String(RECEIVERS), '--rate', `${LINK_MBIT}mbit`, '--buffer', '50']
+
+const { situations, rounds } = readOptions()
+const parent = folderUntilExit('sharing')
+const runs = new Map(situations.map((situation) => [situation, []]))
+for (let turn = 1; turn <= rounds; turn++) {
+  for (const situation of situations) {
+    const { figures, errors } = await attemptOnBed(UP, parent, (place) => measure(situation, place))
+    if (errors === undefined) runs.get(situation).push(figures)
+    else process.exitCode = 1
+    const outcome =
+      errors?.map((error) => `FAILED: ${error}`) ?? Object.entries(figures).map(([label, value]) => `${label}: ${round(value)}`)
+    process.stderr.write(`run ${turn} of ${rounds}, ${situation}: ${outcome.join('; ')}\n`)
+  }
+}
+const rows = [...runs].flatMap(([situation, good]) =>
+  Object.keys(good[0] ?? {}).map((label) => [situation, good.length, label, spread(good, label)]),
+)
+process.stdout.write(table(['situation', 'runs', 'figure', 'median (range)'], rows))
+
+function readOptions() {
+  try {
+    const { values } = parseArgs({
+      options: { situations: { type: 'string', default: Object.keys(SITUATIONS).join(',') }, runs: { type: 'string', default: '1' } },
+    })
+    const options = { situations: namesIn(SITUATIONS, values.situations), rounds: atLeast(1, Number(values.runs), '--runs') }
+    const missing = missingPrograms({ needs: [cli, 'nginx', 'curl', 'ping'] })
+    if (missing.length > 0) throw new Error(`not installed or not built: ${missing.join(', ')}`)
+    if (process.getuid() !== 0) throw new Error('the testbed needs root')
+    return options
+  } catch (error) {
+    process.stderr.write(`NOT MEASURED: ${error.message}\n${USAGE}\n`)
+    return process.exit(2)
+  }
+}
+
+async function measure(situation, { directory, processes }) {
+  const addresses = addressesOfHosts()
+  await startAgents({ n: RECEIVERS, addresses, directory, agents: processes, flags: ['no-multicast'] })
+  const before = machineCpu()
+  const figures = await SITUATIONS[situation]({ addresses, directory, processes })
+  return { figures: { ...figures, 'CPU in use': machineShare(before, machineCpu()) } }
+}
