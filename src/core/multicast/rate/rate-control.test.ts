@@ -414,3 +414,14 @@ test('a queue on the way to one of several does not end the start, nor for ever 
   assert.ok(startOf(3, 200) < 20_000_000, 'most of them')
   assert.ok(startOf(1, 2000) <= startOf(1, 500), 'one of four that loses nothing: the start ends in the end')
 })
+
+test("beside a flow that fills only one receiver's port, fair does not yield without end", () => {
+  const rate = new SessionRate({ initialBytesPerSec: 2 * MB, mostBytesPerSec: 2 * MB }, 0)
+  for (let now = 100; now < 30_000; now += 100) {
+    const receivedBytesPerSec = rate.rateBytesPerSec
+    rate.sent(receivedBytesPerSec / 10, now)
+    const clean = { receivedBytesPerSec, receivedPackets: 100, lostPackets: 0, lossBursts: 0, overrunPackets: 0, rttMs: 1 }
+    for (const receiver of [0, 1, 2]) rate.report({ ...clean, receiver, queueMs: receiver === 2 ? 40 : 0 }, now)
+  }
+  assert.ok(rate.status().isCompetitive && rate.rateBytesPerSec > MB, `${rate.rateBytesPerSec} bytes/s`)
+})
