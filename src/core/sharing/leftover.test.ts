@@ -60,7 +60,8 @@ test('a small higher transfer leaves most of the link to the lower one', () => {
   const leftover = new Leftover()
   run(leftover, 10, 0)
   leftover.expect(50_000)
-  assert.ok(leftover.bytesPerSec > 0.75 * LINK)
+  assert.ok(leftover.bytesPerSec > 0.95 * LINK)
+  assert.ok(run(leftover, 60, 0.01).lower > 0.85)
 })
 
 test('while earlier data of the lower transfer still fills the link, the higher one keeps its room', () => {

@@ -13,8 +13,9 @@ const MIN_TRICKLE_BYTES_PER_SEC = 32 * 1024
 /** The shares that are remembered after a second: of the capacity, and of the recent rates. */
 const CAPACITY_KEPT = 0.98
 const RATE_KEPT = 0.5
-/** The share of the capacity that stays free. */
+/** The share of the capacity that stays free, or this multiple of the need if that is less. */
 const MARGIN_SHARE = 0.2
+const MARGIN_NEEDS = 2
 /** A probe offers a multiple of the spare rate. It goes on for as long as it finds more. */
 const PROBE = { everyMs: 5000, forMs: 500, gain: 2 } as const
 
@@ -38,7 +39,8 @@ export class Leftover {
   /** Infinity while the higher priorities need next to nothing. */
   get bytesPerSec(): number {
     if (this.#need <= TRICKLE_SHARE * this.#trickle) return Infinity
-    return Math.max(this.#trickle, this.#probe, (1 - MARGIN_SHARE) * this.#capacity - this.#need)
+    const margin = Math.min(MARGIN_SHARE * this.#capacity, MARGIN_NEEDS * this.#need)
+    return Math.max(this.#trickle, this.#probe, this.#capacity - margin - this.#need)
   }
 
   /** A higher transfer begins, which could use up to this rate. It gets its room before its first byte, so that the queues drain. */

@@ -143,7 +143,7 @@ export const SWARM_OPTIONS = {
     min: 16_384,
     zeroIsNone: true,
     summary: 'maximum bytes per second sent to peers; 0 is no limit',
-    doc: 'The most that this node sends to all its peers together, in bytes per second, or in bits with a unit such as 50mbit. A limit makes room for other traffic of the machine; a low one makes the node a poor relay, and the others take over its part. 0 or off is no limit. A timetable such as "08:00,10MB 18:00,off Sat-08:00,off" changes the limit by the local time, also for running transfers. Each entry holds until the next, and one without a weekday applies to every day.',
+    doc: 'The most that this node sends to all its peers together, in bytes per second, or in bits with a unit such as 50mbit. A limit makes room for other traffic of the machine; a low one makes the node a poor relay, and the others take over its part. 0 or off is no limit. A timetable such as "08:00,10MB 18:00,off Sat-08:00,off Sun-08:00,off" changes the limit by the local time, also for running transfers. Each entry holds until the next, and one without a weekday applies to every day. Of a pair UPLOAD:DOWNLOAD this option takes only the first rate, so give the same text to download-rate.',
   },
   downloadRateBytesPerSec: {
     key: 'download-rate',
@@ -153,7 +153,7 @@ export const SWARM_OPTIONS = {
     min: 16_384,
     zeroIsNone: true,
     summary: 'maximum bytes per second received from peers and sources; 0 is no limit',
-    doc: 'The most that this node receives from all peers and sources together, in bytes per second, or in bits with a unit such as 50mbit. 0 or off is no limit. It takes a timetable, as upload-rate does.',
+    doc: 'The most that this node receives from all peers and sources together, in bytes per second, or in bits with a unit such as 50mbit. 0 or off is no limit. It takes a timetable, as upload-rate does, and of a pair UPLOAD:DOWNLOAD the second rate.',
   },
   offsiteRateBytesPerSec: {
     key: 'offsite-rate',

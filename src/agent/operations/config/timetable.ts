@@ -64,7 +64,7 @@ export function formatTimedRate(rate: TimedRate): string {
 
 function parseEntry(entry: string, minBytesPerSec: number): Timetable['slots'] | string {
   const match = /^(?:(\S+)-)?(\d\d?):(\d\d) ?,([^,]*)$/.exec(entry)
-  if (match === null) return 'write HH:MM,RATE or WEEKDAY-HH:MM,RATE, as in "08:00,10MB Sat-00:00,off"'
+  if (match === null) return 'write HH:MM,RATE or WEEKDAY-HH:MM,RATE, as in "Mon-08:00,10MB Fri-18:00,off"'
   const [weekday, hour, minute] = [match[1]?.toLowerCase(), Number(match[2]), Number(match[3])]
   const days = WEEKDAYS.flatMap((name, day) => ([undefined, name, name.slice(0, 3)].includes(weekday) ? [day] : []))
   if (days.length === 0) return `${match[1]} is not a weekday: write a single day, such as Mon or Monday`

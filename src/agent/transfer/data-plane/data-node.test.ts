@@ -122,3 +122,18 @@ test('a start that finds its port taken gives the data directory free again', as
   await node.close()
   await assert.rejects(node.contents.contents(), { code: 'shutting-down' })
 })
+
+test('a holder serves at the priority of a node that fetches without an order', async (t) => {
+  const [holder, receiver] = await Promise.all([openNode(t, 'holder', { uploadRateBytesPerSec: 1024 }), openNode(t, 'receiver')])
+  const path = join(holder.directory, 'file')
+  await writeFile(path, randomBytes(2_000_000))
+  const swarmId = (await holder.node.publishing.publish({ path }, {}, () => undefined))!.contentId
+  const abort = new AbortController()
+  const ended = Promise.allSettled([
+    receiver.node.sessions.prioritise(swarmId, 'low', abort.signal),
+    fetch(receiver, { swarmId, trackers: [holder.address], name: 'file' }, abort.signal),
+  ])
+  await until(() => holder.node.sessions.get(swarmId)?.priority === 'low')
+  abort.abort()
+  await ended
+})

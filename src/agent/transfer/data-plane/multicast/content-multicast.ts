@@ -147,7 +147,7 @@ export class ContentMulticast {
 
   /** Tells the origin how much this node can spare for the session, while that is limited. */
   async tellLimit(): Promise<void> {
-    const { host, peers, swarmId, priority } = this.#session
+    const { host, peers, swarmId } = this.#session
     const { link } = peers.contact
     const bytesPerSec = this.#intake.isActive ? spareBytesPerSec(this.#session, 'down') : Infinity
     if (link === undefined || host.now() < this.#told.nextAt || Math.min(bytesPerSec, this.#told.bytesPerSec) === Infinity) return
@@ -156,8 +156,7 @@ export class ContentMulticast {
     const answer = await host.calls.ask(link, 'swarm.group-pace', { swarmId, bytesPerSec }).catch(() => ({ pauseMs: Infinity }))
     const { pauseMs, isHoldingUp } = Object(answer) as Record<keyof LimitAnswer, unknown>
     this.#told.nextAt = host.now() + Math.min(MAX_TELL_PAUSE_MS, typeof pauseMs === 'number' ? pauseMs : 0)
-    // Beside foreign traffic a session keeps half of the link, which its group can bear.
-    if (isHoldingUp === true && !this.#isEnded && host.precedence.limitBytesPerSec('down', priority) < Infinity) this.#intake.leave()
+    if (isHoldingUp === true && !this.#isEnded) this.#intake.leave()
   }
 
   /** Answers `tellLimit`. Anything but a number is no limit, as JSON's null for Infinity is. */

@@ -201,16 +201,20 @@ export function originHostOf(
     },
     /** The most that may be sent of the content now, all sessions together; Infinity for no limit. */
     uploadBytesPerSec: () => session.uploadBytesPerSec,
-    spareBytesPerSec: () => spareBytesPerSec(session, 'up'),
+    spareBytesPerSec: () => spareBytesPerSec(session, 'up', settings.mode !== 'fixed'),
     isLow: () => session.priority === 'low',
     isYielding: () => session.yielding !== undefined,
   }
 }
 
-/** The rate that higher priorities and foreign traffic leave to a content on this node's link; Infinity for no limit. */
-export function spareBytesPerSec({ host, priority }: MulticastSession, direction: 'up' | 'down'): number {
+/**
+ * The rate that other traffic leaves to a content on this node's link; Infinity for no limit. Foreign traffic counts only for the priority
+ * low, or with `isSharing`. A sender needs that, because TCP keeps too few packets in its own interface to compete there.
+ */
+export function spareBytesPerSec({ host, priority }: MulticastSession, direction: 'up' | 'down', isSharing = false): number {
   if (priority === undefined) return Infinity
-  return Math.min(host.precedence.limitBytesPerSec(direction, priority), host.sharing.limitBytesPerSec(direction, priority))
+  const besideForeign = isSharing || priority === 'low' ? host.sharing.limitBytesPerSec(direction, priority) : Infinity
+  return Math.min(host.precedence.limitBytesPerSec(direction, priority), besideForeign)
 }
 
 /** Whether `offsite-rate` covers a receiver. It is left to the swarm, because a session has one rate for all. */

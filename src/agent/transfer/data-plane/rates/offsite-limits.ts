@@ -46,6 +46,7 @@ export class OffsiteLimits {
 
   /** A source has no zone. So it is at this site only if it is on this machine or in its subnet. */
   async isSourceHere(url: string): Promise<boolean> {
+    if (!URL.canParse(url)) return false
     const { name, address } = this.#host.self()
     const subnet = siteOf(this.#host.placeOf(name)?.outbound?.lanAddress ?? address, '')
     // A name that only a proxy can resolve is elsewhere.

@@ -18,7 +18,11 @@ export interface PriorityHost<Link> {
   changed(): void
 }
 
+/** A node that has not met this one after so many calls is not going to. */
+const MAX_REPEATS = 20
+
 interface Exchange {
+  repeats: number
   told?: { readonly priority: Priority | undefined }
   heard?: { readonly priority: Priority | undefined }
 }
@@ -43,20 +47,27 @@ export class SessionPriority<Link> {
   }
 
   met(link: Link): void {
-    const exchange = {}
+    const exchange = { repeats: 0 }
     this.#neighbours.set(link, exchange)
     this.#tell([[link, exchange]])
   }
 
-  /** Only a neighbour has a say. A word that is no priority counts as none. */
-  heard(link: Link, word: unknown): void {
+  /** Returns false for a node that is no neighbour, which has no say. A word that is no priority counts as none. */
+  heard(link: Link, word: unknown): boolean {
     const exchange = this.#neighbours.get(link)
-    if (exchange === undefined) return
+    if (exchange === undefined) return false
     // A neighbour says normal also if its user has chosen nothing. That must not overrule an operator who has made this node low.
     const priority = word === 'normal' && this.#host.usual() === 'low' ? 'low' : PRIORITIES.find((one) => one === word)
     exchange.heard = { priority }
     this.#tell([[link, exchange]])
     if (priority !== this.#last) this.update()
+    return true
+  }
+
+  /** Tells a neighbour again that did not know this node as its neighbour yet. */
+  repeat(link: Link): void {
+    const exchange = this.#neighbours.get(link)
+    if (exchange?.told !== undefined && exchange.repeats++ < MAX_REPEATS) this.#host.tell(link, exchange.told.priority)
   }
 
   forget(link: Link): void {

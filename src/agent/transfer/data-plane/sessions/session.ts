@@ -64,6 +64,8 @@ const IDLE_MS = 60_000
 const GIVEN_UP_MS = 1000
 /** A session counts as sending for this long after a run. */
 const SENDING_MS = 1000
+/** The pause before a neighbour that has not met this node yet is told its priority again. */
+const REPEAT_PRIORITY_MS = 50
 /** A slow link gets a longer run in parts, so that its peer sees progress and relays sooner. */
 const MIN_PART_BYTES = 128 * 1024
 /** A content that is held back goes in small parts, so that each of its peers still gets some in time. */
@@ -529,10 +531,16 @@ export class Session implements SessionState {
       named: () => host.prioritiesOf(swarmId),
       usual: () => (this.view.isLive ? 'normal' : host.options.priority),
       isFetching: () => !this.isOrigin && !this.peer.isDone,
-      // An older agent does not know the call, and any peer may be gone.
-      tell: (link, priority) => void host.calls.ask(link, 'swarm.priority', { swarmId, priority }).catch(() => undefined),
+      tell: (link, priority) => void this.#tellPriority(link, priority),
       changed: () => host.priorityChanged(this),
     })
+  }
+
+  async #tellPriority(link: Link, priority: Priority | undefined): Promise<void> {
+    if (this.isEnded) return
+    // An older agent does not know the call, and any peer may be gone.
+    const isHeard = await this.host.calls.ask(link, 'swarm.priority', { swarmId: this.swarmId, priority }).catch(() => undefined)
+    if (isHeard === false) setTimeout(() => this.priorities.repeat(link), REPEAT_PRIORITY_MS).unref()
   }
 
   /** Peer and tracker as one machine. The tracker has no timers, and its plans follow the peer's outputs. */

@@ -262,11 +262,12 @@ export class SwarmSessions {
     this.#host.log('warn', message, { logCode: 'peer-sent-wrong-bytes', peer, by: from.name, content: swarmId })
   }
 
-  servePriority({ swarmId, priority }: Unchecked<'swarm.priority'>, link: Link): void {
-    if (typeof swarmId === 'string') this.#sessions.get(swarmId)?.priorities.heard(link, priority)
+  /** Answers whether the caller is a neighbour in that swarm. */
+  servePriority({ swarmId, priority }: Unchecked<'swarm.priority'>, link: Link): boolean {
+    return typeof swarmId === 'string' && this.#sessions.get(swarmId)?.priorities.heard(link, priority) === true
   }
 
-  /** A stranger gets no answer, whether the content is here or not. */
+  /** A stranger gets null, whether the content is here or not. */
   serveGroupPace({ swarmId, bytesPerSec }: Unchecked<'swarm.group-pace'>, from: Caller): unknown {
     const session = typeof swarmId === 'string' ? this.#sessions.get(swarmId) : undefined
     return session?.multicast?.serveLimit(from.name, bytesPerSec)
@@ -336,12 +337,6 @@ export class SwarmSessions {
     }
     this.#host.precedence.tick(this.all())
     this.rateChanged(...this.all())
-  }
-
-  /** The part of the downlink that higher priorities leave to a priority; Infinity if nothing is fetched at it. */
-  leftBytesPerSec(priority: Priority): number {
-    const isFetched = this.all().some((session) => session.priority === priority && session.isPending('down'))
-    return isFetched ? this.#host.precedence.limitBytesPerSec('down', priority) : Infinity
   }
 
   /** Whether a content of the store is watched here, or another node is fetching it from this one. */
