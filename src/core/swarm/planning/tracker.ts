@@ -3,7 +3,7 @@
  *
  * A peer joins by announcing itself, and gets a new plan whenever its place changes. There are two kinds of plan. Trees (`tree-plan.ts`)
  * cost the least, but give every peer the same load, so they suit only equal links. A mesh (`mesh-plan.ts`) lets each link carry what it
- * can. A swarm begins with trees, and `judge.ts` says when a peer becomes a leaf, or the trees become a mesh for good.
+ * can. A swarm begins with trees, and `swarm-judge.ts` says when a peer becomes a leaf, or the trees become a mesh.
  * Outbound peers are in neither plan. They get the content from those peers, by a plan of their own (`outbound-plan.ts`).
  *
  * The tracker holds nothing that the peers cannot tell it again: a restarted tracker plans from the announcements that come in. Peers go on
@@ -11,7 +11,7 @@
  */
 import type { AnnounceMessage } from '../frames.ts'
 import { isOutboundAddress } from '../../lib/outbound-address.ts'
-import { Judge, type Verdict } from '../judging/judge.ts'
+import { SwarmJudge, type Verdict } from '../judging/swarm-judge.ts'
 import { MeshPlan } from './mesh-plan.ts'
 import { OutboundPlan } from './outbound-plan.ts'
 import { STALE_RUNS } from './site-suppliers.ts'
@@ -27,7 +27,7 @@ export class SwarmTracker {
   readonly #options: TrackerOptions
   readonly #limits: TrackerLimits
   readonly #trees: TreePlan
-  readonly #judge: Judge
+  readonly #judge: SwarmJudge
   readonly #outbound: OutboundPlan
   /** Once there is a mesh, the trees are no longer kept up. */
   #mesh: MeshPlan | undefined
@@ -43,7 +43,7 @@ export class SwarmTracker {
     this.#options = options
     this.#limits = { ...DEFAULT_TRACKER_LIMITS, ...options.limits }
     this.#trees = new TreePlan(options, this.#limits)
-    this.#judge = new Judge(options, this.#limits, this.forest(), {
+    this.#judge = new SwarmJudge(options, this.#limits, this.forest(), {
       hasMulticast: () => this.#covered.size > 0,
       isDueToSites: (node) => this.#isDueToSites(node),
     })

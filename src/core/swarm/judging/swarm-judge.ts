@@ -44,7 +44,7 @@ const MANY_FAR_SUBNETS = 3
 /** From this round trip on, TCP's slow start lasts so long that a sound relay looks slow, ms. */
 const LONG_PATH_MS = 20
 
-export class Judge {
+export class SwarmJudge {
   readonly #options: TrackerOptions
   readonly #forest: StripeForest
   readonly #host: JudgeHost
