@@ -399,7 +399,9 @@ test('no command but agent loads more of the agent than its helper for waiting, 
   const others = [...seen].filter((file) => !file.startsWith(import.meta.dirname))
   assert.deepEqual(
     others.toSorted(),
-    ['agent/base/waiting', 'core/lib/quantities', 'core/lib/transfer-pace'].map((name) => join(import.meta.dirname, `../${name}.js`)),
+    ['agent/base/waiting', 'core/lib/quantities', 'core/lib/transfer-pace', 'core/lib/yielding-words'].map((name) =>
+      join(import.meta.dirname, `../${name}.js`),
+    ),
   )
   assert.ok(seen.size > 8, 'the walk found what is there')
 })

@@ -7,9 +7,9 @@ import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster
 
 test('beside a high delivery, a low one says that it yields', async (t) => {
   const cluster = await Cluster.open(t)
-  const [sender, receiver] = (await cluster.startAll(['s', 'n1'], () => ({ flags: ['--upload-rate', '500kB'] }))) as [Agent, Agent]
+  const [sender, receiver] = (await cluster.startAll(['s', 'n1'], () => ({ flags: ['--upload-rate', '200kB'] }))) as [Agent, Agent]
   for (const [id, priority] of Object.entries({ fix: 'high', backup: ' LOW' })) {
-    const file = await cluster.file(id, sampleBytes(id, 30 * MIB))
+    const file = await cluster.file(id, sampleBytes(id, 40 * MIB))
     const sent = await sender.cli('send', file, '--to', 'all', '--id', id, '--priority', priority, '--detach')
     assert.equal(sent.code, 0, sent.stderr)
   }
