@@ -16,6 +16,8 @@ const RATE_KEPT = 0.5
 /** The share of the capacity that stays free, or this multiple of the need if that is less. */
 const MARGIN_SHARE = 0.2
 const MARGIN_NEEDS = 2
+/** The need of a new transfer is overstated by this factor, so that it keeps its room until its swarm has formed. */
+const HEAD_START = 3
 /** A probe offers a multiple of the spare rate. It goes on for as long as it finds more. */
 const PROBE = { everyMs: 5000, forMs: 500, gain: 2 } as const
 
@@ -45,7 +47,7 @@ export class Leftover {
 
   /** A higher transfer begins, which could use up to this rate. It gets its room before its first byte, so that the queues drain. */
   expect(bytesPerSec: number): void {
-    this.#need = Math.min(this.#need + bytesPerSec, Math.max(this.#capacity, this.#trickle) / RATE_KEPT)
+    this.#need = Math.min(this.#need + HEAD_START * bytesPerSec, HEAD_START * Math.max(this.#capacity, this.#trickle))
     if (bytesPerSec > this.#capacity) this.#probe = this.#sinceExpectedMs = 0
   }
 

@@ -203,7 +203,8 @@ export class SwarmSessions {
     this.#host.precedence.release(this.all())
     const { expectedBytes = Infinity } = stored.manifest
     this.#host.precedence.expect('up', priority, Math.min(expectedBytes, uploadBytesPerSec))
-    if (!session.isOrigin && session.isPending('down')) this.#host.precedence.expect('down', priority, expectedBytes)
+    if (!session.isOrigin && session.isPending('down'))
+      this.#host.precedence.expect('down', priority, Math.min(expectedBytes, session.uploadLimit.bytesPerSec))
     for (const { multicast } of this.#sessions.values()) multicast?.origin?.rateChanged()
   }
 
