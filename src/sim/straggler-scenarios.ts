@@ -36,6 +36,7 @@ export const STRAGGLER_SCENARIOS: readonly Scenario[] = [
   slowAmong('slow-1-of-30', 1, 30, { within: 1.2 }),
   slowAmong('slow-root-of-30', 1, 30, { first: 0, within: 1.2 }),
   slowAmong('slow-half-of-30', 1, 30, { share: 0.5, first: 3, within: 1.2 }),
+  slowAmong('slow-small-content', 1, 9, { megabytes: 0.5, first: 0, within: 3, originAtMost: 1.6 }),
   slowAmong('slow-5-of-30', 5, 30, { mbits: 20, megabytes: 32, first: 3, within: 1.25 }),
   slowAmong('slow-1-of-100', 1, 100, { mbits: 1, within: 1.25 }),
   slowAmong('slow-5-of-100', 5, 100, { within: 1.3 }),

@@ -71,6 +71,11 @@ export class FailingParents {
     } else if (this.#rate * ms >= PERIOD_RUNS * runChunks && this.#isLast(stripe)) {
       // The other stripe is finished, so its last rate is the measure.
       this.#failing = chunks < STARVED_SHARE * this.#rate * ms && this.#isKeptBack(stripe) ? [from.id] : []
+    } else if (this.#rate === 0 && this.#isLast(stripe)) {
+      // The other stripe of a small content has ended within the first period, which therefore goes on.
+      const bestChunks = Math.max(...this.#tallies.map((tally) => tally.chunks))
+      this.#failing = chunks < THIN_SHARE * bestChunks && from.announced.count < bestChunks ? [from.id] : []
+      return this.#failing.length > 0
     } else return false
     this.#begin(now)
     return this.#failing.length > 0

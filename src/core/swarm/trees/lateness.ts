@@ -38,6 +38,7 @@ export class Lateness {
   /** The covered runs that were late at the last search, in random order, and their count per stripe. */
   #runs: number[] = []
   #counts: number[] = []
+  readonly #startedAt: number
   #lookedAt = -Infinity
   /** The smoothed lag from the first announcement of a run to its arrival by plan, ms, and its mean deviation. */
   #lagMs = 100
@@ -56,6 +57,7 @@ export class Lateness {
 
   constructor(state: PeerState, now: number) {
     this.#state = state
+    this.#startedAt = now
     this.#mark = { at: now, fronts: [], clearedTo: 0 }
     this.#lastMark = this.#mark
   }
@@ -135,12 +137,21 @@ export class Lateness {
     return content.isComplete && ((this.#front + TAIL_RUNS) * runChunks >= content.knownChunks || this.#isLeftBehind())
   }
 
-  /** Whether this peer still lacks much, while a neighbour that is not its parent has finished and has an uplink to spare. */
+  /** Whether a neighbour that is not a parent has finished, and so has an uplink to spare. */
   #isLeftBehind(): boolean {
     const state = this.#state
-    if (state.isOutbound || state.content.knownChunks - state.have.count <= PERIOD_RUNS * state.runChunks) return false
+    if (state.isOutbound) return false
     for (const one of state.neighbours.values()) if (!one.isOrigin && one.mask === 0 && state.isFull(one)) return true
     return false
+  }
+
+  /** A peer that is left behind waits little: the least time if it lacks much, and else a quarter of the transfer's time at most. */
+  #lateMs(now: number): number {
+    const { content, have, limits, pace, runChunks } = this.#state
+    const lateMs = Math.min(MAX_LATE_MS * pace.slowness, Math.max(limits.minLateMs * pace.slowness, this.usualMs))
+    if (!this.#isLeftBehind()) return lateMs
+    const lacksMuch = content.knownChunks - have.count > PERIOD_RUNS * runChunks
+    return Math.max(limits.minLateMs, lacksMuch ? 0 : Math.min(lateMs, (now - this.#startedAt) / 4))
   }
 
   /** Stripes without a parent, or with one that has let several runs come late. */
@@ -165,7 +176,7 @@ export class Lateness {
     this.#runs = []
     this.#counts = new Array<number>(state.stripes).fill(0)
     if (state.isDone || state.parents.length === 0) return
-    const lateMs = this.#isLeftBehind() ? state.limits.minLateMs : Math.min(MAX_LATE_MS * slowness, Math.max(state.limits.minLateMs * slowness, this.usualMs))
+    const lateMs = this.#lateMs(now)
     const isTail = this.isTail()
     const isPatient = this.#isPatient()
     state.eachMissing(state.limits.pickWindowRuns, (run) => {
