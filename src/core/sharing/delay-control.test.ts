@@ -15,13 +15,13 @@ interface Step {
 /** Runs each phase for ten seconds, and returns the control. */
 function after(...phases: ((step: number) => Step)[]): DelayControl {
   const control = new DelayControl()
-  let [now, arrivedBytes, resentPackets] = [0, 0, 0]
+  let [now, arrivedBytes, lostPackets] = [0, 0, 0]
   for (const phase of phases) {
     for (let step = 0; step < 100; step++) {
       const { waitMs, rttMs, lost = 0 } = phase(step)
       arrivedBytes += (Math.min(RATE, control.bytesPerSec) * READ_EVERY_MS) / 1000
-      resentPackets += lost
-      const tcp = rttMs === undefined ? undefined : { rttMs, minRttMs: 1, resentPackets }
+      lostPackets += lost
+      const tcp = rttMs === undefined ? undefined : { rttMs, minRttMs: 1, lostPackets }
       control.measured({ arrivedBytes, waitMs, tcp }, RATE, (now += READ_EVERY_MS))
     }
   }

@@ -14,7 +14,7 @@ export interface PathReading {
   /** How long the last acknowledged frame waited on its way there, in the sender's socket and for the receiver's CPU too, ms. */
   readonly waitMs: number
   /** The kernel's figures, where it tells them. */
-  readonly tcp: { readonly rttMs: number; readonly minRttMs: number; readonly resentPackets: number } | undefined
+  readonly tcp: { readonly rttMs: number; readonly minRttMs: number; readonly lostPackets: number } | undefined
 }
 
 /** The time between two readings, ms. */
@@ -26,7 +26,7 @@ const QUEUE = { readings: 3, spanMs: 700 } as const
 /** A queue above the target takes this share off the rate, for each multiple of the target. */
 const DECREASE = 0.13
 /** Below the target the rate grows ever faster, until a step adds this share. A link with rare readings makes up for some steps. */
-const INCREASE = { share: 0.25, afterMs: 1500, maxSteps: 3 } as const
+const INCREASE = { share: 0.25, afterMs: 3000, maxSteps: 3 } as const
 /** The share of its highest rate that a link keeps against any queue. */
 const GUARANTEED = 1 / 32
 /** The time over which the rate of arrival is smoothed, ms. */
@@ -67,14 +67,14 @@ export class DelayControl {
 
     // Both overstate the queue: the round trip by the way back, and the frame's wait by the two processes.
     const queueMs = Math.min(waitMs, tcp === undefined ? Infinity : tcp.rttMs - tcp.minRttMs)
-    const ownMs = TARGET.baseMs + TARGET.ofTrip * (tcp?.minRttMs ?? Infinity) + (1000 * TARGET.burstBytes) / nodeBytesPerSec
+    const ownMs = TARGET.baseMs + TARGET.ofTrip * (tcp?.minRttMs ?? Infinity) + (1000 * TARGET.burstBytes) / Math.max(nodeBytesPerSec, this.#peakBytesPerSec)
     const targetMs = Math.min(TARGET.maxMs, ownMs)
     if (queueMs > targetMs / 2) this.queuedAt = now
     else this.emptyAt = now
     const standing = this.#standingMs(queueMs, now) / targetMs
     // Loss without any queue is the line's own, and yielding would help nobody.
-    const hasOverflowed = tcp?.resentPackets !== last.tcp?.resentPackets && (standing > 0.5 || queueMs > targetMs)
-    if (standing > 1 || hasOverflowed) this.#decrease(Math.max(standing, hasOverflowed ? 2 : 1), waitMs, now)
+    const hasOverflowed = (tcp?.lostPackets ?? 0) > (last.tcp?.lostPackets ?? 0) && (standing > 0.5 || queueMs > targetMs)
+    if (standing > 1 || hasOverflowed) this.#decrease(Math.max(standing, hasOverflowed ? 3 : 1), waitMs, now)
     else if (queueMs <= targetMs) this.#increase(elapsedMs / Math.max(READ_EVERY_MS, tcp?.rttMs ?? 0), now)
   }
 

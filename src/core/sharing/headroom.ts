@@ -8,17 +8,23 @@ const PHASES = [
   { untilMs: 3000, gain: 0.9 },
   { untilMs: 4000, gain: 1.1 },
 ] as const
+/** A full uplink keeps this share of the highest rate in each round. A rate that the CPU limits varies more. */
+const STEADY_SHARE = 0.93
 
 export class Headroom {
-  /** The highest rate at which the node has sent. */
+  /** The highest rate that the node has kept up for some rounds. */
   peakBytesPerSec = 0
+  /** The rates of the last rounds. */
+  #rates: readonly number[] = [0, 0, 0]
   #filledAt = -Infinity
 
   /** Takes the node's rate in a round, and whether most of its links have seen a queue. Returns the limit; Infinity for none. */
   measured(bytesPerSec: number, isQueued: boolean, now: number): number {
-    const isNearPeak = bytesPerSec > PHASES[0].gain * this.peakBytesPerSec && bytesPerSec < PHASES[1].gain * this.peakBytesPerSec
-    this.peakBytesPerSec = Math.max(this.peakBytesPerSec, bytesPerSec)
-    if (isQueued && isNearPeak && now - this.#filledAt >= PHASES[1].untilMs) this.#filledAt = now
+    this.#rates = [...this.#rates.slice(1), bytesPerSec]
+    const least = Math.min(...this.#rates)
+    this.peakBytesPerSec = Math.max(this.peakBytesPerSec, least)
+    const isFull = isQueued && least > STEADY_SHARE * Math.max(this.peakBytesPerSec, ...this.#rates)
+    if (isFull && now - this.#filledAt >= PHASES[1].untilMs) this.#filledAt = now
     const phase = PHASES.find(({ untilMs }) => now - this.#filledAt < untilMs)
     return phase === undefined ? Infinity : phase.gain * this.peakBytesPerSec
   }

@@ -1,7 +1,7 @@
 /** Spaces sends evenly at a rate that changes often. Unlike a configured limit it allows little burst, since a burst is a queue. */
 
 /** Unused time is made up for as far back as this, because timers are late on a busy machine, ms. */
-const BURST_MS = 50
+const BURST_MS = 30
 /** The longest wait after a send, so that a large chunk at a low rate does not look like a stalled transfer, ms. */
 const MAX_PAUSE_MS = 4000
 /** A link without data for this long is unused, and not merely paced. A receiver's pace lapses after the same time, ms. */

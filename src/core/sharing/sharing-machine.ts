@@ -125,10 +125,10 @@ export class SharingMachine<Link> {
       if (traffic === undefined) this.#shares[direction] = new InterfaceShare()
       else this.#shares[direction].measured(traffic, wallMs)
     }
-    const { limits, traffic } = this.#shares.up
+    const { limits } = this.#shares.up
     if (round.up === undefined) this.#headroom = new Headroom()
     const count = (key: 'emptyAt' | 'queuedAt'): number => this.#delays.filter((delay) => now - delay[key] <= ROUND_MS).length
-    setAll(this.#uplink, limits, this.#headroom.measured(traffic.own, count('queuedAt') > count('emptyAt'), now), now)
+    setAll(this.#uplink, limits, this.#headroom.measured(round.up?.own ?? 0, count('queuedAt') > count('emptyAt'), now), now)
     for (const [link, path] of this.#paths) {
       this.#setRates(path, now)
       if (path.isMarked) this.#outlet.mark(link, true)

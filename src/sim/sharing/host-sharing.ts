@@ -28,7 +28,7 @@ export class HostSharing {
     const readPath = (other: number): PathReading => {
       const { arrivedBytes, waitMs } = windowOf(other)
       const minRttMs = network.pathMs(index, other)
-      return { arrivedBytes, waitMs, tcp: { minRttMs, rttMs: minRttMs + network.queueMs(index, other), resentPackets: 0 } }
+      return { arrivedBytes, waitMs, tcp: { minRttMs, rttMs: minRttMs + network.queueMs(index, other), lostPackets: 0 } }
     }
     const outlet: SharingOutlet<number> = { readPath, onTurn, tellPace, isOnUplink: () => true, mark: () => undefined }
     this.machine = new SharingMachine(outlet)

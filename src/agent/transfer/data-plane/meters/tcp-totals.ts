@@ -24,7 +24,9 @@ const AT = {
   sndbufLimited: 184,
   end: 192,
 } as const
+/** The offsets of fields that came with Linux 4.19. */
 const BYTES_SENT_AT = 200
+const DSACK_DUPS_AT = 216
 
 /** The counts of packets wrap at 2³². Undefined also for a closed socket, whose descriptor is -1. */
 export function tcpTotals(descriptor: number): Required<TcpFacts> | undefined {
@@ -73,6 +75,15 @@ export function tcpBytes(descriptor: number): { readonly up: number; readonly do
   if (info === undefined) return undefined
   const sentAt = info.byteLength > BYTES_SENT_AT ? BYTES_SENT_AT : AT.bytesAcked
   return { up: Number(info.getBigUint64(sentAt, true)), down: Number(info.getBigUint64(AT.bytesReceived, true)) }
+}
+
+/** The signs of congestion. Packets that have arrived twice were not lost: a busy receiver has only acknowledged them late. */
+export function tcpCongestion(descriptor: number): { rttMs: number; minRttMs: number; lostPackets: number } | undefined {
+  const info = infoOf(descriptor)
+  if (info === undefined) return undefined
+  const duplicates = info.byteLength > DSACK_DUPS_AT ? info.getUint32(DSACK_DUPS_AT, true) : 0
+  const lostPackets = info.getUint32(AT.totalRetrans, true) - duplicates
+  return { rttMs: info.getUint32(AT.rtt, true) / 1000, minRttMs: info.getUint32(AT.minRtt, true) / 1000, lostPackets }
 }
 
 function infoOf(descriptor: number): DataView | undefined {

@@ -10,7 +10,7 @@ import { markLowerEffort } from '../../multicast/sockets/lower-effort.ts'
 import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import type { Link } from '../links/link.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
-import { tcpTotals } from '../meters/tcp-totals.ts'
+import { tcpCongestion } from '../meters/tcp-totals.ts'
 import type { Precedence } from '../rates/precedence.ts'
 import { RateLimit } from '../rates/rate-limit.ts'
 import { TrafficMeter } from './traffic-meter.ts'
@@ -119,7 +119,7 @@ export class NodeSharing implements SharingOutlet<Link> {
 
   readPath(link: Link): PathReading {
     const { arrivedBytes, waitMs } = link.window
-    return { arrivedBytes, waitMs, tcp: tcpTotals(this.#lowLanes(link)[0] ?? descriptorOf(link.socket)) }
+    return { arrivedBytes, waitMs, tcp: tcpCongestion(this.#lowLanes(link)[0] ?? descriptorOf(link.socket)) }
   }
 
   isOnUplink({ socket }: Link): boolean {
