@@ -2,6 +2,7 @@
  * Divides the limits of the downlink among those that send to this node (docs/specs/24-sharing.md §4).
  *
  * All senders get the same pace. It rises while their sum is below the limit, so the share that one leaves unused goes to the others.
+ * A neighbour that sends nothing gets only an equal share, because many may begin at once.
  */
 import { PRIORITIES } from '../lib/priority.ts'
 import { LAPSE_MS } from './pacer.ts'
@@ -24,12 +25,14 @@ const TOLD_CHANGE = 1.05
 
 export class SenderPaces<Link> {
   pace: Limits = NO_LIMITS
+  #idlePace: Limits = NO_LIMITS
+  #senders = 0
   /** For each allowance, its limits in the last round, and the pace that they gave. */
   #divided: readonly { readonly limits: Limits; readonly pace: Limits }[] = []
   #neighbours: ReadonlyMap<Link, { sentAt: number; told: Limits; toldAt: number }> = new Map()
 
-  /** Sets the pace that keeps all allowances, which come in the same order in each round. Returns the links that must be told. */
-  divide(allowances: readonly Allowance[], { received, sourceBytesPerSec }: Intake<Link>, now: number): Link[] {
+  /** Sets the pace that keeps all allowances, which come in the same order in each round. Returns the links to tell, with their paces. */
+  divide(allowances: readonly Allowance[], { received, sourceBytesPerSec }: Intake<Link>, now: number): Map<Link, Limits> {
     const rates = sourceBytesPerSec > 0 ? [sourceBytesPerSec] : []
     const neighbours = Array.from(received, ([link, bytesPerSec]) => {
       const neighbour = this.#neighbours.get(link) ?? { sentAt: -Infinity, told: NO_LIMITS, toldAt: -Infinity }
@@ -40,34 +43,50 @@ export class SenderPaces<Link> {
     this.#neighbours = new Map(neighbours)
     this.#divided = allowances.map((allowance, index) => ({ limits: allowance.limits, pace: this.#paceOf(allowance, index, rates) }))
     this.pace = byPriority((priority) => Math.min(...this.#divided.map(({ pace }) => pace[priority])))
-    return this.#untold(rates.length > 0, now)
+    this.#senders = rates.length
+    const idleShare = 1 / (received.size + 1)
+    this.#idlePace = byPriority((priority) => Math.ceil(idleShare * Math.min(...allowances.map(({ limits }) => limits[priority]))))
+    return this.#untold(now)
+  }
+
+  /** The pace for a neighbour that is new since the last round, if it needs one. */
+  firstPace(link: Link): Limits | undefined {
+    return this.#isPacing && !this.#neighbours.has(link) ? this.#idlePace : undefined
+  }
+
+  get #isPacing(): boolean {
+    return this.#senders > 0 && PRIORITIES.some((priority) => this.pace[priority] < Infinity)
   }
 
   #paceOf({ limits, used }: Allowance, index: number, rates: readonly number[]): Limits {
     const before = this.#divided[index] ?? { limits: NO_LIMITS, pace: NO_LIMITS }
     return byPriority((priority) => {
       const last = before.limits[priority]
-      // The root halves each correction, because a pace takes effect only after the data under way.
+      const spare = last / Math.max(last / 2, used[priority])
+      // The root halves an increase, because a pace takes effect only after the data under way. New senders take their part at once.
+      const change = Math.min(spare, Math.sqrt(spare)) * (rates.length > this.#senders ? this.#senders / rates.length : 1)
       const share =
         last === Infinity
           ? Math.max(0, ...rates) / Math.max(1, used[priority])
-          : (before.pace[priority] / last) * Math.sqrt(last / Math.max(last / 2, used[priority]))
+          : (before.pace[priority] / last) * change
       return Math.ceil(limits[priority] * Math.min(1, Math.max(1 / rates.length, share)))
     })
   }
 
-  /** While the node receives, neighbours that send nothing are told too, but less often. Any of them may begin at full speed. */
-  #untold(isReceiving: boolean, now: number): Link[] {
-    const { pace } = this
-    const isPacing = PRIORITIES.some((priority) => pace[priority] < Infinity)
-    const links: Link[] = []
+  /** Neighbours that send nothing are told only often enough to keep their pace from lapsing, and when it ends. */
+  #untold(now: number): Map<Link, Limits> {
+    const isPacing = this.#isPacing
+    const links = new Map<Link, Limits>()
     for (const [link, neighbour] of this.#neighbours) {
       const { sentAt, told, toldAt } = neighbour
+      const isSender = now - sentAt < LAPSE_MS
+      const pace = !isPacing ? NO_LIMITS : isSender ? this.pace : this.#idlePace
+      const hasEnded = PRIORITIES.some((one) => pace[one] === Infinity && told[one] < Infinity)
       const hasChanged = PRIORITIES.some((one) => pace[one] > TOLD_CHANGE * told[one] || told[one] > TOLD_CHANGE * pace[one])
-      const isDue = isPacing && isReceiving && now - toldAt > LAPSE_MS / 2
-      if (!isDue && !(hasChanged && now - sentAt < LAPSE_MS)) continue
+      const isDue = isPacing && now - toldAt > LAPSE_MS / 2
+      if (!isDue && !(isSender ? hasChanged : hasEnded)) continue
       Object.assign(neighbour, { told: pace, toldAt: now })
-      links.push(link)
+      links.set(link, pace)
     }
     return links
   }

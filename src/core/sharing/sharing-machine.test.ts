@@ -58,7 +58,7 @@ test('on a shared uplink the links take turns, and one within the machine does n
   assert.equal(machine.yielding('up', 'normal'), undefined)
 })
 
-test('on a shared downlink a quick sender gets the share that a slow one leaves, and a silent neighbour is told too', () => {
+test('on a shared downlink a quick sender gets the share that a slow one leaves, and silent and new neighbours get less', () => {
   const bed = new Bed()
   const quick = (): number => Math.min(3e6, bed.told.get('quick')?.low ?? Infinity)
   for (let round = 0; round < 12; round++) {
@@ -66,7 +66,8 @@ test('on a shared downlink a quick sender gets the share that a slow one leaves,
     bed.rounds(1, { down: { own, foreign: 1e7 - own }, received: new Map(Object.entries({ quick: quick(), slow: 1e5, silent: 0 })) })
   }
   assert.ok(Math.abs(quick() - 9e5) < 1e5, String(quick()))
-  assert.ok(bed.told.get('silent')!.low < Infinity)
+  bed.machine.met('new')
+  for (const link of ['silent', 'new']) assert.ok(bed.told.get(link)!.low < quick(), link)
   bed.rounds(3, { down: { own: 1e6, foreign: 0 }, received: new Map([['quick', 1e6]]) })
   assert.deepEqual(bed.told.get('quick'), NO_LIMITS)
 })

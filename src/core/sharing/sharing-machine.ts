@@ -109,6 +109,12 @@ export class SharingMachine<Link> {
     this.#mark(link, path, now)
   }
 
+  /** The other end of a link has become a neighbour. */
+  met(link: Link): void {
+    const pace = this.#paces.firstPace(link)
+    if (pace !== undefined) this.#outlet.tellPace(link, pace)
+  }
+
   /** The other end of a link has asked for a pace. */
   paced(link: Link, pace: Limits, now: number): void {
     const path = this.#pathOf(link)
@@ -134,7 +140,7 @@ export class SharingMachine<Link> {
       if (path.isMarked) this.#outlet.mark(link, true)
     }
     const downlink = { limits: this.#shares.down.limits, used: byPriority(() => round.down?.own ?? 0) }
-    for (const link of this.#paces.divide([downlink, round.left], round, now)) this.#outlet.tellPace(link, this.#paces.pace)
+    for (const [link, pace] of this.#paces.divide([downlink, round.left], round, now)) this.#outlet.tellPace(link, pace)
     this.#release(now)
   }
 

@@ -318,7 +318,7 @@ export class DataNode {
       now,
       sessions: () => this.sessions.all(),
       sourceBytes: () => this.#node.counts['source.receivedBytes'],
-      linkCount: () => this.links.count,
+      links: () => this.links.all,
       precedence: () => this.#node.precedence,
       fill: (link) => this.sessions.pump.fill(link),
       askPace: (link, pace) => this.#node.calls.ask(link, 'swarm.pace', pace),

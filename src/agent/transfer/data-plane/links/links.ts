@@ -157,6 +157,11 @@ export class Links {
     return link?.pendingClose === undefined ? link : undefined
   }
 
+  /** All connections, greeted or not. */
+  get all(): ReadonlySet<Link> {
+    return this.#all
+  }
+
   get count(): number {
     return this.#all.size
   }

@@ -129,6 +129,7 @@ export class SessionPeers {
     const { host, peer } = this.#session
     this.#links.set(link.name, link)
     host.linkChanged(this.#session, link)
+    host.sharing.met(link)
     this.#session.compression.tell(link)
     this.#session.priorities.met(link)
     // The machine knows an outbound neighbour by its address. The plan gives it the addresses of the others.

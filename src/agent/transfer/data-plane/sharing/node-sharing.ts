@@ -34,7 +34,7 @@ export interface SharingHost {
   /** All bytes that this node has read from sources. */
   sourceBytes(): number
   precedence(): Precedence
-  linkCount(): number
+  links(): ReadonlySet<Link>
   fill(link: Link): void
   askPace(link: Link, pace: Limits): Promise<unknown>
   now(): number
@@ -98,6 +98,11 @@ export class NodeSharing implements SharingOutlet<Link> {
   servePace(pace: Unchecked<'swarm.pace'>, link: Link): void {
     if (!link.isClosed) this.#machine.paced(link, readLimits(pace), this.#host.now())
     this.wake()
+  }
+
+  /** The other end of a link has become a neighbour. */
+  met(link: Link): void {
+    this.#machine.met(link)
   }
 
   linkClosed(link: Link): void {
@@ -171,7 +176,10 @@ export class NodeSharing implements SharingOutlet<Link> {
     const { up, down } = this.#meter?.read(sourceBytes - last.sourceBytes, hasMulticast) ?? {}
     const perSec = (bytes: number): number => (1000 * bytes) / (now - last.at)
     const received = new Map<Link, number>()
-    for (const link of new Set(sessions.flatMap(({ peers }) => [...peers.links]))) {
+    // Two nodes that have dialled each other at once have two links, and each may send on another one.
+    const neighbours = new Set(sessions.flatMap(({ peers }) => Array.from(peers.links, ({ name }) => name)))
+    for (const link of host.links()) {
+      if (!neighbours.has(link.name) || link.lane !== undefined) continue
       received.set(link, perSec(link.receivedBytes - (this.#receivedBytes.get(link) ?? link.receivedBytes)))
       this.#receivedBytes.set(link, link.receivedBytes)
     }
@@ -182,7 +190,7 @@ export class NodeSharing implements SharingOutlet<Link> {
     this.#machine.measured({ up, down, received, left, sourceBytesPerSec: perSec(sourceBytes - last.sourceBytes) }, now, Date.now())
     for (const priority of PRIORITIES) this.sourceLimits[priority].adjust(this.#machine.sourceBytesPerSec(priority))
     this.#last = { at: now, sourceBytes, movedBytes }
-    const roundMs = Math.min(LAPSE_MS / 2, Math.max(ROUND_MS, ROUND_MS_PER_LINK * host.linkCount()))
+    const roundMs = Math.min(LAPSE_MS / 2, Math.max(ROUND_MS, ROUND_MS_PER_LINK * host.links().size))
     this.#roundAt = sessions.length > 0 || this.#meter !== undefined ? now + roundMs : Infinity
   }
 }
