@@ -50,11 +50,13 @@ for (const [priority, wanted, leastForeign, leastOwn] of [
   })
 }
 
-test('on a link that is not full, normal keeps its rate beside steady or changing traffic', () => {
+test('on a link that is not full, transfers keep their rate beside steady or changing traffic', () => {
   const random = new Random('service')
   for (const service of [() => 0.02, () => 0.5, () => 0.04 * random.float(), () => 0.3 * random.float()]) {
-    const { own } = new Bed().run('normal', 300, service, 0.2)
-    assert.ok(own > 0.97 * 0.2, `${own} beside ${String(service)}`)
+    for (const priority of ['normal', 'low'] as const) {
+ const { own } = new Bed().run(priority, 300, service, 0.2)
+    assert.ok(own > 0.97 * 0.2, `${priority}: ${own} beside ${String(service)}`)
+}
   }
 })
 

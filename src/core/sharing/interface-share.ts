@@ -4,6 +4,8 @@
  * The capacity is the highest recent sum of own and foreign traffic, because an interface does not know the shaper behind it. Transfers
  * get the capacity less the foreign traffic, as in Windows' BITS, and less a margin. A service that was being squeezed grows into the
  * margin, and so pushes the limit down to the guaranteed share.
+ *
+ * Foreign traffic alone does not show that a link is full. The sign of that is a total that stays level while its parts change.
  */
 import { MIN_BYTES_PER_SEC, NO_LIMITS, type Limits } from './priority-limits.ts'
 
@@ -20,14 +22,25 @@ const ROUNDS = 3
 /** Foreign traffic begins when it exceeds this share of all traffic in each of those rounds, and ends when it does in none. */
 const NOTICED_SHARE = 0.03
 const CAPACITY_MEMORY_MS = 10_000
-/** The interface may be full if its traffic is within this share of the earlier capacity. */
-const FULL_WITHIN = 0.1
+/** The total is level if it stays within `share` of the capacity for these rounds. A change below `stillShare` of it is none. */
+const LEVEL = { rounds: 4, share: 0.05, stillShare: 0.004 } as const
 /** The margin is the smaller of these shares of the foreign traffic and of the room beside it. */
 const MARGIN = { ofForeign: 0.5, ofRoom: 0.3 } as const
-/** A probe for more capacity offers `low` a multiple of the room. It goes on for as long as it finds more. */
-const PROBE = { everyMs: 4000, rounds: 2, gain: 1.5 } as const
-/** A trial limits `normal` and `high`. It lasts while foreign traffic gains from it, but that gain is measured afresh after `maxMs`. */
-const TRIAL = { everyMs: 8000, rounds: 5, maxMs: 30_000, pauseMs: 1000 } as const
+/** A probe for more capacity offers `low` a multiple of the room. It goes on for as long as it finds `found` of the room. */
+const PROBE = { everyMs: 4000, rounds: 2, gain: 1.5, found: 0.1 } as const
+/**
+ * A trial limits all priorities. It lasts while foreign traffic gains from it, but that gain is measured afresh after `maxMs`.
+ * Traffic that does not change at all may fill the link or not, and gets a trial only every `stillMs`.
+ */
+const TRIAL = { everyMs: 8000, stillMs: 32_000, rounds: 5, maxMs: 30_000, pauseMs: 1000 } as const
+
+interface Trial {
+  /** Foreign traffic above this rate has gained from the trial. */
+  readonly gainedBytesPerSec: number
+  readonly endAt: number
+  /** The rounds that it may go on without a gain. */
+  rounds: number
+}
 
 export class InterfaceShare {
   limits: Limits = NO_LIMITS
@@ -38,20 +51,23 @@ export class InterfaceShare {
   #isShared = false
   #probeAt = 0
   #probeRounds = -Infinity
-  #trialAt = 0
-  /** Foreign traffic above `gainedBytesPerSec` has gained from the trial. */
-  #trial: { readonly gainedBytesPerSec: number; readonly endAt: number; rounds: number } | undefined
+  /** When the link was last seen full. */
+  #fullAt = -Infinity
+  /** The earliest start of the next trial on a full link, and on one whose traffic does not change. */
+  #trialAt = { full: 0, still: 0 }
+  #trial: Trial | undefined
 
   /** Takes a round's traffic, and sets the limits. Nodes whose clocks agree begin their probes and repeated trials together. */
   measured(round: Traffic, now: number): void {
-    const rounds = (this.#rounds = [...this.#rounds, round].slice(-ROUNDS))
+    this.#rounds = [...this.#rounds, round].slice(-LEVEL.rounds)
+    const rounds = this.#rounds.slice(-ROUNDS)
     this.traffic = { own: median(rounds.map(({ own }) => own)), foreign: Math.max(0, median(rounds.map(({ foreign }) => foreign))) }
     const total = median(rounds.map(({ own, foreign }) => own + foreign))
     // A trial's margin keeps the traffic below the capacity, which would be forgotten.
     if (this.#trial === undefined) this.#totals = this.#totals.filter(({ at }) => now - at < CAPACITY_MEMORY_MS)
     const earlier = Math.max(0, ...this.#totals.map(({ bytesPerSec }) => bytesPerSec))
     this.#totals.push({ bytesPerSec: total, at: now })
-    if (!this.#noticeForeign(now)) return
+    if (!this.#noticeForeign(rounds, now)) return
 
     const capacity = Math.max(earlier, total)
     // A service that pauses for a moment keeps its share.
@@ -60,20 +76,26 @@ export class InterfaceShare {
     // Data in the sockets' buffers goes out whatever the limit is, so an excess is taken off until they have drained.
     const excess = Math.max(0, round.own - (room - margin))
     const limit = (share: number): number => Math.max(MIN_BYTES_PER_SEC, share * capacity, room - margin - 2 * excess)
-    const isProbing = this.#probe(total - earlier > FULL_WITHIN * room, now)
-    this.#try(total / earlier, now)
+    const isProbing = this.#probe(total - earlier > PROBE.found * room, now)
+    const sign = this.#signOf(capacity)
+    const hasGrown = total > (1 + LEVEL.share) * earlier
+    if (hasGrown) this.#fullAt = -Infinity
+    if (sign === 'full') this.#fullAt = now
+    if (this.#trial !== undefined) this.#continueTrial(this.#trial, hasGrown, now)
+    else if (sign !== undefined && now >= this.#trialAt[sign]) this.#beginTrial(now)
+    const isFull = this.#trial !== undefined || now - this.#fullAt < CAPACITY_MEMORY_MS
     const normal = this.#trial === undefined ? Infinity : limit(GUARANTEED.normal)
-    this.limits = { low: Math.max(limit(GUARANTEED.low), isProbing ? PROBE.gain * room : 0), normal, high: normal }
+    this.limits = { low: isFull ? Math.max(limit(GUARANTEED.low), isProbing ? PROBE.gain * room : 0) : Infinity, normal, high: normal }
   }
 
   /** Returns whether there is foreign traffic, and lifts the limits if not. */
-  #noticeForeign(now: number): boolean {
-    const shared = this.#rounds.filter(({ own, foreign }) => foreign > MIN_BYTES_PER_SEC + NOTICED_SHARE * (own + foreign)).length
+  #noticeForeign(rounds: readonly Traffic[], now: number): boolean {
+    const shared = rounds.filter(({ own, foreign }) => foreign > MIN_BYTES_PER_SEC + NOTICED_SHARE * (own + foreign)).length
     this.#isShared = this.#isShared ? shared > 0 : shared === ROUNDS
     if (this.#isShared) return true
     this.limits = NO_LIMITS
     this.#trial = undefined
-    this.#trialAt = now
+    this.#trialAt = { full: now, still: now }
     this.#probeRounds = -Infinity
     this.#probeAt = now + PROBE.everyMs
     return false
@@ -88,26 +110,36 @@ export class InterfaceShare {
     return this.#probeRounds-- > 0
   }
 
-  /** Begins, extends or ends a trial. `load` is the traffic as a share of the earlier capacity. */
-  #try(load: number, now: number): void {
+  /** Undefined unless the total is level. The link is `full` if the two kinds of traffic have displaced each other meanwhile. */
+  #signOf(capacity: number): 'full' | 'still' | undefined {
+    const totals = this.#rounds.map(({ own, foreign }) => own + foreign)
+    if (totals.length < LEVEL.rounds || Math.min(...totals) < (1 - LEVEL.share) * capacity) return undefined
+    const still = LEVEL.stillShare * capacity
+    if (spread(this.#rounds.map(({ foreign }) => foreign)) > 2 * spread(totals) + still) return 'full'
+    return spread(totals) < still ? 'still' : undefined
+  }
+
+  /** Foreign traffic has to take half of the rate that the trial frees at first. */
+  #beginTrial(now: number): void {
     const { own, foreign } = this.traffic
-    const trial = this.#trial
-    if (trial === undefined) {
-      if (now < this.#trialAt || Math.abs(load - 1) > FULL_WITHIN || own <= foreign) return
-      this.#trial = {
-        gainedBytesPerSec: foreign + Math.min(MARGIN.ofForeign * foreign, (own - foreign) / 2) / 2,
-        endAt: now + TRIAL.maxMs,
-        rounds: TRIAL.rounds,
-      }
-      return
-    }
-    if (this.#rounds.every((round) => round.foreign > trial.gainedBytesPerSec)) trial.rounds = TRIAL.rounds
-    else if (own < (1 + FULL_WITHIN) * this.limits.normal) trial.rounds--
-    if (trial.rounds > 0 && now < trial.endAt && load < 1 + FULL_WITHIN) return
+    const freed = Math.min(MARGIN.ofForeign * foreign, own > foreign ? (own - foreign) / 2 : MARGIN.ofRoom * own)
+    this.#trial = { gainedBytesPerSec: foreign + freed / 2, endAt: now + TRIAL.maxMs, rounds: TRIAL.rounds }
+  }
+
+  #continueTrial(trial: Trial, hasTotalGrown: boolean, now: number): void {
+    if (this.#rounds.slice(-ROUNDS).every(({ foreign }) => foreign > trial.gainedBytesPerSec)) trial.rounds = TRIAL.rounds
+    // A round above the limit counts half. The buffers may still be draining, but the excess may also be traffic that no limit reaches.
+    else trial.rounds -= this.traffic.own > (1 + LEVEL.share) * this.limits.normal ? 0.5 : 1
+    if (trial.rounds > 0 && now < trial.endAt && !hasTotalGrown) return
     this.#trial = undefined
     // The next trial has to begin with the foreign traffic squeezed, or it would see no gain.
-    this.#trialAt = trial.rounds > 0 ? now + TRIAL.pauseMs : nextMultiple(now + TRIAL.pauseMs, TRIAL.everyMs)
+    const at = now + TRIAL.pauseMs
+    this.#trialAt = { full: trial.rounds > 0 ? at : nextMultiple(at, TRIAL.everyMs), still: now >= trial.endAt ? at : nextMultiple(at, TRIAL.stillMs) }
   }
+}
+
+function spread(values: readonly number[]): number {
+  return Math.max(...values) - Math.min(...values)
 }
 
 function nextMultiple(time: number, periodMs: number): number {

@@ -45,7 +45,7 @@ class Bed {
 test('on a shared uplink the links take turns, and one within the machine does not wait', () => {
   const bed = new Bed()
   const { machine } = bed
-  bed.rounds(3, { up: SHARED })
+  bed.rounds(4, { up: SHARED })
   machine.sent('a', 'low', 100_000, bed.now)
   assert.deepEqual(
     ['a', 'b', 'gone', 'local'].map((link) => machine.admits(link, 'low', bed.now)),

@@ -57,6 +57,8 @@ interface Path<Link> {
   lowAt: number
   higherAt: number
   isMarked: boolean
+  /** The outlet's answer in this round. */
+  isOnUplink?: boolean | undefined
 }
 
 interface Turn<Link> {
@@ -137,6 +139,7 @@ export class SharingMachine<Link> {
     setAll(this.#uplink, limits, this.#headroom.measured(round.up?.own ?? 0, count('queuedAt') > count('emptyAt'), now), now)
     for (const [link, path] of this.#paths) {
       this.#setRates(path, now)
+      path.isOnUplink = undefined
       if (path.isMarked) this.#outlet.mark(link, true)
     }
     const downlink = { limits: this.#shares.down.limits, used: byPriority(() => round.down?.own ?? 0) }
@@ -226,7 +229,7 @@ export class SharingMachine<Link> {
   /** The uplink's pacer, if it limits a link. */
   #uplinkOf(link: Link, priority: Priority): Pacer | undefined {
     const pacer = this.#uplink[priority]
-    return pacer.bytesPerSec < Infinity && this.#outlet.isOnUplink(link) ? pacer : undefined
+    return pacer.bytesPerSec < Infinity && (this.#pathOf(link).isOnUplink ??= this.#outlet.isOnUplink(link)) ? pacer : undefined
   }
 
   #pathOf(link: Link): Path<Link> {

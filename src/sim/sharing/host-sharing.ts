@@ -48,7 +48,12 @@ export class HostSharing {
   }
 
   #round(now: number): void {
-    const { sentBytes, receivedBytes, foreignSentBytes, foreignReceivedBytes } = this.#network.hosts[this.#index]!
+    const host = this.#network.hosts[this.#index]!
+    const { receivedBytes, foreignReceivedBytes } = host
+    // The network counts a frame when it begins, but an interface counts packet by packet.
+    const unsentBytes = (Math.max(0, host.upFreeAt - now) * host.options.upBytesPerSec) / 1000
+    const sentBytes = host.sentBytes - unsentBytes
+    const foreignSentBytes = host.foreignSentBytes - (host.sending?.pipe.onForeignFrame === undefined ? 0 : unsentBytes)
     const last = this.#last
     this.#last = { at: now, sentBytes, receivedBytes, foreignSentBytes, foreignReceivedBytes }
     const perSec = (bytes: number): number => (1000 * bytes) / (now - last.at)

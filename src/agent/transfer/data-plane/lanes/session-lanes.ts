@@ -93,7 +93,12 @@ export class SessionLanes {
 
   /** The connections that send beside a link. */
   connectionsOf(link: Link): Pick<DetachedConnection, 'fd'>[] {
-    return [...(this.#routes.get(link)?.bundle?.connections ?? []), ...link.parallel]
+    return [...this.ownConnectionsOf(link), ...link.parallel]
+  }
+
+  /** Those of them that carry only this content. */
+  ownConnectionsOf(link: Link): DetachedConnection[] {
+    return this.#routes.get(link)?.bundle?.connections ?? []
   }
 
   /** The reason on this node why a large content gets no lanes beside a link, if there is one. */

@@ -25,7 +25,7 @@ interface MeasuredSession extends PacedSession {
   readonly sentBytes: number
   readonly receivedBytes: number
   readonly peers: { readonly links: Iterable<Link> }
-  readonly lanes: { connectionsOf(link: Link): readonly { readonly fd: number }[] }
+  readonly lanes: { ownConnectionsOf(link: Link): readonly { readonly fd: number }[] }
   readonly multicast: { readonly isActive: boolean } | undefined
 }
 
@@ -145,12 +145,12 @@ export class NodeSharing implements SharingOutlet<Link> {
   mark(link: Link, isLowerEffort: boolean): void {
     markLowerEffort(descriptorOf(link.socket), isLowerEffort)
     for (const { lanes, priority } of this.#host.sessions())
-      for (const { fd } of lanes.connectionsOf(link)) markLowerEffort(fd, priority === 'low')
+      for (const { fd } of lanes.ownConnectionsOf(link)) markLowerEffort(fd, priority === 'low')
   }
 
   /** The descriptors of the lanes that carry the priority `low` beside a link. */
   #lowLanes(link: Link): number[] {
-    return this.#host.sessions().flatMap(({ lanes, priority }) => (priority === 'low' ? lanes.connectionsOf(link).map(({ fd }) => fd) : []))
+    return this.#host.sessions().flatMap(({ lanes, priority }) => (priority === 'low' ? lanes.ownConnectionsOf(link).map(({ fd }) => fd) : []))
   }
 
   // ---- rounds ----

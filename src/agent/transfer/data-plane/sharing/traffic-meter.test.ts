@@ -9,6 +9,7 @@ const ADDRESSES = [
   { name: 'lo', address: '127.0.0.1', family: 4, isLoopback: true },
   { name: 'eth0:1', address: '192.0.2.1', family: 4, isLoopback: false },
   { name: 'bond0', address: '2001:db8::1', family: 6, isLoopback: false },
+  { name: 'bond0.7', address: '2001:db8:7::1', family: 6, isLoopback: false },
 ] as const
 const PEER = { local: '192.0.2.1', remote: '192.0.2.2', up: 0, down: 1e6 }
 
@@ -23,7 +24,7 @@ function measure(moved: Moved[], cards: Record<string, number>, { sourceBytes = 
       new Map<string, Counters>(Object.entries(cards).map(([name, bytes]) => [name, { bytes: both(bytes), packets: both(1000) }])),
     multicast: () => both(multicastBytes),
     addresses: () => ADDRESSES,
-    cardsOf: (name) => (name === 'bond0' ? ['eth1', 'eth2'] : []),
+    cardsOf: (name) => (name.startsWith('bond0') ? ['eth1', 'eth2'] : []),
   })
   assert.deepEqual(meter.read(0, true), { up: undefined, down: undefined })
   seconds++
@@ -44,6 +45,11 @@ test('with two interfaces each direction has its own, and a bond is the sum of i
   const { meter, up, down } = measure([PEER, sending], { eth0: 1_066_000, eth1: 1_086_000, eth2: 2_086_000 })
   assert.deepEqual([up?.foreign, down?.foreign], [2e6, 0])
   assert.deepEqual([meter.isOnUplink(sending.local, sending.remote), meter.isOnUplink(PEER.local, PEER.remote)], [true, false])
+})
+
+test('connections on two VLANs of one bond are all own traffic', () => {
+  const moved = ['2001:db8::1', '2001:db8:7::1'].map((local) => ({ ...PEER, local }))
+  assert.deepEqual(measure(moved, { eth1: 1_086_000, eth2: 1_086_000 }).down, { own: 2e6, foreign: 0 })
 })
 
 test('an IPv4 connection of an IPv6 socket is on its interface', () => {

@@ -10,6 +10,9 @@ import { OwnConnections, type Moved } from './own-connections.ts'
 
 type Address = Pick<InterfaceAddress, 'name' | 'address' | 'family' | 'isLoopback'>
 
+/** An address with the cards below its interface. Its name is theirs, so VLANs of the same cards count as one interface. */
+type CardAddress = Address & { readonly cards: readonly string[] }
+
 /** The system's figures; tests replace them. */
 export interface TrafficSystem {
   readonly connections: Pick<OwnConnections, 'read'>
@@ -35,8 +38,10 @@ interface Reading {
 
 export class TrafficMeter {
   readonly #system: TrafficSystem
-  readonly #watched: Partial<Record<Direction, Address & { readonly cards: readonly string[] }>> = {}
+  readonly #watched: Partial<Record<Direction, CardAddress>> = {}
   #addresses: ReadonlyMap<string, Address> = new Map()
+  /** Only the addresses in use, because a host of containers has hundreds. */
+  readonly #withCards: Map<string, CardAddress> = new Map()
   #listedAt = -Infinity
   #last: Reading | undefined
 
@@ -56,8 +61,8 @@ export class TrafficMeter {
   read(sourceBytes: number, hasMulticast: boolean): Record<Direction, Traffic | undefined> {
     const system = this.#system
     if (system.now() - this.#listedAt > ADDRESSES_MS) {
-      // An alias such as eth0:1 has no counters of its own.
-      this.#addresses = new Map(system.addresses().map((one) => [one.address, { ...one, name: one.name.replace(/:.*/, '') }]))
+      this.#addresses = new Map(system.addresses().map((one) => [one.address, one]))
+      this.#withCards.clear()
       this.#listedAt = system.now()
     }
     const moved = system.connections.read()
@@ -84,8 +89,7 @@ export class TrafficMeter {
       const bytes = this.#ownBytes(address.name, direction, moved)
       if (bytes <= mostBytes) continue
       mostBytes = bytes
-      const cards = this.#system.cardsOf(address.name)
-      this.#watched[direction] = { ...address, cards: cards.length > 0 ? cards : [address.name] }
+      this.#watched[direction] = address
     }
     return before !== undefined && before === this.#watched[direction]
   }
@@ -104,9 +108,17 @@ export class TrafficMeter {
   }
 
   /** Undefined for a connection within this machine. */
-  #interfaceOf(local: string, remote: string): Address | undefined {
+  #interfaceOf(local: string, remote: string): CardAddress | undefined {
     const own = this.#addresses.get(local)
-    return own?.isLoopback === false && !this.#addresses.has(remote) ? own : undefined
+    if (own?.isLoopback !== false || this.#addresses.has(remote)) return undefined
+    if (!this.#withCards.has(local)) {
+      // An alias such as eth0:1 has no counters of its own.
+      const name = own.name.replace(/:.*/, '')
+      const below = this.#system.cardsOf(name)
+      const cards = below.length > 0 ? below : [name]
+      this.#withCards.set(local, { ...own, name: cards.join(), cards })
+    }
+    return this.#withCards.get(local)
   }
 }
 
