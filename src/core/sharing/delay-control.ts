@@ -67,7 +67,10 @@ export class DelayControl {
 
     // Both overstate the queue: the round trip by the way back, and the frame's wait by the two processes.
     const queueMs = Math.min(waitMs, tcp === undefined ? Infinity : tcp.rttMs - tcp.minRttMs)
-    const ownMs = TARGET.baseMs + TARGET.ofTrip * (tcp?.minRttMs ?? Infinity) + (1000 * TARGET.burstBytes) / Math.max(nodeBytesPerSec, this.#peakBytesPerSec)
+    const ownMs =
+      TARGET.baseMs +
+      TARGET.ofTrip * (tcp?.minRttMs ?? Infinity) +
+      (1000 * TARGET.burstBytes) / Math.max(nodeBytesPerSec, this.#peakBytesPerSec)
     const targetMs = Math.min(TARGET.maxMs, ownMs)
     if (queueMs > targetMs / 2) this.queuedAt = now
     else this.emptyAt = now

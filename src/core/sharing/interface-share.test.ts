@@ -54,9 +54,9 @@ test('on a link that is not full, transfers keep their rate beside steady or cha
   const random = new Random('service')
   for (const service of [() => 0.02, () => 0.5, () => 0.04 * random.float(), () => 0.3 * random.float()]) {
     for (const priority of ['normal', 'low'] as const) {
- const { own } = new Bed().run(priority, 300, service, 0.2)
-    assert.ok(own > 0.97 * 0.2, `${priority}: ${own} beside ${String(service)}`)
-}
+      const { own } = new Bed().run(priority, 300, service, 0.2)
+      assert.ok(own > 0.97 * 0.2, `${priority}: ${own} beside ${String(service)}`)
+    }
   }
 })
 

@@ -134,7 +134,10 @@ export class InterfaceShare {
     this.#trial = undefined
     // The next trial has to begin with the foreign traffic squeezed, or it would see no gain.
     const at = now + TRIAL.pauseMs
-    this.#trialAt = { full: trial.rounds > 0 ? at : nextMultiple(at, TRIAL.everyMs), still: now >= trial.endAt ? at : nextMultiple(at, TRIAL.stillMs) }
+    this.#trialAt = {
+      full: trial.rounds > 0 ? at : nextMultiple(at, TRIAL.everyMs),
+      still: now >= trial.endAt ? at : nextMultiple(at, TRIAL.stillMs),
+    }
   }
 }
 

@@ -65,10 +65,7 @@ export class SenderPaces<Link> {
       const spare = last / Math.max(last / 2, used[priority])
       // The root halves an increase, because a pace takes effect only after the data under way. New senders take their part at once.
       const change = Math.min(spare, Math.sqrt(spare)) * (rates.length > this.#senders ? this.#senders / rates.length : 1)
-      const share =
-        last === Infinity
-          ? Math.max(0, ...rates) / Math.max(1, used[priority])
-          : (before.pace[priority] / last) * change
+      const share = last === Infinity ? Math.max(0, ...rates) / Math.max(1, used[priority]) : (before.pace[priority] / last) * change
       return Math.ceil(limits[priority] * Math.min(1, Math.max(1 / rates.length, share)))
     })
   }

@@ -150,7 +150,9 @@ export class NodeSharing implements SharingOutlet<Link> {
 
   /** The descriptors of the lanes that carry the priority `low` beside a link. */
   #lowLanes(link: Link): number[] {
-    return this.#host.sessions().flatMap(({ lanes, priority }) => (priority === 'low' ? lanes.ownConnectionsOf(link).map(({ fd }) => fd) : []))
+    return this.#host
+      .sessions()
+      .flatMap(({ lanes, priority }) => (priority === 'low' ? lanes.ownConnectionsOf(link).map(({ fd }) => fd) : []))
   }
 
   // ---- rounds ----
