@@ -5,7 +5,7 @@
  * A neighbour that sends nothing gets only an equal share, because many may begin at once.
  */
 import { PRIORITIES } from '../lib/priority.ts'
-import { LAPSE_MS } from './pacer.ts'
+import { LAPSE_MS } from './frame-pacer.ts'
 import { byPriority, MIN_BYTES_PER_SEC, NO_LIMITS, type Limits } from './priority-limits.ts'
 
 /** A limit for each priority, and the rate that has counted against it in the last round. */

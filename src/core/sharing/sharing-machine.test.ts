@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { LAPSE_MS } from './pacer.ts'
+import { LAPSE_MS } from './frame-pacer.ts'
 import { NO_LIMITS, readLimits, type Limits } from './priority-limits.ts'
 import { ROUND_MS, SharingMachine, type Round } from './sharing-machine.ts'
 

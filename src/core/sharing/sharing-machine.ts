@@ -9,7 +9,7 @@ import { PRIORITIES, type Priority, type Yielding } from '../lib/priority.ts'
 import { DelayControl, READ_EVERY_MS, type PathReading } from './delay-control.ts'
 import { Headroom } from './headroom.ts'
 import { InterfaceShare, type Traffic } from './interface-share.ts'
-import { LAPSE_MS, Pacer } from './pacer.ts'
+import { LAPSE_MS, FramePacer } from './frame-pacer.ts'
 import { byPriority, NO_LIMITS, type Limits } from './priority-limits.ts'
 import { SenderPaces, type Allowance, type Intake } from './sender-paces.ts'
 
@@ -43,7 +43,7 @@ const UNMARKED_MS = 1000
 /** Transfers are said to yield if they use this share of their limit, and foreign traffic is at least this share of theirs. */
 const YIELDING = { ofLimit: 0.5, ofOwn: 0.25 } as const
 
-type Pacers = Readonly<Record<Priority, Pacer>>
+type Pacers = Readonly<Record<Priority, FramePacer>>
 
 /** The sending side of a link. */
 interface Path<Link> {
@@ -69,7 +69,7 @@ interface Turn<Link> {
 export class SharingMachine<Link> {
   readonly #outlet: SharingOutlet<Link>
   readonly #shares: Record<Direction, InterfaceShare> = { up: new InterfaceShare(), down: new InterfaceShare() }
-  readonly #uplink: Pacers = byPriority(() => new Pacer())
+  readonly #uplink: Pacers = byPriority(() => new FramePacer())
   readonly #paths: Map<Link, Path<Link>> = new Map()
   /** The longest waiting first. */
   readonly #waiting: Set<Turn<Link>> = new Set()
@@ -227,7 +227,7 @@ export class SharingMachine<Link> {
   }
 
   /** The uplink's pacer, if it limits a link. */
-  #uplinkOf(link: Link, priority: Priority): Pacer | undefined {
+  #uplinkOf(link: Link, priority: Priority): FramePacer | undefined {
     const pacer = this.#uplink[priority]
     return pacer.bytesPerSec < Infinity && (this.#pathOf(link).isOnUplink ??= this.#outlet.isOnUplink(link)) ? pacer : undefined
   }
@@ -236,7 +236,7 @@ export class SharingMachine<Link> {
     const known = this.#paths.get(link)
     if (known !== undefined) return known
     const path: Path<Link> = {
-      pacers: byPriority(() => new Pacer()),
+      pacers: byPriority(() => new FramePacer()),
       turns: byPriority((priority) => ({ link, priority })),
       pace: NO_LIMITS,
       pacedAt: -Infinity,

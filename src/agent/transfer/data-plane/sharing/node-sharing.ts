@@ -2,7 +2,7 @@
 import { addTo } from '../../../../core/lib/multimaps.ts'
 import { PRIORITIES, type Priority, type Yielding } from '../../../../core/lib/priority.ts'
 import type { PathReading } from '../../../../core/sharing/delay-control.ts'
-import { LAPSE_MS } from '../../../../core/sharing/pacer.ts'
+import { LAPSE_MS } from '../../../../core/sharing/frame-pacer.ts'
 import { byPriority, readLimits, type Limits } from '../../../../core/sharing/priority-limits.ts'
 import { ROUND_MS, SharingMachine, type Direction, type SharingOutlet } from '../../../../core/sharing/sharing-machine.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'

@@ -7,7 +7,7 @@ const MAX_PAUSE_MS = 4000
 /** A link without data for this long is unused, and not merely paced. A receiver's pace lapses after the same time, ms. */
 export const LAPSE_MS: number = MAX_PAUSE_MS + 1000
 
-export class Pacer {
+export class FramePacer {
   /** Infinity for no limit. */
   bytesPerSec: number = Infinity
   /** When the next send is allowed. */
