@@ -16,7 +16,7 @@ interface Reports {
   readonly mark: Mark
   /** The child behind each report of its silence, since it was last heard. */
   readonly silences: ForestNode[]
-  /** The child behind each report that it is slow. */
+  /** The child behind each report that it is slow, or the peer itself if it has named the origin. */
   readonly complaints: ForestNode[]
   /** The parents that have a backlog for it. */
   readonly backlogs: Set<ForestNode>
@@ -38,6 +38,8 @@ export class Suspects {
   /** Notes the peers that an announcement names, and returns them. A peer is believed about itself, its parents and its children. */
   note(from: ForestNode, { slowPeers, lostPeers, lateStripes }: AnnounceMessage, now: number): ForestNode[] {
     return slowPeers.flatMap((id) => {
+      // The origin serves the other stripe well. So a child that names it has a poor path there, and should not be its child.
+      if (id === this.#forest.origin.id && from.parents.includes(this.#forest.origin)) this.complain(from, from, now)
       const named = this.#forest.nodes.get(id)
       if (named === undefined || named.isSlow) return []
       const stripe = lateStripes.find((late) => from.parents[late] === named)
@@ -97,6 +99,7 @@ export class Suspects {
     if (this.isSlow(node, now)) return complaints.length + backlogs.size >= 2 && getsLittle(node)
     // A relay that catches up on a gap, or gets a burst from a strong origin, has a backlog although its children keep the pace.
     if (!isSteady || this.#lag.isCatchingUp(node.id)) return false
+    if (complaints.filter((child) => child === node).length >= 2) return true
     // If only one of two children complains, its own path may be at fault.
     if (!isOverloaded) return complaints.length >= 2 && new Set(complaints).size >= Math.min(2, childrenOf(node).length)
     return complaints.length > 0 || childrenOf(node).some((child) => this.#lag.isFarBehind(child, node) || getsLittle(child))

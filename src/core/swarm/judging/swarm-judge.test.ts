@@ -109,6 +109,12 @@ test('a relay becomes a weak leaf only if both children complain within a while,
   assert.equal(outcomeOf(tracker), '')
 })
 
+test('a child of the origin that keeps getting too little from it gives up its place', () => {
+  const { tracker, now, relay, complaint } = underWay()
+  for (const at of [now, now + 700]) report(tracker, relay, at, { ...complaint, slowPeers: ['origin'] })
+  assert.deepEqual([outcomeOf(tracker), rootsOf(tracker).includes(relay)], [relay, false])
+})
+
 test('reports about a relay count only from its own children', () => {
   const { tracker, ids, now, relay, children, silence } = underWay()
   for (const id of ids) if (id !== relay && !children.includes(id)) report(tracker, id, now, { ...silence, lateStripes: [] })
