@@ -69,3 +69,11 @@ test('while earlier data of the lower transfer still fills the link, the higher 
   for (let i = 0; i < 10; i++) leftover.measured({ higher: 0.05 * LINK, lower: 0.95 * LINK }, PERIOD_MS, i * PERIOD_MS)
   assert.ok(leftover.bytesPerSec < 0.06 * LINK)
 })
+
+test('when a rate is configured after a quick transfer, the earlier capacity leaves no room beside a higher priority', () => {
+  const leftover = new Leftover()
+  leftover.measured({ higher: 0, lower: 1e8 }, 10_000, 1000)
+  leftover.measured({ higher: 5e5, lower: 5e5 }, 400, 1400)
+  leftover.capAt(1e6)
+  assert.ok(leftover.bytesPerSec < 5e5, String(leftover.bytesPerSec))
+})

@@ -51,6 +51,12 @@ export class Leftover {
     if (bytesPerSec > this.#capacity) this.#probe = this.#sinceExpectedMs = 0
   }
 
+  /** The node may carry no more than this configured rate, whatever it has carried before. */
+  capAt(bytesPerSec: number): void {
+    this.#total = Math.min(this.#total, bytesPerSec)
+    this.#capacity = Math.min(this.#capacity, bytesPerSec)
+  }
+
   /** All higher transfers have ended. */
   release(): void {
     this.#need = 0

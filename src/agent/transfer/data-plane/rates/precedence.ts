@@ -75,8 +75,8 @@ export class Precedence {
     this.#flows.down[priority].bytes += bytes
   }
 
-  /** Ends a period, and sets the limits for the next. */
-  tick(sessions: readonly RankedSession[]): void {
+  /** Ends a period, and sets the limits for the next. `configured` has the node's own rates, bytes/s. */
+  tick(sessions: readonly RankedSession[], configured: Readonly<Record<Direction, number>>): void {
     const periodMs = Math.max(1, this.#now() - this.#tickedAt)
     this.#tickedAt += periodMs
     const perSec = (bytes: number): number => (1000 * bytes) / periodMs
@@ -88,6 +88,7 @@ export class Precedence {
       for (const priority of PRIORITIES.toReversed()) {
         const flow = flows[priority]
         flow.leftover.measured({ higher: perSec(higherBytes), lower: perSec(allBytes - higherBytes) }, periodMs, Date.now())
+        flow.leftover.capAt(configured[direction])
         flow.limit.adjust(flow.leftover.bytesPerSec)
         higherBytes += flow.bytes
         flow.bytesPerSec = perSec(flow.bytes)

@@ -132,7 +132,7 @@ test('beside a high content, a normal one trickles on every link until that ends
   bed.run(1000)
   assert.deepEqual([bed.count('high'), bed.count('stream')], [2000, 2000])
   assert.ok(bed.count('normal') < 400 && bed.count('normal to a') > 100 && bed.count('normal to b') > 100)
-  bed.limits.precedence.tick([])
+  bed.limits.precedence.tick([], { up: Infinity, down: Infinity })
   bed.pump.ratesChanged()
   assert.equal(bed.count('normal'), 2000)
 })

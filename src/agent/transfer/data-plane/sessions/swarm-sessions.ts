@@ -336,7 +336,8 @@ export class SwarmSessions {
       if (session.isGivenUp(now())) session.end('the transfer was cancelled')
       else if (session.isIdle(now())) session.end('the session was idle for too long')
     }
-    this.#host.precedence.tick(this.all())
+    const { precedence, uploadLimit, downloadLimit } = this.#host
+    precedence.tick(this.all(), { up: uploadLimit.bytesPerSec, down: downloadLimit.bytesPerSec })
     this.rateChanged(...this.all())
   }
 
