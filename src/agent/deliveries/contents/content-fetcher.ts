@@ -33,6 +33,8 @@ export interface Acquired {
 
 /** The options of one fetch. */
 export interface AcquireOptions {
+  /** Called when a provider has the content or has begun to read it, which may be long before the first progress. */
+  readonly onFound?: (swarmId: string) => void
   /** Read the whole source of a URL, even if it says that nothing has changed. */
   readonly isFresh: boolean
   /** Accept the last known content of a URL if its source cannot be reached. */
@@ -111,6 +113,7 @@ export class ContentFetcher {
       find: () => orCancelled(findProvider(this.#parts, source, { freshness, avoid, signal }), signal),
       take: async (opened, attempt) => {
         const { publication, source: url, warnings = [] } = opened
+        options.onFound?.(opened.ticket.swarmId)
         letGo = this.#keep(opened.ticket.swarmId, options)
         if (options.priority !== undefined) onAbort(attempt, this.#parts.dataPlane.prioritise(opened.ticket.swarmId, options.priority))
         const acquired = await (publication === undefined

@@ -61,6 +61,8 @@ export class RunningGet implements Get {
   #progress: TransferProgress = NO_PROGRESS
   /** Aborts when the content of the last fetch is no longer needed. */
   #keeping = new AbortController()
+  /** The swarm, once a provider has named it, and once it has reported progress. */
+  #foundId: string | undefined
   #arrivingId: string | undefined
   #isInterrupted = false
   #last: GetEvent | undefined
@@ -176,9 +178,7 @@ export class RunningGet implements Get {
     this.#yields.poke()
     const opening = this.#source.kind === 'id' ? 'a member that has the content' : 'the source, which has not answered'
     const wait =
-      this.#lastWork ??
-      (await this.#parts.dataPlane.waitOf(this.#arrivingId ?? '')) ??
-      (this.#arrivingId === undefined ? opening : undefined)
+      this.#lastWork ?? (await this.#parts.dataPlane.waitOf(this.#foundId ?? '')) ?? (this.#foundId === undefined ? opening : undefined)
     return wait && `No progress: waiting for ${wait}.`
   }
 
@@ -268,7 +268,7 @@ export class RunningGet implements Get {
   #acquire(isFresh: boolean): Promise<Acquired> {
     this.#keeping.abort()
     this.#keeping = new AbortController()
-    this.#lastWork = this.#arrivingId = undefined
+    this.#lastWork = this.#foundId = this.#arrivingId = undefined
     return this.#parts.fetcher.acquire(this.#source, {
       isFresh,
       mayBeStale: this.#record.mayBeStale === true,
@@ -276,6 +276,7 @@ export class RunningGet implements Get {
       since: this.#since,
       signal: this.#abort.signal,
       keptUntil: this.#keeping.signal,
+      onFound: (swarmId) => (this.#foundId = swarmId),
       onProgress: (progress, swarmId) => {
         if (progress.haveBytes !== this.#progress.haveBytes) this.#standstill.moved()
         this.#yields.poke()
