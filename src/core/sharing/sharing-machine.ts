@@ -7,6 +7,7 @@
  */
 import { PRIORITIES, type Priority, type Yielding } from '../lib/priority.ts'
 import { DelayControl, READ_EVERY_MS, type PathReading } from './delay-control.ts'
+import { Displacement } from './displacement.ts'
 import { Headroom } from './headroom.ts'
 import { InterfaceShare, type Traffic } from './interface-share.ts'
 import { LAPSE_MS, FramePacer } from './frame-pacer.ts'
@@ -69,6 +70,7 @@ interface Turn<Link> {
 export class SharingMachine<Link> {
   readonly #outlet: SharingOutlet<Link>
   readonly #shares: Record<Direction, InterfaceShare> = { up: new InterfaceShare(), down: new InterfaceShare() }
+  readonly #displacements: Record<Direction, Displacement> = { up: new Displacement(), down: new Displacement() }
   readonly #uplink: Pacers = byPriority(() => new FramePacer())
   readonly #paths: Map<Link, Path<Link>> = new Map()
   /** The longest waiting first. */
@@ -132,6 +134,7 @@ export class SharingMachine<Link> {
       const traffic = round[direction]
       if (traffic === undefined) this.#shares[direction] = new InterfaceShare()
       else this.#shares[direction].measured(traffic, wallMs)
+      this.#displacements[direction].measured(this.#shares[direction].traffic, now)
     }
     const { limits } = this.#shares.up
     if (round.up === undefined) this.#headroom = new Headroom()
@@ -166,6 +169,12 @@ export class SharingMachine<Link> {
     const delays = this.#delays
     const bytesPerSec = foreign > own ? Math.round(foreign) : 0
     return 2 * delays.filter(({ isYielding }) => isYielding).length > delays.length ? { to: 'traffic', bytesPerSec } : undefined
+  }
+
+  /** The traffic that has taken the place of transfers in a direction, with or without a limit. */
+  displacedBy(direction: Direction): Yielding | undefined {
+    const { bytesPerSec } = this.#displacements[direction]
+    return bytesPerSec === undefined ? undefined : { to: 'traffic', bytesPerSec: Math.round(bytesPerSec) }
   }
 
   /** A link has ended. */

@@ -99,7 +99,7 @@ export class TransferMeter {
     if (hasSent || !session.isFinished) this.#sentAt = now
     const gapMs = (session.finishedAt ?? now) - this.#readAt
     if (gapMs > FROZEN_MS) this.#frozenMs += gapMs
-    this.#yields.read(session.yielding, now - this.#readAt)
+    this.#yields.read(session.yielding ?? session.displacedBy, now - this.#readAt)
     this.#readAt = now
     this.#isPending = !session.isFinished
     for (const link of session.peers.links) {

@@ -212,6 +212,12 @@ export class Session implements SessionState {
     return this.host.precedence.yielding(this) ?? this.host.sharing.yielding(this)
   }
 
+  /** Set while foreign traffic has taken the content's place, even if only TCP has given way. */
+  get displacedBy(): Yielding | undefined {
+    const { sharing } = this.host
+    return (this.isPending('down') ? sharing.displacedBy('down') : undefined) ?? sharing.displacedBy('up')
+  }
+
   /** The bytes of chunks that were sent or received, after compression. */
   wireBytes(direction: 'up' | 'down'): number {
     const { savedSentBytes, savedReceivedBytes } = this.compression

@@ -120,6 +120,11 @@ export class NodeSharing implements SharingOutlet<Link> {
     return priority && (this.#machine.yielding('down', priority) ?? this.#machine.yielding('up', priority))
   }
 
+  /** See `SharingMachine.displacedBy`. */
+  displacedBy(direction: Direction): Yielding | undefined {
+    return this.#machine.displacedBy(direction)
+  }
+
   // ---- outputs of the machine ----
 
   readPath(link: Link): PathReading {
