@@ -71,8 +71,11 @@ export class Suspects {
     return (this.#of(node, now)?.backlogs.size ?? 0) > 0
   }
 
+  /** The relays that report overload, and the children of the origin that have left a child of their own far behind. */
   overloaded(now: number): ForestNode[] {
-    return [...this.#reports.keys()].filter((node) => this.#of(node, now)?.isOverloaded === true)
+    const isFarAhead = (root: ForestNode): boolean => childrenOf(root).some((child) => this.#lag.isFarBehind(child, root))
+    const reporting = [...this.#reports.keys()].filter((node) => this.#of(node, now)?.isOverloaded === true)
+    return [...reporting, ...childrenOf(this.#forest.origin).filter(isFarAhead)]
   }
 
   /**
