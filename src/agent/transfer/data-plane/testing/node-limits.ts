@@ -8,7 +8,7 @@ import type { SourceLimitHost } from '../rates/source-limit.ts'
 
 export function nodeLimits(now: () => number = () => 0): SourceLimitHost & Pick<NodeParts, 'uploadLimit' | 'now'> {
   const offsite = new OffsiteLimits({ self: () => ({ name: 'self', address: '10.0.0.1:1', zone: '' }), placeOf: () => undefined, now })
-  const sharing = { sourceLimits: byPriority(() => new RateLimit(0, now)) }
+  const sharing = { sourceLimits: byPriority(() => new RateLimit(0, now)), met: () => undefined, yielding: () => undefined }
   return {
     sharing,
     uploadLimit: new RateLimit(0, now),
