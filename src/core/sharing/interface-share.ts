@@ -57,6 +57,11 @@ export class InterfaceShare {
   #trialAt = { full: 0, still: 0 }
   #trial: Trial | undefined
 
+  /** Whether none of the recent rounds had foreign traffic. */
+  get isAlone(): boolean {
+    return !this.#rounds.some(hasForeign)
+  }
+
   /** Takes a round's traffic, and sets the limits. Nodes whose clocks agree begin their probes and repeated trials together. */
   measured(round: Traffic, now: number): void {
     this.#rounds = [...this.#rounds, round].slice(-LEVEL.rounds)
@@ -90,7 +95,7 @@ export class InterfaceShare {
 
   /** Returns whether there is foreign traffic, and lifts the limits if not. */
   #noticeForeign(rounds: readonly Traffic[], now: number): boolean {
-    const shared = rounds.filter(({ own, foreign }) => foreign > MIN_BYTES_PER_SEC + NOTICED_SHARE * (own + foreign)).length
+    const shared = rounds.filter(hasForeign).length
     this.#isShared = this.#isShared ? shared > 0 : shared === ROUNDS
     if (this.#isShared) return true
     this.limits = NO_LIMITS
@@ -139,6 +144,10 @@ export class InterfaceShare {
       still: now >= trial.endAt ? at : nextMultiple(at, TRIAL.stillMs),
     }
   }
+}
+
+function hasForeign({ own, foreign }: Traffic): boolean {
+  return foreign > MIN_BYTES_PER_SEC + NOTICED_SHARE * (own + foreign)
 }
 
 function spread(values: readonly number[]): number {

@@ -150,6 +150,11 @@ export class SharingMachine<Link> {
     this.#release(now)
   }
 
+  /** Whether the recent rounds had no foreign traffic in either direction. */
+  get isAlone(): boolean {
+    return this.#shares.up.isAlone && this.#shares.down.isAlone
+  }
+
   /** The node's limit for a priority; Infinity for none. */
   limitBytesPerSec(direction: Direction, priority: Priority): number {
     return this.#shares[direction].limits[priority]

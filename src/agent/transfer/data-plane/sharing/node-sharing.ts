@@ -42,6 +42,8 @@ export interface SharingHost {
 
 /** Measuring takes a system call for each connection. So with thousands of links, a round lasts this long for each, ms. */
 const ROUND_MS_PER_LINK = 0.25
+/** Normal transfers without foreign traffic have no limits to keep, so their rounds last this long and save CPU, ms. */
+const CALM_ROUND_MS = 1200
 
 export class NodeSharing implements SharingOutlet<Link> {
   /** For all downloads from sources that have a priority. */
@@ -67,7 +69,7 @@ export class NodeSharing implements SharingOutlet<Link> {
 
   /** A session has begun. Rounds go on until the last one has ended. */
   wake(): void {
-    if (this.#roundAt === Infinity) this.#roundAt = this.#host.now() + ROUND_MS
+    this.#roundAt = Math.min(this.#roundAt, this.#host.now() + this.#roundMs(ROUND_MS))
     this.#arm()
   }
 
@@ -197,7 +199,11 @@ export class NodeSharing implements SharingOutlet<Link> {
     this.#machine.measured({ up, down, received, left, sourceBytesPerSec: perSec(sourceBytes - last.sourceBytes) }, now, Date.now())
     for (const priority of PRIORITIES) this.sourceLimits[priority].adjust(this.#machine.sourceBytesPerSec(priority))
     this.#last = { at: now, sourceBytes, movedBytes }
-    const roundMs = Math.min(LAPSE_MS / 2, Math.max(ROUND_MS, ROUND_MS_PER_LINK * host.links().size))
-    this.#roundAt = sessions.length > 0 || this.#meter !== undefined ? now + roundMs : Infinity
+    const isCalm = this.#machine.isAlone && sessions.every(({ priority }) => priority === 'normal')
+    this.#roundAt = sessions.length > 0 || this.#meter !== undefined ? now + this.#roundMs(isCalm ? CALM_ROUND_MS : ROUND_MS) : Infinity
+  }
+
+  #roundMs(leastMs: number): number {
+    return Math.min(LAPSE_MS / 2, Math.max(leastMs, ROUND_MS_PER_LINK * this.#host.links().size))
   }
 }
