@@ -113,6 +113,8 @@ test('events ride multicast where it reaches, and the tree brings them to who is
     const rounds: Counts[][] = []
     await until(`a round costs at most ${mostCopies} copies for each event`, async () => {
       rounds.push(await measure(origin, `${name}-${rounds.length}`))
+      // An event that is sent before the tree is made does not go by multicast.
+      if (rounds.length === 1 && rounds[0]![origin]!.multicastsSent < EVENTS) return false
       return sentByAll(rounds.at(-1)!) <= mostCopies * EVENTS
     }).catch((error: unknown) => assert.fail(`${String(error)}: ${JSON.stringify(rounds.at(-1))}`))
     return rounds.at(-1)!
