@@ -119,14 +119,19 @@ test('agents before 0.3 get plain bytes while later ones get compressed ones', {
 
 for (const [situation, slowNames] of [
   ['one peer is slow', ['slow']],
-  ['slow peers turn the trees into a mesh', ['slow-1', 'slow-2', 'slow-3']],
+  ['slow peers turn the trees into a mesh', ['slow', 'less-slow']],
 ] as const)
   test(`agents of all releases go on when ${situation}`, { skip: skipWithout(VERSION_0_1) }, async (t) => {
     const cluster = await Cluster.open(t)
     const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3]
-    const rateOf = (name: string): string[] => (name === 'origin' ? ['--upload-rate', '4MiB'] : ['--download-rate', '128KiB'])
+    // Two equally slow children of the origin would set the pace of all, because an origin with a limit sends no probes.
+    const rates: Record<string, string[]> = {
+      origin: ['--upload-rate', '4MiB'],
+      slow: ['--download-rate', '128KiB'],
+      'less-slow': ['--download-rate', '768KiB'],
+    }
     const [origin, ...old] = (await cluster.startAll(['origin', ...slowNames, ...released], (name) =>
-      released.includes(name) ? { main: programOf(name) } : { flags: [...rateOf(name), '--no-multicast'] },
+      released.includes(name) ? { main: programOf(name) } : { flags: [...rates[name]!, '--no-multicast'] },
     )) as [Agent, ...Agent[]]
     const slow = old.splice(0, slowNames.length)
     const bytes = sampleBytes('mesh', 24 * MIB)
