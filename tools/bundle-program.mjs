@@ -84,7 +84,8 @@ async function bundleChunks(root, preloads) {
         transform: { filter: { code: 'import.meta.url' }, handler: (code, id) => withPaths(code, path.relative(dist, id)) },
       },
     ],
-    // Modules that are imported both ways are meant to be: the command line loads late what the agent needs at once.
+    // Rolldown warns when a module is imported both statically and dynamically. Here that is intended: the agent needs some modules
+    // at once, and the command line loads them only on demand.
     checks: { ineffectiveDynamicImport: false, pluginTimings: false },
     write: false,
     output: { ...OUTPUT, entryFileNames: '[name]', chunkFileNames: '[name]' },
@@ -145,7 +146,11 @@ function stampOf(root, files) {
   return createHash('sha256').update(times.join()).digest('hex')
 }
 
-/** Puts a new file in the place of the old one, which running agents keep. @param {string} file @param {string} text */
+/**
+ * Running agents may still read the old file, so it is replaced by a rename and not overwritten.
+ * @param {string} file
+ * @param {string} text
+ */
 function replace(file, text, mode = 0o644) {
   const staged = `${file}-${process.pid}`
   writeFileSync(staged, text, { mode })

@@ -47,7 +47,7 @@ function build(commit) {
   return folder
 }
 
-/** The runs of this checkout and those of the release. */
+/** Runs this checkout and the release alternately, and returns the runs of each. */
 async function inTurns({ n, size, turns }, { directory, processes }) {
   const source = makeFile(join(directory, 'payload.bin'), parseBytes(size))
   const contenders = [cli, released].map((program) => ({ program, runs: [] }))
@@ -55,14 +55,15 @@ async function inTurns({ n, size, turns }, { directory, processes }) {
     // The second of two runs may find the machine warmer, so they swap places.
     for (const { program, runs } of turn % 2 === 0 ? contenders : contenders.toReversed())
       runs.push({ seconds: await deliver({ program, n, source, size, directory: join(directory, 'agents'), agents: processes }) })
-    // After more than half of the turns, each median lies between the times that are known.
+    // Once more than half of the turns have run, each median must lie within the times measured so far. If even the worst case passes, the
+    // remaining turns are skipped.
     const [ours, theirs] = contenders.map(({ runs }) => runs.map(({ seconds }) => seconds))
     if (turn + 1 > turns / 2 && Math.max(...ours) <= MAX_RATIO * Math.min(...theirs)) break
   }
   return contenders.map(({ runs }) => runs)
 }
 
-/** One delivery to new agents. Returns the time until the last one has the file, and throws if one has not. */
+/** Runs one delivery to fresh agents. Returns the time until the last agent has the file, and throws if any agent lacks it. */
 async function deliver({ source, size, ...cluster }) {
   const { program, n, directory, agents } = cluster
   mkdirSync(directory)

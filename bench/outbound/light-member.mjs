@@ -26,7 +26,7 @@ export class LightMember {
   #socket
   #silence
   #rest = Buffer.alloc(0)
-  /** The bytes of a frame of rows that are still to be passed over. */
+  /** How many bytes of the current `rows` frame are still to be skipped. */
   #skipBytes = 0
   #onInStep
 
@@ -53,7 +53,9 @@ export class LightMember {
     })
   }
 
-  /** Pings as an agent does. It never gives a seed up, since its own process may be the slow one. */
+  /**
+   * Pings the seed as an agent does. Unlike an agent, it never gives up on the seed, because the delay may be in the bench's own process.
+   */
   look(now) {
     const found = this.#silence?.look(true, now) ?? 'nothing'
     if (found !== 'ask') return

@@ -20,7 +20,7 @@ import { LightMember } from './light-member.mjs'
 
 const DIALS_AT_ONCE = 32
 const MEMBERS_PER_SITE = 5
-/** The links are idle this long after their last news. */
+/** How long after the last update the links count as idle. */
 const SETTLE_MS = 20_000
 
 const { values } = parseArgs({
@@ -28,7 +28,7 @@ const { values } = parseArgs({
 })
 const [links, idleSeconds] = [Number(values.links), Number(values.idle)]
 const trust = new ClusterTrust()
-// The members share one key, which saves time here and none at the seed.
+// The members share one key. That speeds up this process, and does not change the work of the seed.
 const memberKey = makeKey()
 const publicKey = createPublicKey(memberKey)
 const members = Array.from({ length: links + 1 }, (_, index) => {
@@ -49,7 +49,7 @@ try {
   rmSync(directory, { recursive: true, force: true })
 }
 
-/** One link comes first, so that the cost of an awake data plane is not counted among that of the others. */
+/** One link is opened first, so that the cost of waking the data plane is not attributed to the other links. */
 async function measure(seed) {
   const [first, ...waiting] = members
   await first.link(seed)

@@ -61,7 +61,7 @@ async function report(tool, source, copy, work) {
   process.stdout.write(`${JSON.stringify({ tool, f: bytes, trip_ms: tripMs, ...figures, settings: values })}\n`)
 }
 
-/** These settings belong to the host's namespace, and end with it. */
+/** Raises a host's TCP buffer limits. The settings belong to its network namespace, and disappear with it. */
 function allowBuffers(k, bufferBytes) {
   runOnHost(k, 'sysctl', `net.ipv4.tcp_wmem=4096 16384 ${bufferBytes}`, `net.ipv4.tcp_rmem=4096 131072 ${bufferBytes}`)
 }

@@ -80,6 +80,6 @@ export interface AgentContext extends Omit<AgentOptions, 'config' | 'log'> {
   readonly closing: AbortSignal
   /** Resolves when the node has met a member, or has waited long enough for one. */
   readonly joined: Promise<void>
-  /** Names the way to stop a part that has started. */
+  /** Registers the function that stops a part, once that part has started. */
   readonly onStop: (part: StoppedPart, stop: (options: { readonly isForGood: boolean }) => unknown) => void
 }

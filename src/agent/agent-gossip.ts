@@ -122,7 +122,7 @@ export function createReachRelay({ config, log, onStop }: AgentContext, dataPlan
   return relay
 }
 
-/** This is needed even without handlers, to tell a sender that this node has none. */
+/** Starts the event handlers. A node without handlers needs this too, so that it can tell a sender that it has none. */
 export function startHandlers(context: AgentContext, gossip: GossipClient, environment: Record<string, string | undefined>): EventHandlers {
   const handlers = new EventHandlers({
     ...handlerSettings(context.config),
@@ -143,7 +143,7 @@ export function handlerSettings(config: AgentConfig): Parameters<EventHandlers['
   return { handlers, timeoutMs: config.handlerTimeoutMs }
 }
 
-/** Undefined unless an address is configured. `keyFile` is empty for a server without a key. */
+/** Starts Serf's RPC server, or returns undefined if no address is configured for it. `keyFile` is empty for a server without a key. */
 export async function serveSerfRpc(context: AgentContext, gossip: GossipClient, keyFile: string): Promise<SerfRpcServer | undefined> {
   const { config, onLeave } = context
   const address = parseListenAddress(config.serfRpc)

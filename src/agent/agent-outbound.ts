@@ -1,4 +1,4 @@
-/** Sets up an agent's part in standing links: as an outbound member, or as a seed of such members (docs/specs/22-outbound.md). */
+/** Sets up an agent's part in standing links: as an outbound member, or as a seed of outbound members (docs/specs/22-outbound.md). */
 import type { AgentContext } from './agent-context.ts'
 import type { TrustMaterial } from './base/certificates/material.ts'
 import { readOutboundMark } from './base/certificates/outbound-mark.ts'
@@ -9,7 +9,10 @@ import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
 import type { OutboundSettings } from './transfer/data-plane/data-plane-protocol.ts'
 import { NO_PROXIES } from './transfer/sources/proxies/proxy.ts'
 
-/** Undefined unless this node is an outbound member. Errors: outbound-impossible, data-dir-unusable. */
+/**
+ * Returns the settings of an outbound member, or undefined if this node is not outbound.
+ * Errors: outbound-impossible, data-dir-unusable.
+ */
 export async function outboundSettings(
   { config, temporary }: AgentContext,
   material: TrustMaterial | undefined,

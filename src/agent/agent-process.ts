@@ -23,7 +23,7 @@ import { ServiceManager } from './operations/startup/service-manager.ts'
 
 /** The inputs from the command line. */
 export interface RunOptions {
-  /** By flag name, as `readOptionFlags` gives them. */
+  /** The values of the flags by name, as `readOptionFlags` returns them. */
   readonly flags: Readonly<Record<string, RawValue>>
   readonly configFile: string | undefined
   /** Print the configuration and end. */

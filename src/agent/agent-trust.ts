@@ -34,7 +34,7 @@ export async function openAccess(context: AgentContext, material: TrustMaterial)
   return new AgentAccess(dataDirectory, material, { now: () => Date.now() + (host?.clockOffsetMs ?? 0), takesFromMembers })
 }
 
-/** A configured key file. Without one, a secured node uses the file of its API token. */
+/** Returns the configured key file. If there is none, a secured node falls back to the file of its API token. */
 export function orApiToken({ config }: AgentContext, access: AgentAccess | undefined, keyFile: string): string {
   return keyFile === '' && access !== undefined ? apiTokenFile(config.dataDirectory) : keyFile
 }

@@ -124,7 +124,7 @@ class RunningAgent implements Agent {
     this.#configured = options.config
     this.#destRoots = [...options.config.destRoots]
     this.#servers = new AgentServers(this.#context)
-    // This is needed if the start fails before it reaches gossip.
+    // Gossip's thread is already running, so it must be terminated even if the start fails before it reaches gossip.
     this.#context.onStop('thread of gossip', () => options.gossipThread.terminate())
     onAbort(
       closing,
@@ -306,14 +306,14 @@ class RunningAgent implements Agent {
     const gossip = this.#gossip
     const ownTags = this.#ownTags
     if (this.#stopping !== undefined || gossip === undefined || ownTags === undefined) return
-    // A limit that a command has set since stays, unless the configuration has changed it as well.
+    // A limit that a command has set at run time survives the reload, unless its value in the configuration has changed too.
     const kept = LIMITS.filter((name) => isDeepStrictEqual(config[name], before[name])).map((name) => [name, this.#context.config[name]])
     await this.#setLimits({ ...config, ...(Object.fromEntries(kept) as Pick<AgentConfig, (typeof LIMITS)[number]>) })
     this.#handlers?.configure(handlerSettings(config))
     if (!isDeepStrictEqual(before.apiAliases, config.apiAliases)) this.#trust?.renewer.renewSoon()
     gossip.forgetAddresses(before.join.filter((address) => !config.join.includes(address)))
     const added = config.join.filter((address) => !before.join.includes(address))
-    // The log has said already that addresses without an answer are tried again.
+    // Addresses that do not answer are logged and retried in the background, so only a fatal error needs handling here.
     if (added.length > 0) joinCluster(this.#context, gossip, added).catch(this.#options.onFatal)
     if (isDeepStrictEqual(before.tags, config.tags)) return
     await gossip.replaceTags(async () => {
@@ -341,7 +341,10 @@ class RunningAgent implements Agent {
     return this.#stopping
   }
 
-  /** A seed that expects no other member has no cluster to stay away from. */
+  /**
+   * Whether this node is a seed that expects no other member. If so, leaving does not mark it as retired, because there is no cluster left
+   * to stay away from.
+   */
   get #isWholeCluster(): boolean {
     const expected = this.#gossip?.members().filter(({ status, isStopped }) => status !== 'left' || isStopped) ?? []
     return this.info.isSeed && expected.every(({ name }) => name === this.#configured.name)

@@ -1,4 +1,4 @@
-/** The commands of the cluster as processes of their own, against the API of a node with a fake of gossip. */
+/** Runs the cluster commands as separate processes, against the API of a node with fake gossip. */
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,7 +12,7 @@ const { jsonLines, run, start } = await import('./testing/test-cli.ts')
 
 const AT = 1_700_000_000_000
 
-test('members in detail, and one with the evidence', async (t) => {
+test('members --detailed lists details, and members show gives the evidence against a suspect', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   assert.match((await run(api, 'members', '--detailed')).stdout, /^n2 +alive +polycast .* 1\.25 ms +\d{4}-.* role=web$/m)
   const rest = { incarnation: 1, at: AT, accusers: [], grounds: undefined, timeoutMs: undefined, probe: undefined }
@@ -27,7 +27,7 @@ test('members in detail, and one with the evidence', async (t) => {
   assert.match(unknown.stderr, /There is no member n9/)
 })
 
-test('rates are changed one by one', async (t) => {
+test('rate changes one limit and leaves the others alone', async (t) => {
   const api = await TestApi.open(t, ['n1'])
   assert.equal((await run(api, 'rate')).stdout, 'upload    no limit\ndownload  no limit\n')
   assert.equal((await run(api, 'rate', '--upload', '20mbit')).stdout, 'upload    20.0 Mbit/s (2.4 MiB/s)\ndownload  no limit\n')
@@ -38,7 +38,7 @@ test('rates are changed one by one', async (t) => {
   assert.deepEqual(api.rates, { uploadRateBytesPerSec: 2_500_000, downloadRateBytesPerSec: 10_000_000, offsiteRateBytesPerSec: 0 })
 })
 
-test('with a timetable, the rates are the numbers of this moment', async (t) => {
+test('when a rate has a timetable, rate shows the limit that applies now', async (t) => {
   const api = await TestApi.open(t, ['n1'])
   const upload = '08:00,1MB 18:00,8mbit'
   const { stdout } = await run(api, 'rate', '--upload', upload, '--offsite', '2MB:off', '--json')
@@ -47,7 +47,7 @@ test('with a timetable, the rates are the numbers of this moment', async (t) => 
   assert.match((await run(api, 'rate', '--offsite', '25:00,1MB')).stderr, /the time must be from 00:00 to 23:59/)
 })
 
-test('join, forget, tags, rtt, leave', async (t) => {
+test('join, forget, tags, rtt and leave reach the agent and print their results', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   assert.equal((await run(api, 'join', '10.0.0.1', 'b:7946')).stdout, '2 of 2 answered\n')
   assert.equal((await run(api, 'join', 'nobody:1')).code, 1)
@@ -71,7 +71,7 @@ test('join, forget, tags, rtt, leave', async (t) => {
   await until(() => api.leaves === 1)
 })
 
-test('event says who misses it', async (t) => {
+test('when members miss an event, event names them', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2', 'n3'])
   const heard: string[] = []
   api.gossip.onEvent(({ name, payload, canCoalesce }) => heard.push(`${name} ${Buffer.from(payload).toString('hex')} ${canCoalesce}`))
@@ -181,7 +181,7 @@ test('monitor shows what happens until it is interrupted', async (t) => {
   assert.equal((await run(api, 'monitor', '--count', 'x')).code, 2)
 })
 
-test('keys are read from files and standard input, and never said back', async (t) => {
+test('keys are read from files and standard input, and are never echoed', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   const made = (await run(api, 'keygen')).stdout.trim()
   assert.equal(Buffer.from(made, 'base64').length, 32)
@@ -226,7 +226,7 @@ test('keys are read from files and standard input, and never said back', async (
   assert.match(partly.stderr, /^n3: dead; .*run this again once it is back$/m)
 })
 
-test('doctor tells what is wrong, and exits with 3 for it', async (t) => {
+test('when doctor finds a problem, it describes it and exits with 3', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   const well = await run(api, 'doctor')
   assert.deepEqual([well.code, well.stdout.split('\n').at(-2)], [0, 'n1 examined 1: 1 well, 0 not'], well.stderr)
@@ -241,7 +241,7 @@ test('doctor tells what is wrong, and exits with 3 for it', async (t) => {
   assert.equal(json.examined[1]?.findings.length, 2)
 })
 
-test('doctor tells how fast machines took the last transfers, and of one each of its links', async (t) => {
+test('doctor shows the speed of recent transfers per machine, or per link when given one member', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   assert.doesNotMatch((await run(api, 'doctor')).stdout, /transfers/)
   const at = Date.now() - 61_000

@@ -1,4 +1,4 @@
-/** The commands as processes of their own, against the API of a node on the fake cluster. */
+/** Runs the commands as separate processes, against the API of a node on the fake cluster. */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -40,7 +40,7 @@ test('get writes a URL to a file, to standard output, or keeps it', async (t) =>
   assert.deepEqual([events[0]?.event, events.at(-1)?.event], ['started', 'done'])
 })
 
-test('send shows a receipt of each member, and ends with the exit code that fits', async (t) => {
+test('send shows a receipt from each member, and its exit code reflects the outcome', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2', 'n3'])
   const file = await api.bed.file('app.bin', randomBytes(5 * KIB))
   const sent = await run(api, 'send', file, '--to', 'all', '--dest', 'app.bin')
@@ -63,7 +63,7 @@ test('send shows a receipt of each member, and ends with the exit code that fits
   )
 })
 
-test('a port of something else than an agent is not waited for', async (t) => {
+test('when another program listens on the API port, send fails instead of waiting for an agent', async (t) => {
   const api = await TestApi.open(t, ['n1'])
   const other = createServer((socket) => void socket.on('error', () => undefined).once('data', () => socket.end()))
   await once(other.listen(0, '127.0.0.1'), 'listening')
@@ -84,7 +84,7 @@ test('a port of something else than an agent is not waited for', async (t) => {
   assert.match(garbled.stderr, /^polycast: No agent answers at .* not an agent's API, whose port is 7948/)
 })
 
-test('delivery ls lists what goes to or from other machines, ordered here or not', async (t) => {
+test('delivery ls lists transfers to and from other machines, wherever they were ordered', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   const empty = await run(api, 'delivery', 'ls')
   assert.doesNotMatch(empty.stdout, /transferred/)
@@ -127,7 +127,7 @@ test('send --detach, delivery ls, show, follow and cancel', async (t) => {
   assert.equal((await run(api, 'delivery', 'show', 'none')).code, 1)
 })
 
-test('members and contents', async (t) => {
+test('members lists the cluster, and content lists, shows and pins contents', async (t) => {
   const api = await TestApi.open(t, ['n1', 'seed1'])
   api.bed.cluster.source(URL_A, randomBytes(2 * KIB))
   const { contentId } = await api.bed.of('n1').get({ source: URL_A }).done
@@ -162,7 +162,7 @@ test('members and contents', async (t) => {
   })
 })
 
-test('exit codes', async (t) => {
+test('each kind of failure has its exit code and its message', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   const joinToken = await api.bed.file('join-token', Buffer.from('pc1.abc'))
   const cutToken = await api.bed.file('cut-token', Buffer.from('pca1.abc'))
@@ -259,14 +259,14 @@ test('headers from a file reach the source', async (t) => {
   assert.deepEqual(source.headers, { authorization: 'Bearer abc', 'x-a': 'b' })
 })
 
-test('get and send say how new a URL has to be, and what it stands for', async (t) => {
+test('get and send honour --source-key, --fresh and --no-stale-if-error', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   const source = api.bed.cluster.source(URL_A, randomBytes(KIB))
   const commands = [['get'], ['send', '--to', 'name=n2', '--dest', 'a.bin']]
   const runAll = async (...args: string[]): Promise<(number | null)[]> => {
     const codes = []
     for (const command of commands) {
-      // An answer also serves orders that were given before it and took their time to get there.
+      // An answer from the source also serves orders that were given before it but arrived late, so time must pass between commands.
       api.bed.clock.advance(30_000)
       codes.push((await run(api, ...command, ...args)).code)
     }
@@ -283,7 +283,7 @@ test('get and send say how new a URL has to be, and what it stands for', async (
   assert.deepEqual(await runAll(URL_A, '--stale-if-error'), [1, 1], 'without the key it is another source')
 })
 
-test('Ctrl-C ends a get, and the agent lets it go', async (t) => {
+test('Ctrl-C ends a get, and the agent cancels it', async (t) => {
   const api = await TestApi.open(t, ['n1', 'seed1'])
   api.bed.cluster.source(URL_A, randomBytes(8 * KIB), new Promise(() => undefined))
   const output = join(api.bed.directory, 'never')
@@ -350,7 +350,7 @@ test('send with the id of a delivery that has ended says that nothing was sent',
   assert.equal(String(await api.bed.delivered('n2', 'f')), 'first')
 })
 
-test('send with the id of a running delivery says that it has joined that one', async (t) => {
+test('send with the id of a running delivery says that it has joined that delivery', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   const bytes = randomBytes(8 * KIB)
   let finish = (): void => undefined
@@ -367,14 +367,14 @@ test('send with the id of a running delivery says that it has joined that one', 
   assert.match(again.stdout, /"event":"done".*"This order has joined the delivery once, which was already running/)
 })
 
-test('a reader that stops reading is no failure', async (t) => {
+test('when the reader closes standard output early, the command prints no error', async (t) => {
   const api = await TestApi.open(t, ['n1'])
   const listing = start(api, ['content', 'ls'])
   listing.child.stdout?.destroy()
   assert.equal((await listing.result).stderr, '')
 })
 
-test('no command but agent loads more of the agent than its helper for waiting, before something failed', async () => {
+test('until something fails, commands other than agent load no agent code except the helper for waiting', async () => {
   const seen = new Set<string>()
   const walk = async (file: string): Promise<void> => {
     if (seen.has(file)) return
@@ -406,7 +406,7 @@ test('no command but agent loads more of the agent than its helper for waiting, 
   assert.ok(seen.size > 8, 'the walk found what is there')
 })
 
-test('-o takes what shells have: descriptors, pipes, a directory with a / at its end', async (t) => {
+test('-o accepts file descriptors, pipes, and a directory with a trailing slash', async (t) => {
   const api = await TestApi.open(t, ['n1'])
   api.bed.cluster.source(URL_A, Buffer.from('hello\n'))
   const [folder, file, pipe] = ['folder', 'file', 'pipe'].map((name) => join(api.bed.directory, name)) as [string, string, string]
@@ -441,7 +441,7 @@ test('-o takes what shells have: descriptors, pipes, a directory with a / at its
   )
 })
 
-test('orders and contents are found by the names of what was sent, and ids are said to those who ask', async (t) => {
+test('deliveries and contents can be looked up by file name, and ids are printed only on request', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   const sent = await run(api, 'send', await api.bed.file('app.bin', randomBytes(5 * KIB)), '--to', 'all')
   assert.doesNotMatch(sent.stdout, /send-|[0-9a-f]{64}/)

@@ -7,7 +7,7 @@ import { requireHash } from './hash-check.ts'
 import { createProgram } from './program.ts'
 
 const USAGE = 2
-/** Node's exit code for a module that waits for something that can no longer happen. A script has to set it by itself. */
+/** When a module awaits something that can no longer happen, Node exits with this code. A script has to set the code itself. */
 const UNFINISHED = 13
 
 process.once('beforeExit', endUnfinished)
@@ -36,7 +36,10 @@ async function main(argv: readonly string[]): Promise<void> {
   }
 }
 
-/** Commander quotes the user's arguments as they are. Its own line ends come before a suggestion, and at the end. */
+/**
+ * Escapes Commander's error message, which quotes the user's arguments verbatim. Only Commander's own newlines are kept: before a
+ * suggestion, and at the end.
+ */
 function outputError(text: string, write: (text: string) => void): void {
   write(
     text
@@ -60,8 +63,9 @@ async function report(error: unknown, isJson: boolean): Promise<number> {
 }
 
 /**
- * `polycast content ls | head` is no failure; a full disk under `polycast get -o - > file` is one. A command over ssh goes on without its
- * reader, because its work would end with it.
+ * Handles errors on the output streams. When the reader goes away, as in `polycast content ls | head`, the command exits quietly. Other
+ * errors, such as a full disk under `polycast get -o - > file`, are failures. A command over ssh keeps running without its reader, because
+ * exiting would end its work.
  */
 function endQuietlyWithoutReader(isOverSsh: boolean): void {
   for (const [name, stream] of Object.entries({ 'standard output': process.stdout, 'standard error': process.stderr })) {
@@ -73,7 +77,7 @@ function endQuietlyWithoutReader(isOverSsh: boolean): void {
   }
 }
 
-/** Node takes a short write to a file for a whole one. Writing the rest reveals the error, such as a full disk. */
+/** When standard output is a file, Node treats a short write as complete. Writing the rest reveals the error, such as a full disk. */
 function finishShortWrites(): void {
   const { stdout } = process
   if (!fstatSync(stdout.fd).isFile()) return

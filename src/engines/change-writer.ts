@@ -23,7 +23,7 @@ const AGENT_GROUP = /^polycast:[^:]*:(\d+):/m
 
 export class Store {
   readonly #machine: Machine
-  /** As a path of the machine. */
+  /** The directory of the record, as a path on the machine. */
   readonly directory: string
   #lock: Server | undefined
 
@@ -111,7 +111,8 @@ export class Store {
       if (handed !== undefined && from !== undefined && ((await stat(this.#machine.at(path))).mode & 0o004) !== 0) wasPublic.add(path)
     }
     try {
-      // The agent must know a registry's upstreams from before an engine asks it until no engine does any more.
+      // The agent must know a registry's upstreams for as long as any engine asks it for that registry. So the agent's files are written
+      // before the engines' files, and removed after them.
       const turnOf = ({ path, to, handed }: Change): number =>
         handed === undefined ? 2 : to === undefined ? 3 : Number(path.endsWith('.json'))
       for (const change of changes.toSorted((a, b) => turnOf(a) - turnOf(b))) {
@@ -145,7 +146,7 @@ export class Store {
     await this.#write(path, bytes, 0o600, group === undefined ? { mode: '600' } : { mode: '640', group })
   }
 
-  /** `mode` is for a new file. A replaced one keeps its rights, unless `ordered` has others. */
+  /** `mode` applies to a new file. A replaced file keeps its rights, unless `ordered` specifies others. */
   async #write(path: string, bytes: Buffer, mode: number, ordered: Placing = {}): Promise<void> {
     const real = this.#machine.at(path)
     await mkdir(dirname(real), { recursive: true })

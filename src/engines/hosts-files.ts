@@ -31,7 +31,7 @@ export interface Further {
 export interface HostsReader extends Common {
   readonly roots: readonly string[]
   readonly further?: ReadonlyMap<string, Further>
-  /** It ignores a file without a table `host`, as containerd 1 did until 2025. */
+  /** The engine ignores a file without a table `host`, as containerd 1 did until 2025. */
   readonly needsHostTable?: boolean
 }
 
@@ -69,7 +69,7 @@ export async function planHosts(draft: Draft, reader: HostsReader, wish: Wish): 
     else if (isSharedPlain) notes.push(...(await addEntry(draft, `${roots[0] ?? ''}/${host}`, host, reader, wish)))
     else wish.handover.leaveOut(host, `${shared}/hosts.toml has settings for it: that file gets the entry without --registry`)
   }
-  // In the last of several directories, `_default` hides none of the others.
+  // A new `_default` goes into the last of the roots, where it cannot hide a registry's directory in another root.
   if (isAll) notes.push(...(await addEntry(draft, shared ?? `${roots.at(-1) ?? ''}/${DEFAULT_NAME}`, ALL, reader, wish)))
   return notes
 }
@@ -116,7 +116,8 @@ async function addEntry(draft: Draft, directory: string, registry: string, reade
   const tls = others.length > 0 ? await certificateLines(draft, directory) : []
   const later = others.map(({ url, isInsecure }) => `\n${hostEntry(url, isInsecure ? [...tls, 'skip_verify = true'] : tls)}`)
   const editWith = (lines: readonly string[]): Edit => {
-    // A remote host that drops packets would cost 30 s a request. A stopped agent on this machine refuses at once.
+    // A remote mirror gets a short dial timeout, because a host that drops packets would cost 30 s per request. A local mirror needs none,
+    // since the connection is refused at once when the agent is stopped.
     const entry = `${MARK}\n${hostEntry(mirror.url, mirror.isLocal ? lines : ['dial_timeout = "500ms"', ...lines])}${later.join('')}`
     const [first] = hostTables(toml)
     if (isNew) return { at: 0, removed: toml.text, added: top.length === 0 ? entry : `${top.join('\n')}\n\n${entry}` }
@@ -130,7 +131,8 @@ async function addEntry(draft: Draft, directory: string, registry: string, reade
     await draft.share(file)
     return mirrors[0] === mirror.url ? [] : [`${file} names ${mirror.url} after other mirrors, and stays so: they are asked first`]
   }
-  // With the header, an agent that lacks this engine's settings refuses. Without it, the agent takes a request for containerd's.
+  // The header tells the agent which engine is asking, so that it refuses the request if it lacks that engine's settings. Without the
+  // header, the agent assumes that the request comes from containerd.
   const isNamed = handover.obstacle === undefined && (handover.engine !== 'containerd' || !isPlain(upstreams))
   await draft.change(file, [editWith(isNamed ? [`header = { ${quoted(ENGINE_HEADER)} = ${quoted(handover.engine)} }`] : [])])
   return top.length === 0

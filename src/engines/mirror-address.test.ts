@@ -1,4 +1,4 @@
-/** The address that setup gives to engines, by the programs that listen on the machine. */
+/** The address that setup gives to engines, depending on which programs listen on the machine. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type AddressInfo } from 'node:net'
@@ -33,7 +33,7 @@ for (const [what, holders, { given, earlier }, expected] of CHOICES) {
   })
 }
 
-test('the mirror is told from a registry, and from a program that speaks no HTTP', async (context) => {
+test('holderOf tells the mirror apart from a registry, and from a program that does not speak HTTP', async (context) => {
   const holder = async (answer: string): Promise<Holder> => {
     const server = createServer((socket) => socket.resume().end(answer))
     await once(server.listen(0, '127.0.0.1'), 'listening')

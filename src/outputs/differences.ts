@@ -11,21 +11,21 @@ import { compareWithRecord } from './local-changes.ts'
 import { nativePath } from './native-path.ts'
 import { forEachOf } from './parallel.ts'
 
-/** The delivered files and links that differ, and the number of all. */
+/** The delivered files and links that differ from the record. `total` counts all that were delivered. */
 export interface Differences {
   readonly total: number
   readonly missing: number
-  /** Their paths below the destination. */
+  /** The paths of the changed entries, relative to the destination. */
   readonly changed: readonly string[]
-  /** The files and directories in whose place is a link that leads nowhere. */
+  /** The files and directories that have been replaced by a dangling link. */
   readonly dangling: readonly string[]
   /** The files that were delivered as executable and that their owner cannot execute any more, with the bits that they were given. */
   readonly unrunnable: ReadonlyMap<string, number>
 }
 
 /**
- * How closely it looks. `names` lists directories and looks only at links and programs, so it is quick and finds no changed files.
- * `stamps` compares sizes and mtimes. `bytes` also finds the edits that have kept both.
+ * How thorough the comparison is. `names` lists directories and looks only at links and programs, so it is quick and finds no changed
+ * files. `stamps` compares sizes and mtimes. `bytes` also finds the edits that have kept both.
  */
 export type Depth = 'names' | 'stamps' | 'bytes'
 
@@ -34,8 +34,8 @@ const MAX_LISTINGS = 64
 const OWNER_EXECUTES = 0o100
 
 /**
- * Undefined if there is no record. A link in the place of a file or a directory is no difference if it leads somewhere: hooks put links
- * to the machine's own settings and data there.
+ * Compares a destination with its record, and returns undefined if there is no record. A link in place of a file or directory does not
+ * count as a difference unless it dangles, because hooks create such links to the machine's own settings and data.
  */
 export async function differencesAt(dest: string, records: DeliveredRecords, depth: Depth = 'stamps'): Promise<Differences | undefined> {
   const record = await records.open(dest)
@@ -49,7 +49,7 @@ async function compare(dest: string, record: OpenRecord, depth: Depth): Promise<
   // A name that cannot be looked at is as good as missing.
   const look = (path: string): ReturnType<typeof lookAt> => lookAt(nativePath(join(dest, path))).catch(() => undefined)
   const listings = new Map<string, Promise<Map<string, boolean>>>()
-  /** Undefined for a missing name. */
+  /** Whether a path is a link; undefined if it does not exist. */
   const isLink = async (path: string): Promise<boolean | undefined> => {
     if (path === '') return look(path).then((found) => found && found.kind === 'symlink')
     const [directory, name] = splitPath(path)
@@ -74,7 +74,8 @@ async function compare(dest: string, record: OpenRecord, depth: Depth): Promise<
       if (depth === 'names' && !isProgram) return void (counts.missing += Number((await isLink(path)) === undefined))
       const found = await look(path)
       if (found === undefined) return void counts.missing++
-      // A file with its first ctime has never had the bit, because its file system keeps no modes.
+      // If a file's ctime is unchanged since delivery, nobody has removed its execute bit. It never had one, because its file system does
+      // not store modes.
       const isTouched = entries.every(({ stamp }) => stamp?.ctimeNs !== found.ctimeNs)
       if (isProgram && isTouched && found.kind === 'file' && (found.mode & OWNER_EXECUTES) === 0)
         counts.unrunnable.set(path, entries[0]!.givenMode!)
@@ -90,7 +91,7 @@ async function compare(dest: string, record: OpenRecord, depth: Depth): Promise<
   return { ...counts, dangling: dangling.filter((path) => !isBehindLink(dirname(path))) }
 }
 
-/** A target that is closed to this user may well be there. */
+/** Whether a link dangles. A target that this user may not access does not count, because it may well exist. */
 function leadsNowhere(path: string): Promise<boolean> {
   return fs.promises.stat(nativePath(path)).then(
     () => false,

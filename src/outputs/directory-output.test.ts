@@ -75,7 +75,7 @@ test('files of the machine stay, and those of earlier deliveries go when the new
   })
 })
 
-test('many directories go at once', async (context) => {
+test('when a new version drops many directories, they are all removed', async (context) => {
   const { site, deliver } = makeBed(context)
   const names = Array.from({ length: 100 }, (_, i) => `${i}`)
   await deliver(Object.fromEntries(names.map((name) => [`${name}/file`, 'v1'])))
@@ -84,7 +84,7 @@ test('many directories go at once', async (context) => {
   assert.deepEqual(listed(site), { '1/': '', '1/file': 'v1' })
 })
 
-test('a file that somebody edited stays when the new version lacks it, and is replaced and counted when it has it', async (context) => {
+test('a locally edited file is kept if the new version lacks it, and is otherwise replaced and counted', async (context) => {
   const { site, host, deliver } = makeBed(context)
   await deliver({ gone: 'v1', here: 'v1', same: 'v1' })
   for (const name of ['gone', 'here']) fs.writeFileSync(join(site, name), 'edited')
@@ -136,7 +136,7 @@ test('a changed file is replaced by rename in a directory that stays the same', 
   assert.deepEqual(look(join(site, 'app', 'data')), data)
 })
 
-test('a record that is lost, or of another machine, removes nothing', async (context) => {
+test('when the record is lost, damaged or from another machine, no file is removed', async (context) => {
   const { site, records, deliver } = makeBed(context)
   await deliver({ a: 'v1', b: 'v1' })
   fs.rmSync(records, { recursive: true })
@@ -146,14 +146,14 @@ test('a record that is lost, or of another machine, removes nothing', async (con
   fs.truncateSync(join(records, name), fs.statSync(join(records, name)).size - 10)
   await deliver({ c: 'v3' })
   assert.deepEqual(listed(site), { a: 'v1', b: 'v2', c: 'v3' })
-  // The same record with other files, as in the image of a machine that was copied.
+  // Now the record is intact but describes other files, as on a machine that was cloned from an image.
   fs.rmSync(join(site, 'c'))
   fs.writeFileSync(join(site, 'c'), 'of this machine')
   await deliver({ d: 'v4' })
   assert.equal(fs.readFileSync(join(site, 'c'), 'utf8'), 'of this machine')
 })
 
-test('with delete everything goes that the source lacks', async (context) => {
+test('with delete, everything that the source lacks is removed', async (context) => {
   const { site, deliver } = makeBed(context)
   fs.mkdirSync(join(site, 'a', 'b'), { recursive: true })
   for (const name of ['x', 'a/y', 'a/b/z']) fs.writeFileSync(join(site, name), '')
@@ -162,7 +162,7 @@ test('with delete everything goes that the source lacks', async (context) => {
   assert.deepEqual(listed(site), { 'a/': '', 'a/new': 'v1' })
 })
 
-test('with replace the directory is another one afterwards, and how much goes is said', async (context) => {
+test('with replace, the directory is swapped for a new one, and the number of removed files is reported', async (context) => {
   const { site, host, deliver } = makeBed(context)
   fs.mkdirSync(join(site, 'uploads'), { recursive: true })
   fs.writeFileSync(join(site, 'uploads', 'photo'), '')
@@ -189,7 +189,7 @@ test('with replace the directory is never missing', async (context) => {
   assert.deepEqual(listed(site), { index: 'v2' })
 })
 
-test('spared paths stay, regardless of the source and of their writer', async (context) => {
+test('spared paths are kept, whatever the source contains and whoever wrote them', async (context) => {
   const { site, deliver } = makeBed(context)
   const newer = { 'conf/app': 'newer', 'data/deep/a': 'newer', gone: 'newer' }
   for (const placing of [{}, { delete: true }, { replace: true }]) {
@@ -203,7 +203,7 @@ test('spared paths stay, regardless of the source and of their writer', async (c
   }
 })
 
-test('a directory with files of the machine gives way to no file, and nothing is written', async (context) => {
+test("when a file would replace a directory with the machine's own files, the output is refused and writes nothing", async (context) => {
   const { site, deliver } = makeBed(context)
   await deliver({ 'theirs/v1': 'v1', 'mixed/v1': 'v1' })
   fs.writeFileSync(join(site, 'mixed', 'mine'), 'mine')
@@ -220,7 +220,7 @@ test('a directory with files of the machine gives way to no file, and nothing is
   assert.deepEqual(listed(site), { 'mixed/': '', 'mixed/mine': 'mine', 'theirs/': '', 'theirs/again': 'a directory again' })
 })
 
-test('a file of the machine gives way to a subdirectory only with delete', async (context) => {
+test("a subdirectory replaces one of the machine's own files only with delete", async (context) => {
   const { site, deliver } = makeBed(context)
   await deliver({ index: 'v1' })
   fs.writeFileSync(join(site, 'conf'), 'mine')
@@ -242,7 +242,7 @@ test('new rights do not reach the other hard links of a file', async (context) =
   )
 })
 
-test('a pipe or device is no file to be replaced', { skip: process.getuid?.() !== 0 && 'only root makes devices' }, async (context) => {
+test('a pipe or device is never replaced', { skip: process.getuid?.() !== 0 && 'only root makes devices' }, async (context) => {
   const { site, deliver } = makeBed(context)
   await deliver({ a: 'v1' })
   assert.equal(spawnSync('mkfifo', [join(site, 'pipe')]).status, 0)
@@ -251,7 +251,7 @@ test('a pipe or device is no file to be replaced', { skip: process.getuid?.() !=
   assert.equal(fs.readFileSync(join(site, 'a'), 'utf8'), 'v1')
 })
 
-test('a source without files removes the delivered files, unless they are more than the limit', async (context) => {
+test('an empty source removes the delivered files, unless that would exceed maxDelete', async (context) => {
   const { site, deliver } = makeBed(context)
   await deliver({ 'assets/logo': 'v1' })
   for (const placing of [{}, { delete: true }, { replace: true }])
@@ -278,7 +278,7 @@ test('a plain delivery into a release neither writes nor removes through its lin
   fs.symlinkSync('releases/r1', site)
   fs.symlinkSync('../../shared', join(folder, 'data'))
   fs.symlinkSync('../../shared/db', join(folder, 'db'))
-  // Without a history these are the machine's own folders, whatever their names.
+  // Until a history of releases exists, these folders count as the machine's own, whatever their names.
   await deliver({ 'data/db': 'rows' })
   fs.writeFileSync(join(root, '.polycast-releases.json'), '{}')
   for (const path of ['data/db', 'db']) await assert.rejects(deliver({ [path]: 'sample' }), { message: 'dest-behind-release-link' })
@@ -286,7 +286,7 @@ test('a plain delivery into a release neither writes nor removes through its lin
   assert.deepEqual(listed(shared), { db: 'rows' })
 })
 
-test('links of the machine are followed below the roots, refused elsewhere, and replaced inside the delivered directory', async (context) => {
+test("the machine's links are followed below the roots, refused elsewhere, and replaced inside the destination", async (context) => {
   const { root, site, host, deliver } = makeBed(context)
   const outside = temporaryDirectory(context)
   fs.mkdirSync(join(root, 'shared', 'uploads'), { recursive: true })
@@ -330,7 +330,7 @@ test('a link of the machine that leads to itself is replaced', async (context) =
   assert.deepEqual(listed(site), { 'loop/': '', 'loop/a': 'v1' })
 })
 
-test('an output that was interrupted between its renames is finished by the next, which counts all of it', async (context) => {
+test('when an output is interrupted between renames, the next one finishes it and counts the changes of both', async (context) => {
   const { site, host, deliver } = makeBed(context)
   await deliver({ a: 'v1', b: 'v1', gone: 'v1', same: 'same' })
   fs.writeFileSync(join(site, 'a'), 'edited')
@@ -351,7 +351,7 @@ test('an output that was interrupted between its renames is finished by the next
   assert.deepEqual((await deliver(next)).files, { written: 0, unchanged: 4, removed: 0, changedHere: 0 })
 })
 
-test('a first output that was interrupted after its rename is counted by the next one, and only by that', async (context) => {
+test('when a first output is interrupted after its rename, only the next output counts its files as written', async (context) => {
   const { deliver } = makeBed(context)
   const files: Files = { a: 'v1', 'b/c': 'v1' }
   const source = treeOf(files)
@@ -374,7 +374,7 @@ test('files of an interrupted output are removed when the next version lacks the
   assert.deepEqual(listed(site), { a: 'v3' })
 })
 
-test('on a tight disk the source is told of each file from its last to its first, then of its final name', async (context) => {
+test('on a nearly full disk, the source is told of the staged files from last to first, and then of their final paths', async (context) => {
   const { root, site, deliver } = makeBed(context)
   fs.mkdirSync(site)
   if (!mount(context, site, '-t', 'tmpfs', '-o', 'size=8m', 'tmpfs')) return
@@ -384,7 +384,7 @@ test('on a tight disk the source is told of each file from its last to its first
   assert.deepEqual(names, [['/site/.polycast/a/c', '/site/.polycast/d'], ['/site/.polycast/a/b'], ['/site/a/b', '/site/a/c', '/site/d']])
 })
 
-test('names that a file system takes for one are refused before anything changes', async (context) => {
+test('when the file system treats two names as the same, the output is refused before anything changes', async (context) => {
   const { site, host, deliver } = makeBed(context)
   await deliver({ a: 'v1' })
   const source = treeOf({ a: 'v2', b: 'v2' })
@@ -395,7 +395,7 @@ test('names that a file system takes for one are refused before anything changes
   assert.deepEqual(listed(site), { a: 'v1' })
 })
 
-test('a file that is renamed in its case stays, and two names that are one are refused, where the file system knows no case', async (context) => {
+test('on a case-insensitive file system, a file survives a change of case, and two colliding names are refused', async (context) => {
   const { root, site, deliver } = makeBed(context)
   const [image, disk] = [join(root, 'image'), join(root, 'site')]
   fs.mkdirSync(disk)
@@ -414,7 +414,7 @@ test('a file that is renamed in its case stays, and two names that are one are r
   assert.deepEqual(listed(site), { 'docs/': '', 'docs/A': 'same', Readme: 'new' })
 })
 
-test('new directories keep an inherited set-gid bit, and get their other bits where that one is refused', async (context) => {
+test('new directories keep an inherited set-gid bit, and still get their other bits if chmod refuses set-gid', async (context) => {
   const { root, site, deliver } = makeBed(context)
   const modeOf = (name: string): string => (fs.statSync(join(site, name)).mode & 0o7777).toString(8)
   fs.chmodSync(root, 0o2775)
@@ -432,7 +432,7 @@ test('new directories keep an inherited set-gid bit, and get their other bits wh
     context.mock.restoreAll()
     syncBuiltinESMExports()
   })
-  // The umask keeps only the second directory from being made with its bits.
+  // With this umask, `made` is created with its final mode, while `refused` needs a chmod.
   const umask = process.umask(0o022)
   context.after(() => process.umask(umask))
   await deliver({ 'allowed/page': 'v1', 'made/page': 'v1', refused: { directory: 0o775 } })

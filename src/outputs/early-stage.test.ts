@@ -19,13 +19,13 @@ const COUNT = Object.keys(FILES).length
 function makeBed(context: TestContext) {
   const root = temporaryDirectory(context)
   const [site, host] = [join(root, 'site'), new SampleHost(temporaryDirectory(context))]
-  /** The last file's bytes arrive with `finish`. */
+  /** Starts an early stage. The bytes of the last file arrive only when `finish` is called. */
   function begin(options: OutputOptions = {}, freeBytes: number = Infinity) {
     const whole = treeOf(FILES)
     const { id, totalBytes, treeBytes } = whole
     let [finish, stop, onWaiting] = [(): void => undefined, (): void => undefined, (): void => undefined]
     const rest = new Promise<void>((resolve, reject) => ([finish, stop] = [resolve, () => reject(new Error('stopped'))]))
-    rest.catch(() => undefined) // No read may be waiting.
+    rest.catch(() => undefined) // avoids an unhandled rejection if no read is waiting
     const waiting = new Promise<void>((resolve) => (onWaiting = resolve))
     const readBytes = async (offset: number, length: number): Promise<Uint8Array> => {
       if (offset + length === totalBytes) {
@@ -58,7 +58,7 @@ function makeBed(context: TestContext) {
   return { root, site, host, begin, output, staged }
 }
 
-test('files are written out of sight before the last ones have come, at a missing or an empty destination', async (context) => {
+test('at a missing or empty destination, files are staged under temporary names before the last ones have arrived', async (context) => {
   for (const exists of [false, true]) {
     const bed = makeBed(context)
     if (exists) fs.mkdirSync(bed.site)
@@ -116,7 +116,7 @@ test('an output writes anew if the order, the destination or the staged files ha
   }
 })
 
-test('an output to the directory above does not take the stage for files of the machine', async (context) => {
+test("an output to the parent directory does not mistake the stage for the machine's own files", async (context) => {
   const bed = makeBed(context)
   const { stage, waiting } = bed.begin()
   await waiting
@@ -135,7 +135,7 @@ test('a dry run does not list staged files as removals', async (context) => {
   await stage.drop()
 })
 
-test('an output that removes the files of the machine does not take a stage in its destination', async (context) => {
+test('an output with delete does not reuse an early stage that is inside its destination', async (context) => {
   const bed = makeBed(context)
   fs.mkdirSync(bed.site)
   const { stage, finish } = bed.begin()

@@ -3,8 +3,8 @@
  * content's bytes, so the plan is known as soon as the tree is.
  * A single file is staged too, once it is known to differ from the old one.
  *
- * The output makes its own plan later, and takes the staged entries only if that is the same. So an early stage decides nothing: whenever
- * it fails or is dropped, the output does all the work itself, and reports the errors.
+ * The output makes its own plan later, and takes the staged entries only if the two plans agree. So an early stage decides nothing:
+ * whenever it fails or is dropped, the output does all the work itself, and reports the errors.
  */
 import { join, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
@@ -75,12 +75,12 @@ export class EarlyStage {
   }
 
   /**
-   * For an output that has its turn at a path. Drops the stages that it could take for files of the machine, and returns its `own` stage
-   * if that is for this path.
+   * Called when an output gets its turn at a path. Drops the early stages that the output could mistake for the machine's own files, and
+   * returns the output's `own` stage if it was made for this path.
    */
   static async clearWay(path: string, own: EarlyStage | undefined): Promise<EarlyStage | undefined> {
     const isUsable = own !== undefined && EarlyStage.#begun.get(own) === path
-    // The output may truncate the source's copy, which its stage would still read.
+    // An unusable stage is stopped first, because the output may truncate the source's copy while the stage is still reading it.
     if (!isUsable) own?.stop()
     for (const [stage, at] of EarlyStage.#begun) if (stage === own ? !isUsable : isWithin(path, at)) await stage.drop()
     return isUsable ? own : undefined
@@ -123,7 +123,8 @@ export class EarlyStage {
   drop(): Promise<void> {
     this.#isTaken = false
     this.stop()
-    return this.ended.catch(() => undefined) // The output meets the error again.
+    // The output will hit the same error and report it.
+    return this.ended.catch(() => undefined)
   }
 
   async #run(dest: string, options: OutputOptions, host: OutputHost, keep: (staged: Staged) => Promise<void>): Promise<void> {
@@ -157,12 +158,18 @@ export class EarlyStage {
   }
 }
 
-/** The record has ids that an arriving content does not know yet, and it does not affect the staged entry. */
+/**
+ * Strips a step's record so that steps can be compared. The record has ids that are unknown while the content is arriving, and it does not
+ * affect the staged entry.
+ */
 function withoutRecord(step: Step): Step {
   return { ...step, record: undefined }
 }
 
-/** An order that removes the machine's files would take the staging directory in an empty destination for one of those. */
+/**
+ * Whether the destination is missing, or is an empty writable directory. With `delete` or `replace`, an empty directory does not count,
+ * because the order would mistake the stage in it for the machine's own files and remove it.
+ */
 async function isVacant({ parent, name }: Destination, { placing = {} }: OutputOptions): Promise<boolean> {
   const found = await lookAt(parent.at(name))
   if (found === undefined) return true

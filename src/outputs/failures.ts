@@ -54,7 +54,7 @@ export function disturbed(path: string, cause?: unknown): OutputFailure {
   return notWritable(path, DISTURBED, cause)
 }
 
-/** Whether an error is that of `disturbed`, also after the destination has been changed. */
+/** Whether an error came from `disturbed`, even if it is wrapped in `dest-unfinished`. */
 export function isDisturbed(error: unknown): boolean {
   if (!(error instanceof OutputFailure)) return false
   const { refusal, cause } = error

@@ -120,7 +120,7 @@ export async function checksumOf(handle: FileHandle, bytes: number): Promise<num
   return checksum
 }
 
-/** Fills a buffer, and returns it. It is shorter if the file ends before. */
+/** Fills a buffer from a file, and returns the filled part, which is shorter if the file ends early. */
 async function readAll(handle: FileHandle, buffer: Buffer, position: number): Promise<Buffer> {
   let read = 0
   while (read < buffer.length) {

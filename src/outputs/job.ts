@@ -13,7 +13,7 @@ import type { FileAttributes, Placing } from './placing.ts'
 import type { ReadOnly } from './read-only.ts'
 import type { OrderedRights, Rights } from './disk/rights.ts'
 
-/** The memory of a long-running writer, such as the agent. A command that writes one file needs none of it. */
+/** The state kept by a long-running writer, such as the agent. A command that writes one file needs none of it. */
 export interface OutputHost {
   /**
    * Remembers paths from before they are made until they are removed, so that the next start can clean up after a crash. With `isDurable`
@@ -21,7 +21,7 @@ export interface OutputHost {
    */
   begin(paths: readonly string[], isDurable: boolean): Promise<void>
   end(paths: readonly string[]): Promise<void>
-  /** The remembered paths of the locks that this agent had wanted before its crash, and did not hold any more at its start. */
+  /** The paths of the locks that this agent held or was waiting for when it crashed, and did not hold when it started again. */
   readonly lostLocks?: () => Promise<ReadonlySet<string>>
   /** Whether a name in a directory (its real path) is one that outputs must not touch. */
   isReserved(realParent: string, name: string): boolean
@@ -30,7 +30,7 @@ export interface OutputHost {
   tell(event: OutputEvent): void
   /** Follows the writing of a file, to write it back early. Without this, a file goes to the disk when it is synced. */
   readonly followCopy?: (handle: FileHandle, contentBytes: number) => FileCopy
-  /** Runs batches of calls in another thread. Without this, writes block the calling one. */
+  /** Runs batches of calls in another thread. Without this, writes block the calling thread. */
   readonly runBatch?: RunBatch
 }
 
@@ -88,9 +88,9 @@ export interface Step extends PlannedEntry {
    */
   readonly action: 'keep' | 'make' | 'fill' | 'given'
   readonly rights: Rights
-  /** The current holder of the name. */
+  /** The entry that currently has this name on the disk. */
   readonly found: Look | undefined
-  /** The current holder must go first, because a rename cannot swap a directory for a file, or a file for a directory. */
+  /** The existing entry must go first, because a rename cannot swap a directory for a file, or a file for a directory. */
   readonly isInTheWay: boolean
   /** A delivery had put it there, and it was changed locally since. */
   readonly isChangedHere: boolean
@@ -119,7 +119,7 @@ export function pathIn({ name }: Pick<Job, 'name'>, path: string): string {
   return path === '' ? name : `${name}/${path}`
 }
 
-/** The end of an inner entry's path, from the slash after the step's own. */
+/** The path of an inner entry relative to the step's own entry, with a leading slash. */
 export function pathBelow({ entry }: Step, path: string): string {
   return entry.path === '' ? `/${path}` : path.slice(entry.path.length)
 }
@@ -139,7 +139,7 @@ export function splitPath(path: string): [directory: string, name: string] {
 export interface Unchanged {
   /** How many of them are files. */
   readonly files: number
-  /** By their indexes. */
+  /** The looks of the entries, by their indexes. */
   readonly looks: Looks
   /** Reads their lines of the record. */
   lines(): AsyncIterable<Uint8Array> | Iterable<Uint8Array>
@@ -147,13 +147,16 @@ export interface Unchanged {
 
 /** The directory that an output replaces in one step, by the indexes of the content's entries. */
 export interface OldDirectory {
-  /** The entries of the same paths. Those behind a link count as failed looks. */
+  /** The looks of the old entries at the content's paths. An entry behind a link counts as a failed look. */
   readonly looks: Looks
-  /** The rights of an entry that replaces a file or directory of its kind, if the record knows that one. */
+  /** The rights for an entry that replaces a file or directory of the same kind; undefined if the old one is not in the record. */
   rightsAt(index: number): Rights | undefined
   isChangedAt(index: number): boolean
   readonly hasOwnFiles: boolean
-  /** It has every entry of the content at the right length, and this member has written none of the files. Another member may have. */
+  /**
+   * The old directory has every entry of the content at the right size, and this member wrote none of its files. So another member may
+   * already have delivered the same content.
+   */
   readonly mayBeEqual: boolean
   /** Reads the lines of its record. */
   lines(): AsyncIterable<Uint8Array> | Iterable<Uint8Array>
@@ -161,7 +164,7 @@ export interface OldDirectory {
 
 /** Follows the writes to one file, so that they reach the disk while more are made. */
 export interface FileCopy {
-  /** Notes that a range was written. Resolves when the next may be. */
+  /** Notes that a range was written. Resolves when the next range may be written. */
   wrote(position: number, bytes: number): Promise<void>
   /** Syncs the file. Also rejects if an earlier write to the disk has failed. */
   sync(): Promise<void>

@@ -20,7 +20,7 @@ function makeSite(context: TestContext) {
   return { site, host, deliver }
 }
 
-/** Changes a file's first byte, and puts its mtime back. That must be a whole second. */
+/** Changes a file's first byte, and restores its mtime, which must be a whole second. */
 function editUnseen(path: string): void {
   const { mtime, ctimeNs } = fs.statSync(path, { bigint: true })
   fs.writeFileSync(path, '!', { flag: 'r+' })
@@ -56,7 +56,7 @@ test('a record without checksums, as version 0.2 wrote it, judges files by their
   assert.deepEqual(fs.readdirSync(site), ['edited', 'next'])
 })
 
-test('a mode follows its source as far as the machine has not chosen it', async (context) => {
+test("an entry's mode follows the source, except where the machine has chosen it", async (context) => {
   const { site, deliver } = makeSite(context)
   const names = ['new', 'open', 'private', 'touched', 'folder', '.']
   const modesAfter = async (mode: number, text: string, options?: OutputOptions): Promise<string[]> => {
@@ -79,7 +79,7 @@ test('a mode follows its source as far as the machine has not chosen it', async 
   assert.deepEqual(await modesAfter(0o644, 'v3', { placing: { replace: true } }), ['644', '644', '600', '640', '755', '755'])
 })
 
-test('neither an ordered mode nor a private file is opened by a later source that names no mode or a wider one', async (context) => {
+test('a private file stays private if the next source has no mode, and an ordered mode survives a wider source', async (context) => {
   const { site, deliver } = makeSite(context)
   const mode = (bits: number): OutputOptions => ({ attributes: { mode: bits, modifiedAtMs: 0 } })
   await deliver('v1', mode(0o600))

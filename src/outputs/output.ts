@@ -102,7 +102,7 @@ class Output {
           const written = await this.#withJob(this.#options, (job) => this.#try(job))
           if (written !== undefined) return written
         } catch (error) {
-          // A plan that was made without the lock may have met the work of another member.
+          // If the plan was made without the lock, the error may come from another member's changes at the same time.
           const isOvertaken = error instanceof LockLost || (await this.#lock.isTaken())
           // A member that has taken the lock over may also have removed this one's stage.
           if (isDisturbed(error)) await this.#lock.confirm().catch(() => undefined)
@@ -126,7 +126,7 @@ class Output {
     if (found !== undefined) return found
     const plan = await makePlan(job)
     const staged = await this.#early?.take(job, plan.steps)
-    // The plan may have met the early stage.
+    // If the early stage could not be used, the plan may have counted it as part of the destination. So the plan is made again without it.
     if (this.#early !== undefined && staged === undefined) return undefined
     checkRemovalLimit(job, plan)
     await checkFeasible(job, plan)
@@ -144,10 +144,14 @@ class Output {
     }
   }
 
-  /** Members that share a destination must not each replace it. Undefined if the directory differs from the content in any way. */
+  /**
+   * Keeps the directory if it already equals the content, so that members that share a destination do not each replace it. Returns
+   * undefined if it differs in any way.
+   */
   #keepIfEqual(): Promise<Written | undefined> {
     return this.#withJob({ ...this.#options, placing: { ...inPlace(this.#options.placing), spare: [] } }, async (job) => {
-      const plan = await makePlan(job).catch(() => undefined) // An entry that is in the way does not hinder a replacement.
+      // This plan can fail on an entry that is in the way. That is no error here, because the directory can still be replaced whole.
+      const plan = await makePlan(job).catch(() => undefined)
       return plan === undefined || hasChanges(job, plan) ? undefined : carryOut(job, plan, this.#lock)
     })
   }
@@ -162,10 +166,10 @@ async function carryOut(job: Job, plan: Plan, lock: OutputLock, staged?: Staging
   try {
     await staging.prepare(steps)
     if (staged === undefined) await source.detach?.(rangesOf(job, steps, 'make'), false)
-    // These are read while the destination changes.
+    // The bytes of files that are overwritten in place are read while the destination is already changing.
     await source.detach?.(rangesOf(job, steps, 'fill'), true)
     const [first] = steps
-    // Neither of these ways takes room.
+    // A single file is cloned or moved from the store if possible. Neither takes disk space, so this comes before the check for room.
     if (staged === undefined && source.treeBytes === 0 && first?.action === 'make') {
       if (await staging.cloneFile(first)) return { method: 'reflink', files: await commit() }
       if (await takeCopy(job, first, staging))

@@ -10,7 +10,7 @@ export interface Placing {
   /** User and group, each a name or a number of the receiving machine. */
   owner?: string
   group?: string
-  /** Everything keeps the time of change that it has at the source. */
+  /** Every entry keeps the mtime that it has at the source. */
   times?: boolean
   /** A directory loses everything that the source lacks, not only files of earlier deliveries. */
   delete?: boolean
@@ -52,7 +52,7 @@ export interface OutputRequest {
   similar?: readonly string[]
   /** Set for a member. It takes the destination's lock before it changes anything, because other members may share the destination. */
   writer?: LockOwner
-  /** An earlier life of the agent had begun this order. */
+  /** The agent had already begun this order before it restarted. */
   isResumed?: boolean
 }
 
@@ -65,7 +65,7 @@ export interface LockOwner {
 
 /** Counts of a destination's files and symbolic links, by outcome. */
 export interface PlacedFiles {
-  /** New ones, and those that were replaced. */
+  /** Files and links that are new or were replaced. */
   written: number
   /** Already equal to the source's, and not touched. */
   unchanged: number
@@ -93,10 +93,10 @@ export interface PathList {
 
 /** The changes that an output would make to the files and symbolic links of a destination. */
 export interface Preview {
-  /** New ones. */
+  /** Files and links that would be new. */
   written: PathList
   replaced: PathList
-  /** They keep their bytes, and get other rights or another time. */
+  /** Entries that keep their bytes, but get different rights or a different mtime. */
   adjusted: PathList
   removed: PathList
   unchanged: number

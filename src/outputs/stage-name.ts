@@ -22,8 +22,8 @@ export function isLockName(name: string): boolean {
 }
 
 /**
- * The path of a staged file until it is whole and synced. It is in the directory of the file's own `path`, so it inherits the same. `index`
- * is that of the file in `Entries`. A job that looks for `*.csv` does not find it.
+ * The path of a staged file until it is whole and synced. It is in the directory of the file's own `path`, so it inherits the same
+ * attributes. `index` is that of the file in `Entries`. A job that looks for `*.csv` does not find it.
  */
 export function partPath(path: string, index: number): string {
   return `${path.slice(0, path.lastIndexOf('/') + 1)}.polycast-part-${index}`

@@ -30,7 +30,7 @@ export class Host implements Work {
   readonly site: Site
   readonly handler: HostHandler
   readonly processor: Processor<Host> | undefined
-  /** By receiver; made when first used. */
+  /** The host's connections by receiver. Each is made when it is first used. */
   readonly pipes: Map<number, Pipe> = new Map()
   /** Pipes that may send now, served round-robin. */
   readonly ready: Pipe[] = []
@@ -46,7 +46,7 @@ export class Host implements Work {
   timerEventAt: number = Infinity
   sentBytes = 0
   receivedBytes = 0
-  /** The parts of these two that belong to competing flows. */
+  /** The parts of `sentBytes` and `receivedBytes` that belong to competing flows. */
   foreignSentBytes = 0
   foreignReceivedBytes = 0
   /** Acknowledgements of received frames. They pass the uplink before the next frame. */
@@ -54,7 +54,7 @@ export class Host implements Work {
   /** Frames that wait for the process to read them. The first `turnFrames` belong to its present turn. */
   readonly unread: Transit[] = []
   turnFrames = 0
-  /** It waits for a core, or has one. */
+  /** The host's process is running on a core, or waiting for one. */
   isBusy = false
   /** The cost of the frames sent since the last turn, which is charged to the next one. */
   owedMs = 0
@@ -82,7 +82,7 @@ export interface Pipe {
   readonly to: Host
   /** The send buffer. */
   readonly queue: (Outgoing & { readonly number: number })[]
-  /** It is among the sender's `ready`. */
+  /** Whether the pipe is in its sender's `ready` list. */
   isReady: boolean
   inFlightBytes: number
   /** When the last frame arrives, so that order is kept. */
@@ -116,11 +116,11 @@ export interface Transit extends Outgoing {
 export interface SiteOptions {
   /** The rate of each direction. */
   readonly bytesPerSec: number
-  /** The rate towards the core, if that is another. */
+  /** The rate towards the core, if it differs from `bytesPerSec`. */
   readonly upBytesPerSec?: number
-  /** Its hosts are behind NAT. An `isolating` site also keeps them from reaching each other. Only swarms know this option. */
+  /** The site's hosts are behind NAT. An `isolating` site also keeps them from reaching each other. Only swarms know this option. */
   readonly outbound?: 'open' | 'isolating'
-  /** One way, in addition to the network's latency. */
+  /** The link's one-way latency, in addition to the network's. */
   readonly latencyMs?: number
 }
 

@@ -37,7 +37,7 @@ import { lossyRate, retransmission } from './tcp.ts'
 
 export interface NetworkOptions {
   readonly seed: number | string
-  /** One way, ms. */
+  /** The one-way latency, ms. */
   readonly latencyMs: number
   /** Share of packets that are lost. */
   readonly loss?: number
@@ -62,7 +62,7 @@ type Event =
 
 /** The size of the TCP acknowledgement for one frame. */
 const ACKNOWLEDGEMENT_BYTES = 66
-/** Frames up to this are one packet. */
+/** A frame of up to this size fits into one packet. */
 const PACKET_BYTES = 1514
 const DISK_BACKLOG_BYTES = 16 * 1024 * 1024
 const CORES = 2
@@ -326,7 +326,7 @@ export class Network {
     const pipe = at === 0 ? host.ready.shift()! : host.ready.splice(at, 1)[0]!
     pipe.isReady = false
     const outgoing = pipe.queue.shift()
-    // Its connection has ended meanwhile.
+    // The queue is empty if the pipe's connection has ended meanwhile.
     if (outgoing === undefined) return this.#send(host)
     const { bytes, frame } = outgoing
     pipe.inFlightBytes += bytes
@@ -417,7 +417,7 @@ export class Network {
 
   // ---- turns on a core ----
 
-  /** The host has something to do. */
+  /** Queues a host for a turn on a core, because it has work to do. */
   #turn(host: Host): void {
     if (host.isBusy) return
     host.isBusy = true

@@ -55,7 +55,7 @@ function hosts(name: string, what: string, machines: number, shape: Shape = {}):
   })
 }
 
-/** Something happens to the first ordinary peer that supplies a shop. */
+/** Schedules a fault for the first ordinary peer that supplies a shop. */
 function toSupplier(befall: (world: SwarmWorld, supplier: number) => void): Pick<Scenario, 'befall'> {
   const parentsOf = ({ isOutbound, peer }: SwarmHost): number[] => (isOutbound ? peer.parents.map((id) => indexOf(id!)) : [])
   const supplierIn = ({ hosts }: SwarmWorld): number => hosts.flatMap(parentsOf).find((index) => index > 0 && !hosts[index]!.isOutbound)!

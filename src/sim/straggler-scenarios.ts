@@ -2,7 +2,10 @@
 import type { Scenario, Variation } from './swarm-scenarios.ts'
 import { link, uneven } from './uneven-scenarios.ts'
 
-/** `slow` of the peers have `share` of the rate. They are spread evenly over the order of joining, from the peer `first` on. */
+/**
+ * A scenario in which `slow` of the peers have `share` of the rate. They are spread evenly over the order of joining, from the peer `first`
+ * on.
+ */
 function slowAmong(
   name: string,
   slow: number,
@@ -23,7 +26,7 @@ interface Shape extends Variation {
   readonly first?: number
 }
 
-/** The `frozen` peers stop without a word, 3 s apart. */
+/** A scenario in which the `frozen` peers stop silently, 3 s apart. */
 function freezing(name: string, what: string, receivers: number, frozen: readonly number[], variation: Variation): Scenario {
   return uneven(name, what, {
     ...{ megabytes: 32, receivers, bound: 20, origin: link(20), peer: () => link(20) },

@@ -112,7 +112,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
   readonly #pinged: Set<number> = new Set()
   readonly #random: Random
   #trackers: TrackerDials
-  /** Counts its lives, so that callbacks from an earlier life are ignored. */
+  /** Counts the node's lives, so that callbacks from an earlier life are ignored. */
   #life = 0
   #sentBytes = 0
 

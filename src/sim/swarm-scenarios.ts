@@ -9,7 +9,7 @@ export interface Scenario {
   readonly options: SwarmWorldOptions
   /** The shortest possible time of the transfer. The figures give times as multiples of it. */
   readonly boundMs: number
-  /** The limit for every peer to have all that it can get, as a multiple of `boundMs`. */
+  /** The time within which every peer must have all that it can get, as a multiple of `boundMs`. */
   readonly within: number
   /** The limit for the origin's bytes, as a multiple of F. */
   readonly originAtMost: number
@@ -87,7 +87,7 @@ function large(name: string, what: string, count: number, host: (peer: number) =
   return scenario(name, what, peers, false, variation)
 }
 
-/** `count` peers with the given link rate and content size. If `cores` is set, all peers and the origin share those cores. */
+/** A scenario of `count` peers with the given link rate and content size. If `cores` is set, all peers and the origin share those cores. */
 function crowded(name: string, what: string, count: number, rateMbits: number, contentMb: number, variation: Variation): Scenario {
   const rate = (rateMbits * 1e6 * PAYLOAD) / 8
   const machine = variation.options?.cores === undefined ? {} : { machine: 'shared' }
@@ -100,13 +100,13 @@ function crowded(name: string, what: string, count: number, rateMbits: number, c
   })
 }
 
-/** 60 peers with equal links and 64 MiB, and something that goes wrong. */
+/** A scenario of 60 peers with equal links and a content of 64 MiB, in which something goes wrong. */
 function failing(name: string, what: string, variation: Variation, host: (peer: number) => HostOptions = () => even()): Scenario {
   const peers = Array.from({ length: FEW }, (_, peer) => host(peer))
   return scenario(name, what, peers, true, variation)
 }
 
-/** Peers on links of 10 Gbit/s with round trips of 80 ms, whose kernels have buffers for that. */
+/** A scenario of peers on links of 10 Gbit/s with round trips of 80 ms, whose kernels have buffers for that. */
 function longPath(name: string, what: string, count: number, variation: Variation): Scenario {
   const host = even(LONG_RATE / RATE)
   const peers = Array.from({ length: count }, () => host)
@@ -228,7 +228,7 @@ export const SCENARIOS: readonly Scenario[] = [
   failing('late-joiners', 'peers join until one and a half times the bound after the first', {
     options: { joinAt: (peer) => JOIN_AT[peer % JOIN_AT.length]! * SMALL_MS },
     within: 4,
-    // Its link would otherwise be idle for more than the time of one copy.
+    // The origin may send extra copies, because its link would otherwise be idle for longer than one copy takes.
     originAtMost: 2.6,
   }),
   failing(

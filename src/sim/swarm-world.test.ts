@@ -34,13 +34,13 @@ test('a swarm runs to its end, and runs the same way from the same seed', () => 
   assert.notEqual(traceOf(1), traceOf(2))
 })
 
-test('a peer that does not get chunks that others hold is named, with the missing chunks', () => {
+test('the checks report a peer that lacks chunks which others hold, and list those chunks', () => {
   const swarm = world()
   swarm.run(50)
   assert.match(swarm.checks.violations.join('\n'), /at \d+ ms: n12 never got \d+ of 256 chunks: \d+, .*…, which others hold/)
 })
 
-test('peers that cannot get everything get all there is, and are still', () => {
+test('when the origin crashes early, the peers share all the chunks that they have, and then go quiet', () => {
   const swarm = world({ contentBytes: 32 * MIB })
   swarm.network.at(1000, () => swarm.crash(0))
   swarm.run(20_000)
@@ -51,7 +51,7 @@ test('peers that cannot get everything get all there is, and are still', () => {
   assert.ok(Math.max(...counts) > 256)
 })
 
-test('a peer that starts again goes on with what it had', () => {
+test('a restarted peer resumes with the chunks that it had', () => {
   const swarm = world({ contentBytes: 16 * MIB })
   let held = 0
   swarm.network.at(800, () => {

@@ -8,7 +8,7 @@ export function bytesPerSec(mbits: number): number {
   return (mbits * 1e6 * PAYLOAD) / 8
 }
 
-/** An asymmetric line has a modem. */
+/** A host's link. An asymmetric line is taken to have a modem, with one queue for all connections. */
 export function link(down: number, up: number = down): HostOptions {
   return { downBytesPerSec: bytesPerSec(down), upBytesPerSec: bytesPerSec(up), hasOneQueue: up < down }
 }
@@ -89,7 +89,7 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
     options: { sites: sitesOf(2, bytesPerSec(10)) },
   }),
   uneven('busy-uplinks', 'three of eight uplinks fall to a tenth after 4 s', {
-    // Until then the peers get 20 Mbit/s, and from then on 15.75.
+    // The peers get 20 Mbit/s until the uplinks fall, and 15.75 from then on.
     ...{ megabytes: 32, bound: 16.8, origin: link(20), peer: () => link(20) },
     within: 1.35,
     befall: (world) => world.network.at(4000, () => [2, 5, 7].forEach((host) => world.setUplink(host, bytesPerSec(2)))),
@@ -121,7 +121,7 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
   }),
   uneven('strong-origin-40', 'the same for 40 peers, of which most are no gateways', {
     ...{ megabytes: 24, receivers: 40, bound: 20, origin: link(1000), peer: () => link(20, 2) },
-    // The last peer takes from 1.35 to 1.66, depending on the seed.
+    // The last peer takes from 1.35 to 1.66 times the bound, depending on the seed.
     ...{ within: 1.7, originAtMost: 40.1 },
   }),
   uneven('sites-without-tags-24', 'two sites of twelve, each behind a quarter of the rate', {
@@ -133,7 +133,7 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
     options: { sites: { s0: FAR_SITE, s1: FAR_SITE }, subnetHosts: 4 },
   }),
   uneven('busy-origin-24', "the origin's uplink is the limit in a mesh of 24, and falls to half after 4 s", {
-    // It sends 8 of the 24 MB at the first rate.
+    // The origin sends 8 of the 24 MB before its rate falls.
     ...{ megabytes: 24, receivers: 24, bound: 9.56, origin: link(16), peer: (peer) => (isOdd(peer) ? link(20, 2) : link(80)) },
     ...{ within: 1.15, befall: (world) => world.network.at(4000, () => world.setUplink(0, bytesPerSec(8))) },
   }),

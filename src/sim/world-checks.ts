@@ -25,7 +25,9 @@ import { Checks } from './checks.ts'
 import type { HostWorld, SwarmHost } from './swarm-host.ts'
 import { WINDOWS } from './swarm-links.ts'
 
-/** Frames besides data that may wait at a peer, and further ones for each peer that it tracks or for each outbound neighbour. */
+/**
+ * The most frames other than data that may wait at a peer. The limit grows with each peer that it tracks, or with each outbound neighbour.
+ */
 export const MAX_WAITING_FRAMES = 1024
 export const MAX_WAITING_FRAMES_PER_TRACKED = 8
 /** The machines' own limits: subscribed runs that wait for one child, and numbers in the ranges that a neighbour has requested. */
@@ -181,7 +183,7 @@ export class WorldChecks extends Checks {
   }
 }
 
-/** A peer that seems silent may only have been slow, and is dropped only for a while. During that it is refused. */
+/** Whether a peer was dropped for silence, or refused during the ban that follows. That can happen to an honest peer that is only slow. */
 function isSilence(reason: string): boolean {
   return reason.includes('unanswered') || reason.includes('dropped from this content before')
 }

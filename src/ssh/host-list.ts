@@ -1,5 +1,5 @@
 /**
- * Reads hosts as people list them.
+ * Parses a list of hosts in the usual notations.
  *
  *     entry = ["ssh://"] [user "@"] host [":" port]      an IPv6 address needs brackets before a port
  *     range = "[" span *("," span) "]"                   anywhere in an entry, as in Slurm and pdsh
@@ -19,7 +19,7 @@ export interface SshTarget {
   readonly port: number | undefined
 }
 
-/** An entry with its place, such as "Line 3 of hosts.txt". */
+/** An entry of the list, and where it came from, such as "Line 3 of hosts.txt". */
 export interface ListedHost {
   readonly entry: string
   readonly where: string
@@ -28,11 +28,11 @@ export interface ListedHost {
 type Login = Omit<SshTarget, 'name'>
 
 const ENTRY = /^(?:ssh:\/\/)?(?:(?<user>\w[\w.@\\+-]*)@)?(?<place>[^@]+)$/i
-/** No host begins with a hyphen, which ssh would read as an option. */
+/** A host must not begin with a hyphen, because ssh would read it as an option. */
 const PLACE = /^(?:(?<name>\w[\w.+-]*)|\[(?<address>[\w:.%-]+)\])(?::(?<port>\d{1,5}))?$/
 const RANGE = /\[(\d{1,9}(?:[-:]\d{1,9})?(?:, ?\d{1,9}(?:[-:]\d{1,9})?)*)\]/
 const MAX_ENTRY_CHARACTERS = 8192
-/** A member's name has at most 128 characters, and may get a number. */
+/** A member's name has at most 128 characters. This limit leaves room for the number that `freeName` may append. */
 const MAX_NAME_CHARACTERS = 120
 
 /** The hosts in the order of the list, without repeats. Errors: usage. */
@@ -82,7 +82,8 @@ function loginOf(text: string): Login | undefined {
   const { user, place = '' } = ENTRY.exec(text)?.groups ?? {}
   if (isIPv6(place)) return { user, host: place, port: undefined }
   const { name, address = '', port } = PLACE.exec(place)?.groups ?? {}
-  // known_hosts writes `[web1]:2222`. Without the port, that is the heading of a section.
+  // known_hosts writes a host with a port as `[web1]:2222`, so that form is accepted. A plain `[web1]` is a section heading, and is
+  // refused.
   const host = name ?? (isIPv6(address) || (port !== undefined && /^\w[\w.-]*$/.test(address)) ? address : undefined)
   if (host === undefined || Number(port) === 0 || Number(port) > 65_535) return undefined
   return { user, host, port: port === undefined ? undefined : Number(port) }

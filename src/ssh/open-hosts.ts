@@ -9,7 +9,7 @@ import { ProgramSupply, type ProgramSettings } from './program/program-supply.ts
 
 export interface HostSettings extends LoginSettings, ProgramSettings {
   readonly targets: readonly SshTarget[]
-  /** Aborts with the error for the hosts that are not ready by then. */
+  /** When this aborts, the hosts that are not ready yet fail with its reason. */
   readonly signal: AbortSignal
   /** Called with the number of hosts in each stage, whenever one changes. */
   readonly onProgress: (counts: Readonly<Record<Stage, number>>) => void
@@ -22,7 +22,7 @@ export type OpenedHost<Prepared> = { readonly target: SshTarget } & (
   | { readonly session?: undefined; readonly error: PolycastError }
 )
 
-/** `prepare` runs for each host as soon as its process does. The caller closes the sessions. Never rejects. */
+/** `prepare` runs for each host as soon as its process has started. The caller closes the sessions. Never rejects. */
 export function openHosts<Prepared>(
   settings: HostSettings,
   prepare: (session: HostSession) => Promise<Prepared>,

@@ -15,7 +15,10 @@ export async function makePrivate(place: string, mayMakeParents: boolean): Promi
   if (!(await isPrivate(place))) throw new Error('other users have access to it')
 }
 
-/** Any user can make a folder or a link of that name in /tmp. */
+/**
+ * Whether `place` is a real directory that only this user can access. In /tmp, any other user could have created a folder or a link with
+ * that name first.
+ */
 export async function isPrivate(place: string): Promise<boolean> {
   const found = await lstat(place).catch(() => undefined)
   return found?.isDirectory() === true && found.uid === process.getuid?.() && (found.mode & 0o077) === 0

@@ -1,4 +1,4 @@
-/** A directory whose files are being staged while they arrive, and whose delivery is interrupted. */
+/** Interrupts the delivery of a directory whose files are being staged as they arrive. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
@@ -25,7 +25,7 @@ test('a directory that is staged while it arrives', async (t) => {
   const assertEqual = (source: string, name: string): void =>
     assert.equal(spawnSync('diff', ['-r', source, member.received(name)]).status, 0)
 
-  await t.test('a receiver that is killed resumes, and leaves nothing else', async () => {
+  await t.test('when the receiver is killed, it resumes the delivery and leaves no staged files behind', async () => {
     const { id, source } = await begin('killed')
     await member.end('SIGKILL')
     await member.start()

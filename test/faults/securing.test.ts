@@ -1,4 +1,7 @@
-/** Machines whose secrets do not fit their configuration, their clock or their past. Each gets in, or is told the real cause. */
+/**
+ * Machines whose secrets do not fit their configuration, their clock or their past. Each one either joins the cluster, or is told the real
+ * reason why it cannot.
+ */
 import assert from 'node:assert/strict'
 import { chownSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -24,7 +27,7 @@ async function join(cluster: Cluster, seed: Agent, name: string, terms: object =
   return runCli('join', address, '--token', token, '--data', dataOf(cluster, name), '--name', name)
 }
 
-/** The first seed of a cluster that was created while its clock was ahead by so much. */
+/** Starts the first seed of a cluster that was created while the seed's clock was `aheadMs` ahead. */
 async function firstSeed(t: TestContext, cluster: Cluster, aheadMs = 0): Promise<Agent> {
   const [address, now] = [nextAddress(), Date.now() + aheadMs]
   const clock = t.mock.method(Date, 'now', () => now)
@@ -41,7 +44,7 @@ test('a member keeps its name when its cluster is secured, and cannot go back un
   await succeeded(runCli('init', '--data', s.dataDirectory, '--name', 's', '--address', s.address))
   await s.start()
   await until('the seed remembers the member', async () => (await s.members()).length === 2)
-  // A change of role makes the seed note all names again, as its upkeep does.
+  // Changing a member's role makes the seed record all names again, as its periodic upkeep does.
   await succeeded(join(cluster, s, 'n2'))
   await cluster.start('n2', { join: [s] })
   await until('the new member is there', async () => (await s.members()).length === 3)
@@ -52,11 +55,11 @@ test('a member keeps its name when its cluster is secured, and cannot go back un
   assert.equal(warned.logged('although it has the option insecure').length, 1)
 })
 
-test('members that have all kept insecure and their own gossip key form one secured cluster, also after a renewal', async (t) => {
+test('members that keep --insecure and their own gossip key still form one secured cluster, even after a renewal', async (t) => {
   const cluster = await Cluster.open(t)
   const key = Buffer.from((await runCli('keygen')).stdout)
   const flagsOf = async (name: string): Promise<string[]> => ['--insecure', '--gossip-key-file', await cluster.file(`${name}.key`, key)]
-  // The seed starts at another address than its certificate has, so it renews that at once.
+  // The seed starts at an address that is not in its certificate, so it renews the certificate at once.
   await beginCluster(dataOf(cluster, 's'), 's', { host: nextAddress(), gossipPort: 7946, swarmPort: 7947 })
   const s = await cluster.start('s', { flags: await flagsOf('s') })
   await succeeded(join(cluster, s, 'n1'))
@@ -70,7 +73,7 @@ test('joins that fail', async (t) => {
   const cluster = await Cluster.open(t)
   const s = await firstSeed(t, cluster)
 
-  await t.test('the port of gossip is named as the cause', async () => {
+  await t.test('when a join is pointed at the gossip port, the error says so', async () => {
     const { stderr } = await join(cluster, s, 'n1', {}, `${s.address}:7946`)
     assert.match(stderr, /7946 is the usual port of gossip/)
     assert.doesNotMatch(stderr, /in no secured cluster/)
@@ -80,7 +83,7 @@ test('joins that fail', async (t) => {
     assert.match(asJson.stdout + asJson.stderr, /"join-port-wrong".*"reason":"/)
   })
 
-  await t.test('a token for its name repairs a machine with an empty file of secrets', async () => {
+  await t.test("when one of a machine's secret files is empty, joining with a token for its name repairs it", async () => {
     await succeeded(join(cluster, s, 'n1'))
     for (const name of ['node.pem', 'gossip-keys']) {
       const file = path.join(dataOf(cluster, 'n1'), 'trust', name)
@@ -92,7 +95,7 @@ test('joins that fail', async (t) => {
   })
 })
 
-test('a cluster that was created with a clock that was ahead names the cure, which works', async (t) => {
+test('when a cluster was created with its clock ahead, a failed join suggests ca rotate, and that fixes it', async (t) => {
   const cluster = await Cluster.open(t)
   const s = await firstSeed(t, cluster, 9 * 3_600_000)
   assert.match((await join(cluster, s, 'n1')).stderr, /The clocks agree[^]*polycast ca rotate/)
@@ -101,7 +104,7 @@ test('a cluster that was created with a clock that was ahead names the cure, whi
   await cluster.joined(s, await cluster.start('n1', { join: [s] }))
 })
 
-test("an agent of root warns in another user's directory", ROOT_ONLY, async (t) => {
+test('an agent that runs as root warns if its data directory belongs to another user', ROOT_ONLY, async (t) => {
   const cluster = await Cluster.open(t)
   const agent = await cluster.start('a')
   await agent.end('SIGTERM')

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { Cluster, until } from '../testing/cluster.ts'
 
-test('two members with one network disk, and one with its own', async (t) => {
+test('two members share a network disk, and a third has its own disk', async (t) => {
   const cluster = await Cluster.open(t)
   const [shared, own] = [join(cluster.directory, 'nfs'), join(cluster.directory, 'own')]
   const hook = `restart=echo $POLYCAST_ACTION >>${cluster.directory}/hooks; while [ -e ${cluster.directory}/hold ]; do sleep 0.1; done`
@@ -21,7 +21,7 @@ test('two members with one network disk, and one with its own', async (t) => {
   }
   const running = (root: string): string => fs.readFileSync(join(root, 'app/current/lib/1'), 'utf8')
 
-  await t.test('one writes a directory, and the receipt of the other says so', async () => {
+  await t.test("only one of the two members writes a directory, and the other's receipt says so", async () => {
     assert.equal((await send('plain')).match(/written by [ab]$|found in place$/gm)?.length, 1)
   })
 
@@ -32,7 +32,7 @@ test('two members with one network disk, and one with its own', async (t) => {
     assert.match(await send('plain'), /opened +version\n[^]*files have become readable by more users on .*c/)
   })
 
-  await t.test('each member runs the hook of a release, and one of the two switches', async () => {
+  await t.test('every member runs the hook of a release, but only one switches the shared destination', async () => {
     for (const version of ['v1', 'v2'])
       assert.equal((await send(version, '--dest', 'app', '--release', '--then', 'restart')).match(/switched by [ab]/g)?.length, 1)
     assert.equal(fs.readFileSync(join(cluster.directory, 'hooks'), 'utf8'), 'deliver\n'.repeat(6))
@@ -48,7 +48,7 @@ test('two members with one network disk, and one with its own', async (t) => {
     assert.deepEqual([running(shared), running(own), fs.readFileSync(join(first, 'version'), 'utf8')], ['v1 lib/1', 'v1 lib/1', 'edited'])
   })
 
-  await t.test('a member that waits for the lock names its holder, and finishes the switch when that has died', async () => {
+  await t.test('a member that waits for the lock names its holder, and finishes the switch if the holder dies', async () => {
     fs.writeFileSync(join(cluster.directory, 'hold'), '')
     await cluster.file('v3/lib/1', Buffer.from('v3'))
     const order = ['--to', 'name=a,name=b', '--dest', 'app', '--release', '--then', 'restart', '--id', 'v3']

@@ -1,4 +1,4 @@
-/** The flags of `polycast send` that choose among the files of a directory, and those that look before anything is changed. */
+/** The flags of `polycast send` that choose among the files of a directory, and those that check before anything is changed. */
 import assert from 'node:assert/strict'
 import { chmod, mkdir, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import path from 'node:path'
@@ -40,7 +40,7 @@ test('choosing files', async (t) => {
     assert.equal((await send('app/index', '--exclude', 'x')).code, 2)
   })
 
-  await t.test('a person is asked about a source without files only if members would lose some, and a script is not', async (asking) => {
+  await t.test('an empty source needs confirmation only if members would lose files, and never in a script', async (asking) => {
     await mkdir(source('skeleton/logs'), { recursive: true })
     const atTerminal = (CI: string, ...flags: string[]): Terminal => {
       const command = [process.execPath, MAIN, 'send', source('skeleton'), '--to', 'name=n1', '--api', sender.http, '--delete', ...flags]
@@ -74,7 +74,7 @@ test('choosing files', async (t) => {
     for (const name of ['a', 'b']) assert.ok((await readFile(n1.received(`model/${name}`))).equals(blob))
   })
 
-  await t.test('a dry run refuses as the delivery would', async () => {
+  await t.test('a dry run fails with the same errors as the real delivery would', async () => {
     await put(source('shop'), { index: '1', config: '1' })
     assert.match((await send('shop', '-n', '--dest', '.')).stdout, /n1: failed +dest-is-root/)
     const release = ['-n', '--release', '--shared', 'config', '--shared', 'uploads/', '--shared', '.env']
@@ -93,7 +93,7 @@ test('choosing files', async (t) => {
     assert.deepEqual(await namesIn(sender.received('own')), ['build', 'build/.env', 'build/a'])
   })
 
-  await t.test('a dry run tells the changes of each member, and makes none', async () => {
+  await t.test("a dry run lists each member's changes without making them", async () => {
     const big = sampleBytes('big', 3 * MIB)
     await put(source('site'), { big, same: '1', edited: '1', 'old/page': '1', script: '1' })
     mustPass(await send('site'))
@@ -121,7 +121,7 @@ test('choosing files', async (t) => {
     assert.equal(await readFile(n1.received('site/edited'), 'utf8'), '1')
   })
 
-  await t.test('a member that would remove too much changes nothing, and an empty directory says what it removed', async () => {
+  await t.test('a member over --max-delete changes nothing, and sending an empty directory reports the removals', async () => {
     await put(source('docs'), { a: '1', b: '1', c: '1', d: '1' })
     mustPass(await send('docs'))
     await rm(source('docs/d'))

@@ -21,7 +21,7 @@ test('text crosses slow links compressed, unless an order or an agent says other
     return stdout
   }
 
-  await t.test('receipts and the summary say what has crossed the links, and the old fields count the content', async () => {
+  await t.test('receipts and the summary report the compressed size, while the other counters stay uncompressed', async () => {
     assert.match(
       await send(sender, 'dump', 'name=n1'),
       /2\.0 MiB received as \S+ \S+ compressed[^]*crossed the links, compressed from 2\.0 MiB/,
@@ -33,7 +33,7 @@ test('text crosses slow links compressed, unless an order or an agent says other
     assert.equal(await hashOf(member.received('dump')), sha256(sampleText('dump', BYTES)))
   })
 
-  await t.test('a get from a holder is compressed', async () => {
+  await t.test('a get from a member that has the content is compressed', async () => {
     await send(plain, 'held', 'name=n1')
     const { contentId } = await plain.delivery('held')
     await plain.api('DELETE', `/v1/contents/${contentId}?force=true`)
@@ -46,7 +46,7 @@ test('text crosses slow links compressed, unless an order or an agent says other
     assert.doesNotMatch(await send(plain, 'from-agent', 'all'), /compressed/)
   })
 
-  await t.test('an undo is plain if its target had --no-compress, or if the agent that orders it has', async () => {
+  await t.test('an undo is not compressed if the restored release or the ordering agent has --no-compress', async () => {
     const isUndoCompressed = async (at: Agent, dest: string, ...more: string[]): Promise<boolean> => {
       await send(sender, `${dest}-1`, 'name=n1', '--dest', dest, '--release', ...more)
       await send(sender, `${dest}-2`, 'name=n1', '--dest', dest, '--release')

@@ -16,7 +16,7 @@ const SENT_BYTES = 10 * MIB
 interface Source {
   readonly url: string
   bytes: Buffer
-  /** Sends the ends, from now on without waiting. */
+  /** Sends the ends that were held back, and holds back no more from now on. */
   release(): void
   /** Breaks off the answers, and refuses further requests. */
   fail(): void
@@ -47,7 +47,7 @@ async function heldSource(t: TestContext): Promise<Source> {
   return source
 }
 
-/** Waits until so many staging directories have a file with bytes, and returns the inodes. No such file has its own name yet. */
+/** Waits until `count` staging directories each hold a non-empty file under a temporary name, and returns the inodes of those files. */
 async function writtenAside(folder: string, count: number): Promise<Set<number>> {
   const inodes = new Set<number>()
   await until(`${count} files are being written aside`, async () => {
@@ -68,7 +68,7 @@ test('get -o writes while a URL arrives', async (t) => {
     return join(cluster.directory, name)
   }
 
-  await t.test('the file that was written aside gets its name only at the end, and keeps the mode of the old one', async () => {
+  await t.test('the staged file is renamed only at the end, and keeps the mode of the file that it replaces', async () => {
     const [source, folder] = [await heldSource(t), await newFolder('whole')]
     source.bytes.fill(0, BYTES - MIB)
     await writeFile(join(folder, 'sized'), 'old', { mode: 0o640 })

@@ -38,13 +38,13 @@ test('up checks the role and the addresses of an outbound member', async (all) =
   }
   const [asMember, asSeed] = [await joining(), await joining('--role', 'seed', '--uses', '1')]
 
-  await all.test('a founder is refused before it has a data directory', async () => {
+  await all.test('an outbound member cannot create a cluster, and is refused before it has a data directory', async () => {
     for (const result of [await till.run('up', '--outbound'), await fixed.run('up', '--new')])
       assertEnds(result, 1, /cannot be an outbound member: it would begin a cluster/)
     assert.deepEqual([till.has('.'), fixed.has('.')], [false, false])
   })
 
-  await all.test('a new machine gets no secrets for a seed token', async () => {
+  await all.test('a new outbound member that joins with a seed token gets no secrets', async () => {
     for (const result of [await till.run(...asSeed, '--outbound'), await fixed.run(...asSeed)])
       assertEnds(result, 1, /its token would make it a seed/)
     assert.deepEqual([till.has('trust'), fixed.has('trust')], [false, false])
@@ -66,14 +66,14 @@ test('up checks the role and the addresses of an outbound member', async (all) =
     assertEnds(await till.run(...asSeed, '--no-outbound'), 0, /till is a seed now\.\ns reaches its ports/)
   })
 
-  await all.test('a stopped seed is refused before it starts', async () => {
+  await all.test('a stopped seed cannot be started as an outbound member', async () => {
     await till.run('down')
     assertEnds(await till.run('up', '--outbound'), 1, /it is a seed/)
     assert.equal(till.has('lock'), false)
   })
 })
 
-test('a join and a standing link name a proxy that stays silent', async (t) => {
+test('when a proxy never answers, the errors of a join and of a standing link name the proxy', async (t) => {
   const cluster = await Cluster.open(t)
   // A client that gives up may reset its connection.
   const silent = createServer((socket) => socket.resume().on('error', () => undefined)).listen(0, '127.0.0.1')
@@ -82,7 +82,7 @@ test('a join and a standing link name a proxy that stays silent', async (t) => {
   const proxy = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`
   const namesProxy = new RegExp(`no answer within [\\d.]+ s, directly or through the proxy ${proxy}`)
   const closed = `${nextAddress()}:${await freePort()}`
-  // The option no-proxy replaces the exceptions of the machine that runs the test.
+  // Setting no-proxy overrides any proxy exceptions of the machine that runs the test.
   const start = await new SecuredCluster(cluster).outbound('desk', 'a', [closed])
   const desk = await cluster.start('desk', { ...start, flags: [...start.flags, '--https-proxy', proxy, '--no-proxy', 'none'] })
   const till = await machineIn(cluster, 'till', { 'https-proxy': proxy, 'no-proxy': 'none' })

@@ -36,7 +36,7 @@ test('outbound members are full members', async (all) => {
   const names = agents.map(({ name }) => name).toSorted()
   await cluster.joined(...agents)
 
-  await all.test('each node lists them with their seed and site', async () => {
+  await all.test('each node lists the outbound members with their seed and site', async () => {
     for (const at of [plain, a1]) {
       const { seed, site } = (await listed(at, 'b1'))!.outbound!
       assert.deepEqual([seed, site], ['s2', 'b'])
@@ -119,13 +119,13 @@ test('outbound members are full members', async (all) => {
     }
   })
 
-  await all.test('the doctor finds no fault on either side, and none becomes a seed', async () => {
+  await all.test('the doctor finds no fault on either side, and no outbound member becomes a seed', async () => {
     assert.match(await ok(s1, 'doctor', 'b1'), /b1/)
     assert.match(await ok(b1, 'doctor'), /s1[^]*s2/)
     assert.match((await s1.cli('seed', 'add', 'a1')).stderr, /it is an outbound member/)
   })
 
-  await all.test('one that was off gets its standing order when it is back', async () => {
+  await all.test('an outbound member that was off gets its standing order when it is back', async () => {
     await a2.end('SIGTERM')
     await until('it is listed as stopped', async () => (await listed(plain, 'a2'))?.isStopped === true)
     await ok(plain, 'send', await cluster.file('prices', Buffer.from('new')), '--to', 'all', '--dest', 'prices', '--standing')
@@ -165,7 +165,7 @@ test('outbound members are full members', async (all) => {
     )
   })
 
-  await all.test('a revoked one loses its link, and gets no other', async () => {
+  await all.test('a revoked outbound member loses its link, and cannot open another', async () => {
     await s1.cli('revoke', 'b1')
     await until('it is told why', () => b1.logged('standing-link-down').some(({ reason }) => /revoked/.test(String(reason))))
     await until('it is not listed', async () => (await listed(a1, 'b1'))?.status !== 'alive')

@@ -1,11 +1,11 @@
-/** `--priority` from the command line to the members, and the commands that tell of a delivery that yields. */
+/** `--priority` from the command line to the members, and the commands that report when a delivery yields. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
 import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 
-test('beside a high delivery, a low one says that it yields', async (t) => {
+test('while a high-priority delivery runs, a low-priority one reports that it yields', async (t) => {
   const cluster = await Cluster.open(t)
   const [sender, receiver] = (await cluster.startAll(['s', 'n1'], () => ({ flags: ['--upload-rate', '200kB'] }))) as [Agent, Agent]
   for (const [id, priority] of Object.entries({ fix: 'high', backup: ' LOW' })) {

@@ -12,7 +12,7 @@ test('a transfer that would take a quarter of an hour is over soon after its lim
   assert.equal((await sender.ended(id)).state, 'done')
 })
 
-test('a delivery with a rate leaves the rest of each uplink to others, and its receivers pass on no more either', async (t) => {
+test('the --rate of a delivery also limits its relaying receivers, and does not slow other deliveries', async (t) => {
   const cluster = await Cluster.open(t)
   const agents = (await cluster.startAll(['s', 'n1', 'n2', 'n3'])) as [Agent, Agent, Agent, Agent]
   const [sender] = agents
@@ -25,11 +25,11 @@ test('a delivery with a rate leaves the rest of each uplink to others, and its r
   assert.equal(slow.state, 'running')
   assert.equal(slow.rateBytesPerSec, 125_000)
   assert.match((await sender.cli('delivery', 'show', 'slow')).stdout, /at most 122 KiB\/s from each machine/)
-  // At full rate all of it would be there by now.
+  // Without the limit, the whole file would have been sent by now.
   assert.ok(slow.sentBytes < 20 * MIB, `${slow.sentBytes} bytes were sent`)
   await sender.cli('delivery', 'cancel', 'slow')
 
-  await t.test('a rate that cannot be is refused with what could be', async () => {
+  await t.test('an invalid rate is refused with a message that says which values are valid', async () => {
     const file = await cluster.file('a', Buffer.from('a'))
     for (const [rate, said] of [
       ['fast', /--rate fast: write bytes per second, .* or bits as 50mbit/],

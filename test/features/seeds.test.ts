@@ -39,7 +39,7 @@ test('the role of a seed passes from one running machine to the next', async (t)
   const [a, b] = await Promise.all([cluster.start('a', { flags: ['--tag', 'role=web'] }), cluster.start('b', { flags: ['--seed'] })])
   await cluster.joined(s, a, b)
 
-  await t.test('no tag or option makes or unmakes a seed, and the last one stays', async () => {
+  await t.test('tags and options cannot add or remove a seed, and the last seed cannot be removed', async () => {
     const [, promoted, removed, byMember] = await Promise.all([
       succeeded(s.cli('tags', '--set', 'role=web')),
       a.cli('tags', '--set', 'role=seed'),
@@ -52,7 +52,7 @@ test('the role of a seed passes from one running machine to the next', async (t)
     assert.deepEqual([await seedsAt(s), hasKey(s), hasKey(a)], [['s'], true, false])
   })
 
-  await t.test("certificates have their machines' addresses, and their dates are listed", async () => {
+  await t.test("each certificate contains its machine's addresses, and the member list shows when it expires", async () => {
     const certificateOf = (agent: Agent): X509Certificate =>
       new X509Certificate(readFileSync(path.join(agent.dataDirectory, 'trust', 'node.pem')))
     assert.equal(certificateOf(s).checkHost('api.example.test'), 'api.example.test')
@@ -96,7 +96,7 @@ test('the role of a seed passes from one running machine to the next', async (t)
     assert.ok((await a.api<TokenList>('GET', '/v1/tokens')).tokens.some((one) => one.id === id))
   })
 
-  await t.test('the line of a seed token promotes a running member, which can then resign', async () => {
+  await t.test('joining with a seed token promotes a running member, which can then resign', async () => {
     const forSeed = await a.api<NewToken>('POST', '/v1/tokens', { role: 'seed', uses: 1 })
     assert.match((await succeeded(join(a, 'b', forSeed.token))).stdout, /is a seed of the cluster/)
     await until('both know both', async () => (await seedsAt(a)).length === 2 && (await seedsAt(b)).length === 2)
@@ -105,7 +105,7 @@ test('the role of a seed passes from one running machine to the next', async (t)
     assert.equal(hasKey(b), false)
   })
 
-  await t.test("a token's standing order shows its end, and removing the token names it", async () => {
+  await t.test('a standing order given with a token shows when it expires, and token rm lists the order', async () => {
     const ci = await a.api<NewToken>('POST', '/v1/tokens', { role: 'deliver', name: 'ci' })
     const [file, tokenFile] = await Promise.all([cluster.file('f', Buffer.from('f')), cluster.file('ci', Buffer.from(ci.token))])
     const sent = await succeeded(a.cli('send', file, '--to', 'name=b', '--dest', 'f', '--standing', '--verbose', '--token-file', tokenFile))

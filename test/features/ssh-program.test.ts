@@ -98,7 +98,7 @@ test("a host's own Node runs the app, and hooks get the login's environment", US
   assert.equal(readFileSync(hosts.at('a', 'seen'), 'utf8'), '0027 --require ./missing.js\n')
   assert.deepEqual(hosts.cached('a'), ['app', 'version'])
 
-  // The program would start without this file.
+  // The program would start even without this file, so only the check of the cache can notice that it is missing.
   const page = inVersion(hosts, 'a', 'dist/dashboard/page/page.js')
   rmSync(page)
   assert.equal(await sentTo(t, hosts, ['a']), 0)
@@ -113,7 +113,7 @@ test("a host's own Polycast is taken if it has this version", USUAL, async (t) =
   assert.deepEqual([hosts.cached('same'), hosts.cached('other')], [[], ['app', 'version']])
 })
 
-test('a shared home gets one copy, and the last host cleans it', USUAL, async (t) => {
+test('hosts that share a home directory get one copy, and the last host to finish removes it', USUAL, async (t) => {
   const hosts = new BareHosts(t)
   const names = ['a', 'b', 'c'].map((name) => hosts.add(name, { ...WITH_NODE, fakes: { curl: 'exit 7' } }))
   const cacheFolder = path.join(hosts.folder, 'shared')
@@ -128,7 +128,7 @@ test('hosts whose downloads fail or are wrong get the program through ssh', USUA
   for (const name of names) assert.deepEqual(hosts.cached(name), ['app', 'version'])
 })
 
-test('a folder that is of no use is named with its cause, and the next one is taken', USUAL, async (t) => {
+test('when a cache folder is unusable, the reason is reported and the next folder is tried', USUAL, async (t) => {
   const hosts = new BareHosts(t)
   const fakes = {
     full: { df: 'echo "disk 1000 999 1 99% /"' },
@@ -174,7 +174,7 @@ test("a registry's package without the pinned hash is refused", USUAL, async (t)
   assert.match(errors.join(), /has no program for Linux on .* does not have the pinned hash/)
 })
 
-test('a start that hangs fails its host', USUAL, async (t) => {
+test('when starting the program hangs, the host fails after the time limit', USUAL, async (t) => {
   const [hosts, clock] = [new BareHosts(t), new ManualClock()]
   const starting = startAll(t, hosts, [hosts.add('a', { fakes: { polycast: ': >begun; read -r line' } })], {}, clock)
   await until('the start has begun', () => existsSync(hosts.at('a', 'begun')))
@@ -182,7 +182,7 @@ test('a start that hangs fails its host', USUAL, async (t) => {
   assert.match((await starting).errors.join(), /the start of its own polycast has hung/)
 })
 
-test('a copy of the running program has all that it loads', USUAL, async (t) => {
+test('a copy of the running program includes every package that it loads', USUAL, async (t) => {
   const { folder } = new BareHosts(t)
   const [node = '', launcher = ''] = (await copyRunningProgram(path.join(folder, 'copy'))).command
   assert.equal(await runProgram(node, [launcher, '--version']), `${VERSION}\n`)
@@ -201,7 +201,7 @@ const PART: Part = {
   compressed: () => Readable.from(MEMBERS),
 }
 
-/** One host, and a server of `PART` that stops in the middle for the secret `stalls`. */
+/** Sets up one host and a server for `PART`. If the secret in a request is `stalls`, the server stops halfway through the body. */
 async function hostAndServer(t: TestContext, host: BareHost) {
   const hosts = new BareHosts(t)
   const server = createServer(({ url = '' }, response) => {
@@ -233,7 +233,7 @@ const TOOL_SETS: Record<string, BareHost> = {
 
 for (const [name, host] of Object.entries(TOOL_SETS))
   test(
-    `a host with ${name} takes a part both ways, and refuses a wrong one`,
+    `a host with ${name} receives a part through ssh and by download, and refuses one with a wrong hash`,
     withTools(host.isBusyBox === true ? ['busybox'] : host.tools!),
     async (t) => {
       const { hosts, bring, download } = await hostAndServer(t, { ...host, login: 'export http_proxy=no://: ALL_PROXY=no://:' })
@@ -249,7 +249,7 @@ for (const [name, host] of Object.entries(TOOL_SETS))
     },
   )
 
-test('a host leaves a slow ssh for a faster holder', USUAL, async (t) => {
+test('when ssh is slow and another host is faster, the transfer switches to that host', USUAL, async (t) => {
   const { sources, place, bring } = await hostAndServer(t, BARE)
   const serve = t.mock.fn(() => Promise.resolve(place))
   t.mock.method(sources, 'hasFaster', () => true)

@@ -59,7 +59,7 @@ test('a stopped member is named after a restart of the sender, is waited for on 
   assert.deepEqual([status.code, status.cluster?.alive, status.cluster?.stopped], [0, ['n1', 's'], ['n2']])
 
   const count = (name: string): number => readFileSync(calls, 'utf8').split(`${name} awaited`).length - 1
-  // The payload tells these from earlier messages, which a starting agent may still get.
+  // A starting agent may still receive the earlier event and query, so these get a payload that tells them apart.
   for (const words of commands.slice(1)) words.push('awaited')
   const waiting = runAll('--require-all', '--timeout', '2m')
   await until('n1 has the event and the query', () => count('n1') >= 2)
@@ -137,7 +137,7 @@ test('a member in the background restarts, stays away once it is retired, and co
   assert.equal((await statusOf(...config)).machine?.isRetired, false)
 })
 
-test('down signals no process that a copied or stale lock names', async (t) => {
+test('when a lock file is copied or stale, down does not signal the process that it names', async (t) => {
   const cluster = await Cluster.open(t)
   const agent = await cluster.start('n1')
   const copy = path.join(cluster.directory, 'copy')
@@ -152,7 +152,7 @@ test('down signals no process that a copied or stale lock names', async (t) => {
   assert.deepEqual([agent.isRunning, other.signalCode], [true, null])
 })
 
-test('status, down and restart take no other agent for the one that was named', async (t) => {
+test('status, down and restart never mistake another agent for the one that was named', async (t) => {
   const cluster = await Cluster.open(t)
   const [n1, n2] = [await cluster.start('n1'), await cluster.start('n2')]
   const broken = await cluster.file('broken.yaml', Buffer.from('bind: ['))
@@ -166,7 +166,7 @@ test('status, down and restart take no other agent for the one that was named', 
   assert.deepEqual([n1.isRunning, n2.isRunning], [true, true])
 })
 
-test('restart and down stop a frozen agent in order', async (t) => {
+test('restart and down stop a frozen agent cleanly, without killing it', async (t) => {
   const data: string[] = []
   t.after(() => data.forEach(killHolder))
   const cluster = await Cluster.open(t)

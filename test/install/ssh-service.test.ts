@@ -22,7 +22,7 @@ test('up --ssh installs, repairs and upgrades a service that only root can chang
   assert.equal(await machine.must('find /usr/local/libexec/polycast /usr/local/bin/polycast ! -user root -o -perm /022'), '')
   assert.equal(await machine.must('! grep /home /usr/local/bin/polycast; find /home/deploy/.cache -user root'), '')
 
-  // The unit is removed, and the program poses as another build.
+  // To give the next `up` something to repair and to upgrade, remove the unit and change the build id in the installed command.
   await machine.must(`systemctl disable polycast; rm /etc/systemd/system/polycast.service; systemctl daemon-reload
     touch /var/lib/polycast/files/site; sed -i '/^# Written/s/$/0/' /usr/local/bin/polycast`)
   assert.match(await up(), /^m: added the service, upgraded .* as a service$/m)

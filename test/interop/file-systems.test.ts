@@ -65,7 +65,7 @@ test('a subvolume of Btrfs that is replaced stays a subvolume', onlyRoot, async 
   assert.deepEqual([fs.statSync(site).ino, fs.readdirSync(site), fs.readdirSync(disk)], [256, ['new'], ['site']])
 })
 
-test('the start after a power cut removes the stage and the lock of a directory that was arriving', onlyRoot, async (context) => {
+test("after a power cut during a directory's delivery, the restarted agent removes the stage and lock", onlyRoot, async (context) => {
   if (spawnSync('xfs_io', ['-V']).status !== 0) return context.skip('NOT RUN: there is no xfs_io')
   const cluster = await Cluster.open(context)
   const disk = mountNew(context, 'ext4')
@@ -77,7 +77,7 @@ test('the start after a power cut removes the stage and the lock of a directory 
   const { id } = await sender.begin(join(cluster.directory, 'site'), { selector: 'name=member' })
   const names = (): string[] => fs.readdirSync(member.received('.'))
   await until('the stage is made', () => names().some((name) => /^\.polycast-[0-9a-f]{8}$/.test(name)))
-  // The file system keeps the names that its own journal has, and loses all bytes that no program has synced.
+  // This simulates a power cut: the file system keeps the names in its journal, and loses all data that was not synced.
   assert.equal(spawnSync('xfs_io', ['-x', '-c', 'shutdown -f', disk]).status, 0)
   await member.end('SIGKILL')
   await until('the disk is free', () => spawnSync('umount', [disk]).status === 0)

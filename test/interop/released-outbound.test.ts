@@ -5,7 +5,7 @@ import { Cluster, hashOf, MIB, receiptOf, sampleBytes, sha256, until } from '../
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { programOf, skipWithout, VERSION_0_3 } from './testing/released-programs.ts'
 
-test('an older seed keeps working beside outbound members, and is named', { skip: skipWithout(VERSION_0_3) }, async (t) => {
+test('an older seed works beside outbound members, and is reported as too old', { skip: skipWithout(VERSION_0_3) }, async (t) => {
   const cluster = await Cluster.open(t)
   const secured = new SecuredCluster(cluster)
   const flags = ['--orders-from', 'members']

@@ -1,4 +1,7 @@
-/** The Helm chart on real kubelets, by the manual's own commands. Two clusters run side by side, because both wait much. */
+/**
+ * The Helm chart on real kubelets, by the manual's own commands. Two clusters run side by side, because both spend most of their time
+ * waiting.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import path from 'node:path'
@@ -21,7 +24,7 @@ const NODE_FILES = 'cd /etc; find containerd polycast 2>/dev/null | sort | xargs
 const built = new BuiltPackages()
 after(() => built.remove())
 
-test("the manual's removal keeps the release if a node is not set back, although Helm 3 has not waited for it", () => {
+test("when a node is not restored, the manual's removal keeps the release, even though Helm 3 has not waited for it", () => {
   const script = `helm() { echo $1; }; kubectl() { false; }\n${blockOf('Removing it')}`
   const { status, stdout } = spawnSync('bash', ['-c', script], { encoding: 'utf8' })
   assert.deepEqual([status, stdout], [1, 'upgrade\n'])
@@ -76,7 +79,7 @@ async function newRelease(t: TestContext): Promise<void> {
     const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'absent' }, spec: { taints: [{ key: TAINT, effect: 'NoSchedule' }] } }
     await kube.shell(`${UPGRADE} --reuse-values --set nodes.taintTimeout=1s; kubectl create -f - <<< '${JSON.stringify(node)}'`)
     await kube.until(`kubectl get node absent -o jsonpath={.spec.taints} > ~/taints; ! grep -q ${TAINT} ~/taints`)
-    // kubectl would read the node first, which the account may not.
+    // The test uses curl, because kubectl would read the node first, and the account is not allowed to.
     const patch = `curl -s --cacert ~/ca.pem https://api.example.com:6443/api/v1/nodes/n1 --resolve api.example.com:6443:127.0.0.1 -XPATCH \\
       -H "Authorization: Bearer $(cut -d, -f1 ~/tokens.csv)" -H 'Content-Type: application/merge-patch+json' \\
       -H 'Impersonate-User: system:serviceaccount:polycast:polycast-untaint'`
@@ -132,13 +135,13 @@ async function olderRelease(t: TestContext): Promise<void> {
     await kube.until(`[ $(${agent}.restartCount}) = 1 ]`)
   })
 
-  await t.test('the manual secures it, and its machines keep their names', async () => {
+  await t.test("the manual's commands secure the cluster, and its machines keep their names", async () => {
     await kube.shell(blockOf('Secure the cluster'))
     await sendToAll('secured')
     assert.match(await kube.shell(`${AT_SEED} members --certificates`), /^n1 +alive .*\d{4}-\d\d-\d\d/m)
   })
 
-  await t.test('a seed that is told to go back stays secured, and says so', async () => {
+  await t.test('when the chart is set back to its unsecured values, the seed stays secured and says so', async () => {
     await kube.shell(`${UPGRADE} ${values}`)
     const said = await kube.until("k logs polycast-seeds-0 -c agent | grep 'is in a secured cluster, although'")
     assert.match(said, /\/var\/lib\/polycast\/trust/)

@@ -25,11 +25,11 @@ test('a sender and four members', async (t) => {
   const cluster = await Cluster.open(t)
   const [sender, ...members] = await cluster.startAll(['s', ...MEMBERS], (name) => ({ flags: FLAGS[name] ?? [] }))
   const site = { cluster, sender: sender!, members }
-  await t.test('a file reaches four members; again it costs nothing, and a new version only what changed', () => sendVersions(site))
+  await t.test('a file reaches four members, resending it is free, and an update sends only the changes', () => sendVersions(site))
   await t.test('a directory arrives with its modes, links and empty places', () => sendDirectory(site))
   await t.test('a thousand files in a directory arrive as one content', () => sendManyFiles(site))
   await t.test('selectors choose by tag and by name', () => sendBySelectors(site))
-  await t.test('four nodes that get one URL at once make one fetch, and one gets it from them by its id', (part) => getAtOnce(part, site))
+  await t.test('four nodes that get a URL at once share one fetch, and another gets it from them by id', (part) => getAtOnce(part, site))
   await t.test('a member that joins before the end is included', (part) => includeLatecomer(part, site))
   await t.test('exit codes tell a script what happened', () => checkExitCodes(site))
 })
@@ -65,7 +65,7 @@ async function sendVersions({ cluster, sender, members }: Site): Promise<void> {
     assert.equal(await hashOf(member.received('again.bin')), sha256(bytes))
   }
 
-  // Bytes inserted near the beginning move all that follows, which content-defined chunks don't mind.
+  // Inserting bytes near the beginning shifts everything after them, which does not affect content-defined chunks.
   const changed = Buffer.concat([bytes.subarray(0, MIB), sampleBytes('inserted', 1000), bytes.subarray(MIB)])
   const version2 = await cluster.file('app-2.bin', changed)
   const update = await sender.send(version2, { selector: 'all', dest: 'app.bin' })
@@ -132,7 +132,7 @@ async function sendBySelectors({ cluster, sender }: Site): Promise<void> {
   }
 }
 
-/** The latecomer stays, and may write anywhere in the cluster's directory. */
+/** The member that joins here stays for the later tests. It may write anywhere in the cluster's directory. */
 async function includeLatecomer(t: TestContext, { cluster, sender, members }: Site): Promise<void> {
   const bytes = sampleBytes('joined', 6 * MIB)
   let sendRest = (): void => undefined
@@ -196,7 +196,7 @@ async function getAtOnce(t: TestContext, { cluster, sender, members }: Site): Pr
   assert.equal(requests, 1)
 }
 
-/** An HTTP server that answers every request in one way; gives a URL of it. */
+/** Starts an HTTP server that handles every request with `answer`, and returns a URL on it. */
 async function serve(t: TestContext, name: string, answer: (response: http.ServerResponse) => void): Promise<string> {
   const server = http.createServer((_, response) => answer(response))
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))

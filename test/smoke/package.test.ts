@@ -45,7 +45,8 @@ test('the package has each module that its entries lead to, and no other', () =>
     ['dist/bundle/licenses.md', path.normalize(bin['polycast']!), 'dist/bundle/program.code'],
   )
   const reached = reachedFrom([...BUNDLED, 'dist/cli/main.js', ...Object.values(exports).map((entry) => entry.default)])
-  // The simulator ships as a whole. Modules of types alone are empty, and their declarations are needed.
+  // Two kinds of files may be shipped without being reached: the simulator, which ships as a whole, and type-only modules, which compile to
+  // empty files but whose declarations are needed.
   const hasCode = (file: string): boolean => /^export (?!\{\};)|^import /m.test(readFileSync(path.join(ROOT, file), 'utf8'))
   assert.deepEqual(
     {

@@ -40,7 +40,7 @@ export interface MemberFacts {
   readonly name: string
   readonly isSeed: boolean
   readonly isOutbound?: boolean
-  /** Left out where the quota is ample. */
+  /** Omitted for a member whose quota is ample. */
   readonly quotaBytes?: number
 }
 
@@ -69,11 +69,11 @@ export const EDITED = 'edited'
 export interface SourceFacts {
   readonly kind: 'file' | 'tree' | 'url' | 'id'
   readonly bytes: number
-  /** The whole versions that it has had. An order may deliver any of them. */
+  /** The complete versions that the source has had. An order may deliver any of them. */
   readonly versions: { readonly name: string; readonly hashes: Hashes }[]
-  /** The time in which it was changed behind its orders' backs. A deleted source has no end. */
+  /** The period in which the source was changed while orders were using it. If the source was deleted, the period has no end. */
   spoiled?: Span
-  /** For a content id and for an undo: the order that has delivered it. */
+  /** For a content id or an undo, the order that first delivered the content. */
   readonly deliveredBy?: string
 }
 
@@ -94,7 +94,7 @@ export interface Order extends Span {
   readonly isStanding?: boolean
   /** Its timeout is too short for its size and rate, on purpose. */
   readonly isHurried?: boolean
-  /** It waits for members that are down. */
+  /** The order has a timeout, which makes it wait for members that are down. */
   readonly hasTimeout?: boolean
   /** It has `--require-all`. */
   readonly requiresAll?: boolean
@@ -105,7 +105,7 @@ export interface Order extends Span {
   /** Each time at which a member got further. */
   readonly progress: number[]
   readonly receipts: Record<string, Outcome>
-  /** Members whose failed receipts the delivery has corrected after its end: its recall came too late for them. */
+  /** Members whose failure was corrected to a success after the delivery ended, because the recall reached them too late. */
   doneAfterAll?: string[]
   /** Left out if the storm gave up waiting. */
   result?: Result

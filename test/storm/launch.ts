@@ -31,7 +31,10 @@ const PROBE = [
   "nft 'table ip probe { chain out { type nat hook postrouting priority srcnat; masquerade; }; }'",
 ].join(' && ')
 
-/** Settings of the machine that would change the agents. Extra certificates slow each start of Node. The level of the logs is passed on. */
+/**
+ * Environment variables that are kept from the agents, because they would change their behaviour. Extra certificates would slow each start
+ * of Node. The log level is passed on.
+ */
 const FOREIGN_VARIABLE = /_proxy$|^POLYCAST_(?!LOG_LEVEL$)|^NODE_EXTRA_CA_CERTS$/i
 
 /** Names the parts of the storm that cannot run here, and why. */

@@ -53,14 +53,14 @@ async function sendEvents(lan: Lan, agent: Agent, k: number, name: string): Prom
   )
 }
 
-test('events ride multicast where it reaches, and the tree brings them to who is not reached', async (t) => {
+test('events go by multicast where it reaches, and along the tree to the hosts that it does not reach', async (t) => {
   const lan = Lan.up({ prefix: 'events', hosts: HOSTS })
   t.after(() => lan.down())
   lan.multicastFlood(DEAF, false)
   const cluster = await Cluster.open(t)
   const flags = [...(await keyFlags(cluster)), '--gossip-label', 'events']
   const first = await startOn(cluster, lan, 0, { flags })
-  // At the same time: the order in which they come shapes the tree, whose copies are counted here.
+  // The agents start at the same time, because the order in which they join shapes the tree, whose copies this test counts.
   const others = await Promise.all([1, 2, 3, 4, 5].map((host) => startOn(cluster, lan, host, { flags, join: [first] })))
   const agents = [first, ...others]
   const counts = (): Promise<Counts[]> => Promise.all(agents.map(countsOf))
@@ -72,7 +72,7 @@ test('events ride multicast where it reaches, and the tree brings them to who is
   })
   await until('all monitors follow', () => monitors.every((monitor) => monitor.printed().includes('"started"')))
   for (const [k, agent] of agents.entries()) {
-    // All but itself and the deaf one; that one reaches all others.
+    // A host reaches all the others except the deaf one. The deaf host can still send, so it reaches them all.
     const most = k === DEAF ? HOSTS - 1 : HOSTS - 2
     let reached = 0
     await until(`h${k} knows whom it reaches`, async () => (reached = (await countsOf(agent)).reached) === most).catch((error: unknown) =>
@@ -106,8 +106,8 @@ test('events ride multicast where it reaches, and the tree brings them to who is
   const sentByAll = (all: readonly Counts[]): number => all.reduce((sum, { payloadsSent }) => sum + payloadsSent, 0)
 
   /**
-   * Measures until a whole round costs at most so many copies for each event. The tree still changes after the last join, and while a node
-   * changes its parent, both parents send to it. No metric tells when that is over.
+   * Measures until a whole round costs at most `mostCopies` copies for each event. The tree still changes after the last join, and while a
+   * node changes its parent, both parents send to it. No metric tells when that is over.
    */
   const measureSettled = async (origin: number, name: string, mostCopies: number): Promise<Counts[]> => {
     const rounds: Counts[][] = []
@@ -120,13 +120,13 @@ test('events ride multicast where it reaches, and the tree brings them to who is
     return rounds.at(-1)!
   }
 
-  await t.test('one datagram for each event, and one copy for the one that is not reached', async () => {
+  await t.test('each event costs one datagram, plus one copy for the host that multicast does not reach', async () => {
     const all = await measureSettled(0, 'calm', 1.5)
     const seen = JSON.stringify(all)
     assert.equal(all[0]!.multicastsSent, EVENTS, seen)
     for (let k = 1; k < HOSTS; k++) {
       assert.equal(all[k]!.multicastsSent, 0, seen)
-      // A machine that is busy may be late with one, and be asked before it reads it.
+      // A busy host may be late in reading a datagram, and be asked for its counters first, so 90 % is enough.
       if (k === DEAF) assert.equal(all[k]!.multicastsReceived, 0, seen)
       else assert.ok(all[k]!.multicastsReceived >= 0.9 * EVENTS, seen)
     }
@@ -134,12 +134,12 @@ test('events ride multicast where it reaches, and the tree brings them to who is
     assert.ok(all[0]!.payloadsSent <= 1.25 * EVENTS, seen)
   })
 
-  await t.test('the one that is not reached sends by multicast all the same', async () => {
+  await t.test('a host that cannot receive multicast still sends by multicast', async () => {
     const all = await measureSettled(DEAF, 'deaf', 0.5)
     assert.equal(all[DEAF]!.multicastsSent, EVENTS, JSON.stringify(all))
   })
 
-  await t.test('5 % of all packets lost: still each once, and little more than what was lost is sent again', async () => {
+  await t.test('with 5 % packet loss, each event still arrives once, and little more than the loss is resent', async () => {
     lan.testbed('loss', 'all', '5')
     const all = await measureSettled(0, 'lossy', 2.2)
     lan.testbed('loss', 'all', '0')

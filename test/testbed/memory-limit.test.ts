@@ -17,7 +17,7 @@ const skip =
   whyNoThrottle('memory') ||
   (statfsSync(tmpdir()).type === TMPFS_MAGIC && 'NOT RUN: temporary files are in memory, and count against the limit')
 
-test('agents with 192 MiB pull an image and exchange a file at the same time, each larger than that', { skip }, async (t) => {
+test('agents limited to 192 MiB pull a larger image and exchange a larger file at the same time', { skip }, async (t) => {
   const registry = await MockRegistry.start(t)
   const cluster = await Cluster.open(t)
   const limits = new Map(['a', 'b'].map((name) => [name, new MemoryLimit(name, LIMIT_BYTES)]))

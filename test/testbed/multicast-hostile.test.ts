@@ -25,7 +25,7 @@ import {
 
 const SMALL_BUFFERS = path.join(import.meta.dirname, 'testing/small-buffers.js')
 const SIZE = 8 * MIB
-/** At this rate, `SIZE` outlasts an attack or a fault. */
+/** At this rate, a transfer of `SIZE` bytes lasts longer than an attack or a fault. */
 const STEADY_RATE = '2MiB'
 const DOWN_MS = 1500
 const HELD_UP_MS = 20
@@ -99,7 +99,7 @@ async function attacked(t: TestContext, { lan, cluster, sender, receivers }: Bed
   const lackingBytes = SIZE - Math.min(...(await Promise.all(receivers.map(partialBytes))))
   const before = lan.counters()
   await limitUpload(sender, STEADY_RATE)
-  // First it poses as the sender to the group, then as a receiver to the sender, with recorded and altered datagrams.
+  // The hostile host first poses as the sender to the group, then as a receiver to the sender, with recorded and altered datagrams.
   for (const how of MALICES) await mallory.send(how, address, port, 1500, 8)
   for (const how of MALICES) for (const to of control) await mallory.send(how, lan.address(0), to, 1500, 8)
   await limitUpload(sender, '0')
@@ -117,14 +117,14 @@ async function besideSecondCluster(t: TestContext, { lan, cluster, sender, recei
   const [h5, h6, h7] = (await agentsOn(other, lan, SECOND_HOSTS, { flags, environment })) as [Agent, Agent, Agent]
   await reaches(h5, 2)
 
-  await t.test('both send at the same time, and the packets of one come in the group of the other', async () => {
+  await t.test("both clusters send at once, and the packets of one arrive in the other's group", async () => {
     const mallory = new Mallory(lan, HOSTILE_HOST)
     const [first, second] = await Promise.all([
       beginCrawling(cluster, sender, receivers, 'one.bin', SIZE),
       beginCrawling(other, h5, [h6, h7], 'two.bin', SIZE),
     ])
     const [attackedGroup, recordedGroup] = [await sessionAt(lan, 1), await sessionAt(lan, 6)]
-    // One group's packets in the other's, and seemingly from its sender: as if both had taken the same address.
+    // One group's packets are replayed into the other group under its sender's address, as if both sessions had chosen the same group.
     const replay = (count: number): Promise<number> => mallory.send('replay', attackedGroup.address, attackedGroup.port, count, 8)
     await mallory.listen(recordedGroup.address, recordedGroup.port)
     await until('packets of the second were taken up', async () => (await replay(0)) > 50)
@@ -138,13 +138,13 @@ async function besideSecondCluster(t: TestContext, { lan, cluster, sender, recei
     }
   })
 
-  await t.test('its buffers overflow, and the delivery ends by multicast', async (c) => {
+  await t.test("when a receiver's buffer overflows, the delivery still finishes by multicast", async (c) => {
     const begun = await beginCrawling(other, h5, [h6, h7], 'overflow.bin', 4 * SIZE)
     const { port } = await sessionAt(lan, 6)
-    // At full speed the session could be over before its port is known.
+    // The limit is lifted only now, because at full speed the session could be over before its port is known.
     await limitUpload(h5, '0')
     let drops = 0
-    // The receiver gets no CPU for a moment now and then. The moment grows until the buffer overflows, whatever the sender's rate.
+    // The receiver is paused now and then. The pause doubles until its buffer overflows, whatever the sender's rate.
     for (let heldUpMs = HELD_UP_MS; !begun.isOver; heldUpMs = drops > 0 ? HELD_UP_MS : 2 * heldUpMs) {
       h6.signal('SIGSTOP')
       await sleep(heldUpMs)
@@ -186,7 +186,7 @@ async function readdressed({ lan, cluster, flags, sender, receivers }: Bed): Pro
   await begun.receipts([h1, again])
   await assertMostlyByMulticast(begun, [h3, h4])
   assert.equal(again.logged('name-conflict').length, 0)
-  // An address that fell silent without refusals keeps its name for as long as a stalled host would.
+  // The old address went silent without refusing any packets, so the name stays bound to it for as long as it would for a stalled host.
   await until('the sender knows it at its new address', async () =>
     (await membersOf(sender)).some(({ name, address, status }) => name === again.name && status === 'alive' && address === lan.address(2)),
   )

@@ -57,7 +57,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     )
     return { receipts, copies }
   }
-  /** Waits until something of a delivery is at an agent. */
+  /** Waits until an agent has received more than `leastBytes` of a delivery. */
   const begun = (agent: Agent, leastBytes: number): Promise<void> =>
     until(`${leastBytes} bytes are at ${agent.name}`, async () => (await partialBytes(agent)) > leastBytes)
 
@@ -83,7 +83,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     assert.ok(copies < 0.9, `${copies} copies`)
   })
 
-  await t.test('of a directory, only the file that has changed is sent', async () => {
+  await t.test('when one file of a directory has changed, only that file is sent', async () => {
     const files = 300
     for (let k = 0; k < files; k++) await cluster.file(`release/f${k}`, sampleBytes(`file ${k}`, 48 * 1024))
     const release = path.join(cluster.directory, 'release')
@@ -99,10 +99,10 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     assert.ok(sent < 4 * MIB, `${sent} bytes were sent again`)
   })
 
-  await t.test('a host whose port passes no multicast gets it from its neighbours, not from the sender', async () => {
+  await t.test('a host whose port blocks multicast gets the file from its neighbours, not from the sender', async () => {
     lan.multicastFlood(3, false)
     await reaches(origin, RECEIVERS - 1)
-    // The sender feeds h3 too until the session has begun. The size dwarfs those few MiB.
+    // Until the session has begun, the sender also sends to h3 directly. The file is large enough that those few MiB hardly count.
     const bytes = sampleBytes('blocked', 32 * MIB)
     const { receipts, copies } = await send('blocked.bin', bytes, [h1, h2, h4])
     for (const [name, receipt] of receipts) {
@@ -112,7 +112,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     assert.ok(copies < 1.4, `${copies} copies`)
   })
 
-  await t.test('a rate holds for the uplink of each host, by multicast and by the swarm together', async () => {
+  await t.test("--rate limits each host's uplink, counting multicast and swarm traffic together", async () => {
     lan.multicastFlood(3, false)
     await reaches(origin, RECEIVERS - 1)
     const file = await cluster.file('rated.bin', sampleBytes('rated', 12 * MIB))
@@ -130,7 +130,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     await reaches(origin, RECEIVERS)
   })
 
-  await t.test('a port that passes no more in the middle: its host goes on by the swarm, the others by multicast', async () => {
+  await t.test('when a port blocks multicast mid-transfer, its host goes on by the swarm and the others by multicast', async () => {
     const bytes = sampleBytes('middle', 8 * MIB)
     const { receipts } = await send('middle.bin', bytes, receivers, () => Promise.resolve(lan.multicastFlood(3, false)))
     for (const [name, receipt] of receipts) {
@@ -197,7 +197,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
   })
 
   // This comes late, because the first loss turns segmentation offload off, and TCP costs more CPU from then on.
-  await t.test('one percent in fifty and one in ten lost: all is right, and repair takes little', async () => {
+  await t.test('with 2 % and 10 % packet loss, the file arrives intact and repairs cost little', async () => {
     for (const [percent, most] of [
       [2, 1.35],
       [10, 1.8],
@@ -210,11 +210,11 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     await reaches(origin, RECEIVERS)
   })
 
-  await t.test('a sender that is killed: what its receivers have together, each of them gets', async () => {
+  await t.test('when the sender is killed, the receivers get the missing chunks from each other', async () => {
     lan.multicastFlood(3, false)
     await reaches(origin, RECEIVERS - 1)
     const bytes = sampleBytes('orphans', 8 * MIB)
-    // So h3 still lacks most when the others have all.
+    // h3 is slowed down, so that it still lacks most of the file when the others have all of it.
     lan.rate(3, '8mbit')
     const sending = await Sending.begin(cluster, origin, 'orphans.bin', bytes)
     await until('those that are reached have it', async () => (await hashOf(h2.received('orphans.bin')).catch(() => '')) === sha256(bytes))

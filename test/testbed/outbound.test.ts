@@ -115,13 +115,13 @@ test('machines that only connect outwards', async (t) => {
     assert.ok(copies > 1 && copies < 1.5, `the shop's line has carried ${copies.toFixed(2)} copies`)
   }
 
-  await t.test('--outbound and --no-outbound decide for a machine that can be dialled', async () => {
+  await t.test('on a machine that can be dialled, --outbound and --no-outbound choose the kind of member', async () => {
     assert.match(await h1.must([...joining(h1), '--outbound']), SAYS_OUTBOUND)
     assert.match(await h1.must(['up', '--no-outbound']), /h0 reaches its ports/)
     await h0.must(['seed', 'add', 'h1'])
   })
 
-  await t.test('the printed line makes an outbound member, unless --no-outbound forbids it', async () => {
+  await t.test('behind NAT, the printed join command makes an outbound member, unless --no-outbound is given', async () => {
     const refusedFirst = async (): Promise<string> => {
       const { code, stderr } = await desk.run([...joining(desk), '--no-outbound'])
       assert.match(stderr, /NAT/)
@@ -186,7 +186,7 @@ test('machines that only connect outwards', async (t) => {
     assert.match(await laptop.must(['up'], { HTTPS_PROXY: `http://clerk:sesame@${GATEWAY}:3128` }), SAYS_OUTBOUND)
     await laptop.must(['down'])
     assert.match(await laptop.must(['up']), SAYS_OUTBOUND)
-    // The proxy does not connect to the sender's port, so these bytes pass h0.
+    // The proxy does not connect to the sender's port, so these bytes go through h0.
     await h1.untilAlive(laptop)
     await deliver('proxied', h1, [laptop])
     await laptop.must(['down'])
@@ -195,7 +195,7 @@ test('machines that only connect outwards', async (t) => {
 
   await t.test('a machine with a certificate of another cluster gets nothing', async () => {
     const foreign = await new SecuredCluster(cluster).outbound('stranger', 'shop', [printed])
-    // It trusts the seeds, so the refusal has to be theirs.
+    // The stranger is made to trust the seeds, so that the refusal can only come from them.
     appendFileSync(
       path.join(foreign.dataDirectory, 'trust/authorities.pem'),
       readFileSync(path.join(h0.dataDirectory, 'trust/authorities.pem')),

@@ -10,7 +10,7 @@ import { Lan } from './testing/lan.ts'
 const SERVER = "net.createServer((socket) => fs.createReadStream('/dev/zero').pipe(socket).on('error', () => {})).listen(8000)"
 const CLIENT = "(function dial() { net.connect(8000, process.argv[1]).resume().on('error', () => setTimeout(dial, 100)) })()"
 
-test('beside a download, a low delivery marks its packets, says that it yields, and ends', async (t) => {
+test('during a download, a low-priority delivery marks its packets, reports that it yields, and finishes', async (t) => {
   const lan = Lan.up({ prefix: 'sharing', hosts: 2, rate: '10mbit' })
   t.after(() => lan.down())
   const cluster = await Cluster.open(t)

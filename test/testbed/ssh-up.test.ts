@@ -23,7 +23,7 @@ test('a machine without an agent installs, repairs and upgrades a cluster', NEED
   const configured = { installed: 'node', before: 'mkdir /etc/polycast; echo "name: first" > /etc/polycast/agent.yaml' } as const
   const hosts = await SshHosts.up(t, { prefix: 'sshup', hosts: [configured, clone, clone] })
 
-  await t.test('clones with one home become members of their own', async () => {
+  await t.test('cloned hosts that share a home directory become separate members', async () => {
     const { code, stdout, stderr } = await hosts.polycast('up', '--ssh', 'hosts.txt', '--ssh-timeout', '3m', '--tag', 'role=web')
     assert.equal(code, 0, stdout + stderr)
     assert.match(stdout, /^web1: installed, created the cluster {2}seed first, \S+, in the background until a reboot$/m)
@@ -38,7 +38,7 @@ test('a machine without an agent installs, repairs and upgrades a cluster', NEED
     assertOutcomes(await up(hosts, 'hosts.txt', '--tag', 'zone=eu'), 'first installed started', 'web2 tagged', 'web3 joined')
   })
 
-  await t.test('a later version upgrades them, and an earlier one changes nothing', async () => {
+  await t.test('a later version upgrades the hosts, and an earlier one changes nothing', async () => {
     const file = '/run/checkout/package.json'
     await hosts.must(0, `sed 's/"version": "[^"]*"/"version": "99.0.0"/' ${file} > /tmp/next; mount --bind /tmp/next ${file}`)
     const upgraded = await up(hosts, 'hosts.txt')

@@ -25,7 +25,7 @@ export function toolPath(name: string): string | undefined {
 export class BareHosts {
   readonly folder: string = mkdtempSync(path.join(tmpdir(), 'polycast-hosts-'))
   readonly sshCommand: string = path.join(this.folder, 'ssh')
-  /** `id` gives each test a user of its own, so that tests do not meet in /var/tmp. */
+  /** The fake `id` command prints this user, which is unique to the test, so that tests do not collide in /var/tmp. */
   readonly #user = this.folder.slice(-6)
   readonly rootName: string = `polycast-program-${this.#user}`
 
@@ -36,7 +36,7 @@ export class BareHosts {
     t.after(() => own.forEach((folder) => rmSync(folder, { recursive: true, force: true, maxRetries: 3 })))
   }
 
-  /** Returns the name. */
+  /** Adds a host, and returns its name. */
   add(name: string, { tools = [], fakes = {}, login = '', isBusyBox = false }: BareHost = {}): string {
     const scripts = { id: `echo ${this.#user}`, ...fakes }
     mkdirSync(this.at(name, 'bin'), { recursive: true })
@@ -47,7 +47,7 @@ export class BareHosts {
     return name
   }
 
-  /** A path in a host's home. Its name needs quoting. */
+  /** A path in a host's home directory. The directory's name contains a quote and a space, so scripts have to quote it. */
   at(name: string, ...below: string[]): string {
     return path.join(this.folder, `${name}'s home`, ...below)
   }

@@ -32,7 +32,7 @@ export class SecuredCluster {
     return directory
   }
 
-  /** How an outbound member of a site starts. `seeds` are the addresses that its operator would have given. */
+  /** Returns the options that start an outbound member of a site. `seeds` are the addresses that its operator would have given. */
   async outbound(
     name: string,
     site: string,

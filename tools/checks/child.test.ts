@@ -9,7 +9,7 @@ for (const [stalledSecs, isOverLimit] of [
   [25, false],
   [35, true],
 ] as const)
-  test(`a child that gets on for long, and then not for ${stalledSecs} of 30 s, ${isOverLimit ? 'is' : 'is not'} killed`, async (t) => {
+  test(`when a long-running child makes no progress for ${stalledSecs} s and the limit is 30 s, it ${isOverLimit ? 'is' : 'is not'} killed`, async (t) => {
     const cwd = mkdtempSync(path.join(tmpdir(), 'polycast-test-'))
     t.after(() => rmSync(cwd, { recursive: true, force: true }))
     t.mock.timers.enable({ apis: ['setInterval'] })

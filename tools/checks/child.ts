@@ -10,9 +10,9 @@ export interface ChildOptions {
   /** Changes to the variables of this process; undefined removes one. */
   readonly env?: Readonly<Record<string, string | undefined>>
   readonly limitMs: number
-  /** The child writes to this file as it gets on. It is over its limit too once the file has not grown for `limitMs`. */
+  /** A file that the child appends to as it makes progress. If the file does not grow for `limitMs`, the child is killed. */
   readonly progress?: { readonly file: string; readonly limitMs: number }
-  /** It gets a core only while no other process wants one. */
+  /** The child gets a core only while no other process wants one. */
   readonly isBackground?: boolean
 }
 
@@ -36,13 +36,13 @@ const OUTPUT_LIMIT = 400_000
  */
 const AT_LOWEST_PRIORITY = '{ echo 19 >/proc/self/autogroup; chrt --idle --pid 0 $$; } 2>/dev/null; exec nice -n 19 "$0" "$@"'
 
-/** A file of progress is looked at this many times within its limit. */
+/** How often the size of a child's progress file is checked within `progress.limitMs`. */
 const LOOKS_PER_LIMIT = 30
 
 const groups = new Set<number>()
 const backgroundGroups = new Set<number>()
 
-/** Ends every child that still runs, with its group: for when the checks themselves are told to stop. */
+/** When the checks are told to stop, this ends every child that still runs, with its process group. */
 export function killChildren(): void {
   for (const pid of groups) killGroup(pid)
 }

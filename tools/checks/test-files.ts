@@ -19,15 +19,15 @@ import { FOREGROUND } from './turns.ts'
 const ALONE = ['test/faults/blobs.test.ts', 'test/storm/storm.test.ts']
 
 /**
- * A process in which no test ends for this long hangs. Its whole time would not tell, because that grows with the machine's load.
- * Tests that go on for as long as they are told have that time beside it.
+ * If no test of a process ends for this long, the process is taken to hang. A limit on its total time would not work, because that time
+ * grows with the machine's load. Some tests run for as long as TEST_SECONDS says, so that time is added.
  */
 const STALL_LIMIT_MS = 15 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)
 
-/** Only these tests reach a registry. */
+/** Only the tests in these folders reach a package registry, so only they keep NODE_EXTRA_CA_CERTS. */
 const INSTALL_FOLDERS = ['test/install/', 'test/kubernetes/']
 
-/** Begins a test's reason for being skipped where the machine lacks something: that is said again at the end of all checks. */
+/** When a test is skipped because the machine lacks something, its reason begins with this. The summary repeats those reasons. */
 const NOT_RUN = 'NOT RUN: '
 
 /** Lines of a failure that the summary repeats. */
@@ -99,7 +99,7 @@ async function runAll(context: Context, runs: readonly TestRun[]): Promise<PartR
   return addResults(await Promise.all(results))
 }
 
-/** Tells the runs of one file apart. */
+/** A file may also run with all its cases, or on a newer Node. This suffix tells those runs apart in the output and the times. */
 function formOf({ node, isWhole }: TestRun): string {
   return isWhole ? ' (whole)' : node === process.execPath ? '' : ' (newer Node)'
 }
@@ -203,7 +203,7 @@ function timesOf(context: Context, run: TestRun, child: ChildResult, records: re
   const times = new Map(run.files.map((file) => [file, { wallMs: 0, cpuMs: 0 }]))
   let current = run.files[0]!
   for (const { nesting, file, ms, cpuMs } of records) {
-    // A test that a helper declares counts for the file of the test before it.
+    // When a helper declares a test, Node reports the helper's file. The time then counts for the file of the previous test.
     if (file !== undefined && times.has(sourceOf(context, file))) current = sourceOf(context, file)
     times.get(current)!.wallMs += nesting === 0 ? ms : 0
     times.get(current)!.cpuMs += cpuMs

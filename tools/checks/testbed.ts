@@ -20,7 +20,7 @@ const GROUPS = [
   ['gossip', 'lan', 'up'],
 ]
 
-/** The verdicts of these files rest on measured times, so the background is stopped for them. */
+/** The verdicts of these files rest on measured times, so the background simulations are paused while they run. */
 const MEASURING = ['test/testbed/link-rates.test.ts', 'test/testbed/why.test.ts']
 
 export async function runTestbed(context: Context): Promise<PartResult> {

@@ -28,7 +28,7 @@ export interface Dependencies {
   readonly architecture: Architecture
 }
 
-/** As in loader.cts. */
+/** The path below which the carried files appear at run time. loader.cts has the same constant. */
 const CARRIED_ROOT = '/proc/self/exe'
 /** Node looks for its application only if the last character of this text in its binary is 1. */
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2:0'
@@ -43,7 +43,7 @@ export async function installDependencies(root: string, folder: string, architec
   return { folder, architecture }
 }
 
-/** The registry had no arm64 binary of the lock file's BLAKE3 binding. */
+/** The registry had no arm64 binary for the lock file's version of the BLAKE3 binding, so an older, pinned one is installed. */
 async function installArm64Blake3(folder: string): Promise<void> {
   const name = '@napi-rs/blake-hash-linux-arm64-gnu'
   for (const [file, content] of await fetchPinned(name, { scratch: folder, wanted: /./ }))
@@ -57,7 +57,8 @@ export async function buildExecutable(root: string, staged: string, dependencies
     (name) => /^(?:dist\/|deploy\/|package\.json$)/.test(name) && !/\.(?:d\.ts|map)$/.test(name),
   )
   const installed = (await filesBelow(folder)).filter((name) => name.startsWith('node_modules/'))
-  // The executable has a zstd of its own. The WebAssembly is for the older Node of a host that gets the app over ssh.
+  // Over ssh, a host with its own Node gets the app from this executable. That Node may be too old to have zstd, so the WebAssembly
+  // is carried although the executable does not use it.
   const needed = installed.filter(
     (name) => /\.(?:[cm]?js|json|node)$|common\/zstd\.wasm$/.test(name) && !/musl|\/(?:test|benchmarks?|examples?|dist-es)\//.test(name),
   )
@@ -102,7 +103,7 @@ async function buildBlob(root: string, scratch: string, assets: readonly (readon
       output,
       assets: { loader: main, ...Object.fromEntries(assets) },
       disableExperimentalSEAWarning: true,
-      // NODE_OPTIONS on a machine is meant for its Node programs, and a user does not take this for one.
+      // NODE_OPTIONS on a machine is meant for its Node programs, and users do not expect it to affect Polycast.
       execArgvExtension: 'none',
     }),
   )

@@ -5,13 +5,13 @@ import { memoryBytes, spareMemoryBytes } from './process-limits.ts'
 
 /** The memory for each entry at either end of a delivery. See docs/performance.md#directories. */
 const ENTRY_BYTES = 500
-/** The further memory for an entry that is changed or removed in place: the least that it takes, and the most. */
+/** The minimum and the maximum of extra memory for an entry that is changed or removed in place. */
 const MIN_CHANGE_BYTES = 2000
 const CHANGE_BYTES = 3500
 /** The lists rarely take all their memory, so this share of the spare memory is always left for changes. */
 const MIN_CHANGES_SHARE = 1 / 3
 
-/** The memory of the lists of a directory, of whose entries some are changed or removed in place. */
+/** Estimates the memory for a directory's lists. `changes` is the number of entries that are changed or removed in place. */
 export function listBytes(entries: number, changes: number = 0): number {
   return entries * ENTRY_BYTES + changes * CHANGE_BYTES
 }
@@ -26,12 +26,12 @@ export function maxKeptEntries(): number {
   return Math.floor(maxEntriesInMemory() / 3)
 }
 
-/** Throws `too-little-memory` if a directory with so many entries does not fit. */
+/** Throws `too-little-memory` if a directory with this many entries does not fit. */
 export function requireMemoryFor(path: string, entries: number): void {
   if (entries > maxEntriesInMemory()) throw tooLittleMemory(path, entries)
 }
 
-/** Throws `too-little-memory` if so many changes in place cannot fit. */
+/** Throws `too-little-memory` if this many changes in place cannot fit. */
 export function requireMemoryForChanges(path: string, entries: number, changes: number): void {
   const spareBytes = spareMemoryBytes()
   const limit = Math.floor(Math.max(MIN_CHANGES_SHARE * spareBytes, spareBytes - listBytes(entries)) / MIN_CHANGE_BYTES)
@@ -39,7 +39,7 @@ export function requireMemoryForChanges(path: string, entries: number, changes: 
     throw fail('too-little-memory', { variant: 'changes', path, count: changes, memory: formatBytes(memoryBytes()), limit })
 }
 
-/** `count` may be words, where the counting has stopped early. */
+/** Creates the error for a directory that is too large. If counting stopped early, `count` may be a phrase instead of a number. */
 export function tooLittleMemory(path: string, count: number | string): PolycastError {
   return fail('too-little-memory', { path, count, memory: formatBytes(memoryBytes()), limit: maxEntriesInMemory() })
 }

@@ -120,7 +120,7 @@ export function explainError(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-/** As `explainError`, but an error that has put its causes into words keeps them. */
+/** Like `explainError`, but an error without a code keeps its own message, which already describes its causes. */
 export function explainOutermost(error: unknown): string {
   return error instanceof Error && !('code' in error) ? error.message : explainError(error)
 }

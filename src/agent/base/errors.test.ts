@@ -46,7 +46,7 @@ test('a param that looks like a placeholder or a pattern is put in as it is', ()
   assert.equal(fail('path-not-found', { path: '/a/{path}/$&' }).message, 'There is no file or directory /a/{path}/$&.')
 })
 
-test('control characters in a param are escaped in the texts, also after the way to another node', () => {
+test('control characters in a param are escaped in the texts, even after the error is sent to another node', () => {
   const path = 'a\nweb1: done\r\u001b[2J\u202e\u{e0001}'
   const error = fail('dest-exists-as-directory', { path })
   assert.equal(error.params['path'], path)
@@ -69,7 +69,7 @@ test('a variant has all the params that it needs, and an unknown one shows the t
   }
 })
 
-test('every code survives the way to another node', () => {
+test('an error of any code is unchanged by being serialised and deserialised', () => {
   for (const code of codes) {
     const error = example(code)
     const back = deserialiseError(JSON.parse(JSON.stringify(serialiseError(error))))
@@ -84,7 +84,7 @@ test('a serialised error has neither stack nor cause', () => {
   assert.ok(!JSON.stringify(body).includes('secret'))
 })
 
-test('an error that is not of the table is internal', () => {
+test('an error that does not come from the table gets the code internal', () => {
   const error = asPolycastError(new TypeError('x is undefined'))
   assert.equal(error.code, 'internal')
   assert.match(error.message, /x is undefined/)
@@ -114,7 +114,7 @@ test('an error from another node is bounded before it is used', () => {
   assert.ok(!long.message.includes('\u001b'))
 })
 
-test('errnos that share a code have their own words', () => {
+test('errnos that share an error code still have different messages', () => {
   const said = (code: string): string => fromErrno({ code }, { doing: 'write-dest', path: '/d/f' }).message
   assert.match(said('ENOSPC'), /is full/)
   assert.match(said('EDQUOT'), /disk quota/)
@@ -122,7 +122,7 @@ test('errnos that share a code have their own words', () => {
   assert.match(said('ENFILE'), /^This machine/)
 })
 
-test('an errno is named by what was being done', () => {
+test('the error code for an errno depends on the operation that failed', () => {
   const path = '/data/in/file'
   const cases: [string, ErrnoContext, ErrorCode][] = [
     ['ENOSPC', { doing: 'write-dest', path }, 'no-space'],
@@ -182,7 +182,7 @@ test('an errno is found in causes and in aggregated errors', () => {
   assert.equal(errnoOf(loop), undefined)
 })
 
-test('a lack of file descriptors is no bug, in whichever way Node reports it', () => {
+test('running out of file descriptors is not an internal error, however Node reports it', () => {
   const codeOf = (message: string, fields: object): string => asPolycastError(Object.assign(new Error(message), fields)).code
   assert.equal(codeOf('open', { code: 'ENFILE', path: '/a' }), 'too-many-open-files')
   assert.equal(codeOf('Worker initialization failure: EMFILE', { code: 'ERR_WORKER_INIT_FAILED' }), 'too-many-open-files')
@@ -191,7 +191,7 @@ test('a lack of file descriptors is no bug, in whichever way Node reports it', (
   assert.equal(codeOf('no file is named EMFILE', {}), 'internal')
 })
 
-test('a full disk has its own code wherever a write meets it, but the limit of inotify does not', () => {
+test('a full disk is reported as no-space for any write, but the inotify limit is not', () => {
   const errorOf = (fields: object): PolycastError => asPolycastError(Object.assign(new Error('no space'), fields))
   assert.equal(errorOf({ code: 'ENOSPC', syscall: 'write' }).code, 'no-space')
   assert.equal(

@@ -67,26 +67,32 @@ export function fail<Code extends ErrorCode>(code: Code, params: ErrorParams<Cod
   return new PolycastError(code, params, cause)
 }
 
-/** True for a PolycastError, and with `code` for one of that code. */
+/** Whether a value is a PolycastError. If `code` is given, the error must also have that code. */
 export function isPolycastError(error: unknown, code?: ErrorCode): error is PolycastError {
   return error instanceof PolycastError && (code === undefined || error.code === code)
 }
 
-/** The error itself if it is a PolycastError, else an `internal` one around it. A lack of descriptors or of space has its own code. */
+/**
+ * Returns a PolycastError unchanged, and wraps any other error as `internal`. Running out of file descriptors or of disk space gets its own
+ * code instead.
+ */
 export function asPolycastError(error: unknown): PolycastError {
   if (error instanceof PolycastError) return error
   const reason = error instanceof Error ? error.message : String(error)
   return lackOfDescriptors(error) ?? lackOfSpace(error) ?? fail('internal', { reason }, error)
 }
 
-/** Any write may meet a full disk. Node names no path for a write to a descriptor. */
+/** Recognises a full disk, which any write may run into. For a write to a file descriptor, Node's error has no path. */
 function lackOfSpace(error: unknown): PolycastError | undefined {
   // `watch` reports the limit of inotify with the same code.
   if (!isRecord(error) || (error['code'] !== 'ENOSPC' && error['code'] !== 'EDQUOT') || error['syscall'] === 'watch') return undefined
   return diskFull(error['code'], typeof error['path'] === 'string' ? error['path'] : 'the files being written', error)
 }
 
-/** Node reports the lack in three ways: by its code, in the message of a thread that cannot start, and by the bare number in `node:os`. */
+/**
+ * Recognises that file descriptors have run out. Node reports this in three ways: as an error code, in the message of a thread that cannot
+ * start, and as a bare errno in `node:os`.
+ */
 function lackOfDescriptors(error: unknown): PolycastError | undefined {
   if (!isRecord(error)) return undefined
   const { code, message, info, path, syscall } = error
@@ -157,7 +163,7 @@ const WORDED: Readonly<Record<string, (value: number) => string>> = {
   timeoutMs: formatDuration,
 }
 
-/** The text of optional params that are left out, unless it is empty. */
+/** The default texts of optional params. An optional param that is not listed here defaults to an empty string. */
 const LEFT_OUT: Readonly<Record<string, string>> = { protocol: 'HTTP ' }
 
 function fill(template: string, params: Readonly<Record<string, string | number>>): string {

@@ -31,13 +31,13 @@ function run(ways: Parameters<typeof firstWay<string>>[0], headStartMs: number, 
 
 const failing = (message: string) => (): Promise<string> => Promise.reject(new Error(message))
 
-test('a way that fails gives its turn to the next at once, and no way begins after a success', async () => {
+test('when a way fails, the next begins at once, and none begins after a success', async () => {
   const last = new Way()
   assert.equal(await run([failing('refused'), () => Promise.resolve('second'), last.begin], NEVER_MS).result, 'second')
   assert.equal(last.signal, undefined)
 })
 
-test('the next way overtakes a slow one, which is aborted, and whose late result is discarded', async () => {
+test('when the next way overtakes a slow way, the slow way is aborted and its late result is discarded', async () => {
   const slow = new Way()
   const fast: Way = new Way(() => fast.succeed('fast'))
   const { result, discarded } = run([slow.begin, fast.begin], 1)

@@ -20,7 +20,7 @@ test('some memory is spare under any limit', () => {
   )
 })
 
-test('the control group is found in both versions, and on a machine that has both', () => {
+test('the control group is found with cgroup v1, with v2, and on a machine that has both', () => {
   assert.deepEqual(groupFolders('cpu', '0::/system.slice/polycast.service\n'), [
     '/sys/fs/cgroup/system.slice/polycast.service',
     '/sys/fs/cgroup/system.slice',
@@ -30,21 +30,21 @@ test('the control group is found in both versions, and on a machine that has bot
   assert.deepEqual(groupFolders('cpu', ''), [])
 })
 
-test('the lowest limit of the group and those above it counts, rounded up', () => {
+test('the lowest CPU limit of the group and its ancestors applies, rounded up to whole cores', () => {
   const groups = { '/proc/self/cgroup': '0::/pods/one\n', '/sys/fs/cgroup/pods/one/cpu.max': 'max 100000\n' }
   assert.equal(coresWith(groups), 64)
   assert.equal(coresWith({ ...groups, '/sys/fs/cgroup/pods/cpu.max': '250000 100000\n' }), 3)
   assert.equal(coresWith({ ...groups, '/sys/fs/cgroup/cpu.max': '10000 100000\n' }), 1)
 })
 
-test('the limit of a group of version 1 counts, and -1 is none', () => {
+test('with cgroup v1, the CPU quota applies, and -1 means no limit', () => {
   const groups = { '/proc/self/cgroup': '4:cpu,cpuacct:/docker/1f\n', '/sys/fs/cgroup/cpu/cpu.cfs_period_us': '100000\n' }
   assert.equal(coresWith({ ...groups, '/sys/fs/cgroup/cpu/cpu.cfs_quota_us': '400000\n' }), 4)
   assert.equal(coresWith({ ...groups, '/sys/fs/cgroup/cpu/cpu.cfs_quota_us': '-1\n' }), 64)
   assert.equal(coresWith({}), 64)
 })
 
-test('the least hard memory limit of all groups above counts in version 2, and a soft one does not', () => {
+test('with cgroup v2, the lowest hard memory limit of the group and its ancestors applies, and soft limits do not', () => {
   const files: Record<string, string> = {
     '/proc/self/cgroup': '0::/pods/one\n',
     '/sys/fs/cgroup/pods/one/memory.max': 'max\n',
@@ -56,7 +56,7 @@ test('the least hard memory limit of all groups above counts in version 2, and a
   assert.equal(limitWith({ '/sys/fs/cgroup/pods/memory.max': '500\n', '/sys/fs/cgroup/pods/one/memory.max': '400\n' }), 400)
 })
 
-test('the hard memory limit counts in version 1, also that of a group which a container cannot see', () => {
+test('with cgroup v1, the hard memory limit applies, even that of a group which the container cannot see', () => {
   const files: Record<string, string> = {
     '/proc/self/cgroup': '4:memory:/docker/1f\n0::/\n',
     '/sys/fs/cgroup/memory/memory.limit_in_bytes': '900\n',

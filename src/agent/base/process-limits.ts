@@ -4,7 +4,7 @@ import os from 'node:os'
 import { dirname } from 'node:path'
 
 const MEMORY_VALID_MS = 1000
-/** An agent needs this much besides its buffers, and has all of them from this much on. */
+/** An agent needs `FIXED_BYTES` of memory besides its buffers. With `AMPLE_BYTES` or more, the buffers have their full size. */
 const FIXED_BYTES = 128 * 2 ** 20
 const AMPLE_BYTES = 512 * 2 ** 20
 const MIN_BUFFER_SHARE = 1 / 8
@@ -13,7 +13,7 @@ let memory: { readonly bytes: number; readonly readAt: number } | undefined
 /** The memory that this process may use, in bytes: the machine's, or `groupMemoryBytes` if that is less. */
 export function memoryBytes(): number {
   const now = performance.now()
-  // A container's limit may change while it runs, and reading it costs several system calls.
+  // The limit is cached briefly: it may change while a container runs, but reading it costs several system calls.
   if (memory === undefined || now - memory.readAt > MEMORY_VALID_MS)
     memory = { bytes: Math.min(os.totalmem(), groupMemoryBytes()), readAt: now }
   return memory.bytes
@@ -27,13 +27,13 @@ export function groupMemoryBytes(read: (file: string) => string = readSystemFile
   const limits = groupFolders('memory', read('/proc/self/cgroup')).flatMap((folder) => {
     const first = read(`${folder}/memory.limit_in_bytes`)
     if (first === '') return [read(`${folder}/memory.max`)]
-    // Version 1 also tells the limit of the groups that a container cannot see.
+    // cgroup v1 also reports the limit of ancestor groups that a container cannot see.
     return [first, /^hierarchical_memory_limit (\d+)$/m.exec(read(`${folder}/memory.stat`))?.[1]]
   })
   return Math.min(...limits.map((limit) => Number(limit) || Infinity))
 }
 
-/** The part of that memory which is left for lists and buffers. */
+/** The part of the process's memory limit that is left for lists and buffers. */
 export function spareMemoryBytes(limitBytes: number = memoryBytes()): number {
   return Math.max(limitBytes - FIXED_BYTES, MIN_BUFFER_SHARE * limitBytes)
 }
@@ -49,7 +49,7 @@ export function openFilesLimit(): number {
   return Number(limit) || Infinity
 }
 
-/** The cores of its affinity, but no more than its CPU limit. A limit of 2.5 cores counts as 3. */
+/** The number of cores in the process's affinity mask, capped by its CPU limit. A limit of 2.5 cores counts as 3. */
 export function usableCores(read: (file: string) => string = readSystemFile, cores: number = os.availableParallelism()): number {
   const limits = groupFolders('cpu', read('/proc/self/cgroup')).map((folder) => {
     const limit = read(`${folder}/cpu.max`) || `${read(`${folder}/cpu.cfs_quota_us`)} ${read(`${folder}/cpu.cfs_period_us`)}`

@@ -10,7 +10,7 @@ function run(script: string, options: Partial<ScriptRun> = {}): Promise<ScriptEn
   return runScript({ script, ...common, ...options })
 }
 
-test('a command has as long as it may take, be that more than the 24.8 days of timers', async () => {
+test('a timeout beyond the 24.8-day limit of timers does not end the command early', async () => {
   const { result, output } = await run('sleep 0.1; echo over', { timeoutMs: MONTH_MS })
   assert.deepEqual([result, String(output)], ['done', 'over\n'])
 })

@@ -73,7 +73,8 @@ export function runScript(run: ScriptRun): Promise<ScriptEnd> {
       clearTimeout(timer)
       timer = setTimeout(() => {
         endGroup(child, 'SIGKILL')
-        // A process that has left the group, or belongs to another user, may hold the output for ever.
+        // A process that has left the group or belongs to another user survives the kill, and may keep the output open for ever. So the run
+        // does not wait for the output to close.
         finishSoon()
       }, END_GRACE_MS)
     }
@@ -123,7 +124,7 @@ export function runScript(run: ScriptRun): Promise<ScriptEnd> {
     const finishSoon = (): void => {
       clearTimeout(timer)
       unlisten()
-      // An immediate runs after the pipes were polled, however late the timer fires.
+      // `setImmediate` runs after the pipes have been polled, so pending output is read even if the timer fires late.
       timer = setTimeout(() => setImmediate(() => finish(child.exitCode, child.signalCode)), LAST_OUTPUT_MS)
     }
     child.on('close', finish)

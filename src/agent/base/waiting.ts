@@ -9,9 +9,10 @@ import type { Clock } from './time/clock.ts'
 
 /** Calls `listener` once when the signal aborts, or at once if it has aborted already. Returns a function that removes the listener. */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
-  // A listener of its own for each caller: a signal keeps the same function only once.
+  // A signal registers the same function only once, so each caller's listener gets a wrapper of its own.
   const call = (): void => listener()
-  // Any number of waits may share a signal. Node would warn of a leak at the eleventh, with a line in the log that is no JSON.
+  // Any number of waits may share a signal. Node would warn of a leak at the eleventh listener, and that warning would be a log line that
+  // is not JSON.
   if (signal !== undefined) setMaxListeners(0, signal)
   if (signal?.aborted === true) call()
   else signal?.addEventListener('abort', call, { once: true })
@@ -66,7 +67,7 @@ export async function within<T>(
     return await Promise.race([work, pause(clock, timeoutMs, over.signal) as Promise<undefined>])
   } finally {
     unlisten()
-    // Without a reason Node makes an error with a stack, and this runs for each block of a source.
+    // Without a reason, `abort` creates an error with a stack trace. That is avoided, because this code runs for each block of a source.
     over.abort('over')
   }
 }

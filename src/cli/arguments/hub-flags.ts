@@ -28,7 +28,7 @@ export async function hubAccess(flags: readonly RuleFlag[], api: string, environ
   }
 }
 
-/** Empty if there is none. */
+/** Returns the user's token for the Hub, or an empty string if there is none. */
 async function tokenOf(environment: Environment): Promise<string> {
   if (/^(?:1|on|yes|true)$/i.test(environment['HF_HUB_DISABLE_IMPLICIT_TOKEN'] ?? '')) return ''
   for (const name of ['HF_TOKEN', 'HUGGING_FACE_HUB_TOKEN']) {

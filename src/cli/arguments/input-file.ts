@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import { buffer } from 'node:stream/consumers'
 
-/** The path `-` is standard input. Errors: path-not-found, path-not-readable. */
+/** Reads a file, or standard input if the path is `-`. Errors: path-not-found, path-not-readable. */
 export async function readInputFile(path: string): Promise<Uint8Array> {
   try {
     return await (path === '-' ? buffer(process.stdin) : readFile(path))

@@ -2,7 +2,7 @@
 import { failure } from '../client/failure.ts'
 import { readInputFile } from './input-file.ts'
 
-/** One of these flags. Their order matters, so they are gathered in one list. */
+/** One use of `--exclude`, `--include` or `--exclude-from`. The order of these flags matters, so they are gathered in one list. */
 export interface RuleFlag {
   readonly flag: 'exclude' | 'include' | 'exclude-from'
   readonly value: string
@@ -19,7 +19,7 @@ export async function rulesOf(flags: readonly RuleFlag[]): Promise<string[]> {
   for (const { flag, value } of first < 0 ? flags : [...flags.slice(first), ...flags.slice(0, first)]) {
     const patterns = await patternsOf([{ flag, value }])
     if (flag === 'exclude-from') rules = rules.concat(patterns)
-    // In a `.gitignore`, `#*#` would be a comment, and `!old` an exception.
+    // A leading `#` or `!` is escaped, because a `.gitignore` would read `#*#` as a comment and `!old` as an exception.
     else rules.push((flag === 'include' ? '!' : '') + anchored(value.replace(/^[#!]/, '\\$&')))
   }
   return checkedRules(rules, 'the flags')

@@ -7,14 +7,18 @@ const COMMENT = /(?:#|(?:^|\s);).*/s
 /** The lines that have entries. `path` is for messages. Errors: usage. */
 export async function entriesInList(bytes: Uint8Array, path: string): Promise<{ entries: string[]; where: string }[]> {
   const lines = (await decode(bytes, path)).split('\n').map((line) => line.replace(COMMENT, '').trim())
-  // In a list of several lines, a further word is more likely a remark or another column than a name.
+  // Spaces separate entries only if the list has a single line. In a longer list, a second word on a line is more likely a remark or
+  // another column than a name.
   const isOneLine = lines.filter((line) => line !== '').length === 1
   return lines
     .map((line, index) => ({ entries: entriesOf(line, isOneLine), where: `Line ${index + 1} of ${path}` }))
     .filter(({ entries }) => entries.length > 0)
 }
 
-/** Spreadsheets may put quotes around each entry. The commas of a range, as in `web[1,3]`, separate nothing. */
+/**
+ * Splits a line into entries, and strips the quotes that spreadsheets may put around them. A comma inside a range, as in `web[1,3]`, is not
+ * a separator.
+ */
 export function entriesOf(line: string, isSplitAtSpaces: boolean): string[] {
   const entries = line.match(isSplitAtSpaces ? /(?:\[[\d,: -]*\]|[^,;\s])+/g : /(?:\[[\d,: -]*\]|[^,;])+/g) ?? []
   const unquoted = entries.map((entry) => entry.trim().replace(/^(["'])(.*)\1$/, '$2'))
@@ -24,7 +28,7 @@ export function entriesOf(line: string, isSplitAtSpaces: boolean): string[] {
 async function decode(bytes: Uint8Array, path: string): Promise<string> {
   const { textOf } = await import('../../agent/base/files/text-file.ts')
   try {
-    // Names are ASCII, so comments may have any encoding that extends it.
+    // Names are ASCII, so invalid UTF-8 is tolerated: the list's comments may be in any encoding that extends ASCII.
     return textOf(bytes.includes(0) ? bytes : Buffer.from(new TextDecoder().decode(bytes)))
   } catch (error) {
     throw await failure('usage', { reason: `The list ${path} cannot be read, because ${(error as Error).message}.` })

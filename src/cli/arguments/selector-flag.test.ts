@@ -4,7 +4,7 @@ import * as fc from 'fast-check'
 import type { Context } from '../client/context.ts'
 import { namesInList, selectorOf } from './selector-flag.ts'
 
-/** The selector, and the notes on it, in a cluster of web1, web2, Db and DB. */
+/** Parses a value of `--to` in a cluster of web1, web2, Db and DB. Returns the selector, followed by the notes that were printed. */
 async function read(to: string): Promise<string[]> {
   const notes: string[] = []
   const json = (): Promise<unknown> => Promise.resolve({ members: ['web1', 'web2', 'Db', 'DB'].map((name) => ({ name })) })
@@ -18,7 +18,7 @@ test('bare names become terms, and selectors stay as they are', async () => {
   for (const to of ['all', 'role=web', 'name=WEB1,name=x', 'role=web,name=web1']) assert.deepEqual(await read(to), [to])
 })
 
-test('names that no member has are reported, also beside tags', async () => {
+test('unknown names are reported, even when the selector also has tags', async () => {
   assert.deepEqual(await read('web1,wbe2,db'), ['name=web1,name=wbe2,name=db', 'polycast: No member has the names wbe2, db.\n'])
   assert.deepEqual(await read('role=web,name=x'), ['role=web,name=x', 'polycast: No member has the name x.\n'])
 })
@@ -59,13 +59,13 @@ test('a list gives the same names however it is saved', async () => {
   assert.deepEqual(await namesInList(Buffer.from('web1 web2\n'), 'f'), ['web1', 'web2'])
 })
 
-test('a semicolon begins a comment, unless it follows a name at once', async () => {
+test('a semicolon begins a comment, unless it comes directly after a name', async () => {
   const text = '; web3\n;web4\n\t; web5, web6\nweb1 ; replaces web7\nweb2;db1; db2\n'
   assert.deepEqual(await namesInList(Buffer.from(text), 'f'), ['web1', 'web2', 'db1', 'db2'])
   await assert.rejects(namesInList(Buffer.from('; web3\n'), 'f'), /The list f has no names/)
 })
 
-test('a list that is empty or has other things than names is refused with its line', async () => {
+test('an empty list is refused, and an entry that is not a name is reported with its line', async () => {
   await assert.rejects(namesInList(Buffer.from('# none\n\n'), 'f'), /The list f has no names/)
   await assert.rejects(namesInList(Buffer.from('web1\nweb2 replaces web7\n'), 'f'), /Line 2 of f has "web2 replaces web7"/)
   await assert.rejects(namesInList(Buffer.from('role=web\n'), 'f'), /Line 1 of f has "role=web"/)

@@ -12,7 +12,10 @@ import { entriesInList, entriesOf } from './saved-list.ts'
 const NAME = /^[\w.-]{1,128}$/
 const MEMBERS_MS = 5000
 
-/** A selector with a `=` stays as it is. Names that no member has are reported. Errors: usage, path-not-found, path-not-readable. */
+/**
+ * Returns the selector for a value of `--to`, and reports names that no member has. A value that is already a selector stays as it is.
+ * Errors: usage, path-not-found, path-not-readable.
+ */
 export async function selectorOf(context: Context, to: string): Promise<string> {
   if (to.trim() === '') throw await usage('--to is empty. Give all, names (web1,web2), a file of names (@FILE) or tags (role=web).')
   if (to === 'all') return to
@@ -56,7 +59,10 @@ async function namesIn(entries: string[], where: string): Promise<string[]> {
   )
 }
 
-/** With tags beside names, an agent passes over the names that it does not know. The agent judges the syntax. */
+/**
+ * Checks the names in a selector. When a selector has both tags and names, the agent ignores the names that it does not know, so they are
+ * reported here. Checking the syntax is left to the agent.
+ */
 async function checked(context: Context, selector: string): Promise<string> {
   const terms = selector.split(',')
   const bare = terms.find((term) => term !== 'all' && NAME.test(term))
@@ -68,13 +74,16 @@ async function checked(context: Context, selector: string): Promise<string> {
   return selector
 }
 
-/** Undefined if the agent does not tell. The command's own request then reports why, or waits for the agent. */
+/**
+ * Returns the names of all members, or undefined if the request for them fails. The command's own request then reports why, or waits for
+ * the agent.
+ */
 async function memberNames(context: Context): Promise<ReadonlySet<string> | undefined> {
   const list = await context.api.json('GET /v1/members', { signal: AbortSignal.timeout(MEMBERS_MS) }).catch(() => undefined)
   return list && new Set(list.members.map(({ name }) => name))
 }
 
-/** Host names know no letter case, so a name that differs only in that from one single member's means this member. */
+/** Host names are case-insensitive, so a name that matches exactly one member apart from case is replaced by that member's spelling. */
 function inKnownCase(names: readonly string[], known: ReadonlySet<string>): string[] {
   const spellings = new Map<string, string | undefined>()
   for (const name of known) spellings.set(name.toLowerCase(), spellings.has(name.toLowerCase()) ? undefined : name)

@@ -36,12 +36,12 @@ export function priorityFlag(): Option {
   })
 }
 
-/** For flags that may be repeated. */
+/** Collects the values of a flag that may be repeated. */
 export function collect(value: string, before: string[] | undefined): string[] {
   return [...(before ?? []), value]
 }
 
-/** For `--to`. A second one would silently replace the first, and so drop receivers or widen a token. */
+/** Refuses a second, different `--to`. It would silently replace the first, and so drop receivers or widen a token. */
 export function oneSelector(value: string, before: string | undefined): string {
   if (before === undefined || before === value) return value
   throw new InvalidArgumentError(`Give --to once. To combine selectors, join them with a comma: --to ${before},${value}`)

@@ -24,7 +24,7 @@ export async function cacheEnv(context: Context): Promise<void> {
   try {
     if (aptHosts.length > 0) variables['APT_CONFIG'] = await writeAptConfig(address, aptHosts, process.env)
   } catch (error) {
-    // The other tools need no file, so they still get their variables.
+    // Only apt needs this file, so the other tools still get their variables when it cannot be written.
     const { explainError } = await import('../../agent/base/errno.ts')
     context.note(`polycast: apt will not use the cache: its file cannot be written (${explainError(error)}). XDG_CACHE_HOME moves it.\n`)
   }
@@ -44,7 +44,7 @@ export async function cacheEnv(context: Context): Promise<void> {
 async function warnOfOtherIndexes(context: Context, address: URL, upstreams: Readonly<Record<string, string>>): Promise<void> {
   for (const [name, upstream] of Object.entries(upstreams)) {
     for (const { place, url } of await otherIndexes(name, new URL(upstream), address, process.env)) {
-      // The rest of the URL may hold a password or a token.
+      // Only the origin is printed, because the rest of the URL may hold a password or a token.
       const replaced = `${place} names another source, at ${url.origin}. These variables replace it by ${upstream}`
       context.note(`polycast: ${replaced}, which may have other packages of the same names. To keep it, make it the upstream ${name}.\n`)
     }

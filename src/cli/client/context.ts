@@ -14,7 +14,7 @@ export interface CommonOptions {
   readonly verbose?: boolean
 }
 
-/** One of several agents that has not answered in this time is passed over. */
+/** When `--api` lists several agents, an agent that does not answer within this time is skipped. */
 const PROBE_MS = 5000
 
 /** A command's surroundings. */
@@ -26,7 +26,7 @@ export class Context {
   readonly live: LiveLines
   /** Aborts at the first Ctrl-C or SIGTERM. */
   readonly interrupted: AbortSignal
-  /** Set over ssh: advice by error code, in place of that for lasting agents. */
+  /** Set when the command runs over ssh. Maps error codes to advice that replaces the usual advice, which assumes an installed agent. */
   readonly sshAdvice: Readonly<Record<string, string>> | undefined
   readonly #apis: readonly ApiClient[]
   #api: ApiClient
@@ -67,7 +67,10 @@ export class Context {
     return context
   }
 
-  /** The context of a command that starts its own agent, and names it by `useAgent`. The variables and files of a cluster do not count. */
+  /**
+   * Creates the context for a command that starts its own agent and then passes it to `useAgent`. The environment variables and files that
+   * point to an existing cluster are ignored.
+   */
   static async overSsh(options: CommonOptions, advice: NonNullable<Context['sshAdvice']>): Promise<Context> {
     return new Context([await ApiClient.at(DEFAULT_API)], options, advice)
   }
@@ -81,11 +84,11 @@ export class Context {
     return this.#api
   }
 
-  /** Of several agents in `--api`, keeps the present one if it answers, and else takes the first that does. */
+  /** When `--api` lists several agents, keeps the current agent if it answers. Otherwise switches to the first agent that does. */
   async chooseAgent(): Promise<void> {
     if (this.#apis.length === 1) return
     for (const api of new Set([this.#api, ...this.#apis])) {
-      // If none answers, the command's own request reports why.
+      // If no agent answers, the command's own request reports why.
       if ((await api.json('GET /readyz', { signal: AbortSignal.timeout(PROBE_MS) }).catch(() => undefined)) === undefined) continue
       if (api !== this.#api) this.note(`polycast: ${this.#api.url} does not answer; using ${api.url}\n`)
       this.#api = api
@@ -104,24 +107,24 @@ export class Context {
     this.#endSignals()
   }
 
-  /** Prints a command's result: the document with --json, else the text. */
+  /** Prints a command's result: the document if --json was given, and the text otherwise. */
   report(document: unknown, text: () => string): void {
     if (this.isJson) this.printJson(document)
     else this.print(text())
   }
 
-  /** One JSON document on standard output. */
+  /** Prints one JSON document on standard output. */
   printJson(document: unknown): void {
     process.stdout.write(`${JSON.stringify(document)}\n`)
   }
 
-  /** Text on standard output, with the redrawn lines out of its way. */
+  /** Clears the progress lines, and prints text on standard output. */
   print(text: string): void {
     this.live.clear()
     process.stdout.write(text)
   }
 
-  /** Text on standard error, above the redrawn lines. */
+  /** Prints text on standard error, above the progress lines. */
   note(text: string): void {
     this.live.print(text)
   }
@@ -143,7 +146,7 @@ export class Context {
  */
 export type OnInterrupt = 'fail' | 'end' | 'handle'
 
-/** Runs a command in a context of its own; gives its exit code. */
+/** Runs a command in a context of its own, and returns its exit code. */
 export async function withContext(
   options: CommonOptions,
   onInterrupt: OnInterrupt,

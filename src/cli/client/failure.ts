@@ -17,7 +17,7 @@ export class Failure extends Error {
   }
 }
 
-/** A failure of the command line itself, from the table that the agent uses too; the table is loaded only now. */
+/** Creates a failure of the command line itself. It comes from the agent's table of errors, which is loaded on first use. */
 export async function failure<Code extends ErrorCode>(code: Code, params: ErrorParams<Code>): Promise<Failure> {
   const { fail, serialiseError } = await import('../../agent/base/errors.ts')
   return new Failure(serialiseError(fail(code, params)))
@@ -47,10 +47,13 @@ export function explain({ message, advice }: ErrorBody): string {
   return `polycast: ${printableLines(message)}\n${advice === '' ? '' : `  ${printableLines(advice)}\n`}`
 }
 
-/** Further lines are marked as a quotation, so that none reads like a receipt. Older agents leave line ends in the names of files. */
+/**
+ * Marks every line after the first as a quotation. Older agents do not escape newlines in file names, so a line of their message could
+ * otherwise be mistaken for a receipt.
+ */
 function printableLines(text: string): string {
   return text.split('\n').map(printable).join('\n  | ')
 }
 
-/** The exit code of an interrupted command, as shells have it: 128 and SIGINT. */
+/** The exit code of an interrupted command. By the shells' convention, it is 128 plus the number of SIGINT. */
 export const INTERRUPTED = 130

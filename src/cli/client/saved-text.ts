@@ -6,7 +6,7 @@ export async function readSavedText(path: string): Promise<string> {
   return savedTextOf(await readFile(path))
 }
 
-/** The decoder is loaded only now, since most commands read no such file. */
+/** Decodes the bytes of a hand-written file. The decoder is loaded on first use, since most commands do not need it. */
 export async function savedTextOf(bytes: Uint8Array): Promise<string> {
   return (await import('../../agent/base/files/text-file.ts')).lenientTextOf(bytes)
 }

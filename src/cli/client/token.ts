@@ -19,7 +19,10 @@ export async function readTokenFile(path: string): Promise<string> {
   return text
 }
 
-/** The token that an agent of this machine asks for, if this user can read it. An impostor cannot get any other file this way. */
+/**
+ * When an agent on this machine asks for a token, reads it from the file that the error names, if this user may. The file's name and format
+ * are checked, so a program that poses as the agent cannot obtain any other file.
+ */
 export async function tokenNearby(url: string, { code, params }: ErrorBody): Promise<string | undefined> {
   const file = params['file']
   if (code !== 'token-needed' || typeof file !== 'string' || basename(file) !== 'api-token' || !isOwnHost(new URL(url).hostname))

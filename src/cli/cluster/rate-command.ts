@@ -1,10 +1,10 @@
-/** `polycast rate`: how much a node may send and take. */
+/** `polycast rate`: shows and changes a node's upload and download limits. */
 import type { Rates, RatesChange } from '../../agent/api/http/schemas/schemas.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { formatBytes, formatLinkRate } from '../terminal/formatting.ts'
 
-/** Shows the limits, after it has changed those that are given. */
+/** Changes the limits that are given, and then shows all limits. */
 export async function rate(context: Context, { upload, download, offsite }: RatesChange): Promise<void> {
   const { parseTimedRate } = await import('../../agent/operations/config/timetable.ts')
   const body = { upload, download, offsite }

@@ -6,7 +6,7 @@ type Verdict = NonNullable<MemberVerdict['verdict']>
 type ProbeEvidence = NonNullable<Verdict['probe']>
 type ProbePath = ProbeEvidence['paths'][number]
 
-/** The text for one member; `now` is for how long ago things were. */
+/** Formats the verdict on one member. `now` is used to say how long ago things happened. */
 export function verdictText({ name, status, isSuspect, isStopped, changedAt, verdict }: MemberVerdict, now: number): string {
   const since = `since ${formatTime(changedAt)} (${formatDuration(Math.max(0, now - changedAt))})`
   const word = isSuspect ? 'suspect' : status === 'failed' ? 'dead' : status
@@ -74,7 +74,7 @@ function outcomeOf({ kind, via, outcome, afterMs, reason }: ProbePath): string {
     case 'failed':
       return `${kind === 'stream' ? 'failed' : 'could not be sent'}${time}${why}`
     case 'refused':
-      // The reason would say the same in other words.
+      // The reason is left out, because it would only repeat this text.
       return `its host refused${time}: nothing listens there`
     case 'silent':
       return kind === 'indirect' ? `${printable(via)} did not answer either${why}` : `nothing came${why}`

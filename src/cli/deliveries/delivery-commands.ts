@@ -55,7 +55,7 @@ function rateText(bytesPerSec: number): string {
   return bytesPerSec === 0 ? '' : `${formatBytes(bytesPerSec)}/s`
 }
 
-/** `deliveries show`; the exit code is that which `send` had. */
+/** Runs `deliveries show`, and returns the exit code that `send` had for the delivery. */
 export async function showDelivery(context: Context, given: string | undefined): Promise<number> {
   const delivery = await findDelivery(context, given)
   const exitCode = delivery.error?.exitCode ?? (delivery.endedAt === undefined || delivery.state === 'done' ? 0 : 3)
@@ -85,7 +85,7 @@ export async function showDelivery(context: Context, given: string | undefined):
   return exitCode
 }
 
-/** `deliveries follow`: like `send`, for a delivery that goes on already. */
+/** Runs `deliveries follow`, which shows a delivery that is already running in the same way as `send`. */
 export async function followDelivery(context: Context, given: string | undefined): Promise<number> {
   return follow(context, (await findDelivery(context, given)).id)
 }

@@ -5,7 +5,7 @@ import { count, formatTable, formatTime, printable, shortId, shortSelector } fro
 import type { DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 
-/** A member that is silent is waited for 5 s. */
+/** The timeout for the request. It allows for the 5 s that the agent waits for a silent member. */
 const ASKING_MS = 7_000
 
 export async function showReleases(context: Context, dest: string | undefined): Promise<void> {

@@ -49,7 +49,7 @@ export class EarlyFile implements CopyTarget {
   async switchTo({ name, mediaType, totalBytes }: Pick<ContentInfo, 'name' | 'mediaType' | 'totalBytes'>): Promise<boolean> {
     await this.discard()
     const destination = this.#destinationOf(name)
-    // A content of unknown length may be larger than the page cache.
+    // A content of unknown length is treated as infinitely large, because it may not fit in the page cache.
     if (destination !== undefined && mediaType !== TREE_MEDIA_TYPE)
       await this.#orDiscard(() => this.#open(destination, totalBytes ?? Infinity))
     return this.#opened !== undefined
@@ -66,16 +66,20 @@ export class EarlyFile implements CopyTarget {
     return this.#opened !== undefined
   }
 
-  /** Syncs the file and renames it into another private directory beside it. Resolves with false, and is gone, if that is not possible. */
+  /**
+   * Syncs the file and renames it into another private directory beside it. If that is not possible, removes the file and resolves with
+   * false.
+   */
   async moveTo(path: string): Promise<boolean> {
     const [opened, parent] = [this.#opened, this.#parent]
     let isMoved = false
     await this.#orDiscard(async () => {
       if (opened === undefined || parent === undefined) return
-      // A link may lead elsewhere by now, and the file has inherited from this directory.
+      // A symbolic link on the path may point elsewhere by now. The file has inherited its group and access control list from the original
+      // directory, so it is moved only if the destination is still in that directory.
       const [here, there] = await Promise.all([fs.promises.stat(parent.at('.')), fs.promises.stat(dirname(dirname(path)))])
       if (here.dev !== there.dev || here.ino !== there.ino) return
-      await opened.handle.truncate(this.#writtenBytes) // it may end in a hole
+      await opened.handle.truncate(this.#writtenBytes) // The file may end in a hole.
       await opened.copy.sync()
       await fs.promises.rename(opened.path, path)
       isMoved = true
@@ -104,7 +108,7 @@ export class EarlyFile implements CopyTarget {
     const aside = parent.textAt(`.polycast-${randomBytes(4).toString('hex')}`)
     await fs.promises.mkdir(aside, { mode: 0o700 })
     this.#aside = aside
-    // A second Ctrl-C and a closed standard output end the process at once.
+    // A second Ctrl-C or a closed standard output ends the process at once, so the directory is also removed on exit.
     process.on('exit', this.#removeAside)
     const { followCopy } = await import('../../agent/base/files/file-copy.ts')
     const path = join(aside, partPath(name, 0))

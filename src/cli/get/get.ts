@@ -30,9 +30,9 @@ const LOSSES: ReadonlySet<string> = new Set(['content-not-found', 'content-incom
 const MAX_FETCHES = 5
 const KEPT = { hope: 'Received data is kept.', advice: 'Received data is kept: the same command resumes from there' }
 
-/** Runs the command; gives its exit code. */
+/** Runs the command and returns its exit code. */
 export async function get(context: Context, given: string, options: GetOptions): Promise<number> {
-  // Resolved once, because the get is ordered again after a restart of the agent, and the name may have moved by then.
+  // A name is resolved only once. The get is ordered again if the agent restarts, and by then the name may point to another content.
   const source = given.startsWith('name:') ? await (await import('../deliveries/name-commands.ts')).resolveName(context, given) : given
   const rules = (['include', 'exclude'] as const).flatMap((flag) => options[flag]?.map((value) => ({ flag, value })) ?? [])
   if (rules.length > 0 && !isHubSource(source))
@@ -85,7 +85,7 @@ async function toStdout(context: Context, order: GetOrder, signal: AbortSignal):
     await copy.stop()
     if (signal.aborted) return showFailure(context, undefined)
     if (target.writtenBytes === 0 || !(error instanceof Failure)) throw error
-    // After some of the content, JSON would be taken for a part of it.
+    // Part of the content is already on standard output, where a JSON error would be mistaken for more of it.
     context.note(explain(error.body))
     return error.exitCode
   }
@@ -93,11 +93,11 @@ async function toStdout(context: Context, order: GetOrder, signal: AbortSignal):
 
 /** How an output takes part in a get. */
 interface Watcher {
-  /** The event as `--json` prints it. Left out if standard output is for the content. */
+  /** Converts an event to the form that `--json` prints. Absent if the content itself goes to standard output. */
   readonly show?: (event: GetEvent) => GetEvent
-  /** Is told the id of the arriving content, at each progress. */
+  /** Called with the id of the arriving content on each progress event. */
   readonly follow?: (id: string) => void
-  /** Given if the get may be repeated, so that it waits for an agent that has answered before. */
+  /** Set if the get may be repeated. It remembers that the agent has answered before, so a later attempt waits for the agent. */
   readonly absence?: Absence
 }
 
@@ -155,7 +155,7 @@ function showResult(context: Context, event: DoneEvent): number {
   return 0
 }
 
-/** Has the content written to a path once the agent has all of it. Returns no exit code if it is to be fetched again. */
+/** Writes the content to a path once the agent has all of it. Returns the exit code, or undefined if it must be fetched again. */
 async function writeResult(
   context: Context,
   event: DoneEvent,

@@ -1,4 +1,4 @@
-/** `polycast image pull`: an image to the stores of members, with a receipt from each. */
+/** `polycast image pull`: brings an image to the stores of members, with a receipt from each. */
 import type { Priority } from '../../core/lib/priority.ts'
 import type { PullOrder } from '../../agent/images/distribution/preheat/preheat-info.ts'
 import type { Context } from '../client/context.ts'
@@ -17,7 +17,7 @@ export interface PullOptions {
   readonly authfile?: string
 }
 
-/** Runs the command; gives its exit code. */
+/** Runs the command and returns its exit code. */
 export async function pullImage(context: Context, image: string, options: PullOptions): Promise<number> {
   const order = await orderOf(context, image, options)
   return follow(context, order.id, order)

@@ -15,7 +15,7 @@ interface SetupOptions {
   readonly json?: boolean
 }
 
-/** Runs the command; gives its exit code. */
+/** Runs the command and returns its exit code. */
 export async function imageSetup(options: SetupOptions): Promise<number> {
   const { absolutePath } = await import('../arguments/exact-paths.ts')
   const { chooseMirror, exposureOf } = await import('../../engines/mirror-address.ts')

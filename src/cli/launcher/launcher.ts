@@ -20,7 +20,7 @@ import { guardAgainstEarlySignals } from './early-signals.ts'
 /** The main thread opens the bundle, and hands this to all other threads. */
 interface Opened {
   readonly folder: string
-  /** The single executable has none: it carries the bundle. */
+  /** The file descriptor of the bundle. Undefined in the single executable, which embeds the bundle. */
   readonly descriptor: number | undefined
   /** V8's version and flags at the start of the process. */
   readonly engineTag: number
@@ -44,7 +44,10 @@ const cache = new CodeCache(cacheFolders(), `${bundle.id} ${file}`, isEager)
 const requireInstalled = createRequire(file)
 const loaded = new Map<string, { exports: unknown }>()
 
-/** Starts a worker from the open bundle, not from its file. So a thread that starts after an upgrade has the code of its owner. */
+/**
+ * Starts a worker from the open bundle, not from its file. A thread that starts after an upgrade therefore runs the same code as its
+ * parent.
+ */
 class Worker extends threads.Worker {
   constructor(script: URL, options: Threads.WorkerOptions = {}) {
     liftTuning(opened.engineTag)
@@ -96,7 +99,10 @@ function load(name: string): unknown {
   return own.exports
 }
 
-/** Stands for a module's exports, and loads the module when one is first read. Later reads are those of a plain property. */
+/**
+ * Returns a stand-in for a module's exports, which loads the module when an export is first read. From then on, that export is a plain
+ * property.
+ */
 function loadLater(name: string): object {
   const get = (_: object, key: string | symbol, read: object): unknown => {
     const value: unknown = Reflect.get(load(name) as object, key)

@@ -46,7 +46,10 @@ function tellStopped(context: Context, stopped: readonly string[] = [], members:
   if (names.length > 0 && !context.isJson) context.note(`polycast: Not included, because they are stopped: ${namesText(names)}.\n`)
 }
 
-/** The API calls a stopped member unknown if the selector names it, because older programs know no other outcome for it. */
+/**
+ * Gives stopped members the outcome `stopped`. When the selector names a stopped member, the API reports it as unknown, because older
+ * programs know no other outcome for it.
+ */
 function withStopped(members: readonly MemberOutcome[], stopped: readonly string[] = []): MemberOutcome[] {
   const names = new Set(stopped)
   return members.map((member) => (names.has(member.name) ? { ...member, outcome: 'stopped' } : member))
@@ -71,7 +74,7 @@ export interface QueryOptions {
   readonly requireAll?: boolean
 }
 
-/** Runs `query`: answers as they come, then how many there were. */
+/** Runs `query`, which prints the answers as they arrive and then their number. */
 export async function query(context: Context, name: string, payload: string | undefined, options: QueryOptions): Promise<number> {
   const body = {
     name,
@@ -96,7 +99,7 @@ export async function query(context: Context, name: string, payload: string | un
   return await endedEarly(context)
 }
 
-/** An agent of an earlier version only counts the members that got the query. */
+/** Whether a query succeeded. An older agent reports no outcomes, so the number of acknowledgements decides in that case. */
 function isAnswered({ acks, of, members }: Extract<QueryEvent, { event: 'done' }>, wantsAck: boolean): boolean {
   return !wantsAck || (members === undefined ? acks >= of : answersOf(members).isWell)
 }
@@ -121,14 +124,14 @@ export interface MonitorOptions {
   readonly count?: string
 }
 
-/** Runs `monitor`, until Ctrl-C or as many lines as are wanted. */
+/** Runs `monitor` until Ctrl-C, or until `--count` lines have been printed. */
 export async function monitor(context: Context, options: MonitorOptions): Promise<number> {
   const follow = (limit?: number) =>
     context.api.lines('GET /v1/events', { query: { filter: options.filter, limit }, signal: context.interrupted })
   return followLines(context, follow, options, eventText)
 }
 
-/** Shows the lines of a stream that begins with `started` and goes on until Ctrl-C, or as many as `--count` says. */
+/** Prints the lines of a stream that begins with `started`, until Ctrl-C or until `--count` lines have been printed. */
 export async function followLines<Event extends { event: string }>(
   context: Context,
   follow: (limit?: number) => AsyncIterable<Event>,
@@ -169,7 +172,7 @@ function eventText(line: ClusterEvent): string {
   return `${time} ${line.event} ${printable(line.name)}${from}${value}\n`
 }
 
-/** Bytes for people: the text without its last newline, or base64 if they are not text. */
+/** Formats a payload for display: as text without its last newline, or as base64 if it is not text. */
 export function valueText({ payload, text }: ShownBytes): string {
   if (text === undefined) return `base64 ${payload}`
   return text.replace(/\n$/, '').split('\n').map(printable).join('\n')

@@ -15,7 +15,7 @@ import { readInput } from '../arguments/payload-input.ts'
 import type { KeyReport } from '../../agent/cluster/gossip/gossip-schemas.ts'
 
 const KEY_BYTES = 32
-/** The exit code where some members did not do it. */
+/** The exit code when some members did not carry out the operation. */
 const SOME_FAILED = 3
 
 /** Runs `keygen`. */
@@ -66,7 +66,7 @@ async function namedKey(context: Context, operation: KeyOrder['operation'], text
   throw await failure('usage', { reason: `${what} with the fingerprint ${text}: polycast keys list shows them.` })
 }
 
-/** The one key of a file, as text or as a JSON array, or of standard input. Nothing of it gets into an error. */
+/** Reads a single key, as text or as a JSON array, from a file or standard input. Error messages never quote the input. */
 async function readKey(file: string | undefined): Promise<string> {
   const isInput = file === undefined || file === '-'
   const text = isInput

@@ -4,7 +4,7 @@ import { failure } from '../client/failure.ts'
 import { formatTime } from '../terminal/formatting.ts'
 import { readInput } from '../arguments/payload-input.ts'
 
-/** The flags of both. */
+/** The flags of `init` and `join`. */
 export interface SecureOptions {
   readonly data?: string
   readonly config?: string
@@ -12,7 +12,7 @@ export interface SecureOptions {
   readonly json?: boolean
 }
 
-/** The port for deliveries of an address that names none. */
+/** The port for deliveries that is assumed when an address has no port. */
 export const DEFAULT_SWARM_PORT = 7947
 
 /** Runs `init`. The last line is the command for all other machines. */

@@ -8,9 +8,9 @@ import { RENEWAL } from '../deliveries/delivery-view.ts'
 import { formatTime, printable } from '../terminal/formatting.ts'
 import type { Rotated, TokenOrder } from '../../agent/security/trust/trust-api.ts'
 
-/** The exit code where some members were not told. */
+/** The exit code when some members could not be told of the change. */
 const SOME_MISSING = 3
-/** The API refuses longer lifetimes too, but in its own terms. */
+/** The longest `--ttl`. The API refuses longer lifetimes too, but its message does not name the flag. */
 const MAX_TTL_DAYS = 366
 /** A token holds its selector, and has to fit into a header of HTTP. */
 const MAX_LIMIT_CHARACTERS = 1024
@@ -72,7 +72,7 @@ export async function createToken(context: Context, options: TokenOptions): Prom
   if (upLine === undefined) context.note(`${API_TOKENS[role ?? ''] ?? 'Token'}, valid ${until}. Set it as POLYCAST_TOKEN:\n`)
   else if (process.stdout.isTTY) context.note(`Run this on the new machine, ${until}:\n`)
   else context.note(`Run this on the new machine, ${until}:\n  ${upLine}\nOr, to join without starting the agent:\n`)
-  // Scripts read the line of `join`, and expect no agent to start when they run it.
+  // Without a terminal, the `join` command is printed instead of `up`. Scripts run this line, and do not expect it to start an agent.
   const line = process.stdout.isTTY ? upLine : made.command
   context.print(`${line ?? made.token}\n`)
 }

@@ -10,7 +10,7 @@ import { printable } from '../terminal/formatting.ts'
 /** The longest wait for the dry run that precedes a question. */
 const DRY_RUN_MS = 20_000
 
-/** Warns of an empty destination, and of exceptions without a rule that they could be exceptions to. */
+/** Warns if `--dest` is empty, or if `--include` is given although nothing is excluded. */
 export async function warnOfIdleFlags(context: Context, { source, dest, exclude = [] }: SendOrder): Promise<void> {
   if (dest === '') context.note('polycast: --dest is empty, so members write the source under its own name\n')
   if (exclude.length === 0 || !exclude.every((rule) => rule.startsWith('!'))) return
@@ -46,13 +46,13 @@ export async function confirmIfEmpty(context: Context, order: SendOrder, path: s
   ])
   const question = `${printable(path)} has no files, so ${namesText(losers)} would lose theirs. Deliver it anyway? [y/N] `
   const patience = timeoutMs === 0 ? [] : [AbortSignal.timeout(timerDelayMs(timeoutMs))]
-  // No answer is a no. The caller tells Ctrl-C apart.
+  // A question that is not answered counts as declined. The caller checks whether Ctrl-C was the cause.
   const answer = await askLine(question, AbortSignal.any([context.interrupted, ...patience])).catch(() => context.note('\n'))
   if (!/^y(es)?$/i.test(answer?.trim() ?? '')) throw await failure('source-empty', { path })
   return { ...order, allowEmpty: true }
 }
 
-/** The members at which a dry run of the order removes files, or has so much to look at that it does not end in time. */
+/** Does a dry run of the order. Returns the members that would lose files, or that have too many files to finish the check in time. */
 async function membersThatLose({ api, interrupted }: Context, { id: _id, ...order }: SendOrder): Promise<string[]> {
   const body = { ...order, dryRun: true, allowEmpty: true, timeoutMs: Math.min(order.timeoutMs || Infinity, DRY_RUN_MS) }
   const losers: string[] = []
@@ -64,7 +64,7 @@ async function membersThatLose({ api, interrupted }: Context, { id: _id, ...orde
       if ((preview?.removed.count ?? 0) > 0 || isStillLooking) losers.push(member)
     }
   } catch (error) {
-    // The order itself meets the same refusal, and reports it.
+    // If the dry run is refused, the real order will be refused too, and reports the error then.
     if (!(error instanceof Failure)) throw error
   }
   return losers

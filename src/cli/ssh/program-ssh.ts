@@ -19,7 +19,7 @@ export function hookTimeoutFlag(): Option {
   return new Option('--hook-timeout <time>', 'the time that a hook may take (60s)')
 }
 
-/** Adds `--ssh`, and the flags that need it, `further` among them. `conflicts` are the options that cannot be combined with it. */
+/** Adds `--ssh` and the flags that depend on it, including `further`. `conflicts` are the options that cannot be combined with it. */
 export function addSshFlags(command: Command, conflicts: string[], ...further: Option[]): Command {
   const hosts = new Option('--ssh <hosts>', 'reach these hosts by ssh: a file, - for standard input, or web[01-40],deploy@db1:2222')
   const dependent = [

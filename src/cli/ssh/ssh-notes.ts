@@ -5,7 +5,7 @@ import type { SitePlace } from '../../ssh/cluster/host-sites.ts'
 import { formatBytes, formatLines } from '../terminal/formatting.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 
-/** Replaces advice that would name the options or commands of a lasting agent. */
+/** Replaces advice that would name the options or commands of an installed agent. */
 export const SSH_ADVICE: Readonly<Record<string, string>> = {
   'delivery-paused':
     'The other hosts have not switched. Fix the cause or raise --max-failed, and run the command again. polycast undo DEST --ssh … rolls a release back.',
@@ -15,10 +15,10 @@ export const SSH_ADVICE: Readonly<Record<string, string>> = {
   'dest-not-writable': 'Hosts write as the login user. Give that user access, or log in as another one: USER@HOST.',
 }
 
-/** These errors have advice of their own that fits. */
+/** The errors whose usual advice also applies over ssh. */
 const ADVISED = /^(?:ssh-.*|host-unfit|dest-missing-directory|dest-exists-as-directory)$/
 
-/** The cure for each kind of failure, and the gain of an open port. */
+/** Returns the advice for each kind of failure, and a note on how much an open port between the hosts would save. */
 export function closingNotes({ members }: DeliveryInfo, sites: ReadonlyMap<string, SitePlace>): string {
   const cures = new Map<string, string[]>()
   const bySite = new Map<string, number[]>()

@@ -3,7 +3,7 @@ import { formatBytes, formatDuration, formatLinkRate } from '../../core/lib/quan
 
 export { formatBytes, formatDuration, formatLinkRate }
 
-/** `30.5 MiB/s`; nothing where there was no time to measure. */
+/** Formats a rate, such as `30.5 MiB/s`. Returns an empty string if the time was too short to measure. */
 export function formatRate(bytes: number, ms: number): string {
   return ms < 1 ? '' : `${formatBytes((bytes * 1000) / ms)}/s`
 }
@@ -15,7 +15,7 @@ export function formatTime(ms: number): string {
   return `${time.getFullYear()}-${two(time.getMonth() + 1)}-${two(time.getDate())} ${two(time.getHours())}:${two(time.getMinutes())}:${two(time.getSeconds())}`
 }
 
-/** Rows under a heading, columns aligned, numbers (marked by `>` before their heading) to the right. */
+/** Formats rows as a table with aligned columns. A column whose heading begins with `>` is right-aligned, which suits numbers. */
 export function formatTable(headings: readonly string[], rows: readonly (readonly string[])[]): string {
   const isRight = headings.map((heading) => heading.startsWith('>'))
   const all = [headings.map((heading) => heading.replace(/^>/, '')), ...rows.map((row) => row.map(printable))]
@@ -46,7 +46,7 @@ export function printable(text: string): string {
   return text.replaceAll(/[\p{Cc}\p{Cf}\u2028\u2029]/gu, '?')
 }
 
-/** The first digits of a content id, which the commands take for the whole. */
+/** Returns the first digits of a content id, which commands accept in place of the full id. */
 export function shortId(id: string): string {
   return id.slice(0, 16)
 }
@@ -62,7 +62,7 @@ export function formatRtt(ms: number): string {
   return `${ms.toFixed(ms < 10 ? 2 : 1)} ms`
 }
 
-/** Follows the word "received". */
+/** Returns the compressed size as a phrase to put after the word "received", or an empty string if nothing was compressed. */
 export function compressedText({ wireBytes }: { readonly wireBytes?: number }): string {
   return wireBytes === undefined ? '' : ` as ${formatBytes(wireBytes)} compressed`
 }

@@ -2,12 +2,12 @@
 import { count, printable } from './formatting.ts'
 import type { MemberOutcome } from '../../agent/cluster/gossip/gossip-schemas.ts'
 
-/** Names of members that a line holds. */
+/** The maximum number of member names on one line. */
 const MAX_NAMES = 20
 
 type Result = MemberOutcome['outcome']
 
-/** In the order in which they are shown. */
+/** The text for each outcome, in the order in which the outcomes are shown. */
 const TEXTS: Readonly<Record<Exclude<Result, 'answered' | 'received'>, string>> = {
   failed: 'handler failed',
   running: 'handler still runs',
@@ -49,7 +49,7 @@ export function receiptsOf(members: readonly MemberOutcome[], { name, isAimed, i
 
 const NOT_HERE: ReadonlySet<Result> = new Set(['lost', 'no-answer', 'unable', 'dead', 'unknown', 'stopped'])
 
-/** `web1, web2: dead` */
+/** Groups the members by outcome and formats a line for each group, such as `web1, web2: dead`. */
 function outcomeLines(members: readonly MemberOutcome[]): string {
   const order = Object.keys(TEXTS)
   const groups = new Map<string, string[]>()

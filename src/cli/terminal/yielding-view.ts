@@ -4,7 +4,7 @@ import { yieldingText } from '../../core/lib/yielding-words.ts'
 import { printable } from './formatting.ts'
 
 export class YieldingView {
-  /** To be drawn with the progress. */
+  /** The lines that the caller draws together with the progress. */
   lines: string[] = []
   readonly #note: (text: string) => void
   readonly #told: Set<string> = new Set()

@@ -24,7 +24,7 @@ export function restart(context: Context, flags: AgentFlags): Promise<number> {
   return run(context, flags, 'restart')
 }
 
-/** A data directory or a configuration outranks the address of the API. */
+/** Works out from the flags which agent is meant. `--data` and `--config` take precedence over the address of the API. */
 export function wishOf(context: Context, { api, data, config }: AgentFlags): AgentWish {
   const isApiNamed = (api ?? process.env['POLYCAST_API']) !== undefined && (data ?? config) === undefined
   return {

@@ -4,12 +4,12 @@ import { count, formatDuration, formatTime } from '../terminal/formatting.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 import type { Answers, Status } from './status-report.ts'
 
-/** A certificate is renewed when it has 20 days left, so one with less than this has failed to be for long. */
+/** A certificate is renewed when it has 20 days left. If it has less than this margin left, renewal has been failing for a long time. */
 const CERTIFICATE_MARGIN_MS = 7 * 86_400_000
-/** Older lines of the log are not shown, and of the others only the latest codes. */
+/** Log lines older than this are not shown. Among the recent lines, only the latest `MAX_LOG_CODES` codes are shown. */
 const RECENT_MS = 15 * 60_000
 const MAX_LOG_CODES = 3
-/** These lines of the log have a problem of their own here while their cause lasts. */
+/** These log codes are skipped, because `status` reports their cause as a separate problem for as long as it lasts. */
 const SAID_OTHERWISE: ReadonlySet<string> = new Set(['member-dead', 'machine-retired', 'join-unanswered', 'standing-link-down'])
 
 type Problem = Status['problems'][number]
@@ -39,7 +39,7 @@ export async function problemsOf(answers: Answers, cluster: NonNullable<Status['
   return all.toSorted((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
 }
 
-/** The problem of an agent that does not answer. `machine` is undefined if it is another machine's. */
+/** The problem of an agent that does not answer. `machine` is undefined if the agent is on another machine. */
 export function silenceProblem(api: string, machine: Status['machine']): Problem {
   if (machine === undefined)
     return problem(

@@ -5,7 +5,7 @@ import type { SilentAgent } from '../../agent/operations/setup/silent-agent.ts'
 
 /** The document of `--json`. */
 export interface Status {
-  /** `silent`: a process runs, or the API is another machine's, and nothing answers. */
+  /** `silent` means that the API does not answer, and either the agent's process is running or the API is on another machine. */
   readonly state: 'running' | 'silent' | 'down'
   readonly api: string
   readonly agent?: AgentInfo & { readonly transfers?: number; readonly certificateExpiresAt?: number }

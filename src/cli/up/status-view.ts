@@ -8,7 +8,7 @@ const MAX_LOG_COLUMNS = 200
 
 type Fact = readonly [label: string, value: string]
 
-/** `now` is for the agent's uptime. */
+/** Formats the report. `now` is used to compute the agent's uptime. */
 export function statusText(status: Status, now: number): string {
   const { agent, machine, problems } = status
   const facts = agent === undefined ? silentFacts(status) : runningFacts(status, agent, now)

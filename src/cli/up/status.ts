@@ -11,7 +11,7 @@ import { statusText } from './status-view.ts'
 const HAS_PROBLEM = 3
 const IS_SILENT = 4
 
-/** Runs the command; gives its exit code. */
+/** Runs the command and returns its exit code. */
 export async function status(flags: AgentFlags & CommonOptions): Promise<number> {
   const first = await Context.open(flags)
   const wish = wishOf(first, flags)
@@ -22,7 +22,7 @@ export async function status(flags: AgentFlags & CommonOptions): Promise<number>
   let fault: unknown
   const local = await findOwnAgent(wish).catch((error: unknown) => void (fault = error))
   if (local === undefined && !wish.isApiNamed && hasOwnSettings(wish)) {
-    // The usual address tells nothing about an agent that was named and cannot be found.
+    // The user named a particular agent, and it cannot be found. Asking at the default address would say nothing about that agent.
     first.close()
     throw fault
   }
@@ -44,7 +44,7 @@ export async function status(flags: AgentFlags & CommonOptions): Promise<number>
   }
 }
 
-/** The API of this machine's agent, by the flags that it runs with. Undefined if they do not tell. */
+/** Works out the API address of this machine's agent from the flags that it runs with. Returns undefined if that is not possible. */
 async function apiOf({ holder, service }: OwnAgent, flags: AgentFlags): Promise<string | undefined> {
   const [{ startOf }, { configOf }, { apiOf: addressOf, loadLocalConfig }] = await Promise.all([
     import('../../agent/operations/setup/agent-holder.ts'),
@@ -53,13 +53,16 @@ async function apiOf({ holder, service }: OwnAgent, flags: AgentFlags): Promise<
   ])
   const directory = process.cwd()
   const settings = service?.settings
-  // A fault in the configuration is no reason not to ask at the usual address.
+  // If the configuration cannot be loaded, the agent is still asked at the default address.
   const resolved = await (holder ? startOf(holder) : settings ? configOf(settings) : loadLocalConfig(flags)).catch(() => undefined)
   process.chdir(directory)
   return resolved === undefined || resolved.config.httpPort === 0 ? undefined : addressOf(resolved.config)
 }
 
-/** Undefined if the agent does not answer, or another one answers at its address. Errors: those of the API, such as token-needed. */
+/**
+ * Asks the agent for its status. Returns undefined if it does not answer, or if a different agent answers at its address.
+ * Errors: those of the API, such as token-needed.
+ */
 async function ask({ api, interrupted }: Context, local: OwnAgent | undefined): Promise<Answers | undefined> {
   const signal = AbortSignal.any([interrupted, AbortSignal.timeout(ANSWER_MS)])
   try {

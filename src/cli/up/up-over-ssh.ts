@@ -38,7 +38,7 @@ async function localCluster({ api, interrupted }: Context): Promise<FleetWish['l
     await api.json('GET /v1/tokens', soon())
     const { name, dataDirectory } = await api.json('GET /v1/agent', soon())
     const material = certifiedName(dataDirectory) === name ? await readMaterial(dataDirectory) : undefined
-    // For a user who cannot read the agent's files, only a token names the authority.
+    // A user who cannot read the agent's files can learn the authority only from a join token, so a short-lived token is created.
     const sample = async (): Promise<string> =>
       (await api.json('POST /v1/tokens', { body: { uses: 1, lifetimeMs: 1000 }, ...soon() })).token
     return {

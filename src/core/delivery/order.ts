@@ -3,11 +3,11 @@ import type { Failure, MemberReceipt } from './receipt.ts'
 
 export interface Order {
   id: string
-  /** 0 is no limit. */
+  /** 0 means no limit. */
   timeoutMs: number
   /** The time of the order, by the wall clock. */
   createdAt: number
-  /** The steady time at which it was given; earlier versions left it out. */
+  /** The steady time at which the order was given. Earlier versions did not record it. */
   givenAt?: number
   /** Set until the source has answered. */
   opening?: object
@@ -21,18 +21,18 @@ export interface Order {
   steps?: { readonly undoes?: string }
   /** For an undo: the id of the release that the members return to. Without it, each member goes back by its own history. */
   returnsTo?: string
-  /** Its position among all orders, and in the history of its destination. */
+  /** The order's position among all orders, and in the history of its destination. */
   rank?: number
   /** The rank is from an `OrderClock`. Older agents rank only releases, and by their wall clocks. */
   isRanked?: true
   rollout?: Rollout
-  /** Stopped members are receivers too, and all absent ones are waited for. */
+  /** The order also includes stopped members, and waits for every absent member. */
   requiresAll?: true
   /** Set if the order also serves members that come later. `through` means that all initial members have a receipt. */
   standing?: 'beginning' | 'through'
   /** The release had worked on the initial members of a standing order. */
   hasStoodWell?: true
-  /** Name to receipt; null as long as there is none. */
+  /** Each member's receipt by name, or null while the member has none. */
   members: Record<string, MemberReceipt | null>
   ended?: OrderEnd
   /** Members that were not told of the end, and so may still carry the order out. */
@@ -53,7 +53,7 @@ export interface Rollout {
   readonly batches: readonly string[]
   /** A number or a share of all members. */
   readonly maxFailed: string
-  /** Batches that were begun. */
+  /** The number of batches that have begun. */
   readonly begun: number
   /** The members of the last batch. */
   readonly turn: readonly string[]
@@ -114,7 +114,10 @@ export function applyChange(order: Order, change: OrderChange): void {
   }
 }
 
-/** The steady time at which an order was given. Orders of earlier versions have only the clock's time, where the steady time began. */
+/**
+ * The steady time at which an order was given. Orders of earlier versions have only a wall-clock time. That is used instead, because the
+ * steady time started from the wall clock.
+ */
 export function givenAtOf({ givenAt, createdAt }: Pick<Order, 'givenAt' | 'createdAt'>): number {
   return givenAt ?? createdAt
 }

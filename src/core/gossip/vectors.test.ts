@@ -116,7 +116,7 @@ test('the Serf messages in the vectors are decoded', () => {
   assert.deepEqual(decodeTags(message.meta), TAGS)
 })
 
-test('an agent’s answer to a push/pull is read, and written the same', () => {
+test('a Serf agent’s answer to a push/pull is decoded, and encoded to the same bytes', () => {
   const framing: Framing = { ...PLAIN, isCompressing: true }
   const stream = vector('stream of an agent')
   const exchange = new StreamDecoder(framing, false).push(stream)
@@ -143,7 +143,7 @@ test('an agent’s answer to a push/pull is read, and written the same', () => {
   assert.deepEqual(encodeSerfMessage(state), exchange.userState)
 })
 
-test('an agent’s query and key response are read, and written the same', () => {
+test('a Serf agent’s query and key response are decoded, and encoded to the same bytes', () => {
   const query: SerfMessage = {
     type: 'query',
     time: 1,

@@ -9,16 +9,16 @@ export interface SectionStart {
 /** A stretch of a layer, taken apart (docs/specs/13-layers.md §2). */
 export interface Section {
   readonly start: SectionStart
-  /** Its bytes of each stream, in the order of `kernel/layout.ts`. */
+  /** The section's bytes of each stream, in the order of `kernel/layout.ts`. */
   readonly streams: readonly Uint8Array[]
   /** The section's bytes of the blob. A view, like the streams. */
   readonly blob: Uint8Array
-  /** Whether the blob ends with it. */
+  /** Whether this is the last section of the blob. */
   readonly isLast: boolean
 }
 
 /**
- * Why a blob cannot be taken apart. `not-gzip`: it is, for example, zstd or a plain tar. `damaged`: its gzip is corrupt or cut off.
+ * Why a blob cannot be taken apart. `not-gzip`: it is, for example, zstd. `damaged`: its gzip is corrupt or cut off.
  * `inexact`: its streams did not reproduce its bytes, which would be a bug. Such a blob travels unchanged.
  */
 export type UnfitReason = 'not-gzip' | 'damaged' | 'inexact'

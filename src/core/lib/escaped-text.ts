@@ -13,7 +13,7 @@ export function escaped(text: string): string {
   })
 }
 
-/** A text as one word of a POSIX shell. */
+/** Quotes a text so that a POSIX shell reads it as one word. */
 export function shellWord(text: string): string {
   return `'${text.replaceAll("'", String.raw`'\''`)}'`
 }

@@ -1,7 +1,7 @@
 /**
  * The swarm address of an outbound member, which nobody outside its site can dial (docs/specs/22-outbound.md §5).
  *
- * Its own address would not tell it from other members, since every site has 192.168.1.10. So the address is made of its name.
+ * Its IP address would not distinguish it from other members, since every site has 192.168.1.10. So the address is made of its name.
  */
 
 const SUFFIX = '.outbound:1'

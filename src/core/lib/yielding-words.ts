@@ -2,13 +2,13 @@
 import type { Yielding } from './priority.ts'
 import { formatLinkRate, someNames } from './quantities.ts'
 
-/** `14.0 Mbit/s of other traffic`. */
+/** Describes the traffic that a transfer yields to, such as `14.0 Mbit/s of other traffic`. */
 export function rivalText({ to, bytesPerSec }: Yielding): string {
   const traffic = to === 'traffic' ? 'other traffic' : 'transfers with a higher priority'
   return bytesPerSec > 0 ? `${formatLinkRate(bytesPerSec)} of ${traffic}` : traffic
 }
 
-/** `yielding to 14.0 Mbit/s of other traffic at web1 (also at web2)`; empty if no member yields. */
+/** Returns a text such as `yielding to 14.0 Mbit/s of other traffic at web1 (also at web2)`, or an empty one if no member yields. */
 export function yieldingText([first, ...others]: readonly (Yielding & { readonly member: string })[] = []): string {
   if (first === undefined) return ''
   const also = others.length === 0 ? '' : ` (also at ${someNames(others.map(({ member }) => member))})`

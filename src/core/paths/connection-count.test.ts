@@ -1,4 +1,7 @@
-/** A line with a drop-tail buffer, and connections whose windows move as CUBIC's do while they are small. A step is a round trip. */
+/**
+ * The tests model a line with a drop-tail buffer, and connections whose windows move as CUBIC's do while they are small. A step is a round
+ * trip.
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Random } from '../lib/random.ts'
@@ -70,15 +73,15 @@ function settled(...phases: Conditions[]): { share: number; connections: number 
 }
 
 const LOSSY = { packets: 400, buffer: 400, loss: 0.003 }
-/** Its buffer holds 2 ms, which is less than the jitter. */
+/** A line whose buffer holds 2 ms, which is less than the jitter. */
 const SHALLOW = { packets: 400, buffer: 8 }
 
-test('a path with random loss fills, and gets no more connections than that takes', () => {
+test('a path with random loss gets enough connections to fill it, and no more', () => {
   const { share, connections } = settled(LOSSY)
   assert.ok(share > 0.85 && connections < 25, `${share} of the line with ${connections} connections`)
 })
 
-test('a path that is too wide to fill gets the most connections', () => {
+test('a lossy path that is too wide to fill gets the maximum number of connections', () => {
   const { connections } = settled({ ...LOSSY, packets: 40_000 })
   assert.ok(connections > 0.9 * MAX_CONNECTIONS && connections <= MAX_CONNECTIONS, `${connections}`)
 })

@@ -20,18 +20,21 @@ export interface PathSample {
 }
 
 export const MAX_CONNECTIONS = 64
-/** The count changes at most once in so many round trips, because TCP needs them to follow. */
+/** The count changes at most once in this many round trips, because TCP needs that long to adjust. */
 const PERIOD_TRIPS = 8
 /** A round trip shows a queue if it is longer than the shortest by this share, and by the jitter of hosts. */
 const QUEUE_SHARE = 0.05
 const JITTER_MS = 4
-/** The first step takes this many losses without a queue. It is a large one, so that congestion shows clearly. */
+/** The first connections are added after this many losses without a queue. That first step is large, so that congestion shows clearly. */
 const MIN_LOSSES = 2
 const FIRST_CONNECTIONS = 4
-/** Loss has risen if it is this many times as frequent, and this many standard deviations above chance; one fewer if it has before. */
+/**
+ * Loss has risen if it is `RISEN_TIMES` as frequent, and `RISEN_DEVIATIONS` standard deviations above chance. If it has risen before, one
+ * standard deviation fewer is enough.
+ */
 const RISEN_TIMES = 1.5
 const RISEN_DEVIATIONS = 3
-/** With fewer losses, too little is known of a single connection to say that the first step did no harm. */
+/** If the single connection has had fewer losses than this, its loss rate is too uncertain to show that the first step did no harm. */
 const KNOWN_LOSSES = 8
 /** After loss has risen, no connection is added for a pause that doubles each time. */
 const FIRST_PAUSE_MS = 4000
@@ -43,7 +46,7 @@ interface Tally {
 }
 
 export class ConnectionCount {
-  /** The connections that should carry chunks. One is the link's own. */
+  /** The number of connections that should carry chunks, including the link's own. */
   wanted = 1
   /** The recent packets and losses with each number of connections up to the current one, which is last. */
   #tallies: (Tally & { readonly connections: number })[] = [{ connections: 1, packets: 0, losses: 0 }]
@@ -51,13 +54,13 @@ export class ConnectionCount {
   #period: (PathSample & { readonly at: number })[] = []
   /** The losses without a queue since the last change, less those with one. */
   #randomLosses = 0
-  /** The last count that was too many. Near it the steps are small. */
+  /** The last count that proved too high. Near it, the count grows in small steps. */
   #tooMany = Infinity
   #hasBackedOff = false
   #pauseMs = FIRST_PAUSE_MS
   #pausedUntil = -Infinity
 
-  /** `allowed` is this path's share of the node's connections. */
+  /** Takes a sample and adjusts `wanted`. `allowed` is this path's share of the node's connections. */
   sampled(sample: PathSample, now: number, allowed: number = Infinity): void {
     const { packets, losses, delayMs, queueMs } = sample
     const queuedMs = JITTER_MS + QUEUE_SHARE * delayMs
@@ -74,7 +77,7 @@ export class ConnectionCount {
     if (this.wanted > allowed) this.#change(allowed)
   }
 
-  /** Only so many of the wanted connections can be had. */
+  /** Further connections were refused. Falls back to `connections`, and pauses before it asks for more. */
   refused(connections: number, now: number): void {
     this.#change(connections)
     this.#pause(now)
@@ -92,9 +95,12 @@ export class ConnectionCount {
     return this.#period.filter(holds).length > this.#period.length / 2
   }
 
-  /** Several connections grow only below half of the queue that shrinks them, so that their number settles. */
+  /**
+   * Whether random loss limits the connections, so that more would help. Once there are several, the queue must also be below half of the
+   * length at which connections are given up, so that their number settles.
+   */
   #isLimitedByLoss(queuedMs: number): boolean {
-    // If loss may have risen, more losses will tell.
+    // If there is a weak sign that loss has risen, wait for more losses before adding connections.
     const neededLosses = this.#hasLossRisen(RISEN_DEVIATIONS / 2) ? 4 * this.wanted : this.wanted / 2
     if (this.#randomLosses < Math.max(MIN_LOSSES, neededLosses)) return false
     return this.#mostly(({ limitedShare, queueMs }) => limitedShare >= 1 / 2 && (this.wanted === 1 || queueMs < queuedMs / 2))
@@ -143,7 +149,10 @@ function sumOf(tallies: readonly Tally[]): Tally {
   return tallies.reduce((a, b) => ({ packets: a.packets + b.packets, losses: a.losses + b.losses }))
 }
 
-/** If both lose at the same rate, each loss falls to a tally by its share of the packets: a binomial distribution. */
+/**
+ * Whether `tally` has a significantly higher loss rate than `other`. If the rates were equal, each loss would fall to a tally in proportion
+ * to its packets, which gives a binomial distribution.
+ */
 function losesMore(tally: Tally, other: Tally, deviations: number): boolean {
   const { packets, losses } = sumOf([tally, other])
   const share = tally.packets / packets

@@ -7,7 +7,7 @@ const RATE = 10_000_000
 
 interface Step {
   readonly waitMs: number
-  /** Without it, the kernel tells nothing. */
+  /** If this is left out, the kernel gives no figures. */
   readonly rttMs?: number
   readonly lost?: number
 }

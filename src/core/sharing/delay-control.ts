@@ -11,9 +11,12 @@ import { MIN_BYTES_PER_SEC } from './priority-limits.ts'
 /** A reading of a link. The counts are totals since its start. */
 export interface PathReading {
   readonly arrivedBytes: number
-  /** How long the last acknowledged frame waited on its way there, in the sender's socket and for the receiver's CPU too, ms. */
+  /**
+   * How long the last acknowledged frame was delayed on its way, ms. This includes waiting in the sender's socket and for the receiver's
+   * CPU.
+   */
   readonly waitMs: number
-  /** The kernel's figures, where it tells them. */
+  /** The kernel's figures, on systems that provide them. */
   readonly tcp: { readonly rttMs: number; readonly minRttMs: number; readonly lostPackets: number } | undefined
 }
 
@@ -21,11 +24,17 @@ export interface PathReading {
 export const READ_EVERY_MS = 100
 /** The target is `baseMs`, a share of the round trip for jitter, and the time of the node's own bursts, up to LEDBAT++'s `maxMs`. */
 const TARGET = { baseMs: 10, ofTrip: 0.1, burstBytes: 24 * 1024, maxMs: 60 } as const
-/** The queue is the least of this many readings, and of all in this time. One that empties in between is only a burst. */
+/**
+ * The standing queue is the minimum over the last `readings` readings and the last `spanMs`. A queue that empties in between is only a
+ * burst.
+ */
 const QUEUE = { readings: 3, spanMs: 700 } as const
 /** A queue above the target takes this share off the rate, for each multiple of the target. */
 const DECREASE = 0.13
-/** Below the target the rate grows ever faster, until a step adds this share. A link with rare readings makes up for some steps. */
+/**
+ * While the queue is below the target, the rate grows faster and faster, until after `afterMs` each step adds `share`. A link with rare
+ * readings takes up to `maxSteps` steps at once.
+ */
 const INCREASE = { share: 0.25, afterMs: 3000, maxSteps: 3 } as const
 /** The share of its highest rate that a link keeps against any queue. */
 const GUARANTEED = 1 / 32
@@ -33,7 +42,7 @@ const GUARANTEED = 1 / 32
 const SMOOTHED_MS = 400
 
 export class DelayControl {
-  /** Infinity until the first queue, and again once the link uses little of its rate. */
+  /** The link's limit. It is Infinity until the first queue appears, and again once the link uses only a small part of it. */
   bytesPerSec: number = Infinity
   /** When a reading last found hardly any queue, and when one last found more. */
   emptyAt: number = -Infinity
@@ -41,7 +50,7 @@ export class DelayControl {
   #last: PathReading | undefined
   #lastAt = 0
   #decreasedAt = -Infinity
-  /** Since when no queue has stood above the target. */
+  /** The last time at which a queue stood above the target. */
   #calmAt = 0
   readonly #queues: readonly RecentLeast[] = [new RecentLeast(QUEUE.readings, Infinity), new RecentLeast(Infinity, QUEUE.spanMs)]
   #arrivedBytesPerSec = 0
@@ -52,7 +61,10 @@ export class DelayControl {
     return this.bytesPerSec <= 4 * this.#leastBytesPerSec
   }
 
-  /** Takes a step if data has arrived and a round trip has passed since the last one. The node has sent at up to `nodeBytesPerSec`. */
+  /**
+   * Adjusts the rate, if data has arrived and a round trip has passed since the last adjustment. `nodeBytesPerSec` is the node's peak
+   * sending rate.
+   */
   measured(reading: PathReading, nodeBytesPerSec: number, now: number): void {
     const { arrivedBytes, waitMs, tcp } = reading
     const last = this.#last
@@ -65,7 +77,8 @@ export class DelayControl {
     this.#arrivedBytesPerSec += weight * ((1000 * (arrivedBytes - last.arrivedBytes)) / elapsedMs - this.#arrivedBytesPerSec)
     this.#peakBytesPerSec = Math.max(this.#peakBytesPerSec, this.#arrivedBytesPerSec)
 
-    // Both overstate the queue: the round trip by the way back, and the frame's wait by the two processes.
+    // Both measures overstate the queue, so the lower one counts. The round trip includes the way back, and the frame's wait includes
+    // delays in the two processes.
     const queueMs = Math.min(waitMs, tcp === undefined ? Infinity : tcp.rttMs - tcp.minRttMs)
     const ownMs =
       TARGET.baseMs +
@@ -75,7 +88,7 @@ export class DelayControl {
     if (queueMs > targetMs / 2) this.queuedAt = now
     else this.emptyAt = now
     const standing = this.#standingMs(queueMs, now) / targetMs
-    // Loss without any queue is the line's own, and yielding would help nobody.
+    // Loss counts as an overflow only if there is a queue too. Otherwise the line itself is lossy, and yielding would help nobody.
     const hasOverflowed = (tcp?.lostPackets ?? 0) > (last.tcp?.lostPackets ?? 0) && (standing > 0.5 || queueMs > targetMs)
     if (standing > 1 || hasOverflowed) this.#decrease(Math.max(standing, hasOverflowed ? 3 : 1), waitMs, now)
     else if (queueMs <= targetMs) this.#increase(elapsedMs / Math.max(READ_EVERY_MS, tcp?.rttMs ?? 0), now)
@@ -88,7 +101,7 @@ export class DelayControl {
   /** `standing` is the queue as a multiple of the target. */
   #decrease(standing: number, waitMs: number, now: number): void {
     this.#calmAt = now
-    // Data that was sent before the last decrease says nothing about it.
+    // Data that was sent before the last decrease cannot show whether that decrease was enough.
     if (now - waitMs - SMOOTHED_MS / 2 < this.#decreasedAt) return
     this.#decreasedAt = now
     const kept = Math.max(0.5, 1 - DECREASE * standing)

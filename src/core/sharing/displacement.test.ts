@@ -1,16 +1,16 @@
-/** Telling a transfer that foreign traffic has displaced from one that is slow by itself. */
+/** Tests that a transfer which foreign traffic has displaced is distinguished from one that is slow by itself. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Displacement } from './displacement.ts'
 
-/** Takes the own and the foreign MB/s of each second. */
+/** Feeds in the node's own and the foreign MB/s for each second, and returns the rate of the displacing traffic, if any. */
 function after(own: readonly number[], foreign: readonly number[]): number | undefined {
   const displacement = new Displacement()
   for (const [second, rate] of own.entries()) displacement.measured({ own: rate * 1e6, foreign: foreign[second]! * 1e6 }, second * 1000)
   return displacement.bytesPerSec
 }
 
-test('when a download takes the rate that a transfer had, it is named until it ends', () => {
+test('when a foreign download takes over the bandwidth of a transfer, its rate is reported until it ends', () => {
   assert.equal(after([10, 2, 0, 2], [0, 8, 10, 8]), 8e6)
   assert.equal(after([10, 2, 2], [0, 8, 0]), undefined)
 })

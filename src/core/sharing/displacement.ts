@@ -2,7 +2,10 @@
 import type { Traffic } from './interface-share.ts'
 import { MIN_BYTES_PER_SEC } from './priority-limits.ts'
 
-/** Transfers have lost this share of their highest rate, and foreign traffic has gained this share of the loss. */
+/**
+ * Transfers count as displaced if they have lost the share `lost` of their highest rate, and foreign traffic has taken the share `gained`
+ * of that loss.
+ */
 const DISPLACED = { lost: 0.3, gained: 0.7 } as const
 /** The highest rate is forgotten after a pause of this length, because the next transfer may be slow for its own reasons. */
 const PAUSE_MS = 3000

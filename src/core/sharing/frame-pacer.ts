@@ -1,6 +1,6 @@
 /** Spaces sends evenly at a rate that changes often. Unlike a configured limit it allows little burst, since a burst is a queue. */
 
-/** Unused time is made up for as far back as this, because timers are late on a busy machine, ms. */
+/** Timers fire late on a busy machine, so the pacer makes up for up to this much unused time, ms. */
 const BURST_MS = 30
 /** The longest wait after a send, so that a large chunk at a low rate does not look like a stalled transfer, ms. */
 const MAX_PAUSE_MS = 4000

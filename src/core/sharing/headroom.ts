@@ -3,7 +3,10 @@
  * Its own queue there would delay services, and each link would take it for the queue of foreign traffic.
  */
 
-/** The limit is first below the highest rate so far, and then above it, in case the uplink can carry more. */
+/**
+ * After the uplink was found full, the limit is first set below the highest rate so far. It is then set above that rate, in case the uplink
+ * can carry more.
+ */
 const PHASES = [
   { untilMs: 3000, gain: 0.9 },
   { untilMs: 4000, gain: 1.1 },

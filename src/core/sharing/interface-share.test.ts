@@ -1,4 +1,4 @@
-/** The limits on a modelled link, where unlimited transfers squeeze a service to a fifth. */
+/** Tests the limits on a modelled link, where unlimited transfers squeeze a service to a fifth. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Priority } from '../lib/priority.ts'
@@ -60,7 +60,7 @@ test('on a link that is not full, transfers keep their rate beside steady or cha
   }
 })
 
-test('when the capacity was measured too low, low finds the rest', () => {
+test('when the capacity was underestimated, a low-priority transfer still finds the rest of it', () => {
   const bed = new Bed()
   bed.run('low', 20, () => 0.1, 0.01)
   bed.run('low', 15, () => 0.1)

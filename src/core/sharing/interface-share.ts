@@ -22,11 +22,17 @@ const ROUNDS = 3
 /** Foreign traffic begins when it exceeds this share of all traffic in each of those rounds, and ends when it does in none. */
 const NOTICED_SHARE = 0.03
 const CAPACITY_MEMORY_MS = 10_000
-/** The total is level if it stays within `share` of the capacity for these rounds. A change below `stillShare` of it is none. */
+/**
+ * The total counts as level if it stays within `share` of the capacity for `rounds` rounds. A change of less than `stillShare` of the
+ * capacity counts as no change.
+ */
 const LEVEL = { rounds: 4, share: 0.05, stillShare: 0.004 } as const
 /** The margin is the smaller of these shares of the foreign traffic and of the room beside it. */
 const MARGIN = { ofForeign: 0.5, ofRoom: 0.3 } as const
-/** A probe for more capacity offers `low` a multiple of the room. It goes on for as long as it finds `found` of the room. */
+/**
+ * A probe for more capacity lets `low` send at `gain` times the free room. It continues for as long as the total grows by more than the
+ * share `found` of that room.
+ */
 const PROBE = { everyMs: 4000, rounds: 2, gain: 1.5, found: 0.1 } as const
 /**
  * A trial limits all priorities. It lasts while foreign traffic gains from it, but that gain is measured afresh after `maxMs`.
@@ -38,7 +44,7 @@ interface Trial {
   /** Foreign traffic above this rate has gained from the trial. */
   readonly gainedBytesPerSec: number
   readonly endAt: number
-  /** The rounds that it may go on without a gain. */
+  /** The number of rounds that the trial may still last without a gain. */
   rounds: number
 }
 
@@ -68,7 +74,7 @@ export class InterfaceShare {
     const rounds = this.#rounds.slice(-ROUNDS)
     this.traffic = { own: median(rounds.map(({ own }) => own)), foreign: Math.max(0, median(rounds.map(({ foreign }) => foreign))) }
     const total = median(rounds.map(({ own, foreign }) => own + foreign))
-    // A trial's margin keeps the traffic below the capacity, which would be forgotten.
+    // During a trial, the margin keeps the traffic below the capacity. Old totals are kept then, so that the capacity is not forgotten.
     if (this.#trial === undefined) this.#totals = this.#totals.filter(({ at }) => now - at < CAPACITY_MEMORY_MS)
     const earlier = Math.max(0, ...this.#totals.map(({ bytesPerSec }) => bytesPerSec))
     this.#totals.push({ bytesPerSec: total, at: now })
@@ -115,7 +121,10 @@ export class InterfaceShare {
     return this.#probeRounds-- > 0
   }
 
-  /** Undefined unless the total is level. The link is `full` if the two kinds of traffic have displaced each other meanwhile. */
+  /**
+   * Judges a level total: `full` if own and foreign traffic have displaced each other, and `still` if nothing has changed. Returns
+   * undefined in any other case.
+   */
   #signOf(capacity: number): 'full' | 'still' | undefined {
     const totals = this.#rounds.map(({ own, foreign }) => own + foreign)
     if (totals.length < LEVEL.rounds || Math.min(...totals) < (1 - LEVEL.share) * capacity) return undefined
@@ -124,7 +133,7 @@ export class InterfaceShare {
     return spread(totals) < still ? 'still' : undefined
   }
 
-  /** Foreign traffic has to take half of the rate that the trial frees at first. */
+  /** Begins a trial. Foreign traffic counts as gaining from it if it takes at least half of the rate that the trial frees at first. */
   #beginTrial(now: number): void {
     const { own, foreign } = this.traffic
     const freed = Math.min(MARGIN.ofForeign * foreign, own > foreign ? (own - foreign) / 2 : MARGIN.ofRoom * own)
@@ -158,7 +167,7 @@ function nextMultiple(time: number, periodMs: number): number {
   return (Math.floor(time / periodMs) + 1) * periodMs
 }
 
-/** Of two values, the lower one. */
+/** The median. With an even number of values, it is the lower of the middle two. */
 function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[(values.length - 1) >> 1]!
 }

@@ -26,7 +26,7 @@ function overtaken(): Leftover {
   return leftover
 }
 
-test('a higher transfer that can fill the link gets most of it, and the lower one keeps a trickle', () => {
+test('a higher-priority transfer that can fill the link gets most of it, and the lower one keeps a trickle', () => {
   for (const seconds of [2, 120]) {
     const { higher, lower } = run(overtaken(), seconds, 1)
     assert.ok(higher > 0.9 && lower > 0.049, `${higher} and ${lower} in ${seconds} s`)
@@ -70,7 +70,7 @@ test('while earlier data of the lower transfer still fills the link, the higher 
   assert.ok(leftover.bytesPerSec < 0.06 * LINK)
 })
 
-test('when a rate is configured after a quick transfer, the earlier capacity leaves no room beside a higher priority', () => {
+test('when a rate limit is set after a fast transfer, the lower priority gets its share of the limit, not of the old capacity', () => {
   const leftover = new Leftover()
   leftover.measured({ higher: 0, lower: 1e8 }, 10_000, 1000)
   leftover.measured({ higher: 5e5, lower: 5e5 }, 400, 1400)

@@ -10,10 +10,12 @@
 /** The lower priority keeps this share of the capacity, and at least this rate, so that none of its timeouts fires. */
 const TRICKLE_SHARE = 1 / 20
 const MIN_TRICKLE_BYTES_PER_SEC = 32 * 1024
-/** The shares that are remembered after a second: of the capacity, and of the recent rates. */
+/** The remembered capacity and the recent rates decay over time. These shares of them are left after one second. */
 const CAPACITY_KEPT = 0.98
 const RATE_KEPT = 0.5
-/** The share of the capacity that stays free, or this multiple of the need if that is less. */
+/**
+ * The margin that stays free is `MARGIN_SHARE` of the capacity, or `MARGIN_NEEDS` times the need of the higher priorities if that is less.
+ */
 const MARGIN_SHARE = 0.2
 const MARGIN_NEEDS = 2
 /** The need of a new transfer is overstated by this factor, so that it keeps its room until its swarm has formed. */
@@ -38,14 +40,17 @@ export class Leftover {
   #probe = 0
   #sinceExpectedMs = Infinity
 
-  /** Infinity while the higher priorities need next to nothing. */
+  /** The limit for the lower priority. It is Infinity while the higher priorities need almost nothing. */
   get bytesPerSec(): number {
     if (this.#need <= TRICKLE_SHARE * this.#trickle) return Infinity
     const margin = Math.min(MARGIN_SHARE * this.#capacity, MARGIN_NEEDS * this.#need)
     return Math.max(this.#trickle, this.#probe, this.#capacity - margin - this.#need)
   }
 
-  /** A higher transfer begins, which could use up to this rate. It gets its room before its first byte, so that the queues drain. */
+  /**
+   * A transfer of a higher priority begins, and could use up to this rate. Room is made before its first byte, so that the queues can
+   * drain.
+   */
   expect(bytesPerSec: number): void {
     this.#need = Math.min(this.#need + HEAD_START * bytesPerSec, HEAD_START * Math.max(this.#capacity, this.#trickle))
     if (bytesPerSec > this.#capacity) this.#probe = this.#sinceExpectedMs = 0
@@ -62,11 +67,14 @@ export class Leftover {
     this.#need = 0
   }
 
-  /** `wallMs` is the time of day. Nodes whose clocks agree probe together, which they must, because each one limits the others. */
+  /**
+   * Takes the rates of a period. `wallMs` is the time of day, so that nodes whose clocks agree probe at the same time. They have to,
+   * because each node limits the others.
+   */
   measured({ higher, lower }: PeriodRates, periodMs: number, wallMs: number): void {
     const kept = RATE_KEPT ** (periodMs / 1000)
     const hasFoundMore = higher + lower > this.#capacity + MARGIN_SHARE * lower
-    // Data that was under way has still filled the link, so the higher priorities could not show their need.
+    // While earlier data of the lower priority still fills the link, the higher priorities cannot show how much they need.
     const isDraining = lower > this.bytesPerSec + MARGIN_SHARE * this.#capacity
     const spare = Math.max(this.#capacity, higher + lower) - Math.max(higher, this.#need)
     // A probe that has slowed the higher priorities has found the link's capacity.

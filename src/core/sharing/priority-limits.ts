@@ -6,14 +6,14 @@ export type Limits = Readonly<Record<Priority, number>>
 
 export const NO_LIMITS: Limits = byPriority(() => Infinity)
 
-/** No limit of a node or a path is lower, and less traffic than this is ignored, bytes/s. */
+/** The lowest limit that a node or a path can get, bytes/s. Traffic below this rate is ignored. */
 export const MIN_BYTES_PER_SEC: number = 8 * 1024
 
 export function byPriority<Value>(valueOf: (priority: Priority) => Value): Record<Priority, Value> {
   return { low: valueOf('low'), normal: valueOf('normal'), high: valueOf('high') }
 }
 
-/** Reads a peer's limits. Anything but a positive number is no limit, as JSON's null for Infinity is. */
+/** Reads a peer's limits. Anything but a positive number means no limit, including the null that JSON writes for Infinity. */
 export function readLimits(fields: Partial<Record<Priority, unknown>>): Limits {
   return byPriority((priority) => {
     const rate = fields[priority]

@@ -15,7 +15,10 @@ import { mergeRanges, splitRanges, type Ranges } from './ranges.ts'
  * origin's link: 300 peers that announced every two seconds filled half of a 200 kbit/s link.
  */
 const MAX_ANNOUNCE_PAUSE_MS = 15_000
-/** The same for the roots of an outbound site, because the tracker replaces a slow supplier only when it hears of them. */
+/**
+ * The longest pause for a root of an outbound site, ms. It is shorter because the tracker can replace a slow supplier only when a root
+ * announces.
+ */
 const MAX_ROOT_PAUSE_MS = 2000
 /** Two announcements to the tracker are at least this long apart, ms. */
 const ANNOUNCE_PAUSE_MS = 50
@@ -33,7 +36,7 @@ export class Announcements {
   #announcedAt: number = -Infinity
   #lastKey = ''
   #lostPeers: string[] = []
-  /** The chunks that are announced, if those are not all that are here. */
+  /** The chunks that have been announced since `withdraw`. Undefined while the peer announces every chunk that it has. */
   #shown: Bitfield | undefined
 
   constructor(state: PeerState, now: number) {
@@ -187,7 +190,10 @@ export class Announcements {
     return state.isOutbound && [...state.neighbours.values()].some((one) => one.mask !== 0 && (one.isOrigin || state.isFull(one)))
   }
 
-  /** The tracker has no timers. It notices that a supplier sends nothing only if the outbound peer keeps announcing. */
+  /**
+   * Whether this outbound peer still waits for data, and so must announce even without progress. The tracker has no timers, and would not
+   * otherwise notice a supplier that sends nothing.
+   */
   #awaitsSupplier(): boolean {
     const { isOutbound, content, options } = this.#state
     if (!isOutbound) return false

@@ -86,7 +86,7 @@ export class Contacts {
     if (now - this.#originTriedAt < this.#originPauseMs) return undefined
     for (const [id, address] of this.#origins) {
       if (isNeighbour(id) || this.isBanned(id, now)) continue
-      // An outbound peer knows several, and tries them in turn.
+      // An outbound peer knows several origins. This one moves to the end, so that they are tried in turn.
       this.#origins.delete(id)
       this.#origins.set(id, address)
       this.#originTriedAt = now

@@ -68,7 +68,7 @@ export class Downloads {
     this.#takenBack.clear()
   }
 
-  /** Fewer chunks are wanted. Requests for the skipped ones would count as unanswered. */
+  /** Some chunks are no longer wanted. All requests are cancelled, since those for the skipped chunks would count as unanswered. */
   skipped(now: number): void {
     this.reset()
     this.#withheld.renew(now)
@@ -114,7 +114,7 @@ export class Downloads {
     const answer = askedAt === undefined ? undefined : this.#suppliers.answered(neighbour, now - askedAt, state.runBytes(run), now)
     if (answer !== undefined) this.pulledRuns++
     this.#fetching.arrived(neighbour, run, answer, now)
-    // Another neighbour that was asked for the run would have taken longer still.
+    // If the run was also requested from another neighbour, that neighbour's latency is at least as long as its request has waited.
     for (const other of askedAt === undefined ? [] : state.neighbours.values()) {
       const waitedMs = now - (other.outstanding.get(run) ?? now)
       if (other !== neighbour && waitedMs > other.latencyMs) other.latencyMs = waitedMs
@@ -251,7 +251,10 @@ export class Downloads {
     return runs
   }
 
-  /** The slow requests that something waits for: all of them at the end, and else the one that a reader needs next. */
+  /**
+   * The slow requests that hold something up. Near the end of the transfer that is all of them, and before that only the run that a reader
+   * needs next.
+   */
   #awaitedRuns(now: number): number[] {
     const { content, have, runChunks } = this.#state
     const isEnd = content.isComplete && Math.ceil((content.knownChunks - have.count) / runChunks) <= this.#requests.size + 4
@@ -260,8 +263,8 @@ export class Downloads {
   }
 
   /**
-   * A neighbour that usually answers in much less time than the request has waited. While little arrives here, any idle one is worth a try,
-   * because its last answers may have waited for a queue that is gone.
+   * Chooses where to repeat a slow request: at a neighbour that usually answers in much less time than the request has waited. While little
+   * arrives here, any idle neighbour is worth a try, because its last answers may have waited for a queue that is gone.
    */
   #secondHolder(run: number, isAwaited: boolean, now: number): Neighbour | undefined {
     const mostMs = (now - this.#requests.askedAt(run)) / (isAwaited ? 2 : 4)

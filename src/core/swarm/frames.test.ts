@@ -138,7 +138,7 @@ function check({ frameType, body }: Frame): void {
 // ---- honest input ----
 
 for (const [type, arbitrary] of Object.entries(CONTROL)) {
-  test(`a ${type} arrives as it was said`, () => {
+  test(`a ${type} frame survives encoding and decoding`, () => {
     fc.assert(
       fc.property(arbitrary, fc.integer({ min: 0, max: 0xffff }), (message, channel) => {
         const frame = encodeFrame(channel, message)
@@ -151,7 +151,7 @@ for (const [type, arbitrary] of Object.entries(CONTROL)) {
   })
 }
 
-test('a data arrives as it was said, and its payload is a view', () => {
+test('a data frame survives encoding and decoding, and its payload is a view', () => {
   fc.assert(
     fc.property(anyData, ({ firstChunk, count, payload }) => {
       const { frameType, body } = frameOf({ type: 'data', firstChunk, count, payload })
@@ -188,7 +188,7 @@ test('the largest allowed frame fits its length limit', () => {
   }
 })
 
-test('long lists of ranges are split so that each part is taken', () => {
+test('a long list of ranges is split into parts that the decoder accepts', () => {
   const all = Array.from({ length: 20_000 }, (_, i) => [i * 3, 2]).flat()
   const parts = [...splitRanges(all)]
   assert.deepEqual(parts.flat(), all)
@@ -196,7 +196,7 @@ test('long lists of ranges are split so that each part is taken', () => {
   assert.deepEqual([...splitRanges([])], [])
 })
 
-test('each type has its greatest length, and types that do not exist have none', () => {
+test('each frame type has its maximum body length, which is 0 for unknown types', () => {
   const special: Record<string, number> = {
     ...{ hello: 4096, bye: 4096, call: MAX_CALL_BODY_BYTES, reply: MAX_CALL_BODY_BYTES },
     ...{ gossip: MAX_GOSSIP_BODY_BYTES, data: MAX_DATA_BODY_BYTES },
@@ -255,19 +255,19 @@ for (const message of RECORDED) {
   const { frameType, body } = frameOf(message)
   const { type } = message
 
-  test(`a ${type} that is cut off or longer is refused`, () => {
+  test(`a ${type} frame that is truncated or has an extra byte is refused`, () => {
     for (let length = 0; length < body.length; length++) {
       const cut = { frameType, body: body.subarray(0, length) }
       if (OPEN_ENDED.has(type)) check(cut)
       else assert.ok(isWireError(decodeBody(frameType, cut.body)), `cut off at ${length}`)
     }
     const longer = { frameType, body: concatBytes([body, Uint8Array.of(0)]) }
-    // One more byte is a field of its own in an announcement.
+    // In an announcement, an extra byte is read as an optional field.
     if (OPEN_ENDED.has(type) || type === 'announce') check(longer)
     else assert.ok(isWireError(decodeBody(frameType, longer.body)))
   })
 
-  test(`a ${type} with any byte changed to any other is refused or another one`, () => {
+  test(`a ${type} frame with any one byte changed is either refused or decoded as another valid frame`, () => {
     for (let at = 0; at < body.length; at++) {
       const changed = Uint8Array.from(body)
       for (let value = 0; value < 256; value++) {
@@ -315,7 +315,7 @@ function framesIn(stream: Uint8Array): Frame[] {
   return frames
 }
 
-test('a recorded stream with faults gives errors or other frames', () => {
+test('each frame of a corrupted stream is either refused or decoded as a valid frame', () => {
   const stream = concatBytes(
     RECORDED.flatMap((message) => {
       const { frameType, body } = frameOf(message)
@@ -333,7 +333,7 @@ test('a recorded stream with faults gives errors or other frames', () => {
   )
 })
 
-test('any frame with faults is refused or another one', () => {
+test('a randomly corrupted frame is either refused or decoded as another valid frame', () => {
   fc.assert(
     fc.property(anyControl, fc.array(fault, { minLength: 1, maxLength: 6 }), (message, faults) => {
       const { frameType, body } = frameOf(message)
@@ -343,7 +343,7 @@ test('any frame with faults is refused or another one', () => {
   )
 })
 
-test('made-up bytes of any type are refused or a frame', () => {
+test('random bytes under any frame type are either refused or decoded as a valid frame', () => {
   const types = fc.oneof(fc.integer({ min: 0, max: 255 }), fc.constantFrom(...Object.values(FRAME_TYPES)))
   fc.assert(
     fc.property(types, fc.uint8Array({ maxLength: 300 }), (frameType, body) => check({ frameType, body })),
@@ -351,7 +351,7 @@ test('made-up bytes of any type are refused or a frame', () => {
   )
 })
 
-test('a few bytes that promise much make nothing large', () => {
+test('a short frame that claims a huge length causes no large allocation', () => {
   const before = process.memoryUsage().heapUsed
   for (const message of RECORDED) {
     const { frameType, body } = frameOf(message)

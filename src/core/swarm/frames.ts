@@ -22,7 +22,7 @@ export const MAX_DATA_BODY_BYTES: number = 16 * 1024 * 1024 + DATA_PREAMBLE_BYTE
 export const MAX_CONTROL_BODY_BYTES: number = 128 * 1024
 /** The longest body of a node-to-node call or its reply. */
 export const MAX_CALL_BODY_BYTES: number = 1024 * 1024
-/** The hello of an outbound member has all of its state. */
+/** The longest body of a `gossip` frame. It is large because the hello of an outbound member carries all of that member's state. */
 export const MAX_GOSSIP_BODY_BYTES: number = 2 * 1024 * 1024
 export const MAX_STRIPES = 32
 export const MAX_ID_BYTES = 255
@@ -70,7 +70,7 @@ export interface PeerAddress {
   readonly id: string
   /** `host:port` of its swarm port. */
   readonly address: string
-  /** It had the content first and should send each chunk only about once, so it is asked last. */
+  /** The peer had the content first and should send each chunk only about once, so it is asked last. */
   readonly isOrigin: boolean
 }
 
@@ -131,7 +131,7 @@ export interface AnnounceMessage {
   readonly nearPeer?: string
 }
 
-/** Whether a peer takes compressed runs: not at all, where the sender finds that they pay, or also on a quick link. */
+/** Whether a peer wants compressed runs: `never`, `auto` where the sender finds that compression pays, or `always`, even on a fast link. */
 export type CompressionWish = 'never' | 'auto' | 'always'
 
 /** A message about one content. */
@@ -171,7 +171,7 @@ export type SwarmMessage =
    * invited at all.
    */
   | { readonly type: 'invite'; readonly invitation: Uint8Array }
-  /** Only on a link of version 3. Until it comes, the wish is `never`. */
+  /** Says whether the sender wants compressed runs. It is sent only on links of version 3, and until it arrives the wish is `never`. */
   | { readonly type: 'compression'; readonly wish: CompressionWish }
   /** A payload that is shorter than its chunks is compressed. The driver decompresses it for the peer machine. */
   | { readonly type: 'data'; readonly firstChunk: number; readonly count: number; readonly payload: Uint8Array }
@@ -179,7 +179,10 @@ export type SwarmMessage =
 const PART_KINDS: readonly ManifestPartKind[] = ['header', 'segment', 'seal', 'root', 'page']
 const WISHES: readonly CompressionWish[] = ['never', 'auto', 'always']
 
-/** A message as an older agent reads it. It requests the runs that have no parent or are withheld, and so takes part in a mesh too. */
+/**
+ * Removes the fields for a mesh, which an older agent cannot read. That agent still takes part in the mesh, because it requests the runs
+ * that have no parent or are withheld.
+ */
 export function withoutMesh(message: PlanMessage | AnnounceMessage): PlanMessage | AnnounceMessage {
   const { mesh: _mesh, sentBytes: _sentBytes, nearPeer: _nearPeer, ...older } = { mesh: 0, sentBytes: 0, nearPeer: '', ...message }
   return older
@@ -235,7 +238,7 @@ export function dataFrameHead(channel: number, firstChunk: number, count: number
   return head
 }
 
-/** A whole frame of any message but `data`. */
+/** Encodes a whole frame for any message but `data`. */
 export function encodeFrame(channel: number, message: Exclude<SwarmMessage, { type: 'data' }>): Uint8Array {
   const body = encodeBody(message)
   const frame = new Uint8Array(FRAME_HEADER_BYTES + body.length)
@@ -444,7 +447,7 @@ function writeList<T>(out: Writer, list: readonly T[], write: (item: T) => void)
   for (const item of list) write(item)
 }
 
-/** 0 or 1, so that each value has one encoding. */
+/** Reads a boolean. Only 0 and 1 are accepted, so that each value has one encoding. */
 function readFlag(input: Reader): boolean {
   const value = input.u8()
   if (value > 1) input.fail()

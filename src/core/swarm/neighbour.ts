@@ -28,28 +28,31 @@ export class Neighbour {
   readonly id: string
   /** `host:port` of its swarm port, where known. */
   readonly address: string | undefined
-  /** It relays only within its own site, so the chunks that it has are of no use to other peers. */
+  /** The neighbour is outbound. It relays only within its own site, so the chunks that it has are of no use to other peers. */
   readonly isOutbound: boolean
-  /** It is the content's origin, or the supplier of this peer's outbound site. */
+  /** The neighbour is the content's origin, or the supplier of this peer's outbound site. */
   isOrigin = false
-  /** The plan says that it is at another site. */
+  /** The plan says that the neighbour is at another site. */
   isRemote = false
-  /** It does not know meshes. */
+  /** The neighbour runs an older version, which does not know meshes. */
   isOlder = false
-  /** The searches since its last announcement that found no run to request. A remote neighbour gets a second, for further copies. */
+  /**
+   * How many searches since the neighbour's last announcement found no run to request. A remote neighbour gets a second search, for further
+   * copies.
+   */
   drySearches = 0
-  /** At another site: until when it is asked only for runs that something waits for, ms. */
+  /** Until this time, a neighbour at another site is asked only for runs that something waits for, ms. */
   pausedUntil = 0
-  /** Chunks it has announced. */
+  /** The chunks that the neighbour has announced. */
   readonly announced: Bitfield
-  /** Chunks not to send to it: it announced them, was sent them or gets them from others, and has not requested them since. */
+  /** Chunks not to send to the neighbour: it announced them, was sent them or gets them from others, and has not requested them since. */
   readonly served: Bitfield
 
   /** The stripes that it wants pushed. */
   subscription: Subscription | undefined
   /** Chunks below this may be sent unasked. */
   clearTo = 0
-  /** The next entry of our manifest to send to it; -1: it doesn't want any. */
+  /** The next entry of our manifest to send to the neighbour; -1 if it wants none. */
   manifestFrom = -1
   hasManifestHead = false
   hasManifestSeal = false
@@ -67,7 +70,7 @@ export class Neighbour {
   freshWaitingBefore = 0
   /** Fresh ranges sent since the last requested range. */
   freshInTurn = 0
-  /** Chunk ranges it asked for, `[first, count, …]`. */
+  /** The chunk ranges that the neighbour has requested, `[first, count, …]`. */
   asked: number[] = []
   /** When `asked` was last empty, ms. */
   waitingSince = 0
@@ -76,15 +79,15 @@ export class Neighbour {
 
   /** The mask that we last subscribed with. */
   mask = 0
-  /** Chunks that it does not push to us: it has withheld or claimed them, or we have cancelled them there. */
+  /** Chunks that the neighbour does not push to us: it has withheld or claimed them, or we have cancelled them there. */
   readonly leftOut: Bitfield = new Bitfield(0)
-  /** When it was first seen to have a run that it should and may push, ms. */
+  /** When the neighbour was first seen to have a run that it should and may push, ms. */
   owesSince: number = Infinity
-  /** It left a request unanswered for long, until another peer brought the run. */
+  /** The neighbour left a request unanswered for so long that another peer brought the run. */
   isWaitedFor = false
-  /** We get the manifest from it. */
+  /** We get the manifest from this neighbour. */
   isManifestParent = false
-  /** Runs that we asked it for → when, ms. */
+  /** The runs that we have requested from the neighbour, each with the time of the request, ms. */
   readonly outstanding: Map<number, number> = new Map()
   outstandingBytes = 0
   windowBytes: number = START_WINDOW_BYTES
@@ -95,17 +98,17 @@ export class Neighbour {
   /** The time from request to arrival, smoothed and at its quickest, ms. */
   latencyMs = 100
   #quickestMs = Infinity
-  /** Its consecutive request timeouts without any data. */
+  /** How many requests to the neighbour have timed out in a row without any data arriving. */
   strikes = 0
   /** The run requested as a probe, usually after a strike; -1 for none. */
   triedWith = -1
   /** How many times in a row it withdrew an announced run when that was requested. */
   takenBack = 0
-  /** Until when nothing more is asked of it, ms. */
+  /** Nothing is requested from the neighbour until this time, ms. */
   snubbedUntil = 0
   /** Since when it has left a ping unanswered for too long, ms. */
   silentSince: number = Infinity
-  /** At the origin: the tracker has made it a leaf, so the chunks that it was sent may never reach the others. */
+  /** At the origin: the tracker has made this neighbour a leaf, so the chunks that it was sent may never reach the others. */
   isLeaf = false
   /** When it last sent chunks, ms. */
   receivedAt: number = -Infinity
@@ -127,7 +130,9 @@ export class Neighbour {
     this.served = new Bitfield(chunks)
   }
 
-  /** The round trip to it without queues, ms. If both have dialled at once, the driver has measured only half of it. */
+  /**
+   * The round trip to the neighbour without queues, ms. If both sides dialled at once, the driver has measured only half of the round trip.
+   */
   get delayMs(): number {
     const leastMs = Math.min(2 * this.tripMs, this.#quickestMs)
     return Math.min(leastMs < Infinity ? leastMs : this.latencyMs, this.maxDelayMs)
@@ -163,7 +168,10 @@ export class Neighbour {
     this.#dropFresh(now)
   }
 
-  /** Stops pushing the stripes that are not in `mask`, until it subscribes again. The scan finds the waiting chunks of the others. */
+  /**
+   * Stops pushing the stripes that are not in `mask`, until it subscribes again. The scan finds the waiting chunks of the remaining
+   * stripes.
+   */
   narrow(mask: number): void {
     const { subscription } = this
     if (subscription === undefined || (subscription.mask & ~mask) === 0) return
@@ -217,7 +225,7 @@ export class Neighbour {
     }
   }
 
-  /** In a mesh all ask the same few holders at once, so the window begins with a single run, unless the path is long. */
+  /** In a mesh all peers ask the same few holders at once, so the window begins with a single run, unless the path is long. */
   beginMesh(): void {
     this.windowBytes = this.isOrigin || (this.tripMs > LONG_PATH_MS && this.tripMs < Infinity) ? START_WINDOW_BYTES : 0
   }
@@ -239,7 +247,7 @@ export class Neighbour {
     return this.snubbedUntil <= now && (this.outstanding.size === 0 || this.outstandingBytes < this.windowBytes)
   }
 
-  /** It sent chunks, asked for or not: it is not silent. */
+  /** Notes that the neighbour has sent chunks, requested or not, and so is not silent. */
   received(now: number): void {
     this.receivedAt = now
     this.strikes = 0
@@ -253,14 +261,14 @@ export class Neighbour {
     this.snubbedUntil = 0
   }
 
-  /** It left requests unanswered and sent nothing. It gets a small window, and a pause that doubles with each strike. */
+  /** The neighbour left requests unanswered and sent nothing. It gets a small window, and a pause that doubles with each strike. */
   snub(now: number, pauseMs: number): void {
     this.strikes++
     this.windowBytes = 0
     this.snubbedUntil = now + pauseMs * 2 ** Math.min(this.strikes - 1, 4)
   }
 
-  /** It withdrew an announced run when that was requested. It gets a pause that doubles each time. */
+  /** The neighbour withdrew an announced run when that was requested. It gets a pause that doubles each time. */
   tookBack(now: number, pauseMs: number): void {
     this.snubbedUntil = now + pauseMs * 2 ** Math.min(this.takenBack, 6)
     this.takenBack++

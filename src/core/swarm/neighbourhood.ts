@@ -78,7 +78,7 @@ export class Neighbourhood {
     this.#announcements.reportLost(id, now)
   }
 
-  /** Drops a neighbour: for good when it lied, else until `untilMs`. */
+  /** Drops a neighbour and bans it until `untilMs`. A neighbour that has lied is banned for good. */
   drop(id: string, reason: string, untilMs: number = Infinity): void {
     this.#contacts.ban(id, untilMs)
     this.#state.emit({ type: 'misbehaved', id, reason })
@@ -104,7 +104,7 @@ export class Neighbourhood {
 
   // ---- connecting ----
 
-  /** Connects to those that the plan names. */
+  /** Connects to the peers that the plan names. */
   follow(plan: PlanMessage, now: number): void {
     const state = this.#state
     const before = [...state.neighbours.values()].filter(({ id }) => this.#contacts.isPlanned(id))
@@ -144,7 +144,7 @@ export class Neighbourhood {
     if (origin !== undefined) this.#state.emit({ type: 'connect', ...origin })
   }
 
-  /** A neighbour named others: connects to some, as long as more are wanted. */
+  /** A neighbour has named other peers. Connects to some of them, as long as more neighbours are wanted. */
   named(by: Neighbour, peers: readonly NamedPeer[], now: number): void {
     const { limits, neighbours } = this.#state
     // Ignore lists that come too often, because each may cost connections.
@@ -153,7 +153,7 @@ export class Neighbourhood {
     for (const peer of this.#contacts.follow(peers, neighbours, now)) this.#state.emit({ type: 'connect', ...peer })
   }
 
-  /** Tells neighbours of each other: without a tracker this is how those whose neighbours died find new ones. */
+  /** Tells the neighbours of each other. Without a tracker, this is how a peer whose neighbours have died finds new ones. */
   nameOthers(): void {
     const { neighbours, random } = this.#state
     const live: NamedPeer[] = []
@@ -186,7 +186,7 @@ export class Neighbourhood {
     return idlest !== undefined
   }
 
-  /** Neither of the two wants anything from the other now, and the plan does not name it. */
+  /** Whether this peer and the neighbour want nothing from each other now, and the plan does not name the neighbour. */
   #isIdle(neighbour: Neighbour): boolean {
     if (neighbour.mask !== 0 || neighbour.isManifestParent || neighbour.outstanding.size > 0 || neighbour.asked.length > 0) return false
     return !neighbour.isChild && neighbour.manifestFrom < 0 && !this.#contacts.isPlanned(neighbour.id)

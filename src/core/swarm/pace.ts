@@ -49,7 +49,7 @@ export class Pace {
     return this.#firstMs ?? 0
   }
 
-  /** A neighbour is there. */
+  /** Notes that a neighbour has connected. */
   met(now: number): void {
     this.#metAt ??= now
   }
@@ -66,7 +66,7 @@ export class Pace {
     if (runs > 0) this.#announcements.note(runs, now)
   }
 
-  /** A neighbour has something. */
+  /** Notes that a neighbour has chunks. The first call sets the initial estimate of the gaps. */
   begun(now: number): void {
     if (this.#firstMs !== undefined) return
     this.#firstMs = now - (this.#metAt ?? now)

@@ -26,7 +26,7 @@ export class PathSize {
     return this.rate === 0 ? 0 : this.rate * this.delayMs
   }
 
-  /** Notes a round trip. `aheadBytes` were under way before its own `bytes` were sent. */
+  /** Notes the round trip of a frame of `bytes`. `aheadBytes` were already under way when the frame was sent. */
   measured(tripMs: number, bytes: number, aheadBytes: number, now: number): void {
     if (tripMs <= 0) return
     this.rate = (aheadBytes + bytes) / tripMs

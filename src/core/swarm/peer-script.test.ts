@@ -67,7 +67,7 @@ function partOf(kind: 'segment' | 'seal', index: number, isRight: boolean = true
 /** Shorter times than in production, so that scripts are short. A script may set its own. */
 const SCRIPT_LIMITS = { minLateMs: 400, originGraceMs: 500, originHelpMs: 3000, markMs: 2000, forgottenMs: 3000, maxQuietMs: 10_000 }
 
-test('an origin measures how late its timers keep running', () => {
+test('an origin reports a shortage of CPU only while its timers keep firing late', () => {
   const content = new ScriptedContent(1, 8, true, 16384)
   const options = { id: 'me', address: 'me:1', zone: '', content, isOrigin: true, canReuse: false, random: new Random('late') }
   const peer = new SwarmPeer(options, new Bitfield(8), 0)
@@ -225,8 +225,8 @@ class Player {
   }
 
   /**
-   * `p - q run 2 also r o*`: stripe 0 from p, nobody for stripe 1, stripe 2 from q; the origin has a star. A leading
-   * `mesh`, `sparing` or `gateway` makes it the plan of a mesh, in which peers at other sites have a tilde.
+   * Parses a plan such as `p - q run 2 also r o*`: stripe 0 comes from p, stripe 1 from nobody, and stripe 2 from q. The origin has a star.
+   * A leading `mesh`, `sparing` or `gateway` makes it the plan of a mesh, in which peers at other sites have a tilde.
    */
   #plan(words: string[]): PlanMessage {
     const kind = ['mesh', 'sparing', 'gateway'].includes(words[0]!) ? words.shift() : undefined
@@ -322,7 +322,7 @@ function describeMessage(message: Extract<PeerOutput, { type: 'send' }>['message
   }
 }
 
-/** `0-3`, `7`, and `0-9/2` for every second one from 0 to 9; other words are no ranges. */
+/** Parses ranges such as `0-3`, `7`, and `0-9/2` for every second chunk from 0 to 9. Other words are skipped. */
 function parseRanges(words: readonly string[]): number[] {
   return words.flatMap((word) => {
     const [, from, to, step] = /^(\d+)(?:-(\d+))?(?:\/(\d+))?$/.exec(word) ?? []

@@ -24,7 +24,7 @@ export class PeerState {
   readonly limits: PeerLimits
   readonly content: ContentView
   readonly random: Random
-  /** Only the peers of its own site can dial this one. */
+  /** This peer is outbound: only the peers of its own site can dial it. */
   readonly isOutbound: boolean
   /** Chunks that are here. */
   readonly have: Bitfield
@@ -37,7 +37,7 @@ export class PeerState {
   stripes = 1
   /** Per stripe the planned parent's id; empty before there is a plan. */
   parents: (string | undefined)[] = []
-  /** The peer machine sets it at once, and replaces it when the kind of plan changes. */
+  /** The rules for trees or for a mesh. The peer machine sets this in its constructor, and replaces it when the kind of plan changes. */
   strategy!: Strategy
   /** When a neighbour last made a request, ms. */
   askedAt: number = -Infinity

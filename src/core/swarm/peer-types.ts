@@ -15,8 +15,8 @@ export type PeerInput =
   | { readonly type: 'neighbour-down'; readonly id: string }
   | { readonly type: 'message'; readonly from: string; readonly message: SwarmMessage }
   /**
-   * A neighbour sent these chunks, whose entries are known, and another thread has verified them. It has written them too, unless
-   * `wrongChunk` names the first that does not match the manifest; otherwise that is -1. No `write` follows.
+   * A neighbour sent these chunks, whose entries are known, and another thread has verified them. If `wrongChunk` is -1, that thread has
+   * also written them. Otherwise `wrongChunk` is the first that does not match the manifest. No `write` follows.
    */
   | { readonly type: 'received'; readonly from: string; readonly firstChunk: number; readonly count: number; readonly wrongChunk: number }
   /** Answers the output `ping`: some bytes have come from that neighbour since. */
@@ -52,7 +52,7 @@ export type PeerInput =
 
 export type PeerOutput =
   | { readonly type: 'send'; readonly to: string; readonly message: Exclude<SwarmMessage, { type: 'data' }> }
-  /** For the tracker. */
+  /** Send this announcement to the tracker. */
   | { readonly type: 'announce'; readonly message: Extract<SwarmMessage, { type: 'announce' }> }
   /** There is something to send to a neighbour: call `nextUpload` while its link has room. */
   | { readonly type: 'uploadable'; readonly to: string }
@@ -111,7 +111,7 @@ export interface PeerLimits {
    * frames.
    */
   readonly haveIntervalMs: number
-  /** The same for neighbours that ask, ms. */
+  /** How often new chunks are announced to neighbours that make requests, ms. */
   readonly fastHaveIntervalMs: number
   /** How often late runs are looked for, ms. */
   readonly tickMs: number
@@ -136,7 +136,7 @@ export interface PeerLimits {
   readonly minRequestTimeoutMs: number
   /** Unanswered requests in a row after which a neighbour is dropped. */
   readonly maxStrikes: number
-  /** The same for one that has never sent a chunk. */
+  /** The same limit for a neighbour that has never sent a chunk. */
   readonly maxStrikesUnproven: number
   /** A neighbour is dropped after it has withdrawn announced runs on request this many times in a row. */
   readonly maxTakenBack: number

@@ -60,7 +60,7 @@ export class SwarmPeer {
   readonly #withheld: WithheldRuns
   readonly #silence: SilentNeighbours
   readonly #manifest: ManifestExchange
-  /** The origin's part while there are trees, and in a mesh. */
+  /** The origin hands out its chunks with `#handOut` while there are trees, and with `#seeding` in a mesh. */
   #handOut: HandOut | undefined
   #seeding: SuperSeeding | undefined
   /** Neighbours that want something sent unasked. */
@@ -113,7 +113,7 @@ export class SwarmPeer {
     return this.#state.have
   }
 
-  /** The limit for its neighbours. */
+  /** The most neighbours that this peer accepts. */
   get maxNeighbours(): number {
     return this.#neighbourhood.limit
   }
@@ -300,9 +300,9 @@ export class SwarmPeer {
 
   #silent(neighbour: Neighbour, now: number): void {
     this.#downloads.withdrawFrom(neighbour)
-    // In a partition, thousands of peers must not keep reporting at each tick.
+    // A silent parent is reported only for a short while. In a partition, thousands of peers would otherwise keep reporting at each tick.
     if (neighbour.mask === 0 || now - neighbour.silentSince > SETTLING_MS) return
-    // An outbound site never tries a lost machine again.
+    // An outbound peer does not report its silent parent as lost, because an outbound site never tries a lost machine again.
     if (this.#state.isOutbound) this.#announcements.announceSoon(now)
     else this.#announcements.reportLost(neighbour.id, now)
   }
@@ -331,7 +331,8 @@ export class SwarmPeer {
       this.#state.isFeeding = true
       this.#seeding.ranks.set(to, rank)
     }
-    // The plan waits behind a window of data. Until the peer answers it, the origin would send the same runs to it and to its successor.
+    // The origin stops pushing the stripes that the peer has lost at once, because the plan waits behind a window of data. Until the peer
+    // answered it, the origin would send the same runs both to the peer and to its successor.
     let mask = 0
     plan.parents.forEach((parent, stripe) => (mask |= plan.peers[parent]?.id === this.options.id ? 1 << stripe : 0))
     const neighbour = this.#state.neighbours.get(to)
@@ -372,7 +373,8 @@ export class SwarmPeer {
     this.#manifest.prefer(neighbour, now)
     const wantsManifest = this.#manifest.isWantedFrom(neighbour)
     if (mask === neighbour.mask && wantsManifest === neighbour.isManifestParent) return
-    // A complete neighbour gets no announcements. As a parent it would then send the chunks again.
+    // A complete neighbour has been getting no announcements. When it becomes a parent it is told everything, or it would send chunks that
+    // are already here.
     if ((mask & ~neighbour.mask) !== 0 && state.isFull(neighbour)) this.#announcements.tellAll(neighbour)
     else this.#announcements.tell(neighbour)
     neighbour.mask = mask
@@ -630,7 +632,7 @@ export class SwarmPeer {
     state.isDone = true
     state.emit({ type: 'complete' })
     if (!this.options.isOrigin) state.timers.set('announce', 0)
-    // A subscription keeps the content in use at the parent, and without a tracker no plan would end it.
+    // End all subscriptions. Each keeps the content in use at the parent, and without a tracker no plan would end it.
     for (const neighbour of state.neighbours.values()) if (neighbour.mask !== 0) this.#subscribe(neighbour, now)
   }
 
@@ -660,7 +662,9 @@ export class SwarmPeer {
     this.#checkDone(now)
   }
 
-  /** The last run may be shorter than the others, so only now can its holders be counted. */
+  /**
+   * Counts the holders of the last run. It may be shorter than the others, so that is possible only once the end of the content is known.
+   */
   #endKnown(now: number): void {
     const { content, runChunks, availability, neighbours } = this.#state
     this.#isEndKnown = true
@@ -741,7 +745,10 @@ export class SwarmPeer {
     this.#downloads.tick(now)
   }
 
-  /** A node stays in each swarm for a minute after the end, and may be in hundreds. Their timers must not keep it busy. */
+  /**
+   * Whether the timers may slow down. A node stays in each swarm for a minute after the end, and may be in hundreds of swarms, whose timers
+   * must not keep it busy.
+   */
   #mayRest(now: number): boolean {
     if (!this.isDone || this.options.isOrigin || this.#seeding?.isIdle === false || now - this.#lastInputAt < QUIET_MS) return false
     for (const neighbour of this.#state.neighbours.values()) if (neighbour.outstanding.size > 0 || neighbour.hasFresh()) return false

@@ -15,7 +15,7 @@ import type { WithheldRuns } from './withheld-runs.ts'
 
 interface Asked {
   readonly from: string
-  /** When it was last requested from any neighbour, ms. */
+  /** When the run was last requested from any neighbour, ms. */
   readonly at: number
 }
 
@@ -150,8 +150,8 @@ export class Requests {
   #isDoubtful(neighbour: Neighbour, now: number): boolean {
     if (neighbour.strikes > 0) return isUnproven(neighbour) || neighbour.snubbedUntil <= now
     if (!isUnproven(neighbour) || neighbour.snubbedUntil > now) return false
-    // Without a strike, two signs raise doubt. Other peers had to bring a run that was requested from it. Or it claims to have everything
-    // but pushes nothing as a parent, which gets no requests.
+    // A neighbour without a strike is probed in two cases. Either other peers had to bring a run that was requested from it, or it claims
+    // to have everything but pushes nothing as a parent. A parent gets no requests, so it would never get a strike.
     const hasAll = neighbour.announced.count > 0 && neighbour.announced.count >= this.#state.content.knownChunks
     if (neighbour.owesSince > now && hasAll && this.#owes(neighbour)) neighbour.owesSince = now
     return neighbour.isWaitedFor || now - neighbour.owesSince > this.#timeoutMs(neighbour) / 2
@@ -183,7 +183,7 @@ export class Requests {
     if (!isSilent) return false
     neighbour.snub(now, timeoutMs)
     const most = isUnproven(neighbour) ? state.limits.maxStrikesUnproven : state.limits.maxStrikes
-    // An origin that is still handing out postpones requests for chunks that it has sent before.
+    // The origin is never dropped: while it is still handing out, it postpones requests for chunks that it has sent before.
     if (neighbour.isOrigin || neighbour.strikes < most || !overdue.includes(triedWith)) return false
     const reason = `it announced chunks and left ${neighbour.strikes} requests for them unanswered`
     this.#host.drop(neighbour.id, reason, now + state.limits.silentBanMs)

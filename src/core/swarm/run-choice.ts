@@ -2,7 +2,7 @@
 import type { Neighbour } from './neighbour.ts'
 import type { PeerState } from './peer-state.ts'
 
-/** The sample ends with this many runs that may be requested, or after this many were looked at. */
+/** The sample ends once it has `SAMPLE_RUNS` runs that may be requested, or after `MAX_LOOKED_RUNS` runs were looked at. */
 const SAMPLE_RUNS = 8
 const MAX_LOOKED_RUNS = 256
 

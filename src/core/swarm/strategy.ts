@@ -64,13 +64,13 @@ export interface Answer {
 export interface Reporting {
   /** This many chunks are new. Returns the time of the next early announcement; Infinity for none. */
   gained(count: number, now: number): number
-  /** Of the neighbours that have not heard of the newest chunk, those that hear of it now. */
+  /** Chooses the neighbours to tell now, among those that have not heard of the newest chunk. */
   toTellEarly(untold: Neighbour[], newestChunk: number, now: number): Neighbour[]
   /** Chunks came from a neighbour. Returns whether the tracker should get a report at once. */
   received?(from: Neighbour, firstChunk: number, count: number, now: number): boolean
   /** A run was queued for a child that has a backlog. Returns whether the tracker should get a report at once. */
   queued?(child: Neighbour, now: number): boolean
-  /** These bytes go to a neighbour. Returns whether that one should hear of this peer's new chunks with them. */
+  /** These bytes go to a neighbour. Returns whether that neighbour should hear of this peer's new chunks with them. */
   sent?(bytes: number, uplinkWaitMs: number, now: number): boolean
   parentsChanged?(): void
   report(now: number): Pick<AnnounceMessage, 'lateStripes' | 'slowPeers' | 'sentBytes'>

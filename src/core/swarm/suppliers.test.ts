@@ -14,7 +14,7 @@ type Supply = readonly [runsPerSec: number, tripMs: number]
 
 const RUN_BYTES = 64 * 1024
 
-/** Requests runs for `ms` from neighbours that have them all. Returns the runs of each, and the last time that an answer took. */
+/** Requests runs for `ms` from neighbours that have them all. Returns how many runs each supplied, and the latency of the last answer. */
 function download(supplies: readonly Supply[], ms: number, downRunsPerSec = Infinity): { runs: number[]; latencyMs: number } {
   const content = { knownChunks: 1e6, runChunks: 1, rangeBytes: (_: number, count: number) => count * RUN_BYTES } as ContentView
   const options = { id: 'me', address: '', zone: '', content, isOrigin: false, canReuse: false, random: new Random(1) }
@@ -58,7 +58,7 @@ function download(supplies: readonly Supply[], ms: number, downRunsPerSec = Infi
   return { runs: ends.map(({ runs }) => runs), latencyMs }
 }
 
-test('each neighbour supplies nearly all that it can, however they differ', () => {
+test('each neighbour supplies nearly as much as it can, however much their rates differ', () => {
   const rates = [100, 40, 10, 5]
   const { runs } = download(
     rates.map((rate) => [rate, 1]),

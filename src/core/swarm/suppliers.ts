@@ -19,11 +19,17 @@ const NEIGHBOUR_WAIT_MS = 250
 export const OWN_WAIT_MS = 200
 const PATH_TIMES = 1.5
 const ANSWER_SAMPLES = 4
-/** Below this share of its peak the downlink has room, and slow neighbours hold the places. Up to `EXTRA_…` more are then allowed. */
+/**
+ * While the rate is below this share of its peak, the downlink has room, but slow neighbours take up the window. The window is then
+ * extended by up to `EXTRA_RUNS` runs, or by `EXTRA_MS` at the peak rate if that is less.
+ */
 export const IDLE_SHARE = 0.7
 const EXTRA_RUNS = 16
 const EXTRA_MS = 600
-/** Requests to a neighbour that takes this many times as long as the quickest, and `MIN_STUCK_MS`, take no place in the window. */
+/**
+ * A neighbour is stuck if it takes this many times as long as the quickest, and at least `MIN_STUCK_MS`. Its requests do not count against
+ * the window.
+ */
 export const STUCK_TIMES = 3
 export const MIN_STUCK_MS = 1000
 /** A neighbour is not asked if it takes twice as long as the quickest, plus `SLOWER_MS`. */
@@ -32,7 +38,7 @@ const SLOWER_MS = 100
 const MAX_UPLINK_WAIT_MS = 500
 const UPLOADING_MS = 1000
 
-/** Whether an answer's time is so far above another's that the difference is no chance. */
+/** Whether one answer took so much longer than another that the difference cannot be chance. */
 export function isMuchSlower(ms: number, otherMs: number): boolean {
   return ms > 2 * otherMs + SLOWER_MS
 }
@@ -42,11 +48,11 @@ export class Suppliers {
   answerMs = 100
   /** The bytes that arrive from neighbours, asked for or not. */
   readonly rate: RecentRate = new RecentRate(400, 20_000)
-  /** When the last of them came, ms. */
+  /** When bytes last came from a neighbour, ms. */
   arrivedAt: number
   readonly #state: PeerState
   readonly #answers: RecentLeast = new RecentLeast(ANSWER_SAMPLES, Infinity)
-  /** The quickest of the last answers, and of all, ms. */
+  /** `leastMs` is the quickest of the recent answers, and `quickestMs` the quickest of all answers. */
   leastMs = 0
   quickestMs: number = Infinity
   #windowBytes = 0

@@ -170,7 +170,7 @@ test('a node that serves only trees keeps a longer queue, but less than a second
   assert.ok(world.underWay() > 500 * 1000 && world.underWay() < 1000 * 1000, `${world.underWay()} bytes`)
 })
 
-test('two links on short paths have the first window and one frame, so that a thin uplink begins with a short queue', () => {
+test('two links on short paths start with only the first window plus one frame, so a thin uplink gets a short queue', () => {
   const world = new World(0, 2)
   for (const sender of world.senders) sender.pump()
   assert.equal(world.underWay(), 64 * 1024 + FRAME_BYTES)
@@ -214,7 +214,7 @@ test("a relay's long links have only their own windows, unless the kernel sees a
   }
 })
 
-test('frames from the time of a far higher limit do not raise it again while the queue is full', () => {
+test('while the queue is full, frames that were sent under a far higher limit do not raise the limit again', () => {
   const uplink = new Uplink<UplinkUser>(() => undefined)
   uplink.receivedAt = 1000
   const { limitBytes } = uplink.meshLoad(1000)

@@ -17,14 +17,20 @@ const MIN_BYTES = 16 * 1024
 const WAIT_SAMPLES = 6
 /** The queue that a node aims at while it serves a mesh and receives data, ms. */
 const AIMED_WAIT_MS = 90
-/** The same while the limit is below `THIN_BYTES`. There each frame adds much to the queue. */
+/** The target queue while the limit is below `THIN_BYTES`, ms. On so thin an uplink, each frame adds much to the queue. */
 const THIN_WAIT_MS = 40
 const THIN_BYTES = 96 * 1024
-/** The same for a node that has received no data for `RECENT_MS`. It has no download to protect. */
+/** The target queue of a node that has received no data for `RECENT_MS`, and so has no download to protect, ms. */
 const SENDER_WAIT_MS = 180
-/** The same for a node that has served no mesh for as long. A longer queue would slow its parent down, and so hide an overload. */
+/**
+ * The target queue of a node that has served no mesh for `RECENT_MS`, ms. A longer queue would slow its parent down, and so hide an
+ * overload.
+ */
 const TREE_WAIT_MS = 700
-/** In trees the least limit grows by this share of the sent bytes, up to `FREE_BYTES`. Children that wait for the CPU look like a queue. */
+/**
+ * In trees, the lower bound of the limit grows by this share of the sent bytes, up to `FREE_BYTES`. It is needed because children that wait
+ * for the CPU look like a queue.
+ */
 const TREE_GROWTH = 0.5
 /** If frames wait this many times too long, the limit falls at once and not within a round trip. */
 const FULL_TIMES = 5
@@ -41,7 +47,7 @@ const FREE_BYTES = 256 * 1024
 export interface UplinkUser {
   /** Data bytes handed over and not acknowledged, or on their way from the disk. */
   readonly underWayBytes: number
-  /** When the last of them was acknowledged, or the first handed over, ms. */
+  /** When data was last acknowledged, or was handed over while none was under way, ms. */
   readonly movedAt: number
   /** The round trip of its hello, ms; Infinity if the other side does not tell. */
   readonly helloMs: number
@@ -83,10 +89,10 @@ export class Uplink<User extends UplinkUser> {
     this.#onTurn = onTurn
   }
 
-  /** Whether a link may send now; if not, its turn comes. */
+  /** Whether a link may send now. If not, it is queued, and `onTurn` is called later. */
   admits(user: User, now: number): boolean {
-    // Over long paths the limit would take many seconds to grow, although the kernel sees no queue. An origin gets one run
-    // for each link, because it judges its own rate by the runs that it hands out.
+    // A long path on which the kernel sees no queue bypasses the limit, which would take many seconds to grow there. An origin may bypass
+    // it with only one run per link, because it judges its own rate by the runs that it hands out.
     if (user.networkWaitMs < AIMED_WAIT_MS && (this.isRelaying(now) || user.underWayBytes === 0)) return true
     if (this.#mayBegin(user, now) || ((this.#waiting.size === 0 || this.#turn === user) && this.#hasRoom(user, now))) return true
     this.#waiting.add(user)
@@ -133,7 +139,8 @@ export class Uplink<User extends UplinkUser> {
     const meshMs = !this.isRelaying(now) ? SENDER_WAIT_MS : this.limitBytes < THIN_BYTES ? THIN_WAIT_MS : AIMED_WAIT_MS
     const aimMs = this.servesMesh(now) ? meshMs : TREE_WAIT_MS
     this.#tripMs += (tripMs - this.#tripMs) / 8
-    // A link that was made behind a queue takes that for its delay, and sees too little wait. So its longer delay counts as wait.
+    // A link that was opened while there was a queue mistakes that queue for its path's delay, and underestimates the wait. So the amount
+    // by which its delay exceeds the shortest recent one counts as wait.
     const waitMs = Math.min(tripMs, this.#waits.add(linkWaitMs + delayMs, now) - this.#delays.add(delayMs, now))
     this.waitMs += (waitMs - this.waitMs) / 4
     // A short wait says little if only a few frames were under way.

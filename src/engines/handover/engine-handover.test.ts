@@ -15,7 +15,7 @@ const HOSTS = '/etc/containerd/certs.d'
 const TABLE = 'plugins."io.containerd.grpc.v1.cri".registry'
 const WITH_PATH = { [CONFIG]: `version = 2\n[${TABLE}]\nconfig_path = "${HOSTS}"\n` }
 const HANDED = '/etc/polycast/engines'
-/** containerd names the registry at each mirror, and shows it the pull's secret. */
+/** containerd tells each mirror which registry is meant, and sends it the credentials of the pull. */
 const MIRROR = { ns: true, credentials: true }
 
 test('hosts files: order, server, paths, capabilities and headers are handed over', async (context) => {
@@ -33,7 +33,7 @@ test('hosts files: order, server, paths, capabilities and headers are handed ove
 `,
     [`${HOSTS}/plain.example.com_5000_/hosts.toml`]: 'server = "http://plain.example.com:5000"\n',
     [`${HOSTS}/_default/hosts.toml`]: '[host."https://cache.example.com"]\n',
-    // The agent would refuse a file with such keys.
+    // These directories must not become entries, because the agent would refuse a settings file with their names as keys.
     [`${HOSTS}/index.docker.io`]: null,
     [`${HOSTS}/old_files`]: null,
   })
@@ -81,7 +81,7 @@ test('certificates are copied, a key is kept from other users and from the outpu
   assert.deepEqual(machine.tree(), before)
 })
 
-test('the digests of the inputs are those after setup, and a run after an edit hands over the new upstream', async (context) => {
+test('the recorded digests match the files after setup, and a run after an edit hands over the new upstream', async (context) => {
   const file = `${HOSTS}/ghcr.io/hosts.toml`
   const machine = SampleMachine.with(context, CONTAINERD, { ...WITH_PATH, [file]: 'server = "https://old.example.com"\n' })
   for (const host of ['old', 'new']) {
@@ -95,7 +95,7 @@ test('the digests of the inputs are those after setup, and a run after an edit h
   }
 })
 
-test('a machine that was set up without files for the agent gets them, and loses an entry that changes pulls', async (context) => {
+test('when an earlier setup wrote no files for the agent, a new run adds them and drops an entry that changes pulls', async (context) => {
   const machine = SampleMachine.with(context, { podman: 'podman version 5.4.2' }, {})
   await machine.setUp()
   const path = '/var/lib/polycast-engines/record.json'
@@ -149,7 +149,7 @@ test('an agent on another machine gets only registries that need no settings', a
   )
 })
 
-test('config_path is not set if that would put unread mirrors in force', async (context) => {
+test('config_path is not set if it would activate mirrors that containerd ignores so far', async (context) => {
   const machine = SampleMachine.with(context, CONTAINERD, {
     [CONFIG]: 'version = 3\n',
     [`${HOSTS}/ghcr.io/hosts.toml`]: '[host."https://a.example.com"]',
@@ -159,7 +159,7 @@ test('config_path is not set if that would put unread mirrors in force', async (
   assert.match(engines[0]?.notes.join() ?? '', /do not follow .*ghcr\.io\/hosts\.toml now/)
 })
 
-test('files that came into force by an earlier setup stay in force', async (context) => {
+test('hosts files that an earlier setup has activated stay active', async (context) => {
   const machine = SampleMachine.with(context, { containerd: 'containerd 1.6.20' }, {})
   await machine.setUp()
   const file = `${HOSTS}/_default/hosts.toml`

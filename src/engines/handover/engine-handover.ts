@@ -21,7 +21,7 @@ import { ALL, isLocalHost, isOwnName, isWithin, type Mirror } from '../image-nam
 import { EngineFailure } from '../setup-failure.ts'
 import { isPlain, type Upstream, type Upstreams } from './upstreams.ts'
 
-/** The agent takes no longer list. */
+/** The agent refuses a longer list of upstreams. */
 const MAX_UPSTREAMS = 16
 
 /** The settings of a registry, and the engine's files that they are from. */
@@ -119,7 +119,8 @@ export class Handover {
       const settings = this.#proxy === undefined ? `${file} has settings for it` : 'the engine has proxy settings'
       return isPlain(all) && this.#proxy === undefined ? this.#followedByAgent(registry) : `${settings}, and ${this.obstacle}`
     }
-    // Without the login, the agent may be told that an image is missing. The engine must then ask that place itself, before any later one.
+    // The agent lacks the engine's logins, so an upstream that needs one may tell it that an image is missing. The engine must then ask
+    // that upstream itself before any later one is tried, so the agent's list ends there.
     const last = all.findIndex(({ hasLogin }) => hasLogin === true)
     const asked = last < 0 ? all : all.filter((one, at) => at <= last || isSamePlace(one, all[last]))
     const paths = asked.flatMap(({ ca = [], client = [] }) => [...ca, ...client.flatMap(({ cert, key }) => [cert, key ?? cert])])
@@ -134,13 +135,17 @@ export class Handover {
     for (const [path, bytes] of copies) this.#copies.set(path, bytes)
     const upstreams = asked.map((one) => this.#withCopies(one))
     const [first] = upstreams
-    // An entry without a list leaves room for the upstreams that the operator has given the agent.
+    // If the only upstream is the registry itself, the entry gets no list, so that upstreams that the operator has given the agent still
+    // apply.
     const isItself = upstreams.length === 1 && first?.url === undefined && first?.capabilities === undefined
     this.#entries.set(registry, { settings: isItself ? { ...first } : { upstreams }, files: [...files, ...paths] })
     return undefined
   }
 
-  /** A user's engine may not read the machine's files. Returns the reason if the agent would follow those for this registry. */
+  /**
+   * A user's engine might not use the machine-wide settings that root has handed to the agent. If the agent would follow those settings for
+   * this registry, this returns the reason to leave the registry out.
+   */
   async #followedByAgent(registry: string): Promise<string | undefined> {
     const { machine } = this.#draft
     const path = `${ENGINE_SETTINGS_DIRECTORY}/${this.engine}.json`

@@ -1,4 +1,4 @@
-/** The flags and variables that the files of a service give to its program. They count where that program does not run. */
+/** The flags and variables that the files of a service give to its program. They are used when that program is not running. */
 import type { ProxyVariables } from '../../core/lib/mirror/registry-settings.ts'
 import type { Machine } from '../machine.ts'
 
@@ -23,7 +23,7 @@ export async function serviceWords(machine: Machine, service: string): Promise<s
   return words
 }
 
-/** The proxy that a Go program takes from these variables; undefined if there is none. Names with `prefix` count first. */
+/** The proxy that a Go program takes from these variables; undefined if there is none. Names with `prefix` take precedence. */
 export function proxyIn(variables: Readonly<Record<string, string | undefined>>, prefix = ''): ProxyVariables | undefined {
   const valueOf = (name: string): string | undefined =>
     [prefix + name, name, name.toLowerCase()].map((one) => variables[one]).find((value) => value !== undefined && value !== '')

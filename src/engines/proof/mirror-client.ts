@@ -13,7 +13,7 @@ export type AskAgent = (query?: { readonly from: number; readonly containing: st
 export interface MirrorAnswer {
   readonly status: number
   readonly headers: IncomingHttpHeaders
-  /** The body as JSON; empty if it is none, or is larger than a manifest. */
+  /** The body as JSON; empty if it is not JSON, or is larger than a manifest. */
   readonly document: Readonly<Record<string, unknown>>
 }
 

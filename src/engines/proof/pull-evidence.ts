@@ -19,7 +19,7 @@ interface Asked extends NotedRequest {
 }
 
 const TARGET = /\/(manifests|blobs)\/([^/?]+)(?=\?|$)/
-/** The configuration of an image, and one layer. */
+/** A full pull fetches at least two blobs: the image's configuration and one layer. */
 const MIN_BLOBS = 2
 /** An index may list another index. */
 const MAX_INDEX_DEPTH = 4
@@ -49,12 +49,12 @@ export async function evidenceOf(requests: readonly NotedRequest[], version: str
   }
 }
 
-/** The agent notes only the status, so a failure of the mirror is repeated for its words. */
+/** Describes a failed request. The agent records only the status, so the request is sent again to get the mirror's error message. */
 async function explain(failed: Asked, probe: Probe): Promise<string> {
   const { kind, reference, status } = failed
   const what = `the ${kind === 'blobs' ? 'blob' : 'manifest'} ${reference}`
   if (status === undefined) return `the mirror's answer for ${what} broke off`
-  // Without a second answer the status has to do.
+  // If the second request gets no answer, only the status is reported.
   const again = await probe({ ...failed, method: 'GET' }).catch(() => undefined)
   return `the mirror did not give ${what} (${again?.status === status ? refusalOf(again) : `HTTP ${status}`})`
 }
@@ -74,7 +74,7 @@ async function readBlobs(manifest: Asked, probe: Probe): Promise<void> {
     const entry = entries.find(({ platform }) => asRecord(platform)['architecture'] === architecture) ?? entries[0]
     document = entry === undefined ? {} : await read(`manifests/${String(entry['digest'])}`)
   }
-  // A foreign layer comes from its own URLs.
+  // Foreign layers are skipped, because they are downloaded from their own URLs.
   const layers = descriptorsIn(document['layers']).filter(({ urls }) => urls === undefined)
   const smallest = layers.toSorted((a, b) => Number(a['size']) - Number(b['size'])).slice(0, 1)
   const blobs = [...descriptorsIn([document['config']]), ...smallest]

@@ -20,7 +20,7 @@ export class SampleMachine extends Machine {
 
   /** Creates a machine. `versions` maps each of its programs to the output of `--version`. */
   static with(context: TestContext, versions: Readonly<Record<string, string>>, files: Files): SampleMachine {
-    // In memory, because each setup syncs many files.
+    // The files are kept in memory, because each setup syncs many of them.
     const root = temporaryDirectory(context, fs.existsSync('/dev/shm') ? '/dev/shm' : undefined)
     fs.mkdirSync(join(root, 'var/lib'), { recursive: true })
     for (const name of Object.keys(versions)) put(root, `/usr/bin/${name}`, '')

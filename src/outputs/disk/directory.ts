@@ -19,7 +19,7 @@ const { O_DIRECTORY, O_NOFOLLOW } = fs.constants
 export class Directory {
   /** Its real path at the time it was opened. */
   readonly real: string
-  /** Undefined without /proc. It is -1 after `close`, so that no path leads to a file that has got the number since. */
+  /** Undefined without /proc. `close` sets it to -1, so that a later path cannot lead to another file that has reused the descriptor. */
   #fd: number | undefined
 
   private constructor(real: string, fd: number | undefined) {
@@ -241,6 +241,6 @@ const MAX_OPEN = 64
 export interface Base {
   /** Put before each path. It is empty or ends with a slash. */
   readonly prefix: string
-  /** Names the place if the disk hangs. */
+  /** The path to report if the disk hangs. */
   readonly shown: string
 }

@@ -1,6 +1,6 @@
 /**
- * Makes many files durable by one call, syncfs(2). It also waits for the writes of other programs to that disk, but a sync for each small
- * file takes a commit of the journal each. Node has no such call, so it needs koffi, an optional dependency.
+ * Makes many files durable by one call, syncfs(2). It also waits for the writes of other programs to that disk, but syncing small files one
+ * by one costs a journal commit for each. Node has no such call, so it needs koffi, an optional dependency.
  */
 import * as fs from 'node:fs'
 import { release } from 'node:os'

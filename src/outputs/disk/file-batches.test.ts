@@ -91,7 +91,7 @@ test('an output that ends between two batches of renames leaves whole files, and
   assert.deepEqual([bed.texts(many('v2', count)), files.written, files.changedHere], [many('v2', count), count, 0])
 })
 
-test('a change in each of many folders takes one batch of each kind, and equal files stay', { skip }, async (context) => {
+test('when a file changes in each of many folders, one batch of each kind is enough, and equal files stay', { skip }, async (context) => {
   const bed = makeBed(context)
   const version = (text: string): Files =>
     Object.fromEntries(
@@ -104,7 +104,7 @@ test('a change in each of many folders takes one batch of each kind, and equal f
 })
 
 test(
-  'folders share a stage only if they hand down the same, and stale files go in batches unless they were edited',
+  'folders share a stage only if their files inherit the same attributes, and unedited stale files are removed in batches',
   { skip },
   async (context) => {
     const bed = makeBed(context)
@@ -146,7 +146,7 @@ test('a directory that has become a link out of the roots is refused, although t
   await assert.rejects(bed.deliver(many('v1')), (error) => error instanceof OutputFailure && error.refusal?.code === 'dest-outside-root')
 })
 
-test('a full disk names the file, and leaves the old version', async (context) => {
+test('when the disk is full, the error names the file and the old version stays', async (context) => {
   const bed = makeBed(context)
   fs.mkdirSync(bed.site)
   if (!mount(context, bed.site, '-t', 'tmpfs', '-o', 'size=1200k', 'tmpfs')) return

@@ -51,7 +51,7 @@ export interface FileToInspect extends AtHome, InBuffer {
   readonly isProgram: boolean
 }
 
-/** The verdicts of `inspect` for a file that differs: a rename can replace it, or it takes a closer look. */
+/** The verdicts of `inspect` other than a checksum: the file differs and a rename can replace it, or it needs a closer check. */
 export const REPLACEABLE = -1
 export const IN_DOUBT = -2
 
@@ -108,7 +108,7 @@ export class FileBatches {
 
   /**
    * Looks at paths that are in the order of a tree and joined by NUL, and returns the rows of `Looks`.
-   * Nothing is looked at below a name that is no directory, so no link is followed. Those looks count as failed. The last such name is
+   * Nothing is looked at below a name that is not a directory, so no link is followed. Those looks count as failed. The last such name is
    * returned as `closed`, for the next batch.
    */
   look({ prefix, shown }: Base, joined: string, lastClosed: string): { rows: Int32Array; closed: string } {
@@ -162,7 +162,7 @@ export class FileBatches {
     return this.#each(base, entries, ({ home }, _, homes) => fs.accessSync(nativePath(homes.prefixOf(home)), W_OK | X_OK))
   }
 
-  /** `inheritanceOf` each home. Undefined also for one that this user may not change. */
+  /** Returns `inheritanceOf` for each home, or undefined for a home that this user may not change. */
   inheritances(base: Base, entries: readonly Pick<AtHome, 'home'>[]): (string | undefined)[] {
     const found: (string | undefined)[] = []
     const of = (prefix: NativePath): string | undefined => {
@@ -173,7 +173,7 @@ export class FileBatches {
     return found
   }
 
-  /** Removes files. It stops at one that has been touched since it had its `ctimeNs`. */
+  /** Removes files, and stops at the first whose ctime is no longer `ctimeNs`. */
   unlink(base: Base, files: readonly (AtHome & Pick<Stamp, 'ctimeNs'>)[]): Done {
     return this.#each(base, files, ({ home, path, ctimeNs }, _, homes) => {
       const file = nativePath(homes.prefixOf(home) + path)
@@ -276,7 +276,7 @@ function orElse<T, Otherwise>(work: () => T, otherwise: Otherwise): T | Otherwis
   }
 }
 
-/** It answers only for the plain case. Any error, and a sticky directory, leave the file to the plan's own calls. */
+/** Decides only the simple cases. After any error, or in a sticky directory, the file is left for the plan to check individually. */
 function inspectFile(prefix: string, { path, at, bytes, isProgram }: FileToInspect, buffer: Uint8Array): number {
   const wanted = buffer.subarray(at, at + bytes)
   if (bytes >= 0 && withFile(prefix + path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK, (fd) => hasBytes(fd, wanted))) return crc32(wanted)
@@ -293,7 +293,10 @@ function hasBytes(fd: number, bytes: Uint8Array): boolean {
   return found.subarray(0, fs.readSync(fd, found, 0, found.length, 0)).equals(bytes)
 }
 
-/** A clone is compared after it was made, because the similar file may change at any time. */
+/**
+ * Clones a similar file if one has the right bytes, and writes the bytes otherwise. A clone is compared after it is made, because the
+ * similar file may change at any time.
+ */
 function fillFile(fd: number, bytes: Uint8Array, similar: readonly string[]): void {
   for (const path of similar) {
     if (!cloneInto(fd, path, bytes.length)) continue

@@ -1,6 +1,6 @@
 /**
- * Tells which directories hand down the same to their new files. A file may then be made in one of them and renamed into another, and is
- * as if it had been made there. It is meant for the local file systems of disk-sync.ts, and needs koffi, an optional dependency.
+ * Tells which directories pass the same attributes on to their new files. A file may then be made in one of them and renamed into another,
+ * and is as if it had been made there. It is meant for the local file systems of disk-sync.ts, and needs koffi, an optional dependency.
  */
 import * as fs from 'node:fs'
 import type { NativePath } from '../native-path.ts'
@@ -17,8 +17,8 @@ const FS_IOC_FSGETXATTR = 0x801c581f
 const [FSXATTR_BYTES, EXTENTS_AT] = [28, 8]
 
 /**
- * A text that is equal for two directories if their files inherit the same: subvolume, group, access control list, labels, inode flags and
- * project quota. Undefined if that cannot be told. Throws errno errors.
+ * A text that is equal for two directories if their files inherit the same attributes: subvolume, group, access control list, labels, inode
+ * flags and project quota. Undefined if that cannot be told. Throws errno errors.
  */
 export function inheritanceOf(path: NativePath): string | undefined {
   const [calls, attributes] = [ioctls(), describeAttributes(path)]
@@ -26,7 +26,7 @@ export function inheritanceOf(path: NativePath): string | undefined {
   const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY)
   try {
     const { dev, gid, mode } = fs.fstatSync(fd)
-    // A file system without these calls leaves the zeros.
+    // If the file system does not support these calls, the buffers stay zero.
     const [flags, extended] = [Buffer.alloc(8), Buffer.alloc(FSXATTR_BYTES)]
     calls.withBytes(fd, FS_IOC_GETFLAGS, flags)
     calls.withBytes(fd, FS_IOC_FSGETXATTR, extended)

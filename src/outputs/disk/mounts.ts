@@ -21,7 +21,10 @@ export class Mounts {
     return this.#points.has(real)
   }
 
-  /** The nearest mount point at or above a real path. Without a table any directory may be one. */
+  /**
+   * The nearest mount point at or above a real path. Without a mount table, any directory may be a mount point, so the path itself is
+   * returned.
+   */
   above(real: string): string {
     return this.#points.size === 0 || this.#points.has(real) || real === dirname(real) ? real : this.above(dirname(real))
   }
@@ -39,13 +42,13 @@ export class Mounts {
  */
 export async function isMountedElsewhere(real: string): Promise<boolean> {
   const own = (await readTable('self')).filter(({ point }) => isWithin(point, real))
-  // Of several mounts at one point, the last covers the others.
+  // When several file systems are mounted at one point, the last one hides the others.
   const mount = own.toSorted((a, b) => a.point.length - b.point.length).at(-1)
   if (mount === undefined) return false
   const inDevice = join(mount.root, relative(mount.point, real))
   const seen = new Set<string>()
   for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {
-    const namespace = await readlink(`/proc/${pid}/ns/mnt`).catch(() => pid) // that of another user's process is hidden
+    const namespace = await readlink(`/proc/${pid}/ns/mnt`).catch(() => pid) // unreadable for another user's process
     if (seen.has(namespace)) continue
     seen.add(namespace)
     if ((await readTable(pid)).some(({ device, root }) => device === mount.device && isWithin(inDevice, root))) return true
@@ -60,7 +63,7 @@ interface Mount {
   readonly point: string
 }
 
-/** Empty for a process that is gone. In the table, blanks and backslashes are written as octal numbers. */
+/** Reads the mount table of a process, which is empty if the process is gone. Blanks and backslashes in it are escaped in octal. */
 async function readTable(pid: string): Promise<Mount[]> {
   const pathOf = (field: string): string =>
     pathFromBytes(

@@ -10,7 +10,7 @@ export type BindCalls<Calls> = (program: ReturnType<typeof Koffi.load>, koffi: t
 
 /**
  * Makes a getter for some calls. `bind` runs at the first use in each thread, and loading takes about 5 ms and 5 MB.
- * The getter returns undefined except on Linux with koffi, where `isUsable` holds.
+ * The getter returns undefined unless this is Linux, koffi is installed and `isUsable` returns true.
  */
 export function nativeCalls<Calls>(bind: BindCalls<Calls>, isUsable: () => boolean = () => true): () => Calls | undefined {
   let loaded: { readonly calls: Calls | undefined } | undefined

@@ -56,7 +56,7 @@ test('replace gives the same access lists, capabilities and groups as a plain de
   }
 })
 
-test('the result and the dry run list the entries that more users may read', async (context) => {
+test('the result and the dry run list the entries that become readable by more users', async (context) => {
   for (const placing of [{}, { replace: true }]) {
     const { site, host, deliver } = makeBed(context)
     const version = (text: string, secret: number, folder: number): Files => ({

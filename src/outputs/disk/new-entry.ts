@@ -118,8 +118,8 @@ function isPlain({ replaces, rights }: NewEntry): boolean {
 }
 
 /**
- * Most entries get their bits at once. That saves two calls, and also works on file systems that refuse a chmod. The others are private
- * until they have their owner and group.
+ * The mode with which an entry is created. Most entries get their final mode at once. That saves two calls, and also works on file systems
+ * that refuse a chmod. The others are private until they have their owner and group.
  */
 function firstModeOf(entry: NewEntry): number {
   return isPlain(entry) ? entry.rights.mode & 0o777 : 0o600

@@ -46,14 +46,14 @@ export async function mayGiveAway(directory: Directory, uid: number | undefined,
       () => true,
       (error: unknown) => errnoName(error) !== 'EPERM',
     )
-  // File servers and some other file systems have no such files.
+  // File servers and some other file systems do not support O_TMPFILE. The answer is then yes.
   return closing(fs.promises.open(directory.at('.'), O_TMPFILE | O_WRONLY, 0o600), mayChown).catch(() => true)
 }
 
 /** Whether an entry of one directory may be removed or replaced by a rename. */
 export type MayUnlink = (name: string, found: Look) => Promise<boolean>
 
-/** A plan asks once for each file that changes. */
+/** Caches the answer for each directory, because a plan asks once for every file that changes. */
 const unlinking = new WeakMap<Directory, Promise<MayUnlink>>()
 
 /** `mayOpenUp`: as for `whyUnchangeable`. The answer is kept while the directory is open. */
@@ -63,7 +63,7 @@ export function unlinkingIn(directory: Directory, mayOpenUp: boolean): Promise<M
   return known
 }
 
-/** In a sticky directory like /tmp, only owners may remove. */
+/** Builds the check for one directory. In a sticky directory like /tmp, only the owner of an entry or of the directory may remove it. */
 async function findUnlinking(directory: Directory, mayOpenUp: boolean): Promise<MayUnlink> {
   if ((await whyUnchangeable(directory, mayOpenUp)) !== undefined) return () => Promise.resolve(false)
   const stats = await fs.promises.stat(directory.at('.'))
@@ -71,7 +71,7 @@ async function findUnlinking(directory: Directory, mayOpenUp: boolean): Promise<
   return async (name, found) => (!isForOwners || isOwn(found)) && (found.kind === 'symlink' || !(await isImmutable(directory.at(name))))
 }
 
-/** Whether `chattr +i` protects it. */
+/** Whether `chattr +i` protects the entry. */
 function isImmutable(path: NativePath): Promise<boolean> {
   return fs.promises.access(path, W_OK).then(
     () => false,

@@ -61,9 +61,9 @@ export interface Rights {
 
 /** The permission bits of an entry at its last delivery. */
 export interface GivenMode {
-  /** Those of the source. */
+  /** The bits that the entry had at the source. */
   readonly mode: number
-  /** Those that the delivery left it with; undefined if they are unknown. */
+  /** The bits that the delivery gave the entry; undefined if they are unknown. */
   readonly givenMode?: number | undefined
   /** The last bits that the machine or an order chose for it. Undefined if it has only ever had those of its source. */
   readonly ownMode?: number | undefined
@@ -86,7 +86,7 @@ export function rightsFor(
   const isAsGiven = found !== undefined && delivered !== undefined && hasGivenMode(kind, found.mode, delivered)
   const ownMode = orderedMode ?? (isAsGiven ? delivered.ownMode : found?.mode)
   const isOfSource = found === undefined || ownMode === undefined
-  // The machine gets its own bits back when the source that took them away has them again.
+  // If the source once took away bits that the machine had chosen, and now has them again, the entry gets them back.
   const regained = mode & ~(delivered?.mode ?? mode) & (ownMode ?? 0)
   return {
     mode: orderedMode ?? (isOfSource ? mode & ~ordered.umask : keptMode(mode, found.mode | regained, delivered?.mode)),
@@ -100,7 +100,7 @@ export function rightsFor(
 }
 
 /**
- * The bits that a file keeps whose mode the machine has chosen. The source can only take the rights to read and write away. It takes
+ * The new mode of a file whose mode was chosen on this machine. The source can remove read and write permission, but never add it. It takes
  * away the bits that it has lost since the last delivery. If no earlier delivery is known, a class that may not read at the source loses
  * all its bits. A file that is executable at the source becomes executable for the classes that may read it.
  */
@@ -112,7 +112,7 @@ export function keptMode(source: number, found: number, delivered?: number): num
   return mode | (given & ((mode & READ) >> 2))
 }
 
-/** All bits of the group and of the others where their right to read is among `taken`. */
+/** Returns all three bits of the group, and of the others, if `taken` includes their read bit. */
 function classBits(taken: number): number {
   return (taken & 0o040 ? 0o070 : 0) | (taken & 0o004 ? 0o007 : 0)
 }
@@ -132,16 +132,18 @@ export function setRights(fd: number, rights: Rights, copyFrom?: NativePath): vo
   const gid = rights.gid ?? now.gid
   const isOwned = (uid === now.uid && gid === now.gid) || isDone(() => fs.fchownSync(fd, uid, gid), rights.isOwnerOrdered)
   const hasGroup = isOwned || gid === now.gid || isDone(() => fs.fchownSync(fd, now.uid, gid), false)
-  // After the owner, because chown drops capabilities. Before the mode, which limits an access control list.
+  // The attributes are copied after the chown, which drops capabilities, and before the chmod, which limits an access control list.
   if (copyFrom !== undefined) copyExtendedAttributes(copyFrom, fd, rights.isUnprivileged)
-  // The set-gid bit of a directory hands the group down. It comes from the directory that is replaced, or else from the one above.
+  // A directory's set-gid bit makes new entries inherit its group. The bit is taken from the directory that is being replaced, or from the
+  // parent if there is none.
   const model = copyFrom !== undefined && now.isDirectory() ? fs.lstatSync(copyFrom, { throwIfNoEntry: false }) : undefined
   const inherited = now.isDirectory() ? (model ?? now).mode & 0o2000 : 0
   const wanted = rights.isUnprivileged ? rights.mode & ~SET_ID : rights.mode
   const mode = (isOwned ? wanted : hasGroup ? rights.mode & 0o777 : withoutGroup(rights.mode)) | inherited
   const isAsBefore = uid === now.uid && gid === now.gid && copyFrom === undefined
   if (mode === ((isAsBefore ? now : fs.fstatSync(fd)).mode & 0o7777)) return
-  // systemd's RestrictSUIDSGID refuses every mode with one of these bits. The entry would stay private, so it goes without them.
+  // systemd's RestrictSUIDSGID refuses any chmod with set-uid or set-gid. That would leave the entry private, so the mode is then set
+  // without those bits.
   if ((mode & SET_ID) !== 0 && isDone(() => fs.fchmodSync(fd, mode), false)) return
   isDone(() => fs.fchmodSync(fd, mode & ~SET_ID), rights.isModeOrdered)
 }

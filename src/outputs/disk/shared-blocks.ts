@@ -7,7 +7,7 @@ import { nativePath, type NativePath } from '../native-path.ts'
 import { ioctls } from './native-calls.ts'
 
 const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
-/** As statfs(2) names them. */
+/** The magic numbers of the two file systems in statfs(2). */
 const [XFS, BTRFS] = [0x58465342, 0x9123683e]
 const FICLONE = 0x40049409
 const BTRFS_IOC_SUBVOL_CREATE = 0x5000940e
@@ -32,7 +32,7 @@ export function cloneInto(fd: number, path: string, bytes: number): boolean {
   }
 }
 
-/** `cloneInto` in the thread pool. A large file may have many extents, or bytes that must go to the disk first. */
+/** Runs `cloneInto` in the thread pool, because it can be slow: a large file may have many extents, or data that must be flushed first. */
 export async function cloneLargeInto(fd: number, path: string, bytes: number): Promise<boolean> {
   const from = openIfLength(path, bytes)
   if (from === undefined) return false
@@ -63,6 +63,7 @@ function openIfLength(path: string, bytes: number): number | undefined {
     const found = fs.lstatSync(nativePath(path), { throwIfNoEntry: false })
     return found?.isFile() === true && found.size === bytes ? fs.openSync(nativePath(path), O_RDONLY | O_NOFOLLOW | O_NONBLOCK) : undefined
   } catch {
-    return undefined // The bytes are then written.
+    // The caller then writes the bytes instead of cloning them.
+    return undefined
   }
 }

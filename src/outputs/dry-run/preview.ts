@@ -63,7 +63,7 @@ async function foresee(job: Job, source: PresentBytes, request: PreviewRequest):
   }
 }
 
-/** An output finds this out with its first staged file. */
+/** Refuses an owner or group that this user may not give files to. A real output finds that out when it begins to stage. */
 async function checkOwner(job: Job, directory: Directory): Promise<void> {
   if (!(await mayGiveAway(directory, job.rights.uid, job.rights.gid))) throw notWritable(shownPath(job, ''), NOT_TO_THEM)
 }

@@ -10,7 +10,7 @@ import { outputTurns } from '../place-turns.ts'
 import type { Placing } from '../placing.ts'
 import { SampleHost, SampleSource, temporaryDirectory, treeOf, versionFiles } from '../testing/sample-source.ts'
 
-/** The beat is too slow to come by itself, so a holder is as good as frozen. */
+/** With these times no heartbeat fires during a test, so a holder behaves as if it were frozen. */
 const FROZEN: LockTimes = { beatMs: 1e6, deadMs: 1e6, graceMs: 1e6 }
 
 async function makeBed(context: TestContext) {
@@ -22,7 +22,7 @@ async function makeBed(context: TestContext) {
   return { root, lockOf }
 }
 
-test('only one of many members has the lock at a time, and nothing is left of it', async (context) => {
+test('when many members want the lock, only one holds it at a time, and it is removed afterwards', async (context) => {
   const { root, lockOf } = await makeBed(context)
   let holders = 0
   const work = async (name: string): Promise<void> => {
@@ -36,7 +36,7 @@ test('only one of many members has the lock at a time, and nothing is left of it
   assert.deepEqual(fs.readdirSync(root), [])
 })
 
-test('a silent holder loses the lock, and learns that when it goes on', async (context) => {
+test('a silent holder loses the lock, and finds that out when it resumes', async (context) => {
   const { lockOf } = await makeBed(context)
   const [frozen, next] = [lockOf('wéb.1'), lockOf('web2', { times: { ...FROZEN, deadMs: 20 } })]
   assert.deepEqual([await frozen.take(), await next.take(), next.waitedFor], ['taken', 'taken', 'wéb.1'])
@@ -72,7 +72,7 @@ test('an agent takes over its own lock from before a crash at once, and clears o
   for (const life of lives) await life.release()
 })
 
-test('a member that still fetches neither waits for the lock nor keeps it from one that could write', async (context) => {
+test('a member that is still fetching does not wait for the lock, and yields it to a member that is ready to write', async (context) => {
   const { lockOf } = await makeBed(context)
   const [early, ready] = [lockOf('web1', { givesWay: true }), lockOf('web2', { times: { ...FROZEN, graceMs: 20 } })]
   assert.deepEqual([await early.take(), await ready.take(), await lockOf('web3', { givesWay: true }).take()], ['taken', 'taken', 'busy'])
@@ -102,7 +102,7 @@ function makeMembers(context: TestContext) {
 }
 
 for (const placing of [{}, { delete: true }, { replace: true }]) {
-  test(`of members that share a directory, one writes and the others find it done, with ${JSON.stringify(placing)}`, async (context) => {
+  test(`when members share a directory, one writes and the others find it done, with ${JSON.stringify(placing)}`, async (context) => {
     const { site, members, deliver } = makeMembers(context)
     for (const version of [1, 2, 3]) {
       const results = await deliver(() => treeOf(versionFiles(version)), placing)
@@ -116,7 +116,7 @@ for (const placing of [{}, { delete: true }, { replace: true }]) {
   })
 }
 
-test('of members that share a file, one writes it', async (context) => {
+test('when members share a file, only one of them writes it', async (context) => {
   const { deliver } = makeMembers(context)
   for (const text of ['v1', 'v2'])
     assert.deepEqual(
@@ -133,7 +133,7 @@ test('a delivery that changes nothing takes no lock, so the destination is not t
   assert.equal(fs.statSync(site).mtimeMs, 1000)
 })
 
-test('a member that was away while the others went on finds the same version done, and does not overwrite a newer one', async (context) => {
+test('a member that resumes after losing its lock finds the same version done, and does not overwrite a newer one', async (context) => {
   const { site, members, deliver } = makeMembers(context)
   await deliver(() => treeOf({ a: 'v1' }))
   const { writer, host } = members[0]!
@@ -148,7 +148,7 @@ test('a member that was away while the others went on finds the same version don
   assert.equal(fs.readFileSync(join(site, 'a'), 'utf8'), 'v3')
 })
 
-test('a replaced directory goes although a waiting member makes its lock there during the removal', async (context) => {
+test('a replaced directory is removed even if a waiting member creates its lock in it meanwhile', async (context) => {
   const { site, members } = makeMembers(context)
   const { writer, host } = members[0]!
   const replace = (text: string) => writeOutput(treeOf({ a: text }), site, { overwrite: true, placing: { replace: true }, writer }, host)
@@ -167,7 +167,7 @@ test('a replaced directory goes although a waiting member makes its lock there d
   assert.deepEqual([state, files.left, fs.readdirSync(join(site, '..')), [...host.asides]], ['taken', undefined, ['site'], []])
 })
 
-test('a member does not take the last holder of the lock for the writer', async (context) => {
+test('a member does not assume that the last holder of the lock wrote the files', async (context) => {
   const { site, members } = makeMembers(context)
   const [first, holder, last] = [members[0]!, members[1]!, members[2]!]
   await writeOutput(treeOf({ a: 'v1' }), site, { writer: first.writer }, first.host)

@@ -6,8 +6,9 @@
  *   .polycast-lock-HASH/ID.BEAT.NAME/   its holder: the agent's id, a counter, and the member's name in base64url
  *
  * A member has the lock while its entry is the only one. It renames the entry every few seconds. A member that sees the same entry for
- * `deadMs` removes it by that very name. So of a late beat and a removal only one succeeds, and a holder that was frozen learns that it has
- * lost the lock. An agent removes an entry with its own id at once, because an earlier life of it has left that.
+ * `deadMs` removes it by that very name. So when a late heartbeat races with a removal, only one succeeds, and a holder that was frozen
+ * learns that it has lost the lock. An agent removes an entry with its own id at once, because that entry is left over from its previous
+ * run.
  */
 import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
@@ -43,7 +44,7 @@ const MAX_NAME_BYTES = 64
 /** The beats of a holder that gives way begin with `early`. */
 const HOLDER = /^(?<id>[0-9a-f]{16})\.(?<early>early)?\d+\.(?<name>[\w-]*)$/
 
-/** An agent as a writer. Its name alone could also be that of a member of another cluster. */
+/** Identifies an agent as a writer. The name alone is not enough, because a member of another cluster could have the same name. */
 export function lockOwnerOf(name: string, dataDirectory: string): LockOwner {
   return {
     name,
@@ -54,7 +55,7 @@ export function lockOwnerOf(name: string, dataDirectory: string): LockOwner {
   }
 }
 
-/** The name of the lock for an entry of the same directory, or with '' for that directory itself. */
+/** The name of the lock for the entry `name` of the directory that holds the lock. With '', the lock is for that directory itself. */
 export function lockNameOf(name: string): string {
   return `.polycast-lock-${createHash('sha256').update(pathToBytes(name)).digest('hex').slice(0, 8)}`
 }
@@ -64,7 +65,7 @@ export class LockLost extends Error {}
 
 /** The lock of one destination, for one member. */
 export class DestinationLock {
-  /** The last other member that was seen to have it. */
+  /** The last other member that was seen to hold the lock. */
   waitedFor: string | undefined
   /** Whether this process stood still for `deadMs` while it waited. */
   wasFrozen = false
@@ -112,7 +113,7 @@ export class DestinationLock {
     if (!(await this.#beat())) throw new LockLost()
   }
 
-  /** Never rejects. A lock that stays is taken over like that of a dead member. */
+  /** Releases the lock, and never rejects. If the lock cannot be removed, other members take it over as they would from a dead member. */
   async release(): Promise<void> {
     const held = this.#held
     this.#held = undefined
@@ -132,7 +133,7 @@ export class DestinationLock {
         held.entry = next
         return true
       } catch (error) {
-        // Another error says nothing about the lock, and the holder's own writes will report it.
+        // Only a missing or stale entry means that the lock is lost. Any other error will be reported by the holder's own writes.
         return !isGone(error) && errnoName(error) !== 'ESTALE'
       }
     }
@@ -148,7 +149,8 @@ export class DestinationLock {
     try {
       if ((mode & 0o022) !== 0) await fs.promises.chmod(lock.at(''), mode | 0o700).catch(() => undefined) // not every file system has modes
       await fs.promises.mkdir(lock.at(entry), 0o700)
-      // Another member may have taken the empty lock for a dead one, and made it anew.
+      // While the lock was still empty, another member may have removed it as abandoned and created it again. So this member holds it only
+      // if its entry is the only one.
       if ((await namesIn(lock.at('.'))).length === 1) {
         this.#held = { lock, entry, timer: setInterval(() => void this.#beat(), this.#times.beatMs).unref() }
         return 'taken'
@@ -189,7 +191,7 @@ export class DestinationLock {
         return 'freed'
       })
     } catch (error) {
-      // The holder has just renewed or released it, or another member has just taken it.
+      // The holder has just renewed or released the lock, or another member has just taken it.
       if (['ENOENT', 'ESTALE'].includes(errnoName(error) ?? '')) return (await this.#isParentThere()) ? 'held' : 'impossible'
       // Something else has the name, or this user may not remove the entry. That must not block the destination for good.
       return isSeenFor('/', deadMs) ? 'impossible' : 'held'

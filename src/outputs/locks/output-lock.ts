@@ -27,12 +27,13 @@ export class OutputLock {
     this.#isImpossible = options.writer === undefined || place.isRelease
   }
 
-  /** Whether somebody has the lock that this output has not taken. */
+  /** Whether another writer holds the lock. Always false while this output holds it. */
   async isTaken(): Promise<boolean> {
     if (this.#isImpossible || this.#held !== undefined) return false
     const { parent, name } = this.#place
     const places = [lockNameOf(name), `${name}/${lockNameOf('')}`]
-    const looks = await Promise.all(places.map((path) => lookAt(parent.at(path)).catch(() => undefined))) // a file has no entries
+    // The second look fails if the destination is a file.
+    const looks = await Promise.all(places.map((path) => lookAt(parent.at(path)).catch(() => undefined)))
     return looks.some((look) => look !== undefined)
   }
 
@@ -78,7 +79,8 @@ export class OutputLock {
     const { writer, onWait } = this.#options
     if (this.#isImpossible || writer === undefined) return 'as-before'
     this.hasWaited = false
-    // The member that had the lock may have made or replaced the directory, and so have moved the lock's place.
+    // The previous holder may have created or replaced the directory, which changes where the lock belongs. So this repeats until the lock
+    // that it holds is in the right place.
     for (let result: 'taken' | 'as-before' = 'as-before'; ; result = 'taken') {
       const found = await lookAt(parent.at(name))
       const inode = found?.kind === 'directory' ? found.inode : ''

@@ -59,7 +59,7 @@ export class Commit {
     this.#sweep = new Sweep(job, removals)
   }
 
-  /** A failure of the destination after its first change is `dest-unfinished`. */
+  /** Carries out the plan. If the destination fails after it has already been changed, the error is `dest-unfinished`. */
   async run(): Promise<PlacedFiles> {
     try {
       await this.#run()
@@ -89,7 +89,7 @@ export class Commit {
       if (step.entry.kind !== 'directory' && needsChange(this.#job, step))
         await this.#in(step, (directory) => this.#adjust(directory, step))
     }
-    // The lock has moved away with the old directory.
+    // When the directory was replaced whole, the lock inside it has moved away with the old directory.
     if (old !== undefined) await this.#lock.release()
     await source.liesIn?.(await listFiles(this.#job, this.#steps, (step) => this.#placeOf(step), this.#staging.stamps), 0)
     this.#stranded = (await stages.clear()).map((path) => relative(shownPath(this.#job, ''), path))
@@ -108,7 +108,7 @@ export class Commit {
     await this.#sweep.run()
     for (const home of this.#sweep.homes) this.#homes.add(home)
     this.#hasChanged ||= this.#sweep.removed > 0
-    // The lock lies in the destination, so removing it changes that directory's time.
+    // The lock is released before the times are set. It is inside the destination, so removing it changes that directory's mtime.
     await this.#lock.release()
     await this.#job.readOnly.close(this.#job.directories)
     const hasTimes = this.#job.placing.times === true
@@ -224,12 +224,12 @@ export class Commit {
     try {
       if (!(await exchange(directory.at(this.#staging.pathOf(step)), path))) await this.#renameTwice(directory, step, old)
     } catch (error) {
-      if (isReadOnly) await setMode(old.mode).catch(() => undefined) // the first error says more
+      if (isReadOnly) await setMode(old.mode).catch(() => undefined) // the original error is more useful
       throw error
     }
   }
 
-  /** For a file system that cannot exchange. The name is missing for a moment. */
+  /** Replaces an entry by two renames, on a file system that cannot exchange two names atomically. The name is missing for a moment. */
   async #renameTwice(directory: Directory, step: Step, old: Look): Promise<void> {
     const { entry, home, below: name } = step
     const [staged, path] = [directory.at(this.#staging.pathOf(step)), directory.at(name)]
@@ -316,7 +316,7 @@ export class Commit {
     }
   }
 
-  /** The lines of the record. `looked` has the stamps that took a look. */
+  /** Yields the lines of the record. `looked` has the stamps that had to be read from the disk. */
   async *#lines(isBegun: boolean, looked: ReadonlyMap<Step, Stamp | undefined>): AsyncGenerator<Uint8Array, void> {
     const { before, unchanged } = this.#job
     yield* unchanged.lines()
@@ -340,7 +340,10 @@ export class Commit {
     yield take()
   }
 
-  /** The paths that stay in the record for a later removal: those that were left, and the directories above these and excluded ones. */
+  /**
+   * The paths that stay in the record so that a later order can remove them: entries that could not be removed, excluded entries, and the
+   * directories above both.
+   */
   #lingering(): Set<string> {
     const paths = new Set<string>()
     for (const staying of [...this.#sweep.left, ...this.#removals.excluded.keys()])
@@ -359,13 +362,15 @@ export class Commit {
     return { kind, mode, stamp, rangeId, checksum, target, mark, givenMode: rights.mode, ownMode: rights.ownMode }
   }
 
-  /** The stamp to record for a file, if that takes no look. */
+  /** The stamp to record for a file, if it is known without a look at the disk. */
   #knownStamp(step: Step, isBegun: boolean): Stamp | undefined {
     if (step.action === 'keep' && !needsChange(this.#job, step)) return step.found
     return isBegun ? this.#staging.stamps.recordedAt(step.index) : this.#finalStamp(step)
   }
 
-  /** The stamp of a written file in its place, if it is known. Its own rename changes its ctime, but that of its directory does not. */
+  /**
+   * The stamp of a written file at its final path, if it is known. Renaming a file changes its ctime, but renaming its directory does not.
+   */
   #finalStamp(step: Step): Stamp | undefined {
     return step.below.includes('/') ? this.#staging.stamps.recordedAt(step.index) : this.#renamed.get(step)
   }

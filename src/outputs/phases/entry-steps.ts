@@ -49,7 +49,10 @@ export async function planSteps(job: Job): Promise<Step[]> {
   const steps: Step[] = []
   let looks: Looks | undefined
   let verdicts = new Map<number, number>()
-  /** `real` is the directory's path if the way to it has no link, so that its entries' looks can be used. */
+  /**
+   * Plans the entries of one directory. `real` is the directory's path, and is set only if that path has no link in it. Only then can the
+   * batched looks of its entries be used.
+   */
   const visit = async (siblings: readonly number[], home: string, real?: string): Promise<void> => {
     const own: Step[] = []
     const others: [PlannedEntry, Place][] = []
@@ -85,7 +88,10 @@ export async function planSteps(job: Job): Promise<Step[]> {
   return steps
 }
 
-/** Whether the record leaves a file's step open. Mounted files and edits that only a checksum shows are left to `planFile`. */
+/**
+ * Whether a file has to be inspected, because the record alone does not decide its step. Mounted files, and edits that only a checksum
+ * shows, are left to `planFile`.
+ */
 function isToInspect(job: Job, file: PlannedEntry, found: Look): boolean {
   const { path, bytes } = file.entry
   const ours = findDelivered(job.before?.entries.get(path) ?? [], found)
@@ -99,7 +105,7 @@ function isToInspect(job: Job, file: PlannedEntry, found: Look): boolean {
 
 /**
  * The step for an entry that is missing, a directory, or a file that is untouched or has the `verdict` of an inspection. Undefined for any
- * other, which takes a closer look.
+ * other entry, which has to be checked individually.
  */
 function planByLook(job: Job, planned: PlannedEntry, place: Place, found: Look | undefined | false, verdict = IN_DOUBT): Step | undefined {
   if (found === undefined) return makeNew(job, planned, place, undefined)
@@ -118,7 +124,10 @@ function keptWith(step: Step, checksum: number | undefined): Step {
   return { ...step, action: 'keep', record: step.record && { ...step.record, checksum } }
 }
 
-/** Whether a file with the right bytes may stay. One with other hard links is written anew, so that those keep their rights and times. */
+/**
+ * Whether a file with the right bytes may stay. If it needs other rights or times and has other hard links, it is written again, so that
+ * the change does not affect those links.
+ */
 function mayStay(job: Job, step: Step): boolean {
   return step.found?.links === 1 || !needsChange(job, step)
 }
@@ -126,7 +135,7 @@ function mayStay(job: Job, step: Step): boolean {
 /** Refuses two names of the content that the file system treats as one. This check needs an existing file; otherwise staging finds it. */
 async function checkSpellings(job: Job, steps: readonly Step[]): Promise<void> {
   const known = new Map<string, Place>()
-  // Two names that were both delivered before are not taken for one.
+  // Only new names need checking: if two names were both delivered before, the file system tells them apart.
   const newNames = steps.filter(({ found, entry }) => found !== undefined && job.before?.entries.has(entry.path) !== true)
   const directories = new Set(newNames.map(({ entry }) => splitPath(entry.path)[0]))
   const { entries } = job
@@ -197,7 +206,7 @@ export function makeNew(
   rights: Rights = newRights(job, entry, found),
 ): Step {
   const record = { kind: entry.kind, mode: entry.mode, target: entry.target }
-  // Written out, because spreading objects takes most of the time for thousands of steps.
+  // The fields are written out, because spreading objects takes most of the time for thousands of steps.
   return {
     entry,
     index,
@@ -250,7 +259,7 @@ export function rightsOver(
   const known = before?.entries.get(path)?.filter((entry) => entry.kind === kind) ?? []
   // After an interrupted output the record has the old bits and the new ones.
   const delivered = known.find((entry) => hasGivenMode(kind, found.mode, entry)) ?? known[0]
-  // A URL has no bits, so its default must not make a private file readable.
+  // A file from a URL has no mode of its own, and the default mode must not make a private file readable.
   const isDefault = path === '' && attributes === undefined
   const last = delivered && (isDefault ? { mode: delivered.mode } : delivered)
   if (path !== '' || kind === 'file') return rightsFor(rights, kind, mode, found, last)
@@ -323,7 +332,7 @@ async function planFile(
   return isFilled ? { ...step, action: 'fill' } : step
 }
 
-/** Undefined if the file has other bytes than the entry. */
+/** Returns the checksum of an existing file if it has the entry's bytes, and undefined otherwise. */
 async function checksumIfRight(
   directory: Directory,
   name: string,
@@ -370,7 +379,7 @@ async function behindLink(job: Job, planned: PlannedEntry, directory: Directory,
   const path = join(directory.real, name)
   if (entry.path === '' || job.isRelease) return undefined
   const end = await followLinks(directory, name, job.roots, entry.kind === 'directory').catch(async (error: unknown) => {
-    // A loop within the destination leads nowhere else.
+    // A link that loops within the destination cannot lead out of it, so it is simply replaced.
     const isInside = isWithin(shownPath(job, ''), resolve(directory.real, await readLink(directory.at(name))))
     if (errnoName(error) !== 'ELOOP' || !isInside) throw error
   })

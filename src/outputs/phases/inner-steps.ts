@@ -11,7 +11,7 @@ import { stepOverOld } from './whole-directory.ts'
 /** The steps with their inner ones, in the content's order or backwards. With `kind`, only those of that kind. */
 export function* withInner(job: Job, steps: readonly Step[], kind?: TreeEntry['kind'], isBackwards = false): Generator<Step, void> {
   const { entries } = job
-  // Steps that share their rights are sent to another thread much faster.
+  // Steps with the same mode share one `Rights` object, which makes them much faster to send to another thread.
   const rightsByMode = new Map<number, Rights>()
   for (const step of isBackwards ? steps.toReversed() : steps) {
     for (let count = 0; count <= step.inner; count++) {

@@ -58,7 +58,7 @@ export async function inspectStale(job: Job, stale: ReadonlyMap<string, readonly
   if (files.length < MIN_BATCH_ENTRIES) return removable
   const runBatch = batchesOf(job, files.length)
   await inBatches(job, files, async (base, some, homeOf) => {
-    // A program is not opened, and the question is only whether the name may go.
+    // The only question is whether each name may be removed. So every file is passed as a program, which `inspect` does not open.
     const asked = some.map((file) => ({ home: homeOf(file), path: file.path, at: 0, bytes: -1, isProgram: true }))
     const [looks, verdicts] = [new Looks(await runBatch('lookIn', base, asked)), await runBatch('inspect', base, asked, new Uint8Array(0))]
     for (const [row, { inDest, stamp }] of some.entries()) {

@@ -42,7 +42,7 @@ async function checkInodes(job: Job, home: string, count: number): Promise<void>
   throw OutputFailure.refused({ code: 'no-space', params: { path: shownPath(job, ''), shortage } })
 }
 
-/** Zeros become holes, and only reading finds them. */
+/** Whether the files fit once their blocks of zeros become holes. It has to read the files to find those blocks. */
 async function fitWithHoles({ source }: Job, files: Iterable<Step>, freeBytes: number): Promise<boolean> {
   let bytes = 0
   for (const { offset, entry } of files)

@@ -35,7 +35,10 @@ export async function checkPermissions(job: Job, steps: readonly Step[]): Promis
   }
 }
 
-/** A directory is replaced by a rename in its parent. Naming the directory itself would send the operator to the wrong place. */
+/**
+ * Checks that a step's home is writable. With `--replace`, the rename happens in the parent directory, so the error names the parent.
+ * Naming only the destination would send the operator to the wrong place.
+ */
 async function checkHome(job: Job, directory: Directory, { home }: Step): Promise<void> {
   await checkChangeable(directory, job.readOnly.mayOpen(home)).catch((error: unknown) => {
     if (job.old === undefined || errnoName(error) !== 'EACCES') throw error
@@ -52,7 +55,7 @@ async function checkChangeable(directory: Directory, mayOpenUp: boolean): Promis
 async function checkReplaceable(job: Job, directory: Directory, { entry, home, below }: Step, found: Look): Promise<void> {
   const mayUnlink = await unlinkingIn(directory, job.readOnly.mayOpen(home))
   if (!(await mayUnlink(below, found))) throw notWritable(shownPath(job, entry.path), 'the user that runs the agent may not replace it')
-  // Moving a directory rewrites its entry `..`.
+  // A directory must itself be writable to be moved, because the move rewrites its `..` entry.
   if (found.kind === 'directory') await closing(directory.child(below), (old) => checkChangeable(old, true))
 }
 

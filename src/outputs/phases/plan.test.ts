@@ -1,4 +1,4 @@
-/** An output either changes nothing or says what it has left, and its dry run foretells which. */
+/** An output that cannot do all its work either changes nothing or reports what it has left behind. Its dry run predicts which. */
 import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -29,7 +29,7 @@ function makeSite(context: TestContext, first: Files) {
   return { root, site, deliver, foresee, assertRefused }
 }
 
-test('a folder of another user that delete would remove is found before the first change', onlyRoot, (context) => {
+test("when delete would remove another user's folder, the output is refused before the first change", onlyRoot, (context) => {
   const { site, deliver, assertRefused } = makeSite(context, {})
   fs.mkdirSync(join(site, 'cache'))
   fs.writeFileSync(join(site, 'cache', 'page'), '')
@@ -58,7 +58,7 @@ test('a dry run refuses an owner or a group that the user may not give new files
   assert.equal(foresee({ index: 'v2' }, { owner: 'nobody' }).error, undefined)
 })
 
-test('a stale file that cannot be removed is reported as left, and goes once it can', onlyRoot, (context) => {
+test('a stale file that cannot be removed is reported as left, and is removed later when that is possible', onlyRoot, (context) => {
   const { site, deliver, foresee } = makeSite(context, { 'old/page': 'v1' })
   const left = { count: 1, paths: ['old/page'] }
   fs.chownSync(join(site, 'old'), 0, 0)
@@ -100,7 +100,7 @@ test('a read-only folder of the machine is written into only if the source has i
   assert.equal(modeOf(join(site, 'modules')), 0o555)
 })
 
-test('a failure after the first change says so', async (context) => {
+test('a failure after the first change is reported as dest-unfinished', async (context) => {
   const [site, host] = [join(temporaryDirectory(context), 'site'), new SampleHost(temporaryDirectory(context))]
   await writeOutput(treeOf({ a: 'v1', b: 'v1' }), site, {}, host)
   const source = treeOf({ a: 'v2', b: 'v2' })
@@ -127,7 +127,7 @@ test('only the files that are written need room, and their zeros need none', asy
   assert.deepEqual(fs.readdirSync(site), ['image', 'large', 'note'])
 })
 
-test('a lack of inodes is named, also by a dry run', async (context) => {
+test('a shortage of inodes is reported, by a dry run too', async (context) => {
   const [disk, host] = [join(temporaryDirectory(context), 'disk'), new SampleHost(temporaryDirectory(context))]
   fs.mkdirSync(disk)
   if (!mount(context, disk, '-t', 'tmpfs', '-o', 'nr_inodes=20', 'tmpfs')) return
@@ -139,7 +139,7 @@ test('a lack of inodes is named, also by a dry run', async (context) => {
   await writeOutput(sourceOf(5), site, {}, host)
   const { refusal } = await previewOf(sourceOf(40), site, {}, host)
   const failure = await writeOutput(sourceOf(40), site, { overwrite: true }, host).catch((error: unknown) => error)
-  // The output has made its stage by then, and the dry run counts that inode too.
+  // The numbers differ by one: the real output has already created its stage, while the dry run still counts an inode for it.
   assert.match(JSON.stringify(refusal), /no-space.*36 inodes are needed, and 1\d are free/)
   assert.match(JSON.stringify(failure), /no-space.*35 inodes are needed, and 1\d are free/)
   assert.equal(fs.readdirSync(site).length, 5)

@@ -28,7 +28,7 @@ export interface Plan {
   readonly removals: Removals
 }
 
-/** Changes nothing. Rejects if the content cannot take the place of something that is there. */
+/** Makes the plan without changing anything. Rejects if an existing entry cannot be replaced by the content's entry of that name. */
 export async function makePlan(job: Job): Promise<Plan> {
   const steps = await (job.old === undefined ? planSteps(job) : planWhole(job))
   return { steps, removals: await planRemovals(job, steps) }
@@ -55,14 +55,16 @@ export async function isCurrent(job: Job, { steps }: Plan): Promise<boolean> {
     const looks = new Looks(await batchesOf(job, written.length)('lookIn', base, places))
     isSame &&= some.every(({ found }, row) => {
       const now = looks.at(row) || undefined
-      // The lock itself changes the times of a directory.
+      // The mtimes of directories are not compared, because taking the lock changes them.
       return now?.kind === found?.kind && now?.inode === found?.inode && (now?.kind !== 'file' || now.mtimeNs === found?.mtimeNs)
     })
   })
   return isSame
 }
 
-/** Refuses a plan that removes more files and links than the order allows. A share refers to these together with those that stay. */
+/**
+ * Refuses a plan that removes more files and links than the order allows. A percentage is taken of the removed files plus those that stay.
+ */
 export function checkRemovalLimit(job: Job, { steps, removals }: Plan): void {
   const limit = job.placing.maxDelete
   if (limit === undefined) return

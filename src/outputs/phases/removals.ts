@@ -86,7 +86,7 @@ class RemovalSearch {
 
   async findDisplaced(): Promise<void> {
     const { entries, old } = this.#job
-    // The files of a replaced directory that the content has too are not lost.
+    // When a directory is replaced whole, its files that the new content also has do not count as removed.
     const isReturning = (path: string): boolean => old !== undefined && entries.kindAt(entries.find(path) ?? 0) !== 'directory'
     const onStuck = (path: string): void => void this.#found.stranded.push(path)
     for (const { isInTheWay, found, home, below, entry } of this.#steps) {
@@ -157,7 +157,10 @@ class RemovalSearch {
     return 'planned'
   }
 
-  /** Counts the files that would go with a name. Staged ones do not count: a dry run may meet those of a delivery that is arriving. */
+  /**
+   * Counts the files that removing an entry would remove. Staged files are not counted, because a dry run may come across those of a
+   * delivery that is still arriving.
+   */
   #foresee(
     directory: Directory,
     name: string,
@@ -168,7 +171,7 @@ class RemovalSearch {
     const real = join(directory.real, name)
     const meet = (inside: string, look: Look, isStuck: boolean): void => {
       const below = `${path}${inside.slice(real.length)}`.replace(/^\//, '')
-      // The delivered files behind a link are found by way of its entry.
+      // A link that a delivery has followed stays in `#unmet`, because the delivered files behind it are found through its entry.
       if (this.#unmet.get(below)?.some(({ kind }) => kind === 'entered') !== true) this.#unmet.delete(below)
       if (isStuck) how.onStuck(below)
       if (look.kind !== 'directory' && how.isReturning?.(below) !== true && !isInStage(below)) this.#files.add(below || name)

@@ -1,7 +1,8 @@
 /**
  * The stages of one output. Each directory that gets new entries has one: a temporary private subdirectory, `.polycast-XXXXXXXX`. So the
  * staged entries are on the right disk, and inherit the directory's group, default access control list and labels. Directories that
- * get only files, and hand down the same, share one stage. Making and removing a thousand stages would cost more than the files do.
+ * get only files, and pass the same attributes on to them, share one stage. Making and removing a thousand stages would cost more than the
+ * files do.
  *
  * The host knows of a stage from before it is made until its removal is on the disk, so none outlives a crash or a power cut.
  */
@@ -22,7 +23,7 @@ import { remove } from '../removal.ts'
 import { inBatches, inBatchesOr } from './step-batches.ts'
 
 const SYNCS_AT_A_TIME = 16
-/** Fewer directories have a stage each. */
+/** With fewer directories than this, each gets a stage of its own. */
 export const MIN_SHARING_HOMES = 16
 /** How often the removal of a stage begins anew because entries have appeared in it. After that it is left to the host. */
 const MAX_REMOVAL_PASSES = 16
@@ -40,7 +41,7 @@ export class Stages {
   readonly #sharing: Set<string> = new Set()
   /** The stages that may exist, and the directories for old entries. */
   #open: Stage[] = []
-  /** Those that are gone, perhaps not yet durably. */
+  /** The stages that have been removed, although the removal may not be durable yet. */
   #removed: Stage[] = []
   /** The mount point above each home. */
   readonly #points: Map<string, string> = new Map()
@@ -175,7 +176,7 @@ export class Stages {
     return this.#syncs.close()
   }
 
-  /** For each home that may share a stage, a text that is equal among those that may share one. */
+  /** Returns a key for each home that may share a stage. Homes with the same key can use the same stage. */
   async #kindsOf(homes: readonly Step[], steps: readonly Step[]): Promise<Map<string, string>> {
     const job = this.#job
     const unfit = new Set(
@@ -245,8 +246,8 @@ export class Stages {
 }
 
 /**
- * Returns the real paths of the entries that stay. A replaced directory may get new entries during its removal: a member that shares the
- * destination still has it open, and makes its lock there before it sees the new directory.
+ * Removes a stage, and returns the real paths of the entries that could not be removed. A replaced directory may get new entries during its
+ * removal: a member that shares the destination still has it open, and makes its lock there before it sees the new directory.
  */
 async function removeStage(directory: Directory, name: string, mounts: Mounts): Promise<string[]> {
   const stuck: string[] = []

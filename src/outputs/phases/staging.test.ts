@@ -71,7 +71,7 @@ for (const [what, disturb] of Object.entries(DISTURBANCES)) {
   })
 }
 
-test('a file that is removed between the last look and the rename is written again, unlike one that is taken afterwards', async (context) => {
+test('a file removed between the last check and the rename is written again, but one removed after the rename is not', async (context) => {
   const checkPlaced = Reflect.get(Staging.prototype, 'checkPlaced')
   const mocked = context.mock.method(Staging.prototype, 'checkPlaced')
   for (const [offsetMs, expected] of [
@@ -92,14 +92,14 @@ test('a file that is removed between the last look and the rename is written aga
   }
 })
 
-test('a staged file whose time alone has changed is taken', async (context) => {
+test('when only the mtime of a staged file has changed, the file is still used', async (context) => {
   const bed = makeBed(context, ([file]) => fs.utimesSync(file!, 1, 1))
   bed.disturbedTries = 1
   await bed.deliver(filesOf('first', 2))
   assert.equal(bed.tries, 1)
 })
 
-test('no file has its name while files are being written, and a stage that is removed meanwhile is made again', async (context) => {
+test('staged files have temporary names while they are written, and a stage that is removed meanwhile is made again', async (context) => {
   const bed = makeBed(context, () => undefined)
   const source = treeOf({ 'a.csv': Buffer.alloc(5_000_000, 'a'), 'b/c.csv': Buffer.alloc(5_000_000, 'c') })
   let reads = 0
@@ -115,7 +115,7 @@ test('no file has its name while files are being written, and a stage that is re
   )
 })
 
-test('a file is copied if a cleaner removes the empty file from which the moved one was to inherit', async (context) => {
+test('when a cleaner removes the empty file that a moved file should inherit from, the file is copied instead', async (context) => {
   const bed = makeBed(context, () => undefined)
   const source = new SampleSource(Buffer.from('new'))
   const giveTo: OutputSource['giveTo'] = async (_path, _replaces, prepare) => {

@@ -55,7 +55,7 @@ export class Staging {
   /** The steps with the action `make`, and their size with the inner ones. */
   #made: readonly Step[] = []
   #size: ReturnType<typeof sizeOf> = { count: 0, directories: 0, bytes: 0 }
-  /** The paths whose files may lend their blocks. Empty where the file system cannot share any. */
+  /** The paths with files that may be cloned. Empty if the file system cannot share blocks. */
   #similar: readonly string[] = []
   #isTight = false
   #areFilesNamed = false
@@ -77,7 +77,10 @@ export class Staging {
     return { home: this.stages.homeOf(home) }
   }
 
-  /** Where the destination is staged, relative to a home. The steps must have this one home, and make all below the destination. */
+  /**
+   * The path of the staged destination, relative to a home. All steps must have this home, and must create everything below the
+   * destination.
+   */
   prefixIn(home: string): string {
     return `${this.stages.nameIn(home)}/${home === '' ? `${this.#job.name}/` : ''}`
   }
@@ -131,7 +134,7 @@ export class Staging {
       for (const [row, step] of some.entries()) {
         if (looks.isUntouched(row, this.stamps, step.index)) continue
         const [found, path] = [looks.at(row), shownPath(job, step.entry.path)]
-        // A directory that its source has closed to its owner cannot be looked into, by a cleaner either.
+        // If the source's mode closes a directory to its owner, its entries cannot be checked. But a cleaner cannot reach them either.
         if (found === false && (await this.#isClosedOff(step))) continue
         if (!found || found.kind !== step.entry.kind || (found.kind === 'file' && !(await this.#hasBytes(step, found))))
           throw disturbed(path)
@@ -164,7 +167,7 @@ export class Staging {
       const stage = await this.#in(step, this.stages.nameIn(step.home), lookAt)
       hasChanged = stage === undefined || BigInt(found.mtimeNs) <= BigInt(stage.mtimeNs)
     })
-    // On some file systems the rename itself changes a directory's mtime.
+    // A changed mtime proves nothing, because on some file systems the rename itself changes it. So each entry is looked for.
     await lookAtPlaced(hasChanged ? withInner(job, this.#made) : [], (step, found) => {
       if (found === undefined) throw disturbed(shownPath(job, step.entry.path))
     })
@@ -185,7 +188,7 @@ export class Staging {
     })
   }
 
-  /** Has the source make a file by sharing its blocks; false, and no file, where that is not possible. */
+  /** Asks the source to create the file as a reflink of its own copy. Returns false, and leaves no file, if that is not possible. */
   async cloneFile(step: Step): Promise<boolean> {
     const path = this.#firstPathOf(step)
     const isCloned = await this.#job.directories.in(step.home, (directory) => this.#job.source.cloneTo(directory.textAt(path)))
@@ -205,7 +208,7 @@ export class Staging {
     try {
       if (!this.stages.isOpen || (await this.#job.source.mayUnstage?.()) === false) return
       await this.stages.clear()
-      // The output has failed, and its own error says more. The host looks for the stages again later.
+      // An error here is ignored, because the output has already failed with a more useful one. The host looks for the stages again later.
       await this.stages.syncHomes().catch(() => undefined)
     } finally {
       await this.stages.close()
@@ -225,7 +228,10 @@ export class Staging {
     return withInner(this.#job, this.#made, kind)
   }
 
-  /** The name of a file that replaces another needs no trial. Neither does one in a shared stage, whose file system takes every name. */
+  /**
+   * Whether an entry gets its final name inside the stage, which tests that the file system accepts the name. A file that replaces another
+   * needs no such test. Neither does a file in a shared stage, whose file system accepts every name.
+   */
   #isNamedInStage({ entry, home, below, found }: Step): boolean {
     return entry.kind !== 'file' || below.includes('/') || (found === undefined && !this.stages.isShared(home))
   }
@@ -330,7 +336,8 @@ export class Staging {
         }))
         const done = await this.#batches('rename', base, names, true)
         const looks = new Looks(done.rows)
-        // A rename changes the ctime. A file that differs in more keeps its first stamp, so that `check` notices it.
+        // A rename changes the ctime, so the stamps are updated. A file that has changed in any other way keeps its old stamp, so that
+        // `check` notices it.
         for (let row = 0; row < done.count; row++)
           if (looks.isUntouched(row, this.stamps, some[row]!.index)) this.stamps.copy(some[row]!.index, looks, row)
         await this.#checkDone(some, done)
@@ -338,7 +345,10 @@ export class Staging {
     )
   }
 
-  /** Some file systems change a file's inode number or mtime when it is closed or renamed, so only its bytes can tell. */
+  /**
+   * Whether a staged file still has the bytes that were written. Some file systems change a file's inode number or mtime when it is closed
+   * or renamed, so a changed stamp alone proves nothing.
+   */
   async #hasBytes(step: Step, found: Look): Promise<boolean> {
     const checksum = this.checksums[step.index]!
     if (found.bytes !== step.entry.bytes) return false
@@ -382,7 +392,10 @@ export class Staging {
       })
   }
 
-  /** A stage is private and begins empty, so an error in it comes from the file system or from a cleaner. */
+  /**
+   * Turns an error in a stage into a failure with a reason. A stage is private and begins empty, so an error in it comes from the file
+   * system or from a cleaner.
+   */
   async #explained(step: Step, error: unknown): Promise<unknown> {
     const [errno, shown] = [errnoName(error), shownPath(this.#job, step.entry.path)]
     if (errno === undefined || error instanceof OutputFailure) return error
@@ -411,13 +424,13 @@ function isReplacing({ action, found, entry }: Step): boolean {
   return action === 'make' && found?.kind === entry.kind && entry.kind !== 'symlink'
 }
 
-/** Where the entry is that a step replaces, given the step's home. */
+/** The place of the old entry that a step replaces, given the step's home. */
 function oldPlaceOf(home: string, { below }: Step): AtHome {
   const [directory, path] = splitPath(below)
   return { home: directory === '' ? home : join(home, directory), path }
 }
 
-/** A new directory stays writable until it is renamed, because users other than root need that. */
+/** A new directory stays writable until it is renamed, because users other than root cannot move a read-only directory. */
 function stagedRights({ below, rights }: Step): Rights {
   return below.includes('/') ? rights : { ...rights, mode: rights.mode | 0o200 }
 }

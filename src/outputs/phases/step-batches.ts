@@ -40,7 +40,10 @@ export async function inBatches<Item extends AtAHome>(job: Job, items: Iterable<
   if (some.length > 0) await flush()
 }
 
-/** As `inBatches`. `batch` resolves with the number of items that it has done. `one` does the next item, or explains why that fails. */
+/**
+ * Like `inBatches`, but `batch` may stop early, and resolves with the number of items that it has done. The item at which it stopped is
+ * passed to `one`, which either handles it or explains the failure.
+ */
 export function inBatchesOr<Item extends AtAHome>(
   job: Job,
   items: Iterable<Item>,
@@ -49,7 +52,8 @@ export function inBatchesOr<Item extends AtAHome>(
 ): Promise<void> {
   return inBatches(job, items, async (base, some, homeOf) => {
     for (let next = 0, misses = 0; next < some.length;) {
-      // A directory in which every item fails would otherwise cost a batch for each.
+      // After too many failed batches, the rest is done one by one. A directory in which every item fails would otherwise cost a batch for
+      // each.
       if (misses++ < MAX_MISSES) next += await batch(base, some.slice(next), homeOf)
       if (next < some.length) await one(some[next++]!)
     }

@@ -38,7 +38,7 @@ export class Sweep {
     const { stale, others, respellings } = this.#removals
     const removeOne = ({ path, found }: Removals['stale'][number]): Promise<void> =>
       this.#at(path, (parent, name, now) => this.#removeStale(parent, name, path, now, found))
-    // A link on the way may be gone by now, which only the calls for one entry forgive.
+    // Files behind a link are not removed in batches. The link may be gone by now, and only the code for single entries tolerates that.
     const isBatched = ({ path, found }: Removals['stale'][number]): boolean =>
       this.#job.directories.anchorOf(pathIn(this.#job, path))[0] === '' &&
       stale.length >= MIN_BATCH_ENTRIES &&

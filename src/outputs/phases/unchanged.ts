@@ -1,5 +1,5 @@
 /**
- * Finds the entries of a large directory that an output has nothing to do with: the last delivery wrote the same bytes and rights, and
+ * Finds the entries of a large directory that an output can skip: the last delivery wrote the same bytes and rights, and
  * nobody has touched them since. They get no step, and their lines pass from the old record to the new one as they are.
  * So the other phases of an output do work only for the entries that have changed, and for the directories above those.
  */
@@ -77,7 +77,8 @@ async function lookWithSource(job: Place): Promise<Looks> {
   }
   recent?.looks.free()
   await lookAtEntries(job, (index) => !looks.isFile(index) && entries.kindAt(index) !== 'symlink', looks)
-  // A look that the source took may have followed a link, so nothing counts below a name that is no directory here.
+  // The source's looks may have followed a link. So where a directory of the content is not a directory on the disk, all looks below it are
+  // discarded.
   for (let index = 0; index < entries.count; index++) {
     if (entries.kindAt(index) !== 'directory' || looks.isDirectory(index)) continue
     for (const end = entries.endOf(index); index + 1 < end;) looks.set(++index, false)
@@ -98,7 +99,10 @@ function isFileSame(job: Place, index: number, { stamp, rangeId }: RecordLine, a
   return !needsChange(job, { action: 'keep', entry, found, rights: rightsFor(rights, 'file', entry.mode, found, entry) })
 }
 
-/** It says nothing about the entries inside. With `delete` each directory is searched, and so needs its step. */
+/**
+ * Whether a directory itself is unchanged, regardless of the entries inside. With `delete` this is never true, because every directory has
+ * to be searched and so needs a step.
+ */
 function isDirectorySame(job: Place, index: number, line: RecordLine, looks: Looks): boolean {
   if (index === 0 || job.placing.delete === true || !looks.isDirectory(index)) return false
   const [{ entry }, found] = [job.entries.at(index), looks.at(index) as Look]

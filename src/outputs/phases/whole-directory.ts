@@ -20,7 +20,7 @@ type Known = Omit<Job, 'before' | 'unchanged' | 'old' | 'readOnly'>
 export async function readOld(job: Known, record: OpenRecord | undefined): Promise<Pick<Job, 'old' | 'before'>> {
   const { entries } = job
   const looks = await lookAtEntries(job, () => true)
-  // Few entries differ in their rights, so each has only the number of its rights, which count from 1.
+  // Most entries have the same rights, so each distinct value is stored once. An entry holds only that value's number, counted from 1.
   const numbers = new Uint32Array(entries.count)
   const distinct = new Map<string, number>()
   const allRights: Rights[] = []

@@ -18,7 +18,7 @@ import { LightMember, viewOf, wholeMember, type MemberMachine } from './outbound
 import { GossipNode, WHOLE_META } from './whole-node.ts'
 
 export const SEEDS = 3
-/** The nodes that gossip and are no seeds. */
+/** The number of nodes that gossip but are not seeds. */
 const PLAIN_NODES = 2
 
 const SEED_BYTES_PER_MS = 125_000
@@ -49,10 +49,10 @@ export interface Member {
   readonly name: string
   readonly machine: MemberMachine
   readonly site: Site
-  /** The first seed that it tries; undefined for a random one each time. */
+  /** The first seed that the member tries; undefined for a random one each time. */
   readonly firstSeed: number | undefined
   link: Link | undefined
-  /** In both directions. */
+  /** The bytes that the member has sent and received. */
   bytes: number
   wakeAt: number
 }
@@ -67,7 +67,9 @@ interface Link {
   readonly ends: Record<Side, LinkSilence | undefined>
 }
 
-/** The cluster that gossips. Its limit for events under way is made for its own nodes, so those of outbound members are counted apart. */
+/**
+ * The cluster that gossips. Its limit for pending events allows only for its own nodes, so the events of outbound members are not counted.
+ */
 export class SeedWorld extends GossipWorld {
   #outboundEvents = 0
 
@@ -115,7 +117,7 @@ export class OutboundWorld {
     this.#look()
   }
 
-  /** Starts a member. The first `SEEDS` are whole, and prefer one seed each. */
+  /** Starts a member. The first `SEEDS` members are whole machines, and each prefers a different seed. */
   add(): void {
     const [index, { now }] = [this.members.length, this.gossip]
     const shop = index % this.#sites.length
@@ -128,7 +130,10 @@ export class OutboundWorld {
     this.#settle(member)
   }
 
-  /** Ends a seed. Gossip finds it refusing in either case, which starts the grace of its members as early as possible. */
+  /**
+   * Stops a seed. Even if it is silent on its standing links, it refuses gossip, so that the grace period of its members starts as early as
+   * possible.
+   */
   lose(seed: number, isSilent: boolean): void {
     const shared = viewOf(this.members[seed]!.machine)
     this.gossip.kill(seed)
@@ -140,7 +145,7 @@ export class OutboundWorld {
     }
   }
 
-  /** The nodes that gossip and run. */
+  /** The running nodes that gossip. */
   nodes(): GossipNode[] {
     return this.gossip.hosts.flatMap(({ node }) => (node instanceof GossipNode ? [node] : []))
   }
@@ -155,7 +160,7 @@ export class OutboundWorld {
     return true
   }
 
-  /** All outbound members run to the end. */
+  /** No outbound member ever stops in these scenarios, so it is a violation if a node reports one as gone. */
   #check(name: string, output: GossipOutput): void {
     if ((output.type !== 'member' && output.type !== 'recalled') || output.member.outbound === undefined) return
     if (!isUp(output.member) || (output.type === 'member' && output.change === 'reaped'))

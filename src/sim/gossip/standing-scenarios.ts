@@ -10,7 +10,7 @@ interface StandingScenario {
   readonly sites: number
   /** The seed loses its power, so its members have to notice by its silence. */
   readonly isSilent: boolean
-  /** The limit until all nodes that gossip list each member at its new seed. */
+  /** The time within which all nodes that gossip must list each member at its new seed. */
   readonly withinMs: number
   /** The limit for the bytes that a seed sends in any second of the recovery. */
   readonly mostPeakBytes: number

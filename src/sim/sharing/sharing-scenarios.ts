@@ -20,7 +20,7 @@ interface SharingScenario {
   readonly flow?: { readonly from: number; readonly to: number; readonly wants?: number; readonly gets: number }
   /** The peers and the last host are behind one line, and all other links are quicker. */
   readonly hasLine?: boolean
-  /** The time of the last peer, as a multiple of the bound. */
+  /** The time by which the last peer must finish, as a multiple of the bound. */
   readonly within: number
 }
 

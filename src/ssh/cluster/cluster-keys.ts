@@ -3,7 +3,10 @@ import { createPublicKey } from 'node:crypto'
 import { CLOCK_TOLERANCE_MS, issue, makeAuthority, makeKey, type Authority } from '../../agent/base/certificates/certificates.ts'
 import type { TrustMaterial } from '../../agent/base/certificates/material.ts'
 
-/** The certificates are valid from 1970 on, for centuries. A host's clock may be wrong, which does not stop scp either. */
+/**
+ * A host's clock may be wrong, and that must not stop a command, just as it does not stop scp. So the certificates are valid from 1970 on,
+ * for centuries.
+ */
 const VALIDITY = { now: CLOCK_TOLERANCE_MS, lifetimeMs: Date.UTC(2400, 0) }
 
 export class ClusterKeys {

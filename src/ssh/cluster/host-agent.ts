@@ -32,7 +32,7 @@ interface Membership extends SitePlace {
   readonly now: number
 }
 
-/** A process has one agent. Its hooks include those of earlier releases, which an undo runs. */
+/** The settings of this process's only agent. The hooks include those of earlier releases, because an undo runs them. */
 let prepared: AgentWishes & { readonly dataDirectory: string }
 let releases: readonly ArchivedRelease[] = []
 let running: Agent | undefined
@@ -45,12 +45,13 @@ export async function prepareAgent(host: HostContext, wishes: AgentWishes): Prom
   host.atEnd(() => state.release(isUnfinished))
   const log = wishes.releaseDest === undefined ? undefined : await readReleaseLog(wishes.releaseDest)
   prepared = { ...wishes, hooks: { ...log?.hooks, ...wishes.hooks }, dataDirectory: state.dataDirectory }
-  // A first release makes its destination only after its entry has come, and the operator may be gone by then.
+  // On a first release, the log entry arrives before the destination exists, so it cannot be written yet. The operator may be gone by the
+  // time it can, so the host writes the entries again when its process ends.
   host.atEnd(() => keepReleases(host, releases))
   return log?.entries ?? []
 }
 
-/** A host that is alone at its site opens no port to the network. Errors: those of `startAgent`. */
+/** Starts the host's agent. If the host is alone at its site, the agent listens only on loopback. Errors: those of `startAgent`. */
 export async function startHostAgent(host: HostContext, { site, address = LOOPBACK, port, material, now }: Membership): Promise<void> {
   const { name, dataDirectory, hooks, hookTimeoutMs } = prepared
   const clockOffsetMs = now - Date.now()
@@ -78,13 +79,19 @@ export async function startHostAgent(host: HostContext, { site, address = LOOPBA
   host.atEnd(() => settleAgent(host, null), settlingMs())
 }
 
-/** Waits for a switch with a hook to end. Cut off, it would leave an unchecked release in use, or a service half restarted. */
+/**
+ * If the agent is switching to a release that has a hook, waits until it has finished. An interrupted switch would leave an unchecked
+ * release in use, or a service half restarted.
+ */
 export async function settleAgent(_host: HostContext, _params: null): Promise<void> {
   const endsAt = performance.now() + settlingMs()
   while (running?.services.deliveries.inbounds.isPlacing === true && performance.now() < endsAt) await pause(awakeClock, SETTLE_POLL_MS)
 }
 
-/** A hook that fails runs a second time, for the way back. The rest is for the files. */
+/**
+ * The longest wait for a switch is three hook timeouts: one for the hook, one for its second run if it fails and the release is rolled
+ * back, and one for placing the files.
+ */
 function settlingMs(): number {
   return Object.keys(prepared.hooks).length === 0 ? 0 : 3 * prepared.hookTimeoutMs
 }

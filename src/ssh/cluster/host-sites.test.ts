@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findSites } from './host-sites.ts'
 
-/** Hosts are numbers. `reach` gives the index of the address at which one reaches another, or -1. */
+/** Hosts are numbers. `reach` gives the index of the address at which one host reaches another, or -1. */
 async function placesOf(count: number, addressesOf: (host: number) => string[], reach: (from: number, to: number) => number) {
   const hosts = Array.from({ length: count }, (_, port) => ({ addresses: addressesOf(port), port, secret: '' }))
   const sites = await findSites(
@@ -26,7 +26,7 @@ test('a thousand hosts of three networks form three sites, although the list mix
   for (const [host, { site }] of places.entries()) assert.equal(site, `site-${host % 3}`)
 })
 
-test('hosts with closed ports are alone, and the others take the address that works', async () => {
+test('a host with a closed port forms a site of its own, and the other hosts use the address at which they were reached', async () => {
   const isClosed = (host: number): boolean => host % 4 < 2
   const places = await placesOf(
     12,

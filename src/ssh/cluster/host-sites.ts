@@ -2,12 +2,12 @@
  * Finds the hosts that reach each other, and so form a site (docs/specs/23-ssh.md §4).
  *
  * Each host probes a few others: its neighbours in the list, and in the order of addresses. Hosts that reach each other both ways are
- * joined. If two hosts of a site turn out not to reach each other, the swarm's plan parts them later.
+ * joined. If two hosts of a site turn out not to reach each other, the swarm's plan separates them later.
  */
 import { isLoopback } from '../../agent/base/addresses.ts'
 import type { PortPlace } from '../host/peer-port.ts'
 
-/** Distances in both orders. The longer ones pass over hosts with closed ports. */
+/** A host probes its neighbours at these distances, in both orders. The longer distances skip over hosts with closed ports. */
 const STEPS = [1, 2, 5]
 
 export interface ProbedHost {
@@ -19,7 +19,7 @@ export interface ProbedHost {
 
 export interface SitePlace {
   readonly site: string
-  /** The address at which its site reaches it; undefined for a host that is alone. */
+  /** The address at which the other hosts of the site reach this host; undefined if the host is alone at its site. */
   readonly address: string | undefined
 }
 

@@ -11,7 +11,7 @@ export class LostHosts {
   readonly #lost = new Map<string, Member>()
   readonly #losses = new Listeners<Member>()
 
-  /** The first reason counts. */
+  /** Records a host as lost. If it is reported more than once, the first error is kept. */
   add(name: string, error: PolycastError): void {
     if (this.#lost.has(name)) return
     const member: Member = {
@@ -23,7 +23,10 @@ export class LostHosts {
     this.#losses.call(member)
   }
 
-  /** The view for the operator's deliveries. No selector matches the operator's own machine in it. */
+  /**
+   * Returns the members of `gossip` plus the lost hosts, for the operator's deliveries. The operator's own machine is marked as a sender
+   * only, so that no selector matches it.
+   */
   over(gossip: MemberView): MemberView {
     const lost = this.#lost
     return {

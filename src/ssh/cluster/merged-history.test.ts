@@ -19,7 +19,7 @@ function targetOf(logs: Record<string, ArchivedRelease[]>): string | undefined {
   return plan.is === 'planned' ? plan.target?.contentId : plan.is
 }
 
-test('an entry belongs to the hosts that have it, and its latest account counts', () => {
+test('a merged entry selects the hosts whose logs contain it, and takes its most recent state', () => {
   const history = merged({
     a: [release(1), release(2, { verdict: 'running', hasEnded: false })],
     b: [release(1), release(2)],

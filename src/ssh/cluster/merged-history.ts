@@ -28,7 +28,7 @@ export function mergedHistory(dest: string, logs: ReadonlyMap<string, readonly A
   return historyOf(merged)
 }
 
-/** The content, and the rights that its files get. */
+/** A key that is equal for two entries if they deploy the same content with the same permissions. */
 function contentKey({ contentId, settings }: ArchivedRelease): string {
   return JSON.stringify([contentId, settings.placing, settings.attributes?.mode])
 }

@@ -21,7 +21,10 @@ export interface ReleaseLog {
   readonly hooks: Readonly<Record<string, string>>
 }
 
-/** The log is empty if the file is missing or damaged, or if another user could have written it: its commands run as this user. */
+/**
+ * Reads the log of a destination. A missing or damaged file counts as an empty log. So does a file that another user could have written,
+ * because the commands in it would run as this user.
+ */
 export async function readReleaseLog(dest: string): Promise<ReleaseLog> {
   const opening = open(join(dest, LOG_FILE), constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
   const text = await closing(opening, async (file) => {

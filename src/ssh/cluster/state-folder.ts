@@ -20,12 +20,15 @@ const FOLDER = `polycast-state-${process.getuid?.()}`
 const MAX_SLOTS = 64
 /** Room for the agent's own files. */
 const SPARE_BYTES = 1024 * 1024
-/** The orders and members of an earlier command. Its cluster is gone, and its orders must not resume. */
+/**
+ * The entries of the data directory that hold the orders and members of an earlier command. They are removed, because that command's
+ * cluster is gone and its orders must not resume.
+ */
 const OF_ONE_CLUSTER = ['catalog', 'records', 'gossip', 'api-token']
 
 export interface StateWishes {
   readonly name: string
-  /** Takes the place of the usual folders. */
+  /** The folder of `--ssh-cache`. If it is set, the usual folders are not tried. */
   readonly cacheFolder: string | undefined
   readonly isCleaning: boolean
   /** The file that is to be delivered. It passes through the data directory. */
@@ -34,7 +37,7 @@ export interface StateWishes {
 
 export interface StateFolder {
   readonly dataDirectory: string
-  /** To be called once the agent has stopped. `isUnfinished`: it has a part of a content. */
+  /** Call this once the agent has stopped. `isUnfinished` says that the agent has received only part of a content. */
   release(isUnfinished?: boolean): Promise<void>
 }
 
@@ -42,7 +45,8 @@ export interface StateFolder {
 export async function claimState({ name, cacheFolder, isCleaning, file }: StateWishes): Promise<StateFolder> {
   const bases = cacheFolder === undefined ? ['/var/tmp', tmpdir(), userCache(), '/dev/shm'] : [cacheFolder]
   const places = bases.map((base) => resolve(base, FOLDER))
-  // A file that fits nowhere else may fit on the disk of its destination. That folder stays only for a delivery that is to resume.
+  // A file that is too large for all the usual places may still fit on the disk of its destination, so a folder beside the destination is
+  // tried too. That folder is kept only if the delivery has to be resumed.
   const beside = file && resolve(dirname(file.dest), `.${FOLDER}`)
   const tries = [
     ...(beside !== undefined && existsSync(beside) ? [{ place: beside, bytes: 0 }] : []),
@@ -75,7 +79,7 @@ export async function claimState({ name, cacheFolder, isCleaning, file }: StateW
   })
 }
 
-/** Removes the state below a folder, as far as no command uses it. */
+/** Removes this machine's state below `base`, except for the slots that a running command uses. */
 export function removeState(base: string): Promise<void> {
   return removeIdleSlots(join(base, FOLDER))
 }
@@ -91,7 +95,7 @@ async function lockSlot(place: string): Promise<{ slot: string; lock: DirectoryL
 }
 
 function tryLock(slot: string): Promise<DirectoryLock | undefined> {
-  // The agent has a lock of its own in the data directory, and stops if it loses that.
+  // Losing this lock needs no handler: the agent holds its own lock in the data directory, and stops if it loses that one.
   return lockDirectory(slot, () => undefined).catch((error: unknown) =>
     isPolycastError(error, 'data-dir-locked') ? undefined : Promise.reject(error),
   )
@@ -107,6 +111,6 @@ async function removeIdleSlots(place: string): Promise<void> {
     const lock = name.replace(/\.\d+$/, '') === machineName() ? await tryLock(join(place, name)) : undefined
     if (lock !== undefined) await rm(join(place, name), { recursive: true, force: true }).finally(() => lock.release())
   }
-  // It stays while another command or machine has a folder in it.
+  // This fails, as it should, while another command or machine still has a slot in the folder.
   await rmdir(place).catch(() => undefined)
 }

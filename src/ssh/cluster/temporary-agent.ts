@@ -14,7 +14,10 @@ import { LogRing } from '../../agent/cluster/serf-rpc/log-tap.ts'
 import { loadConfig } from '../../agent/operations/config/load.ts'
 import type { RawValue } from '../../agent/operations/config/option-kinds.ts'
 
-/** Nothing but deliveries runs. The quota is a share, which limits what is kept and refuses no transfer. */
+/**
+ * These flags turn off everything except deliveries. The quota is a percentage, because that form limits the data that is kept without
+ * refusing any transfer.
+ */
 const FLAGS = {
   ...{ 'gossip-port': '0', 'http-port': '0', 'gossip-key-file': '', mirror: '' },
   ...{ discovery: 'false', multicast: 'false', snapshot: 'false', 'rest-after': '0', quota: '2%' },
@@ -28,10 +31,13 @@ export interface TemporaryOptions {
   readonly onFatal: (error: PolycastError) => void
 }
 
-/** The log of its last run is `agent.log` in the data directory. Errors: those of the configuration and of `startAgent`. */
+/**
+ * Starts the agent. It logs to `agent.log` in the data directory, replacing the log of the previous run.
+ * Errors: those of the configuration and of `startAgent`.
+ */
 export async function startTemporaryAgent({ flags, ...options }: TemporaryOptions): Promise<Agent> {
   const { config } = await loadConfig({ file: '', flags: { ...FLAGS, ...flags }, environment: {}, isSecuring: true })
-  // A full disk must not fail the delivery for the sake of its log.
+  // Errors in writing the log, such as a full disk, are ignored so that they do not fail the delivery.
   const destination = createWriteStream(join(config.dataDirectory, 'agent.log')).on('error', () => undefined)
   const agent = await startAgent({
     ...{ ...options, config, isAddressGiven: true, logRing: new LogRing(), logTally: new LogTally() },

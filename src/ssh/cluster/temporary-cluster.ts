@@ -21,9 +21,9 @@ import { mergedHistory } from './merged-history.ts'
 import { validEntries } from './release-log.ts'
 import { claimState, type StateFolder } from './state-folder.ts'
 
-/** The time for each step on a host. Its process may answer pings while its disk hangs. */
+/** The time limit for each step on a host. Pings are not enough, because a process may still answer them while its disk hangs. */
 const STEP_MS = 60_000
-/** A host that takes longer than this to settle is named. */
+/** If a host takes longer than this to settle, the operator is told which host the command is waiting for. */
 const NOTE_AFTER_MS = 2000
 
 export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' | 'releaseDest' | 'hooks' | 'hookTimeoutMs'> {
@@ -38,7 +38,7 @@ interface ReadyHost {
 }
 
 export class TemporaryCluster {
-  /** The place of each host that has come so far. */
+  /** The site and address of each host that was prepared successfully. */
   sites: ReadonlyMap<string, SitePlace> = new Map()
   /** The releases that the hosts knew at the start. */
   history: readonly ArchivedRelease[] = []
@@ -71,7 +71,7 @@ export class TemporaryCluster {
     this.sites = await findSites(
       this.#hosts.map(({ session, place }) => ({
         ...{ name: session.name, place },
-        // The host's receipt has the error.
+        // If the call fails, the error is reported in the host's receipt, so it can be ignored here.
         probe: (places) => step(session, session.call('port.probe', places), signal).catch(() => []),
       })),
     )
@@ -114,7 +114,8 @@ export class TemporaryCluster {
     })
     const { calls, records } = this.#seed.services.node
     calls.onChange((member) => this.#joins.get(member.name)?.())
-    // The hosts learn of a release as it begins, so that it can be undone even if this command is killed. The end reports failures.
+    // The hosts learn of a release as it begins, so that it can be undone even if this command is killed. Failures are ignored here,
+    // because `close` tries again and reports them.
     records.onChange((subject) => subject.startsWith('destination/') && void this.#shareReleases(() => undefined))
   }
 

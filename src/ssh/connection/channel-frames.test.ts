@@ -18,7 +18,7 @@ function decode(stream: Buffer, pieceBytes: number) {
   return { frames: all, rest: '' }
 }
 
-test('frames come out as they went in however the stream is cut, and text after them is no frame', () => {
+test('frames are decoded unchanged however the stream is split, and trailing text is not taken for a frame', () => {
   fc.assert(
     fc.property(fc.array(frame), fc.string({ unit: 'grapheme' }), fc.integer({ min: 1, max: 99 }), (frames, rest, pieceBytes) => {
       assert.deepEqual(decode(Buffer.concat([encode(frames), Buffer.from(rest)]), pieceBytes), { frames, rest })
@@ -26,7 +26,7 @@ test('frames come out as they went in however the stream is cut, and text after 
   )
 })
 
-test('a damaged stream gives only frames that it contains', () => {
+test('when a byte of the stream is damaged, the decoder returns only frames that the stream contains', () => {
   fc.assert(
     fc.property(
       fc.array(frame, { minLength: 1 }),
@@ -44,7 +44,7 @@ test('a damaged stream gives only frames that it contains', () => {
   )
 })
 
-test('a frame above the limit is refused by its head', () => {
+test('a frame above the size limit is refused as soon as its header arrives', () => {
   const head = frameHead({ type: FRAME.data, channel: 1, payload: Buffer.alloc(MAX_PAYLOAD_BYTES + 1) })
   assert.deepEqual(new FrameDecoder().take(head), { frames: [], rest: head })
 })

@@ -3,7 +3,7 @@
  *
  *     frame = type:u8 channel:u32 length:u32 payload
  *
- * No type is a byte of UTF-8. So the text that the host's shell prints after a crash is never taken for a frame.
+ * The type bytes never occur in UTF-8. So the text that the host's shell prints after a crash is never taken for a frame.
  */
 
 export const FRAME = { message: 0xf8, ping: 0xf9, open: 0xfa, data: 0xfb, credit: 0xfc, close: 0xfd } as const
@@ -27,7 +27,10 @@ export class FrameDecoder {
   #pieces: Buffer[] = []
   #missingBytes = 1
 
-  /** The frames that these bytes complete. `rest` is set if something else follows them, and the decoder is of no use afterwards. */
+  /**
+   * Returns the frames that `piece` completes. If they are followed by bytes that are not a frame, those are returned as `rest`, and the
+   * decoder must not be used again.
+   */
   take(piece: Buffer): { frames: Frame[]; rest?: Buffer } {
     const frames: Frame[] = []
     this.#pieces.push(piece)

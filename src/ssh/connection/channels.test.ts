@@ -55,7 +55,7 @@ test('a refused connection is closed', async (t) => {
   assert.equal(refused.destroyed, true)
 })
 
-test('an end that ignores its window is cut off', async (t) => {
+test('when the other end sends more than its window allows, the session is ended', async (t) => {
   const stalled = socket()
   const { host, up, heard } = pair(t, stalled)
   stalled.cork()

@@ -12,10 +12,13 @@ import type { Pipes } from './remote-shell.ts'
 const CREDIT_BYTES = 128 * 1024
 /** The window of OpenSSH's own channel. A larger one would only add to the queue. */
 export const WINDOW_BYTES: number = 2 * 1024 * 1024
-/** Further connections are closed. A host needs two, and one for each splice. */
+/** Connections beyond this limit are closed. A host needs two channels, plus one for each splice. */
 const MAX_CHANNELS = 2048
 const PING_MS = 5000
-/** The other end counts as lost after this many pings without a byte from it. Counting leaves out the time in which this end was frozen. */
+/**
+ * The other end counts as lost after this many pings without a byte from it. Pings are counted instead of seconds, so that time in which
+ * this end was frozen does not count.
+ */
 const MAX_SILENT_PINGS = 8
 const NOTHING = Buffer.alloc(0)
 
@@ -23,7 +26,10 @@ export interface ChannelsOwner {
   onMessage(message: unknown): void
   /** Makes the connection for a channel that the other end has opened, or refuses it. */
   connect(): Duplex | undefined
-  /** The other end is silent or breaks the rules. `rest` has the bytes that are no frame. The channels are closed by then. */
+  /**
+   * Called when the other end has gone silent or violated the protocol, after the channels have been closed. `rest` holds any bytes that
+   * were not a frame.
+   */
   onBroken(reason: string, rest?: Buffer): void
 }
 

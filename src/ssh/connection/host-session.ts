@@ -10,7 +10,7 @@ import { Channels } from './channels.ts'
 import { lastWords } from './login-failure.ts'
 import type { Pipes, RemoteShell, ScriptResult } from './remote-shell.ts'
 
-/** The shell reports the end of the process at once. */
+/** How long to wait for the shell's report after the process has ended. The shell normally prints it at once. */
 const REPORT_MS = 2000
 /** A shell adds this to the number of the signal that has ended a program. */
 const SIGNALLED = 128
@@ -18,7 +18,7 @@ const SIGNALLED = 128
 export class HostSession {
   readonly name: string
   readonly shell: RemoteShell
-  /** Makes the connection for each one that the host's agent opens. */
+  /** Called for each connection that the host's agent opens, to make the matching connection on this machine. */
   connect: () => Duplex | undefined = () => undefined
   readonly #channels: Channels
   readonly #answers = new Map<unknown, (answer: Record<string, unknown>) => void>()
@@ -64,13 +64,13 @@ export class HostSession {
   }
 
   async #broken(reason: string, rest: Buffer | undefined): Promise<void> {
-    // If ssh ends meanwhile, its own reason counts.
+    // If ssh exits during this wait, the shell is aborted with ssh's reason, which takes precedence over the one below.
     const ended = rest && (await within(awakeClock, REPORT_MS, this.shell.resultAfter(rest)).catch(() => undefined))
     this.shell.abort(fail('ssh-lost', { host: this.name, reason: ended === undefined ? reason : `its process ${endText(ended)}` }))
   }
 }
 
-/** How a program has ended, as the end of a sentence. */
+/** Describes how a program ended, in words that complete a sentence such as "its process …". */
 export function endText({ code, output }: ScriptResult): string {
   const how = code > SIGNALLED ? `was ended by signal ${code - SIGNALLED}` : `exited with ${code}`
   return lastWords(output) === '' ? how : `${how} (${lastWords(output)})`

@@ -1,4 +1,4 @@
-/** Turns the words of an ssh that could not log in into an error with fitting advice. The patterns are those of OpenSSH. */
+/** Turns the output of a failed ssh login into an error with suitable advice. The patterns match the messages of OpenSSH. */
 import { fail, type PolycastError } from '../../agent/base/errors.ts'
 
 /** ssh ends with this code for its own failures, and otherwise with that of the remote command. */

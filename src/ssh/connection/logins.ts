@@ -1,6 +1,6 @@
 /**
- * Logs in to many hosts, at a pace that a jump host bears. sshd drops connections at random once ten wait for their login (`MaxStartups`).
- * So fewer begin at a time, and a dropped one is tried again.
+ * Logs in to many hosts, at a pace that a jump host can handle. sshd drops connections at random once ten wait for their login
+ * (`MaxStartups`). So fewer begin at a time, and a dropped one is tried again.
  */
 import { fail, isPolycastError } from '../../agent/base/errors.ts'
 import { awakeClock } from '../../agent/base/time/clock.ts'
@@ -11,9 +11,15 @@ import type { SshTarget } from '../host-list.ts'
 import { RemoteShell } from './remote-shell.ts'
 
 const MAX_AT_ONCE = 8
-/** A login that takes longer gives its turn to the next one. It most likely waits for a dead host, and has passed the jump host. */
+/**
+ * When a login takes longer than this, the next one may start. The slow login has most likely passed the jump host already, and is waiting
+ * for a dead host.
+ */
 const TURN_MS = 3000
-/** A host gets this many tries while no other login is under way. Drops beside other logins do not count, up to `MAX_TRIES`. */
+/**
+ * A host whose login keeps being dropped is given up after this many tries with no other login under way. Tries that overlap with other
+ * logins count only towards `MAX_TRIES`.
+ */
 const MAX_LONE_TRIES = 3
 const MAX_TRIES = 8
 const RETRY = { firstMs: 250, maxMs: 4000 }
@@ -27,7 +33,9 @@ export class Logins {
   readonly #settings: LoginSettings
   readonly #waiting: (() => void)[] = []
   #running = 0
-  /** Halves with each drop, and grows by one after as many logins as it allows at once. */
+  /**
+   * How many logins may run at once. The limit halves when a login is dropped, and grows by one after a full round of successful logins.
+   */
   #atOnce = MAX_AT_ONCE
 
   constructor(settings: LoginSettings) {

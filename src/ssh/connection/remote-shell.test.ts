@@ -10,7 +10,7 @@ import { Logins } from './logins.ts'
 
 const TARGET = { name: 'web1', host: 'web1', user: 'deploy', port: 2222 }
 
-/** Logs in by an ssh that is this script, in a folder of its own. */
+/** Logs in with `script` standing in for ssh. The script runs in a temporary home directory. */
 function logIn(t: TestContext, script: string, connectTimeoutMs = 120_000) {
   const folder = mkdtempSync(join(tmpdir(), 'polycast-shell-'))
   const sshCommand = `sh -c ${shellWord(`export HOME=${shellWord(folder)}; cd; ${script}`)} ssh`
@@ -22,7 +22,7 @@ function logIn(t: TestContext, script: string, connectTimeoutMs = 120_000) {
   return { folder, opening }
 }
 
-test('scripts get their input and give their output, in the home, whatever the login script has done', async (t) => {
+test('whatever the login script has done, scripts run in the home directory with their input and output intact', async (t) => {
   const { folder, opening } = logIn(t, String.raw`echo "$@" >args; printf 'Welcome\n\377no line end'; echo warning >&2; cd /; exec sh`)
   const shell = await opening
   assert.match(readFileSync(join(folder, 'args'), 'utf8'), /BatchMode=yes .* -l deploy -p 2222 web1 exec sh\n$/)
@@ -32,7 +32,7 @@ test('scripts get their input and give their output, in the home, whatever the l
   assert.deepEqual(await shell.run('ls'), { code: 0, output: 'args\n' })
 })
 
-test('input that a script leaves unread ends the shell, and does not run', async (t) => {
+test('when a script leaves input unread, the shell exits instead of running that input as commands', async (t) => {
   const { folder, opening } = logIn(t, 'exec sh')
   const shell = await opening
   await Promise.allSettled([shell.run('true', [Buffer.from('touch ran\ntouch ran\n')])])

@@ -18,7 +18,7 @@ import { shellWord } from '../../core/lib/escaped-text.ts'
 import type { SshTarget } from '../host-list.ts'
 import { lastWords, loginFailure } from './login-failure.ts'
 
-/** The first three are those of scp. ssh takes the first value of an option, so those in `--ssh-command` win. */
+/** scp passes the first three options too. ssh takes the first value of an option, so those in `--ssh-command` win. */
 const SSH_OPTIONS = [
   'ClearAllForwardings=yes',
   'PermitLocalCommand=no',
@@ -28,14 +28,17 @@ const SSH_OPTIONS = [
   'ServerAliveCountMax=4',
 ].flatMap((option) => ['-o', option])
 
-/** Writes a byte now and then. Only then does the host's TCP notice a lost connection, and end a shell that waits for input. */
+/**
+ * A background loop that writes a byte every second. Without traffic, the host's TCP would not notice a lost connection, and the shell
+ * would keep waiting for input.
+ */
 const KEEP_WRITING = String.raw`(while sleep 1 2>/dev/null && kill -0 $$ 2>/dev/null && printf '\000' >&2; do :; done) </dev/null >/dev/null & writer=$!`
 const STOP_WRITING = '[ -z "$writer" ] || kill "$writer" 2>/dev/null; writer='
-/** Older output is dropped. */
+/** Only this much of the most recent output is kept. */
 const MAX_OUTPUT_CHARACTERS = 64 * 1024
-/** A master connection of ssh may keep the pipes open, so their last bytes are awaited only this long. */
+/** After ssh has exited, its master connection may keep the pipes open. So the wait for their last bytes is limited to this time. */
 const LAST_WORDS_MS = 200
-/** The time that a host has to end its work in order. */
+/** The time that a host gets to shut down cleanly. */
 const CLOSE_MS = 15_000
 
 export interface ScriptResult {
@@ -68,8 +71,8 @@ export class RemoteShell {
     this.target = target
     this.ended = this.#end.signal
     const login = [...(user === undefined ? [] : ['-l', user]), ...(port === undefined ? [] : ['-p', String(port)]), host]
-    // In a session of its own, ssh has no terminal to ask at, not even for a jump host, which BatchMode does not cover.
-    // Ctrl-C does not reach it either, so the command can still cancel its delivery.
+    // ssh runs detached, in a session of its own, so it has no terminal to prompt on. BatchMode alone would not stop the prompts for a jump
+    // host. Ctrl-C does not reach ssh either, so the command can still cancel its delivery.
     this.#ssh = spawn('/bin/sh', ['-c', `exec env ${sshCommand} "$@"`, 'ssh', '-T', '-x', ...SSH_OPTIONS, ...login, 'exec sh'], {
       detached: true,
       env: { SSH_ASKPASS_REQUIRE: 'never', ...process.env },
@@ -82,7 +85,7 @@ export class RemoteShell {
       this.#ssh.once('exit', (code) => void within(awakeClock, LAST_WORDS_MS, closed).then(() => resolve(this.#exited(code))))
     })
     if (this.#ssh.pid === undefined) return
-    // A broken pipe is followed by the exit of ssh, which has the reason.
+    // Errors of the pipes are ignored: when one breaks, ssh exits next, and its exit gives the reason.
     for (const pipe of this.#ssh.stdio) pipe!.on('error', () => undefined)
     this.#ssh.stdout.on('data', this.#hear)
     this.#ssh.stderr.on('data', (bytes: Buffer) => {
@@ -103,7 +106,10 @@ export class RemoteShell {
     this.#errors = ''
   }
 
-  /** Runs a script in a subshell, one at a time. The script must read exactly the bytes of `input`, which has no end. Errors: ssh-lost. */
+  /**
+   * Runs a script in a subshell, one at a time. The script must read exactly the bytes of `input`, because no end-of-file follows them.
+   * Errors: ssh-lost.
+   */
   async run(script: string, input?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<ScriptResult> {
     this.#send(`echo ${this.#mark}:begun; (${script}\n) 2>&1${input === undefined ? ' </dev/null' : ''}`)
     await this.#until('begun')
@@ -147,10 +153,10 @@ export class RemoteShell {
     for (const pipe of this.#ssh.stdio) pipe!.destroy()
     this.#ssh.unref()
     try {
-      // The group includes the ssh to a jump host.
+      // The signal goes to the whole process group, which includes the ssh to a jump host.
       if (exitCode === null && signalCode === null) process.kill(-pid)
     } catch {
-      // It has just ended by itself.
+      // ssh has just exited by itself.
     }
   }
 

@@ -6,7 +6,10 @@ import { Channels } from '../connection/channels.ts'
 import { HOST_CALLS, type HostCalls } from './host-calls.ts'
 import type { HostContext } from './host-context.ts'
 
-/** The time for each step of the end. The process then kills itself, since even an exit waits for a thread that hangs. */
+/**
+ * The time limit for each shutdown step. When a step exceeds it, the process kills itself, because even `process.exit` would wait for a
+ * thread that hangs.
+ */
 const END_MS = 10_000
 
 interface Call {
@@ -15,7 +18,7 @@ interface Call {
   readonly params: never
 }
 
-/** `args` are the operator's version, and the line that tells the operator of the start. */
+/** The arguments are the operator's version, and the line to print to tell the operator that this process has started. */
 export function serveOperator(version: string, [wanted, readyLine]: readonly string[]): void {
   const steps: { run: () => unknown; limitMs: number }[] = []
   let isEnding = false
@@ -47,7 +50,7 @@ export function serveOperator(version: string, [wanted, readyLine]: readonly str
     { input: process.stdin, output: process.stdout },
     { onMessage: (call) => void answer(call as Call), connect: () => undefined, onBroken: leaveSession },
   )
-  /** The shell would wait for a line from a lost operator, so it is ended too. */
+  /** When the operator is lost, the parent shell would keep waiting for its next line. So this ends the shell as well as the process. */
   function leaveSession(): void {
     if (process.ppid === shell) process.kill(shell, 'SIGHUP')
     void end()

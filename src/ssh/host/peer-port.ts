@@ -22,18 +22,20 @@ export interface PortPlace {
 
 const MAX_ADDRESSES = 4
 const HEAD_START_MS = 200
-/** A firewall's silence is awaited this long. It allows for one lost SYN. */
+/** How long a probe waits for a connection, since a firewall may drop it silently. The time allows for one lost SYN. */
 const CONNECT_MS = 1200
-/** A host that has accepted the connection may be busy with its start. */
+/** How long a probe waits for the answer. A host that has accepted the connection may still be busy starting up. */
 const ANSWER_MS = 10_000
 const MAX_CONNECTIONS = 256
 
-/** The answers by the rest of their path. The empty path is that of a probe. */
+/** The request handlers, keyed by the part of the path after the secret. A probe requests the empty path. */
 export const PORT_ROUTES: Map<string, (response: ServerResponse) => void> = new Map()
 
 let opened: Promise<{ server: Server; place: PortPlace }> | undefined
 
-/** Opens the port once. It takes a free one if `port` is 0 or taken, as by another operator's command. */
+/**
+ * Opens the port, unless it is already open. If `port` is 0 or in use, for example by another operator's command, any free port is used.
+ */
 export async function openPort(_host: HostContext, { port }: { readonly port: number }): Promise<PortPlace> {
   return (await (opened ??= listen(port).catch(() => listen(0)))).place
 }
@@ -47,7 +49,7 @@ export async function closePort(): Promise<void> {
 export function probePorts(_host: HostContext, places: readonly PortPlace[]): Promise<(string | null)[]> {
   const options = { headStartMs: HEAD_START_MS, signal: AbortSignal.timeout(ANSWER_MS), discard: () => undefined }
   const waysTo = (place: PortPlace) => place.addresses.slice(0, MAX_ADDRESSES).map((address) => probe.bind(undefined, place, address))
-  // The operator needs no reason: such a host gets its bytes through ssh.
+  // The operator does not need to know why a probe failed: a host that cannot be reached gets its data through ssh.
   return Promise.all(places.map((place) => firstWay(waysTo(place), options).catch(() => null)))
 }
 
@@ -74,7 +76,8 @@ function ownAddresses(): string[] {
 
 async function probe({ port, secret }: PortPlace, address: string, signal: AbortSignal): Promise<string> {
   const request = get({ host: address, port, path: `/${secret}/`, agent: false, signal })
-  // A busy process runs its timers before it learns of a connection, so the look waits for one turn.
+  // In a busy process, the timer can fire before the event for a successful connection is handled. So the check waits for one turn of the
+  // event loop.
   const timer = setTimeout(() => setImmediate(() => request.socket?.connecting === true && request.destroy()), CONNECT_MS)
   const [response] = (await once(request, 'response').finally(() => clearTimeout(timer))) as [IncomingMessage]
   response.destroy()

@@ -25,7 +25,7 @@ async function setUp(list: string, wish: Partial<FleetWish> = {}): Promise<strin
   return [...steps, ...hosts.flatMap(({ listedAs, error }) => (error ? `${listedAs} ${error.code}` : []))]
 }
 
-test('the first host founds a cluster only if no other is meant', async () => {
+test('the first host creates a cluster only if the flags, the other hosts and the local agent point to no other', async () => {
   assert.deepEqual(await setUp('a b'), ['a founds', 'b joins a'])
   assert.deepEqual(await setUp('a seed:x', { flags: { new: true } }), ['a founds', 'seed other-cluster'])
   assert.deepEqual(await setUp('seed:x a', { flags: { new: true } }), ['a joins seed', 'seed upgrades'])
@@ -34,7 +34,7 @@ test('the first host founds a cluster only if no other is meant', async () => {
   await assert.rejects(setUp('a', { flags: { join: 's1' } }), /needs --token/)
 })
 
-test('the cluster of most hosts counts, and its receivers are upgraded first', async () => {
+test('when hosts are in different clusters, the one with most hosts is chosen, and its receivers are upgraded first', async () => {
   assert.deepEqual(await setUp('seed0:y a seed1:x b:x'), ['a joins seed1', 'b upgrades', 'seed1 upgrades', 'seed0 other-cluster'])
 })
 

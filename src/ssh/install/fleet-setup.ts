@@ -13,7 +13,7 @@ import { notSetUp } from './run-on-host.ts'
 
 /** Each host gets a token for one use, just before it is installed. */
 const TOKEN_LIFETIME_MS = 600_000
-/** More hosts would overload the seed that admits them and tries their ports. */
+/** How many hosts are set up at once. More would overload the seed that admits them and checks their ports. */
 const MAX_AT_ONCE = 8
 
 /** A running seed. */
@@ -67,7 +67,8 @@ export class FleetSetup {
       const seeds = members.filter(({ facts }) => facts.isSeed)
       const receivers = members.filter(({ facts }) => !facts.isSeed)
       for (const some of [seeds, receivers]) await this.#each('checking', some, (host) => this.#repair(host))
-      // A seed may have found no member to try its ports.
+      // The seeds were repaired first, when there may have been no running member to test their ports. So seeds that reported a problem are
+      // checked again.
       await this.#each(
         'checking',
         seeds.filter(({ state }) => state?.problem !== undefined),
@@ -101,7 +102,8 @@ export class FleetSetup {
   async #join(newcomers: readonly FleetHost[], members: readonly FleetHost[]): Promise<void> {
     if (newcomers.length === 0) return
     const known = await this.#members()
-    // The founder counts among the newcomers, so that clones are named alike.
+    // The host that created the cluster is passed along with the newcomers, so that clones with the same host name are all named the same
+    // way.
     const founder = members.filter(({ facts }) => facts.authorities.length === 0)
     const namings = nameNewcomers([...newcomers, ...founder], known, members.map(nameOf))
     await this.#each('joining', newcomers, async (host) => {
@@ -124,7 +126,7 @@ export class FleetSetup {
   async #upgrade(members: readonly FleetHost[]): Promise<void> {
     const upgrade = (hosts: FleetHost[]) => this.#each('upgrading', hosts, (host) => this.#up(host, { isUpgrading: true }))
     const isWell = ({ error }: FleetHost): boolean => error === undefined
-    // The new version may be the cure for an agent that does not start.
+    // Hosts whose agent does not start are upgraded too, because the new version may fix that.
     const due = members.filter(({ state, error }) => state?.isOutdated ?? ['agent-not-started', 'service-failed'].includes(error!.code))
     const receivers = due.filter(({ facts }) => !facts.isSeed)
     const seeds = due.filter(({ facts }) => facts.isSeed).toSorted((a, b) => Number(isWell(a)) - Number(isWell(b)))
@@ -157,7 +159,7 @@ export class FleetSetup {
 
   async #members(): Promise<readonly Member[]> {
     const member = this.#hosts.find(({ state, error }) => state !== undefined && error === undefined)
-    // Without the list, the seed still refuses a name that is taken.
+    // It is safe to go on if the members cannot be listed, because the seed still refuses a name that is taken.
     return (await (this.#admitter()?.members() ?? member?.call('install.members', null))?.catch(() => [])) ?? []
   }
 

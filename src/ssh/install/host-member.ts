@@ -1,4 +1,4 @@
-/** The lasting agent of a host, as one user sees it. The installed program's own `up`, `down` and `restart` do the work. */
+/** The permanent agent of a host, as one user sees it. The installed program's own `up`, `down` and `restart` do the work. */
 import { randomUUID } from 'node:crypto'
 import { existsSync, readdirSync } from 'node:fs'
 import { mkdir, readFile, readlink, symlink, writeFile } from 'node:fs/promises'
@@ -41,10 +41,10 @@ export type Change = 'installed' | 'upgraded' | 'service-installed' | 'tagged' |
 
 export interface MemberState extends Pick<UpResult, 'agent' | 'problem'> {
   readonly changes: readonly Change[]
-  /** That of the running agent. */
+  /** The version of the running agent. */
   readonly version: string | undefined
   readonly isOutdated: boolean
-  /** The words with which the login user runs Polycast there. */
+  /** The command by which the login user runs Polycast on the host. */
   readonly command: string
   readonly notes: readonly string[]
 }
@@ -59,7 +59,7 @@ export async function inspectMember({ listedAs }: Login): Promise<HostFacts> {
     machine: `${readSystemFile('/proc/sys/kernel/random/boot_id') || randomUUID()} ${await linkOf('/proc/self/ns/net')}`,
     name: config.name,
     isNamed: origins.name.source !== 'default',
-    // A clone has the record too, but another place in the list.
+    // A cloned machine has a copy of the record, but is listed under another name. It must not take the name of the original.
     formerName: record.listedAs === listedAs ? record.name : undefined,
     addresses: hostFacts(process.env).interfaceAddresses,
     authorities: material?.authorities.map(authorityHash) ?? [],
@@ -70,7 +70,7 @@ export async function inspectMember({ listedAs }: Login): Promise<HostFacts> {
 /** Adds the missing parts, and runs `up`. `own` is the version of this process. Errors: host-not-set-up, those of `up` and `restart`. */
 export async function bringUpMember(own: string, login: Login, { isUpgrading, ...wish }: MemberWish): Promise<MemberState> {
   process.umask(0o022)
-  // Only this process has to do without the cache of compiled code.
+  // When this process runs through sudo, its compile cache is disabled. The programs that it starts should not inherit that setting.
   delete process.env['NODE_DISABLE_COMPILE_CACHE']
   if (!IS_ROOT) await claimDataDirectory()
   const [machine, record] = [await examineMachine({}), await readRecord()]
@@ -101,7 +101,8 @@ export async function bringUpMember(own: string, login: Login, { isUpgrading, ..
 
   const tags = Object.entries(tagsIn({ tag: wish.tag ?? [] }))
   const isTagged = isMember && tags.every(([key, value]) => before?.tags[key] === value)
-  // Without the flag, `up` starts a service that exists, and leaves it disabled if the operator has made it so.
+  // Without `--service`, `up` starts an existing service but does not enable it, so a service that the operator has disabled stays
+  // disabled.
   const isToEnable = service.isWanted && (service.isNew || !isMember || wish.service === true)
   const flags = { ...wish, tag: isTagged ? [] : wish.tag, service: isToEnable || (service.isWanted && undefined) }
   const { outcome, agent, problem } = await polycast(path, 'up', flags)
@@ -153,14 +154,18 @@ async function prepareService(
     if (!isPossible) throw fail('service-impossible', { reason })
     await installService([program])
   }
-  // A unit that `up` has written on the host itself names the folder of one build.
+  // If `up` was run on the host itself, the unit that it wrote points into the folder of one build. It is changed to start `program`
+  // instead.
   const text = await readFile(UNIT_FILE, 'utf8').catch(() => '')
   if (text.includes(`"${PROGRAMS}/`) && (await writeChanged(UNIT_FILE, text.replace(/^ExecStart=.*?(?= agent)/m, `ExecStart=${program}`))))
     await mustRun('systemctl', 'daemon-reload')
   return { isWanted, isNew: isWanted && !hasUnit, isEnabled: unit['UnitFileState'] === 'enabled', pid: unitPid }
 }
 
-/** Refuses a host with an agent that `up` would refuse, before its program is touched. Errors: agent-runs, those of `checkFitness`. */
+/**
+ * Returns the host's running agent, if any. If `up` would refuse that agent, this fails early, before the installed program is touched.
+ * Errors: agent-runs, those of `checkFitness`.
+ */
 async function findOwnAgent(machine: Machine, isMember: boolean): Promise<LocalAgent['info']> {
   const { config } = machine
   if (!isMember) checkFitness(machine, {})
@@ -172,7 +177,10 @@ async function findOwnAgent(machine: Machine, isMember: boolean): Promise<LocalA
   throw fail('agent-runs', { api: apiOf(config), reason, process: '' })
 }
 
-/** An agent whose data directory was removed holds its ports and takes no orders. In the background, it is known by its removed log. */
+/**
+ * Stops an agent whose data directory was removed, because it still holds its ports but takes no orders. If it is not a service, it is
+ * recognised by its standard output, which is the deleted log file.
+ */
 async function endOrphan({ service, config }: Machine): Promise<boolean> {
   if (service.state === 'installed' && service.pid !== 0) return stopService().then(() => true)
   for (const pid of existsSync('/proc/self') ? readdirSync('/proc') : []) {
@@ -195,7 +203,10 @@ async function polycast(program: string, command: string, { token, ...wish }: Me
   return result
 }
 
-/** Of the hosts that share a home, the first has the usual data directory, and this link names it. Each other host has its own. */
+/**
+ * When several hosts share a home directory, the first one gets the usual data directory, and this link records which host that is. Each of
+ * the others gets a data directory of its own.
+ */
 const CLAIM = join(PROGRAMS, 'first-host')
 
 async function chooseDataDirectory(): Promise<void> {
@@ -220,7 +231,9 @@ function hostKey(): Promise<string> {
   return mustRun('sh', '-c', `echo ${HOST_KEY}`)
 }
 
-/** The record lies outside the data directory, so that it outlasts its loss. */
+/**
+ * The file that records this host's member name and version. It is outside the data directory, so it survives the loss of that directory.
+ */
 async function recordFile(): Promise<string> {
   return join(PROGRAMS, `member-${await hostKey()}`)
 }
@@ -238,5 +251,6 @@ async function writeChanged(file: string, text: string): Promise<boolean> {
 }
 
 function linkOf(path: string): Promise<string | undefined> {
-  return readlink(path).catch(() => undefined) // It is missing, or another user's.
+  // The link is missing, or belongs to another user.
+  return readlink(path).catch(() => undefined)
 }

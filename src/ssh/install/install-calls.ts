@@ -1,4 +1,4 @@
-/** The calls of `polycast up --ssh` to a host. Where sudo is needed, the login user's process passes them on to one of root. */
+/** The calls of `polycast up --ssh` to a host. Where sudo is needed, the login user's process passes them on to a root process. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { errnoOf } from '../../agent/base/errno.ts'
@@ -19,7 +19,10 @@ const loadRootSession = () => import('./root-session.ts')
 let login: Login
 let root: Awaited<ReturnType<Awaited<ReturnType<typeof loadRootSession>>['startAsRoot']>> | undefined
 
-/** The first call. It decides whose agent is meant: one that exists, else root's if that can be a service, else the login user's. */
+/**
+ * The first call to a host. It decides which user's agent to set up. An existing agent is preferred. If there is none, the agent is root's
+ * where it can run as a service, and the login user's otherwise.
+ */
 export async function inspectHost(
   host: HostContext,
   { service, ...given }: Partial<Login> & { readonly listedAs: string; readonly service?: boolean | undefined },

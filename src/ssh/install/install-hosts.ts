@@ -12,7 +12,7 @@ import { FleetSetup, type FleetHost, type FleetWish } from './fleet-setup.ts'
 import type { MemberState } from './host-member.ts'
 import { notSetUp } from './run-on-host.ts'
 
-/** A host that takes longer for a call is given up. Its disk may hang, for example. */
+/** A host is given up if a call takes longer than this, for example because its disk hangs. */
 const MAX_CALL_MS = { up: 600_000, other: 120_000 }
 
 /** An entry of the document of `--json`. A host without `error` is a member that can get deliveries. */
@@ -39,7 +39,7 @@ export async function installHosts(settings: HostSettings, wish: FleetWish): Pro
   for (const one of opened)
     if (one.session && !machines.has(one.prepared.facts.machine)) machines.set(one.prepared.facts.machine, one.prepared)
   try {
-    // These flags are about the first host, and no other may take its part.
+    // `--new` and `--address` apply to the first host of the list. If that host has failed, no other may create the cluster in its place.
     if ((wish.flags.new === true || address !== undefined) && opened[0]!.error !== undefined)
       for (const host of machines.values())
         host.error = serialiseError(

@@ -5,7 +5,7 @@ import { isOlder, nameNewcomers, type HostFacts } from './install-plan.ts'
 const FACTS: HostFacts = { machine: '', name: 'db', isNamed: false, addresses: ['10.0.0.1'], authorities: [], isSeed: false }
 const DB = { name: 'db', address: '10.0.0.9', status: 'alive' } as const
 
-/** A `!` marks a name that is taken back. */
+/** Returns the names that the hosts get. A `!` marks a host that gets its former name back. */
 function names(hosts: Partial<HostFacts>[], members: Parameters<typeof nameNewcomers>[1] = [], held: string[] = []): string {
   const newcomers = hosts.map((facts, index) => ({ listedAs: `web${index + 1}`, facts: { ...FACTS, ...facts } }))
   return nameNewcomers(newcomers, members, held)
@@ -13,7 +13,7 @@ function names(hosts: Partial<HostFacts>[], members: Parameters<typeof nameNewco
     .join(' ')
 }
 
-test('a host name that is shared, taken or localhost gives way to the name in the list', () => {
+test('when a host name is shared, taken or localhost, the host is named after its entry in the list', () => {
   assert.equal(names([{}, { name: 'localhost.localdomain' }, { name: 'vm' }, { name: 'vm' }]), 'db web2 web3 web4')
   assert.equal(names([{}], [DB, { ...DB, name: 'web1' }]), 'web1-2')
   assert.equal(names([{}, { isNamed: true }]), 'web1 db')

@@ -4,12 +4,12 @@ import { freeName } from '../host-list.ts'
 
 /** The state of a host before anything is changed. */
 export interface HostFacts {
-  /** Equal for two entries of the list that lead to one machine. */
+  /** Identifies the machine. Two entries of the list that lead to the same machine have the same value. */
   readonly machine: string
-  /** The name that its agent would take. `isNamed`: its configuration sets it. */
+  /** The name that the host's agent would take. `isNamed` is true if the configuration sets that name. */
   readonly name: string
   readonly isNamed: boolean
-  /** The name that an earlier run has given it. */
+  /** The name that an earlier run gave the host. */
   readonly formerName?: string | undefined
   readonly addresses: readonly string[]
   /** The hashes of its cluster's authorities; none if it is in no cluster. */
@@ -27,10 +27,13 @@ export function isIn({ authorities }: HostFacts, cluster: readonly string[]): bo
   return authorities.some((one) => cluster.includes(one))
 }
 
-/** The authorities of the cluster that most hosts are in; of equal ones, that of the earlier host. None if there is no such cluster. */
+/**
+ * Returns the authorities of the cluster that most hosts are in. In a tie, the host listed first decides. The result is empty if no host is
+ * in a cluster.
+ */
 export function listedCluster(hosts: readonly HostFacts[], isNew: boolean): readonly string[] {
   const size = ({ authorities }: HostFacts): number => hosts.filter((one) => isIn(one, authorities)).length
-  // A command with --new may be run again, and then means the cluster that it has created.
+  // When a command with --new is run again, it means the cluster that it created before, which is that of the first host.
   return (isNew ? hosts.slice(0, 1) : hosts.toSorted((a, b) => size(b) - size(a)))[0]?.authorities ?? []
 }
 
@@ -50,7 +53,7 @@ export function nameNewcomers(
     const own = (facts.isNamed ? [facts.name] : [facts.formerName ?? '', facts.name, listedAs]).find((name) => {
       const member = members.find((one) => one.name === name)
       const isHere = member !== undefined && facts.addresses.includes(member.address)
-      // Machines behind different routers may have the same address.
+      // Machines behind different routers may have the same address, so the address alone does not identify an outbound member.
       return !given.has(name) && (name === facts.formerName ? isHere || member?.status !== 'alive' : isHere && !member.outbound)
     })
     if (own !== undefined) for (const names of [given, taken]) names.add(own)

@@ -1,5 +1,5 @@
 /**
- * The lasting copy of Polycast on a host: below /usr/local for root, and below ~/.local for other users.
+ * The permanent copy of Polycast on a host: below /usr/local for root, and below ~/.local for other users.
  *
  * Each build has a folder in libexec/polycast. The script bin/polycast starts one of them, so a single rename upgrades the host.
  */
@@ -18,20 +18,20 @@ export const IS_ROOT: boolean = process.getuid?.() === 0
 const PREFIX = IS_ROOT ? '/usr/local' : join(homedir(), '.local')
 export const LAUNCHER: string = join(PREFIX, 'bin/polycast')
 export const PROGRAMS: string = join(PREFIX, 'libexec/polycast')
-/** Shell code for a word that differs between hosts with one home. */
+/** A shell expression whose value tells apart the hosts that share a home directory. */
 export const HOST_KEY = `$({ uname -n; cat /etc/machine-id 2>/dev/null; } | cksum | tr -dc 0-9)`
 
 const MARK = '# Written by polycast up --ssh: '
-/** A larger file is the executable. */
+/** A `polycast` file larger than this is taken to be the executable, not a launcher script. */
 const MAX_SCRIPT_BYTES = 1_000_000
 
 export interface InstalledProgram {
   readonly path: string
-  /** Undefined if it is missing or does not run. */
+  /** Undefined if the program is missing or does not run. */
   readonly version: string | undefined
   /** The name of its folder, if this command has installed it. */
   readonly build?: string | undefined
-  /** Set if another installer has put it there. It is then never changed. */
+  /** The other installer, such as dpkg, that owns the program. A program with an owner is never changed. */
   readonly owner?: string | undefined
 }
 
@@ -52,7 +52,7 @@ export async function findProgram(): Promise<InstalledProgram> {
   return { path, version, owner: isOwnPlace && !isScript ? undefined : 'another installer' }
 }
 
-/** Whether the running program, which has the version `own`, should take its place. */
+/** Whether the running program, which has the version `own`, should replace the installed one. */
 export function isOutdated({ version, build, owner }: InstalledProgram, own: string): boolean {
   if (owner !== undefined || version === undefined) return false
   return version === own ? build !== undefined && build !== folderName(own) : isOlder(version, own)
@@ -84,7 +84,10 @@ export async function installProgram(version: string, former: InstalledProgram):
   return { path: LAUNCHER, version, build }
 }
 
-/** The first part of a path that another user than root can change. Only the given groups count, or by default all. */
+/**
+ * Returns the path or the nearest of its parents that a user other than root can change. Group write permission counts only for `groups`,
+ * or for all groups by default.
+ */
 function openPartOf(path: string, groups?: readonly number[]): string | undefined {
   if (!existsSync(path)) return openPartOf(dirname(path), groups)
   const [{ uid, gid, mode }, real] = [statSync(path), realpathSync(path)]
@@ -99,10 +102,11 @@ export function requireClosed(paths: readonly string[], groups: readonly number[
 }
 
 async function copyInto(folder: string): Promise<string[]> {
-  // A Node in a home may go away, the service cannot read it, and its owner could replace it.
+  // Node is copied too, unless it is installed system-wide. A Node in a home directory may disappear, the service cannot read it, and its
+  // owner could replace it.
   const isSystemNode = /^\/(?:usr|opt)\//.test(process.execPath) && openPartOf(process.execPath) === undefined
   const { command } = await copyRunningProgram(folder, !isSystemNode)
-  // Node's copyFile keeps the owner. No other user can enter the draft until then.
+  // Node's copyFile keeps the file's owner, so the copy has to be given to root. Meanwhile, no other user can enter the draft folder.
   if (IS_ROOT) await mustRun('chown', '-hR', '0:0', folder)
   return [...command]
 }

@@ -9,7 +9,7 @@ import type { HostContext } from '../host/host-context.ts'
 import { copyRunningProgram } from '../program/running-program.ts'
 import { notSetUp } from './run-on-host.ts'
 
-/** The process ends with this one. Errors: host-not-set-up, ssh-failed, ssh-lost. */
+/** The root process ends when this process does. Errors: host-not-set-up, ssh-failed, ssh-lost. */
 export async function startAsRoot({ version, atEnd }: HostContext, name: string): Promise<HostSession> {
   // This command takes the place of ssh, and ignores the arguments for it.
   const shell = new RemoteShell({ name, host: 'sudo', user: undefined, port: undefined }, `sudo -n -H sh -c 'exec sh' sh`)
@@ -20,7 +20,8 @@ export async function startAsRoot({ version, atEnd }: HostContext, name: string)
     HostSession.start(shell, `NODE_DISABLE_COMPILE_CACHE=1 ${command.map(shellWord).join(' ')}`, version)
   let started = await start(ownCommand())
   if (started instanceof HostSession) return started
-  // Root usually cannot read a home on NFS.
+  // The start may have failed because the program is in a home directory on NFS, which root usually cannot read. So it is tried again from
+  // a copy in /var/tmp.
   const folder = await mkdtemp('/var/tmp/polycast-install-')
   atEnd(() => rm(folder, { recursive: true, force: true }))
   started = await start((await copyRunningProgram(join(folder, 'program'))).command)

@@ -19,8 +19,8 @@ export function splitFiles(joined: Buffer): Files {
 }
 
 /**
- * Its arguments are the archive, the version's folder and a name for partial files. It replaces only files that differ, because other
- * hosts may be running the same folder. The list comes last, and makes the version count.
+ * The script's arguments are the archive, the version's folder and a name for partial files. It replaces only files that differ, because
+ * other hosts may be running the same folder. The file list is written last, and marks the version as complete.
  */
 export const UNPACKER: string = String.raw`
 const fs = require("fs"), path = require("path"), [archive, folder, partial] = process.argv.slice(1)

@@ -11,7 +11,7 @@
 
 export const ROOT_PREFIX = 'polycast-program-'
 export const FILE_LIST = 'files'
-/** The runtime, the archive of the app, and the executable, which has both. */
+/** The kinds of parts: the Node runtime, the archive of the app, and the single executable that contains both. */
 export const PART_KINDS = ['node', 'app', 'polycast'] as const
 export type PartKind = (typeof PART_KINDS)[number]
 

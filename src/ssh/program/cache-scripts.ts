@@ -13,7 +13,7 @@ export const EXIT = { unwritten: 1, wrongHash: 3, noBytes: 4, runtimeFailed: 5 }
 
 const CONNECT_SECONDS = 2
 const STALL_SECONDS = 15
-/** For tools without a timeout of their own for the connection. */
+/** How long to wait for the first byte when the download tool has no connect timeout of its own. */
 const FIRST_BYTE_SECONDS = 3
 
 const NODE_HASH = 'console.log(require("crypto").hash("sha256", require("fs").readFileSync(0)))'
@@ -23,7 +23,7 @@ while read -r line && [[ $line = ??* ]]; do :; done; exec cat`
 
 /** In each table the first tool that the host has is taken. */
 const HASHERS = { sha256sum: 'sha256sum', openssl: 'openssl dgst -sha256', shasum: 'shasum -a 256', node: `node -e '${NODE_HASH}'` }
-/** These read exactly `$bytes`. BusyBox's head reads ahead, and so does not count. */
+/** Commands that read exactly `$bytes` bytes. BusyBox's head reads ahead, so the survey does not report it as a usable tool. */
 const READERS = { head: 'head -c "$bytes"', dd: 'dd bs="$bytes" count=1 iflag=fullblock 2>/dev/null' }
 const DOWNLOADERS = {
   curl: `curl -q -fsg --noproxy '*' --connect-timeout ${CONNECT_SECONDS} "$url"`,
@@ -55,12 +55,12 @@ export class CacheScripts {
     if (lacking !== undefined) throw fail('host-unfit', { host: host.name, reason: `it has no ${lacking} the program`, variant: 'tools' })
   }
 
-  /** The name of the form in which the part travels to this host. */
+  /** The name of the file that is sent to this host for a part: the gzipped one if the host can unpack it. */
   fileOf({ name, compressed }: Part): string {
     return this.#hasGzip && compressed !== undefined ? `${name}.gz` : name
   }
 
-  /** Makes the root, and tries whether programs run in it. Prints a line of `df`, or the reason of a failure. */
+  /** Creates the root, and tests whether programs can run from it. Prints the output of `df`, or the reason for a failure. */
   prepare(): string {
     return `${this.#prologue()}
 mkdir -p "$root" || exit
@@ -71,7 +71,10 @@ echo '#!/bin/sh' | cat >"$partial" && chmod 700 "$partial" || exit
 df -Pk "$root" 2>/dev/null || :`
   }
 
-  /** Prints the names of the parts that are there and have their hash. The new file makes NFS forget that it has missed them. */
+  /**
+   * Prints the names of the parts that exist and have the right hash. An NFS client may have cached that they were missing, so the script
+   * first creates a file, which invalidates that cache.
+   */
   look(parts: readonly Part[]): string {
     const looks = parts.map(
       ({ name, sha256 }) => `case $(${this.#hasher} <${name}) in *${sha256}*) chmod 700 ${name} && echo ${name} ;; esac`,
@@ -86,7 +89,10 @@ df -Pk "$root" 2>/dev/null || :`
 (${this.#store(part, 'cat')}); code=$?; cat >/dev/null; exit $code; }`
   }
 
-  /** Gets a part from another host. A watcher ends the download if it stalls, or if the operator no longer takes its dots. */
+  /**
+   * Downloads a part from another host. A watcher prints a dot to the operator every second. It ends the download if that write fails, or
+   * if the download stalls.
+   */
   download(part: Part, address: string, { port, secret }: { readonly port: number; readonly secret: string }): string {
     const path = `/${secret}/${this.fileOf(part)}`
     const words = { address, port: String(port), path, url: `http://${isIPv6(address) ? `[${address}]` : address}:${port}${path}` }
@@ -116,14 +122,14 @@ df -Pk "$root" 2>/dev/null || :`
       return this.#inRoot(`mkdir -p ${version} && ln -s ../${executable} "$partial" && mv -f "$partial" ${version}/polycast &&
 echo polycast >"$partial" && mv -f "$partial" ${version}/${FILE_LIST}`)
     const runtime = node === undefined ? 'node' : `"$root/${node}"`
-    // A version manager chooses the host's Node by the working directory.
+    // A version manager chooses the host's Node by the working directory, so the script returns to the directory that it started in.
     return this.#inRoot(`cd "$OLDPWD"
 ${runtime} -e ${shellWord(UNPACKER)} "$root/${app}" "$root/${version}" "$partial" && exit
 ${runtime} -e 0 >/dev/null 2>&1 && exit ${EXIT.unwritten}
 exit ${EXIT.runtimeFailed}`)
   }
 
-  /** Removes these names, or else the whole root. It does nothing while another process runs or writes there. */
+  /** Removes the given entries, or the whole root if `names` is omitted. It does nothing while another process runs or writes there. */
   remove(names?: readonly string[]): string {
     return this.#inRoot(`for file in use.* partial.*; do [ ! -e "$file" ] || exit; done
 rm -rf ${names?.join(' ') ?? './*'}; cd /; rmdir "$root"`)

@@ -1,8 +1,10 @@
-/** Reads the demands of a 64-bit little-endian ELF executable on its machine (System V ABI, chapters 4 and 5). */
+/** Reads what a 64-bit little-endian ELF executable requires of the machine that runs it (System V ABI, chapters 4 and 5). */
 import type { Processor } from './pinned-packages.ts'
 
 export interface ElfNeeds {
-  /** It needs only the loader and the libraries that every Linux with glibc has. A distribution's own Node needs more. */
+  /**
+   * True if the executable needs only the loader and the libraries that every Linux with glibc has. A distribution's own Node needs more.
+   */
   readonly isPortable: boolean
   /** The N of the oldest glibc 2.N that runs it. */
   readonly glibcMinor: number
@@ -13,7 +15,7 @@ const [PT_LOAD, PT_DYNAMIC, PT_INTERP] = [1, 2, 3]
 const [DT_NEEDED, DT_STRTAB, DT_STRSZ] = [1, 5, 10]
 const USUAL = /^(?:lib(?:c|m|dl|rt|pthread|gcc_s|stdc\+\+)|(?:\/lib(?:64)?\/)?ld-linux-[\w-]+)\.so\.\d$/
 
-/** Undefined for other processors and other kinds of files. */
+/** The processor that an ELF file was built for; undefined if it is not supported, or if the file is not 64-bit little-endian ELF. */
 export function processorOf(file: Buffer): Processor | undefined {
   return file.length >= 64 && file.toString('latin1', 0, 6) === '\x7fELF\x02\x01' ? MACHINES[file.readUInt16LE(18)] : undefined
 }

@@ -7,7 +7,7 @@ import { LAUNCHER } from './installed-app.ts'
 import { OperatorCache } from './operator-cache.ts'
 import { layFiles } from './testing/laid-files.ts'
 
-test('an executable is known by its header and its digest, and other files are refused', async (t) => {
+test('an executable is identified by its header and its digest, and other files are refused', async (t) => {
   const folder = layFiles(t, { script: LAUNCHER.repeat(9) })
   const read = (name: string) => givenProgram(join(folder, name), new OperatorCache(folder))
   writeFileSync(join(folder, 'elf'), `${'\x7fELF\x02\x01'.padEnd(18, '\0')}\xb7`.padEnd(64, '\0'), 'latin1')

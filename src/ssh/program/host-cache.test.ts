@@ -20,17 +20,17 @@ async function pruned(t: TestContext, kept: number, fresh: string[] = [], old: s
   return existsSync(root) ? new Set(readdirSync(root)) : undefined
 }
 
-test('two versions of each system stay, and the remains of killed commands go', async (t) => {
+test('pruning keeps two versions for each system, and removes the leftovers of killed commands', async (t) => {
   const dead = `use.${version(1)}.99999999.${machineName()}`
   assert.deepEqual(await pruned(t, 2, [dead], ['partial.a', part(7), `use.${version(1)}.1.other`]), new Set(filesOf(0, 2, 3)))
 })
 
-test('the files of a command that fills the cache stay', async (t) => {
+test('while another command is filling the cache, pruning keeps its files', async (t) => {
   assert.ok((await pruned(t, 2, [part(7)]))?.has(part(7)))
   assert.ok((await pruned(t, 0, ['partial.a'], [part(7)]))?.has(part(7)))
 })
 
-test('cleaning leaves only a version that runs, here or on another host', async (t) => {
+test('cleaning removes everything except a version that is running, on this host or another', async (t) => {
   assert.equal(await pruned(t, 0), undefined)
   for (const mark of [`use.${version(1)}.${process.pid}.${machineName()}`, `use.${version(1)}.99999999.other.example`])
     assert.deepEqual(await pruned(t, 0, [mark]), new Set([mark, ...filesOf(1)]))

@@ -10,7 +10,7 @@ import { isPrivate, machineName } from '../private-folder.ts'
 import { PART_KINDS, PART_NAME, SAVED_OPTIONS, VERSION_NAME } from './cache-layout.ts'
 import { SendingPace } from './sending-pace.ts'
 
-/** For each processor and C library. */
+/** How many versions are kept for each combination of processor and C library. */
 const MAX_VERSIONS = 2
 const RENEW_MS = 60_000
 /** A file that nobody has touched for this long belongs to no running command. */
@@ -29,7 +29,10 @@ interface Serving {
   readonly rateBytesPerSec: number
 }
 
-/** The first call. It gives hooks the login's NODE_OPTIONS back, keeps other commands from removing this version, and prunes at the end. */
+/**
+ * The first call to a host's process. It restores the login's NODE_OPTIONS for hooks, and marks this version as in use so that other
+ * commands do not remove it. When the process ends, the cache is pruned.
+ */
 export async function useProgram(host: HostContext, { folder, cleaned }: Use): Promise<void> {
   if (SAVED_OPTIONS in process.env) process.env['NODE_OPTIONS'] = process.env[SAVED_OPTIONS]
   delete process.env[SAVED_OPTIONS]
@@ -42,7 +45,7 @@ export async function useProgram(host: HostContext, { folder, cleaned }: Use): P
     })
   if (folder === undefined) return
   const mark = join(dirname(folder), `use.${basename(folder)}.${process.pid}.${machineName()}`)
-  // The program runs from a full or read-only cache all the same.
+  // Failures to write the mark are ignored, because the program can still run from a full or read-only cache.
   const renew = (): Promise<unknown> => Promise.allSettled([writeFile(mark, ''), utimes(folder, new Date(), new Date())])
   const [marked, timer] = [renew(), setInterval(() => void renew(), RENEW_MS)]
   host.atEnd(async () => {
@@ -63,7 +66,10 @@ export async function serveProgram(host: HostContext, { root, port, rateBytesPer
   return openPort(host, { port })
 }
 
-/** Keeps the versions that are in use or among the `kept` last used ones, and their parts. With 0, an idle root goes too. */
+/**
+ * Removes all versions and their parts, except those in use and the `kept` most recently used ones. If `kept` is 0 and nothing is left, the
+ * root is removed too.
+ */
 export async function pruneCache(root: string, kept: number): Promise<void> {
   if (!(await isPrivate(root))) return
   // Other hosts may prune the same root, so any entry can vanish.
@@ -86,11 +92,11 @@ export async function pruneCache(root: string, kept: number): Promise<void> {
       ;(staying.has(name) ? staying : linked).add(part).add(`${part}.gz`)
     }
   }
-  // A command that is filling the cache has parts which no version names yet.
+  // A command that is still filling the cache has written parts that no version links to yet. Those parts must stay.
   for (const name of names)
     if (PART_NAME.test(name) && (isFilling || (kept > 0 && recent.includes(name) && !linked.has(name)))) staying.add(name)
   for (const name of names) if (!staying.has(name)) await remove(join(root, name))
-  // It stays while anything is in it.
+  // This fails, as it should, if anything is left in the root.
   if (kept === 0) await rmdir(root).catch(() => undefined)
 }
 
@@ -103,7 +109,10 @@ function isLiveMark(name: string): boolean {
   }
 }
 
-/** NFS keeps the files of a running program until it has ended. The next command removes the rest. */
+/**
+ * Removes a path, and ignores failures. On NFS, the files of a running program cannot be removed until it has ended, so the next command
+ * removes what is left.
+ */
 function remove(path: string): Promise<void> {
   return rm(path, { recursive: true, force: true }).catch(() => undefined)
 }

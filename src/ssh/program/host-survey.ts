@@ -12,7 +12,7 @@ export interface CachedVersion {
 }
 
 export interface Survey {
-  /** As `uname` prints them. */
+  /** `system` and `machine` are as `uname` prints them. */
   readonly system: string
   readonly machine: string
   /** The address at which ssh has reached the host. */
@@ -37,14 +37,19 @@ export interface HostFacts extends Survey {
   readonly tools: ReadonlySet<string>
 }
 
-/** Tests `$root`. Any user can make a folder or a link of that name in /tmp. */
+/**
+ * A shell test that `$root` is a real directory that only this user can access. In /tmp, any other user could have created a folder or a
+ * link with that name first.
+ */
 export const IS_PRIVATE = '{ [ -O "$root" ] && case $(ls -ldn "$root") in drwx--[-S]---*) ;; *) false ;; esac; }'
 
 const PROCESSORS: Readonly<Record<string, Processor>> = { x86_64: 'x64', aarch64: 'arm64', arm64: 'arm64' }
 const MIN_NODE = { major: 20, minor: 20 }
 const MIN_GLIBC_MINOR = 28
 
-/** A missing home is not made: its disk may not be mounted yet. */
+/**
+ * Lists the usual places for the cache. A missing home directory is skipped rather than created, because its disk may not be mounted yet.
+ */
 const USUAL_BASES = `
 set -- /var/tmp "\${TMPDIR:-/tmp}" /tmp /dev/shm
 case $XDG_CACHE_HOME in /*) set -- "$XDG_CACHE_HOME" "$@" ;; *) [ ! -d "$HOME" ] || set -- "$HOME/.cache" "$@" ;; esac`
@@ -126,7 +131,7 @@ export function hasFitNode({ nodeVersion }: HostFacts): boolean {
   return major === MIN_NODE.major ? minor >= MIN_NODE.minor : major > 22 || (major === 22 && minor >= 12)
 }
 
-/** The error for a host on which no Node from elsewhere would start. */
+/** If a Node brought from another machine could not start on this host, returns the error that says why. */
 export function whyNoRuntime({ name: host, libc, glibcMinor = Infinity, nodeVersion, tools }: HostFacts): PolycastError | undefined {
   const node = nodeVersion === '' ? 'no Node' : `only Node ${nodeVersion.slice(1)}`
   if (libc === 'musl') return fail('host-unfit', { host, reason: `it has musl in place of glibc, and ${node}`, variant: 'musl' })

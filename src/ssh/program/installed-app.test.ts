@@ -5,7 +5,7 @@ import { joinFiles, splitFiles } from './app-archive.ts'
 import { installedApp } from './installed-app.ts'
 import { layFiles } from './testing/laid-files.ts'
 
-test('dependencies are found through links as pnpm makes them, and two versions of one stay apart', (t) => {
+test("dependencies are found through pnpm's symlinks, and two versions of one package are kept apart", (t) => {
   const needsShared = '{"dependencies":{"shared":"*"},"optionalDependencies":{"absent":"*"}}'
   const folder = layFiles(t, {
     'p/node_modules/polycast/package.json': '{}',

@@ -16,7 +16,7 @@ export const LAUNCHER = 'dist/bundle/polycast.cjs'
 export const NEEDED_FILE: RegExp = /\.(?:[cm]?js|json|node|wasm)$|\bLICENSE(?:\.txt)?$/
 
 const BUNDLE = 'dist/bundle/program.code'
-/** The bundle begins with a hash of its rest. */
+/** The length of the bundle's header, which holds a hash of the rest of the bundle. */
 const BUNDLE_HEAD_BYTES = 29
 /** The dependencies that are not in the bundle. AWS's packages add a tenth to the compressed app. */
 const UNBUNDLED = [HASH_PACKAGE, 'koffi', '@bokuweb/zstd-wasm', '@aws-sdk/credential-providers', '@smithy/core']
@@ -85,7 +85,7 @@ function neededBelow(folder: string): string[] {
   })
 }
 
-/** A file has no names in it, and neither has a missing folder. */
+/** Lists a folder in sorted order. Returns an empty list if the path is a file or does not exist. */
 function namesIn(folder: string): string[] {
   try {
     return readdirSync(folder).toSorted()

@@ -17,7 +17,7 @@ test('a result is kept until it is damaged, and the number of files is limited',
   assert.equal(readdirSync(folder).length, 16)
 })
 
-test('without a folder the work is done again', async (t) => {
+test('when the cache folder cannot be created, the result is computed again each time', async (t) => {
   const cache = new OperatorCache(join(layFiles(t, { file: '' }), 'file'))
   assert.deepEqual([await keep(cache, 'one'), await keep(cache, 'two')], ['one', 'two'])
 })

@@ -6,13 +6,13 @@ import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { makePrivate, userCache } from '../private-folder.ts'
 
-/** Beyond these, the files that were unused for longest go. */
+/** When the cache exceeds either limit, the least recently used files are removed. */
 const MAX_FILES = 16
 const MAX_BYTES = 400 * 1024 * 1024
 const ABANDONED_MS = 60 * 60_000
 const SUM_BYTES = 4
 
-/** No method rejects: without the cache, the work is only done again. */
+/** A failure of the cache never makes a method reject, because it only means that the work is done again. */
 export class OperatorCache {
   readonly #place: string
 
@@ -50,7 +50,7 @@ export class OperatorCache {
     }
   }
 
-  /** Rejects only if `make` does. */
+  /** Returns the cached result for `key`, or calls `make` and caches its result. Rejects only if `make` does. */
   async keep(key: string, make: () => Promise<Buffer>): Promise<Buffer> {
     const known = await this.read(key)
     if (known !== undefined) return known

@@ -24,7 +24,7 @@ export interface TransferMeans {
   readonly pace: SendingPace
   /** Called whenever bytes are about to travel. */
   readonly onSending: () => void
-  /** Called once the host has all parts, and before its source is given to the next one. */
+  /** Called once the host has all parts, before its source is freed for the next host. */
   readonly onWhole: () => void
 }
 
@@ -32,11 +32,14 @@ export interface TransferMeans {
 const COMPRESSED_SHARE = 0.38
 /** Room for the unpacked app and its compiled code. */
 const SPARE_BYTES = 24 * 1024 * 1024
-/** A holder may be busy with the start of its agent. */
+/** How long to wait for another host to start serving the program. It may be busy starting its agent. */
 const SERVE_MS = 15_000
-/** A host that takes no piece for this long no longer keeps others from the operator. */
+/** If a host accepts no data through ssh for this long, its turn ends, so that the operator can serve other hosts. */
 const YIELD_MS = 10_000
-/** ssh buffers 2 MiB, which a thin link shared by several hosts takes minutes to carry. */
+/**
+ * A transfer through ssh fails after this long without progress. ssh buffers 2 MiB, which can take minutes to drain over a slow link that
+ * several hosts share.
+ */
 const STALL_MS = 300_000
 /** The speed of ssh is judged after this time. */
 const MEASURING_MS = 1000
@@ -83,7 +86,7 @@ export class PartTransfer {
   }
 
   async #use(turn: Turn<Peer>): Promise<string | undefined> {
-    // A host with the same home may have got them meanwhile.
+    // While this host waited for its turn, another host that shares its home directory may have fetched the parts.
     await this.#look(this.#missing)
     if (this.#missing.length === 0) return undefined
     this.#means.onSending()
@@ -101,9 +104,12 @@ export class PartTransfer {
     return undefined
   }
 
-  /** Undefined if the download has failed. If the fault is this host's own, ssh will show it. */
+  /**
+   * Downloads a part from another host, and returns undefined if that fails. If the fault lies with this host, the later transfer through
+   * ssh will report it.
+   */
   async #download(part: Part, peer: Peer): Promise<ScriptResult | undefined> {
-    // The holder's own receipt has its error.
+    // If the serving host has failed, its own receipt reports the error.
     const place = await within(systemClock, SERVE_MS, peer.serve()).catch(() => undefined)
     if (place === undefined) return undefined
     for (const address of new Set([peer.reachedAt ?? '', ...place.addresses].filter((one) => isIP(one) !== 0))) {
@@ -115,7 +121,7 @@ export class PartTransfer {
     return undefined
   }
 
-  /** Undefined if it was broken off for a faster source. That happens once at most. */
+  /** Sends a part through ssh. Returns undefined if the transfer was abandoned for a faster source, which happens at most once. */
   async #send(part: Part, turn: Turn<Peer>): Promise<ScriptResult | undefined> {
     const hadLeft = this.#hasLeftSsh
     let timers: (() => void)[] = []

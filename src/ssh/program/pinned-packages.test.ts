@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { PINS } from './pinned-packages.ts'
 
-test('the pins are those of the lock file, where it has a hash', () => {
+test('each pinned version and hash matches the lock file, wherever the lock file has a hash', () => {
   const text = readFileSync(new URL('../../../package-lock.json', import.meta.url), 'utf8')
   const { packages } = JSON.parse(text) as { packages: Record<string, { version: string; integrity?: string }> }
   for (const [name, [pinned, sha512]] of Object.entries(PINS)) {

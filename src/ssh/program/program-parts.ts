@@ -34,12 +34,12 @@ export interface Kit {
 export interface PartSettings {
   readonly programs: readonly GivenProgram[]
   readonly signal: AbortSignal
-  /** Tells the operator a sentence. */
+  /** Shows a message to the operator. */
   readonly note: (sentence: string) => void
 }
 
 const MEMBER_BYTES = 2 * 1024 * 1024
-/** Node's pool has four threads, and files need one. */
+/** Node's thread pool has four threads, and one is left free for file operations. */
 const MAX_COMPRESSING = 3
 const ADDON_PACKAGE = /^node_modules\/(@napi-rs\/blake-hash-[^/]+|@koromix\/[^/]+)\//
 
@@ -54,7 +54,11 @@ export class ProgramParts {
     this.#cache = cache
   }
 
-  /** The app alone, for the host's own Node. Undefined if a given program saves a download. Errors: host-unfit. */
+  /**
+   * Returns the app alone, to run on the host's own Node. Returns undefined if that would need a download from the registry, and an
+   * executable from `--ssh-program` can be used instead.
+   * Errors: host-unfit.
+   */
   async withoutRuntime(host: HostFacts): Promise<Kit | undefined> {
     const isGiven = this.#settings.programs.some(({ processor }) => processor === host.processor) && whyNoRuntime(host) === undefined
     if (isGiven && !(await this.#hasPackage(blakeFor(host)))) return undefined
@@ -94,7 +98,8 @@ export class ProgramParts {
   #app(host: HostFacts): Promise<Part> {
     const [blake, koffi] = [blakeFor(host), `@koromix/koffi-linux-${host.processor}`]
     return this.#once(blake, async () => {
-      // koffi runs only with the addon of its own version. It is optional, so it is not worth a download by itself.
+      // koffi works only with the addon of its own version, so the two are fetched together. koffi is optional, so they are fetched only
+      // when the BLAKE3 addon has to be downloaded anyway.
       const fetched = (await this.#hasPackage(blake)) ? [] : [blake, koffi, 'koffi']
       const files = new Map([...(await this.#installed()), ...(await Promise.all(fetched.map((name) => this.#pinned(name)))).flat()])
       const otherLibc = host.libc === 'musl' ? '/linux_' : '/musl_'
@@ -146,7 +151,7 @@ export class ProgramParts {
           promisify(gzip)(content.subarray(index * MEMBER_BYTES, (index + 1) * MEMBER_BYTES), { level: 6, chunkSize: MEMBER_BYTES / 8 }),
         ),
       )
-      // The last member waits for the cache, so that the command does not end in the middle of that write.
+      // The last gzip member resolves only once the cache is written, so that the command does not exit in the middle of that write.
       const written = Promise.all(members).then((all) => this.#cache.write(sha256, all))
       return [...members.slice(0, -1), written.then(() => members.at(-1)!)]
     })

@@ -6,7 +6,9 @@ import { ProgramSources, type Seeker, type Turn } from './program-sources.ts'
 const seekerAt = (address: string, canDownload = true): Seeker<string> => ({ address, canDownload, files: ['app'], failedAt: new Set() })
 const holderAt = (address: string, file = 'app') => ({ address, peer: address, files: new Set([file]) })
 
-/** Each transfer or failure takes one round. Returns the operator's copies in each round. */
+/**
+ * Simulates spreading the program, with one round for each transfer or failure. Returns how many copies the operator sends in each round.
+ */
 async function spread(hosts: number, { canDownload = true, isWalled = false } = {}): Promise<number[]> {
   const sources = new ProgramSources<string>()
   const running: [Seeker<string>, Turn<string>][] = []
@@ -29,17 +31,17 @@ async function spread(hosts: number, { canDownload = true, isWalled = false } = 
   return copies
 }
 
-test('the holders double, and the last host does not take the operator', async () => {
+test('the number of sources doubles each round, and the last host downloads from a host instead of the operator', async () => {
   assert.deepEqual(await spread(8), [1, 1, 1, 0])
   assert.equal((await spread(1000)).length, 10)
 })
 
-test('hosts without a way to each other are served eight at a time', async () => {
+test('when hosts cannot download from each other, the operator serves eight at a time', async () => {
   assert.deepEqual(await spread(17, { canDownload: false }), [1, 8, 8])
   assert.deepEqual(await spread(27, { isWalled: true }), [1, 1, 1, 8, 8, 8])
 })
 
-test('a host gets the nearest holder of its files, and leaves the operator only for a clear gain', async () => {
+test('a host uses the nearest host that has its files, and abandons ssh only for a clearly faster source', async () => {
   const sources = new ProgramSources<string>()
   for (const holder of [holderAt('10.1.0.1'), holderAt('10.2.0.1', 'other'), holderAt('10.2.9.1')]) sources.expect()(holder)
   const seeker = seekerAt('10.2.0.2')

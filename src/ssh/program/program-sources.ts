@@ -18,32 +18,39 @@ export interface Seeker<Peer> {
 }
 
 export interface Turn<Peer> {
-  /** Undefined for the operator. */
+  /** The host to download from; undefined if the source is the operator. */
   readonly holder: Holder<Peer> | undefined
   /** Frees the source. Only the first call counts. */
   readonly end: (outcome: 'done' | 'failed' | 'unused', bytesPerMs?: number) => void
 }
 
-/** A seeker is left to the operator after so many failed downloads, and a holder is given up after so many in a row. */
+/**
+ * After this many failed downloads, a seeker is served only by the operator. After this many failures in a row, a holder is no longer used.
+ */
 const MAX_FAILURES = 3
-/** After failures at so many holders and no success, the hosts are taken to admit only ssh. */
+/** When downloads from this many holders have failed and none has succeeded, the hosts are assumed to accept only ssh connections. */
 const CLOSED_HOLDERS = 2
 const MAX_THROUGH_SSH = 8
-/** A change of the source loses the bytes sent so far, so it has to gain this much. */
+/** Switching to another source discards the bytes sent so far, so it must save at least this much time. */
 const MIN_GAIN_MS = 3000
 
 export class ProgramSources<Peer> {
   readonly #waiting = new Map<Seeker<Peer>, (turn: Turn<Peer>) => void>()
   readonly #idle = new Set<Holder<Peer>>()
   readonly #failures = new Map<Holder<Peer>, number>()
-  /** The files that some host has. Until then a file goes to one host only, since all may share a home. */
+  /**
+   * The files that at least one host has. Any other file is sent to only one host at first, because all hosts may share a home directory.
+   */
   readonly #spread = new Set<string>()
   #throughSsh = 0
   #starting = 0
-  /** Of the last download between hosts; 0 before the first. */
+  /** The speed of the last download between hosts; 0 before the first. */
   #peerBytesPerMs = 0
 
-  /** Announces a host that has its files and is starting. The returned function takes it as a holder, or nothing if it has failed. */
+  /**
+   * Announces a host that has its files and is starting. Call the returned function with the host once it can serve them, or with no
+   * argument if it has failed.
+   */
   expect(): (holder?: Holder<Peer>) => void {
     this.#starting++
     return (holder) => {
@@ -75,7 +82,7 @@ export class ProgramSources<Peer> {
       const holder = isOperators ? undefined : this.#holderFor(seeker)
       if (isOperators || holder !== undefined) this.#begin(seeker, holder)
     }
-    // The last hosts rather wait for those that are starting: the operator's uplink may be thin.
+    // If enough hosts are starting to serve all that still wait, the operator sends no further copy, because its uplink may be slow.
     if (this.#throughSsh > 0 || this.#waiting.size <= this.#starting) return
     const seekers = [...this.#waiting.keys()]
     this.#begin(seekers.find(({ files }) => files.some((file) => !this.#spread.has(file))) ?? best(seekers, (one) => one.failedAt.size)!)

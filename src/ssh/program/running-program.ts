@@ -1,11 +1,11 @@
-/** Copies the program that runs on a host out of its cache, for an agent that is to last. */
+/** Copies the program that runs on a host out of its cache, for a permanent agent. */
 import { chmod, copyFile, mkdir, writeFile } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { ROOT_PREFIX } from './cache-layout.ts'
 import { buildId, installedApp, isExecutable, LAUNCHER } from './installed-app.ts'
 
 export interface ProgramCopy {
-  /** The words that stand for `polycast`, with absolute paths. */
+  /** The command line that runs the copy, with absolute paths. */
   readonly command: readonly string[]
   /** As `buildId` gives it. */
   readonly build: string

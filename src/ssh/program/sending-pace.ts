@@ -1,9 +1,9 @@
-/** Holds all streams of the program that leave one machine to `--rate`. */
+/** Limits the combined speed at which one machine sends the program to `--rate`. */
 import { RateLimit } from '../../agent/transfer/data-plane/rates/rate-limit.ts'
 
-/** A host starts a program for each piece that comes through ssh. */
+/** Pieces should be large, because a host starts a process for each piece that it receives through ssh. */
 const MAX_PIECE_BYTES = 256 * 1024
-/** Long gaps would look like a stall. */
+/** At a low rate the pieces are made smaller, because long gaps between them would look like a stall. */
 const MIN_PIECES_PER_SEC = 10
 
 export class SendingPace {
@@ -14,7 +14,7 @@ export class SendingPace {
     this.#limit = new RateLimit(rateBytesPerSec, () => performance.now())
   }
 
-  /** The same bytes in small pieces, each at its time. */
+  /** Yields the bytes of `source` in small pieces, delayed as the rate limit requires. */
   async *pieces(source: AsyncIterable<Buffer> | Iterable<Buffer>): AsyncIterable<Buffer> {
     const pieceBytes = Math.min(MAX_PIECE_BYTES, Math.ceil(this.#limit.bytesPerSec / MIN_PIECES_PER_SEC))
     for await (const bytes of source)

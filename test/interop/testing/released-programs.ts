@@ -22,7 +22,7 @@ const builds = mkdtempSync(path.join(tmpdir(), 'polycast-test-'))
 symlinkSync(path.join(ROOT, 'node_modules'), path.join(builds, 'node_modules'))
 after(() => rmSync(builds, { recursive: true }))
 
-/** The program of a released version, with today's dependencies. Its first user builds it. */
+/** The program of a released version, with today's dependencies. It is built on first use. */
 export function programOf(commit: string): string {
   const folder = path.join(builds, commit)
   if (!existsSync(folder)) build(commit, folder)
@@ -30,13 +30,13 @@ export function programOf(commit: string): string {
   return path.join(folder, 'dist/cli', commit === VERSION_0_1 || commit === VERSION_0_2 ? 'main.js' : 'command-line.js')
 }
 
-/** The sources have only erasable syntax. Removing their types takes a tenth of the compiler's CPU. */
+/** Builds a commit by stripping the types from its sources. They use only erasable syntax, and this takes a tenth of the compiler's CPU. */
 function build(commit: string, folder: string): void {
   mkdirSync(folder)
   const archive = `${folder}.tar`
   execFileSync('git', ['archive', '--output', archive, commit, 'src', 'package.json'], { cwd: ROOT })
   execFileSync('tar', ['-xf', archive, '-C', folder])
-  // Through a link, the main thread of 0.2 does not get the hash's classes.
+  // The addon is copied rather than linked, because through a link the main thread of 0.2 does not get the hash's classes.
   cpSync(path.join(ROOT, 'node_modules/@napi-rs'), path.join(folder, 'node_modules/@napi-rs'), { recursive: true })
   for (const name of readdirSync(path.join(folder, 'src'), { recursive: true, encoding: 'utf8' })) {
     if (!/(?<!\.(?:test|as|d))\.ts$/.test(name)) continue

@@ -45,7 +45,7 @@ export async function upgradeInPlace(t: TestContext, main: string): Promise<void
   await Promise.all([seed.end('SIGTERM'), web.end('SIGTERM')])
   const changedAt = (): bigint => statSync(web.received('site/dropped'), { bigint: true }).ctimeNs
   const before = changedAt()
-  // The owner stays, so the test needs no root. Every ctime changes all the same.
+  // chown sets the owner that the files already have, so the test does not need root. It still changes every ctime.
   execFileSync('chown', ['-R', String(process.getuid!()), cluster.directory])
   assert.notEqual(changedAt(), before)
   writeFileSync(web.received('site/edited'), 'edited on the member')

@@ -9,13 +9,13 @@ import { ROUTER, UPSTREAM, type Fault, type History, type Order, type Span } fro
 /** A fault has effects for this long after its end, or for as long as it lasted: retries double their pauses. */
 export const RECOVERY_MS = 10_000
 
-/** The calm time for which a transfer may stand still. It is below the minute after which an agent gives a stalled transfer up. */
+/** How much calm time a transfer may go without progress. It is less than the minute after which an agent abandons a stalled transfer. */
 export const MAX_STANDSTILL_MS = 40_000
 
-/** The calm time for work that shows no progress before it is done. */
+/** How much calm time is allowed for work that reports no progress until it is done. */
 export const MAX_WAIT_MS = 90_000
 
-/** Orders of two nodes that are closer than this may be ranked either way. */
+/** When two nodes give orders less than this far apart, either order may rank higher. */
 const SKEW_MS = 500
 
 const DOWN: readonly Fault['kind'][] = ['kill', 'restart', 'freeze', 'crash', 'absent']
@@ -79,7 +79,7 @@ export function seedsOf({ members }: History): string[] {
   return members.filter(({ isSeed }) => isSeed).map(({ name }) => name)
 }
 
-/** Whether every member must take `a` for the older order. */
+/** Whether `a` came so clearly before `b` that every member must rank it as the older order. */
 export function isBefore(a: Order, b: Order): boolean {
   return (a.acceptedAt ?? Infinity) + (a.at === b.at ? 0 : SKEW_MS) < b.from
 }

@@ -23,7 +23,10 @@ export function areSame(a: Hashes, b: Hashes): boolean {
   return Object.keys({ ...a, ...b }).every((path) => a[path] === b[path])
 }
 
-/** Each file must be of an order that the member has done, or of one that is not older. A release, and every end, is of one version. */
+/**
+ * Describes what is wrong with a sighting, if anything. Each file must come from the last order that the member has completed, or from one
+ * that is not older. In a release, and at the end of the storm, all files must belong to the same version.
+ */
 function complaintAbout(history: History, orders: readonly Order[], sighting: Sighting): string | undefined {
   const { at, member, files, occasion } = sighting
   // The files at a shared destination are there for all as soon as one member has written them.
@@ -54,7 +57,10 @@ function complaintAbout(history: History, orders: readonly Order[], sighting: Si
   return mustBeOne && versionIn(due, files) === undefined ? `a mix: ${Object.keys(files).map(describe).join(', ')}` : undefined
 }
 
-/** A member that has failed has changed nothing, unless a fault has kept its receipt or the recall from arriving. */
+/**
+ * Whether an order must have left a member unchanged. That is so if the order failed there, unless a fault may have kept the receipt or the
+ * recall from arriving.
+ */
 function isCalledOff(history: History, order: Order, member: string): boolean {
   const faults = faultsAmong(history, [member, ...coordinatorsOf(history, order)]).filter(({ kind }) => kind !== 'full-disk')
   const hasFailed = order.receipts[member]?.error !== undefined && order.doneAfterAll?.includes(member) !== true

@@ -51,7 +51,7 @@ function liesOf(history: History, order: Order): string[] {
 
 /**
  * A caller that has lost its agent may find its standing order in force already. It is then told only of the failures of that moment,
- * without the members that are down or being tried again. The check `catch-up` answers for those.
+ * without the members that are down or being tried again. The check `catch-up` covers those members.
  */
 function mayHaveStood(history: History, order: Order): boolean {
   return order.isStanding === true && faultsAmong(history, [order.at]).some((fault) => isDown(fault) && overlaps(fault, order))
@@ -70,7 +70,9 @@ function mayBeLeftOut(history: History, order: Order, member: string): boolean {
   return absences.some(({ to = Infinity }) => calmMs(to, order.from, faults) < RECOVERY_MS)
 }
 
-/** Two seeds can agree on an id only while the seeds reach each other. */
+/**
+ * Reports an id that two origins have run. Seeds can agree on an id only while they reach each other, so a fault between them excuses it.
+ */
 function repetitionsOf(history: History, order: Order, earlier: readonly Order[]): Violation[] {
   const twin = earlier.find(({ id }) => id === order.id)
   const origins = [twin?.result?.origin, order.result?.origin]

@@ -30,7 +30,10 @@ export function orderStandstillMs(history: History, order: Order): number {
   })
 }
 
-/** Any member may be the one that reads a blob for all. */
+/**
+ * The longest calm time in which a download made no progress. Faults of all members count, because any of them may be reading the blob for
+ * the others.
+ */
 export function downloadStandstillMs(history: History, download: Download): number {
   return longestCalmMs(history, download, () => faultsBetween(history, [UPSTREAM, ...namesOf(history)]))
 }

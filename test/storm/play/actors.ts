@@ -13,13 +13,16 @@ import { FAULTS, SANDBOX_FAULTS } from './faults.ts'
 import type { Messaging } from './messaging.ts'
 
 const USERS = 4
-/** A user begins the next scene after this time, even if a fault holds the last one up. But only so many scenes run at once. */
+/** A user begins the next scene after this time, even if a fault holds the last one up. At most `MAX_SCENES` run at once. */
 const USER_PATIENCE_MS = 5000
 const MAX_SCENES = 10
 const STRIKERS = 2
-/** The longest pause of a striker. Each seed takes one: rare faults leave fewer excuses, and frequent ones meet more. */
+/**
+ * The longest pause between a striker's faults. Each random seed picks one of these values: rare faults leave fewer excuses for failures,
+ * and frequent ones hit more situations.
+ */
 const FAULT_PAUSES_MS = [6000, 12_000, 30_000]
-/** Owners meddle with so many of the newest destinations. */
+/** Owners meddle with this many of the newest destinations. */
 const RECENT_PLACES = 10
 
 /** Resolves when the time is over, and all scenes and faults have ended. `end` makes the world's signal abort. */
@@ -35,7 +38,8 @@ export async function playStorm(world: World, messaging: Messaging, options: Sto
   const arePlayed = (kinds: readonly string[]): boolean => kinds.every((kind) => world.recorder.history.played.includes(kind))
   const endsAt = world.recorder.now() + 1000 * options.seconds
   const strike = async (): Promise<void> => {
-    // On a slow machine, further faults would keep the running scenes from ending, and so the last ones from beginning.
+    // Once the time is up and every kind of fault has been played, no more are started. On a slow machine, they would keep the running
+    // scenes from ending, and so the last ones from beginning.
     if (world.recorder.now() > endsAt && arePlayed(Object.keys(strikes))) return
     const { card, random: own } = faults.deal()
     await card(world, own)
@@ -81,7 +85,10 @@ async function playScene(world: World, deck: Deck<string>): Promise<void> {
   await SCENES[card]!(new Scene(world, `${card}${number}`, random))
 }
 
-/** Files of a release are left alone: an undo keeps changed files, and only counts them. So are files that all members share. */
+/**
+ * Edits or deletes a random delivered file. Releases are left alone, because an undo keeps changed files and only counts them. Destinations
+ * that all members share are left alone too.
+ */
 function meddle({ places, fleet }: World, random: Random): void {
   const [place, member] = [places.at(-between(random, 1, RECENT_PLACES)), random.pick(fleet.members)]
   if (place === undefined || place.isRelease || place.sharedPath !== undefined) return

@@ -45,7 +45,10 @@ function stagedIn(home: string): string[] {
   })
 }
 
-/** The agent renames and removes these entries at any time, and a home may be a file. */
+/**
+ * Returns undefined if `act` throws. The agent may rename or remove staged entries at any time, and a path that the cleaner searches may be
+ * a file.
+ */
 function orNothing<T>(act: () => T): T | undefined {
   try {
     return act()

@@ -91,7 +91,8 @@ async function partition(world: World, random: Random, name: 'partition' | 'one-
     sandbox!.partition(present())
     await last(world, random)
   })
-  // Only now does the history have its end. Another partition may end in the same instant, and must not restore these cuts.
+  // The cuts are lifted only after the history has recorded this partition's end. Otherwise another partition that ends at the same instant
+  // could restore them.
   sandbox!.partition(present())
 }
 
@@ -139,7 +140,10 @@ async function withVictim(
   }
 }
 
-/** Most faults are short. Some last until gossip has declared the member dead, and a few until deliveries have given it up. */
+/**
+ * Waits for the duration of a fault. Most faults are short. Some last until gossip has declared the member dead, and a few until deliveries
+ * have given up on it.
+ */
 function last({ over }: World, random: Random): Promise<void> {
   return pause(chance(random, 0.8) ? between(random, 200, 7000) : random.pick([12_000, 12_000, 18_000, 40_000]), over)
 }

@@ -1,4 +1,7 @@
-/** A standing order outlives all seeds of its time. The storm then runs on a cluster whose seeds have gone and come back. */
+/**
+ * Checks that a standing order survives the replacement of all the seeds that existed when it was given. The storm then runs on a cluster
+ * whose seeds have gone and come back.
+ */
 import type { Random } from '#src/core/lib/random.js'
 import type { Order } from '../history.ts'
 import { catchUp } from '../scenes/lasting-orders.ts'

@@ -1,4 +1,4 @@
-/** Runs one order, and records its progress, its receipts and the files that they speak of. */
+/** Runs one order, and records its progress, its receipts and the files that each member has at its receipt. */
 import type { DeliveryInfo, Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import { MAX_WAIT_MS } from '../checks/causes.ts'
 import { orderStandstillMs } from '../checks/standstill.ts'
@@ -8,7 +8,7 @@ import type { Place } from '../world/place.ts'
 import type { World } from '../world/world.ts'
 import type { Giving, LastEvent, OrderEvent } from './giving.ts'
 
-/** The timeout of orders. No load comes near it, so only an order that goes round in circles meets it. */
+/** The timeout of orders. It is far longer than any load would explain, so only an order that is stuck in a loop reaches it. */
 export const TIMEOUT_MS: number = 8 * 60_000
 
 export interface OrderPlan {

@@ -30,5 +30,5 @@ export const SCENES: Readonly<Record<string, (scene: Scene) => Promise<void>>> =
 /** A storm plays these only once: there is one newcomer, and a large content leaves little of the CPU to the other scenes. */
 export const SINGLE_SCENES: readonly string[] = ['newcomer', 'large']
 
-/** Most faults have been found where orders meet, so a deck has these scenes twice. */
+/** Most bugs have been found where orders interact, so the deck holds these scenes twice. */
 export const DOUBLE_SCENES: readonly string[] = ['series', 'shared', 'race', 'undo']

@@ -63,7 +63,7 @@ export async function twins(scene: Scene, idAt: (id: string, index: number) => s
   await scene.staggered(2, (one, index) => send(one, place, source, { ...wishes, at: seeds[index]!, fields: { id: idAt(id, index) } }))
 }
 
-/** A good release, a second one of any fate, and the undo of that at any seed. */
+/** Sends a good release, then a second one that may or may not succeed, and undoes the second at a random seed. */
 export async function releaseAndUndo(scene: Scene, isShared: boolean = false): Promise<void> {
   const [place, source] = [scene.newPlace(true, isShared), scene.newSource('tree')]
   const good = await send(scene, place, source, { ...PLAIN, timeoutMs: TIMEOUT_MS, fields: releaseFields(scene.random) })

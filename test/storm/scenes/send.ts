@@ -11,18 +11,18 @@ import type { Place } from '../world/place.ts'
 import { SPOILINGS, type Source, type Spoiling } from '../world/source.ts'
 import type { Scene } from './scene.ts'
 
-/** `hurried`: the order's timeout is too short for its rate. The others happen once it is accepted. */
+/** `hurried`: the order's timeout is too short for its rate. The other mishaps happen after the order is accepted. */
 export type Mishap = Spoiling | 'cancelled' | 'hurried'
 export const MISHAPS: readonly Mishap[] = [...SPOILINGS, 'cancelled', 'hurried']
 
-/** Fixes properties of a send. The rest is drawn. */
+/** The properties of a send that the caller fixes. All others are chosen at random. */
 export interface Wishes {
   readonly id?: string
   readonly at?: Member
   readonly here?: boolean
   readonly mishap?: Mishap | 'none'
   readonly rateBytesPerSec?: number
-  /** 0 is none. */
+  /** 0 means no timeout. */
   readonly timeoutMs?: number
   /** Further fields of the order, which then goes by the API. */
   readonly fields?: Partial<SendOrder> | undefined
@@ -42,7 +42,8 @@ export async function send(scene: Scene, place: Place, source: Source, wishes: W
   const way =
     fields === undefined ? random.pick(['api', 'api', 'api', 'api', 'command', source.kind === 'url' ? 'api' : 'detached']) : 'api'
   const [mishapMs, canceller] = [random.pick([0, 50, 300, 1000]), scene.anySeed()]
-  // Orders with one id must be alike, and a standing order is meant to go on without stopped members.
+  // `--require-all` is left off in two cases: orders that share an id must be identical, and a standing order is meant to go on without
+  // stopped members.
   const requireAll = wishes.id === undefined && fields?.standing !== true && chance(random, 0.4)
 
   const release = await source.holdStill()

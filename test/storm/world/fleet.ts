@@ -11,9 +11,9 @@ import { Member } from './member.ts'
 import type { Sandbox } from './sandbox.ts'
 
 interface Setup extends MemberFacts {
-  /** In a sandbox its disk can fill up. The others have the machine's disk. */
+  /** In a sandbox, this member gets its own disk, which can be filled up. The other members use the machine's disk. */
   readonly hasOwnDisk?: boolean
-  /** In a sandbox it sends by multicast wherever that reaches. The others choose by their measurements. */
+  /** In a sandbox, this member sends by multicast wherever that reaches. The other members decide by their measurements. */
   readonly prefersMulticast?: boolean
 }
 
@@ -39,7 +39,7 @@ const BUG_CODES: readonly unknown[] = ['polycast-fault', 'agent-failed', 'thread
 export interface FleetParts {
   readonly recorder: Recorder
   readonly sandbox: Sandbox | undefined
-  /** Takes the data directories. */
+  /** The folder that holds the data directories. */
   readonly directory: string
   /** Further flags of all agents. */
   readonly flags: readonly string[]
@@ -126,7 +126,7 @@ export class Fleet {
       : { dataDirectory: await this.#secured.directory(name, isSeed ? 'seed' : 'node', folder), flags: [] }
     // The storm reaches the API, the mirror and the cache from its own host. In a secured cluster, `insecure` opens only the last two.
     const hosted = ['--http-bind', '0.0.0.0', '--insecure', '--multicast-use', setup.prefersMulticast === true ? 'always' : 'auto']
-    // Behind the router no site is named, so the seeds have to find it, and again after each renumbering.
+    // The members behind the router are given no site name, so the seeds have to detect the site, and do so again after each renumbering.
     if (isOutbound) hosted.push('--outbound', 'on')
     const flags = [
       ...[...FLAGS, ...this.#parts.flags, ...(sandbox === undefined ? ofLoopback : hosted)],

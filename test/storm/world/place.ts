@@ -18,7 +18,7 @@ export class Place {
   readonly sharedPath: string | undefined
   readonly #recorder: Recorder
   readonly #lastSeen = new Map<Member, Hashes>()
-  /** By the path and the status of a file, so that an unchanged file is read once. */
+  /** Hashes cached by a file's path and stat, so that an unchanged file is read only once. */
   readonly #hashes = new Map<string, string>()
 
   constructor(recorder: Recorder, name: string, isRelease: boolean, sharedPath?: string) {
@@ -32,7 +32,7 @@ export class Place {
     return this.sharedPath ?? member.agent.received(this.name)
   }
 
-  /** Gives the files that a member has, and records them. Between its receipts only a change is recorded. */
+  /** Returns the files that a member has, and records them. A look between receipts is recorded only if the files have changed. */
   look(member: Member, occasion: Sighting['occasion']): Hashes {
     const files = this.#snapshot(path.join(this.pathOn(member), this.isRelease ? 'current' : ''))
     if (occasion !== 'meanwhile' || !areSame(files, this.#lastSeen.get(member) ?? {})) {
@@ -59,7 +59,10 @@ export class Place {
     this.#recorder.note(this.name, `the owner of ${member.name} ${how} '${file}'`)
   }
 
-  /** Begins again if the directory was exchanged meanwhile. A reader that holds the old one open would see it being removed. */
+  /**
+   * Hashes the files below `root`. If the directory is swapped meanwhile, it starts again, because it may have seen the old directory half
+   * removed.
+   */
   #snapshot(root: string): Hashes {
     const inode = (): number | undefined => fs.statSync(root, { throwIfNoEntry: false })?.ino
     const before = inode()

@@ -56,7 +56,7 @@ export class Sandbox {
     return { address, launcher }
   }
 
-  /** Drops the packets of these cuts silently, unicast and multicast, in place of the former ones. */
+  /** Silently drops the unicast and multicast packets of these cuts. They replace the previous cuts. */
   partition(cuts: readonly Cut[]): void {
     const rules = cuts.map(([from, to]) => `iifname ${from}-eth0 oifname ${to}-eth0 ether type ip drop`)
     runTool(
@@ -72,9 +72,9 @@ export class Sandbox {
     return path.join(this.#folder, name)
   }
 
-  /** Shrinks a disk until only `freeBytes` are left. Without them it gets its whole size back. */
+  /** Shrinks a disk until only `freeBytes` are left. If `freeBytes` is omitted, the disk gets its full size back. */
   resizeDisk(disk: string, freeBytes?: number): void {
-    // The kernel refuses a size below the bytes in use, and the agent may write between the two calls.
+    // The kernel refuses a size below the bytes in use. The agent may write between the statfs and the remount, so this is retried.
     for (let tries = 1; ; tries++) {
       const { blocks, bfree, bsize } = statfsSync(disk)
       const bytes = freeBytes === undefined ? DISK_BYTES : (blocks - bfree) * bsize + freeBytes

@@ -1,7 +1,7 @@
 /** The router of a storm's outbound members. It translates their addresses with nftables, and admits no connection from outside. */
 import { runTool } from './run-tool.ts'
 
-/** Its public addresses end in these numbers, one after the other. */
+/** The range of host numbers that the router's public address takes in turn. */
 const HOST_NUMBERS = { first: 100, count: 100 }
 
 const RULES = [
@@ -29,8 +29,8 @@ export class Router {
   }
 
   /**
-   * Takes its public address away, and the kernel forgets all connections with it. Their later packets are `dropped`, or pass from another
-   * port, so that the connections are `reset` by their other ends.
+   * Removes the router's public address, which makes the kernel forget all its connections. Later packets of those connections are either
+   * `dropped`, or sent on from a different port, so that the other end answers with a `reset`.
    */
   disconnect(fate: 'dropped' | 'reset'): void {
     this.#set('netfilter/nf_conntrack_tcp_loose', fate === 'reset' ? 1 : 0)
@@ -43,7 +43,7 @@ export class Router {
     runTool([...this.#launcher, 'ip', 'addr', 'add', `${address}/24`, 'dev', 'wan'])
   }
 
-  /** Drops the packets from each first address to the second, in place of the former ones. */
+  /** Drops the packets from the first address of each pair to the second. These rules replace the previous ones. */
   drop(ways: readonly (readonly [from: string, to: string])[]): void {
     const rules = ways.map(([from, to]) => `add rule ip router cuts ip saddr ${from} ip daddr ${to} drop`)
     runTool([...this.#launcher, 'nft', '-f', '-'], ['flush chain ip router cuts', ...rules])

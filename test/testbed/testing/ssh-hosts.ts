@@ -105,7 +105,7 @@ export class SshHosts {
     return made
   }
 
-  /** A path of a host, as the test opens it. An absolute link on the way leads out of the host. */
+  /** The path by which the test can open a host's file. An absolute symlink along the path would lead out of the host. */
   at(host: number, file: string): string {
     return `/proc/${this.#servers[host]!.pid}/root${file}`
   }

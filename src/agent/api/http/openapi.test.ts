@@ -31,7 +31,7 @@ const OPERATIONS = Object.entries(DOCUMENT.paths).flatMap(([path, methods]) =>
   Object.entries(methods).map(([method, operation]) => ({ path, method: method.toUpperCase(), ...operation })),
 )
 
-/** The results of `fromDocument`. Reading a schema costs more than most calls. */
+/** Caches the results of `fromDocument`, because reading a schema takes longer than most API calls. */
 const schemas = new Map<string, z.ZodType>()
 
 /** Checks an answer against the document: status, content type, and the body against the schema in the document itself. */
@@ -60,7 +60,7 @@ function fromDocument($ref: string): z.ZodType {
   return schema
 }
 
-test('an answer that is not as the document says would be noticed', () => {
+test('an answer that does not match the document fails the schema check', () => {
   const schema = fromDocument('#/components/schemas/DeliveryEvent')
   const receipt = { member: 'n1', status: 'done', totalBytes: 1, receivedBytes: 1, reusedBytes: 0, durationMs: 1, at: 1 }
   assert.ok(schema.safeParse({ event: 'receipt', id: 'd', receipt }).success)
@@ -69,10 +69,10 @@ test('an answer that is not as the document says would be noticed', () => {
   assert.ok(!schema.safeParse({ event: 'nothing' }).success)
 })
 
-/** The upload that its operations share. */
+/** The state that the calls of the upload operations share. */
 const upload = { route: '', nonce: '' }
 
-/** One real call of each operation that succeeds, and one that fails where it can. */
+/** For each operation, a real call that succeeds and, if the operation can fail, a call that fails. */
 const CALLS: Record<string, (api: TestApi, ids: { content: string; source: string }) => Promise<Answer[]>> = {
   setName: async (api, { content }) => [
     await api.ask('PUT', '/v1/names/team/app:1', { body: { content } }),
@@ -135,7 +135,7 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
   followDelivery: async (api) => [await api.ask('GET', '/v1/deliveries/d-1/events'), await api.ask('GET', '/v1/deliveries/none/events')],
   cancelDelivery: async (api) => [await api.ask('DELETE', '/v1/deliveries/d-1'), await api.ask('DELETE', '/v1/deliveries/none')],
   async pauseDelivery(api, { source }) {
-    // A member that never comes keeps it running.
+    // The selector names a member that never joins, which keeps the delivery running.
     const body = { source, selector: 'name=n9', timeoutMs: 60_000, dest: 'app', release: true, batch: '1', id: 'r-1' }
     await api.ask('POST', '/v1/deliveries?reply=start', { body })
     return [await api.ask('POST', '/v1/deliveries/r-1/pause'), await api.ask('POST', '/v1/deliveries/d-1/pause')]
@@ -356,7 +356,7 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
   subscribe: async (api) => {
     const subscribing = api.ask('GET', '/v1/topics/a/*?from=0&as=n')
     while (!(await api.ask('GET', '/v1/topics')).bytes.includes('"isConnected":true'));
-    // The first one ends when another one takes its name.
+    // The first subscription ends when a second subscriber takes its name.
     await api.askAndLeave('GET', '/v1/topics/a/*?as=n', undefined)
     return [await subscribing, await api.ask('GET', '/v1/topics/a*')]
   },
@@ -447,7 +447,7 @@ test('the document and the table of routes have the same operations, and nothing
   }
 })
 
-test('the document refers to nothing that it lacks, and names each operation once', () => {
+test('every reference in the document resolves, and operation ids are unique', () => {
   const text = JSON.stringify(DOCUMENT)
   for (const [, name] of text.matchAll(/#\/components\/schemas\/(\w+)/g))
     assert.ok(name !== undefined && name in DOCUMENT.components.schemas, name)
@@ -464,7 +464,7 @@ test('the document refers to nothing that it lacks, and names each operation onc
   }
 })
 
-test('lengths and counts in the document are whole numbers, as JSON Schema has them', () => {
+test('lengths and counts in the document are whole numbers, as JSON Schema requires', () => {
   const wrong: string[] = []
   const look = (value: unknown, place: string): void => {
     if (typeof value !== 'object' || value === null) return
@@ -482,7 +482,7 @@ test('lengths and counts in the document are whole numbers, as JSON Schema has t
   assert.deepEqual(wrong, [])
 })
 
-test('docs/reference/openapi.json is the document', async () => {
+test('docs/reference/openapi.json matches the generated document', async () => {
   const file = join(import.meta.dirname, '../../../../docs/reference/openapi.json')
   assert.equal(await readFile(file, 'utf8'), `${openapiReference()}\n`, 'write it anew with: npm run docs')
 })

@@ -50,9 +50,9 @@ export interface ApiParts {
   status(): Promise<Omit<AgentStatus, 'readiness'>>
   readiness(): Readiness
   support(): Promise<SupportData>
-  /** Resolves when the members are known, or nobody answers for a while after a start. */
+  /** Resolves when the members are known, or when no member has answered for a while after the start. */
   joined(): Promise<void>
-  /** Resolves when the members of a selector that were there before a restart are known to be alive, down or gone. */
+  /** After a restart, resolves once each previously known member that matches the selector is known to be alive, down or gone. */
   decided(selector: string): Promise<void>
   /** Whether the agent has begun to stop. */
   isStopping(): boolean
@@ -69,7 +69,7 @@ export interface ApiParts {
   openapi(): Promise<string>
 }
 
-/** One request, checked. */
+/** A request that has been validated against its route. */
 export interface RouteRequest<Query = unknown, Body = unknown, Param extends string = string> {
   readonly path: Readonly<Record<Param, string>>
   readonly query: Query
@@ -112,11 +112,11 @@ export interface Route {
   readonly role: ApiRole
   /** The request may name a path of this machine, so the caller's `isRemote` also depends on its user. */
   readonly readsPaths?: true
-  /** Also open to tokens with the role live. The handler holds them to their topics and streams. */
+  /** The route is also open to tokens with the role `live`. Its handler must restrict them to their own topics and streams. */
   readonly isOpenToLive?: true
-  /** Also answered at the address for monitoring, without a token. Such a route tells figures and changes nothing. */
+  /** The route is also served at the monitoring address, without a token. It must only report figures, and change nothing. */
   readonly isForMonitoring?: true
-  /** Also answered at the address for players, as far as the configuration opens it. */
+  /** The route is also served at the address for players, as far as the configuration allows. */
   readonly isForPlayers?: true
   /** The token may also come in the URL or by Basic login. */
   readonly takesPlayerToken?: true
@@ -144,12 +144,12 @@ export interface Route {
   readonly body?: z.ZodType
   /** Media types of a body that the handler reads itself. */
   readonly bodyTypes?: readonly string[]
-  /** That body may go on for ever. */
+  /** The body that the handler reads may be an endless stream. */
   readonly isEndless?: true
   /** Overrides `MAX_BODY_BYTES`. */
   readonly maxBodyBytes?: number
   readonly responses: Readonly<Record<number, RouteResponse>>
-  /** Codes that it is known to answer with, beside those that any route may. */
+  /** The error codes that this route is known to return, besides those that any route may return. */
   readonly errors?: readonly ErrorCode[]
   readonly handle: (request: RouteRequest) => RouteReply | Promise<RouteReply>
 }

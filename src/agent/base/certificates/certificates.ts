@@ -150,7 +150,7 @@ function extension(type: string, value: Uint8Array, isCritical = false): Buffer 
   return sequence(identifier(type), ...(isCritical ? [TRUE] : []), octets(value))
 }
 
-/** RFC 7093 §2, method 1, over the whole key with its type. */
+/** Computes a key identifier as in RFC 7093 §2, method 1, but over the whole key including its type. */
 function keyId(publicKey: KeyObject): Buffer {
   return hash('sha256', publicKey.export({ type: 'spki', format: 'der' }), 'buffer').subarray(0, 20)
 }

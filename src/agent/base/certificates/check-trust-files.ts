@@ -1,4 +1,7 @@
-/** Checks that the files in `trust/` are whole, fit together, and can be read by the agent. Otherwise OpenSSL would name no file. */
+/**
+ * Checks that the files in `trust/` are whole, fit together, and can be read by the agent. OpenSSL's own errors would not say which file is
+ * at fault.
+ */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
@@ -13,8 +16,9 @@ const OTHERS: readonly TrustFile[] = ['revoked', 'changed', 'seeds']
 const OWNER_READS = 0o400
 
 /**
- * Returns whether the machine has secrets of a cluster. The agent itself checks less: its own rights count, and its gossip keys may be in
- * another file. Errors: trust-damaged, trust-unreadable, data-dir-unusable.
+ * Checks the files, and returns whether the machine has the secrets of a cluster. With `isAgent`, less is checked: the files only have to
+ * be readable by this process, and the gossip keys may be in another file.
+ * Errors: trust-damaged, trust-unreadable, data-dir-unusable.
  */
 export async function checkTrustFiles(dataDirectory: string, { isAgent }: { readonly isAgent: boolean }): Promise<boolean> {
   const files = new TrustFiles(dataDirectory)
@@ -47,7 +51,10 @@ function firstCertificate(text: string): X509Certificate {
   return first
 }
 
-/** Returns undefined for a missing file. A command of root checks the rights of the directory's owner, who runs the agent. */
+/**
+ * Reads a trust file, or returns undefined if it is missing. When root runs the command, this also checks that the directory's owner can
+ * read the file, because the agent runs as that user.
+ */
 async function readAsAgent(files: TrustFiles, name: TrustFile, isAgent: boolean): Promise<string | undefined> {
   const path = files.path(name)
   const refuse = (): Error =>

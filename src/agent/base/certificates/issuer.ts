@@ -127,7 +127,8 @@ export class Issuer {
     const authority = await this.authority()
     const certifiedName = await this.#certifiedName(shown)
     const keyHash = keyHashOf(shown)
-    // The name becomes a host of the certificate, with which the machine would pass for this seed's API.
+    // A machine's name becomes a host name in its certificate. If it took one of this seed's host names, it could impersonate the seed's
+    // API.
     if (wish !== (await this.#ownName()) && hostsOf(await this.#own()).includes(wish.toLowerCase()))
       throw fail('name-taken', { name: wish })
     const owner = await admit({ secretHash: hashOfSecret(secret), wish, keyHash, certifiedName, certifiedAt: issuedAt(shown), isOutbound })
@@ -145,7 +146,7 @@ export class Issuer {
     const { name } = owner
     const grant = { publicKey: shown.publicKey, owner, addresses: [address] }
     const isOld = isDue(shown, authority.certificate, this.#now())
-    // A seed changes the hosts in its certificate itself.
+    // A seed updates the hosts in its certificate itself, so they are kept as they are here.
     if (owner.role === 'seed') return this.#enrolment(authority, { ...grant, addresses: [], hosts: hostsOf(shown) }, isOld)
     if (secret !== undefined && admit !== undefined) {
       const application = {
@@ -182,7 +183,7 @@ export class Issuer {
     const grant = { publicKey: own.publicKey, owner: { ...owner, role: 'node' }, addresses: [address] } as const
     const plain = owner.role === 'seed' ? issue(await this.authority(), { ...grant, now: await this.#timeFor(owner.name) }) : undefined
     const authorities = await this.authorities()
-    // A machine that has joined this cluster twice has its earlier files still.
+    // A machine that has joined this cluster twice still has its earlier trust folder, which may hold the key too.
     for (const former of await this.files.formerFolders())
       if (pemsOf(await former.read('authorities.pem')).some((pem) => authorities.includes(pem))) await former.remove('authority.key')
     await this.files.remove('authority.key')
@@ -214,14 +215,14 @@ export class Issuer {
   }
 
   /**
-   * Renews this seed's own certificate if it is due, or if `hosts` differ from those of the last call. Hosts that no call has given stay,
-   * such as the public address that was given to `init`. Returns whether it did.
+   * Renews this seed's own certificate if it is due, or if `hosts` differ from those of the last call. Hosts that did not come from these
+   * calls are kept, such as the public address that was given to `init`. Returns whether the certificate was renewed.
    */
   async renewOwn(hosts?: readonly string[]): Promise<boolean> {
     const authority = await this.authority()
     const certificate = await this.#own()
     const { serial: _serial, ...owner } = identityOf(certificate) as Identity
-    // A seed that an earlier version has set up is not on the list yet.
+    // A seed that was set up by an earlier version is not on the list of key holders yet.
     await noteKeyHolders(this.files, [owner.name])
     const before = (await this.files.read('hosts')).match(/\S+/g) ?? ([] as string[])
     const wished = hosts?.map(normalHost) ?? before
@@ -265,12 +266,15 @@ export class Issuer {
     return revokedNames.has(name) && !(await this.hasName(name))
   }
 
-  /** When a name was last revoked, ms since 1970; 0 where it never was. */
+  /** Returns the time of a name's last revocation in ms since 1970, or 0 if it was never revoked. */
   async revokedAt(name: string): Promise<number> {
     return (await this.revokedNames()).get(name) ?? 0
   }
 
-  /** The time up to which a name's certificates have ended, by a revocation or because the name has passed on; else 0. */
+  /**
+   * When a name is revoked or passes to another machine, the certificates issued for it until then become invalid. Returns the last time at
+   * which that happened, or 0 if it never did.
+   */
   async endedAt(name: string): Promise<number> {
     const { revokedNames, replacedNames } = readRevocations(await this.files.read('revoked'))
     return Math.max(revokedNames.get(name) ?? 0, replacedNames.get(name) ?? 0)

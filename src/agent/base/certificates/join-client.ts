@@ -24,27 +24,27 @@ import { errorCode } from '../../../core/lib/unknown-values.ts'
 
 /** Large enough for a state with thousands of revocations. */
 const MAX_ANSWER_CHARACTERS = 8 * 1024 * 1024
-/** A load balancer resets a connection that it has given to a dead seed, and gives the next one to another. */
+/** When a load balancer picks a dead seed, it resets the connection. The next one goes to another seed, so the handshake is retried. */
 const MAX_HANDSHAKES = 3
 
 /** The address of a seed's port for deliveries. */
 export interface SwarmPlace {
   readonly host: string
   readonly port: number
-  /** The own address to connect from; by default the system chooses. */
+  /** The local address to connect from; by default the system chooses. */
   readonly localAddress?: string
 }
 
 interface Way {
-  /** Rejects with the reason in words. */
+  /** Connects to a seed. On failure, it rejects with a readable reason. */
   readonly connect: (place: SwarmPlace, signal: AbortSignal) => Promise<Socket>
-  /** The end of a sentence which says that the place is silent. */
+  /** Describes the routes that were tried. The text is appended to the message that the seed did not answer. */
   readonly tried: (place: SwarmPlace) => string
 }
 
 let wayOut: Way | undefined
 
-/** Makes all conversations of this thread connect in this way, on a machine that may need a proxy. */
+/** Sets how this thread connects to seeds from now on. It is used on machines that may need a proxy. */
 export function useWayOut(way: Way): void {
   wayOut = way
 }
@@ -104,12 +104,15 @@ export async function requestState(place: SwarmPlace, material: TrustMaterial): 
 export interface ReachAnswer extends ReachTrial {
   /** The name of the member that has tried them. */
   readonly member: string
-  /** The address from which it sees this machine's connection come. */
+  /** The source address of this machine's connection, as that member sees it. */
   readonly seenAddress?: string | undefined
   readonly knowsOutbound?: true | undefined
 }
 
-/** Has any member try the ports that it lists for this machine's name. Errors: as `requestRenewal`; bad-request from an older agent. */
+/**
+ * Asks a member to try this machine's ports, at the address that the member has for this machine's name.
+ * Errors: as `requestRenewal`; bad-request from an older agent.
+ */
 export async function requestReach(
   place: SwarmPlace,
   material: TrustMaterial,
@@ -129,11 +132,11 @@ export async function requestReach(
 export interface Introduction {
   /** The name in the other end's certificate. */
   readonly name: string
-  /** How far its clock is ahead of this machine's. */
+  /** How far the other end's clock is ahead of this machine's. */
   readonly aheadMs: number
-  /** The address from which it sees this machine's connection come. */
+  /** The source address of this machine's connection, as the other end sees it. */
   readonly seenAddress?: string | undefined
-  /** The fault of its certificate, and the fault that it finds in this machine's. */
+  /** `itsFault` is why this machine rejects the other end's certificate. `ownFault` is why the other end rejects this machine's. */
   readonly itsFault?: PolycastError | undefined
   readonly ownFault?: PolycastError | undefined
 }
@@ -152,7 +155,8 @@ export async function introduce(place: SwarmPlace, material: TrustMaterial): Pro
     })
     return met
   } catch (error) {
-    // Other errors say nothing of the certificate: a member that accepts it still gives its state only to a seed.
+    // Only a `certificate-` error means that this machine's certificate was refused. A member that accepts the certificate may still refuse
+    // the request, because it gives its state only to a seed.
     const isRefused = isPolycastError(error) && error !== met?.itsFault && error.code.startsWith('certificate-')
     return met && isRefused ? { ...met, ownFault: error } : met
   }
@@ -191,7 +195,10 @@ function checkClock({ host, port }: SwarmPlace, { now }: Greeting): void {
   throw fail('clocks-differ', { difference, address: formatAddress(host, port) })
 }
 
-/** While the only seed is away, the certificates of members expire. They still prove who the member is. */
+/**
+ * Checks a member's certificate, but accepts an expired one. While the only seed is away, the members' certificates run out, yet they still
+ * prove who the member is.
+ */
 function checkMember(shown: X509Certificate | undefined, greeting: Greeting, material: TrustMaterial): Identity {
   const now = Math.min(greeting.now, Date.parse(shown?.validTo ?? '') || greeting.now)
   const identity = new PeerCheck(material).examine(shown, now)

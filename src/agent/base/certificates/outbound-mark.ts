@@ -11,14 +11,14 @@ export interface OutboundMark {
   readonly noProxy: string
 }
 
-/** Undefined if the machine is not marked. Errors: data-dir-unusable. */
+/** Reads the mark, or returns undefined if the machine is not marked. Errors: data-dir-unusable. */
 export async function readOutboundMark(dataDirectory: string): Promise<OutboundMark | undefined> {
   const text = await new TrustFiles(dataDirectory).read('outbound')
   const { proxy, noProxy } = Object(parseJson(text)) as Partial<Record<keyof OutboundMark, unknown>>
   return text === '' ? undefined : { proxy: typeof proxy === 'string' ? proxy : '', noProxy: typeof noProxy === 'string' ? noProxy : '' }
 }
 
-/** Undefined removes the mark. Errors: data-dir-unusable, no-space. */
+/** Writes the mark, or removes it if `mark` is undefined. Errors: data-dir-unusable, no-space. */
 export function writeOutboundMark(dataDirectory: string, mark: OutboundMark | undefined): Promise<void> {
   const files = new TrustFiles(dataDirectory)
   return mark === undefined ? files.remove('outbound') : files.write('outbound', `${JSON.stringify(mark)}\n`)

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { keepGiven, keepSeedPlaces, seedGossipAddresses } from './seed-places.ts'
 import { TrustFiles } from './trust-files.ts'
 
-test('addresses that the operator gave outlast the learned ones, and take their ports for gossip', async (t) => {
+test('when learned addresses are replaced, those from the operator stay and borrow their gossip port', async (t) => {
   const files = new TrustFiles(await mkdtemp(join(tmpdir(), 'polycast-seeds-')))
   t.after(() => rm(files.dataDirectory, { recursive: true }))
   await keepGiven(files, 'given-seeds', [{ host: '10.0.0.2', port: 9001 }])

@@ -18,7 +18,7 @@ export interface SeedPlace {
 /** An address that the operator has given, with the port for deliveries. */
 type GivenPlace = { readonly host: string; readonly port: number }
 
-/** Further addresses are dropped; a node never needs that many. */
+/** The most seed addresses that are stored. Further ones are dropped, since a node never needs that many. */
 const MAX_PLACES = 16
 const USUAL_GOSSIP_PORT = 7946
 
@@ -34,13 +34,14 @@ export async function keepSeedPlaces(files: TrustFiles, places: readonly SeedPla
   if (places.length > 0 && text !== (await files.read('seeds'))) await files.write('seeds', text)
 }
 
-/** The last known addresses and the given ones in turns, so that a caller which asks only a few gets both kinds. */
+/** Interleaves the last known addresses with those from the operator, so that a caller that tries only a few gets both kinds. */
 export async function allSeedPlaces(files: TrustFiles): Promise<(SeedPlace & { readonly isGiven?: true })[]> {
   const [known, places] = await Promise.all([readSeedPlaces(files), readGiven(files, 'given-seeds')])
   const given = places.flatMap(({ host, port }) => {
     const alike = known.filter(({ swarmPort }) => swarmPort === port)
     if (alike.some((place) => place.host === host)) return []
-    // The operator names no port for gossip. Seeds with the same port for deliveries most likely have the same one.
+    // An address from the operator has no gossip port. A known seed with the same port for deliveries most likely has the same gossip port
+    // too, so that seed's is used.
     return { host, gossipPort: (alike[0] ?? known[0])?.gossipPort ?? USUAL_GOSSIP_PORT, swarmPort: port, isGiven: true as const }
   })
   return [...known.flatMap((place, index) => [place, ...given.slice(index, index + 1)]), ...given.slice(known.length)]
@@ -51,12 +52,15 @@ export async function seedGossipAddresses(files: TrustFiles): Promise<string[]> 
   return (await allSeedPlaces(files)).flatMap(({ host, gossipPort }) => (gossipPort > 0 ? formatAddress(host, gossipPort) : []))
 }
 
-/** `given-seeds` has the addresses of `--join`, and `address` the one that the first seed was given for itself. */
+/**
+ * Reads the addresses that the operator has given. The file `given-seeds` holds those of `--join`, and the file `address` holds the first
+ * seed's own address.
+ */
 export async function readGiven(files: TrustFiles, file: 'given-seeds' | 'address'): Promise<GivenPlace[]> {
   return asStrings(parseJson(await files.read(file))).flatMap((address) => parseAddress(address, 1) ?? [])
 }
 
-/** Puts addresses before those that were given earlier. */
+/** Stores addresses from the operator, ahead of those that were given earlier. */
 export async function keepGiven(files: TrustFiles, file: 'given-seeds' | 'address', places: readonly GivenPlace[]): Promise<void> {
   const addresses = [...places, ...(await readGiven(files, file))].map(({ host, port }) => formatAddress(host, port))
   const text = JSON.stringify([...new Set(addresses)].slice(0, MAX_PLACES))

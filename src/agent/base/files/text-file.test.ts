@@ -20,14 +20,14 @@ test('a text is the same however it was saved', () => {
   assert.equal(textOf(new Uint8Array(0)), '')
 })
 
-test('the line is named that is no UTF-8', () => {
+test('when a file is not valid UTF-8, the error names the line', () => {
   assert.throws(() => textOf(Buffer.from('a\nb\ncity: Z\xfcrich\nc\n', 'latin1')), /^Error: line 3 is not UTF-8: save the file as UTF-8$/)
   assert.throws(() => textOf(Buffer.from('Z\xfcrich', 'latin1')), /line 1 /)
   assert.throws(() => textOf(Buffer.from('\uFEFFa\nbc', 'utf16le').subarray(0, -1)), /line 2 ends in the middle of a character/)
   assert.throws(() => textOf(Uint8Array.of(0xff, 0xfe, 0, 0, 0x61, 0, 0, 0)), /UTF-32/)
 })
 
-test('the lenient reading decodes the same, and keeps the ASCII of a file that is not UTF-8', () => {
+test('lenientTextOf decodes like textOf, and keeps the ASCII parts of a file that is not UTF-8', () => {
   assert.equal(lenientTextOf(Buffer.from('\uFEFFkey\r\n', 'utf16le')), 'key\n')
   assert.equal(lenientTextOf(Buffer.from('# caf\u00e9\nkey', 'latin1')), '# caf\uFFFD\nkey')
 })

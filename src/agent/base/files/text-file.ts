@@ -19,7 +19,7 @@ function decode(bytes: Uint8Array): string {
   const [first, second, third, fourth] = bytes
   if ((first === 0 && second === 0) || (third === 0 && fourth === 0))
     throw new Error('line 1 is not UTF-8, but UTF-32 or no text: save the file as UTF-8')
-  // Without a mark, UTF-16 is known by the zero byte of its first character.
+  // Without a byte-order mark, UTF-16 is recognised by the zero byte in its first character.
   if ((first === 0xff && second === 0xfe) || second === 0) return decodeWide(bytes, 'utf-16le')
   if ((first === 0xfe && second === 0xff) || first === 0) return decodeWide(bytes, 'utf-16be')
   if (isUtf8(bytes)) return new TextDecoder().decode(bytes)

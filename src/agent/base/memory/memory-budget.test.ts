@@ -41,7 +41,7 @@ test('work that finishes a delivery is served before earlier claims', async () =
   assert.equal(await served(), 'first output')
 })
 
-test('high work is served after finishing work and before the rest, where low work keeps its place', async () => {
+test('high-priority work is served right after finishing work, and low-priority work keeps its place in line', async () => {
   const { ask, served } = setUp()
   const first = ask('first', 70)
   for (const urgency of ['low', 'normal', 'high', 'finishing'] as const) ask(urgency, 20, urgency)
@@ -56,7 +56,7 @@ test('a claim for more than the whole budget is served beside a small one', asyn
   assert.equal(await served(), 'slow huge')
 })
 
-test('a cancelled wait lets those behind it go on', async () => {
+test('when a waiting claim is cancelled, the claims behind it are served', async () => {
   const { budget, ask, served } = setUp()
   const abort = new AbortController()
   ask('first', 40)
@@ -68,7 +68,7 @@ test('a cancelled wait lets those behind it go on', async () => {
   assert.deepEqual([await served(), budget.waiting], ['first next', 0])
 })
 
-test('the memory of a thread that has ended goes to others, whatever it held or had asked for', async () => {
+test('when a thread ends, the memory that it held or was waiting for goes to other claims', async () => {
   const { budget, ask, served } = setUp()
   const claims = new ThreadClaims(budget)
   const ofThread = budgetThrough(claims)

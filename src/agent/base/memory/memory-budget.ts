@@ -3,7 +3,7 @@
  * budget is spent. The main thread keeps the budget, and other threads claim through it (`thread-claims.ts`).
  *
  * No work waits while it holds memory. Work that outgrows its claim, and cannot have more at once, gives all back and begins again. So
- * every holder can finish, and a wait never closes a circle, on one node or across several.
+ * every holder can finish, and waiting never deadlocks, on one node or across several.
  *
  * Claims are served in their order. A later one goes ahead only with memory that the first waiting one will not need.
  */
@@ -11,13 +11,13 @@ import type { Priority } from '../../../core/lib/priority.ts'
 import { spareMemoryBytes } from '../process-limits.ts'
 import { unlessAborted } from '../waiting.ts'
 
-/** The memory of one piece of work. Sizes are totals, and replace the one before. */
+/** The memory of one piece of work. Each size is a new total that replaces the previous size. */
 export interface Claim {
-  /** Holds so many bytes if they are free now. Otherwise it resolves with false, and the claim stays as it is. */
+  /** Holds this many bytes if they are free now. Otherwise it resolves with false, and the claim stays as it is. */
   tryHold(bytes: number): Promise<boolean>
-  /** Gives back all that it holds, and waits for so many bytes. Rejects with the signal's reason. */
+  /** Gives back all memory of this claim, and waits until it can hold `bytes`. Rejects with the signal's reason. */
   waitFor(bytes: number, signal?: AbortSignal): Promise<void>
-  /** Ends the claim. A wait that is still running never ends then. */
+  /** Ends the claim. If a `waitFor` is still pending, it never settles. */
   release(): void
 }
 
@@ -32,13 +32,16 @@ export interface Budget {
 }
 
 interface Entry {
-  /** The lowest is served first. */
+  /** The claim with the lowest rank is served first. */
   readonly rank: number
   heldBytes: number
   wait?: { readonly bytes: number; readonly resolve: () => void } | undefined
 }
 
-/** A claim counts as at most this share of the budget. So the largest one can be served too, and a slow transfer does not hold it up. */
+/**
+ * A claim counts as at most this share of the budget. That way even the largest claim can be served, and a slow transfer does not hold it
+ * up.
+ */
 const MAX_SHARE = 7 / 8
 /** The budget's share of the spare memory. The rest is for garbage, and for caches and lists that outlast their work. */
 const BUDGET_SHARE = 3 / 4
@@ -111,7 +114,7 @@ export class MemoryBudget implements Budget {
     }
   }
 
-  /** Lets a claim hold so many bytes, if they are free and `first`, the first waiting claim, does not lose by it. */
+  /** Lets a claim hold `bytes`, if they are free and taking them does not delay `first`, the first waiting claim. */
   #take(entry: Entry, bytes: number, first: Entry | undefined): boolean {
     const capacity = this.#capacity()
     const counted = (wanted: number): number => Math.min(wanted, Math.floor(MAX_SHARE * capacity))
@@ -137,10 +140,10 @@ export class MemoryBudget implements Budget {
   }
 }
 
-/** Only the main thread uses it. */
+/** The budget of this process. Only the main thread uses it directly. */
 export const processBudget: MemoryBudget = new MemoryBudget(() => Math.floor(BUDGET_SHARE * spareMemoryBytes()))
 
-/** The end of a sentence about a wait that may be one for memory; empty if nothing waits for that. */
+/** Returns a clause for a message about a wait, which adds that memory may be the cause. It is empty if no claim is waiting. */
 export function orForMemory(): string {
   return processBudget.waiting > 0 ? ', or for memory that other transfers have reserved' : ''
 }

@@ -6,13 +6,13 @@ import type { Budget, Claim, Urgency } from './memory-budget.ts'
 export const UNCOUNTED_BYTES: number = 2 * 1024 * 1024
 
 export class Reservation {
-  /** Whether it waits for its memory. */
+  /** Whether the work is waiting for memory. */
   isWaiting = false
-  /** The time that it has waited. */
+  /** The time that the work has spent waiting for memory. */
   waitedMs = 0
   readonly #claim: Claim
   #heldBytes = 0
-  /** The need for which the present attempt was refused. */
+  /** The number of bytes that the current attempt asked for and was refused. */
   #refusedBytes: number | undefined
 
   constructor(budget: Budget, urgency?: Urgency) {
@@ -34,7 +34,7 @@ export class Reservation {
     }
   }
 
-  /** Holds at least so many bytes in all. If they are not free, it rejects with `overloaded`, which ends the attempt. */
+  /** Holds at least this many bytes in all. If they are not free, it rejects with `overloaded`, which ends the attempt. */
   async need(bytes: number): Promise<void> {
     if (bytes <= Math.max(UNCOUNTED_BYTES, this.#heldBytes)) return
     if (!(await this.#claim.tryHold(bytes))) {
@@ -44,7 +44,7 @@ export class Reservation {
     this.#heldBytes = bytes
   }
 
-  /** As `need`, and gives back the rest. */
+  /** Like `need`, but also gives back any memory that is held beyond `bytes`. */
   async needOnly(bytes: number): Promise<void> {
     if (bytes >= this.#heldBytes) return this.need(bytes)
     await this.#claim.tryHold((this.#heldBytes = bytes))

@@ -25,7 +25,7 @@ export class ThreadClaims {
     this.#claims.delete(id)
   }
 
-  /** Gives back all memory of the thread. Calls that are still on their way get none. */
+  /** Gives back all memory of the thread. Requests that arrive afterwards are refused. */
   close(): void {
     this.#isClosed = true
     for (const id of this.#claims.keys()) this.release(id)

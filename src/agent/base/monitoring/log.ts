@@ -129,7 +129,7 @@ export function roomLogger(root: Logger, room: LogRoom): Logger {
   return root.child({ room })
 }
 
-/** Gives a logger the form of one function. */
+/** Wraps a logger in a single function that takes the level as its first argument. */
 export function logFunctionOf(log: CodedLog): LogFunction {
   return (...[level, message, fields]) => {
     if (level === 'warn') log.warn(fields, message)

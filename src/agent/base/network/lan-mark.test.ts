@@ -6,7 +6,7 @@ import { lanMarkIn } from './lan-mark.ts'
 const MAKERS = '3c:a6:2f:01:02:03'
 const NONE = { mark: '', isUnique: false }
 
-/** The table of routes with these default routes, after the route to the LAN itself. */
+/** Builds a routing table that has the route to the LAN itself, followed by these default routes. */
 function routes(...defaults: (readonly [device: string, router: string, metric: number])[]): string {
   const rows = defaults.map(([device, router, metric]) => {
     const bytes = Buffer.from(router.split('.').map(Number))
@@ -38,13 +38,13 @@ test('an address that software has chosen, or that routers share, gives a mark t
     assert.deepEqual([markOf(hardware).mark.length, markOf(hardware).isUnique], [12, false], hardware)
 })
 
-test('the default route with the lowest metric counts, with the neighbour on its own interface', () => {
+test('with several default routes, the lowest metric wins, and the router is looked up on that interface', () => {
   const table = routes(['wlan0', '192.168.1.1', 600], ['eth0', '192.168.1.1', 90])
   const known = neighbours(['wlan0', '192.168.1.1', '3c:a6:2f:09:09:09'], ['eth0', '192.168.1.1', MAKERS])
   assert.deepEqual(lanMarkIn(table, known), markOf(MAKERS))
 })
 
-test('there is no mark without the tables, a router, or its answer', () => {
+test('there is no mark if the tables are empty, there is no router, or its hardware address is unknown', () => {
   assert.deepEqual(lanMarkIn('', ''), NONE)
   assert.deepEqual(lanMarkIn(routes(['tun0', '0.0.0.0', 0]), neighbours(['eth0', '192.168.1.1', MAKERS])), NONE)
   assert.deepEqual(lanMarkIn(routes(['eth0', '192.168.1.1', 0]), neighbours()), NONE)

@@ -11,12 +11,12 @@ const LOCALLY_ADMINISTERED = 2
 export interface LanMark {
   /** A hash of the address; empty if there is no router, or it is not known. */
   readonly mark: string
-  /** A maker has given the address to one router alone. */
+  /** Whether a manufacturer has assigned the address to this router alone. */
   readonly isUnique: boolean
 }
 
 export async function lanMark(): Promise<LanMark> {
-  // Other systems have no such files, and their members are grouped by their public address alone.
+  // Only Linux has these files. On other systems, members are grouped by their public address alone.
   const [routes = '', neighbours = ''] = await Promise.all(
     ['route', 'arp'].map((name) => readFile(`/proc/net/${name}`, 'utf8').catch(() => '')),
   )

@@ -20,7 +20,7 @@ function watch(maxBytes: number) {
   return { thread, work }
 }
 
-test('a thread collects when its buffers have grown by the limit, and once more after the work that held many', async () => {
+test('a thread collects when its buffers have grown by the limit, and again after work that held many buffers', async () => {
   const { thread, work } = watch(10)
   assert.deepEqual([await work(9), await work(1), await work(9)], [0, 1, 1])
   thread.liveBytes = 40

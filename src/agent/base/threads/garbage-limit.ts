@@ -20,7 +20,10 @@ export interface ThreadBuffers {
 const ENGINE_LIMIT_BYTES = 64 * 1024 * 1024
 /** The share of the spare memory by which each thread's buffers may grow between two collections. */
 const SHARE = 1 / 8
-/** Buffers also become garbage when their work ends, without any growth. So a thread with many collects this long after its work. */
+/**
+ * When work ends, its buffers become garbage, but there is no growth to trigger a collection. A thread with many buffers therefore collects
+ * again this long after its work.
+ */
 const LATER_MS = 1000
 
 const OWN_BUFFERS: ThreadBuffers = {

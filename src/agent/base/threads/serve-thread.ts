@@ -22,7 +22,7 @@ export function serveThread<Settings, Owner>(make: Make<Settings, Owner>): void 
   limitGarbage()
 }
 
-/** Serves an object in this very thread, which saves the start of a worker. The result stands in for one that is not watched. */
+/** Serves an object in the current thread, which saves starting a worker. The result stands in for a worker that is not watched. */
 export function serveHere<Settings, Owner>(make: Make<Settings, Owner>): Worker {
   const { port1: near, port2: far } = new MessageChannel()
   serveAt(far, make)

@@ -56,7 +56,7 @@ export const ticket: z.ZodType<Ticket> = z.object({
   pass: z.exactOptional(z.string().max(64)),
 })
 
-/** The answer of calls that give nothing. */
+/** The result schema of calls that return nothing. */
 export const nothing: z.ZodType<unknown> = z.unknown()
 
 /** Validates a received value. Errors: bad-request, which names the first thing that is wrong. */

@@ -42,7 +42,7 @@ export class Calls {
   readonly #lateHandlers = new Map<string, CallHandler<unknown, unknown> | undefined>()
   readonly #unwatch: () => void
   #selfAddress: string
-  /** This node's former swarm addresses. The empty one stands for the time when it had none. */
+  /** This node's former swarm addresses. The empty string stands for the time when it had none. */
   readonly #formerAddresses = new Set([''])
   #answer: () => void = () => undefined
   /** After a restart, incoming calls wait here until interrupted work is resumed. Otherwise they would see incomplete state. */
@@ -115,12 +115,12 @@ export class Calls {
     return { ...told, ticket: { ...ticket, trackers } }
   }
 
-  /** Every member that is still listed, but this node. */
+  /** Every member that is still listed, except this node. */
   others(): Member[] {
     return [...this.#members.values()].filter((member) => member.name !== this.selfName)
   }
 
-  /** Live members but this node. */
+  /** All live members except this node. */
   live(): Member[] {
     return this.others().filter(isLive)
   }
@@ -219,7 +219,10 @@ export class Calls {
     else this.#dataPlane.onCall(name, serve)
   }
 
-  /** Answers calls that many agents never get. Their schemas take memory, so `load` runs at the first one, and calls `handle` for each. */
+  /**
+   * Registers calls that many agents never receive. Their schemas take memory, so `load` runs only when the first call arrives. It must
+   * call `handle` for each of the names.
+   */
   handleOnceLoaded(names: readonly string[], load: () => Promise<unknown>): void {
     for (const name of names) {
       this.#lateHandlers.set(name, undefined)
@@ -238,7 +241,8 @@ export class Calls {
     try {
       return this.#withAddressOfNow(await handler(given, from))
     } catch (error) {
-      // The caller has cancelled nothing. It is to ask again, or ask another node.
+      // When this node shuts down, its handlers are cancelled although the caller cancelled nothing. The caller gets `shutting-down`
+      // instead, so that it retries or asks another node.
       throw this.#closing?.aborted === true && isPolycastError(error, 'cancelled') ? fail('shutting-down', {}, error) : error
     }
   }

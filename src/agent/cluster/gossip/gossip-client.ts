@@ -82,7 +82,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     set: (key, value) => (value === undefined ? this.#call('removeState', key) : this.#call('setState', key, value)),
     notify: (bytes) => this.#call('notice', bytes),
   })
-  /** Gossip's wishes about standing links, and the state of an outbound member's own one. */
+  /** Emits gossip's requests about standing links. On an outbound member, it also emits the state of the member's own link. */
   readonly standing: Listeners<StandingOutput> = new Listeners()
   readonly #options: StartGossipOptions
   readonly #members: Map<string, GossipMember> = new Map()
@@ -172,7 +172,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     return this.#options.worker.isOutbound === true ? this.#linkProblem : undefined
   }
 
-  /** Takes news of a standing link. */
+  /** Passes an event of a standing link to the worker. A link that opens before gossip has started is closed. */
   tellStanding(input: StandingInput): void {
     if (this.#thread !== undefined) this.#thread.remote.tell('standing', input)
     else if (input.type === 'standing-opened') this.standing.call({ type: 'standing-close', link: input.link, reason: 'it is starting' })
@@ -285,7 +285,10 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     this.#joiner.forget(addresses)
   }
 
-  /** The handlers end seconds before this node leaves. From now on, senders are told that their event or query was not taken. */
+  /**
+   * Notes that the agent is stopping. Its handlers end some seconds before it leaves the cluster, so from now on senders are told that
+   * their event or query was not handled.
+   */
   noteStopping(): void {
     this.#isStopping = true
   }
@@ -511,7 +514,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
         if (this.#largeEvents?.take(message.event) !== true) this.#userEvents.call(message.event)
         return
       case 'query':
-        // The worker has ended if this fails, and the sender then gets no answer.
+        // Reporting the outcome fails only if the worker has ended. The sender then gets no answer.
         if (this.#isStopping) return void this.explainOutcome(message.query.id, { result: 'stopped' }).catch(() => undefined)
         if (this.#reported.take(message.query)) return
         if (message.query.name === DOCTOR_QUERY) return this.#consultations.call(message.query)

@@ -33,7 +33,7 @@ test("the protocol number comes from an agent's versions, and a Serf agent has n
   assert.deepEqual(seen({}, 3), [0, [1, 5, 2, 2, 8, 5]])
 })
 
-test('members that say the same share it, and each is what it was', () => {
+test('members with equal tags or versions share one copy of them, and their values are unchanged', () => {
   const copies = new MemberCopies()
   const [a, b, c] = [
     { role: 'web', polycast: '7947' },
@@ -48,7 +48,7 @@ test('members that say the same share it, and each is what it was', () => {
   assert.deepEqual([tags, swarmPort], [{ role: 'db' }, 7947])
 })
 
-test('the copies of ever new tags do not pile up', () => {
+test('when tags keep changing, old copies are dropped from the cache', () => {
   const copies = new MemberCopies()
   const first = copies.keep(member('n', { id: '0' })).tags
   for (let k = 1; k < 2000; k++) copies.keep(member('n', { id: String(k) }))

@@ -1,4 +1,4 @@
-/** Converts the machine's members to the forms that the rest of the agent uses. */
+/** Converts the members of gossip's state machine to the forms that the rest of the agent uses. */
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
 import type { SerfMember } from '../../../core/gossip/serf/serf-types.ts'
 import { isSeedBy } from '../membership/member.ts'

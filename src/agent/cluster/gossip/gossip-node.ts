@@ -68,7 +68,7 @@ const MAX_STREAMS_IN = 128
 /** The most addresses, of those known at the start, whose routes are looked up to choose this node's own address. */
 const MAX_ROUTES = 8
 const MAX_STREAMS_OUT = 256
-/** The most stopped members at which a node looks for its cluster. A group that scales leaves thousands that never come back. */
+/** The most stopped members that a node contacts to find its cluster. An autoscaling group leaves behind thousands that never return. */
 const MAX_STOPPED_ASKED = 64
 /** The most log lines per second about unreadable bytes. Further ones are only counted. */
 const MAX_UNREADABLE_LINES = 2
@@ -154,7 +154,7 @@ export class GossipNode {
           return input.type === 'stream-opened' ? this.#sockets.carryOut({ ...input, type: 'refuse' }) : undefined
         const rest = this.#doctor.take(input)
         if (rest !== undefined) this.#handle(rest)
-        // A node that has joined through this one may count on being known here.
+        // A node that has just joined through this node may expect to be known here, so the main thread is told promptly.
         if (input.type === 'stream-opened') this.#outbox.flushSoon()
       },
       onUnreadable: (from, kind, reason) => this.#unreadable(from, kind, reason),
@@ -296,7 +296,7 @@ export class GossipNode {
           .filter((member) => member.status === 'alive' && member.name !== name && isPolycast(member))
           .map((member) => ({ name: member.name, address: ipText(member.address) })),
       onTable: (entries) => this.#outbox.post({ type: 'reach', entries }),
-      // The events of an outbound member take its standing link, and no trees.
+      // An outbound member's events travel over its standing link instead of the trees, so it ignores these two callbacks.
       onReached: (reached) => !isOutbound && this.#handle({ type: 'reached', ...reached }),
       onEvent: (bytes) => !isOutbound && this.#handle({ type: 'multicast', bytes }),
       log: (...entry) => this.#log(...entry),
@@ -523,7 +523,7 @@ export class GossipNode {
    * With `node`, only a member of that name is joined.
    */
   async join(address: string, onlyMissing: boolean, node?: string): Promise<JoinOutcome> {
-    // The seeds of an outbound member are in its trust files.
+    // An outbound member has nothing to join here, because it takes its seeds from its trust files.
     if (this.#options.isOutbound === true) return { address, error: undefined, isSelf: true }
     const { serf } = this.#running
     const isThere = (endpoint: Endpoint): boolean =>
@@ -538,13 +538,16 @@ export class GossipNode {
     return outcome.error === undefined && !outcome.isSelf && !endpoints.some(isThere) ? { ...outcome, isForwarded: true } : outcome
   }
 
-  /** Notes DNS names for later starts. IP addresses are left out: the members' own are noted, and others may pass to another cluster. */
+  /**
+   * Stores DNS names to join at later starts. IP addresses are left out: the members' addresses are stored anyway, and any other address
+   * may come to belong to another cluster.
+   */
   keepAddresses(addresses: readonly string[]): void {
     const names = addresses.filter((address) => isIP(parseAddress(address, 1)?.host ?? NOWHERE) === 0)
     if (names.length > 0) this.#snapshot?.keep(names, this.#running.serf.snapshotLines())
   }
 
-  /** A link that comes before the start, or while this node is retired, is sent away. */
+  /** Handles an event of a standing link. A link that opens before the start, or while this node is retired, is closed. */
   standing(input: StandingInput): void {
     if (input.type === 'standing-opened' && (this.#driver === undefined || this.#retirement !== undefined))
       return this.#outbox.post({ type: 'standing-close', link: input.link, reason: `${this.#options.name} is in no cluster at present` })
@@ -587,7 +590,7 @@ export class GossipNode {
     const event = this.#nextEvent++
     this.#order({ type: 'event', event, ...order })
     if (!order.wantsReport) return undefined
-    // The machine delivers an own event locally first, so the last event is this one.
+    // The state machine delivers this node's own events locally first, so the last event is the event that was just sent.
     const time = this.#lastEventTime
     const early = this.#earlyReport
     this.#earlyReport = undefined
@@ -667,7 +670,9 @@ export class GossipNode {
     return this.#doctor.tryPorts(name)
   }
 
-  /** As `Serf.undecided`. The members that are decided reach the main thread before the answer. */
+  /**
+   * Like `Serf.undecided`. Pending events are flushed first, so the main thread learns of the decided members before it gets this answer.
+   */
   undecided(): { name: string; tags: Record<string, string> }[] {
     this.#outbox.flush()
     return this.#running.serf.undecided().map(({ name, tags }) => ({ name, tags: Object.fromEntries(tags) }))

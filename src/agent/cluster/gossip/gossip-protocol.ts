@@ -58,7 +58,7 @@ export interface JoinOutcome {
   /** Undefined on success. This node's own address counts as neither success nor failure. */
   readonly error: string | undefined
   readonly isSelf: boolean
-  /** A member has answered that has another address, as it does behind a load balancer. */
+  /** Set if the member that answered has a different address from the one that was dialled, as happens behind a load balancer. */
   readonly isForwarded?: true
 }
 

@@ -30,7 +30,7 @@ export interface UserEventRecord {
   /** Lamport time of events. */
   readonly time: number
   readonly canCoalesce: boolean
-  /** It was sent only to some members. Its time is then a Lamport time of queries. */
+  /** Set if the event was sent only to some members. `time` then comes from the Lamport clock of queries. */
   readonly isAimed?: boolean
 }
 
@@ -67,7 +67,7 @@ export interface EventReport {
   readonly time?: number
   /** The outcome at each member that it was meant for, including this node and members that are down. */
   readonly members?: readonly MemberOutcome[]
-  /** The members that it was meant for, and that are stopped. */
+  /** The selected members that are stopped. */
   readonly stopped?: readonly string[]
 }
 
@@ -95,7 +95,7 @@ export interface IncomingQuery {
   readonly deadlineAt: number
   /** The asker wants an outcome if there is no answer. */
   readonly wantsOutcome?: boolean
-  /** Listeners other than the event handlers also get it here, and may answer. */
+  /** Set if listeners other than the event handlers also receive the query on this node, and may answer it. */
   readonly isFollowed?: boolean
 }
 

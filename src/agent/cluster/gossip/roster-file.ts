@@ -25,7 +25,7 @@ export class RosterFile {
     this.#onError = onError
   }
 
-  /** None if the file is missing or unreadable. */
+  /** Reads the records. Returns none if the file is missing or unreadable. */
   read(): Records {
     try {
       const lines = readFileSync(this.#path, 'utf8').split('\n').slice(0, -1)

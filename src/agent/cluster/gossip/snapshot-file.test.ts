@@ -25,7 +25,7 @@ test('appended lines are read back, except a truncated one', (t) => {
   assert.deepEqual(again.read().slice(1), ['alive: a 10.0.0.1:7946', 'clock: 3'])
 })
 
-test('a snapshot is of one cluster: another name, or other addresses to join, are another one', (t) => {
+test('when the cluster name or all join addresses have changed, the snapshot belongs to another cluster', (t) => {
   const path = join(directoryFor(t), 'snapshot')
   const file = new SnapshotFile(path, MARK, assert.fail)
   file.rewrite(['alive: a 10.0.0.1:7946'])
@@ -50,7 +50,7 @@ test('the file is rewritten when it has grown, and stays short', (t) => {
   assert.match(new SnapshotFile(path, MARK, assert.fail).read().at(-1)!, /^clock: 19999 /)
 })
 
-test('a file that cannot be written is told of, and nothing else happens', (t) => {
+test('when the file cannot be written, the error is reported and nothing is thrown', (t) => {
   const directory = directoryFor(t)
   mkdirSync(join(directory, 'snapshot'))
   const errors: Error[] = []
@@ -61,7 +61,7 @@ test('a file that cannot be written is told of, and nothing else happens', (t) =
   assert.equal(errors.length, 3)
 })
 
-test('each start has a higher number, whatever became of the file or the clock', (t) => {
+test('each start has a higher generation, even if the file is damaged or the clock was set back', (t) => {
   const path = join(directoryFor(t), 'gossip', 'generation')
   assert.equal(nextGeneration(path, 5000, assert.fail), 5000)
   assert.equal(nextGeneration(path, 5000, assert.fail), 5001)

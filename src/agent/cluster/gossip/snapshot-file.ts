@@ -23,8 +23,9 @@ export interface ClusterMark {
 }
 
 /**
- * Whether a snapshot belongs to the cluster that the node is configured for now. A node that is sent to none of its earlier addresses is
- * moving to another cluster, and its old members would merge the two. A node without any address can only go back.
+ * Whether a snapshot belongs to the cluster that the node is configured for now. If none of the node's earlier join addresses is still
+ * configured, it is moving to another cluster, and rejoining its old members would merge the two. A node without any join address can only
+ * return to its old cluster.
  */
 export function isOfCluster(lines: readonly string[], { cluster, join }: ClusterMark): boolean {
   const remark = lines.find((line) => line.startsWith(REMARK))
@@ -44,7 +45,7 @@ export function givenIn(lines: readonly string[]): string[] {
 
 const REMARK = '# cluster: '
 const GIVEN = '# join: '
-/** Older addresses are dropped. */
+/** The most join addresses that are kept. Older ones are dropped. */
 const MAX_GIVEN = 16
 
 export class SnapshotFile {
@@ -110,7 +111,7 @@ export class SnapshotFile {
     this.#descriptor = undefined
   }
 
-  /** Gossip goes on without its snapshot. The next line tries again. */
+  /** After a failed write, gossip continues without its snapshot. The next append tries to write the file again. */
   #failed(error: Error): void {
     this.#onError(error)
     this.close()

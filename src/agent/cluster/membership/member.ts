@@ -9,7 +9,10 @@ import { outboundAddress } from '../../../core/lib/outbound-address.ts'
 import { formatAddress } from '../../base/addresses.ts'
 import type { ErrorBody } from '../../base/errors.ts'
 
-/** Alive; suspect: silent, may still refute; dead: was suspect for too long; left: has stopped or retired. */
+/**
+ * A `suspect` member is silent, but may still refute the suspicion. A `dead` member was suspect for too long. A member that has `left` was
+ * stopped or retired.
+ */
 export type MemberStatus = 'alive' | 'suspect' | 'dead' | 'left'
 
 /** A node as the membership sees it. */
@@ -20,7 +23,7 @@ export interface Member {
   readonly gossipPort: number
   readonly swarmPort: number
   readonly status: MemberStatus
-  /** It has left only until its next start, and is still expected. */
+  /** The member has left only until its next start, and is still expected. */
   readonly isStopped?: true
   readonly tags: Readonly<Record<string, string>>
   /** Grows whenever the node refutes a claim about itself. The higher one wins. */
@@ -29,11 +32,11 @@ export interface Member {
   readonly isSeed: boolean
   /** Its protocol number (`protocol.ts`). */
   readonly protocol: number
-  /** Set if it only connects outwards. Its `address` then counts only at its own site. */
+  /** Set if the member only connects outwards. Its `address` is then valid only within its own site. */
   readonly outbound?: { readonly seed: string; readonly site: string; readonly seenAddress: string }
   /** Set for a dead member that cannot come back, such as a host whose ssh has failed. */
   readonly loss?: ErrorBody
-  /** It takes no deliveries, like the operator's machine of a command over ssh. */
+  /** The member takes no deliveries, like the operator's machine of a command over ssh. */
   readonly isSenderOnly?: true
 }
 
@@ -42,7 +45,10 @@ export function swarmAddressOf({ name, address, swarmPort, outbound }: Member): 
   return outbound === undefined ? formatAddress(address, swarmPort) : outboundAddress(name)
 }
 
-/** Whether a member may keep copies or read a source for all others. An outbound one has a thin line, and is often off. */
+/**
+ * Whether a member may keep copies or read a source for all others. An outbound member may not, because it has a slow line and is often
+ * off.
+ */
 export function canServeAll({ outbound }: Member): boolean {
   return outbound === undefined
 }

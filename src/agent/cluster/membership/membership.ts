@@ -17,15 +17,15 @@ export interface MemberView {
   members(): Member[]
   /** Whether `members` has this name. The last change of a member is reported after it is forgotten. */
   isListed?(name: string): boolean
-  /** How long ago a dead member failed, if that was before this node reported it. Otherwise it has just failed. */
+  /** If a dead member failed some time before this node reported it, returns how long ago. Otherwise it counts as having just failed. */
   goneForMs?(name: string): number
-  /** Which version of Polycast a member runs, where it says so and this node has heard of it. */
+  /** The version of Polycast that a member runs, if it has announced one and this node has received the announcement. */
   agentVersion?(name: string): string | undefined
   /** Calls back with the new record of each member that changes in any way. The returned function unsubscribes. */
   onChange(listener: (member: Member) => void): () => void
 }
 
-/** That view, and the node's own part in the cluster. */
+/** A node's view of the cluster, together with the means to join and leave it. */
 export interface Membership extends MemberView {
   /** Calls back when a live agent elsewhere claims this node's name (`name-conflict`). The returned function unsubscribes. */
   onConflict(listener: (error: PolycastError) => void): () => void
@@ -40,6 +40,6 @@ export interface Membership extends MemberView {
   leave(): Promise<void>
   /** Listens. Rejects with `address-in-use` or `address-unusable`. */
   start(): Promise<{ gossipPort: number }>
-  /** Stops at once and tells nobody: the others notice. */
+  /** Stops at once, without announcing it. The other members detect the failure by themselves. */
   close(): Promise<void>
 }

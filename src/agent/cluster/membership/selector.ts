@@ -13,11 +13,11 @@ import type { Member } from './member.ts'
 /** A parsed selector. */
 export interface Selector {
   readonly text: string
-  /** Key to the values of which one must hold; empty for `all`. */
+  /** Maps each key to its allowed values, one of which must match. It is empty for `all`. */
   readonly terms: ReadonlyMap<string, ReadonlySet<string>>
 }
 
-/** This is room for 5,000 names of 46 characters. */
+/** The maximum length of a selector, which leaves room for 5,000 names of 46 characters. */
 export const MAX_SELECTOR_CHARACTERS: number = 256 * 1024
 /** The most names, and the most characters of a selector, that a message shows. */
 const MAX_SHOWN_NAMES = 20
@@ -48,7 +48,7 @@ export function parseSelector(text: string): Selector {
   return { text, terms }
 }
 
-/** Whether the selector means this member, be it alive or not. */
+/** Whether the selector matches this member, regardless of whether the member is alive. */
 export function matches(selector: Selector, member: Pick<Member, 'name' | 'tags'>): boolean {
   for (const [key, values] of selector.terms) {
     const value = key === 'name' ? member.name : member.tags[key]
@@ -58,16 +58,16 @@ export function matches(selector: Selector, member: Pick<Member, 'name' | 'tags'
 }
 
 /**
- * Whether a delivery that `sender` orders is meant for this member. The sender has what it sends: it is a receiver of its
- * own delivery only where the selector says its name, or the order says so (`isHereToo`). A member without a swarm port is an agent of Serf
- * alone and can take nothing.
+ * Whether a delivery that `sender` orders is meant for this member. The sender already has the content, so it is a receiver only if the
+ * selector names it or the order asks for that (`isHereToo`). A member without a swarm port is a plain Serf agent, and cannot receive
+ * deliveries.
  */
 export function isReceiver(selector: Selector, member: Member, sender: string, isHereToo: boolean = false): boolean {
   if (member.name === sender && !isHereToo && selector.terms.get('name')?.has(sender) !== true) return false
   return member.swarmPort > 0 && member.isSenderOnly !== true && matches(selector, member)
 }
 
-/** The names that a selector asks for outright: a member of that name is awaited even where it isn't there yet. */
+/** Returns the names that a selector lists explicitly. A member that is named is awaited even if it has not joined yet. */
 export function namesOf(selector: Selector): string[] {
   return [...(selector.terms.get('name') ?? [])]
 }

@@ -32,7 +32,7 @@ export function serveRecords(parts: Parts): void {
   calls.handle(RECORDS_COPY, (params, from) => copy(parts, params, from))
   calls.handle(RECORDS_SUMS, async ({ subjects }, from) => {
     const sums = subjects.map((subject) => (mayRead(parts, from, subject) ? store.sumOf(subject) : 0))
-    // The caller may drop its copy on this answer.
+    // The caller may drop its own copy once it has this answer, so the records must be on disk first.
     await store.sync()
     return sums
   })
@@ -54,7 +54,7 @@ async function write(parts: Parts, { subject, records }: SentSubject, from: Call
   return { sum }
 }
 
-/** A subject that is refused must not keep the others of its page out. */
+/** Stores a page of copied subjects. If one subject is refused, the others are still stored. */
 async function copy(parts: Parts, { subjects }: CopyParams, from: Caller): Promise<CopyResult> {
   const { store, time, take } = parts
   const refused: string[] = []
@@ -111,7 +111,8 @@ function mayWrite(parts: Parts, from: Caller, subject: string, written: readonly
   if (owners.some((record) => valueOf(record) !== from.name)) return false
   const held = store.get(subject)
   if (held !== undefined) return valueOf(held.get(OWNER_KEY)) === from.name
-  // Only a replica knows that a subject is new. Any other node would carry a false claim to the replicas, with the rights of a seed.
+  // A member may claim a new subject only at a replica, because only a replica knows that the subject is new. Any other node would pass a
+  // false claim on to the replicas, with the rights of a seed.
   return owners.length > 0 && replicas.isReplica(calls.selfName, subject)
 }
 

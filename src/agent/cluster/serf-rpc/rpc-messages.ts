@@ -1,5 +1,5 @@
 /**
- * The parts that the messages of Serf's RPC share, as msgpack codecs (docs/reference/behaviour.md#serfs-rpc-protocol).
+ * The parts that the messages of Serf's RPC share, as msgpack codecs (docs/specs/04-gossip.md §7.11).
  * A message is a map whose keys are the field names in Go. A missing field reads as zero, and an unknown field is skipped.
  * The table in `rpc-commands.ts` has the requests and responses.
  */

@@ -1,5 +1,5 @@
 /**
- * The framing of Serf's RPC (docs/reference/behaviour.md#serfs-rpc-protocol). A connection carries msgpack values back to back:
+ * The framing of Serf's RPC (docs/specs/04-gossip.md §7.11). A connection carries msgpack values back to back:
  *
  *   request  = header {Command, Seq}  [body]     `rpc-commands.ts` says which commands have a body
  *   response = header {Seq, Error}    [body]     Seq is the request's; a stream sends further such pairs with the same Seq

@@ -14,7 +14,7 @@ const DISTRIBUTION = /\.(?:whl|egg|zip|tgz|tbz|txz|tar(?:\.(?:gz|bz2|xz|lz|lzma|
 const TAG = /<(a|base)\s(?:"[^"]{0,8192}"|'[^']{0,8192}'|[^"'<>]){1,8192}>/gi
 const ATTRIBUTE = /([^\s=<>"']+)\s*=\s*("[^"]*"|'[^']*'|[^\s>]+)/g
 const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }
-/** A page is searched in pieces of at most this length. A longer tag is no link. */
+/** A page is searched in pieces of at most this length. A longer tag is not treated as a link. */
 const PAGE_PIECE_BYTES = 256 * 1024
 const LAST_TAG = /^[^]+(?=<(?:a|base)\s)/i
 
@@ -39,7 +39,7 @@ export function* relinkPage(page: Buffer, pageUrl: URL, relink: Relink): Generat
       return address === undefined ? attribute : `${key}="${address.replaceAll('&', '&amp;').replaceAll('"', '%22')}"`
     })
   for (let at = 0; at < page.length;) {
-    // With one character for each byte, any encoding stays as it is.
+    // Latin-1 maps each byte to one character, so the page keeps its bytes in any encoding.
     let text = page.toString('latin1', at, at + PAGE_PIECE_BYTES)
     // The last tag may be cut off, or only its first letters may be there. It is left to the next piece.
     if (at + text.length < page.length) text = LAST_TAG.exec(text)?.[0] ?? text.slice(0, -'<base'.length)
@@ -63,7 +63,8 @@ export function* relinkDocument(document: Buffer, documentUrl: URL, relink: Reli
 }
 
 function* linksIn(document: Buffer): Generator<FoundLink, void> {
-  // pip's mark may follow its files, and a text that is not one whole value stays as it is. So a first pass looks at all of it.
+  // The field that marks an index of pip may come after its files, and a text that is not exactly one JSON value must stay unchanged. So a
+  // first pass reads the whole document.
   const first = new JsonCursor(document)
   let isOfPip = false
   for (const key of first.keys()) if (key === 'meta') for (const name of first.keys()) isOfPip ||= name === 'api-version'

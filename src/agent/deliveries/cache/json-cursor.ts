@@ -61,13 +61,13 @@ export class JsonCursor {
     this.at++
   }
 
-  /** Moves to the next byte that is no space, and returns it. */
+  /** Moves to the next byte that is not whitespace, and returns it. */
   #peek(): number | undefined {
     while (this.#bytes[this.at]! <= SPACE) this.at++
     return this.#bytes[this.at]
   }
 
-  /** Moves behind the next value. A value that does not end takes it beyond the last byte. */
+  /** Moves past the next value. If the value is unterminated, the cursor ends up beyond the last byte. */
   #skip(): void {
     const bytes = this.#bytes
     const first = this.#peek()

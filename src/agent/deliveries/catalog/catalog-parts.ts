@@ -1,4 +1,4 @@
-/** The parts of a node that names, export and import work with, and the checks that they share. */
+/** The parts of a node that the catalog's names, export and import need, and the checks that they share. */
 import type { Clock } from '../../base/time/clock.ts'
 import { fail } from '../../base/errors.ts'
 import type { Decisions } from '../../cluster/etcd/decisions.ts'
@@ -11,18 +11,22 @@ import type { Contents } from '../contents/contents.ts'
 export interface CatalogParts {
   readonly node: Pick<Node, 'records' | 'calls' | 'time'> & Pick<Contents, 'pins'>
   readonly clock: Clock
-  /** Where the names are in etcd. */
+  /** Set if the names are kept in etcd. */
   readonly decisions: Decisions | undefined
   /** The node is in a secured cluster, and its certificate is not that of a seed. */
   readonly lacksSeedRole: () => boolean
 }
 
-/** Replicas refuse such a node, and its own disk alone would make the work look done. Errors: seed-needed. */
+/**
+ * In a secured cluster, the replicas accept changes to the catalog only from a seed. Any other node would write a change to its own disk
+ * alone and report success, so it refuses the request instead.
+ * Errors: seed-needed.
+ */
 export function mustBeSeed({ node, lacksSeedRole }: CatalogParts, doing: string): void {
   if (lacksSeedRole()) throw fail('seed-needed', { name: node.calls.selfName, doing })
 }
 
-/** All subjects of a kind. Errors: keepers-unreachable, where all replicas of some subject may have been silent. */
+/** Lists all subjects of a kind. Errors: keepers-unreachable, if so many replicas were silent that a subject could be missing. */
 export async function listWhole({ node: { records } }: CatalogParts, kind: KindName): Promise<ReadonlyMap<string, Subject>> {
   const { subjects, from } = await records.list(kind)
   mustHaveAnswered(records.replicas.all(), from)

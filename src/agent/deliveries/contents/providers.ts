@@ -27,7 +27,10 @@ export interface ProviderOptions extends Omit<PathOptions, 'isFresh'> {
   readonly signal: AbortSignal
 }
 
-/** `source` of the result is a URL as its reader knows it. Errors: path-…, source-…, object-…, hub-…, content-not-found, cancelled. */
+/**
+ * Finds a provider of the source's content. For a URL, the result's `source` is the URL as its reader knows it.
+ * Errors: path-…, source-…, object-…, hub-…, content-not-found, cancelled.
+ */
 export async function findProvider(
   { time, publisher, locator, listings }: ProviderParts,
   source: SourceName,
@@ -37,7 +40,7 @@ export async function findProvider(
   const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
   if (source.kind === 'path') {
     const opened = openedHere(await publisher.path(source.path, { ...options, isFresh: freshness.isFresh }))
-    // A file that is known is not read again, so its reading could not give these warnings.
+    // These warnings are gathered here rather than during the reading, because a file that is already known is not read again.
     const own = [...(await ownWriterWarnings(source.path)), ...(placing?.times === true ? await ownTimeWarnings(source.path) : [])]
     return own.length === 0 ? opened : { ...opened, warnings: [...(opened.warnings ?? []), ...own] }
   }

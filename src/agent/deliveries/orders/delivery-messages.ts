@@ -98,7 +98,10 @@ const offerParams = z.object({
   /** The attributes of a single file, if the origin knows its source. */
   attributes: z.exactOptional(fileAttributes),
   placing: z.exactOptional(placing),
-  /** For the comparison with orders of older agents, and at them: by series and number within one sender, and otherwise by age. */
+  /**
+   * Used to compare this order with those of older agents, and by older agents themselves. Orders of one sender are compared by series and
+   * number, and all others by age.
+   */
   order: z.exactOptional(z.object({ series: z.string().min(1).max(64), number: bytes, ageMs: time })),
   /** For an undo: the content to return to. Version 0.2 ignores it, and goes back by its own history. */
   target: z.exactOptional(z.object({ contentId: hex, isTree: z.boolean() })),
@@ -116,13 +119,13 @@ const offerParams = z.object({
   remainingMs: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
   /** The limit on the rate at which the called node relays the content; absent for no limit. Version 0.1 ignores it. */
   rateBytesPerSec: z.exactOptional(z.number().positive().max(Number.MAX_SAFE_INTEGER)),
-  /** Without one, the called node's option applies. It is not signed, so older agents can ignore it. */
+  /** Defaults to the called node's option. The priority is not signed, so older agents can ignore it. */
   priority: z.exactOptional(priority),
   /** The called node asks its peers for plain runs. Older agents ignore it, and get plain runs anyway. */
   isUncompressed: z.exactOptional(z.literal(true)),
   /** How often to report progress to the origin. 0 means never, because the tracker sees the progress. */
   progressMs: z.number().min(0).max(3_600_000),
-  /** In a secured cluster. */
+  /** Set in a secured cluster. */
   signed: z.exactOptional(orderSignature),
 })
 
@@ -154,7 +157,7 @@ const readyParams = z.object({ id: deliveryId, attempt: bytes })
 export type ReadyResult = Inferred<typeof readyResult>
 const readyResult = z.union([confirmResult, z.object({ state: z.literal('waiting') })])
 
-/** `delivery.receipt`: tells the origin how it ended; the answer acknowledges it. */
+/** `delivery.receipt`: tells the origin how the delivery ended at a receiver. The answer acknowledges the receipt. */
 export type ReceiptParams = Inferred<typeof receiptParams>
 const receiptParams = z.object({
   id: deliveryId,

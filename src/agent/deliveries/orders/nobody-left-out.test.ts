@@ -5,7 +5,7 @@ import test from 'node:test'
 import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
 import { gate, pass, passUntil } from '../../base/testing/test-time.ts'
 
-test('a machine that was down before has a receipt at once, whatever the time of the order', async (t) => {
+test("a member that was already down when the order was given gets a receipt at once, whatever the order's timeout", async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])
   const source = await bed.file('f', randomBytes(KIB))
   bed.crash('n3')
@@ -18,7 +18,7 @@ test('a machine that was down before has a receipt at once, whatever the time of
   assert.ok((delivery.info().endedAt ?? Infinity) - delivery.info().createdAt < 60_000)
 })
 
-test('one that is back before the end gets it', async (t) => {
+test('a dead member that comes back before the delivery ends gets the content', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])
   const [held, release] = gate()
   bed.cluster.pieceGate = (node) => (node === 'n2' ? held : Promise.resolve())
@@ -32,7 +32,7 @@ test('one that is back before the end gets it', async (t) => {
   await passUntil(bed.clock, () => delivery.info().state === 'done')
 })
 
-test('the node that is ordered to send says that it is left out, unless it is to get it, too', async (t) => {
+test('the sending node reports that it is left out, unless the order includes it as a receiver', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])
   const bytes = randomBytes(KIB)
   const source = await bed.file('f', bytes)

@@ -20,7 +20,7 @@ import { failsWith, KIB, receiptOf, URL_A } from './testing/test-bed.ts'
 
 const DAY_MS = 86_400_000
 
-test('a seed orders to all; another node to itself alone, except to those that take it', async (t) => {
+test('a seed may send to all members; any other node only to itself and to members that accept its orders', async (t) => {
   const { bed, open } = await secured(t, WEB_AND_DB)
   const source = await bed.file('f', randomBytes(KIB))
   assert.equal((await bed.send('seed1', { source, selector: 'all', dest: 'a' })).state, 'done')
@@ -32,7 +32,7 @@ test('a seed orders to all; another node to itself alone, except to those that t
   assert.equal(receiptOf(await bed.send('web1', { source, selector: 'all', dest: 'c' }), 'db1').status, 'done')
 })
 
-test('a member that announces other tags than its certificate has gets neither an offer nor the content by its id', async (t) => {
+test('a member whose announced tags differ from its certificate gets neither an offer nor the content by its id', async (t) => {
   const { bed } = await secured(t, WEB_AND_DB)
   bed.cluster.fixedTags.set('web1', { role: 'web' }).set('web2', { role: 'cache' })
   const sent = await bed.send('seed1', { source: await bed.file('f', randomBytes(KIB)), selector: 'role=web', dest: 'a' })
@@ -57,7 +57,7 @@ test('an order whose source answers late is signed again with the name that the 
   assert.deepEqual(await bed.delivered('web1', 'a.bin%31'), bytes)
 })
 
-test('a token orders within its limits from any node, and each receiver holds it to them', async (t) => {
+test('a token can order within its limits from any node, and each receiver enforces those limits', async (t) => {
   const { bed, signer } = await secured(t, WEB_AND_DB)
   const source = await bed.file('f', randomBytes(KIB))
   const ci = signer({ name: 'ci', role: 'deliver', to: 'role=web', destinations: ['app'] })
@@ -83,7 +83,7 @@ test('a token orders within its limits from any node, and each receiver holds it
   })
 })
 
-test('an agent in between that changes anything of a signed order is found out, and so is one that uses it again', async (t) => {
+test('when an agent alters or replays a signed order, the receiver detects it', async (t) => {
   const { bed, signer, trust } = await secured(t, WEB_AND_DB)
   const source = await bed.file('f', randomBytes(KIB))
   const offers: OfferParams[] = []
@@ -146,7 +146,7 @@ test('an order whose signer is revoked during the transfer is not written', asyn
   await assert.rejects(bed.delivered('web1', 'f'), { code: 'ENOENT' })
 })
 
-test('the places of a token are held against links that lead out of them', async (t) => {
+test('a symbolic link cannot lead a token outside its allowed destinations', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'polycast-places-'))
   t.after(() => rm(root, { recursive: true }))
   for (const name of ['app', 'other', 'apple']) await mkdir(join(root, name))
@@ -211,7 +211,7 @@ test('a member that has fetched a private content from a seed keeps it from othe
   await assert.rejects(bed.of('db1').get({ source: sent.contentId! }).done, failsWith('content-not-found'))
 })
 
-test('a receiver that has not heard of a new authority takes its orders, where the known one vouches for it', async (t) => {
+test('a receiver that has not heard of a new authority accepts its orders if the known authority vouches for it', async (t) => {
   const { bed, trust } = await secured(t, { seed1: {}, web1: {} })
   const order = { source: await bed.file('f', randomBytes(KIB)), selector: 'all' }
   const next = new TrustFixture(trust.now)
@@ -230,7 +230,7 @@ test('a member cannot get a private content by claiming that its own source has 
   const { bed } = await secured(t, { seed1: { role: 'seed' }, web1: {}, db1: {} })
   bed.cluster.source(`${URL_A}?X-Amz-Signature=1`, randomBytes(KIB))
   await bed.of('web1').get({ source: `${URL_A}?X-Amz-Signature=1` }).done
-  // Neither of these can be asked, and the last content that the object gave is still there.
+  // Neither source can be reached, and the cluster still has the last content of the object.
   for (const source of ['http://127.0.0.2:9/own', `${URL_A}?X-Amz-Signature=2`]) {
     bed.clock.advance(1)
     bed.cluster.source(source, randomBytes(KIB)).failure = fail('source-failed', { url: source, reason: 'connection refused' })

@@ -60,7 +60,7 @@ test('an older agent takes an order with a priority, and a warning names it', as
   await assert.rejects(bed.send('n1', { ...order, priority: 'high' }), /with another priority/)
 })
 
-test('among many receivers the one that yields is found, and every node shows it until it stops', async (t) => {
+test('when one of many receivers yields, it is found, and every node shows it until it stops yielding', async (t) => {
   const bed = await heldBed(t, ['s', ...Array.from({ length: 9 }, (_, at) => `n${at}`)])
   const { id } = await bed.of('s').send({ source: await bed.file('a', randomBytes(8 * KIB)), selector: 'all' })
   startYielding(bed, 'n8', bed.of('s').swarmOf(id)!, 5000)

@@ -27,7 +27,7 @@ async function failed(node: FakeNode, published: PublishedContent, error: Error)
   return { ...published, sealed }
 }
 
-test('times of change are read where the order asks for them', async (t) => {
+test('modification times are read only if the order asks for them', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])
   const inputs = onPublish(bed.node('n1'), (published) => published)
   await bed.send('n1', { source: await bed.file('a', Buffer.from('x')), selector: 'all', placing: { times: true } })
@@ -57,7 +57,7 @@ test('a source that changes while it is sent is read again, and the receivers ge
     if (reading > 1) return { ...published, warnings: ['told by the second reading'] }
     return { ...(await failed(node, published, fail('path-changed', { path: '/srv/a' }))), warnings: ['told by the first'] }
   })
-  // The receiver hears of it from its peers, and perhaps before this node's own service does.
+  // The receiver learns of the change from its peers, perhaps before this node's own service does.
   const receiver = bed.node('n2')
   const fetch: DataPlane['fetch'] = receiver.fetch.bind(receiver)
   receiver.fetch = () => {
@@ -78,7 +78,7 @@ test('a source that changes while it is sent is read again, and the receivers ge
   )
 })
 
-test('a source that changes each time it is read fails the delivery after some readings, with its name', async (t) => {
+test('a source that changes during every reading fails the delivery after a few attempts, and the error names it', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])
   const node = bed.node('n1')
   const changed = fail('path-changed', { path: '/srv/a' })
@@ -111,7 +111,7 @@ for (const [what, params, isRetried] of [
     assert.equal(inputs.length > 2, isRetried)
   })
 
-test('an order of a caller that has checked its path takes a later change only if it is finished, and does not wait', async (t) => {
+test('when a path changes after the caller has checked it, the order accepts only a finished change and does not wait', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])
   const source = await bed.file('a', Buffer.from('x'))
   const inputs = onPublish(bed.node('n1'), (published) => published.then(() => Promise.reject(fail('path-changed', { path: source }))))

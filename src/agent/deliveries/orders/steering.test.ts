@@ -52,7 +52,7 @@ for (const [event, isRestarted] of [
   })
 }
 
-test("a seed that takes over the order of a plain member does not end another's standing order for it", async (t) => {
+test("when a seed takes over a plain member's order, that order still cannot end somebody else's standing order", async (t) => {
   assert.equal(await replace(t, 'db1', undefined, false), 'standing')
 })
 

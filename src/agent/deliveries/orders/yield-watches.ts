@@ -1,6 +1,6 @@
 /**
- * Finds the members at which running deliveries and gets yield (docs/specs/03-deliveries.md §2). Each look asks only a few members, so the
- * cost does not grow with the cluster. A transfer that ends before the first look costs no call.
+ * Finds the members at which running deliveries and gets yield (docs/specs/03-deliveries.md §2). Each poll asks only a few members, so the
+ * cost does not grow with the cluster. A transfer that ends before the first poll costs no call.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Yielding } from '../../../core/lib/priority.ts'
@@ -18,7 +18,7 @@ export interface WatchedTransfer {
 
 export interface YieldWatch {
   readonly shown: { readonly yielding?: YieldingMembers }
-  /** The transfer is running, so a look is due. Without this call, looks go on only while a member yields. */
+  /** Signals that the transfer is running, which schedules a poll. Without this call, polling goes on only while a member yields. */
   poke(): void
   /** Ends the watch for good. */
   close(): void
@@ -26,15 +26,15 @@ export interface YieldWatch {
 
 type Parts = Pick<Node, 'dataPlane' | 'calls' | 'clock'>
 
-/** The pause before a look. It grows with the number of transfers, so that all together make a bounded number of calls. */
+/** The pause before a poll. It grows with the number of transfers, so that all together make a bounded number of calls. */
 const LOOK_MS = 2000
 const LOOK_MS_PER_TRANSFER = 100
-/** A look asks so many of each: the members that yielded at the last look, the slowest receivers, and the others in turn. */
+/** How many members a poll asks from each of three groups: those that yielded last time, the slowest receivers, and the rest in turn. */
 const MAX_ASKED = 3
 
 export class YieldWatches {
   readonly #parts: Parts
-  /** The functions that cancel the looks that are due or running. */
+  /** The functions that cancel the polls that are due or running. */
   readonly #looks: Map<WatchedTransfer, () => void> = new Map()
 
   constructor(parts: Parts) {

@@ -32,7 +32,7 @@ test('a folder that has lost files while it waited for its turn is written again
   )
 })
 
-test('files that are missing after the switch fail it, unless a hook may have removed them', async (context) => {
+test('files that are missing after the switch fail the release, unless a hook may have removed them', async (context) => {
   const bed = await bedWith(context, 'v1')
   const { hook: _hook, ...withoutHook } = bed.order('v2')
   await bed.stage('v2')
@@ -53,7 +53,7 @@ test('a link that leads elsewhere after the hook fails the release', async (cont
   assert.match((await bed.deliver('v2')).error?.message ?? '', /not in use after its switch: .*current leads to/)
 })
 
-test('an undo takes no folder that has lost files since it last ran, not even as its last resort', async (context) => {
+test('an undo refuses a folder that has lost files since it was last in use, even as a last resort', async (context) => {
   const bed = await bedWith(context, 'v1', 'v2')
   removeLib(bed.folderOf('v1'))
   assert.equal(await bed.releases.reserve(bed.place, undoTo(bed, 'v1')), undefined)
@@ -62,7 +62,7 @@ test('an undo takes no folder that has lost files since it last ran, not even as
   assert.equal(bed.current, 'v2')
 })
 
-test('as its last resort an undo takes a folder that has run without the missing files', async (context) => {
+test('as a last resort, an undo accepts a folder whose files were already missing while it was in use', async (context) => {
   const bed = await bedWith(context, 'v1')
   removeLib(bed.folderOf('v1'))
   await bed.deliver('v2')
@@ -95,7 +95,10 @@ async function sendProgram(bed: Bed, deliveryId: string): Promise<Switched & { i
   return { ...(await bed.releases.switchTo(bed.place, order)), isFetched }
 }
 
-/** The kernel's clock has coarse steps, and only a new ctime shows a chmod. */
+/**
+ * Removes the executable bit of `run`. A chmod is detected only by a new ctime, and the kernel's clock is coarse, so this repeats until the
+ * ctime changes.
+ */
 function takeBit(folder: string): void {
   const ctimeOf = (): bigint => fs.statSync(join(folder, 'run'), { bigint: true }).ctimeNs
   for (const before = ctimeOf(); ctimeOf() === before;) fs.chmodSync(join(folder, 'run'), 0o640)
@@ -126,7 +129,7 @@ for (const [way, isInUse] of [
   })
 }
 
-test('without the content an undo gives an executable bit back, and fails for a link that leads nowhere', async (context) => {
+test('when the content is unavailable, an undo restores an executable bit but fails on a dangling link', async (context) => {
   const bed = await bedWith(context)
   const { path: folder = '' } = await sendProgram(bed, 'v1')
   await bed.deliver('v2')
@@ -138,7 +141,7 @@ test('without the content an undo gives an executable bit back, and fails for a 
   await assert.rejects(bed.undo('v3'), /leads nowhere in the place of run/)
 })
 
-test('the modes and links that a hook has left are no damage', async (context) => {
+test('modes and links that a hook has changed do not count as damage', async (context) => {
   const bed = await bedWith(context)
   bed.hook = ({ path }) => (takeBit(path), breakLink(path, 'lib/same'), 0)
   const sent = await sendProgram(bed, 'v1')

@@ -24,7 +24,7 @@ export interface Switched {
   switchedBy?: string
   /** The files of the release that its folder lacks, or has with other bytes. */
   differingFiles?: number
-  /** hook-failed, or release-missing if the look has not found the release in use. */
+  /** hook-failed, or release-missing if the check after the switch did not find the release in use. */
   error?: PolycastError
 }
 
@@ -58,7 +58,7 @@ export async function conclude(site: Site, ended: Switch, hasBefore: boolean = f
       : (isOthers(site, ended) ? `that was on ${member}, which shares the destination; ` : '') + outcomeOf(previousPath, rollbackHook)
     return { ...switched, error: fail('hook-failed', { name: hook.name, problem: hook.problem, outcome }) }
   }
-  // This member has looked when it made the switch, and only repeats its answer.
+  // For an earlier switch of its own, this member checked the result at the time, and only repeats its answer.
   if (!isLatest && !isOthers(site, ended)) return switched
   return { ...switched, ...(await lookAtResult(site, ended, hasBefore || ended.hookName !== undefined)) }
 }
@@ -70,7 +70,10 @@ export async function inUse(site: Site): Promise<Switched> {
   return { path: site.layout.pathOf(link), ...(contentId === undefined ? {} : { contentId }) }
 }
 
-/** Hooks may remove files on purpose, such as an archive that they unpack, or change modes. So with hooks the look fails no release. */
+/**
+ * Checks that `current` leads to the release and that its files are there. Hooks may change modes or remove files on purpose, such as an
+ * archive that they unpack, so those differences do not fail a release that has hooks.
+ */
 async function lookAtResult(site: Site, { to, undoes }: Switch, hasHooks: boolean): Promise<Switched> {
   const { layout } = site
   const [wanted, found] = await Promise.all([to, CURRENT].map((link) => realPath(layout.pathOf(link)).catch(() => undefined)))
@@ -92,12 +95,12 @@ async function lookAtResult(site: Site, { to, undoes }: Switch, hasHooks: boolea
   return isIntended ? { differingFiles } : { error: damaged(site, folder, state) }
 }
 
-/** Notes how many files the release lacks that has just been left, for an undo that returns to it. */
+/** Notes how many files are missing from the release that was just switched away from, for an undo that returns to it. */
 async function noteLeft(site: Site, ended: Switch): Promise<void> {
   const left = ended.from === ended.to || isOthers(site, ended) ? undefined : folderAt(site, ended.from)
   const state = left && (await stateOf(site, left, 'names'))
   if (left === undefined || state === undefined || (left.files !== undefined && state.missing === (left.missingWhenLeft ?? 0))) return
-  // A folder that is wholly gone has not run in this state.
+  // If the whole folder is gone, nothing is noted: the release cannot have run in that state.
   if ((await site.layout.kindOf(left.name)) !== 'directory') return
   left.files ??= state.total
   left.missingWhenLeft = state.missing

@@ -22,16 +22,19 @@ export interface FolderState {
   readonly total: number
   readonly missing: number
   readonly changed: number
-  /** As in `Differences`, by their paths below the folder, and without those that its hooks have left so. */
+  /** As in `Differences`, by their paths below the folder. Paths that the release's hooks left in that state are omitted. */
   readonly dangling: readonly string[]
   readonly unrunnable: ReadonlyMap<string, number>
 }
 
-/** The length of all paths in `Folder.alteredByHooks`. It keeps the history small. */
+/** The limit on the total length of the paths in `Folder.alteredByHooks`. It keeps the history small. */
 const MAX_ALTERED_LENGTH = 8192
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 
-/** A member that shares the destination may have no record of the folder. It can then only count the files. */
+/**
+ * Compares a folder with the record of its delivery. A member that shares the destination may have no record of the folder, and can then
+ * only count the files.
+ */
 export async function stateOf({ layout, records }: Site, folder: Folder, depth: Depth): Promise<FolderState> {
   const path = layout.pathOf(linkTo(folder.name))
   const { file = '' } = (parseJson(folder.form) ?? {}) as { file?: string }
@@ -67,7 +70,7 @@ export async function restorePrograms(site: Site, folder: Folder): Promise<void>
     const restore = async (handle: fs.promises.FileHandle): Promise<void> => {
       const { mode, nlink } = await handle.stat()
       if (nlink > 1) throw new Error('it has other hard links, which would change with it')
-      // Set-uid and set-gid go, because the bytes may be somebody else's by now.
+      // The set-uid and set-gid bits are cleared, because somebody else may have replaced the file's bytes by now.
       await handle.chmod((mode & 0o777) | 0o100 | (given & ((mode & 0o044) >> 2)))
       await handle.sync()
     }
@@ -76,7 +79,8 @@ export async function restorePrograms(site: Site, folder: Folder): Promise<void>
         closing(fs.promises.open(parent.at(basename(path)), O_RDONLY | O_NOFOLLOW | O_NONBLOCK), restore),
       )
       .catch((error: unknown) => {
-        // A hook may have taken the bit, and have given the file to another user.
+        // If it is unknown what hooks have altered, the failure is ignored. A hook may have removed the bit and given the file to another
+        // user.
         if (folder.alteredByHooks === undefined) return
         throw damagedFor(
           site,

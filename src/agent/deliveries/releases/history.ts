@@ -69,9 +69,9 @@ export interface History {
   switches: Switch[]
 }
 
-/** Deliveries that may wait at one destination; beyond that the oldest loses its folder. */
+/** How many deliveries may wait at one destination. Beyond that, the oldest loses its folder. */
 export const MAX_STAGED = 16
-/** Switches that an undo can still take back; the oldest is forgotten. */
+/** How many switches an undo can still take back. Beyond that, the oldest is forgotten. */
 const MAX_STANDING = 100
 /** The latest switches of any kind are remembered, so that a repeated call gets the same answer. */
 const MAX_RECENT = 32
@@ -102,7 +102,7 @@ export function switchOf({ switches }: History, deliveryId: string): Switch | un
   return switches.find((one) => one.deliveryId === deliveryId)
 }
 
-/** Marks the switches that an undo has passed on its way back to a link. */
+/** Marks as undone the switches that an undo skips when it goes back to the link text `to`. */
 export function markUndone(history: History, to: string): void {
   const standing = standingOf(history)
   const arrived = standing.findLastIndex((one) => one.to === to)
@@ -118,7 +118,8 @@ export function unstage(history: History, deliveryId: string): void {
 /** Adds a switch, and forgets the switches beyond the limits. */
 export function addSwitch(history: History, next: Switch): void {
   history.switches.push(next)
-  // Deliveries of the content in use do not count. Many of them would push out the release before it.
+  // A delivery of the content that is already in use does not count. Otherwise many of them would push the previous release out of the
+  // history.
   const changes = standingOf(history).filter(({ from, to }) => from !== to)
   const kept = new Set([...changes.slice(-MAX_STANDING), ...history.switches.slice(-MAX_RECENT)])
   history.switches = history.switches.filter((one) => kept.has(one))

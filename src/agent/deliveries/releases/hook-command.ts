@@ -10,7 +10,7 @@ const PREFIX = /^(?:\w+=.*|exec|env|nohup|nice|time|command|sudo|if|then|else|el
 /** After these programs the next word is a script, unless it is a flag. */
 const INTERPRETER = /^(?:\.|source|(?:.*\/)?(?:(?:ba|da|z)?sh|node|python[\d.]*|perl|ruby|php))$/
 
-/** Makes each relative program or script absolute that is a file in `directory`. The others are found in the hook's own folder. */
+/** If a relative program or script is a file in `directory`, its path is made absolute. Others are found in the hook's own folder. */
 export function anchored(script: string, directory: string): string {
   let expected: 'program' | 'script' | 'argument' = 'program'
   return script.replaceAll(TOKEN, (token) => {

@@ -23,7 +23,7 @@ export interface HookCall {
   previousPath?: string
   contentId?: string
   dest: string
-  /** The hook runs in `path`. Others run in the agent's working directory. */
+  /** The hook of a release runs in `path`. Other hooks run in the agent's working directory. */
   isRelease?: true
 }
 
@@ -31,7 +31,7 @@ export interface HookCall {
 export interface Hooks {
   /** Errors: hook-unknown, which lists the configured names. */
   check(name: string): void
-  /** A command that fails resolves, too. Errors: shutting-down. */
+  /** Runs a hook. Resolves with its result even if the command fails. Errors: shutting-down. */
   run(name: string, call: HookCall): Promise<HookResult>
 }
 
@@ -71,7 +71,7 @@ export class ShellHooks implements Hooks {
     const abort = new AbortController()
     const agentDirectory = workingDirectory()
     const running = runScript({
-      // One pipe for both keeps the lines in their order.
+      // Sending stdout and stderr through one pipe keeps their lines in order.
       script: `exec 2>&1; ${call.isRelease === true ? anchored(script, agentDirectory) : script}`,
       directory: call.isRelease && call.path,
       environment: { ...settings.environment, ...variablesOf(call) },
@@ -82,7 +82,7 @@ export class ShellHooks implements Hooks {
     this.#running.set(abort, running)
     const end = await running
     this.#running.delete(abort)
-    // A service manager signals the hook together with the agent. That says nothing about the release.
+    // At shutdown a service manager signals the hook together with the agent. A hook that dies then must not fail the release.
     if (this.#isClosed && end.result !== 'done') throw fail('shutting-down', {})
     return {
       name,
@@ -97,7 +97,8 @@ export class ShellHooks implements Hooks {
   /** Ends the hooks that run, and starts no more. */
   async close(): Promise<void> {
     this.#isClosed = true
-    // A hook may have ended unnoticed, and must not run again. The event loop polls for such news between two immediates.
+    // A hook may have exited without this process having noticed, and must not run again. The event loop polls for exits between two
+    // immediates, so wait for two before aborting.
     await nextTurn()
     await nextTurn()
     for (const abort of this.#running.keys()) abort.abort()
@@ -109,17 +110,20 @@ function workingDirectory(): string {
   try {
     return process.cwd()
   } catch {
-    return '/' // It was removed while the agent ran.
+    return '/' // The working directory was removed while the agent ran.
   }
 }
 
 function scriptsOf({ hooks }: HookSettings): Map<string, string> {
-  // The table of options has refused everything that is no hook.
+  // Invalid hooks were already refused when the options were parsed.
   const specs = hooks.map(parseHook).filter((spec) => typeof spec !== 'string')
   return new Map(specs.map(({ name, script }) => [name, script]))
 }
 
-/** Every variable is set, if only to nothing: the agent may have inherited one from the hook that started it. */
+/**
+ * The environment variables of a hook. Unused ones are set to an empty string, because an agent that was itself started by a hook may have
+ * inherited values for them.
+ */
 function variablesOf(call: HookCall): Record<string, string> {
   const fields = Object.keys(HOOK_VARIABLES) as (keyof typeof HOOK_VARIABLES)[]
   return Object.fromEntries(fields.map((field) => [HOOK_VARIABLES[field], call[field] ?? '']))
@@ -133,7 +137,7 @@ function problemOf({ result, exitCode, killedBy, reason }: ScriptEnd, timeoutMs:
 
 /** The end of an output as text, beginning with a whole character. */
 function lastText(output: Uint8Array): string {
-  // Bytes that are no UTF-8 grow when they are replaced, so the cut comes after that.
+  // Invalid UTF-8 bytes grow when they are replaced, so the output is decoded first and cut afterwards.
   const bytes = Buffer.from(Buffer.from(output).toString())
   let start = Math.max(0, bytes.length - MAX_OUTPUT_BYTES)
   while (((bytes[start] ?? 0) & 0xc0) === 0x80) start++

@@ -16,7 +16,7 @@ import { linkTo, SHARED } from './release-layout.ts'
 import type { Site } from './site.ts'
 
 export const RESCUED = 'rescued'
-/** Begins the new name of a release's own entry that a link has replaced. */
+/** When a link replaces a release's own entry, that entry is renamed with this prefix. */
 export const REPLACED = '.polycast-replaced-'
 const PIECE_BYTES = 256 * 1024
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
@@ -28,7 +28,7 @@ export async function noteShared({ layout, history }: Site, paths: readonly stri
   if (lacking.length > 0) await layout.writeHistory(history)
 }
 
-/** The files and links at or below a path of a folder that no delivery wrote so, and that DEST/shared does not have too. */
+/** The files and links at or below a path of a folder that differ from what was delivered, and that DEST/shared has no copy of. */
 export async function unsharedFiles({ layout, records }: Pick<Site, 'layout' | 'records'>, name: string, top: string): Promise<string[]> {
   const folder = layout.pathOf(linkTo(name))
   if (!(await isOwnEntry(join(folder, top)))) return []
@@ -64,7 +64,7 @@ export async function rescueFiles(site: Site, { name, shared = [] }: Folder): Pr
     { logCode: 'release-files-rescued', dest: layout.path, path: layout.pathOf(to), files: found.size },
     'files of an old release are kept',
   )
-  // A file may be private only through the directories above it.
+  // The new directories are private, because a file may have been protected only by the modes of the directories above it.
   const rights = { ...NOT_ORDERED, mode: 0o700 }
   for (const path of found) {
     await layout.inDirectory(dirname(join(to, path)), rights, (target) =>
@@ -76,7 +76,7 @@ export async function rescueFiles(site: Site, { name, shared = [] }: Folder): Pr
   }
 }
 
-/** Whether something is at a path, and no link is at it or on the way. */
+/** Whether a path exists, and neither it nor any directory above it is a symbolic link. */
 export async function isOwnEntry(path: string): Promise<boolean> {
   return (await realPath(path).catch(() => undefined)) === path
 }

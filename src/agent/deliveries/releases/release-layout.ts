@@ -57,7 +57,7 @@ export class Layout {
     this.path = dest.real
   }
 
-  /** Opens a destination; undefined where there is no directory. */
+  /** Opens a destination. Returns undefined if there is no directory at the path. */
   static async open(path: string, roots: readonly string[]): Promise<Layout | undefined> {
     try {
       return await inParent(path, roots, async (parent, name) => new Layout(await parent.child(name), roots))
@@ -67,14 +67,14 @@ export class Layout {
     }
   }
 
-  /** Refuses a destination that is no directory and cannot become one. */
+  /** Refuses a destination that is not a directory and cannot become one. */
   static checkPlace(path: string, roots: readonly string[]): Promise<void> {
     return inParent(path, roots, async (parent, name) => {
       if (!(await hasDirectory(parent, name))) await fs.promises.access(parent.at('.'), fs.constants.W_OK)
     })
   }
 
-  /** Makes the destination where it is missing. */
+  /** Creates the destination if it is missing. */
   static make(path: string, roots: readonly string[]): Promise<void> {
     return inParent(path, roots, (parent, name) => makeDirectory(parent, name, NOT_ORDERED))
   }
@@ -122,7 +122,7 @@ export class Layout {
     await replaceFile(this.#dest.textAt(HISTORY), Buffer.from(`${JSON.stringify(history, undefined, 1)}\n`))
   }
 
-  /** The text of `current`; undefined where it is missing or no link. */
+  /** The text of the link `current`, or undefined if it is missing or not a link. */
   async link(): Promise<string | undefined> {
     return (await lookAt(this.#dest.at(CURRENT)))?.kind === 'symlink' ? readLink(this.#dest.at(CURRENT)) : undefined
   }
@@ -176,7 +176,7 @@ export class Layout {
     )
   }
 
-  /** The kind of thing that has a name below `releases`; undefined where the name is free. */
+  /** The file type of an entry below `releases`, or undefined if there is no such entry. */
   async kindOf(folder: string): Promise<string | undefined> {
     if (!(await hasDirectory(this.#dest, RELEASES))) return undefined
     return this.#inReleases(async (releases) => (await lookAt(releases.at(folder)))?.kind)
@@ -265,14 +265,14 @@ async function inParent<T>(path: string, roots: readonly string[], work: (parent
   })
 }
 
-/** False where the name is free. Errors: release-in-the-way, where something else has it. */
+/** Whether `parent` has a directory of this name. Errors: release-in-the-way, if something else has the name. */
 async function hasDirectory(parent: Directory, name: string): Promise<boolean> {
   const kind = (await lookAt(parent.at(name)))?.kind
   if (kind === undefined || kind === 'directory') return kind !== undefined
   throw fail('release-in-the-way', { path: join(parent.real, name), found: NOUNS[kind], wanted: NOUNS.directory })
 }
 
-/** A directory that is there stays as it is. */
+/** Creates a directory. If it already exists, it stays as it is. */
 async function makeDirectory(parent: Directory, name: string, ordered: OrderedRights): Promise<void> {
   if (!(await hasDirectory(parent, name))) await createParent(parent, name, ordered)
 }

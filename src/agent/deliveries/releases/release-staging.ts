@@ -30,7 +30,10 @@ export interface ReleaseOrder {
   keep?: number
 }
 
-/** Writes the content to a path: the folder itself for a tree, else a file in it. A folder in use loses none of its other files. */
+/**
+ * Writes the content to a path, which is the folder itself for a tree and a file in it otherwise. If the folder is in use, its other files
+ * are kept.
+ */
 export type WriteContent = (
   path: string,
   how: { spared: readonly string[]; isInUse: boolean; similar?: readonly string[] },
@@ -40,7 +43,7 @@ export type WriteContent = (
 export interface StagedRelease {
   /** Its folder. */
   path: string
-  /** Left out where the folder is in use. That is repaired only at the member's turn. */
+  /** Absent if the folder is in use, because that folder is repaired only when it is the member's turn. */
   files?: PlacedFiles
 }
 
@@ -63,7 +66,7 @@ export async function stage(site: Site, order: ReleaseOrder, write: WriteContent
   const staged = await noteStaged(site, order.deliveryId, folder.name, isInUse)
   if (isInUse) return { path }
 
-  // An output takes a missing bit for the machine's choice, and would record it as that.
+  // Lost executable bits are restored first. The output would take a missing bit for a deliberate local change, and record it as one.
   if (folder.isWhole) await restorePrograms(site, folder)
   await layout.makeReleases()
   if (!order.isTree) await layout.makeFolder(folder.name, await orderedRights(order.placing ?? {}, 0, path))
@@ -131,7 +134,7 @@ export function folderFor({ history }: Site, order: ReleaseOrder): Folder | unde
   return same.find((one) => one.form === form) ?? (order.undoes === undefined ? undefined : same.findLast(({ isWhole }) => isWhole))
 }
 
-/** The folder that the content has already, or a new entry of the history with a name that nothing has. */
+/** Returns the content's existing folder, or adds one with an unused name to the history. */
 async function chooseFolder(site: Site, order: ReleaseOrder): Promise<Folder> {
   const { layout, history } = site
   const known = folderFor(site, order)
@@ -152,12 +155,15 @@ function formOf({ isTree, name, placing = {} }: ReleaseOrder): string {
   return JSON.stringify({ file: isTree ? undefined : plainName(name), mode, owner, group, times: times === true ? times : undefined })
 }
 
-/** The history has the counts of the member that wrote the folder. The others that share it have found the files in place. */
+/**
+ * The result of staging for this member. The history has the file counts of the member that wrote the folder. Other members that share the
+ * destination report those files as found in place.
+ */
 function stagedAt({ writer }: Site, path: string, files: PlacedFiles | undefined): StagedRelease {
   if (files === undefined) return { path }
   const { writtenBy = writer.name, ...own } = files
   const found = files.written + files.unchanged
-  // The first member may have found the folder whole, too.
+  // If the first member found the folder complete too, nobody is named as its writer.
   const named = files.written > 0 && { writtenBy }
   return { path, files: writtenBy === writer.name ? own : { written: 0, unchanged: found, removed: 0, changedHere: 0, found, ...named } }
 }

@@ -80,8 +80,9 @@ export class Releases {
   }
 
   /**
-   * Keeps the folder that already has an order's content for its switch, and returns how many of its files differ. Undefined if there is no
-   * such folder, or if it lacks files. With `isLastResort` nobody can bring those files, so it may lack the ones that it has run without.
+   * Reserves the folder that already has an order's content for its switch, and returns how many of its files differ. Returns undefined if
+   * there is no such folder, or if it lacks files. `isLastResort` means that nobody can supply those files. The folder may then lack the
+   * files that were already missing when it was last in use.
    * Errors: release-missing, for a last resort that lacks more.
    */
   reserve(place: ReleasePlace, order: ReleaseOrder, isLastResort: boolean = false): Promise<number | undefined> {
@@ -110,7 +111,7 @@ export class Releases {
       if (site === undefined || known === undefined) return
       const isShared = isOthers(site, known) && (known.state === 'done' || !isRetry)
       if ((contentAt(site, known.to) ?? contentId) === contentId && (isShared || known === unfinishedOf(site.history))) return
-      // A switch that has worked still tells the way back.
+      // The switch is renamed rather than removed, because an undo still needs a successful one to find the way back.
       site.history.switches = site.history.switches.map((one) =>
         one === known ? { ...one, deliveryId: `${deliveryId} (earlier try)` } : one,
       )
@@ -253,7 +254,10 @@ export class Releases {
     return this.#turns.at(place.path, () => this.#locked(place, work))
   }
 
-  /** A member that was frozen may have lost the lock. It then goes on as after a crash, with the history as it is now. */
+  /**
+   * Runs `work` under the destination's lock. A member that was frozen may have lost the lock. It then starts again as after a crash, with
+   * the history as it is now.
+   */
   async #locked<T>(place: ReleasePlace, work: (site: Site | undefined) => Promise<T>): Promise<T> {
     for (;;) {
       const unlessLost = (site: Site | undefined): Promise<{ result: T } | undefined> =>
@@ -266,7 +270,7 @@ export class Releases {
     }
   }
 
-  /** Does `work` at the opened place; it gets undefined where there is no directory. */
+  /** Opens the destination and runs `work` on it. `work` gets undefined if the directory does not exist. */
   async #at<T>(place: ReleasePlace, work: (site: Site | undefined) => Promise<T>, isLocking: boolean = false): Promise<T> {
     const layout = await worded(place, Layout.open(place.path, place.roots))
     try {
@@ -316,7 +320,7 @@ async function giveUp(site: Site, deliveryId: string): Promise<void> {
   const staged = history.staged.find((one) => one.deliveryId === deliveryId)
   if (staged !== undefined) staged.members = staged.members?.filter((name) => name !== site.writer.name)
   if ((staged?.members?.length ?? 0) === 0) unstage(history, deliveryId)
-  // Before the history is written: on a full disk the removal makes the room for it.
+  // Tidy before the history is written: on a full disk, removing the folder makes room for that write.
   await tidy(site)
   if (staged === undefined) return
   await layout.writeHistory(history).catch((error: unknown) => {

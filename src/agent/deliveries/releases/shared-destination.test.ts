@@ -37,7 +37,7 @@ test('one member writes and switches, the others name it, and each runs its own 
   )
 })
 
-test('a release that the first member has taken back fails on the others, and a later failure leaves the link', async (context) => {
+test("a release that the first member rolled back fails on the others, but a later member's failure leaves the link", async (context) => {
   const [first, second, third] = makeMembers(context)
   await first.deliver('v1')
   await first.deliver('bad')
@@ -59,7 +59,7 @@ test('a member that gives up leaves the folder to those that still wait, and the
   assert.deepEqual(first.kept, ['v1'])
 })
 
-test('a member that comes after a newer release does not call its own one done', async (context) => {
+test('a member that gets a release after another member has switched to a newer one does not report it as done', async (context) => {
   const [first, second] = makeMembers(context)
   for (const version of ['v1', 'v2']) await first.deliver(version)
   assert.match((await second.deliver('v1')).error?.message ?? '', /not in use after its switch/)

@@ -76,7 +76,7 @@ test('a path that becomes shared keeps the data of the running release', async (
   for (const folder of [running, bed.at('current'), bed.at('shared')]) assert.equal(read(`${folder}/storage/upload`), 'a picture')
 })
 
-test('nothing is created through a link in the place of shared', async (context) => {
+test('when shared is a link that leads out of the roots, nothing is created through it', async (context) => {
   const bed = new Bed(fastDirectory(context))
   const outside = fastDirectory(context)
   fs.mkdirSync(bed.at())
@@ -186,7 +186,7 @@ test('a move to shared that a crash has interrupted is finished', async (context
   assert.equal(fs.realpathSync(`${running}/storage`), bed.at('shared/storage'))
 })
 
-test('a file that is private through a directory above it stays so in shared', async (context) => {
+test('a file that is protected only by the mode of a parent directory stays private in shared', async (context) => {
   const bed = new Bed(fastDirectory(context))
   await release(bed, 'one', 'v1', ['storage/logs/'])
   put(bed.at('current/storage/private/2026/invoice'), 'secret')
@@ -248,7 +248,7 @@ test('shared may be a link to a directory below the roots, but not into a releas
   for (const folder of ['current', '../data']) assert.equal(read(bed.at(folder, 'storage/upload')), 'a picture')
 })
 
-test("shared on another file system gets copies of delivered files, and the application's files are refused", async (context) => {
+test("when shared is on another file system, delivered files are copied there and the application's files are refused", async (context) => {
   const bed = new Bed(temporaryDirectory(context))
   await release(bed, 'one', 'v1')
   fs.mkdirSync(bed.at('shared'))

@@ -34,7 +34,7 @@ export interface Sharing {
   readonly records: DeliveredRecords
 }
 
-/** A copy, until it is whole. */
+/** The temporary name of a copy until it is complete. */
 const UNFINISHED = '.polycast-copy'
 const NOT_IN_RELEASE = 'the release does not have it either'
 
@@ -55,7 +55,7 @@ export async function checkShared(dest: string, paths: readonly string[], entrie
     const entry = named.get(path)
     if (entry === undefined && given === path) throw missing(dest, path, NOT_IN_RELEASE)
     if (entry?.target === undefined) continue
-    // The new release is not there, so only a link that leads out of it can be followed.
+    // In a dry run the new release does not exist, so only a link that leads out of it can be followed.
     const outside = await existingPath(resolve(dest, RELEASES, 'new', dirname(path), entry.target))
     if (outside !== undefined) throw missing(dest, path, `the release's link leads to ${outside}`)
   }
@@ -86,7 +86,7 @@ export async function linkShared(sharing: Sharing, folder: string, paths: readon
 async function isProvided(dest: string, path: string): Promise<boolean> {
   const place = join(dest, SHARED, path)
   if ((await existingPath(place)) !== undefined) return true
-  // A file in the place of a directory above it is refused when that directory is made.
+  // If a parent of the path is a file, the error is ignored here. That file is refused when the directory is created.
   const found = await lookAt(nativePath(place)).catch(() => undefined)
   if (found !== undefined) throw missing(dest, path, 'it is a link that leads nowhere')
   return false
@@ -96,7 +96,8 @@ async function isProvided(dest: string, path: string): Promise<boolean> {
 async function hasOwn(dest: string, folder: string, path: string): Promise<boolean> {
   const place = join(folder, path)
   const real = await existingPath(place)
-  // A copy of the build's sample would take the place of the machine's real file.
+  // A path that links out of the release is refused. Otherwise a copy of the build's sample would take the place of the machine's real
+  // file.
   if (real !== undefined && !isWithin(folder, real)) throw missing(dest, path, `${place} leads to ${real}`)
   return real === place
 }
@@ -192,8 +193,8 @@ function nextLinkOf(name: string): string {
 }
 
 /**
- * Gives each file that the application has made in the running release's own directory a second name in DEST/shared, if that lacks it.
- * If only a part of the directory was shared so far, its delivered files get one too, as if the directory had been moved there.
+ * Hard-links the files that the application has created in a directory of the running release into DEST/shared, unless they exist there. If
+ * only a part of the directory was shared so far, its delivered files are linked too, as if the directory had been moved there.
  */
 async function keepOwnFiles(sharing: Sharing, running: string, top: string): Promise<void> {
   const { layout, rights, records } = sharing

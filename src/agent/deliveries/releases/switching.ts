@@ -12,7 +12,7 @@ import type { HookCall } from './hooks.ts'
 import type { HookResult } from './hook-result.ts'
 import type { Site } from './site.ts'
 
-/** A hook that ends the agent each time would otherwise be run again at every start, for ever. */
+/** How often a switch may be interrupted. Without a limit, a hook that kills the agent would run again at every start, for ever. */
 const MAX_INTERRUPTIONS = 5
 
 /** Carries out a new switch to its end. */
@@ -114,7 +114,10 @@ async function end(site: Site, open: Switch, state: 'done' | 'rolled-back'): Pro
     )
 }
 
-/** Writes the history once the link has changed. A full disk must not keep the node from going back to the release that works. */
+/**
+ * Writes the history after the link has changed. A failed write is only logged, because a full disk must not keep the node from going back
+ * to the release that works.
+ */
 export async function noteHistory({ layout, history, log }: Site): Promise<void> {
   await layout.writeHistory(history).catch((error: unknown) => {
     if (error instanceof LockLost) throw error

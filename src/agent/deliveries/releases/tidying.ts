@@ -7,7 +7,7 @@ import type { Site } from './site.ts'
 
 /** The release in use and the one before it. */
 const MIN_KEPT = 2
-/** Folders that could not be removed and are tried again; beyond that the oldest is left to the operator. */
+/** How many folders that could not be removed are remembered for another try. Beyond that, the oldest is left to the operator. */
 const MAX_STUCK = 32
 
 /** Never rejects: an old folder that stays is no reason to fail a release. The log says why it stays. */
@@ -18,7 +18,7 @@ export async function tidy(site: Site): Promise<void> {
     const needed = await neededFolders(site)
     const going = history.folders.filter(({ name }) => !needed.has(name))
     if (going.length === 0) return
-    // First in the history, so that nothing switches to a folder of which half is gone.
+    // The folders are marked in the history before they are removed, so that nothing switches to a half-removed folder.
     if (going.some(({ isWhole }) => isWhole)) {
       for (const folder of going) folder.isWhole = false
       await layout.writeHistory(history)
@@ -39,7 +39,7 @@ async function neededFolders({ layout, history }: Site): Promise<Set<string | un
   // Failed and undone releases do not count, so they never push out one that worked.
   const worked = new Set(standing.flatMap(({ to, from }) => [layout.folderOf(to), layout.folderOf(from)]))
   const kept = [...worked].filter((name) => history.folders.some((folder) => folder.name === name)).slice(0, keep)
-  // Both ends of the last switch stay: a program may still run from the one that was left, and a failed one shows what went wrong.
+  // Both folders of the last switch stay. A program may still be running from the old one, and a failed release shows what went wrong.
   const last = history.switches.at(-1)
   const linked = [await layout.folderInUse(), layout.folderOf(last?.from), layout.folderOf(last?.to)]
   return new Set([...kept, ...linked, ...history.staged.map(({ folder }) => folder)])

@@ -19,7 +19,7 @@ export async function wayBack(site: Site, { deliveryId, to, undoes, hookName }: 
   const link = await layout.link()
   if (link === undefined) throw refusal('somebody has removed the link current since')
   if (layout.pathOf(link) !== layout.pathOf(to)) throw refusal(`somebody has pointed current to ${layout.pathOf(link)} since`)
-  // Deliveries of the content that was already in use are no steps.
+  // Skip deliveries of the content that was already in use, since they did not change the link.
   const from = standing.findLast((one) => one.from !== to)?.from
   if (from === undefined) throw refusal('there was no release before it')
   const own = history.folders.find(({ name }) => name === layout.folderOf(from))

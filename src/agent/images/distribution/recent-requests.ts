@@ -33,7 +33,7 @@ export class RecentRequests {
     })
   }
 
-  /** The requests from the number `from` on whose target contains a text, the oldest first. Without `from` there are none. */
+  /** The requests whose target contains a text, starting at the number `from`, oldest first. Without `from` the list is empty. */
   since(from: number = this.#next, containing = ''): NotedRequests {
     const oldest = Math.max(0, this.#next - this.#limit)
     const requests: NotedRequest[] = []

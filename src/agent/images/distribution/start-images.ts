@@ -76,7 +76,7 @@ export async function startImages(options: StartImagesOptions): Promise<ImageSer
   }
 }
 
-/** Listens at the mirror's address, and beside the default port at the privileged one. Returns the servers that listen. */
+/** Listens at the mirror's address and, if that has the default port, at the privileged port too. Returns the servers that listen. */
 async function openMirror(
   { host, port }: { host: string; port: number },
   create: () => Server,

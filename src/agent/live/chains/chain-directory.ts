@@ -34,7 +34,7 @@ const KINDS = ['topic', 'stream'] as const
 const LINGER_MS = 5000
 /** The shortest interval between updates of a node's patterns. */
 const TELL_MS = 200
-/** A node with more patterns says that it listens to everything. */
+/** A node with more patterns than this announces that it listens to everything. */
 const MAX_TOLD_PATTERNS = 128
 /** The prefixes of keys in the node state. An epoch follows them. */
 const CLEARS_PREFIX = 'cleared/'
@@ -56,7 +56,7 @@ export class Directory {
   readonly #telling: Throttle
   /** The epochs that their publishers' own state names, by the keys of `#listed`. */
   readonly #stated: Map<string, string> = new Map()
-  /** By epoch, and then by the node that says so. */
+  /** The announced clears and the vouched chains, by epoch and then by the node that announces them. */
   readonly #clears: Map<string, Map<string, readonly Clear[]>> = new Map()
   readonly #vouched: Map<string, Map<string, Listed>> = new Map()
   /** Members whose version has no chains. */
@@ -77,7 +77,7 @@ export class Directory {
     return [...this.#listed.values()].filter(({ head }) => head.kind === kind && covers(pattern, head.name))
   }
 
-  /** Tells all nodes of a chain of this one. */
+  /** Announces one of this node's chains to all nodes. */
   announce(head: Head): void {
     this.#list(this.#calls.selfName, keyOf(head), head)
     this.#set(keyOf(head), head)
@@ -133,7 +133,10 @@ export class Directory {
     }
   }
 
-  /** A member's version comes later than the member, so one without a version counts until a call to it says otherwise. */
+  /**
+   * Whether a node can hold copies. Gossip brings a member's version later than the member itself, so a member without a version counts
+   * until a call shows that it is too old.
+   */
   canHold(node: string): boolean {
     const calls = this.#calls
     const isAble = calls.agentVersion(node) !== undefined || (!this.unable.has(node) && (calls.member(node)?.swarmPort ?? 0) > 0)
@@ -156,7 +159,7 @@ export class Directory {
     if (!this.isStated(one) && this.listed(publisher, head)?.head.epoch === head.epoch) this.#list(publisher, keyOf(head), undefined)
   }
 
-  /** Begins or ends to list a chain at all nodes in the place of its publisher. */
+  /** Starts or stops announcing a chain to all nodes on behalf of its publisher. */
   vouch({ publisher, head }: Listed, isVouched: boolean): void {
     this.#set(VOUCH_PREFIX + head.epoch, isVouched ? { publisher, head } : undefined)
   }
@@ -173,7 +176,7 @@ export class Directory {
     this.#set(CLEARS_PREFIX + epoch, clears)
   }
 
-  /** Sets a key of this node's state that is no head. */
+  /** Sets a key of this node's state other than a chain's head. */
   tell(key: string, value: unknown): void {
     this.#set(key, value)
   }

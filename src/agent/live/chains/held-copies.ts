@@ -38,7 +38,10 @@ interface Copy {
   isUnsaved: boolean
   /** The error of the last write, if that has failed. No offer is confirmed while it is set. */
   failure?: PolycastError | undefined
-  /** The times at which the publisher's state last named the chain and last did not, and before which the file is not written again. */
+  /**
+   * `statedAt` is when the publisher's state last named the chain, and `unstatedAt` is when it last did not. The file is not written again
+   * before `saveAt`.
+   */
   statedAt: number
   unstatedAt: number
   saveAt: number
@@ -60,7 +63,7 @@ const SAVE_RETRY_MS = 60_000
 export class HeldCopies {
   readonly #host: ChainHost
   readonly #files: HeldFiles
-  /** By `chainOf`, so a new epoch replaces the one before. */
+  /** The copies, keyed by `chainOf`, so that a new epoch replaces the one before. */
   readonly #copies: Map<string, Copy> = new Map()
   readonly #queues = new Queues()
   /** The chains for which an offer is being taken. */
@@ -92,7 +95,7 @@ export class HeldCopies {
     for (const name of await this.#files.open()) {
       const values = new LastValues()
       const saved = await this.#files.load(name, values)
-      // A data directory may be a copy of another node's.
+      // If the data directory was copied from another node, it may hold copies of this node's own chains. They are removed.
       if (saved === undefined || saved.publisher === this.#host.calls.selfName) await this.#files.remove(name)
       else this.#begin(saved, values)
     }
@@ -114,7 +117,7 @@ export class HeldCopies {
     const { promise: late, cancel } = this.#after(ANSWER_MS)
     try {
       const earlier = this.#taking.get(chain)
-      // The failure of an earlier offer has gone to its sender.
+      // Wait for an earlier offer of the same chain. Its failure is ignored here, because its own sender has got it.
       if (earlier !== undefined && !(await Promise.race([Promise.allSettled([earlier]), late]))) return false
       const taking = this.#queues.run(chain, () => this.#take(offer, offsetMs, from)).finally(() => this.#taking.delete(chain))
       void taking.catch((error: unknown) => this.#warn(offer, asPolycastError(error)))
@@ -154,14 +157,15 @@ export class HeldCopies {
       if (state.upTo > values.upTo || state.generation !== values.generation)
         values = (await pullValues(this.#host.calls, from, head.epoch, known?.values))?.table ?? values
     } catch (error) {
-      // An earlier copy would hand out values that are replaced or cleared. The publisher turns to the next node.
+      // When the quota refuses an offer, the earlier copy is dropped too, because it would hand out values that have been replaced or
+      // cleared. The publisher turns to the next node.
       const earlier = this.#copies.get(chainOf(head.epoch))
       if (earlier !== undefined && isPolycastError(error, 'quota-exceeded')) this.#end(earlier)
       if (!this.#copies.has(chainOf(head.epoch))) await this.#files.remove(head.epoch)
       throw error
     }
     if (this.#isClosed) return
-    // The publisher drops expired values when its table is full, and pages do not tell of that.
+    // The publisher drops expired values when its table is full, and its pages do not report that. So this node drops them as well.
     const mostBytes = values.upTo === state.upTo ? offer.valueBytes : VALUES_SHARE * this.#host.keepBytes
     if (values.bytes > mostBytes) values.dropExpired(offer.now)
     const wasStated = known?.saved.wasStated === true || this.#host.directory.isStated({ publisher, head })
@@ -212,7 +216,8 @@ export class HeldCopies {
       Object.assign(saved, { wasStated: true, orphanedAt: undefined })
       copy.isUnsaved = true
     }
-    // Other nodes may get the publisher's own word later than this one, and must not see the chain go meanwhile.
+    // This node keeps announcing the chain for a while after its publisher does so again. Other nodes may get the publisher's state later,
+    // and must not see the chain disappear meanwhile.
     if (now - copy.unstatedAt > SETTLE_MS) this.#announce(copy, false)
     const fate = fateOfCopy({
       isPublisherUp: directory.isUp(saved.publisher),
@@ -226,12 +231,12 @@ export class HeldCopies {
     if (fate === 'announce') this.#announce(copy, true)
     if (fate === 'verify') void this.#verify(copy)
     if (fate === 'drop') directory.doubt(saved)
-    // An announcing holder stays, because the chain would go from the list with it.
+    // A holder that announces the chain keeps its copy even when it is relieved, or the chain would disappear from the list.
     if (fate === 'drop' || (!copy.isAnnounced && copy.replicator?.isRelieved === true)) this.#drop(copy)
     else this.#lookAtPublisher(copy)
   }
 
-  /** Takes over the publisher's care for the holders, or gives it back. */
+  /** While the publisher is down, this node takes over replicating the copy to other holders. It stops when the publisher is back. */
   #lookAtPublisher(copy: Copy): void {
     const { publisher, head } = copy.saved
     const { directory } = this.#host

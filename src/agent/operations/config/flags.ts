@@ -6,7 +6,9 @@ import type { Command } from 'commander'
 import type { RawValue } from './option-kinds.ts'
 import type { OptionRow } from './option.ts'
 
-/** Adds a flag for every option to `command`; a boolean one gets its --no- form too, to override file and environment. */
+/**
+ * Adds a flag for every option to `command`. A boolean option also gets a `--no-` flag, which can override the file and the environment.
+ */
 export function addOptionFlags(command: Command): void {
   for (const name of OPTION_NAMES) {
     const row = optionRow(name)

@@ -28,7 +28,7 @@ function changes(t: TestContext, from: string, jumpMs = 0): string[] {
   return seen
 }
 
-test('an entry in the hour that summer time skips begins when that hour is skipped', (t) => {
+test('when summer time skips the hour of an entry, the entry begins at the moment the clock jumps', (t) => {
   assert.deepEqual(changes(t, '2027-03-28T00:00:03Z'), ['01:00:00 1'])
 })
 
@@ -36,7 +36,7 @@ test('an entry in the hour that is repeated in autumn begins twice', (t) => {
   assert.deepEqual(changes(t, '2027-10-31T00:00:00Z'), ['00:30:00 1', '01:00:00 0', '01:30:00 1'])
 })
 
-test('a clock that is set is followed within ten seconds', (t) => {
+test('when the system clock is changed, the limits follow within ten seconds', (t) => {
   assert.deepEqual(changes(t, '2027-01-10T15:00:00Z', -10 * HOUR_MS), ['05:00:10 1'])
 })
 

@@ -4,7 +4,7 @@ import type { Clock } from '../../base/time/clock.ts'
 import type { AgentConfig } from './options.ts'
 import { ratesAt, type RatePair } from './timetable.ts'
 
-/** By their names in `polycast rate` and the API. */
+/** The options for rates, keyed by their names in `polycast rate` and the API. */
 export const RATE_OPTIONS = {
   upload: 'uploadRateBytesPerSec',
   download: 'downloadRateBytesPerSec',
@@ -12,7 +12,7 @@ export const RATE_OPTIONS = {
 } as const
 export type RateSettings = Pick<AgentConfig, (typeof RATE_OPTIONS)[keyof typeof RATE_OPTIONS]>
 
-/** Timers notice neither a clock that is set nor a machine that has slept. So the clock is read this often, and at each full minute. */
+/** Timers do not notice when the clock is changed or the machine sleeps, so the clock is read at this interval, and at each full minute. */
 const LOOK_MS = 10_000
 
 /** The limits at a time, which is in ms since 1970. */

@@ -47,7 +47,7 @@ test('a faulty timetable is refused with its entry and the cause', () => {
     assert.match(parseTimedRate(text, 16_384) as string, problem)
 })
 
-test('in any order of entries, the one that began most recently counts', () => {
+test('the entry that began most recently applies, in whatever order the entries are written', () => {
   const week = 7 * 1440
   const timeOf = (minute: number): string => `${DAYS[Math.floor(minute / 1440)]}-${new Date(minute * 60_000).toISOString().slice(11, 16)}`
   fc.assert(
@@ -59,7 +59,7 @@ test('in any order of entries, the one that began most recently counts', () => {
   )
 })
 
-test('any text is refused, or gives limits and is printed so that it reads the same', () => {
+test('any text is either refused, or gives limits that survive being printed and parsed again', () => {
   const piece = fc.oneof(fc.constantFrom('08:00,', 'Mon-', '1MB', 'off', ' ', ';', ':', ',', '9:30,2k '), fc.string({ maxLength: 2 }))
   fc.assert(
     fc.property(fc.array(piece, { maxLength: 6 }), (pieces) => {

@@ -6,9 +6,9 @@
  *     rates     = rate [ ":" rate ]                         upload, then download
  *     rate      = "off" | a rate of `units.ts`
  *
- * An entry holds until the next one of the week. One without a weekday stands for all seven days, and of two for the same minute the later
- * one counts. There are two departures from rclone. A bare number is bytes, as in all options here, and not KiB. And the week wraps around
- * to its latest entry, as rclone's manual describes it, whereas its code takes the entry that was written last.
+ * An entry holds until the next one of the week. An entry without a weekday applies to all seven days. If two entries are for the same
+ * minute, the later one wins. There are two departures from rclone. A bare number is bytes, as in all options here, and not KiB. And the
+ * week wraps around to its latest entry, as rclone's manual describes it, whereas its code takes the entry that was written last.
  */
 import { formatRate, parseRate } from './units.ts'
 
@@ -19,21 +19,21 @@ export interface RatePair {
 }
 
 export interface Timetable {
-  /** As it was written. */
+  /** The timetable as the user wrote it. */
   readonly text: string
-  /** In the order of their minutes, which count from Sunday 00:00. */
+  /** The entries, sorted by `minute`, which counts from Sunday 00:00. */
   readonly slots: readonly (RatePair & { readonly minute: number })[]
 }
 
-/** A number holds at all times, and in both directions. */
+/** A timetable, or a plain number that applies at all times and in both directions. */
 export type TimedRate = number | Timetable
 
 const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday']
 const DAY_MINUTES = 24 * 60
-/** A space before a unit, as in `10 MB`, or beside a comma separates nothing. */
+/** Matches the separator between two entries. A space before a unit, as in `10 MB`, or beside a comma is not a separator. */
 const BETWEEN_ENTRIES = /[\s,]*;[\s;]*|,? (?=(?:[a-z]+-)*\d+:\d+ ?,)|(?<!,) (?=\d|[a-z]+-)/i
 
-/** Parses a rate or a timetable whose limits are at least `minBytesPerSec`. A string explains the problem. */
+/** Parses a rate or a timetable whose limits are at least `minBytesPerSec`. If the text is invalid, returns a string that says why. */
 export function parseTimedRate(given: string, minBytesPerSec: number = 0): TimedRate | string {
   const text = given.trim().replaceAll(/\s+/g, ' ')
   if (!/\d:\d\d(?![\w.])|:.*,|,.*:/.test(text)) {
@@ -50,7 +50,7 @@ export function parseTimedRate(given: string, minBytesPerSec: number = 0): Timed
   return { text, slots: slots.sort((a, b) => a.minute - b.minute) }
 }
 
-/** The limits at a time, by the reading of the local clock. So an hour that daylight saving time repeats has its entries twice. */
+/** Returns the limits at a local time. When the end of daylight saving time repeats an hour, the entries of that hour apply twice. */
 export function ratesAt(rate: TimedRate, at: Date): RatePair {
   if (typeof rate === 'number') return { upload: rate, download: rate }
   const now = at.getDay() * DAY_MINUTES + at.getHours() * 60 + at.getMinutes()

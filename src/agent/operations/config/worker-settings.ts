@@ -1,4 +1,4 @@
-/** Picks from the configuration of an agent for each of its workers, at their start. */
+/** Picks the settings that each worker needs at its start from the agent's configuration. */
 import { isSeedBy } from '../../cluster/membership/member.ts'
 import { join } from 'node:path'
 import { isLoopback } from '../../base/addresses.ts'
@@ -13,7 +13,7 @@ import type { TrustMaterial } from '../../base/certificates/material.ts'
 
 /** The values that a worker needs beside the configuration. */
 interface Found {
-  /** Others are told this as the node's address, whatever the machine's are; undefined where it is to be found out. */
+  /** The address to advertise to other nodes, regardless of the machine's own addresses. If undefined, it is detected. */
   readonly advertise: string | undefined
   readonly tags: Readonly<Record<string, string>>
 }
@@ -125,7 +125,7 @@ export function gossipSettings(
   }
 }
 
-/** A node that is reached from this machine alone has nobody to find. */
+/** Returns the settings of discovery, or undefined if it is off. It is always off on loopback, where there are no other nodes to find. */
 function discoveryOf(config: AgentConfig, joinPort: number | undefined): DiscoverySettings | undefined {
   const { isDiscovering: isOn, discoveryPort: beaconPort, serfDiscover } = config
   if (isLoopback(config.bind) || (!isOn && serfDiscover === '')) return undefined

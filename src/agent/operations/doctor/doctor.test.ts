@@ -106,7 +106,7 @@ test('a member whose port is closed is not well, though gossip reaches it', asyn
   assert.deepEqual(examined[2]!.deliveries, { port: 7947, to: SILENT, from: ANSWERED })
 })
 
-test('members that cannot be asked, or say nothing, are well, and it is told', async () => {
+test('when a member is too old to ask or does not answer, it counts as well, and the result is unknown', async () => {
   const ward = new Ward(['deploy1', 'old', 'busy'])
   ward.replies.set('old', OLD_REPORT).set('busy', new Uint8Array(0))
   const { examined } = await ward.doctor.examine()
@@ -132,7 +132,7 @@ test('a node that no member can reach gets a single finding', async () => {
   )
 })
 
-test('a member that nothing reaches is not tried again', async () => {
+test('when gossip finds the path to a member blocked, its port for deliveries is not tried', async () => {
   const ward = new Ward(['deploy1', 'web1'])
   ward.findings = [{ code: 'path-blocked', severity: 'problem', sentence: '', evidence: [], advice: '' }]
   const { examined } = await ward.doctor.examine()
@@ -147,7 +147,7 @@ test('many members are asked by as many queries as their names need', async () =
   assert.ok(ward.asked.length > 1 && ward.asked.every((nodes) => nodes.join('').length < 700))
 })
 
-test('a node that is asked tries the one that asks, and nobody else', async () => {
+test('when a member asks for a port check, the node connects only to that member', async () => {
   const ward = new Ward(['web4', 'deploy1'])
   ward.ports.set('deploy1', { result: 'refused', reason: 'x'.repeat(2000) })
   const query = { name: '', payload: encodeQuestion({ port: true }), time: 1, deadlineAt: 0 }
@@ -164,7 +164,7 @@ test('a node that is asked tries the one that asks, and nobody else', async () =
   assert.ok(ward.responses[0]!.payload.length < 300)
 })
 
-test('a slow link has a name, whoever sent over it', async () => {
+test('a slow link is reported, whichever member sent over it', async () => {
   const ward = new Ward(['deploy1', 'web1', 'web2'])
   const rate = { bytes: 5_000_000, agoMs: 1000 }
   ward.rates = [{ member: 'web1', bytesPerSec: 20_000_000, bytes: 5_000_000, at: Date.now() }]
@@ -220,7 +220,7 @@ test('a machine with many busy links is still judged by its fastest one', async 
   assert.ok(receivers.find(({ name }) => name === 'm0')!.bytesPerSec >= 9_000_000)
 })
 
-test('a node tells of its slowest links, that to the asker first, as many as there is room for', async () => {
+test('a reply lists the link to the asker first, and then as many of the slowest links as fit', async () => {
   const ward = new Ward(['web1', 'deploy1'])
   ward.rates = Array.from({ length: 500 }, (_, k) => ({ member: `m${k}`, bytesPerSec: 10_000 - k, bytes: 1_000_000, at: Date.now() }))
   ward.rates.push({ member: 'deploy1', bytesPerSec: 1_000_000, bytes: 1_000_000, at: Date.now() })
@@ -246,7 +246,7 @@ test('a node tells of its slowest links, that to the asker first, as many as the
   )
 })
 
-test('a thread for transfers that cannot start is named on its node, and to a member that asks', async () => {
+test('when the thread for transfers cannot start, both the local doctor and that of another member report it', async () => {
   const ward = new Ward(['web1', 'deploy1'])
   ward.failure = fail('too-many-open-files', { reason: 'EMFILE', path: 'the start of a thread' })
   const findingsOf = async ({ doctor }: Ward): Promise<string> =>
@@ -261,7 +261,7 @@ test('a thread for transfers that cannot start is named on its node, and to a me
   assert.equal(await findingsOf(asker), expected)
 })
 
-test('a full disk is named on its node, and to a member that asks', async () => {
+test('when a disk is full, both the local doctor and that of another member report it', async () => {
   const [ward, asker] = [new Ward(['web1', 'deploy1']), new Ward(['deploy1', 'web1'])]
   ward.fullDisk = { path: '/srv', freeBytes: 0 }
   await ward.doctor.answer({ name: '', time: 1, deadlineAt: 0, from: 'deploy1', id: 1, payload: encodeQuestion({ port: true }) })

@@ -100,7 +100,7 @@ export class Doctor {
         : undefined,
     ])
     const { examined = [], skipped = 0 } = through ?? {}
-    // Gossip may remember an outbound member's earlier life.
+    // Gossip may still remember a member from before it became outbound. Its entry is replaced by the examination through the seeds.
     const others = report.examined.filter(({ name }) => examined.every((one) => one.name !== name))
     const whole = { ...report, examined: [...others, ...examined], skipped: report.skipped + skipped }
     return standing === undefined ? whole : withStanding(whole, standing)

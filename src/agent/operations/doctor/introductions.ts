@@ -8,7 +8,7 @@ import type { Member } from '../../cluster/membership/member.ts'
 import type { Introduction, SwarmPlace } from '../../base/certificates/join-client.ts'
 import type { DoctorReport } from '../../cluster/gossip/examination/findings.ts'
 
-/** So many seeds, and so many other members, are asked whatever the target is. Their majority tells whose clock is wrong. */
+/** This many seeds, and this many other members, are asked regardless of the target. The majority shows whose clock is wrong. */
 const MAX_WITNESSES = 3
 
 export interface DoctorTrust {

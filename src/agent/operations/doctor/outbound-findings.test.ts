@@ -48,7 +48,7 @@ test('a member that answers only small calls is not well', async () => {
   )
 })
 
-test('the others at its site tell whether a dead member or its line is at fault', async () => {
+test('when an outbound member is dead, the others at its site show whether the machine or the line is at fault', async () => {
   const off = outboundOf('off', 'a', 'dead')
   const findingWith = async (other: Member) => (await examine(gossipOf([SEED, off, other]), ANSWERED, off)).findings[0]!
   assert.match((await findingWith(outboundOf('other', 'b'))).sentence, /It is off, or its line is down/)
@@ -73,7 +73,7 @@ test('an outbound member calls the seeds, and names its own seed if one is silen
   assert.deepEqual(examineOwnLink(gossipOf(members)).findings, [])
 })
 
-test('an outbound member without a link calls nobody, and blames only that', async () => {
+test('an outbound member without a standing link calls nobody, and reports only the missing link', async () => {
   const gossip = gossipOf([outboundOf('self', 'a'), SEED], 'the proxy refuses')
   const own = examineOwnLink(gossip).findings
   assert.deepEqual(

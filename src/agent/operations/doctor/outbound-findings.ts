@@ -11,17 +11,17 @@ import type { Member } from '../../cluster/membership/member.ts'
 import { hasFeature } from '../../cluster/membership/protocol.ts'
 import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
 
-/** The most members that one report has of this kind; the dead come first. */
+/** The most members that are examined through seeds for one report. Dead members come first. */
 const MAX_EXAMINED = 64
 const MAX_NAMED = 8
-/** Enough to fill packets of any usual MTU. */
+/** The size of a large test call, which is enough to fill packets of any usual MTU. */
 const LARGE_CALL_BYTES = 10_000
 
 export type OutboundGossip = Pick<GossipClient, 'self' | 'members' | 'goneForMs' | 'linkProblem'>
 
 /**
- * Examines the members that are reached through seeds: the outbound ones, or on an outbound member the seeds. With `target` it is only that
- * member. `call` tries one, with `bytes` of padding in both directions.
+ * Examines the members that are reached through seeds: the outbound ones, or on an outbound member the seeds. If `target` is given, only
+ * that member is examined. `call` makes a test call to a member, with `bytes` of padding in both directions.
  */
 export async function examineThroughSeeds(
   gossip: OutboundGossip,

@@ -25,7 +25,7 @@ const MAX_ALONE_BYTES_PER_SEC = 1_250_000
 /** A verdict needs at least this many transferred bytes, and a comparison needs at least this many other machines. */
 const MIN_BYTES = 512 * 1024
 const MIN_OTHERS = 2
-/** Another transfer was as slow as a machine if it was less than this many times as fast. */
+/** Another transfer counts as equally slow if its speed is less than this multiple of the suspect machine's. */
 const RIVAL_FACTOR = 1.5
 /** The most members that a finding names. */
 const MAX_NAMED = 8
@@ -42,7 +42,7 @@ interface Suspect {
 }
 
 export interface SlowLinks {
-  /** By the member whose own link is slow. */
+  /** The finding for each member whose own link is slow, by name. */
   readonly machines: ReadonlyMap<string, Finding>
   /** The finding on slow transfers that no single machine explains. */
   readonly shared: Finding | undefined
@@ -87,9 +87,9 @@ function rivalsOf({ speed }: Suspect, links: readonly LinkSpeed[]): LinkSpeed[] 
 }
 
 /**
- * Whether the suspect is not merely the machine that carried the traffic between two sites. A receiver may be that if it was the only
- * supplier of another member. A sender may be that unless one of its partners got bytes quickly from an outsider.
- * A receiver with one sender also needs a sign that it was the slower of the two.
+ * Whether the suspect itself is slow, and did not merely carry the traffic between two sites. A receiver may have carried that traffic if
+ * it was the only supplier of another member. A sender may have, unless one of its partners received quickly from an outsider. If a
+ * receiver had only one sender, there must also be a sign that the receiver was the slower of the two.
  */
 function isAlone({ speed, end, isOutpaced }: Suspect, links: readonly LinkSpeed[]): boolean {
   const isFast = ({ bytesPerSec }: LinkSpeed): boolean => bytesPerSec > FACTOR * speed.bytesPerSec

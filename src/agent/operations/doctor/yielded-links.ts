@@ -11,7 +11,7 @@ export function lastYielded(transfers: readonly TransferFacts[], now: number): P
   return ends.length === 0 ? {} : { yieldedAgoMs: Math.max(0, Math.round(now - Math.max(...ends))) }
 }
 
-/** The links at whose ends nothing has yielded since their transfer began. `replies` are by member. */
+/** Keeps only the links on which neither end has yielded since the transfer began. `replies` is keyed by member name. */
 export function withoutYielded(links: readonly LinkSpeed[], replies: ReadonlyMap<string, Reply>, now: number): LinkSpeed[] {
   return links.filter((link) => [link.from, link.to].every((name) => now - (replies.get(name)?.yieldedAgoMs ?? Infinity) < beginOf(link)))
 }

@@ -20,7 +20,8 @@ export interface AgentHolder {
 }
 
 /**
- * Undefined if no agent that this process can see has the directory. `answeringPid` is the id that its API has told.
+ * Finds the agent that holds a data directory, or returns undefined if this process can see none. `answeringPid` is the process id that the
+ * agent's API has reported.
  * Errors: data-dir-unusable.
  */
 export function findAgentHolder(directory: string, answeringPid?: number): AgentHolder | undefined {
@@ -44,7 +45,9 @@ export function agentArguments(words: readonly string[]): string[] | undefined {
   return isCommand ? words.slice(index + 1) : undefined
 }
 
-/** A process that has ended and was not waited for has no command line. */
+/**
+ * Whether the agent still runs. Its command line is checked where possible, because a zombie process still has an id but no command line.
+ */
 export function isRunning({ pid, args }: AgentHolder): boolean {
   if (args !== undefined) return agentArguments(wordsOf(pid, 'cmdline')) !== undefined
   try {
@@ -55,8 +58,9 @@ export function isRunning({ pid, args }: AgentHolder): boolean {
 }
 
 /**
- * The agent's arguments and variables, and the configuration that they give now. It changes to the agent's working directory, which its
- * relative paths refer to. Undefined if they cannot be read. Errors: those of `loadConfig`.
+ * Returns the agent's arguments and variables and the configuration that they now yield, or undefined if they cannot be read. This process
+ * changes to the agent's working directory, because the agent's relative paths start there.
+ * Errors: those of `loadConfig`.
  */
 export async function startOf({ pid, args }: AgentHolder): Promise<{ settings: AgentSettings; config: AgentConfig } | undefined> {
   const given = args && readArguments(args)

@@ -18,7 +18,7 @@ export function logFileIn(dataDirectory: string): string {
 
 /**
  * Starts the agent, and returns the result of `untilReady`. If that rejects, the agent is stopped again.
- * Errors: agent-not-started, with the agent's last words; data-dir-unusable.
+ * Errors: agent-not-started, with the agent's last output; data-dir-unusable.
  */
 export async function startInBackground<T>(
   { args, environment }: AgentSettings,

@@ -46,13 +46,13 @@ export interface OwnAgent {
   readonly directory: string | undefined
   /** Set if the agent is the service. */
   readonly service?: Extract<Service, { state: 'installed' }>
-  /** Set if another agent than the service runs. */
+  /** Set if an agent is running that is not the service. */
   readonly holder?: AgentHolder
 }
 
 /** The document of `--json`. */
 export interface DownResult {
-  /** `unchanged`: no agent ran. `started`: none ran, and one runs now. */
+  /** `unchanged` means that no agent was running. `started` means that none was running before, and one is now. */
   readonly outcome: 'stopped' | 'unchanged' | 'restarted' | 'started'
   readonly isService: boolean
   readonly dataDirectory?: string
@@ -64,7 +64,10 @@ export interface DownResult {
   readonly log?: string
 }
 
-/** Changes nothing. Errors: agent-not-stopped, data-dir-unusable, usage, those of the configuration and of the API. */
+/**
+ * Finds the agent that the flags refer to, without changing anything.
+ * Errors: agent-not-stopped, data-dir-unusable, usage, those of the configuration and of the API.
+ */
 export async function findOwnAgent(wish: AgentWish): Promise<OwnAgent> {
   const found = await findService()
   const service = found.state === 'installed' ? found : undefined
@@ -97,7 +100,7 @@ export async function bringDown(wish: AgentWish, operator: Operator): Promise<Do
   const { directory, service, holder } = await findOwnAgent(wish)
   const place = directory === undefined ? {} : { dataDirectory: directory }
   if (holder !== undefined) await stopHolder(holder, operator)
-  // A service without a process may be about to start again.
+  // The service is stopped even if it has no process, because systemd may be about to start it again.
   else if (service !== undefined) await stopService()
   if (holder === undefined && directory !== undefined) await mustBeFree(directory)
   const outcome = holder !== undefined || (service?.pid ?? 0) !== 0 ? 'stopped' : 'unchanged'
@@ -105,7 +108,7 @@ export async function bringDown(wish: AgentWish, operator: Operator): Promise<Do
 }
 
 /**
- * Resolves when the new agent is ready. A configuration that it would refuse leaves the old one running.
+ * Restarts the agent, and resolves when it is ready. If the new agent would refuse the configuration, the old agent is left running.
  * Errors: agent-not-restarted, agent-not-started, and those of `bringDown`.
  */
 export async function restart(wish: AgentWish, operator: Operator): Promise<DownResult> {
@@ -125,7 +128,10 @@ export async function restart(wish: AgentWish, operator: Operator): Promise<Down
   }
 }
 
-/** A file that names no data directory gives the usual one, in which an agent with another file may run. */
+/**
+ * Returns the data directory of the configuration. A file that names none yields the default directory, where an agent that was started
+ * with another file may be running. That case is refused.
+ */
 async function configuredDirectory(wish: AgentWish): Promise<string> {
   const { config, origins, file } = await examineMachine(wish)
   const directory = config.dataDirectory
@@ -141,7 +147,7 @@ async function restartInBackground(directory: string, holder: AgentHolder | unde
   await (holder === undefined ? mustBeFree(directory) : stopHolder(holder, operator))
   const log = logFileIn(directory)
   const start = statSync(log, { throwIfNoEntry: false })?.size ?? 0
-  // The agent's own line is awaited, because its API may be at any port.
+  // The agent's API may be at any port, so this waits for the `ready` line in its log instead.
   await startInBackground(settings, directory, async (ended) => {
     for (const endsAt = performance.now() + MAX_START_MS; performance.now() < endsAt; await pause(awakeClock, POLL_MS, ended)) {
       ended.throwIfAborted()
@@ -184,7 +190,7 @@ async function stopHolder(holder: AgentHolder, { tell, signal }: Operator): Prom
   if (await endsWithin(holder, SLOW_STOP_MS, signal)) return
   tell('The agent is still stopping. It waits for transfers for as long as drain-timeout says.')
   if (await endsWithin(holder, limitMs - SLOW_STOP_MS, signal)) return
-  // Without its timeouts, an agent that hangs cannot be told from one that waits for transfers.
+  // If the agent's timeouts are unknown, it is not killed: it may be waiting for transfers rather than hanging.
   if (config === undefined)
     throw fail('agent-not-stopped', { reason: `its process ${pid} has not ended after SIGTERM`, remedy: `run: kill -9 ${pid}` })
   tell(`The agent has not ended in time, so its process ${pid} is killed.`)
@@ -212,7 +218,10 @@ async function endsWithin(holder: AgentHolder, ms: number, signal: AbortSignal):
   return true
 }
 
-/** An agent in another container, or on another machine with the same disk, shows only by its lock. */
+/**
+ * Fails if the data directory is locked. The lock is the only sign of an agent in another container, or on another machine that shares the
+ * disk.
+ */
 async function mustBeFree(directory: string): Promise<void> {
   if (!existsSync(join(directory, 'lock'))) return
   await whileLocked(directory, () => Promise.resolve()).catch((error: unknown) => {

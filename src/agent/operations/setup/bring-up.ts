@@ -47,13 +47,13 @@ export interface UpResult {
   }
   /** The log of an agent that was started without the service. */
   readonly log?: string
-  /** The live members that it sees, itself included. */
+  /** The live members that the agent sees, itself included. */
   readonly members?: number
-  /** The seeds that it knows, whether they are alive or not. */
+  /** The seeds that the agent knows, whether they are alive or not. */
   readonly seeds?: readonly string[]
-  /** The member that has reached its ports, or the seed of an outbound member. Absent on the only seed, if no other member runs. */
+  /** The member that has reached the agent's ports, or the seed of an outbound member. Absent on the only seed, if no other member runs. */
   readonly reachedBy?: string
-  /** The reason why it cannot get a delivery, or lacks its tags. The agent is left running. */
+  /** The reason why the machine cannot get a delivery, or lacks its tags. The agent is left running. */
   readonly problem?: ErrorBody
   /** After `begun`: the command for the other machines. */
   readonly invitation?: Secured['invitation']
@@ -66,13 +66,13 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   const { config } = machine
   if (wish.outbound !== undefined && config.outbound === (wish.outbound ? 'off' : 'on'))
     throw fail('usage', { reason: `The option outbound is ${config.outbound} (${machine.origins.outbound.where}). Change it there.` })
-  // A command that may not read the mark finds that out with the secrets beside it.
+  // If this user may not read the mark, the error is reported later, when the secrets in the same folder cannot be read either.
   const mark = await readOutboundMark(config.dataDirectory).catch(() => undefined)
   const wayOut = openWayOut(proxiesOfCommand(config, mark, process.env), config.caFile)
   const { isUndialled, hasOldProxy, ...first } = await startOnce(wish, machine, wayOut, operator)
   const { agent, problem } = first
   if (agent?.isSecured !== true || agent.dataDirectory !== config.dataDirectory) return first
-  // A seed of an earlier version accepts a seed token from any machine.
+  // A seed of an earlier version accepts a seed token even from an outbound machine, so the result is checked here too.
   if (wish.outbound === true && agent.isSeed) throw fail('outbound-impossible', { reason: 'it is a seed' })
   const isOutbound = agent.outbound !== undefined
   const outbound = !agent.isSeed && (wish.outbound ?? (isOutbound || (isUndialled === true && config.outbound === 'auto')))
@@ -80,14 +80,14 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   if (hasOldProxy === true) operator.tell('The proxy has changed, so the agent restarts.')
   if (outbound && problem !== undefined) operator.tell(`${problem.message} So it becomes an outbound member.`)
   await stopAgent(config, operator.signal)
-  // The token has done its work, and the answer about the service stays.
+  // The second start needs no token, because the machine has joined. It keeps the first start's choice of whether to run as a service.
   const { token: _token, ...rest } = wish
   const again = { ...rest, outbound, ...(!agent.isService && { service: false }) }
   const { isUndialled: _still, ...second } = await startOnce(again, await examineMachine(again), wayOut, operator)
   return { ...second, outcome: first.outcome === 'unchanged' ? 'started' : first.outcome }
 }
 
-/** `hasOldProxy`: the agent still runs with the proxy of the mark before, and its link has not been checked. */
+/** `hasOldProxy` means that the agent still runs with the proxy from the previous outbound mark, and its link has not been checked. */
 type Started = UpResult & { readonly isUndialled?: boolean; readonly hasOldProxy?: boolean }
 
 async function startOnce(wish: UpWish, machine: Machine, wayOut: WayOut, operator: Operator): Promise<Started> {
@@ -228,7 +228,7 @@ function isTheService(info: AgentInfo | undefined, { service }: Machine): boolea
   return service.state === 'installed' && service.pid === info?.pid
 }
 
-/** The deb starts the service unsecured and on loopback, where it waits to be made a member. */
+/** Whether the agent is the service as the deb package starts it: unsecured and on loopback, waiting to be made a member. */
 export function isWaitingService({ isSecured, info }: LocalAgent, { service }: Machine): boolean {
   if (isSecured || info === undefined || service.state !== 'installed' || service.pid !== info.pid) return false
   return isLoopback(parseAddress(info.addresses.gossip, 0)?.host ?? '')
@@ -263,7 +263,7 @@ function leaveStranger({ isSecured, info }: LocalAgent, machine: Machine, wish: 
 function checkRunning(info: AgentInfo, { type }: Standing, machine: Machine, wish: UpWish): void {
   const refuse = (reason: string): Error => fail('agent-runs', { api: apiOf(machine.config), reason, process: ` (process ${info.pid})` })
   if (type === 'member' && wish.service === true && !isTheService(info, machine)) throw refuse('it is not the service')
-  // It would admit itself as a new machine, and the cluster might lose its only seed.
+  // A running seed cannot join anew. It would admit itself as a new machine, and the cluster might lose its only seed.
   if (info.isSeed && (type === 'renamed' || type === 'damaged'))
     throw refuse(`it is the seed ${info.name}, which would give up its secrets`)
 }
@@ -296,7 +296,7 @@ async function isServiceWanted({ service, config }: Machine, wish: UpWish, { ask
 
 async function runService({ service, config }: Machine, wish: UpWish, { tell, signal }: Operator): Promise<AgentInfo> {
   if (service.state === 'absent') for (const file of await installService()) tell(`Wrote ${file}.`)
-  // An operator who has disabled the service wants it so, unless --service says otherwise.
+  // A service that the operator has disabled stays disabled, unless --service is given.
   const isToEnable = service.state === 'absent' || wish.service === true
   if (service.state === 'installed' && !service.isEnabled && !isToEnable)
     tell('The service is not enabled, so it does not start with the machine. To change that: systemctl enable polycast')

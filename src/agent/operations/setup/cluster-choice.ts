@@ -7,7 +7,7 @@ import { OPTIONS, type AgentConfig } from '../config/options.ts'
 import { surveyNetworks } from '../../transfer/multicast/discovery/survey.ts'
 import type { Operator, UpWish } from './operator.ts'
 
-/** Further agents are not tried: each that does not answer costs seconds. */
+/** The most discovered agents that are tried. Each agent that does not answer costs several seconds. */
 const MAX_PLACES = 8
 
 export type ClusterChoice =
@@ -15,7 +15,10 @@ export type ClusterChoice =
   /** `isPasted`: the places are from a line that the operator has pasted. */
   | { readonly type: 'join'; readonly places: readonly SwarmPlace[]; readonly token: string; readonly isPasted?: boolean }
 
-/** For a machine that is in no cluster. Errors: join-token-needed, join-token-damaged, no-seed-found, usage. */
+/**
+ * Decides whether a machine that is in no cluster begins a new one or joins an existing one.
+ * Errors: join-token-needed, join-token-damaged, no-seed-found, usage.
+ */
 export async function chooseCluster(wish: UpWish, config: AgentConfig, operator: Operator): Promise<ClusterChoice> {
   if (wish.new === true) return { type: 'begin' }
   const places = wish.join === undefined ? await lookForSeeds(config, operator) : placesIn(wish.join)

@@ -11,7 +11,7 @@ import { endRetirement } from '../startup/retirement.ts'
 import { whileLocked } from './local-agent.ts'
 import { identityFolder, takeIdentity } from './new-identity.ts'
 
-/** As `joinAt`, and a machine whose secrets are damaged gets new ones. Errors: also data-dir-locked, if its agent still runs. */
+/** Like `joinAt`, but a machine whose secrets are damaged gets new ones. Errors: also data-dir-locked, if its agent still runs. */
 export async function joinOrRepair(directory: string, terms: JoinTerms, places: readonly SwarmPlace[], token: string): Promise<Joined> {
   const fault = await checkTrustFiles(directory, { isAgent: false }).catch((error: unknown) => error)
   const repair = async (): Promise<Joined> => {
@@ -23,13 +23,16 @@ export async function joinOrRepair(directory: string, terms: JoinTerms, places: 
   return joined
 }
 
-/** Makes the next start of a member go to its cluster, also by these addresses from the operator. Errors: data-dir-unusable, no-space. */
+/**
+ * Makes a member rejoin its cluster at the next start, and stores the seed addresses that the operator has given.
+ * Errors: data-dir-unusable, no-space.
+ */
 export async function prepareEntry(directory: string, given: readonly SwarmPlace[]): Promise<void> {
   await keepGiven(new TrustFiles(directory), 'given-seeds', given)
   await endRetirement(directory)
 }
 
-/** As `joinCluster`, and it notices that the operator has named another of the agent's ports. */
+/** Like `joinCluster`, but gives a specific error if the operator has named the wrong one of the seed's ports. */
 export async function joinAt(directory: string, terms: JoinTerms, places: readonly SwarmPlace[], token: string): Promise<Joined> {
   try {
     return await joinCluster(directory, terms, places, token)

@@ -23,7 +23,7 @@ import { lockDirectory } from '../../transfer/store/lock.ts'
 import type { AnswerOf, InputOf, RouteName } from '../../api/http/route-types.ts'
 import { lenientTextOf } from '../../base/files/text-file.ts'
 
-/** A program that holds the port and says nothing for so long is no working agent. */
+/** A program that holds the API's port and does not answer within this time is not a working agent. */
 const ANSWER_MS = 5000
 /** An agent may take this long to carry out an order. */
 const ORDER_MS = 30_000
@@ -45,7 +45,7 @@ export async function findAgent(config: AgentConfig): Promise<LocalAgent | undef
   return info === undefined ? undefined : { isSecured: false, info }
 }
 
-/** The API answers before the start is over, and the start may still fail. */
+/** Whether the agent has finished starting. Its API already answers before then, while the start may still fail. */
 export async function isReady(config: AgentConfig): Promise<boolean> {
   return (await request(config, 'GET /readyz', false))?.status === 'ready'
 }
@@ -78,7 +78,7 @@ export async function createToken(config: AgentConfig, order: InputOf<'POST /v1/
 
 /** Has the agent try all known addresses of seeds from now on. The caller checks afterwards whether it has met one. */
 export async function joinSeeds(config: AgentConfig, { addresses: { gossip } }: AgentInfo): Promise<void> {
-  // The agent's own address ends its retirement, even if it knows of no seed.
+  // The agent's own address is included, so that the join ends its retirement even if it knows no seed.
   await request(config, 'POST /v1/join', true, {
     addresses: [gossip, ...(await seedGossipAddresses(new TrustFiles(config.dataDirectory)))],
   })
@@ -109,7 +109,7 @@ export async function whileLocked<T>(path: string, work: () => Promise<T>): Prom
   }
 }
 
-/** Takes each port of the agent for a moment. Errors: port-taken, address-unusable. */
+/** Checks that the agent's ports are free, by binding each of them briefly. Errors: port-taken, address-unusable. */
 export async function checkPorts({ bind, gossipPort, swarmPort, httpBind, httpPort }: AgentConfig, file: string): Promise<void> {
   for (const [option, protocol, host, port] of [
     ['gossip-port', 'TCP', bind, gossipPort],
@@ -132,7 +132,7 @@ export async function checkPorts({ bind, gossipPort, swarmPort, httpBind, httpPo
   }
 }
 
-/** The answer may be an error, or come from another program. */
+/** Sends a request to the local API. The result is partial, because the answer may be an error or come from another program. */
 async function request<Name extends RouteName>(
   config: AgentConfig,
   route: Name,

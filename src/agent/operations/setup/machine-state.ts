@@ -76,7 +76,10 @@ export function checkOwner(path: string): void {
     throw fail('data-dir-unusable', { path, reason: 'it belongs to the service or to another user, and this agent would run as root' })
 }
 
-/** The unit names its data directory, which outranks that of the file. A new service would leave a member's directory behind. */
+/**
+ * Finds the service. The unit sets its own data directory, which overrides that of the configuration file. If the two differ, no new
+ * service can be installed, because it would abandon the member's existing directory.
+ */
 async function findFittingService(): Promise<Service> {
   const service = await findService()
   if (service.state !== 'absent') return service

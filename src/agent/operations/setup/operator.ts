@@ -5,13 +5,13 @@ export interface UpWish {
   readonly data?: string
   readonly config?: string
   readonly name?: string
-  /** Begin a cluster, whatever the network has. */
+  /** Begin a new cluster, even if there is one on the network already. */
   readonly new?: boolean
   /** Addresses of seeds, with commas between them. */
   readonly join?: string
   readonly token?: string
   readonly address?: string
-  /** KEY=VALUE, also several with commas between them. */
+  /** Each entry is KEY=VALUE, or several such pairs separated by commas. */
   readonly tag?: readonly string[]
   readonly service?: boolean
   /** Whether the machine only connects outwards. By default it does if no member can dial it. */
@@ -21,7 +21,7 @@ export interface UpWish {
 export interface Operator {
   /** Shows a line. */
   readonly tell: (line: string) => void
-  /** Undefined without a terminal. Rejects once `signal` has aborted. */
+  /** Asks the operator a question, and rejects once `signal` has aborted. It is undefined if there is no terminal. */
   readonly ask: ((question: string) => Promise<string>) | undefined
   /** Aborts at Ctrl-C. */
   readonly signal: AbortSignal

@@ -24,9 +24,11 @@ export interface Standing {
    * - `renamed`, `damaged`: it joins with the token and a new key, as a new machine does.
    */
   readonly type: 'outsider' | 'member' | 'shut-out' | 'renamed' | 'damaged'
-  /** The seeds that --join names, and those that the machine remembers. An address that was given earlier may be a seed's second one. */
+  /**
+   * The seeds that --join names, and those that the machine remembers. An address that was given earlier may be a seed's second address.
+   */
   readonly seeds: readonly (SwarmPlace & { readonly isGiven?: true })[]
-  /** For the operator: the reason why it has to join again, or a doubt about its name. */
+  /** A note for the operator: why the machine has to join again, or a doubt about its name. */
   readonly note?: string
 }
 
@@ -58,7 +60,7 @@ export async function findStanding({ dataDirectory, ...config }: AgentConfig, wi
   if (answer !== undefined) throw fail('name-in-use', { name, address: answer })
   if (wish.name !== undefined) return { type: 'member', seeds }
   if (await isFromOtherMachine(dataDirectory)) throw fail('data-dir-copied', { path: dataDirectory, name })
-  // Files that were copied on one machine, or to one with the same id, may as well have been moved.
+  // A directory that was copied within one machine, or to a machine with the same id, may simply have been moved. So it only gets a note.
   if ((await findOriginal(dataDirectory, await describeOwner(dataDirectory, ''))) === undefined) return { type: 'member', seeds }
   const advice = 'Only if the original will run again, make this a machine of its own: polycast up --name NAME --token TOKEN'
   return {
@@ -68,7 +70,7 @@ export async function findStanding({ dataDirectory, ...config }: AgentConfig, wi
   }
 }
 
-/** True without a token. */
+/** Whether a join token belongs to this machine's cluster. Returns true if there is no token. */
 function isTokenOf({ authorities }: TrustMaterial, token: string | undefined): boolean {
   return token === undefined || authorities.some((pem) => authorityHash(pem) === readJoinToken(token).authority)
 }
@@ -80,8 +82,9 @@ async function knownSeeds(dataDirectory: string): Promise<Standing['seeds']> {
 }
 
 /**
- * Returns the first seed's answer: its refusal of the certificate, or the address at which an agent with this name answers it. Undefined
- * if there is neither, or no seed answers. `runningName` is that of this machine's agent, whose own answer proves nothing.
+ * Asks the seeds about this machine, and returns the first answer: either a refusal of its certificate, or the address at which the seed
+ * reaches an agent with the same name. Returns undefined if there is neither, or if no seed answers. `runningName` is the name of this
+ * machine's running agent, since reaching that agent proves nothing.
  */
 async function askSeeds(
   seeds: readonly SwarmPlace[],

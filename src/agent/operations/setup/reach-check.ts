@@ -21,7 +21,7 @@ const MAX_MEETING_MS = 15_000
 const CONFIRM_MS = 5000
 /** The only seed waits this long for its members after a start. */
 const LONE_SEED_MS = 2000
-/** A seed takes the link of a machine that has gossiped only once it lists that earlier life as gone. */
+/** How long to wait for a standing link. If the machine used to gossip, a seed accepts its link only after gossip lists it as gone. */
 const MAX_LINKING_MS = 25_000
 const MAX_ASKED = 3
 
@@ -30,9 +30,9 @@ export interface ReachOrder {
   readonly name: string
   /** The seeds to ask while the agent knows no member. */
   readonly seeds: readonly SwarmPlace[]
-  /** Whether it is a cluster's only seed, which needs no other member. */
+  /** Whether this machine is a cluster's only seed, which needs no other member. */
   readonly mayBeAlone: boolean
-  /** Whether members that it knew may still be on their way. */
+  /** Whether the agent was restarted, so that members it knew before may still be about to appear. */
   readonly isRestarted: boolean
   /** The configuration file and the log, in words. */
   readonly file: string
@@ -45,7 +45,7 @@ export interface Reach {
   /** The member that has reached this machine. */
   readonly reachedBy?: string
   readonly problem?: PolycastError
-  /** A member that this machine has dialled cannot dial it, and knows of outbound members. */
+  /** Set if a member that this machine has reached cannot connect back to it, and that member supports outbound members. */
   readonly isUndialled?: boolean
 }
 
@@ -83,7 +83,9 @@ export async function checkReach(order: ReachOrder, signal: AbortSignal): Promis
   }
 }
 
-/** The same check for an outbound member, which can get deliveries once it has its link to a seed. Rejects only if `signal` aborts. */
+/**
+ * Like `checkReach`, but for an outbound member, which can get deliveries once it has its link to a seed. Rejects only if `signal` aborts.
+ */
 export async function checkLink({ config, log }: ReachOrder, signal: AbortSignal): Promise<Reach> {
   for (const endsAt = performance.now() + MAX_LINKING_MS; ; await pause(awakeClock, POLL_MS, signal)) {
     signal.throwIfAborted()
@@ -166,7 +168,10 @@ async function ask(config: AgentConfig, own: OwnSide, asked: Asked, signal: Abor
   }
 }
 
-/** An older member does not know the question. The doctor makes it try the swarm port, and tries gossip from this side. */
+/**
+ * An older member does not support the `reach` request, so the doctor is used instead. It has the member try this machine's swarm port, and
+ * tests gossip from this side.
+ */
 async function askOlderMember(config: AgentConfig, own: OwnSide, member: string): Promise<Finding> {
   const examined = await examineMember(config, member)
   const fault = examined?.findings.find(({ severity }) => severity === 'problem')

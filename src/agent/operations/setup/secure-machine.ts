@@ -31,7 +31,10 @@ export async function joinAnew(standing: Standing, machine: Machine, wish: UpWis
   await joinAt(await identityFolder(machine.config.dataDirectory), await termsOf(machine, wish), places, wish.token!)
 }
 
-/** `choice` is given for an outsider. No secured agent may run. Errors: those of joining, no-seed-found. */
+/**
+ * Gives the machine its secrets. `choice` is set if it is in no cluster yet. No secured agent may be running.
+ * Errors: those of joining, no-seed-found.
+ */
 export async function secureMachine(
   choice: ClusterChoice | undefined,
   standing: Standing,

@@ -23,7 +23,7 @@ export interface SilentAgent {
   readonly log?: { readonly place: string; readonly lines: readonly string[] }
 }
 
-/** Never rejects: a file that cannot be read tells nothing. */
+/** Describes the agent from its files and its log. Never rejects: files that cannot be read are skipped. */
 export async function describeSilent({ directory, service }: OwnAgent): Promise<SilentAgent> {
   const place = service === undefined ? logFileIn(directory!) : SERVICE_LOG
   const end = await (service === undefined ? endOf(place).catch(() => '') : serviceLogEnd())

@@ -21,9 +21,9 @@ export type Service =
   | { readonly state: 'absent'; readonly settings: AgentSettings }
   | {
       readonly state: 'installed'
-      /** Undefined if they cannot be told from the unit. */
+      /** The agent's arguments and variables, or undefined if they cannot be worked out from the unit. */
       readonly settings: AgentSettings | undefined
-      /** 0 while it does not run. */
+      /** The process id, or 0 while the service is not running. */
       readonly pid: number
       readonly isEnabled: boolean
     }
@@ -57,7 +57,10 @@ export async function findService(): Promise<Service> {
   return { state: 'absent', settings: { args: [], environment: variablesIn(valueIn(await shipped(UNIT), 'Environment')) } }
 }
 
-/** Reads the output of `systemctl show`. Undefined where a guess might secure another data directory than the service's. */
+/**
+ * Reads the agent's settings from the output of `systemctl show`. Returns undefined if they are uncertain, because a wrong guess could
+ * secure a data directory that the service does not use.
+ */
 export function settingsOfUnit(shown: string): AgentSettings | undefined {
   const words = /argv\[\]=(.*?) ; /.exec(valueIn(shown, 'ExecStart'))?.[1]?.split(' ') ?? []
   const args = words.slice(words.indexOf('agent') + 1)
@@ -126,7 +129,7 @@ function variablesIn(assignments: string): Record<string, string> {
   return Object.fromEntries([...assignments.matchAll(/(?<=^| )(POLYCAST_\w+)=(\S*)/g)].map(([, name, value]) => [name!, value!]))
 }
 
-/** Node from nvm, or a clone, often lies in a home directory that other users cannot enter. */
+/** Whether other users can run this program. Node from nvm, or a git clone, is often in a home directory that they cannot enter. */
 async function canOthersRun(): Promise<boolean> {
   const [program, ...args] = ownCommand()
   try {
@@ -137,7 +140,9 @@ async function canOthersRun(): Promise<boolean> {
   }
 }
 
-/** The file appears whole or not at all. False if its name is taken. Modes are set, because the service must read it whatever the umask. */
+/**
+ * Creates a file atomically, or returns false if it exists. Modes are set explicitly, so that the service can read it whatever the umask.
+ */
 async function createFile(file: string, text: string): Promise<boolean> {
   if ((await mkdir(dirname(file), { recursive: true })) !== undefined) await chmod(dirname(file), 0o755)
   const draft = `${file}.${process.pid}.tmp`

@@ -22,7 +22,7 @@ test('the agent takes the proxy of its environment only if none is stored', () =
     assert.deepEqual(chosen(proxiesOfAgent(UNSET, mark, SHELL)), ['shell:2', '.shell'])
 })
 
-test('the options come first for both', () => {
+test('the proxy options take precedence, both for the agent and for a command', () => {
   for (const choose of [proxiesOfAgent, proxiesOfCommand]) {
     assert.deepEqual(chosen(choose({ ...UNSET, httpsProxy: 'option:3', noProxy: '.option' }, MARK, SHELL)), ['option:3', '.option'])
     assert.deepEqual(chosen(choose({ ...UNSET, noProxy: '.option' }, MARK, {})), ['stored:1', '.option'])

@@ -10,7 +10,10 @@ export interface WayOut {
   readonly isProxied: () => boolean
 }
 
-/** The options come first, then the mark, then the environment, since a restart keeps the agent's old environment. */
+/**
+ * Chooses the agent's proxy: from the options first, then the outbound mark, then the environment. The environment comes last because a
+ * restarted agent keeps its old variables.
+ */
 export function proxiesOfAgent(options: ProxyOptions, mark: OutboundMark | undefined, environment: NodeJS.ProcessEnv): ProxySettings {
   const own = proxySettings(options, environment)
   if (mark === undefined || mark.proxy === '' || options.httpsProxy !== '') return own
@@ -18,8 +21,8 @@ export function proxiesOfAgent(options: ProxyOptions, mark: OutboundMark | undef
 }
 
 /**
- * A proxy in the environment comes before the mark, since that is how the proxy is changed.
- * NO_PROXY counts only beside such a proxy, because many shells set it for other programs.
+ * Chooses a command's proxy. A proxy in the environment takes precedence over the outbound mark, since that is how an operator changes the
+ * proxy. NO_PROXY applies only if the environment also names a proxy, because many shells set it for other programs.
  */
 export function proxiesOfCommand(options: ProxyOptions, mark: OutboundMark | undefined, environment: NodeJS.ProcessEnv): ProxySettings {
   const own = proxySettings(options, environment)
@@ -41,7 +44,7 @@ export function openWayOut(proxies: ProxySettings, caFile: string): WayOut {
   return { proxies, isProxied: () => ways.has(true) && !ways.has(false) }
 }
 
-/** The mark for an outbound member that has this way out. */
+/** Returns the outbound mark that stores these proxy settings. */
 export function markOf({ proxies }: WayOut): OutboundMark {
   return { proxy: proxies.https.url, noProxy: proxies.exceptions }
 }

@@ -25,7 +25,7 @@ export function checkDirectory(config: AgentConfig, log: Pick<CodedLog, 'warn'>)
   }
 }
 
-/** An agent of root would leave files there that the directory's owner cannot change. */
+/** Whether this process runs as root in another user's directory. An agent would leave files there that the owner cannot change. */
 export function isRootInOthers(path: string): boolean {
   return process.getuid?.() === 0 && existsSync(path) && statSync(path).uid !== 0
 }
@@ -39,7 +39,7 @@ export function unusedClusterKeys({ dataDirectory, encryptKeyFile: file }: Agent
   return keysIn(file).some((key) => known.includes(key)) ? undefined : known
 }
 
-/** A secured agent needs the option to open these ports to other machines, or to accept plain gossip. */
+/** Whether a secured agent still needs the option `insecure`: to open these ports to other machines, or to accept plain gossip. */
 function needsInsecure({ mirror, cacheBind, preheatBind, serfRpc, gossipEncryption }: AgentConfig): boolean {
   const hosts = [mirror, cacheBind, preheatBind, serfRpc].flatMap((address) => parseListenAddress(address)?.host ?? [])
   return gossipEncryption !== 'required' || hosts.some((host) => !isLoopback(host) && host !== 'localhost')

@@ -43,7 +43,8 @@ export class OwnDirectory {
    * How a retired node stays away; undefined for any other. The directory must be locked.
    *
    * A start by hand with the option `join` brings the node back, and a reboot does not. In a cluster that is not secured, a node
-   * that was started by hand also lets others join it, because `polycast up` does not serve there. A copy is a new machine.
+   * that was started by hand also lets others join it, because `polycast up` cannot be used there. A copied directory counts as a new
+   * machine, which is not retired.
    */
   async retirement(isSecured: boolean): Promise<'closed' | 'passive' | undefined> {
     const { dataDirectory, join: addresses } = this.#config

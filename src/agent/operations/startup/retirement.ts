@@ -9,12 +9,15 @@ import { readSystemFile } from '../../base/process-limits.ts'
 
 /** Undefined unless the machine is retired. `isSameBoot` means that an agent which starts now was not started by a reboot. */
 export async function readRetirement(dataDirectory: string): Promise<{ readonly isSameBoot: boolean } | undefined> {
-  // A directory that cannot be read fails the start with a better message.
+  // If the directory cannot be read, another step of the start fails with a better message.
   const mark = await readFile(markIn(dataDirectory), 'utf8').catch(() => undefined)
   return mark === undefined ? undefined : { isSameBoot: mark === bootId() }
 }
 
-/** The mark is written in place, so that a full disk still leaves an empty one. Errors: data-dir-unusable, no-space. */
+/**
+ * Marks the machine as retired. The file is written in place, so that even on a full disk an empty mark is left.
+ * Errors: data-dir-unusable, no-space.
+ */
 export async function markRetired(dataDirectory: string): Promise<void> {
   await change(dataDirectory, (path) => writeFile(path, bootId(), { flush: true }))
 }

@@ -89,8 +89,11 @@ export type Verdict = Pick<WhyReport, 'cause' | 'member' | 'sender' | 'members' 
 /** The measurements of a verdict. */
 export type Facts = Pick<Verdict, 'evidence' | 'figures'>
 
-/** It has no `delivery` if it is an image that engines have pulled. */
+/** The subject of a report. An image that engines have pulled has no `delivery`. */
 export type Subject = WhyReport['subject']
 
-/** A member that gave no measurements. `outdated`: its agent takes none; `silent`: it did not answer; `no-record`: it has none of this. */
+/**
+ * A member that gave no measurements. `outdated` means that its agent is too old to take any, `silent` that it did not answer, and
+ * `no-record` that it has none for this subject.
+ */
 export type Gap = WhyReport['gaps'][number]

@@ -50,15 +50,15 @@ const MAX_SIGNED_CHARACTERS = 64 * 1024
 
 export function signOrder(words: OrderWords, given: OrderTerms, { certificate, key }: Credential, at: number): OrderSignature {
   const selector = signedSelector(given.selector)
-  // The origin may be among the names that are left out.
+  // When a long selector is signed without its names, the origin's name may be among those dropped, so `here` keeps it a receiver.
   const terms = selector === given.selector ? given : { ...given, selector, here: true }
   const signature = sign('sha256', textOf(words, terms, at), key).toString('base64')
   return { ...terms, at, certificate: certificate.raw.toString('base64'), signature }
 }
 
 /**
- * A selector as it is signed. One that is too long for every offer is signed without its names. Each receiver still checks the tags and
- * the signer's limits, and only the order's origin or a seed can present the signature.
+ * Returns a selector in the form that is signed. If it is too long to send with every offer, its names are left out. Each receiver still
+ * checks the tags and the signer's limits, and only the order's origin or a seed can present the signature.
  */
 export function signedSelector(text: string): string {
   if (text.length <= MAX_SIGNED_CHARACTERS) return text
@@ -70,7 +70,7 @@ export function signedSelector(text: string): string {
   )
 }
 
-/** Returns the signer's certificate if the signature matches exactly this order, else undefined. */
+/** Returns the signer's certificate, or undefined if the signature does not match exactly this order. */
 export function signerOf(words: OrderWords, { certificate: der, signature, at, ...terms }: OrderSignature): X509Certificate | undefined {
   try {
     const certificate = new X509Certificate(Buffer.from(der, 'base64'))
@@ -85,7 +85,7 @@ export function identityIn(signed: OrderSignature | undefined): Identity | undef
   try {
     return signed && identityOf(new X509Certificate(Buffer.from(signed.certificate, 'base64')))
   } catch {
-    return undefined // Every receiver refuses such an order.
+    return undefined // The certificate is malformed, so every receiver refuses the order.
   }
 }
 

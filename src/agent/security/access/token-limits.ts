@@ -27,7 +27,10 @@ export function isLimited({ to, destinations }: TokenLimits): boolean {
   return to !== undefined || destinations !== undefined
 }
 
-/** Identifies the tokens that have one name and the same reach, so that a token's successor keeps its contents. 32 hex digits. */
+/**
+ * Returns 32 hex digits that identify a token's holder. Tokens with the same name and the same reach have the same holder, so a replacement
+ * token keeps access to the contents of its predecessor.
+ */
 export function holderOf({ name, to, destinations, subscribe }: Identity): string {
   return hash('sha256', JSON.stringify([name, to, destinations?.toSorted(), subscribe?.toSorted()])).slice(0, 32)
 }

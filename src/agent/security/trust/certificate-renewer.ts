@@ -29,8 +29,9 @@ import { TRUST_TELL, type Spread } from './trust-messages.ts'
 export interface CertificateRenewerOptions {
   readonly dataDirectory: string
   /**
-   * The cluster's gossip keys, if this node gossips with other keys from its configuration. It keeps those until the cluster's keys change,
-   * which all members hear at once. A switch at its own renewal would part it from the members with the same configuration.
+   * The cluster's gossip keys, if this node gossips with other keys from its configuration. The node keeps its configured keys until the
+   * cluster's keys change, which all members learn at once. If it switched at its own renewal, it would be cut off from the members that
+   * have the same configuration.
    */
   readonly unusedKeys?: readonly string[] | undefined
   readonly gossip: Pick<GossipClient, 'self' | 'members' | 'forget' | 'replaceKeys' | 'onMemberEvent'> & { readonly isRetired?: boolean }
@@ -42,7 +43,7 @@ export interface CertificateRenewerOptions {
   readonly onMaterial: (material: TrustMaterial) => void
   /** Called when the certificate in use has changed between that of a seed and that of a plain member. */
   readonly onSeedRole: (isSeed: boolean) => Promise<void>
-  /** The address of the API, if it listens at one alone that other machines can reach, and its further names. */
+  /** Returns the API's aliases, and its address if it listens on a single address that other machines can reach. */
   readonly api: () => { readonly bind?: string | undefined; readonly names: readonly string[] }
 }
 
@@ -102,7 +103,8 @@ export class CertificateRenewer {
       if (mayBeNews && isSeedBy(member.tags) !== this.#notedSeeds.includes(member.name)) this.#noteSeedsNow()
     })
     this.#watchCertificate()
-    // A seed's certificate has its new address before the node is ready. The upkeep repeats this step, and reports a failure.
+    // A seed puts its new address into its certificate before the node is ready. Errors are ignored here, because the upkeep repeats this
+    // step and reports them.
     await this.#renewOwn().catch(() => undefined)
     void this.#upkeep()
   }
@@ -208,7 +210,7 @@ export class CertificateRenewer {
     })
   }
 
-  /** Every node, also a seed, asks seeds for the changes that it missed while it was off, until one answers. */
+  /** Asks the seeds, until one answers, for the changes that this node missed while it was off. A seed does this too. */
   async #renew(): Promise<boolean> {
     const isIssuing = await this.#renewOwn()
     let isChanged = false
@@ -218,7 +220,7 @@ export class CertificateRenewer {
         isChanged = (await this.#renewAt({ host, port })) || isChanged
         last = undefined
         isChanged = (await this.#proveAddress({ host, port })) || isChanged
-        // Another seed may know the newest authority.
+        // If the certificate is still not from the newest authority, the next seed is asked, since it may know that authority.
         if (!(await this.#isBehind())) break
       } catch (error) {
         last = error
@@ -242,7 +244,10 @@ export class CertificateRenewer {
     })
   }
 
-  /** A seed certifies only the address that a request comes from. So a member with several asks again, from that of its API. */
+  /**
+   * A seed certifies only the address that a request comes from. A member with several addresses therefore asks again, from the address of
+   * its API.
+   */
   async #proveAddress(place: SwarmPlace): Promise<boolean> {
     const [localAddress = ''] = this.#hosts()
     if (this.#options.gossip.self.outbound !== undefined) return false
@@ -259,7 +264,7 @@ export class CertificateRenewer {
     return [bind, ...names].map(normalHost)
   }
 
-  /** The hosts that the certificate should have, and has not. */
+  /** The hosts that the certificate should list but does not. */
   async #lacking(): Promise<string[]> {
     const held = hostsOf(new X509Certificate(await this.issuer.files.read('node.pem')))
     return this.#hosts().filter((host) => !held.includes(host))
@@ -303,7 +308,7 @@ export class CertificateRenewer {
     places.delete(formatAddress(self.address, self.swarmPort))
     const shuffled = [...places.values()].toSorted(() => Math.random() - 0.5)
     if (self.outbound === undefined) return shuffled
-    // The given addresses may be the only ones that an outbound member can reach.
+    // The addresses from the operator come first, because they may be the only ones that an outbound member can reach.
     const given = (await readGiven(this.issuer.files, 'given-seeds')).map(({ host, port }) => formatAddress(host, port))
     const rankOf = ({ host, swarmPort }: SeedPlace): number => Number(!given.includes(formatAddress(host, swarmPort)))
     return shuffled.toSorted((a, b) => rankOf(a) - rankOf(b))
@@ -320,7 +325,7 @@ export class CertificateRenewer {
   /** Stores the addresses of the seeds. A seed puts itself first, since it passes this list to joining machines. */
   async #noteSeeds(): Promise<void> {
     const { gossip, dataPlane } = this.#options
-    // A retired seed sees no other one, and needs their addresses to come back.
+    // A retired seed sees no other seeds. It keeps their stored addresses, which it needs to come back.
     if (gossip.isRetired === true) return
     const isSeed = await this.issuer.isSeed()
     const { address: host, gossipPort } = gossip.self

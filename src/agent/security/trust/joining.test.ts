@@ -46,7 +46,7 @@ class Seed {
   recordsPath = ''
   clockAheadMs = 0
   heard = ''
-  /** The next connections that are reset, as by a load balancer that has chosen a dead seed. */
+  /** The number of upcoming connections to reset, as a load balancer does when it has chosen a dead seed. */
   resetCount = 0
   place: SwarmPlace = { host: '127.0.0.1', port: 0 }
 
@@ -72,7 +72,7 @@ class Seed {
       const socket = new TLSSocket(raw, options)
       socket.on('data', (piece: Buffer | string) => (seed.heard += String(piece))).pause()
       socket.on('error', () => undefined)
-      // Typed for clients alone.
+      // Node's types declare only the client's event, hence the cast.
       socket.once(
         'secure' as 'secureConnect',
         () =>
@@ -133,7 +133,7 @@ const failsWith =
   (error: unknown): boolean =>
     isPolycastError(error, code) && text.test(`${error.message} ${error.advice}`)
 
-test('a machine that comes by a token knows the others, and they know it', async (t) => {
+test('when a machine joins with a token, it and the seed trust each other', async (t) => {
   const directory = await scratch(t)
   const seed = await Seed.start(t, directory)
   const token = await seed.token()
@@ -155,7 +155,7 @@ test('a machine that comes by a token knows the others, and they know it', async
   assert.equal((await seed.tokens.list())[0]!.usedBy.length, 1)
 })
 
-test('each token that lets nobody in says why, and a false seed never sees the secret', async (t) => {
+test('when a token is refused, the error says why, and the seed of another cluster never sees its secret', async (t) => {
   const directory = await scratch(t)
   const [seed, other] = [await Seed.start(t, directory), await Seed.start(t, directory, 'other')]
   const token = await seed.token({ uses: 1 })
@@ -196,7 +196,7 @@ test('the seed decides names and roles, whatever a machine says of itself', asyn
   const bound = await seed.token({ name: 'n1' })
   assert.equal(await seed.joined(directory, 'n2', bound), 'n1', 'a machine that was installed anew')
   const member = await materialOf(directory, 'n1')
-  // It calls itself a seed, in a certificate that it has made itself.
+  // The machine claims to be a seed, with a certificate that it has made itself.
   const key = makeKey()
   const owner = { name: 'n3', role: 'seed' } as const
   const claim = issue(makeAuthority(Date.now()), { publicKey: createPublicKey(key), owner, now: Date.now() })
@@ -206,7 +206,7 @@ test('the seed decides names and roles, whatever a machine says of itself', asyn
   assert.equal(authority, (await seed.issuer.authority()).key, 'a second seed can do all that the first one can')
 })
 
-test('certificates are renewed for a year after they have expired, and never forged or revoked ones', async (t) => {
+test('an expired certificate can be renewed for a year, but a forged or revoked certificate never can', async (t) => {
   const directory = await scratch(t)
   const seed = await Seed.start(t, directory)
   await seed.joined(directory, 'n1', await seed.token())
@@ -230,7 +230,7 @@ test('certificates are renewed for a year after they have expired, and never for
   assert.ok(!((await requestRenewal(seed.place, await materialOf(directory, 'n1'))) instanceof Error))
 })
 
-test('a seed that was off learns what has changed, and takes no key of an earlier authority for that', async (t) => {
+test('a seed that was off catches up with the changes, and does not go back to the key of an earlier authority', async (t) => {
   const directory = await scratch(t)
   const seed = await Seed.start(t, directory)
   await seed.joined(directory, 's2', await seed.token({ role: 'seed' }))
@@ -298,7 +298,7 @@ test("a group's tags stay in the certificate, which ends when another machine ta
   await assert.rejects(seed.joined(directory, 'n1', token), failsWith('name-reserved'))
 })
 
-test('revoke knows a seed that gossip has forgotten, and whatever ends tokens lists them', async (t) => {
+test('revoke recognises a seed that gossip has forgotten, and commands that end tokens list those tokens', async (t) => {
   const directory = await scratch(t)
   const seed = await Seed.start(t, directory)
   const office = new TrustOffice(testRenewer(seed.dataDirectory, aloneAs('s')), seed.tokens, aloneAs('s'), 2)
@@ -319,7 +319,7 @@ test('revoke knows a seed that gossip has forgotten, and whatever ends tokens li
   assert.deepEqual(ids(await office.tokens()), [later.id])
 })
 
-test('a seed token that an outbound member has shown is refused, and ends with that member', async (t) => {
+test('when an outbound member shows a seed token, the token is refused, and is removed with that member', async (t) => {
   const directory = await scratch(t)
   const seed = await Seed.start(t, directory)
   await seed.joined(directory, 'n1', await seed.token())
@@ -329,7 +329,7 @@ test('a seed token that an outbound member has shown is refused, and ends with t
   assert.deepEqual((await seed.tokens.removeKnownTo('n1')).find((one) => one.id === id)?.usedBy, [])
 })
 
-test('a join tries a reset connection three times, and then names load balancers', async (t) => {
+test('when connections are reset, a join tries three times, and its error then mentions load balancers', async (t) => {
   const directory = await scratch(t)
   const seed = await Seed.start(t, directory)
   const token = await seed.token()

@@ -1,4 +1,4 @@
-/** Stopped members, as a seed that passes names on sees them. */
+/** Tests of how a seed treats stopped members when it gives their names to new machines. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../base/testing/manual-clock.ts'

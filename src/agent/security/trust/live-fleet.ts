@@ -21,7 +21,7 @@ export interface LiveFleetParts {
   readonly calls: Pick<Calls, 'call' | 'handle' | 'member' | 'live' | 'selfName'>
   readonly clock: Clock
   readonly log: Pick<CodedLog, 'debug' | 'info'>
-  /** Gossip drops a member by itself this long after it has retired. One that is dropped earlier was pruned. */
+  /** Gossip drops a retired member by itself after this time. A member that is dropped earlier must have been pruned. */
   readonly tombstoneTimeoutMs: number
 }
 

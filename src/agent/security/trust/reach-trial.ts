@@ -7,7 +7,7 @@ import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client
 import type { ClosedPort, ReachQuestion, ReachTrial } from '../../base/certificates/join-protocol.ts'
 import { TRUST_TRY_REACH } from './trust-messages.ts'
 
-/** The trial has to end within the time of a conversation. */
+/** The timeout for trying the ports. The trial has to end before the asker's conversation times out. */
 const TRY_MS = 3000
 
 type TrialGossip = Pick<GossipClient, 'self' | 'members' | 'tryPorts'>
@@ -21,7 +21,7 @@ export function serveReachTrials(calls: Pick<Calls, 'handle' | 'selfName'>, goss
   })
 }
 
-/** The asker chooses no address, so it cannot make this node connect anywhere else. */
+/** Tries the asker's ports. The address comes from this node's list of members, so the asker cannot make it connect anywhere else. */
 async function tryReach(gossip: TrialGossip, dataPlane: TrialDataPlane, { name, isNameOnly }: ReachQuestion): Promise<ReachTrial> {
   const member = name === gossip.self.name ? gossip.self : gossip.members().find((one) => one.name === name)
   if (member === undefined || member.status === 'left') return { closed: [] }

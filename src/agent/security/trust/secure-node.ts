@@ -84,7 +84,7 @@ export async function invite(
   if (invitation.name !== undefined) checkName(invitation.name)
   const { lifetimeMs = TOKEN_LIFETIME_MS, ...terms } = invitation
   const now = Date.now()
-  // The token must be later than every revocation, also one by a seed whose clock is ahead, or it could not bring that machine back.
+  // The token is dated after every revocation, even one by a seed whose clock is ahead. Otherwise it could not readmit the revoked machine.
   const createdAt = [...(await issuer.revokedNames()).values()].reduce((time, revokedAt) => Math.max(time, revokedAt + 1), now)
   const expiresAt = now + lifetimeMs
   const [newest = ''] = await issuer.authorities()
@@ -94,7 +94,7 @@ export async function invite(
   return { id, token, expiresAt }
 }
 
-/** The terms on which a machine asks to join. Its name is `wish` if the operator gave one, else its usual `name`. */
+/** The terms on which a machine asks to join. Its name is `wish` if the operator gave one, and its usual `name` otherwise. */
 export interface JoinTerms {
   readonly wish: string | undefined
   readonly name: string
@@ -106,9 +106,9 @@ export interface JoinTerms {
 export interface Joined {
   /** The name that the seed has assigned. */
   readonly name: string
-  /** False where the node was a member already. */
+  /** False if the node was a member already. */
   readonly isNew: boolean
-  /** A seed token has made a seed of a plain member. */
+  /** Set if a seed token has turned a plain member into a seed. */
   readonly isPromoted?: boolean
   /** The seed that has answered, `host:port`. */
   readonly seed: string
@@ -199,7 +199,7 @@ export async function keepEnrolment(files: TrustFiles, enrolment: Enrolment, aut
   await keepSeedPlaces(files, seeds)
   const isChanged = await adoptState(files, state)
   const isRenewed = certificate !== undefined && !(await isStepBack(files, certificate))
-  // The certificate comes first: after a crash in between, the next renewal brings a seed its key.
+  // The certificate is written before the authority's key. If a seed crashes in between, its next renewal brings it the key.
   if (isRenewed) await files.write('node.pem', certificate)
   // The newest key must not be replaced: a seed that was off may send an earlier one.
   if (authorityKey !== undefined && !(await hasNewestKey(files))) await files.write('authority.key', authorityKey)

@@ -19,9 +19,9 @@ import { SEED_APPOINT, SEED_COPY, SEED_ORDER, SEED_RESIGN, SEED_STATUS, type See
 import { checkSeedOrder, signSeedOrder, type SeedOrder, type SignedSeedOrder } from './seed-order.ts'
 import { SeedRole, STATUS_TIMEOUT_MS, type SeedParts } from './seed-role.ts'
 
-/** A call may copy all records. */
+/** The timeout is long, because a call may have to copy all records. */
 const CHANGE_TIMEOUT_MS = 120_000
-/** The time within which a change must show. */
+/** The time within which a change must become visible. */
 const CONFIRM_MS = 20_000
 const POLL_MS = 100
 
@@ -36,7 +36,10 @@ export class SeedChanges {
     this.#clock = clock
   }
 
-  /** Carries out an order of the API. A plain member of a secured cluster passes it on if a token has given it. Errors: as `remove`. */
+  /**
+   * Carries out an order from the API. In a secured cluster, a plain member forwards the order to a seed if it was given with a token.
+   * Errors: as `remove`.
+   */
   async carryOut(order: SeedOrder, token?: Credential): Promise<SeedChange> {
     const { calls, renewer } = this.#parts
     if (renewer === undefined || calls.self.isSeed || token === undefined) return this[order.action](order.name)
@@ -124,7 +127,10 @@ export class SeedChanges {
     return calls.call({ name }, SEED_STATUS, {}, options).catch(ifTooOld(SEED_STATUS, refuse))
   }
 
-  /** The other seeds learn of the new holder of the key before it gets the key. Undefined in a cluster that is not secured. */
+  /**
+   * Issues a seed's certificate to a member. The other seeds are told of the new key holder before it gets the authority's key. Returns
+   * undefined in a cluster that is not secured.
+   */
   async #enrolmentOf({ name, address }: Member, { certificate = '' }: SeedStatus): Promise<Enrolment | undefined> {
     const { calls, renewer } = this.#parts
     if (renewer === undefined) return undefined
@@ -140,7 +146,7 @@ export class SeedChanges {
     try {
       await this.#parts.calls.call({ name }, call, params, { timeoutMs: CHANGE_TIMEOUT_MS })
     } catch (error) {
-      // The member closes its links when it succeeds. `#confirm` finds out whether it has.
+      // A member closes its links when its role changes, so a lost answer may mean success. `#confirm` finds out whether it does.
       if (!isPolycastError(error, 'member-unreachable')) throw error
     }
   }
@@ -160,7 +166,7 @@ export class SeedChanges {
     return (await Promise.all(copies)).every(Boolean)
   }
 
-  /** Waits until `lack` names nothing that is missing. */
+  /** Polls until `lack`, which describes what is still missing, returns undefined. */
   async #confirm(name: string, lack: () => Promise<string | undefined>): Promise<void> {
     for (const endsAt = this.#clock.now() + CONFIRM_MS; ; await pause(this.#clock, POLL_MS)) {
       const reason = await lack().catch((error: unknown) => asPolycastError(error).message.replace(/\.$/, ''))

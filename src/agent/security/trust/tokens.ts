@@ -55,10 +55,13 @@ const madeToken: z.ZodType<MadeToken> = z.object({
 })
 
 const MADE = 'made'
-/** Seeds of earlier versions do not read this key. They refuse a group's token, and so issue no certificate without its tags. */
+/**
+ * The record key for a group's token. Seeds of earlier versions do not read this key, so they refuse the token instead of issuing a
+ * certificate without the group's tags.
+ */
 const MADE_FOR_GROUP = 'made-for-group'
 const REMOVED = 'removed'
-/** Followed by the name of a member that has shown the token without using it. */
+/** A key prefix, followed by the name of a member that has shown the token without using it. */
 const SHOWN = 'shown/'
 /** A token is still listed for this long after it has expired. */
 const LISTED_EXPIRED_MS = 30 * 86_400_000
@@ -122,7 +125,7 @@ export class Tokens {
     return by
   }
 
-  /** Returns the tokens that nothing has ended, the newest last. Those that have expired lately are among them. */
+  /** Returns the tokens that have not been removed or invalidated, the newest last. Recently expired tokens are included. */
   async list(): Promise<ListedToken[]> {
     const [hasEnded, revokedNames] = [await this.#endedTest(), await this.#issuer.revokedNames()]
     const isKnownToRevoked = (one: UsedToken): boolean =>
@@ -184,7 +187,10 @@ export class Tokens {
     return known.map(({ token }) => token)
   }
 
-  /** Decides on a machine and its role. Errors: join-token-refused, outbound-impossible, bad-request, those of `MachineNames`. */
+  /**
+   * Decides whether to admit a machine, and in which role.
+   * Errors: join-token-refused, outbound-impossible, bad-request, those of `MachineNames`.
+   */
   async admit({ secretHash, wish, keyHash, certifiedName, certifiedAt, isMember, isOutbound }: Application): Promise<Admission> {
     await this.#joined
     const subject = `token/${secretHash}`

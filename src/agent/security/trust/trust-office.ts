@@ -64,7 +64,7 @@ export class TrustOffice {
       const others = this.#otherSeeds().filter(({ status }) => status === 'alive')
       const seeds = [{ ...this.#gossip.self, swarmPort: this.#swarmPort }, ...others].slice(0, MAX_NAMED_SEEDS)
       const places = seeds.map(({ address: host, swarmPort: port }) => ({ host, port }))
-      // The address of --address may be a DNS name, or the outer one of a NAT.
+      // The address from --address is listed too, since it may be a DNS name or the public address of a NAT.
       const given = (await readGiven(this.#renewer.issuer.files, 'address')).filter(({ host }) => places.every((one) => one.host !== host))
       return { ...made, command: joinLine([...places, ...given], made.token) }
     }
@@ -142,7 +142,8 @@ export class TrustOffice {
     const history = await this.#tokens.historyOf(name)
     const isKnown = member !== undefined || history.isKnown
     if (!isKnown && !isForced) throw fail('name-unknown', { name })
-    // The certificate of a machine that has just taken the name is dated up to a second after the end of the earlier ones.
+    // If a machine has just taken over the name, its certificate is dated up to a second after the earlier certificates ended. The
+    // revocation must cover that certificate too.
     const notBefore = (await issuer.endedAt(name)) + 1000
     const key = newGossipKey()
     const shut = (state: ClusterState, now: number): ClusterState => ({

@@ -39,7 +39,7 @@ import type { WorkerLimits } from './data-plane-protocol.ts'
 
 /** For this long after the start, an incoming call waits for its method to be declared. */
 const START_MS = 5000
-/** A thread that takes longer to say what a transfer waits for is the cause itself. */
+/** If the thread takes longer than this to say what a transfer waits for, the thread itself is the cause of the wait. */
 const WAIT_OF_MS = 2000
 
 type Handler = (params: unknown, from: Caller) => Promise<unknown>
@@ -104,7 +104,7 @@ export class AgentDataPlane extends PlaneThread {
     const feed = pieces[Symbol.asyncIterator]()
     const next: NextPiece = lend(() => feed.next().then((piece) => (piece.done === true ? undefined : piece.value)))
     const published = this.#publish(next, options)
-    // The caller gets the error.
+    // The error can be ignored here, because the caller gets it too.
     published
       .then((content) => content?.sealed)
       .finally(() => feed.return?.())
@@ -120,7 +120,8 @@ export class AgentDataPlane extends PlaneThread {
     return new Promise((resolve, reject) => {
       let onOtherVersion = (): void => undefined
       const otherVersion = new Promise<void>((noted) => (onOtherVersion = noted))
-      // Neither a producer's pieces nor the key of a content that has begun can be had again.
+      // If the thread gets stuck, the call cannot always be repeated.
+      // A producer's pieces can be read only once, and the key of a content that has begun is lost with the thread.
       let mayRepeat = typeof input !== 'function'
       const onBegun = (begun: BegunContent): void => {
         mayRepeat = false
@@ -134,12 +135,12 @@ export class AgentDataPlane extends PlaneThread {
           this.part('publishing').call('publish', sent, options, onBegun, onOtherVersion, onVerified, signAgain && lend(signAgain), signal),
         (tries) => mayRepeat && tries < 2,
       )
-      // Once the content has begun, neither has an effect. A failure that nobody awaits then counts as handled.
+      // Once the content has begun, `resolve` and `reject` have no effect. They still mark a failure that nobody awaits as handled.
       ended.then(() => resolve(undefined), reject)
     })
   }
 
-  /** A ticket of this node as others need it: with a pass, in a secured cluster. Tickets of `publish` have theirs. */
+  /** In a secured cluster, adds the pass that other nodes need to a ticket of this node. Tickets from `publish` already have one. */
   withPass(ticket: Ticket): Ticket {
     const { trust } = this.settings
     return trust === undefined ? ticket : { ...ticket, pass: ownPass(trust.key, ticket.swarmId) }
@@ -191,13 +192,13 @@ export class AgentDataPlane extends PlaneThread {
   /**
    * Marks a delivery of a content as running until the returned function is called. The store keeps the content, and this node sends it at
    * no more than the delivery's rate (0 for no limit). With several deliveries the highest rate counts.
-   * `isUncompressed` asks the peers for plain runs. The content has the highest priority that its users name, or else the default.
+   * `isUncompressed` asks the peers for plain runs. The content gets the highest priority that its users name, or the default if none does.
    */
   beginDelivery(swarmId: string, bytesPerSec: number, isUncompressed?: boolean, priority?: Priority): () => void {
     return untilStopped((signal) => this.part('sessions').call('deliver', swarmId, bytesPerSec, signal, isUncompressed, priority))
   }
 
-  /** Gives a content at least this priority until the returned function is called. It is for a user that joins the fetch of another. */
+  /** Gives a content at least this priority until the returned function is called. A user that joins another user's fetch calls this. */
   prioritise(swarmId: string, priority: Priority): () => void {
     return untilStopped((signal) => this.part('sessions').call('prioritise', swarmId, priority, signal))
   }
@@ -217,7 +218,7 @@ export class AgentDataPlane extends PlaneThread {
 
   /** A call to this node needs no link, and so starts no thread. */
   async #reachSelf({ method, params }: OutgoingCall): Promise<CalledNode> {
-    // As before a call of another node, the watches get the count of sent bytes first.
+    // The watches get the count of sent bytes before the call is served, just as they do when another node calls.
     await this.peek(
       (thread) => thread.part('sessions').call('reportSent'),
       () => undefined,
@@ -238,7 +239,10 @@ export class AgentDataPlane extends PlaneThread {
     this.#declared.emit(method)
   }
 
-  /** Tries the port for deliveries of a member by a new connection. A call through a seed stands in for that, padded with `bytes`. */
+  /**
+   * Tests a member's port for deliveries by opening a new connection.
+   * If the member is reached through a seed, a call that is padded with `bytes` is made instead.
+   */
   tryPort(address: string, name: string, timeoutMs: number, bytes?: number): Promise<PortAnswer> {
     return repeatIfStuck(() => this.use((thread) => thread.remote.call('tryPort', address, name, timeoutMs, bytes)))
   }
@@ -262,7 +266,7 @@ export class AgentDataPlane extends PlaneThread {
     )
   }
 
-  /** The IP address that others reach this node at from now on. */
+  /** Sets the IP address that other nodes reach this node at. */
   setAddress(advertise: string): Promise<void> {
     return this.change({ advertise }, (node) => node.call('setAddress', advertise))
   }
@@ -304,7 +308,7 @@ function asSent(value: unknown): unknown {
 /** Makes a call that lasts until its signal aborts, and returns the function that aborts it. */
 function untilStopped(call: (signal: AbortSignal) => Promise<unknown>): () => void {
   const abort = new AbortController()
-  // It ends with `cancelled`, or with a crash of the thread, which `onCrash` reports.
+  // The error can be ignored: the call ends with `cancelled`, or with a crash of the thread, which `onCrash` reports.
   repeatIfStuck(
     () => call(abort.signal),
     () => !abort.signal.aborted,

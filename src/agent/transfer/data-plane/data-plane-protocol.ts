@@ -57,19 +57,19 @@ export function ownSwarmAddress({ name, outbound, advertise, swarmPort }: Worker
 
 export interface OutboundSettings {
   readonly proxies: ProxySettings
-  /** The name of its site; empty if that is to be found out. */
+  /** The name of the member's site; empty if the site should be detected. */
   readonly site: string
-  /** The only way to its seed, such as the near end of an ssh session. */
+  /** If set, the member reaches its seed only through this address, such as the near end of an ssh session. */
   readonly entrance?: { readonly host: string; readonly port: number }
 }
 
-/** All that one thread starts with. */
+/** Everything that a thread of the data plane is given at its start. */
 export interface NodeSettings extends WorkerOptions {
   /** The main thread holds the data directory's lock. */
   readonly isClaimed?: boolean
   /** The main thread holds the port, so this thread may end for a rest. */
   readonly isHosted?: boolean
-  /** Left by the last thread. Undefined if the store has not been opened since the agent started. */
+  /** The state that the previous thread saved. Undefined if the store has not been opened since the agent started. */
   readonly saved?: SavedState | undefined
 }
 
@@ -82,13 +82,13 @@ export type WorkerLimits = Pick<
 /** How contents are sent by multicast. */
 export interface MulticastSettings {
   readonly isOn: boolean
-  /** `auto`: only where it is measured to be faster than the swarm. */
+  /** With `auto`, multicast is used only where it is measured to be faster than the swarm. */
   readonly use: 'auto' | 'always'
   /** Whether invitations are accepted. The sender sets a session's rate, so this node's download limit cannot apply to it. */
   readonly isReceiving: boolean
   /** A session begins when multicast reaches this many receivers that lack much of the content. */
   readonly minReceivers: number
-  /** Smaller contents go by the swarm alone. */
+  /** Contents smaller than this are sent by the swarm alone. */
   readonly minBytes: number
   readonly mode: RateMode
   /** The rate in mode `fixed`, and the highest rate in other modes; 0 if none is given. */

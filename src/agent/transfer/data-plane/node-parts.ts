@@ -16,13 +16,13 @@ import type { SavedState } from './rest/saved-state.ts'
 import type { NodeSharing } from './sharing/node-sharing.ts'
 
 export interface NodeParts {
-  /** The settings at the start of the thread. Address, port, zone and priority follow their changes. */
+  /** The settings at the start of the thread. Address, port, zone and priority are updated when they change. */
   readonly options: WorkerOptions
-  /** Left by the last thread. */
+  /** The state that the previous thread saved. */
   readonly earlier: SavedState
   /** The counters since the start of the agent. The parts add to them. */
   readonly counts: DataPlaneStats
-  /** For all contents together. */
+  /** The rate limits for all contents together. */
   readonly uploadLimit: RateLimit
   readonly downloadLimit: RateLimit
   readonly sharing: NodeSharing
@@ -41,9 +41,9 @@ export interface NodeParts {
   readonly linkTo: (name: string) => Link | undefined
   /** The zone that this node announces to trackers. For an outbound member it is its site. */
   readonly zone: () => string
-  /** `isOptional`: other peers can do this one's work, so a costly way to it is not tried. */
+  /** Dials a peer. `isOptional` says that other peers can do its work, so a costly way to reach it is not tried. */
   readonly dial: (address: string, name?: string, isOptional?: boolean) => Promise<Link>
-  /** A session, a watch or a transfer has begun, so the node's tick is needed. */
+  /** Starts the node's tick. Call it when a session, a watch or a transfer has begun. */
   readonly wake: () => void
   readonly now: () => number
   readonly log: LogFunction

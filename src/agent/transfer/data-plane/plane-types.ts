@@ -6,7 +6,7 @@ import type { Listing, SignObjects } from '../sources/kinds/listed-source.ts'
 
 /** All that a node needs in order to fetch a content. It holds no credential of the source. */
 export interface Ticket {
-  /** Hex. The growing id while the content was being published when the ticket was made, else the content id. */
+  /** In hex. It is the growing id if the ticket was made while the content was being published, and the content id otherwise. */
   swarmId: string
   /** Swarm addresses (`host:port`) of the trackers, in the order in which they are tried. */
   trackers: readonly string[]
@@ -31,7 +31,7 @@ export interface PublishedContent {
   version?: string
   /** Resolves if the reading goes on under another version than `version`, as at a mirror. Otherwise it never settles. */
   otherVersion?: Promise<void>
-  /** Settles once the whole source was read, with the version that it was by then; rejects with a PolycastError. */
+  /** Resolves once the whole source has been read, with the version that the source had by then. Rejects with a PolycastError. */
   sealed: Promise<{ contentId: string; totalBytes: number; version?: string }>
 }
 
@@ -90,7 +90,7 @@ export interface ContentSupply {
    * taken, with false if no more are needed.
    */
   add(offset: number, bytes: Uint8Array): Promise<boolean>
-  /** The rest comes from other nodes. */
+  /** Ends the supply. The rest of the content comes from other nodes. */
   end(): void
 }
 
@@ -123,19 +123,19 @@ export interface ReachedNode {
 /**
  * The source of a content. With `isKept` the bytes are copied into the store, because the client may delete the source once it was read.
  * With `hasTimes` the tree of a directory records each entry's modification time. With `isFresh` all its files are read, also those
- * that seem unchanged. `orderedAt` is set where a path is read again for an order of that time, ms since 1970. If it has changed since
- * and may be half-written, the publication fails with `path-changed` (sources/finished-source.ts).
+ * that seem unchanged. `orderedAt` is set when a path is read again for an earlier order, and is that order's time in ms since 1970.
+ * If the path has changed since and may be half-written, the publication fails with `path-changed` (sources/finished-source.ts).
  */
 export type PublishInput =
   | { path: string; isKept?: boolean; isFresh?: boolean; hasTimes?: boolean; choice?: SourceChoice | undefined; orderedAt?: number }
   | UrlInput
 
 export interface FetchOptions {
-  /** A new content is evicted when the disk gets full. */
+  /** The content is fetched for container images. If it is new to the store, it may be evicted when the disk gets full. */
   readonly isForImages?: boolean
   /** The real path that the content will be written to. The files that are there may hold most of it. */
   readonly dest?: string | undefined
-  /** The order that wants it, for `lookAhead`. */
+  /** The id of the order that wants the content, for `lookAhead`. */
   readonly orderId?: string
 }
 
@@ -154,7 +154,7 @@ export interface UrlInput {
   readonly digest?: string
   /** The version that the source must have, from its first byte to its last. Otherwise the reading fails with `source-changed`. */
   readonly version?: string
-  /** It is a file of the cache for models and packages, and not a blob of a registry. */
+  /** Whether the URL is a file for the cache of models and packages, rather than a blob of a registry. */
   readonly isForCache?: boolean
   /** The URL works more than once, if the source has been read before. */
   readonly isReusable?: boolean
@@ -177,11 +177,11 @@ export interface UrlInput {
 
 export interface PublishOptions {
   readonly name?: string
-  /** Decides its place in the wait for memory. */
+  /** Decides the publication's place in the queue for memory. */
   readonly priority?: Priority | undefined
   /** The approximate number of receivers. */
   readonly receivers?: number
-  /** For container images, and no delivery: see `fetch`. */
+  /** The content is published for container images rather than for a delivery. See `FetchOptions`. */
   readonly isForImages?: boolean
 }
 
@@ -190,9 +190,9 @@ export interface Caller {
   name: string
   /** The swarm address, `host:port`. */
   address: string
-  /** Its certificate has the role seed. A tag proves nothing: any member may set one. */
+  /** Whether the caller's certificate has the role seed. A tag would prove nothing, because any member may set one. */
   hasSeedRole?: boolean
-  /** The tags in its certificate. They count before those that it announces. */
+  /** The tags in the caller's certificate. They take precedence over the tags that it announces. */
   fixedTags?: Readonly<Record<string, string>>
 }
 
@@ -218,9 +218,9 @@ export interface SwarmUnderWay {
   readonly receivedBytesPerSec: number
   /** The estimated time until the content is here, or on the tracker until the slowest receiver has it. */
   readonly leftMs?: number
-  /** Topics and live streams have none. */
+  /** Topics and live streams have no priority. */
   readonly priority?: Priority
-  /** Set while this node holds it back. */
+  /** Set while this node holds the transfer back. */
   readonly yielding?: Yielding
   readonly isForImages?: true
 }
@@ -230,7 +230,7 @@ export interface LinkRate {
   readonly member: string
   readonly bytesPerSec: number
   readonly bytes: number
-  /** When the last of it arrived, ms since 1970. */
+  /** When the transfer's last bytes arrived, ms since 1970. */
   readonly at: number
 }
 
@@ -258,10 +258,10 @@ export interface SwarmDetail {
 export interface CallOptions {
   readonly timeoutMs: number
   readonly signal?: AbortSignal
-  /** The name of the member that is meant: another one that answers at the address is not called. */
+  /** The name of the member to call. If a different member answers at the address, the call is not made. */
   readonly member?: string
-  /** The call is made only if the member's certificate has the role seed; else it fails with `not-a-seed`. */
+  /** If set, the call fails with `not-a-seed` unless the member's certificate has the role seed. */
   readonly needsSeedRole?: boolean
-  /** By key, the values that a tag in the member's certificate may have; with another one the call fails with `tag-not-certified`. */
+  /** The values that each tag in the member's certificate may have. Any other value fails the call with `tag-not-certified`. */
   readonly allowedTags?: Readonly<Record<string, readonly string[]>>
 }

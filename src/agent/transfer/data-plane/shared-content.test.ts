@@ -77,7 +77,7 @@ for (const when of ['before', 'while'])
     const ticket = await publish(origin, await fileOf(origin, 'app', bytes))
     await origin.node.close()
     const path = await fileOf(both, 'app', bytes)
-    // The creation of the content waits for the publication, which so finds it under way.
+    // Creating the content is held up until the publication has begun, so that the publication finds the creation under way.
     const [joined, letJoin] = gate()
     const opening = t.mock.method(Content.prototype, 'open', async function (this: Content) {
       await joined
@@ -96,7 +96,7 @@ for (const when of ['before', 'while'])
     assert.equal((await fetched).contentId, ticket.contentId)
   })
 
-test('a small file is published from its own bytes if a delivered file with the same ones has been edited', async (t) => {
+test('when a delivered copy has been edited, a small file with the original bytes is published from its own data', async (t) => {
   const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver')])
   const path = await fileOf(origin, 'app', randomBytes(100_000))
   const { contentId } = await publish(origin, path)
@@ -171,7 +171,7 @@ test('a tracker that has lost its file relies on a complete peer only while that
   await refused
 })
 
-test('the content of a delivery outlasts its twin and a collection, and is merged after the delivery', async (t) => {
+test('during a delivery, its content survives a duplicate and a garbage collection, and is merged afterwards', async (t) => {
   const origin = await openNode(t, 'origin')
   const { sessions, contents } = origin.node
   const bytes = randomBytes(2 * MIB)
@@ -188,7 +188,7 @@ test('the content of a delivery outlasts its twin and a collection, and is merge
   assert.equal((await contents.gc([])).removed, 0)
 })
 
-test('the content of an order can be removed without force once its session has ended, as that of a standing order', async (t) => {
+test('once its session has ended, an order’s content can be removed without force, as for a standing order', async (t) => {
   const origin = await openNode(t, 'origin')
   const { sessions, contents } = origin.node
   const { swarmId } = await publish(origin, await fileOf(origin, 'one', randomBytes(2 * MIB)))

@@ -87,7 +87,7 @@ test('a fetch that waits for memory says so, has no session that could stall, an
   assert.equal((await fetched).totalBytes, 2 * MIB)
 })
 
-test('a directory and a URL wait before others hear of them, and a URL is not asked meanwhile', async (t) => {
+test('without memory, a directory or URL waits before it is announced, and the URL is not requested meanwhile', async (t) => {
   const [sender, receiver] = await openPair(t)
   const server = await UnrulyServer.start()
   t.after(() => server.close())

@@ -71,7 +71,7 @@ export class StoreOperations extends Forwarder<OfStore> {
     await stored.recovered()
     const session = this.#host.sessions.open(stored, false, [], { swarmId })
     session.peers.becomeTracker()
-    // A use keeps a session whose transfer was cancelled from ending.
+    // If the session's transfer was cancelled, the session is about to end. A brief use prevents that.
     session.use()()
   }
 
@@ -138,7 +138,7 @@ export class StoreOperations extends Forwarder<OfStore> {
     if (stored !== undefined) await this.#requireMemory(stored, signal)
   }
 
-  /** Looks at the delivered files at a real path, so that the fetch of an order that is about to come need not. */
+  /** Inspects the delivered files at a real path in advance, so that the fetch of an upcoming order does not have to. */
   async lookAhead(dest: string, orderId: string): Promise<void> {
     await collectLists(await this.#store.lookAhead(dest, orderId))
   }
@@ -197,14 +197,20 @@ export class StoreOperations extends Forwarder<OfStore> {
     return signal.aborted ? undefined : this.#store.find(swarmId)
   }
 
-  /** A directory announces the number of its entries in its first bytes. With `arriving` it waits for those. */
+  /**
+   * Checks that a directory's entries fit into memory.
+   * Their number is in the content's first bytes, which are awaited if `arriving` is set.
+   */
   async #requireMemory(stored: StoredContent, arriving?: AbortSignal): Promise<void> {
     if (stored.manifest.treeBytes <= MIN_ENTRY_BYTES * maxEntriesInMemory()) return
     if (arriving !== undefined) await this.#host.sessions.bringing(stored)?.arrivals.wait(0, TREE_HEAD_BYTES, arriving)
     requireMemoryFor(stored.info().name, await readEntryCount(stored))
   }
 
-  /** As `#find`, for one of many long reads. Those verify their chunks anyway, and a check looks at every file of a directory. */
+  /**
+   * Like `#find`, but checks the files only every `RECHECK_MS`, for a series of long reads.
+   * A check looks at every file of a directory, and the reads verify their chunks anyway.
+   */
   async #findAgain(id: string): Promise<StoredContent | undefined> {
     const stored = this.#store.find(id)
     if (stored !== undefined && performance.now() - (this.#checkedAt.get(stored) ?? -Infinity) < RECHECK_MS) return stored
@@ -213,7 +219,7 @@ export class StoreOperations extends Forwarder<OfStore> {
     return found
   }
 
-  /** Reads from the store's second copy if the machine's files that held the first have just changed. */
+  /** Reads a piece. If the machine's files that held the content have just changed, it falls back to a second copy in the store. */
   async #readPiece(id: string, stored: StoredContent, request: PieceRequest): Promise<Uint8Array> {
     try {
       return await readPiece(this.#host.lanes, stored, request)

@@ -10,7 +10,7 @@ import { fetch, openNode } from './testing/thread-node.ts'
 
 const SIZES = [0, 1, 4, 5]
 
-/** Each fills an empty directory. Their contents have 5 to 16 bytes. */
+/** Each function fills an empty directory. The resulting contents have 5 to 16 bytes. */
 const SHAPES: readonly ((directory: string) => void)[] = [
   () => undefined,
   ...SIZES.map((bytes) => (directory: string) => fs.writeFileSync(join(directory, 'f'), 'x'.repeat(bytes))),

@@ -63,7 +63,7 @@ export async function trustedAuthorities(options: AuthorityOptions): Promise<Sec
   if (contexts.has(key)) return contexts.get(key)!
   // A missing or unreadable file is skipped, as OpenSSL does. The other authorities remain.
   const texts = await Promise.all(files.map(({ file }) => readFile(file).then(lenientTextOf, () => '')))
-  // Several connections often begin at once.
+  // Several connections often begin at once, so another one may have built the context meanwhile.
   if (contexts.has(key)) return contexts.get(key)!
   if (caFile !== '' && certificatesIn(texts[0]!).length === 0) throw useless(caFile, 'no certificate in PEM can be read from it')
   const certificates = [...rootCertificates, ...given, ...texts].flatMap(certificatesIn)
@@ -97,7 +97,7 @@ function recentFilesIn(directory: string): Promise<Stamped[]> {
 
 async function filesIn(directory: string): Promise<string[]> {
   const names = await readdir(directory).catch(() => [])
-  // The hashed names of OpenSSL are links to the others.
+  // The names that OpenSSL makes from hashes are only links to the other files.
   return names.slice(0, MAX_FILES).map((name) => path.join(directory, name))
 }
 

@@ -40,7 +40,7 @@ async function fails(promise: Promise<unknown>, ...expected: RegExp[]): Promise<
   })
 }
 
-test('http goes through the proxy whole, with credentials for each where they belong', async (t) => {
+test('an http request goes through the proxy whole, and the proxy and the source each get their own credentials', async (t) => {
   const [server, proxy] = [await sourceFor(t), await proxyFor(t)]
   const options = { ...through(`http://ann:s3cr3t@127.0.0.1:${proxy.port}`), headers: { Authorization: 'Bearer t' } }
   assert.deepEqual(Buffer.from(await readAll(createHttpSource(server.url(PATH), options))), Buffer.from(BYTES))
@@ -103,7 +103,7 @@ for (const [what, says, expected] of [
     proxy.says = says
     const name = new RegExp(`the proxy http://127\\.0\\.0\\.1:${proxy.port} \\(all_proxy\\)`)
     for (const scheme of ['https', 'http']) {
-      // For http the page is the answer, as it is for curl.
+      // With plain http, the proxy's page counts as the source's answer, as it does in curl.
       if (scheme === 'http' && says.startsWith('HTTP')) continue
       const source = createHttpSource(new URL(`${scheme}://127.0.0.1:9/x`), through(`http://127.0.0.1:${proxy.port}`))
       await fails(readAll(source), name, expected)
@@ -111,7 +111,7 @@ for (const [what, says, expected] of [
   })
 }
 
-test('an address that is refused is not asked of a proxy either', async (t) => {
+test('an address that the filter refuses is not requested through a proxy either', async (t) => {
   const [server, proxy] = [await sourceFor(t), await proxyFor(t)]
   const options = { ...through(`http://127.0.0.1:${proxy.port}`), allowAddress: () => false }
   await rejectsWith(readAll(createHttpSource(server.url(PATH), options)), 'source-refused')

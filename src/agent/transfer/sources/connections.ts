@@ -107,7 +107,8 @@ export class Connections {
     const signal = AbortSignal.any([abort.signal, this.#closed.signal])
     try {
       const proxy = proxyFor(server, this.#options.proxies)
-      // Loaded first, because TLS has to begin at once. A proxy may close the connection, and that would go unnoticed during a wait.
+      // The authorities are loaded before dialling, so that TLS can begin at once.
+      // If a proxy closed the connection during a wait for them, that would go unnoticed.
       const authorities = url.protocol === 'https:' ? await this.authorities() : undefined
       const socket = proxy === undefined ? await this.#dialSource(url, signal) : await this.#dialThrough(proxy, url, signal)
       if (authorities === undefined) return socket
@@ -156,7 +157,7 @@ export class Connections {
       return socket
     } catch (error) {
       const told = toldFailure(error, `the proxy ${proxy.name} does not lead there: `)
-      // A proxy that works says so when the source is down, or lets the time run out. One that resets the connection is at fault itself.
+      // When the source is down, a working proxy says so or lets the time run out. A proxy that resets the connection is itself at fault.
       throw isReached && error instanceof TransientError ? told : ofProxy(told)
     }
   }

@@ -9,7 +9,7 @@ export function earlyTimeWarning(path: string, more: number = 0): string {
 
 /** The warning about the time of a source itself, if it needs one. The listing of a directory warns about the entries. */
 export async function ownTimeWarnings(path: string): Promise<string[]> {
-  // The reading reports a source that is gone.
+  // If the source is gone, reading it reports that later.
   const found = await stat(nativePath(path)).catch(() => undefined)
   return found !== undefined && found.mtimeMs < 0 ? [earlyTimeWarning(path)] : []
 }

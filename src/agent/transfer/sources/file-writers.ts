@@ -19,11 +19,12 @@ const [F_SETSIG, F_SETLEASE, F_RDLCK, F_UNLCK] = [10, 1024, 0, 2]
 /** NFS, CIFS and SMB2, by the magic numbers of statfs(2). Their writers may be on other machines. */
 const SHARED_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x6969, 0xff534d42, 0xfe534d42])
 
-/** The lease is given back at once, because a writer would have to wait for it. */
+/** Tests for writers by taking a read lease. The lease is given back at once, because a writer would have to wait for it. */
 const lease = fromCLibrary((program, koffi) => {
   const fcntl = program.func('fcntl', 'int', ['int', 'int', 'int'])
   return (fd: number): WriterState => {
-    // A writer that comes meanwhile makes the kernel send a signal. The default one, SIGIO, would end the agent. SIGURG is ignored.
+    // If a writer opens the file during the lease, the kernel sends a signal.
+    // The default, SIGIO, would end the agent, so SIGURG is chosen, which is ignored.
     if (fcntl(fd, F_SETSIG, constants.signals.SIGURG) !== 0) return 'unknown'
     if (fcntl(fd, F_SETLEASE, F_RDLCK) !== 0) return koffi.errno() === constants.errno.EAGAIN ? 'open' : 'unknown'
     fcntl(fd, F_SETLEASE, F_UNLCK)
@@ -51,7 +52,7 @@ export function isClosed(path: string): boolean {
   try {
     return writersOf([path])[0] === 'closed'
   } catch {
-    return false // It has lost its name, so nothing is known.
+    return false // The file is no longer at this path, so nothing is known about it.
   }
 }
 

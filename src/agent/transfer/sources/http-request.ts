@@ -182,7 +182,7 @@ function refused(client: HttpTarget, reason: string): PolycastError {
   return fail('source-failed', { url: showUrl(client.url), reason })
 }
 
-/** As `get`, but a redirect is an answer too. */
+/** Like `get`, but returns a redirect instead of following it. */
 export async function getOnce(
   client: HttpClient,
   method: 'GET' | 'HEAD' | 'POST',

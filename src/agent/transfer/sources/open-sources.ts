@@ -10,7 +10,7 @@ import { nativePath } from '../../../outputs/native-path.ts'
 import { isOnSharedDisk, isOpenForWriting } from './file-writers.ts'
 import { unwatched, type Watched } from './watched-call.ts'
 
-/** Each question opens a file. So of a larger directory only this many are asked about: those that have changed last. */
+/** Checking a file for writers means opening it. So in a large directory, only this many of the most recently changed files are checked. */
 const MAX_ASKED_FILES = 256
 const OPEN_FLAGS = constants.O_RDONLY | constants.O_NONBLOCK
 
@@ -34,7 +34,7 @@ export async function writerWarnings(root: string, files: FileList, watched: Wat
   return warningsOf(paths.filter((path) => watched(path, () => hasWriter(path))))
 }
 
-/** A shared disk refuses leases for other reasons too, so its answers are dropped. */
+/** Warns of the files whose leases were refused. Files on a shared disk are left out, because it refuses leases for other reasons too. */
 async function warningsOf(refused: readonly string[]): Promise<string[]> {
   const isShared = await Promise.all(refused.map(isOnSharedDisk))
   const [first, ...more] = refused.filter((_path, index) => !isShared[index])

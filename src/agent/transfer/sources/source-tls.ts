@@ -26,7 +26,7 @@ const UNKNOWN_AUTHORITY = new Set([
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ])
 
-/** Speaks TLS on an open connection from now on. Rejects where the certificate isn't that of `host`, and with the signal's reason. */
+/** Starts TLS on an open connection. Rejects if the certificate is not that of `host`, or with the signal's reason. */
 export async function secure(
   socket: Socket,
   host: string,

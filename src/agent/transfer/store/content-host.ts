@@ -28,11 +28,14 @@ export interface ContentHost<Content> extends KeepingHost {
   record(content: Content, isDurable: boolean): Promise<void>
   /** The content was sealed, so it is known by its content id as well. */
   sealed(content: Content): void
-  /** A crash has lost the seal that the journal knows of. A manifest without it takes no pages, so its content id must not lead to it. */
+  /**
+   * Called when a crash has lost a seal that the journal knows of.
+   * A manifest without its seal accepts no pages, so a lookup by content id must no longer find this content.
+   */
   unsealed(content: Content): void
   /** A complete content's manifest was read. */
   loaded(content: Content): void
-  /** Where the content lies, or whether it is complete, has changed. */
+  /** Called when the content's location or completeness has changed. */
   changed(content: Content): void
   /** See `Store.need`. */
   isNeeded(content: Content): boolean
@@ -54,7 +57,7 @@ export interface ContentHost<Content> extends KeepingHost {
   reuse(content: Content, fromChunk: number): Promise<{ chunks: number; bytes: number }>
   /** The content is now the last version at a path of the machine. */
   liesAt(content: Content, path: string): void
-  /** The content is about to replace the files at a path. Takes the turn of the content that lies there. */
+  /** Called before `successor` replaces the files at a path. It uses a turn (`inTurn`) of the content that lies there. */
   saveNeeded(successor: Content, path: string): Promise<void>
   output(content: Content, dest: string, options: OutputOptions, handover: Handover, early: EarlyStage | undefined): Promise<Written>
   /** Begins an early stage, and calls `onBegun` with it at once. Resolves when it has ended. */

@@ -51,7 +51,7 @@ for (const setsTimes of [false, true]) {
     await assert.rejects(content.read(0, 1), { code: 'content-incomplete' })
   })
 
-  test(`a data file that a crash has kept from replacing an old file, ${times}, is delivered by the next output`, async (context) => {
+  test(`when a crash keeps a data file from replacing an old file, ${times}, the next output delivers it`, async (context) => {
     const { store, content, dest } = await afterCrash(context, setsTimes, (_, old) => fs.writeFileSync(old, randomBytes('old', 20_000)))
     await store.settled()
     assert.equal(await content.checkUnchanged(), true)

@@ -39,7 +39,7 @@ export class ContentLocation {
   readonly #originFile: string
   /** Files that the store's copy was read from. Without `files` their list is in `#originFile`. */
   #origin: { readonly path: string; files: FileList | undefined } | undefined
-  /** The last looks at files that this content may be written over. */
+  /** The latest looks at the files that this content may overwrite. */
   #recent: (RecentLooks & { readonly validUntil: number; readonly timer: NodeJS.Timeout }) | undefined
   #kept: KeptBytes | undefined
   /** By path, the stamps of changed files that were verified beside `#kept`. */
@@ -132,8 +132,8 @@ export class ContentLocation {
   }
 
   /**
-   * `unloadLists`, unless they were used since the last call. The list of `leaveAt` goes to the disk. If that fails, it rejects with an
-   * errno error, and the store keeps its copy.
+   * Calls `unloadLists`, unless the lists were used since the last call. The list from `leaveAt` is moved to the disk.
+   * If that fails, this rejects with an errno error, and the store keeps its copy.
    */
   async freeLists(): Promise<void> {
     const { placements } = this.#content.load()
@@ -145,7 +145,7 @@ export class ContentLocation {
     await this.inTurn(() => savePlacements(this.#originFile, [new Placement(files)]))
   }
 
-  /** Frees the lists of files until they are needed again. Without its side file, the chunks then count as missing. */
+  /** Frees the lists of files until they are needed again. If their side file is gone by then, the chunks count as missing. */
   unloadLists(): void {
     const content = this.#content
     if (content.stamp === undefined) return
@@ -189,7 +189,7 @@ export class ContentLocation {
     await this.#unplace().catch(rethrow('data-dir', content.path))
   }
 
-  /** A crash may have come between the saving of a placement and the rename. A whole data file then stays the place of the bytes. */
+  /** A crash may come after a placement was saved but before the data file was renamed. If that file is whole, the bytes stay in it. */
   async undoUnfinishedMove(): Promise<void> {
     const { manifest, have, placements } = this.#content.load()
     if (placements[0]?.start !== 0 || manifest.knownBytes === 0 || hasOtherNames(this.#content.path)) return
@@ -209,7 +209,7 @@ export class ContentLocation {
 
   /**
    * Verifies the changed files of a placement, and resolves with the number of their chunks that are gone.
-   * If none is gone, the files' current looks are saved. That is not done beside kept bytes, which may have stood in for them.
+   * If none is gone, the files' current looks are saved, unless bytes are kept aside: those may have been verified in place of the files.
    */
   async check(manifest: Manifest, placement: Placement): Promise<number> {
     const { files } = placement
@@ -285,7 +285,7 @@ export class ContentLocation {
     })
   }
 
-  /** Keeps looks for an output while they are valid. So a delivery that brings little looks at each file once. */
+  /** Keeps the looks for the output while they are valid, so that a delivery with few changes looks at each file only once. */
   #keep(files: FileList, found: TimedLooks): TimedLooks {
     const { looks, validUntil } = found
     this.takeRecentLooks()
@@ -294,7 +294,7 @@ export class ContentLocation {
     return found
   }
 
-  /** `reclaim`, for work that has its turn already. */
+  /** Like `reclaim`, for a caller that is already inside `inTurn`. */
   async copyBack(): Promise<void> {
     const content = this.#content
     const { manifest, have, placements } = content.load()

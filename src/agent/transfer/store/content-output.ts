@@ -14,9 +14,9 @@ import type { ContentCore } from './content-core.ts'
 import type { ContentSync } from './content-sync.ts'
 import { readStamp } from './content-sync.ts'
 
-/** A shorter directory has arrived before an early stage could begin. */
+/** A directory shorter than this is not staged early, because it arrives before the stage could begin. */
 const MIN_EARLY_BYTES = 1024 * 1024
-/** A shorter file is copied in a moment. */
+/** A file shorter than this is not staged early, because copying it takes only a moment. */
 export const MIN_EARLY_FILE_BYTES = 64 * 1024 * 1024
 
 export class ContentOutput<Content extends ContentCore> {
@@ -40,7 +40,7 @@ export class ContentOutput<Content extends ContentCore> {
     const { treeBytes, expectedBytes = 0 } = content.manifest
     if (expectedBytes < (treeBytes === 0 ? MIN_EARLY_FILE_BYTES : MIN_EARLY_BYTES)) return
     if (treeBytes === 0 && (!(await mustBeCopied(content.directory, dirname(dest))) || isTooLate())) return
-    // The stage's chunks are claimed without a change of the data file.
+    // Staged chunks are claimed although the data file does not change, so that file's stamp no longer vouches for the claims.
     this.#sync.cleanStamp = undefined
     const source = new ArrivingContent(content, this.#host)
     const ended = this.#host.stageEarly(source, dest, options, (stage) => (this.early = { source, stage }))
@@ -93,7 +93,8 @@ export class ContentOutput<Content extends ContentCore> {
         unlessNoSpace(error)
         return handover.giveUp().catch(unlessNoSpace)
       })
-      // The files do not hold all of it, and the version that has lent it chunks is about to go. Without room it becomes partial then.
+      // If chunks are still borrowed, the written files do not hold the whole content, and the version that lent the chunks is about to go.
+      // So they are copied into the store. If there is no room for that, the content becomes partial.
       if (!content.loans.isEmpty) await content.location.copyBack().catch(() => undefined)
       this.#host.liesAt(content, content.placedAt ?? resolve(dest))
       return written

@@ -118,7 +118,7 @@ test('the room of a large file that an output replaces counts as free at once', 
   assert.ok((await freeBytes(disk)) > 100 * MIB)
 })
 
-test('of a content that is large for the memory little stays cached, in the store and in its output', OPTIONS, async (context) => {
+test('when a content is large compared with the memory, little of its data file or output stays cached', OPTIONS, async (context) => {
   if (spawnSync('fincore', ['--version']).status !== 0) return context.skip('needs fincore')
   const [disk, other] = [ext4(context, 128 * MIB), ext4(context, 128 * MIB)]
   if (disk === undefined || other === undefined) return

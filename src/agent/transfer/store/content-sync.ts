@@ -59,7 +59,7 @@ export class ContentSync<Content extends ContentCore> {
     return this.#finishing
   }
 
-  /** `finish`, for work that has its turn already. */
+  /** Like `finish`, for a caller that is already inside `inTurn`. */
   async finishNow(): Promise<void> {
     const content = this.#content
     content.checkUsable()
@@ -144,7 +144,8 @@ export class ContentSync<Content extends ContentCore> {
       this.#isRecoveryUnsaved = true
     }
     if (claims !== undefined) {
-      // Claims are written late. The last chunks of a live content cannot be fetched again, so all are looked for.
+      // Claims are written late, and the last chunks of a live content cannot be fetched again.
+      // So all its chunks are checked, claimed or not.
       if (isLive) claims.setRange(0, claims.length)
       let good = 0
       const onChecked = (chunk: number, isGood: boolean): void => {

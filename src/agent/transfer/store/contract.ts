@@ -45,7 +45,7 @@ export interface NewContent {
   readonly diskBytes?: number | undefined
   /** Whether the content is here only for container images, not for a delivery. */
   readonly isForImages?: boolean | undefined
-  /** The path that it will be written to. A directory leaves its unchanged chunks in the delivered files there. */
+  /** The path that the content will be written to. A directory leaves its unchanged chunks in the delivered files there. */
   readonly dest?: string | undefined
   /** Chunks of other files at that path, for `reuse`. */
   readonly present?: PresentChunks | undefined
@@ -81,8 +81,8 @@ export interface Store {
    */
   create(manifest: Manifest, info: NewContent): Promise<StoredContent>
   /**
-   * Whether the files at a path are worth reading for a content of `wantedBytes`: something is there, and the store does not have the
-   * content that was last written there, or too little is left of that one for the rest to fit on the disk.
+   * Whether the files at a path are worth reading for a content of `wantedBytes`. They are if the store does not have the content that was
+   * last written there, or has so little of it that the rest would not fit on the disk. False if nothing is at the path.
    */
   hasUnknownFiles(path: string, wantedBytes: number): Promise<boolean>
   /** Looks at the files that were last written to a path, for an order that is about to come. Resolves with their number. */
@@ -96,7 +96,9 @@ export interface Store {
    * evicted, collected, replaced or merged with a twin meanwhile. `remove` still takes it, since an operator asks for that.
    */
   need(id: string): () => void
-  /** Takes unused lists of files of complete contents out of memory, but for those of the newest one and `maxFiles` in all. */
+  /**
+   * Frees the unused file lists of complete contents. The newest content's lists stay in memory, as do lists of up to `maxFiles` in all.
+   */
   freeLists(maxFiles: number): void
   /** Removes a content. One that is pinned or in use needs `force`. */
   remove(id: string, options?: { force?: boolean }): Promise<void>
@@ -228,7 +230,7 @@ export interface ContentFollower {
   removed(): void
 }
 
-/** How much contents may take. All are bytes, or up to 1 a share of the disk; 0 is none. */
+/** How much disk contents may take. A value above 1 is in bytes, a value up to 1 is a share of the disk, and 0 means no limit. */
 export interface StoreLimits {
   readonly quota: number
   /** Contents are evicted to keep this much of the disk free. A share never comes to more than `MAX_KEPT_FREE`. */

@@ -75,9 +75,9 @@ export interface JournalState {
 export const STORE_VERSION = 1
 
 const FORMAT: JournalRecord = { t: 'store', version: STORE_VERSION }
-/** A shorter journal is not rewritten while the store is open. */
+/** While the store is open, the journal is not rewritten until it has at least this length. */
 const MIN_LONG_BYTES = 4 * 1024 * 1024
-/** A longer journal is rewritten whenever the store is opened. */
+/** A journal longer than this is rewritten whenever the store is opened. */
 const MAX_CONTINUED_BYTES = 256 * 1024
 
 /** Replays the journal at `path`; one that isn't there is empty. Throws `data-dir-unusable` for one of a later version. */

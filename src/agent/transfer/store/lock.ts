@@ -31,10 +31,10 @@ import { readIfThere } from './disk/files.ts'
 interface Holder {
   readonly pid: number
   readonly bootId: string
-  /** In clock ticks since boot; '' where the system doesn't tell. */
+  /** When the process started, in clock ticks since boot; '' if the system does not report it. */
   readonly startTime: string
   readonly pidNamespace: string
-  /** `device:inode` of the directory that it locks; '' from versions that did not say. */
+  /** `device:inode` of the locked directory; '' in locks of versions that did not record it. */
   readonly directory: string
   readonly nonce: string
 }
@@ -260,7 +260,7 @@ function isProcess(holder: Holder): boolean {
     // EPERM: a process of another user has that id; its start time says whether it is the holder.
   }
   const stat = readStat(holder.pid)
-  if (stat === undefined || holder.startTime === '') return true // a system without /proc: the id has to do
+  if (stat === undefined || holder.startTime === '') return true // without /proc, the process id alone has to suffice
   return stat.startTime === holder.startTime && stat.state !== 'Z' && stat.state !== 'X'
 }
 
@@ -308,7 +308,7 @@ function readHolder(path: string): Holder | undefined {
   return bytes === undefined ? undefined : parseHolder(bytes)
 }
 
-/** Undefined for a file that a power loss has cut off. */
+/** Parses a lock file. Returns undefined if a power loss has cut it off. */
 function parseHolder(bytes: Buffer): Holder | undefined {
   const value = parseJson(bytes.toString('utf8'))
   const { pid, bootId, startTime, pidNamespace, directory = '', nonce } = isRecord(value) ? value : {}

@@ -46,8 +46,8 @@ export function beginEarlyStage(
 }
 
 /**
- * The names of asides. `old-` marks one that holds replaced files. Such a directory holds its entries under their own names.
- * Earlier versions put the final name in front instead (the stem), cut if it was long.
+ * Matches the names of asides. `old-` marks an aside that holds replaced files: a directory in which they keep their own names.
+ * Earlier versions put the final name in front instead (the stem), and truncated it if it was long.
  */
 const ASIDE_NAME = /^\.(?<stem>.*\.)?polycast-(?<old>old-)?[0-9a-f]{8}$/s
 const MAX_STEM_BYTES = 197
@@ -58,7 +58,7 @@ export async function clearAside(path: string): Promise<boolean> {
   if (groups === undefined) return true // not a name of ours: never touched
   if (groups['old'] !== undefined && (await isThere(path))) {
     const stem = groups['stem']?.slice(0, -1)
-    // the name may have been cut, so a person has to decide
+    // A stem of this length may have been truncated, so the original name is unknown, and a person has to decide.
     if (stem !== undefined && Buffer.byteLength(stem) >= MAX_STEM_BYTES) return false
     const names = stem === undefined ? await namesIn(nativePath(path)) : [stem]
     for (const name of names) {

@@ -66,7 +66,7 @@ test('chunks are written in any order, read back, and there after a restart', as
   assert.ok(found !== undefined && found.isComplete && (await readAll(found, sample)))
 })
 
-test('a partial content goes on after a restart where it was', async (context) => {
+test('after a restart, a partial content resumes where it stopped', async (context) => {
   const directory = temporaryDirectory(context)
   const sample = sampleOf('partial')
   const { store } = await openSample(context, directory)
@@ -86,7 +86,7 @@ test('a partial content goes on after a restart where it was', async (context) =
   assert.equal(again.contents()[0]?.haveBytes, sample.bytes.length)
 })
 
-test('a content without a byte is a content', async (context) => {
+test('an empty content is stored like any other', async (context) => {
   const directory = temporaryDirectory(context)
   const { store } = await openSample(context, directory)
   const content = await put(store, makeSample(new Uint8Array(0)))
@@ -96,7 +96,7 @@ test('a content without a byte is a content', async (context) => {
   assert.equal(fs.statSync(join(directory, 'empty')).size, 0)
 })
 
-test('a content grows, is known by both its ids once it is sealed, and comes back', async (context) => {
+test('a growing content is found by both its ids once it is sealed, and survives a restart', async (context) => {
   const directory = temporaryDirectory(context)
   const bytes = randomBytes('growing', 8000)
   const author = makeAuthor()
@@ -148,7 +148,7 @@ async function untilOne(store: Store): Promise<void> {
   }
 }
 
-test('the same bytes published twice take their place once: the older one goes when nobody holds it, and its pin stays', async (context) => {
+test('when the same bytes are published twice, the older content goes once it is released, and its pin is kept', async (context) => {
   const directory = temporaryDirectory(context)
   const { store } = await openSample(context, directory)
   const bytes = randomBytes('twice', 1000)
@@ -175,7 +175,7 @@ test('the same bytes published twice take their place once: the older one goes w
   assert.equal(fs.readdirSync(join(directory, 'contents')).length, 1)
 })
 
-test('of several with the same bytes that are released at the same moment one stays, with the pin of any', async (context) => {
+test('when contents with the same bytes are released at once, one stays, and is pinned if any of them was', async (context) => {
   for (const [count, pinned] of [
     [2, undefined],
     [3, undefined],
@@ -203,7 +203,7 @@ test('of several with the same bytes that are released at the same moment one st
   }
 })
 
-test('of two with the same bytes the one is found that still has them', async (context) => {
+test('when two contents have the same bytes and one loses its file, a lookup by id finds the other', async (context) => {
   const directory = temporaryDirectory(context)
   const { store } = await openSample(context, directory)
   const bytes = randomBytes('twice', 1000)
@@ -234,7 +234,7 @@ test('creating an existing content returns it, with the new entries of the manif
   assert.equal(store.contents().length, 1)
 })
 
-test('ids are found by a prefix of 8 digits and more, unless several have it', async (context) => {
+test('a prefix of at least 8 digits finds a content, unless several ids share it', async (context) => {
   const { store } = await openSample(context, temporaryDirectory(context))
   const content = await put(store, sampleOf('prefix'))
   assert.equal(store.find(content.id.slice(0, 8)), content)
@@ -244,7 +244,7 @@ test('ids are found by a prefix of 8 digits and more, unless several have it', a
   await assert.rejects(store.remove('0123456789'), code('content-not-found'))
 })
 
-test('a removed content is gone from disk and table, also while it was in use, and can come again', async (context) => {
+test('a removed content leaves the disk and the table, even if it was in use, and can be created again', async (context) => {
   const directory = temporaryDirectory(context)
   const { store } = await openSample(context, directory)
   const sample = sampleOf('removed')
@@ -359,7 +359,7 @@ test('an output waits while its content is being copied back into the store', as
   const write = data.write.bind(data)
   let second: Promise<unknown> | undefined
   data.write = async (...args) => {
-    // An output that does not wait gets the time to end.
+    // If the second output wrongly does not wait, this gives it the time to finish.
     if (second !== undefined) await Promise.race([second, sleep(50)])
     await write(...args)
     second ??= content.output(join(out, 'second'))
@@ -466,7 +466,7 @@ test('a content that grows beyond the quota is refused at that point, and remove
   assert.deepEqual([store.contents(), store.usedBytes()], [[], 0])
 })
 
-test('a content that is kept out by pinned ones is refused with its whole size, and keeps its chunks for the next try', async (context) => {
+test('when pinned contents leave no room, a content is refused with its whole size, and keeps its chunks', async (context) => {
   const { store } = await openSample(context, temporaryDirectory(context), { limits: { quota: 12 * BLOCK_BYTES } })
   const other = await put(store, sampleOf('other', 3 * BLOCK_BYTES), 'other')
   await store.checkQuota(8 * BLOCK_BYTES)
@@ -483,7 +483,7 @@ test('a content that is kept out by pinned ones is refused with its whole size, 
   assert.equal(store.count, 2)
 })
 
-test('a smaller quota after a restart evicts', async (context) => {
+test('a restart with a smaller quota evicts contents', async (context) => {
   const directory = temporaryDirectory(context)
   const { store } = await openSample(context, directory)
   for (const seed of ['a', 'b', 'c']) await put(store, sampleOf(seed), seed)
@@ -584,7 +584,7 @@ test('many contents need few open files and keep few manifests in memory', async
   for (const [i, sample] of samples.entries()) assert.ok(await readAll(contents[i] as (typeof contents)[0], sample))
 })
 
-test('a data directory that is open, or cannot be one, is refused by name', async (context) => {
+test('a data directory that is already open or unusable is refused with the matching error', async (context) => {
   const directory = temporaryDirectory(context)
   const { store } = await openSample(context, directory)
   const options = { hash, verify: verifySignature }

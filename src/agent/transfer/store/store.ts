@@ -125,7 +125,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   readonly #needs: ContentNeeds = new ContentNeeds()
   readonly #room: Room
   readonly #imageRoom: ImageRoom<Content>
-  /** Contents that could not be looked at: left as they are, and remembered as the journal had them. */
+  /** The contents that could not be read. Their files are left alone, and their journal records are kept. */
   readonly #unreadable: Map<string, ContentRecord | undefined> = new Map()
   readonly #creating: Map<string, Promise<Content>> = new Map()
   readonly #removing: Map<string, Promise<void>> = new Map()
@@ -255,7 +255,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       await content.manifestGrew()
       content.touch()
     }
-    // A command may have removed it meanwhile.
+    // A command may have removed the content meanwhile.
     return content.isRemoved ? this.#findOrCreate(manifest, info) : content
   }
 
@@ -492,8 +492,8 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   }
 
   /**
-   * Removes an unused content that is of no further use: a replaced one, or a partial one that is larger than the quota. A source that was
-   * published twice gives two growing contents. Once both are complete and unused, only one is kept.
+   * Called when nobody holds a content any more. Removes it if it has been replaced, or if it is partial and larger than the quota.
+   * A source that was published twice gives two growing contents. Once both are complete and unused, only one is kept.
    */
   released(content: Content): void {
     if (this.#isClosed || content.isHeld || content.isRemoved) return
@@ -501,7 +501,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     if (isHopeless || this.#isReplaced(content)) return this.#inBackground(`forget ${content.id}`, this.#remove(content))
     if (content.stamp === undefined) return
     const [twin] = this.#table.twins(content)
-    // A content that has borrowed chunks cannot be the one that stays.
+    // When two twins are merged, the twin that stays must not depend on borrowed chunks.
     const [gone, kept] = twin === undefined || twin.loans.isEmpty ? [content, twin] : [twin, content]
     if (kept?.loans.isEmpty !== true || this.isNeeded(gone)) return
     this.#inBackground(`keep one of ${gone.id} and ${kept.id}`, this.#merge(gone, kept))
@@ -526,7 +526,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     for (const old of this.#table.ofContentId(this.#versions.at(path)[0] ?? '')) {
       if (old.contentId === successor.contentId) continue
       const isEndangered = old.placedAt === path && old.stamp !== undefined && this.isNeeded(old) && this.#readable(old) !== undefined
-      // A copy that has begun, as for a pin, still reads those files.
+      // A copy into the store that is already running, as for a pin, still reads the files at the path, so it is awaited too.
       if (old.location.isReclaiming || (isEndangered && !(await isDiskTight(old.directory, old.manifest))))
         await old.location.reclaim().catch(() => undefined)
     }
@@ -550,13 +550,14 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       liesIn: handover.liesIn.bind(handover),
       takeRecentLooks: () => content.location.takeRecentLooks(),
       async detach(ranges, isRequired) {
-        // A power cut in the middle of such a change leaves two versions, and the next start must be able to finish it from this disk.
+        // If a change takes several steps, a power cut between them leaves a mix of two versions.
+        // The next start must then be able to finish the change from this disk.
         const isStepwise = ranges.length > (isRequired ? 0 : 1)
         await Promise.all([content.location.copyLoans(ranges, isRequired, isStepwise), isStepwise ? content.keep() : undefined])
       },
       roomAt: handover.roomAt.bind(handover),
     }
-    // The locks of an earlier life must be judged before this output takes one of them.
+    // Locks that an earlier process has left must be dealt with before this output takes one of them.
     if (options.isResumed === true) await this.leftoversCleared
     await this.stageRoom.giveWay(2 * source.totalBytes, early)
     this.looksAhead.forgetAll()

@@ -65,17 +65,17 @@ export class Content implements StoredContent, ContentCore {
   usedAt: number
   isPinned = false
   image: ImageUse | undefined
-  /** Set once it has left the store's table. */
+  /** Set once the content has left the store's table. */
   isRemoved = false
-  /** Bytes that the store's quota counts for it. */
+  /** The bytes that the content counts against the store's quota. */
   reservedBytes = 0
-  /** Bytes of disk that it takes in the store, measured when it became complete. */
+  /** Bytes of disk that the content takes in the store, measured when it became complete. */
   takenBytes: number | undefined
   #placedAt: string | undefined
   #stamp: FileStamp | undefined
-  /** Bytes of disk that it takes at most, according to its sender. Less than its length if it has holes. */
+  /** The most bytes of disk that the content takes, according to its sender. Less than its length if it has holes. */
   diskBytes: number = Infinity
-  /** See `NewContent`. Both end when it is complete. */
+  /** See `NewContent`. `dest` and `present` are cleared when the content is complete. */
   dest: string | undefined
   present: PresentChunks | undefined
   /** How many of its chunks the chunk index knew when it was last added. */
@@ -91,7 +91,7 @@ export class Content implements StoredContent, ContentCore {
   readonly #holders: Set<{ readonly user: string; readonly follower: ContentFollower | undefined }> = new Set()
   /** Undefined while the content is unloaded. */
   #files: ContentFiles | undefined
-  /** Placements that it has left. Their open files may still be read until the last holder is gone. */
+  /** The content's former placements. Their open files may still be read until the last holder is gone. */
   readonly #left: Placement[] = []
   /** Whether unwritten ranges of the data file are sure to be holes. True if this process made the file and found no bad chunk in it. */
   #hasHoles = false
@@ -192,14 +192,14 @@ export class Content implements StoredContent, ContentCore {
     this.#host.changed(this)
   }
 
-  /** Whether nobody needs it. */
+  /** Whether nobody needs the content, so that it may be evicted or collected. */
   get mayGo(): boolean {
     if (this.isPinned) return false
     for (const { follower } of this.#holders) if (follower?.isIdle() !== true) return false
     return !this.#host.isNeeded(this)
   }
 
-  /** A copy, because a follower may let go when it is told of a change. */
+  /** A copy of the list of followers, because a follower may release its hold when it is told of a change. */
   get followers(): ContentFollower[] {
     return [...this.#holders].flatMap(({ follower }) => follower ?? [])
   }
@@ -286,7 +286,7 @@ export class Content implements StoredContent, ContentCore {
     await closeFile(await openFile(this.path, 'wx'))
     if (this.placedAt === undefined) {
       await fs.promises.truncate(this.path, this.totalBytes ?? 0) // holes: no disk used, and the size is right
-      // A file that grows with its content would end before its last zeros.
+      // Holes need a known length. A file that grows with its writes would be too short if the content ended in unwritten zeros.
       this.#hasHoles = this.totalBytes !== undefined
     }
     await manifestFile.create(this)
@@ -493,7 +493,7 @@ export class Content implements StoredContent, ContentCore {
     this.#hasHoles = false
     // The bad bytes may have been staged.
     this.#output.early?.stage.stop()
-    // Other threads would go on taking the bad bytes for holes.
+    // Other threads must stop writing, because they would still assume that the ranges with the bad bytes are holes.
     void this.data.recall()
     // The journal comes first. After a crash in between, the content is partial, so all its claims are verified.
     this.stamp = undefined
@@ -519,7 +519,7 @@ export class Content implements StoredContent, ContentCore {
     if (this.stamp !== undefined) this.stamp = await readStamp(this.path)
     this.#host.relocated(this)
     if (placements.length === 0) await this.keep().catch(unlessNoSpace)
-    // Without this record the next start finds the bytes as it does after a crash.
+    // A full disk is tolerated here. Without this record, the next start finds the bytes as it does after a crash.
     await this.#host.record(this, placements.length === 0).catch(unlessNoSpace)
   }
 
@@ -551,7 +551,9 @@ export class Content implements StoredContent, ContentCore {
     for (const placement of [...this.#left.splice(0), ...(this.#files?.placements ?? [])]) placement.letGo()
   }
 
-  /** A write after the sync would change the stamp, and one after an output would go to a file of the machine. */
+  /**
+   * Waits for all writes to end. A write after the sync would change the stamp, and a write after an output would go to a delivered file.
+   */
   async writesEnded(): Promise<void> {
     await this.data.recall()
     await this.#writes.idle()

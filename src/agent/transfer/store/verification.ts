@@ -79,7 +79,7 @@ export async function readVerified(
     const bytes = buffer.subarray(at, at + manifest.chunkBytes(chunk))
     const isRead = at + bytes.length <= read
     if (isRead && manifest.verifyChunk(chunk, bytes)) continue
-    // If a run could not be read, a bad sector may affect only one chunk. So the main source is tried again for each.
+    // If a whole run could not be read, a bad sector may affect only one chunk. So the main source is tried again for each chunk.
     const left = isRead || count === 1 ? others : sources
     if (!(await findGood(manifest, left, chunk, bytes))) bad.push(chunk)
   }

@@ -19,23 +19,23 @@ export interface UploadedEvent {
   readonly contentId: string
   readonly totalBytes: number
   readonly uploadedBytes: number
-  /** The size of `uploadedBytes` on the line; left out if nothing was compressed. */
+  /** The size of `uploadedBytes` after compression. Absent if nothing was compressed. */
   readonly wireBytes?: number
   readonly durationMs: number
 }
 
 /** After these errors a new upload resumes with the chunks that the agent has. */
 const LOST: ReadonlySet<string> = new Set(['upload-not-found', 'content-not-found', 'content-incomplete'])
-/** New uploads in a row that bring no byte further. */
+/** The limit on consecutive upload attempts that make no progress. */
 const MAX_FRUITLESS = 5
 const PARTING_MS = 2000
 /** The delivery gets at least this much time after an upload that has nearly used up the timeout. */
 const MIN_LEFT_MS = 1000
-/** Node runs a longer timer at once. */
+/** The longest delay of a timer. With a longer delay, Node fires the timer at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1
 
 /**
- * Returns the order to give now, with the rest of its timeout.
+ * Uploads the source, and returns the order to give next, with the time that is left of its timeout.
  * Errors: those of reading the path and of the routes of uploads, upload-unsupported, upload-timeout.
  */
 export async function upload(context: Context, order: SendOrder): Promise<{ order: SendOrder; result: UploadedEvent }> {
@@ -97,7 +97,7 @@ class Uploader {
         if (this.#uploadedBytes > before) fruitless = 0
         if (!(error instanceof Failure) || !LOST.has(error.body.code) || fruitless === MAX_FRUITLESS) throw error
       } finally {
-        // An agent that does not hear this ends the upload after a minute.
+        // If this request fails, the agent ends the upload by itself after a minute.
         const request = { path: { id }, isFrequent: true, signal: AbortSignal.timeout(PARTING_MS) }
         await this.#context.api.json('DELETE /v1/uploads/{id}', request).catch(() => undefined)
       }

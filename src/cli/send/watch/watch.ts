@@ -19,7 +19,7 @@ export interface WatchFlags {
 
 const DEFAULT_PAUSE = '2s'
 
-/** Runs until Ctrl-C, and gives the exit code. Errors: usage; at the start also path-not-found and api-unreachable. */
+/** Runs until Ctrl-C, and returns the exit code. Errors: usage; at the start also path-not-found and api-unreachable. */
 export async function watch(context: Context, order: SendOrder, flags: WatchFlags, deliver: Deliver): Promise<number> {
   const reason = whyNotWatched(order, flags)
   if (reason !== undefined) throw await failure('usage', { reason })
@@ -34,7 +34,8 @@ export async function watch(context: Context, order: SendOrder, flags: WatchFlag
     copyLinks,
     allowEmpty,
     isWhole: release || placing?.replace === true,
-    // Otherwise equal bytes do no harm: the members leave their files as they are.
+    // Bytes are compared only for a release or a hook. In other cases it is harmless to send the same bytes again, because the members
+    // leave their files as they are.
     comparesBytes: release || hook !== undefined,
   })
   try {

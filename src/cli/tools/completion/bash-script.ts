@@ -42,7 +42,7 @@ complete -F _polycast polycast
 `
 }
 
-/** Paths are left to readline, which quotes them rightly. */
+/** Returns the bash code that offers the values. Paths are left to readline, which quotes them correctly. */
 function offer(values: Values): string {
   if (values === 'files') return 'compopt -o default'
   return values === 'directories' ? 'compopt -o dirnames' : `offered=${shellWord(values.join(' '))}`

@@ -50,7 +50,10 @@ export async function completedCommands(program: Command): Promise<CompletedComm
   return describe(program, undefined)
 }
 
-/** Tables of commands write placeholders in small letters, and the table of options in capitals. A `<path>` is one of other machines. */
+/**
+ * Decides from a flag's placeholder whether to complete files or directories. Case is ignored, because the tables of commands use lower
+ * case and the table of options uses capitals. A `<path>` is on other machines, so it is not completed.
+ */
 function pathsFor(placeholder: string): Values {
   if (/^dir$/i.test(placeholder)) return 'directories'
   return /^file$/i.test(placeholder) ? 'files' : []

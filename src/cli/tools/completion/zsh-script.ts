@@ -42,7 +42,10 @@ function branchOf({ path, subcommands, flags, values }: CompletedCommand): strin
   ].join('\n')
 }
 
-/** As zshcompsys(1) has them for `_arguments`. The star lets a flag be repeated, which the command line allows for all. */
+/**
+ * Returns a flag's specs for `_arguments`, as zshcompsys(1) describes them. The star lets a flag be repeated, which the command line allows
+ * for every flag.
+ */
 function specsOf({ names, description, values }: CompletedFlag): string[] {
   const explanation = `[${description.replaceAll(/[\\[\]:]/g, String.raw`\$&`)}]`
   return names.map((name) =>

@@ -6,7 +6,7 @@ import type { Failure, MemberReceipt, Shortfall } from '../receipt.ts'
 export interface CoordinatorOptions {
   /** The ledger's own object. The driver applies each `record` output to it, and the supply changes its attempt and its content. */
   readonly order: Readonly<Order>
-  /** The order was given to this process, so no member has had an offer yet. */
+  /** True if the order was given to this process rather than resumed, so that no member has had an offer yet. */
   readonly isNew: boolean
   readonly selfName: string
   /** How long a member may be dead or unknown before its receipt says so, unless the order waits until its timeout. */
@@ -33,16 +33,19 @@ export interface MemberDirectory {
 
 export interface KnownMember {
   readonly status: 'alive' | 'suspect' | 'dead' | 'left'
-  /** It has left only until its next start. */
+  /** The member has left, but only until its next start. */
   readonly isStopped?: boolean
   readonly address: string
-  /** The reason why it cannot come back. No order waits for such a member. */
+  /** Set if the member cannot come back, and gives the reason. No order waits for the member then. */
   readonly loss?: Failure | undefined
 }
 
 /** The ticket that the receivers get. An order with nothing to fetch has a supply that is always open and never renewable. */
 export interface SupplyView {
-  /** No offer is made while it is `opening`. A failure says why the content is lost here; receivers are then only asked for their state. */
+  /**
+   * No offer is made while the supply is `opening`. If this node has lost the content, the state is a failure that says why, and receivers
+   * are only asked for their state.
+   */
   state(): 'opening' | 'open' | Failure
   /** Whether a receiver that stalled may be helped by another ticket. */
   isRenewable(): boolean
@@ -73,13 +76,16 @@ export type CoordinatorInput<Request> =
   | { type: 'provider-lost' }
   /** The result of `renew`. */
   | { type: 'renewed'; error?: Failure }
-  /** The result of `call`, with the same object. An answer to `cancel` is `ended` if it has a receipt, and else `unknown`. */
+  /**
+   * The result of `call`, with the same `Call` object. A `cancel` results in `ended` if the member sent a receipt, and otherwise in
+   * `unknown`.
+   */
   | { type: 'called'; call: Call; result: CallResult }
   /** The result of `sync`, whether or not the disk has failed. */
   | { type: 'synced' }
   /** The result of `copy`, however many standbys have answered. */
   | { type: 'copied' }
-  /** The result of `commit`. A hindrance says why the step does not count. */
+  /** The result of `commit`. If the step could not be committed, `hindrance` says why. */
   | { type: 'committed'; hindrance?: string }
   /** The result of `end-replaced`. The notice names the orders that go on. */
   | { type: 'replaced-ended'; notice?: string }
@@ -93,7 +99,7 @@ export type CoordinatorInput<Request> =
   | { type: 'cancel'; reason: string }
   /** The delivery cannot go on, for instance because its source has failed. */
   | { type: 'fail'; error: Failure }
-  /** An operator pauses or resumes the batches. The answer comes when that counts, or is held up. */
+  /** An operator pauses or resumes the batches. The request is answered once the change is committed, or its commit is held up. */
   | { type: 'pause' | 'resume'; request: Request }
   /** Another node leads the order. This has no effect on an order that has ended here. */
   | { type: 'step-down' }
@@ -136,11 +142,13 @@ export type CoordinatorOutput<Request> =
   | { type: 'end-replaced' }
   /** For followers: these members have changed. The rollout or the notice may have, too. */
   | { type: 'progress'; members: readonly MemberProgress[] }
-  /** For followers: a member has its receipt. */
+  /** For followers: a member's receipt has been recorded. */
   | { type: 'receipt'; receipt: MemberReceipt }
-  /** For followers: the delivery has not ended, but there is nothing to wait for. It stands, or its failures have paused it. */
+  /**
+   * For followers: the delivery has not ended, but there is nothing to wait for. Either it is a standing order, or failures have paused it.
+   */
   | { type: 'at-rest' }
-  /** For the log: a member has stalled and nobody else has the content, or a step of the rollout waits. */
+  /** For the log. `stalled`: a member has stalled and nobody else has the content. `held-up`: a step of the rollout has to wait. */
   | { type: 'stalled'; member: string; reason: string }
   | { type: 'held-up'; reason: string }
   /** The delivery no longer runs here, and needs no supply. */
@@ -150,7 +158,7 @@ export type CoordinatorOutput<Request> =
   /** The machine has no more work. It still answers requests. */
   | { type: 'finished' }
 
-/** `offer` stands for all calls that make one. `ask` is `delivery.ask`, and `cancel` is `delivery.cancel`. */
+/** A call to a member. `offer` stands for every call that makes an offer, `ask` is `delivery.ask`, and `cancel` is `delivery.cancel`. */
 export type Call = { readonly member: string } &
   /** `retryOf` is the time of the member's failed receipt. A member that still has that receipt carries the order out again. */
   ({ readonly method: 'offer' | 'ask'; readonly retryOf?: number | undefined } | { readonly method: 'cancel'; readonly error: Failure })
@@ -163,11 +171,11 @@ export type CallResult =
   | { state: 'failed'; error: Failure }
 
 export type Answer =
-  /** To `confirm` and `ready`, as on the wire. */
+  /** The answers to `confirm` and `ready`, as they are sent on the wire. */
   | { state: 'standing'; ageMs: number }
   | { state: 'over'; error: Failure }
   | { state: 'waiting' }
-  /** To `receipt`, `pause` and `resume`. A receipt is acknowledged only once the ledger is durable. */
+  /** The answer to `receipt`, `pause` and `resume`. A receipt is acknowledged only once the ledger is durable. */
   | { state: 'recorded' }
   /**
    * `not-a-member`: the order is not for the caller. `not-back-yet`: a standing order has forgotten the caller, and includes it again once

@@ -19,7 +19,7 @@ import { TurnPolicy } from './turn-policy.ts'
 import { absentReceipt, failedReceipt, stalledReceipt, strayReceipt, unreachedReceipt } from './written-receipts.ts'
 
 const PROGRESS_EVERY_MS = 200
-/** A timer that is later than this shows that the process was frozen. */
+/** If a timer fires more than this much too late, the process must have been frozen. */
 const FROZEN_MS = 3000
 
 export class RunningDelivery<Request> {
@@ -35,7 +35,7 @@ export class RunningDelivery<Request> {
   /** The last attempt that was offered to all. Undefined until the supply of a resumed order is known. */
   #offeredAttempt: number | undefined
   #notice: string | undefined
-  /** The sentence about another rollout at the same destination. */
+  /** The notice that tells of another rollout to the same destination. */
   #rivalNotice: string | undefined
   /** The work that `flush` has to do. */
   readonly #due = { step: false, rescue: false, progress: false }
@@ -46,7 +46,7 @@ export class RunningDelivery<Request> {
     this.#context = context
     for (const [name, receipt] of Object.entries(order.members)) {
       const recipient = this.roster.add(name, context.isLive(name), receipt ?? undefined)
-      // The ledger does not record which members the last coordinator had sent an offer.
+      // After a resume, any unfinished member may be running the order: the ledger does not record which members were sent an offer.
       recipient.mayRun = !isNew && (receipt === null || isAbsent(receipt))
     }
     this.policy = new TurnPolicy(context, this.roster)
@@ -97,7 +97,7 @@ export class RunningDelivery<Request> {
       const { failed, done } = this.roster.counts
       // A standing order that has failed everywhere must not replace one that works.
       if (!this.policy.isStanding || (failed > 0 && done === 0)) return true
-      // Neither must one for an empty group whose source may still fail to open.
+      // If the group is empty, the source may still fail to open. The order must not replace one that works until the source has answered.
       if (context.options.order.opening === undefined) {
         this.policy.stand()
         this.#stand()
@@ -115,7 +115,7 @@ export class RunningDelivery<Request> {
 
   handleTimeout(): void {
     const { now } = this.#context
-    // A node that was frozen has yet to hear which members have come back.
+    // If this node was frozen, it has not heard yet which members have come back, so their grace periods begin again.
     const wasFrozen = now - this.#graces.earliest() > FROZEN_MS
     for (const name of this.#graces.takeDue(now)) {
       if (wasFrozen) this.#beginGrace(this.roster.get(name)!)
@@ -133,7 +133,7 @@ export class RunningDelivery<Request> {
     if (!isLive && member?.address === supply.trackerAddress()) this.rescue()
     const recipient = isLive ? this.#include(name) : this.roster.get(name)
     if (recipient === undefined) return
-    // The silence of a dead member says nothing about its port, so its calls begin anew.
+    // When a dead member comes back, its calls start afresh. Those that failed while it was dead say nothing about its port.
     if (!recipient.isLive && member?.status === 'alive' && recipient.receipt === undefined) this.#offers.drop(recipient)
     this.roster.update(recipient, { isLive })
     this.#due.step = true
@@ -146,7 +146,7 @@ export class RunningDelivery<Request> {
     else this.#beginGrace(recipient)
   }
 
-  /** Has the supply look for another provider, so that no member has to stall first. */
+  /** Asks the supply to look for another provider now, without waiting for a member to stall. */
   rescue(): void {
     this.#due.rescue = true
   }
@@ -216,7 +216,7 @@ export class RunningDelivery<Request> {
     if (this.policy.isPausedByFailures && this.roster.open.size > 0) context.emit({ type: 'at-rest' })
   }
 
-  /** A member has the content of a rolling delivery. Returns whether it is its turn. */
+  /** Handles a member's report that it has the content of a rolling delivery. Returns whether the member's turn has come. */
   ready(recipient: Recipient, attempt: number): boolean {
     const { anewFrom = 0, totalBytes = recipient.haveBytes } = this.#context.options.order
     if (recipient.receipt?.status === 'done') return true
@@ -230,7 +230,7 @@ export class RunningDelivery<Request> {
     return isTurn
   }
 
-  /** Takes a member's own receipt. One of an earlier attempt counts only if it is `done` and has the current content. */
+  /** Handles a receipt that a member has sent. A receipt for an earlier attempt counts only if it is `done` and has the current content. */
   receipt(recipient: Recipient, attempt: number, receipt: MemberReceipt): void {
     const { order, supply } = this.#context.options
     if (this.policy.isStanding && isLoss(receipt)) return this.#settle(recipient, receipt)
@@ -285,7 +285,7 @@ export class RunningDelivery<Request> {
     this.roster.end(recipient, receipt)
     this.#release(recipient)
     const { order } = this.#context.options
-    // The receipt of a failed undo names the content that it has stayed with.
+    // When an undo fails, the receipt names the content that the member has kept. That must not become the content of the order.
     if (contentId !== undefined && order.contentId === undefined && (receipt.status === 'done' || order.steps?.undoes === undefined))
       this.#context.record({ t: 'order-sealed', contentId, totalBytes })
     this.#context.record({ t: 'order-receipt', receipt })
@@ -300,7 +300,7 @@ export class RunningDelivery<Request> {
   #noteRival(notice: string): void {
     if (this.#rivalNotice !== undefined || this.policy.isThrough) return
     this.#rivalNotice = notice
-    // The sentence must reach the followers even if the delivery ends at once.
+    // The notice must reach the followers even if the delivery ends at once.
     this.#quietUntil = -Infinity
     this.#due.progress = true
   }
@@ -331,7 +331,10 @@ export class RunningDelivery<Request> {
     if (!this.policy.waitsUntilTimeout && receipt === undefined && !this.#graces.has(name)) this.#graces.set(name, now + options.graceMs)
   }
 
-  /** A standing order lists the members that are there: machines of an auto-scaling group come and go by the thousand. */
+  /**
+   * Removes an absent member from a standing order. The list would otherwise grow without end, because the machines of an auto-scaling
+   * group come and go by the thousand.
+   */
   #forget(recipient: Recipient): void {
     this.roster.remove(recipient)
     this.#release(recipient)
@@ -351,7 +354,10 @@ export class RunningDelivery<Request> {
     this.#settle(recipient, typeof why === 'string' ? receipt : stalledReceipt(this.#context, recipient, receipt, why))
   }
 
-  /** The first receipt with a content names the release of an undo without a target. Members that were done with none do not run it. */
+  /**
+   * In an undo without a target, the first receipt that names a content decides which release all members must run. Members that have
+   * already reported `done` without a content do not run that release, so their receipts become failures.
+   */
   #failStrays(contentId: string | undefined): void {
     if (contentId === undefined) return
     for (const recipient of this.roster.all()) {

@@ -16,7 +16,7 @@ import { Batches } from './batches.ts'
 import type { CoordinatorContext } from './coordinator-context.ts'
 import type { Roster } from './roster.ts'
 
-/** The state of the rollout's last step. `due`: it is not known to count, as after a restart. */
+/** The state of the rollout's last step. `due` means that the step is not known to be committed, for example after a restart. */
 type Step =
   | { readonly is: 'due' | 'decided' }
   | { readonly is: 'committing'; readonly rollout: Rollout; readonly failures: number }
@@ -25,9 +25,9 @@ type Step =
 const COMMIT_BACKOFF = { firstMs: 500, maxMs: 5_000 }
 
 export class TurnPolicy<Request> {
-  /** Whether members that the selector matches join while it runs. */
+  /** Whether members that match the selector can still join while the order runs. */
   readonly admitsNewcomers: boolean
-  /** Whether absent members are waited for until the order's time is over. Batches and standing orders do so only if they require all. */
+  /** Whether the order waits for absent members until its timeout. Rolling and standing orders do so only with `requiresAll`. */
   readonly waitsUntilTimeout: boolean
   /** Whether the order goes on after the last receipt. */
   readonly isStanding: boolean
@@ -37,11 +37,11 @@ export class TurnPolicy<Request> {
   readonly #rolling: { readonly batches: Batches; rollout: Rollout } | undefined
   #isThrough: boolean
   #step: Step
-  /** The members of the last batch that counts. */
+  /** The members of the last committed batch. */
   #turn: ReadonlySet<string> = new Set()
-  /** The end is being committed like a step. */
+  /** True while the end of the delivery is being committed, in the same way as a step. */
   #isEnding = false
-  /** The commands that wait for their step. */
+  /** The `pause` and `resume` requests that wait for their step to be committed. */
   readonly #commands: Request[] = []
 
   constructor(context: CoordinatorContext<Request>, roster: Roster) {
@@ -61,7 +61,7 @@ export class TurnPolicy<Request> {
     return this.#isThrough
   }
 
-  /** Whether the last step counts. */
+  /** Whether the last step has been committed. */
   get isDecided(): boolean {
     return this.#step.is === 'decided'
   }
@@ -91,7 +91,8 @@ export class TurnPolicy<Request> {
       return false
     }
     if (!this.#isEnding && this.#roster.counts.absent > 0) {
-      // This node may be the one that is cut off. Only a node that still leads may end a delivery without its silent members.
+      // When members are absent, it may be this node that is cut off. So it commits the end like a step, which proves that it still leads,
+      // before it ends the delivery without them.
       this.#isEnding = true
       rolling.rollout = { ...rolling.rollout }
       if (this.isDecided) this.#step = { is: 'due' }
@@ -100,7 +101,7 @@ export class TurnPolicy<Request> {
     return !this.#isEnding || this.isDecided
   }
 
-  /** From now on it is every member's turn. */
+  /** Records that a standing order has served its first members. From now on no member has to wait for its turn. */
   stand(): void {
     this.#isThrough = true
     const members = Object.fromEntries(this.#roster.all().map(({ name, receipt }) => [name, receipt ?? null]))
@@ -119,7 +120,7 @@ export class TurnPolicy<Request> {
     this.#take(command === 'pause' ? { ...rollout, pausedBy: rollout.pausedBy ?? 'operator' } : batches.resumed(rollout))
   }
 
-  /** Commits the last step now, unless it counts or is being committed. */
+  /** Commits the last step now, unless it is committed already or a commit is under way. */
   commit(): void {
     const step = this.#step
     if (this.#rolling === undefined || step.is === 'decided' || step.is === 'committing') return
@@ -140,7 +141,7 @@ export class TurnPolicy<Request> {
     }
     const before = this.#turn
     this.#turn = new Set(step.rollout.turn)
-    // A command or the end may have come while the voters were asked.
+    // While the voters were being asked, a command or the end of the delivery may have made a newer step. That needs its own commit.
     this.#step = { is: step.rollout === this.#rolling?.rollout ? 'decided' : 'due' }
     if (this.isDecided) this.answerCommands()
     else this.commit()

@@ -20,7 +20,7 @@ export function failedReceipt({ options: { order, clockAt }, now }: Moment, { na
   }
 }
 
-/** For a member that has left, is dead or is unknown. */
+/** The receipt for a member that has left, is dead or is unknown. */
 export function absentReceipt(moment: Moment, recipient: Recipient): MemberReceipt {
   const { members, describe } = moment.options
   const { name } = recipient
@@ -31,7 +31,7 @@ export function absentReceipt(moment: Moment, recipient: Recipient): MemberRecei
   return { ...failedReceipt(moment, recipient, describe({ code: 'member-left', params })), status: 'left' }
 }
 
-/** For a live member whose port does not answer. */
+/** The receipt for a live member whose port does not answer. */
 export function unreachedReceipt(moment: Moment, recipient: Recipient, { params, message }: Failure): MemberReceipt {
   const reason = params['reason'] ?? message
   if (isOutboundAddress(moment.options.members.get(recipient.name)?.address ?? ''))
@@ -39,7 +39,7 @@ export function unreachedReceipt(moment: Moment, recipient: Recipient, { params,
   return unreachable(moment, recipient, `it is alive, and its TCP port for deliveries does not answer (${reason})`)
 }
 
-/** For a stalled member that no other ticket can help. `why` is the failure of the search for one. */
+/** The receipt for a stalled member that no other ticket can help. `why` says why the search for another ticket failed. */
 export function stalledReceipt(moment: Moment, recipient: Recipient, own: MemberReceipt, why: Failure): MemberReceipt {
   if (['path-changed', 'path-not-found', 'source-changed'].includes(why.code)) return failedReceipt(moment, recipient, why)
   if (own.error === undefined || why.code === own.error.code || why.code === 'content-not-found') return own
@@ -47,7 +47,7 @@ export function stalledReceipt(moment: Moment, recipient: Recipient, own: Member
   return { ...own, error: { ...own.error, message: `${own.error.message} ${why.message}` } }
 }
 
-/** For a member that had its turn, and has not answered the recall. */
+/** The receipt for a member that had its turn, and has not answered the recall. */
 export function unconfirmedReceipt(receipt: MemberReceipt): MemberReceipt {
   const { error } = receipt
   const doubt = 'The member had its turn and has not answered since, so it may have switched.'
@@ -68,8 +68,8 @@ export function timeoutReceipt(moment: Moment, recipient: Recipient): MemberRece
 }
 
 /**
- * For a member that an undo has brought to another release than the others. That happens where members go back by their own histories:
- * those of version 0.2 always do. Undefined for any other receipt.
+ * When members go back by their own histories, as those of version 0.2 always do, an undo can bring one member to a different release than
+ * the others. Returns a failed receipt for that member, and undefined in any other case.
  */
 export function strayReceipt(
   { options: { order, describe } }: Moment,

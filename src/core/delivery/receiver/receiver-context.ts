@@ -9,12 +9,12 @@ import type { GivenOrder } from './written-places.ts'
 type AfterWrite = (failure: Failure | undefined) => void
 
 /**
- * The entries that must survive a power cut. An accepted offer is one of them: its coordinator waits for the receipt from then on, and
- * gossip does not tell it of a restart that is over before anybody misses the node.
+ * The entries that must survive a power cut. An accepted offer is one of them, because the coordinator only waits for the receipt from then
+ * on. If this node restarts before anybody misses it, gossip does not tell the coordinator of the restart.
  */
 const SYNCED: ReadonlySet<string> = new Set(['inbound', 'inbound-placing', 'inbound-receipt'])
 const RETRY: Backoff = { firstMs: 250, maxMs: 30_000 }
-/** A receiver stops calling a coordinator that has not answered for so long. */
+/** A receiver stops calling a coordinator that has not answered for this long. */
 export const GIVE_UP_MS: number = 7 * 24 * 3_600_000
 
 export class ReceiverContext<Terms, Receipt> {
@@ -66,7 +66,7 @@ export class ReceiverContext<Terms, Receipt> {
 export class RepeatedCall<Terms, Receipt> {
   /** The number of the call under way. */
   number: number | undefined
-  /** Infinity while a call is under way. */
+  /** When to make the next call. It is Infinity while a call is under way. */
   dueAt = 0
   failures = 0
   readonly #context: ReceiverContext<Terms, Receipt>
@@ -83,7 +83,9 @@ export class RepeatedCall<Terms, Receipt> {
     this.#context.outputs.push({ type: 'call', call: this.number, to, ...call })
   }
 
-  /** Ends the pause, or skips the one after the call under way, because that call's answer may be out of date. */
+  /**
+   * Makes the next call due at once. If a call is under way, its answer may be out of date, so the next call follows it without a pause.
+   */
   wake(): void {
     if (this.number === undefined) this.dueAt = 0
     else this.#isWoken = true

@@ -42,13 +42,13 @@ export interface CoordinatorCall {
   readonly lead?: { readonly origin: string; readonly term: number } | undefined
 }
 
-/** docs/specs/03-deliveries.md §2. */
+/** A coordinator's offer of an order (docs/specs/03-deliveries.md §2). */
 export interface Offer<Terms> extends CoordinatorCall {
   readonly attempt: number
   readonly anewFrom?: number | undefined
   readonly order?: { readonly series: string; readonly number: number; readonly ageMs: number } | undefined
   readonly remainingMs?: number | undefined
-  /** The time of a failed receipt. If the member still has that one, it carries the order out again. */
+  /** The time of a failed receipt. If the member still has that receipt, it carries the order out again. */
   readonly retryOf?: number | undefined
   readonly terms: Terms
 }
@@ -56,18 +56,21 @@ export interface Offer<Terms> extends CoordinatorCall {
 /** The answer to an offer or an ask. */
 export type ReceiverState<Receipt> = { state: 'running'; tookOver?: string } | { state: 'unknown' } | { state: 'ended'; receipt: Receipt }
 
-/** A coordinator's answer to `confirm` or `ready`. Version 0.1 tells no age. */
+/** A coordinator's answer to `confirm` or `ready`. Version 0.1 sends no `ageMs`. */
 export type Consent = { state: 'standing'; ageMs?: number } | { state: 'waiting' } | { state: 'over'; error: Failure }
 
 /** The work on one order. Each kind of order implements these steps in its own way; a run does one at a time. */
 export type Step =
-  /** Checks the signer and the room. Its result has the `path` if the order competes with others for it. */
+  /** Checks the signer and the free space. If the order competes with others for its destination, the result has that `path`. */
   | { readonly name: 'prepare' }
   /** Fetches and stages. Its result has the `path` to change, if any, and the `contentId` if the order competes with others. */
   | { readonly name: 'fetch' }
   /** The last checks before the destination changes. It fails with content-incomplete if the content has gone, unless `isLastFetch`. */
   | { readonly name: 'verify'; readonly isLastFetch: boolean }
-  /** Readies a release for its switch: links, repairs and the hook before. It is not interrupted, but a cancel prevents the switch. */
+  /**
+   * Prepares a release for its switch: makes links, repairs files and runs the hook that precedes the switch. A cancel does not interrupt
+   * this step, but prevents the switch.
+   */
   | { readonly name: 'before' }
   /** Changes the destination, but not the `spared` paths inside. A release or an undo also runs its hook. The result has `isWritten`. */
   | { readonly name: 'place'; readonly spared: readonly string[] }
@@ -97,7 +100,7 @@ export type ReceiverInput<Terms, Receipt> =
   | ({ readonly type: 'cancel'; readonly error: Failure } & CoordinatorCall)
   /** The result of `check`: the terms to record, or the reason to refuse the offer. */
   | { readonly type: 'checked'; readonly request: number; readonly result: { terms: Terms } | { failure: Failure } }
-  /** The result of `call`. An acknowledged receipt has neither field. */
+  /** The result of `call`. When the coordinator acknowledges a receipt, neither `consent` nor `failure` is set. */
   | { readonly type: 'answered'; readonly call: number; readonly consent?: Consent | undefined; readonly failure?: Failure }
   /** The result of `record`. */
   | { readonly type: 'recorded'; readonly write: number; readonly failure?: Failure }
@@ -143,15 +146,15 @@ export type ReceiverOutput<Terms, Receipt> =
   | { readonly type: 'unconfirmed'; readonly record: Inbound<Terms, Receipt>; readonly failure: Failure }
 
 export interface ReceiverOptions<Terms, Receipt> {
-  /** The state that the recorded entries give. From now on only the machine changes it. */
+  /** The state that results from the recorded entries. From now on only the machine changes it. */
   readonly ledger: ReceiverLedger<Terms, Receipt>
   readonly random: Random
-  /** Deliveries that are received at the same time; more are refused as `overloaded`, and offered again. */
+  /** The most deliveries that are received at once. Further offers are refused as `overloaded`, and the coordinator repeats them. */
   readonly maxInbound: number
   /** In a secured cluster only a seed may speak for another node. */
   readonly isSecured: boolean
-  /** Earlier times are from before a shutdown of unknown length. */
+  /** Times before this one are unreliable, because a shutdown of unknown length has happened since. */
   readonly reliableFromMs: number
-  /** Words a time of the machine for an error message. */
+  /** Formats one of the machine's times for an error message. */
   readonly formatTime: (timeMs: number) => string
 }

@@ -1,4 +1,4 @@
-/** Interleavings at one receiver, played input by input. */
+/** Tests how inputs interleave at one receiver, by playing them one at a time. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Random } from '../../lib/random.ts'
@@ -10,7 +10,7 @@ type Output = ReceiverOutput<OrderTerms, OrderOutcome>
 type Held = Step['name'] | 'record' | 'check'
 
 const FROM = { name: 'a', address: 'a:1' }
-/** The name of an order is also its content. */
+/** In these tests, the name of an order also serves as its content id. */
 const TERMS: OrderTerms = { name: 'f', dest: '/f', path: '/f' }
 const RELEASE: OrderTerms = { ...TERMS, steps: { isRelease: true } }
 const BATCHED: OrderTerms = { ...TERMS, steps: { isRelease: true, isBatched: true } }
@@ -121,7 +121,7 @@ test('nothing is answered or placed before its record is written', () => {
 })
 
 for (const held of ['check', 'prepare', 'fetch', 'verify'] as const) {
-  test(`a cancel during ${held} holds, even against a later attempt that it has overtaken`, () => {
+  test(`an order that is cancelled during ${held} stays cancelled, even if the offer of a later attempt arrives afterwards`, () => {
     const script = new Script(held)
     script.offer()
     script.give(CANCEL)
@@ -146,14 +146,14 @@ for (const isOffered of [true, false]) {
 }
 
 for (const code of ['content-incomplete', 'content-damaged']) {
-  test(`a content that turns out as ${code} when it is placed is fetched again`, () => {
+  test(`when placing fails with ${code}, the content is fetched again`, () => {
     const script = new Script('place')
     script.offer()
     script.give({ type: 'step-failed', run: script.of('begin')[0]!.run, step: 'place', failure: { code, params: {} } })
     assert.equal(script.steps, 'prepare fetch verify place fetch verify place')
   })
 
-  test(`a content that turns out as ${code} while the agent stops is fetched again after its next start`, () => {
+  test(`when placing fails with ${code} while the agent stops, the content is fetched again after the next start`, () => {
     const script = new Script('place')
     script.offer()
     script.give({ type: 'close' })
@@ -174,7 +174,7 @@ test('neither a cancel nor a later attempt interrupts a hook or repeats it', () 
   assert.deepEqual(script.of('answer').at(-1)?.result, { receipt: { at: 0, contentId: 'f', status: 'done' } })
 })
 
-test('a later attempt replaces a run that is making its receipt, which needs no drop', () => {
+test('when a later attempt arrives while a run is making its receipt, the run is replaced without a drop', () => {
   const script = new Script('fetch')
   script.offer()
   script.hold('finish')
@@ -185,7 +185,7 @@ test('a later attempt replaces a run that is making its receipt, which needs no 
   assert.equal(script.of('call').filter(({ method }) => method === 'receipt').length, 1)
 })
 
-test('a turn from an earlier coordinator does not count, and its calls are refused', () => {
+test('once a new coordinator has called, a turn from the earlier one is ignored and its calls are refused', () => {
   const script = new Script()
   script.offer({ terms: { ...TERMS, steps: { isBatched: true } } })
   script.give({ type: 'ask', request: 98, id: 'd', from: { name: 'b', address: 'b:1' }, lead: { origin: 'a', term: 2 } })
@@ -195,7 +195,7 @@ test('a turn from an earlier coordinator does not count, and its calls are refus
   assert.equal(script.of('call')[1]?.to.name, 'b')
 })
 
-test('after a restart a run asks first, unless it was placing', () => {
+test('after a restart, a run first asks its coordinator to confirm the order, unless it was already placing', () => {
   for (const [held, steps, method] of [
     ['fetch', '', 'confirm'],
     ['place', 'fetch verify place finish', 'receipt'],
@@ -222,14 +222,14 @@ test('a rollout takes over from an older one that waits for its turn, and names 
   assert.deepEqual([script.reply, script.ends], [{ state: 'running', tookOver: 'd1' }, ['d1 delivery-superseded']])
 })
 
-test('a dry run takes over from no rollout', () => {
+test('a dry run does not take over from a rollout', () => {
   const script = new Script()
   script.order(1, BATCHED)
   script.order(2, { ...RELEASE, placing: { dryRun: true } })
   assert.deepEqual([script.reply, script.ends], [{ state: 'running' }, ['d2 done']])
 })
 
-test('of two rollouts that two nodes give at the same moment, the higher rank wins whichever arrives first', () => {
+test('when two nodes order rollouts at the same moment, the higher rank wins, whichever offer arrives first', () => {
   for (const ranks of [
     [1, 2],
     [2, 1],
@@ -270,7 +270,7 @@ test('an older rollout in batches is refused even after the newer one has ended 
   assert.deepEqual(script.reply, { state: 'running' })
 })
 
-test('releases without batches are no rivals, and neither are rollouts to different places', () => {
+test('releases without batches do not compete with each other, and neither do rollouts to different paths', () => {
   for (const [first, second] of [
     [RELEASE, RELEASE],
     [BATCHED, { ...BATCHED, path: '/g' }],
@@ -282,7 +282,7 @@ test('releases without batches are no rivals, and neither are rollouts to differ
   }
 })
 
-test('an undo ends its release, whichever of the two seems to be older', () => {
+test('an undo ends the release that it takes back, even if that release seems to be the newer order', () => {
   const script = new Script('fetch')
   script.order(2, RELEASE)
   script.order(1, { ...TERMS, steps: { isRelease: true, undoes: 'd2' } })
@@ -296,7 +296,7 @@ test('a restart resumes only the newer of two rollouts', () => {
   assert.deepEqual(new Script(undefined, before).ends, ['d1 delivery-superseded'])
 })
 
-test('after a restart a standing order is audited, a loss replaces its receipt, and only a retry of that receipt runs it again', () => {
+test('when the audit after a restart finds a loss, a standing order reports it, and runs again only on a retry of that receipt', () => {
   const before = new Script()
   before.order(1, STANDING)
   const script = new Script(undefined, before)
@@ -326,7 +326,7 @@ test('a receipt that was not acknowledged before a restart is sent once the audi
   )
 })
 
-test('neither an order that does not stand is audited, nor one whose content a later order has replaced', () => {
+test('a restart audits neither an ordinary order, nor a standing order whose content a later order has replaced', () => {
   const before = new Script()
   before.order(1, STANDING)
   before.order(2, { ...RELEASE, name: 'other' })
@@ -355,7 +355,7 @@ test('an offer is accepted only once a power cut cannot take it back, and its fe
   assert.deepEqual(script.reply, { state: 'running' })
 })
 
-test('a receiver at its limit refuses further orders, but has a reserve for high ones', () => {
+test('a receiver at its limit refuses further orders, but keeps a reserve for those of high priority', () => {
   const script = new Script('fetch')
   const replyTo = (number: number, priority: 'normal' | 'high'): unknown => {
     script.order(number, { ...TERMS, priority })

@@ -29,7 +29,7 @@ import type {
 import { Reception } from './reception.ts'
 import { rivalsOf } from './rivals.ts'
 
-/** The coordinator's own timer comes first; the receiver's is for a coordinator that is gone. */
+/** The receiver's deadline is this much later than the coordinator's, because it is only needed if the coordinator is gone. */
 const DEADLINE_GRACE_MS = 5_000
 /** The most cancels that are remembered because they arrived before their offer. The oldest is forgotten first. */
 const MAX_EARLY_CANCELS = 1_000
@@ -44,7 +44,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
   readonly #checking: Map<number, Offer<Terms>> = new Map()
   /** Orders that were cancelled before their offer was here, by id and origin, each with the latest cancel. */
   readonly #earlyCancels: Map<string, CoordinatorCall> = new Map()
-  /** Orders that were cancelled later. An offer that the cancel has overtaken must not start them again. */
+  /** Orders that were cancelled after they were accepted. A delayed offer that arrives after the cancel must not start them again. */
   readonly #cancelled: WeakSet<object> = new WeakSet()
   /** The standing orders whose files are being checked, each with the calls that wait for the result. */
   readonly #audits: Map<string, CoordinatorCall[]> = new Map()
@@ -141,7 +141,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
       }
       if (record.isAcknowledged) continue
       if (record.receipt === undefined) this.#running.set(record.id, { reception: new Reception(this.#context, record, true), cancels: [] })
-      // The receipt `done` must not cross with that of a loss, so it waits for the audit.
+      // While an order is being audited, its `done` receipt is held back. It could otherwise cross with a receipt that reports a loss.
       else if (!this.#audits.has(record.id)) this.#reports.add(record.id)
     }
     for (const record of this.running) this.#takeOver(record)
@@ -176,7 +176,8 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
   /** The reason why a rollout cannot be taken now: a newer one is here, or an older one is switching. */
   #hindranceOf(record: Inbound<Terms, Receipt>): Failure | undefined {
     const { writeOrder, options } = this.#context
-    // A newer rollout that has ended here may still run on other members. A standing order tries again once it is alone.
+    // A newer rollout that has ended here may still be running on other members, so it still blocks an older one in batches. The retry of a
+    // standing order is exempt, because it comes once that order is alone.
     const isStrict = record.steps?.isBatched === true && record.isRetry !== true
     const { older, newer } = rivalsOf(record, isStrict ? this.#inbounds.values() : this.running, writeOrder)
     if (newer[0] !== undefined) return superseded(options, record.path ?? record.dest, givenOrderOf(newer[0]))
@@ -200,7 +201,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
     if (term < present.term || (term === present.term && from.name < present.name))
       return this.#refuse(call, { code: 'delivery-moved', params: { id, driver: present.name } })
     this.#context.record(id, { t: 'inbound-driver', id, driver: { name: from.name, address: from.address, term } })
-    // A coordinator also recalls the members that it has given up, and a later one may try them again.
+    // The earlier coordinator may have cancelled the order here only because it gave up on this member. The new one may try again.
     this.#cancelled.delete(record)
     return true
   }
@@ -213,7 +214,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
     this.#context.outputs.push({ type: 'check', offer, origin: originOf(offer) })
   }
 
-  /** Answers an offer that starts no run, and then returns false. It is asked before the offer's check, and again after it. */
+  /** Returns whether an offer starts a run. If not, the offer is answered here. This is called both before and after the offer's check. */
   #isToBeRun(offer: Offer<Terms>): boolean {
     const { id, attempt, anewFrom = 0 } = offer
     if (this.#context.isClosing) return this.#refuse(offer, { code: 'shutting-down', params: {} })
@@ -232,7 +233,10 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
     return false
   }
 
-  /** Refuses an offer that a cancel has overtaken, unless it is of a later term. An earlier coordinator is told of its successor. */
+  /**
+   * When a cancel has arrived before its offer, the offer is accepted only if it has a later term. An offer with an earlier term is refused
+   * with the name of the new coordinator.
+   */
   #outlivesEarlyCancel(offer: Offer<Terms>): boolean {
     const cancel = this.#earlyCancels.get(keyOf(offer))
     if (cancel === undefined || termOf(offer) > termOf(cancel)) return true

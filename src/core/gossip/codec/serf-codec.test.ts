@@ -107,7 +107,7 @@ const MESSAGES: { readonly [Type in SerfMessage['type']]: fc.Arbitrary<SerfMessa
 }
 const anyMessage: fc.Arbitrary<SerfMessage> = fc.oneof(...Object.values(MESSAGES))
 
-/** Bytes either give an error, or a message that can be encoded again. */
+/** Asserts that the bytes decode either to an error, or to a message that can be encoded again. */
 function check(bytes: Uint8Array): void {
   const message = decodeSerfMessage(bytes)
   if (isWireError(message)) {
@@ -117,7 +117,7 @@ function check(bytes: Uint8Array): void {
 }
 
 for (const [type, arbitrary] of Object.entries(MESSAGES)) {
-  test(`${type} arrives as it was said`, () => {
+  test(`a ${type} message survives encoding and decoding`, () => {
     fc.assert(
       fc.property(arbitrary, (message) => {
         assert.deepEqual(decodeSerfMessage(encodeSerfMessage(message)), message)
@@ -126,7 +126,7 @@ for (const [type, arbitrary] of Object.entries(MESSAGES)) {
   })
 }
 
-/** One of each, and its bytes as Go's field names, order and widths make them. */
+/** One message of each type, with the bytes that result from Go's field names, field order and integer widths. */
 const WRITTEN: readonly [SerfMessage, string][] = [
   [{ type: 'leave', time: 3, node: 'n3', isPrune: false, isStop: undefined }, '0083 a54c54696d65 03 a44e6f6465 a26e33 a55072756e65 c2'],
   [{ type: 'join', time: 300, node: 'n3' }, '0182 a54c54696d65 cd012c a44e6f6465 a26e33'],
@@ -191,7 +191,7 @@ test('messages are written as Go writes them', () => {
   }
 })
 
-test('a member that answers for a name is written with all its versions', () => {
+test('the member in a conflict response is written with all its protocol versions', () => {
   const versions = [1, 5, 2, 2, 5, 4] as const
   const member = { name: 'n3', address: loopback(3), port: 7946, tags: new Map([['role', 'web']]), status: 1, versions }
   const hex = `068b a441646472 a47f000003 ab44656c6567617465437572 04 ab44656c65676174654d6178 05 ab44656c65676174654d696e 02
@@ -209,7 +209,7 @@ test('a filter that is not understood is kept as it is', () => {
   }
 })
 
-test('times and timeouts that no number here can hold are refused', () => {
+test('a time or timeout that is negative or too large for a JavaScript number is refused', () => {
   for (const hex of ['0182 a54c54696d65 cfffffffffffffffff a44e6f6465 a26e33', '0182 a54c54696d65 ff a44e6f6465 a26e33']) {
     const refused = decodeSerfMessage(bytesOf(hex))
     assert.ok(isWireError(refused))
@@ -220,11 +220,11 @@ test('times and timeouts that no number here can hold are refused', () => {
   assert.equal(signed.timeoutNs, 5_000_000_000)
 })
 
-test('messages of another type, or of none, are refused', () => {
+test('an empty message and a message of an unknown type are refused', () => {
   for (const bytes of [NONE, Uint8Array.of(10, 0x80), Uint8Array.of(255, 0x80)]) assert.ok(isWireError(decodeSerfMessage(bytes)))
 })
 
-test('tags are a map after ff, or a role alone', () => {
+test('a meta that begins with 0xff is a map of tags, and any other meta is a role', () => {
   fc.assert(
     fc.property(anyTags, (tags) => {
       assert.deepEqual(decodeTags(encodeTags(tags)), tags)
@@ -232,7 +232,7 @@ test('tags are a map after ff, or a role alone', () => {
   )
   assert.deepEqual(decodeTags(utf8Encode('web')), new Map([['role', 'web']]))
   assert.deepEqual(decodeTags(NONE), new Map([['role', '']]))
-  // A real agent's tags, in an order of its own.
+  // These tags come from a real Serf agent, which writes them in a different order.
   assert.deepEqual(
     decodeTags(bytesOf('ff82a4726f6c65a3776562a26463a3646333')),
     new Map([
@@ -245,9 +245,9 @@ test('tags are a map after ff, or a role alone', () => {
 
 const COORDINATE: Coordinate = { vector: [1.5, 0, 0, 0, 0, 0, 0, -2], height: 0.00001, error: 1.5, adjustment: 0 }
 
-test('a coordinate is the payload of an ack', () => {
+test('a coordinate survives encoding and decoding as the payload of an ack', () => {
   const bytes = encodeCoordinate(COORDINATE)
-  // Version, map, names and nine bytes for each of eleven numbers.
+  // The length is that of the version, the map's header and the names, plus nine bytes for each of the eleven numbers.
   assert.equal(bytes.length, 1 + 1 + 11 + 6 + 7 + 4 + 1 + 11 * 9)
   assert.deepEqual(decodeCoordinate(bytes), COORDINATE)
   const finite = fc.double({ noNaN: true, noDefaultInfinity: true })
@@ -259,7 +259,7 @@ test('a coordinate is the payload of an ack', () => {
   )
 })
 
-test('a coordinate that is nowhere, of another version or broken is refused', () => {
+test('a coordinate that is not finite, has another version or is damaged is refused', () => {
   for (const value of [Number.NaN, Number.POSITIVE_INFINITY]) {
     assert.ok(isWireError(decodeCoordinate(encodeCoordinate({ ...COORDINATE, height: value }))))
     assert.ok(isWireError(decodeCoordinate(encodeCoordinate({ ...COORDINATE, vector: [value] }))))
@@ -280,11 +280,11 @@ const SENT: readonly Uint8Array[] = [
   ...WRITTEN.map(([message]) => encodeSerfMessage(message)),
 ]
 
-test('broken messages are refused or other ones', () => {
+test('a damaged message is either refused or decoded as another valid message', () => {
   for (const sent of SENT) for (const bytes of broken(sent)) check(bytes)
 })
 
-test('a few bytes that promise much make nothing large', () => {
+test('a short message that claims a huge length causes no large allocation', () => {
   const grown = memoryTaken(() => {
     for (const sent of SENT) for (const bytes of exaggerated(sent)) check(bytes)
     for (const huge of exaggerated(encodeTags(new Map([['role', 'web']])))) decodeTags(huge)
@@ -293,7 +293,7 @@ test('a few bytes that promise much make nothing large', () => {
   assert.ok(grown < 64 << 20, `${grown} bytes`)
 })
 
-test('messages with faults and made-up ones are refused or other ones', () => {
+test('randomly mutated and made-up messages are either refused or decoded as valid messages', () => {
   fc.assert(fc.property(withFaults(anyMessage.map(encodeSerfMessage)), check), { numRuns: 3000 })
   const typed = fc.tuple(fc.integer({ min: 0, max: 10 }), fc.uint8Array({ maxLength: 200 }))
   fc.assert(

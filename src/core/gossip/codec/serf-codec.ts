@@ -170,7 +170,10 @@ export function encodeSerfMessage(message: SerfMessage): Uint8Array {
   }
 }
 
-/** A Serf message: the bytes of a user message, the user state of a push/pull, or the payload of a key or conflict query or response. */
+/**
+ * Decodes a Serf message. That is the bytes of a user message, the user state of a push/pull, or the payload of a key or conflict query or
+ * response.
+ */
 export function decodeSerfMessage(bytes: Uint8Array): SerfMessage | WireError {
   const type = bytes[0]
   if (type === undefined) return wireError('ignore', 'an empty message of Serf')
@@ -275,12 +278,12 @@ export function decodeTags(meta: Uint8Array): ReadonlyMap<string, string> | Wire
   return reader.failed ? wireError('ignore', 'tags that are wrong or cut off') : tags
 }
 
-/** A coordinate as the payload of an ack. */
+/** Encodes a coordinate as the payload of an ack. */
 export function encodeCoordinate({ vector, height, error, adjustment }: Coordinate): Uint8Array {
   return encode(COORDINATE_VERSION, COORDINATE, { Vec: vector, Height: height, Error: error, Adjustment: adjustment })
 }
 
-/** The coordinate in the payload of an ack; all its numbers are finite. */
+/** Decodes the coordinate in the payload of an ack. All numbers of the result are finite. */
 export function decodeCoordinate(payload: Uint8Array): Coordinate | WireError {
   if (payload[0] !== COORDINATE_VERSION) return wireError('ignore', 'an ack whose payload is not a coordinate')
   const reader = new MsgpackReader(payload, 1)

@@ -43,7 +43,7 @@ export type QueryFilter =
 export const QUERY_FLAGS = {
   /** In a query: an acknowledgement is wanted. In a response: this is an acknowledgement. */
   ack: 1,
-  /** Do not pass it on. */
+  /** Receivers must not pass the query on. */
   noBroadcast: 2,
   /** Polycast's own. In a query: a member that gives no answer reports the outcome. In a response: this is an outcome, not an answer. */
   outcome: 0x1_0000,
@@ -99,7 +99,7 @@ export interface KeyRequest {
   readonly key: Uint8Array
 }
 
-/** The payload of its response. Keys are in base64. */
+/** The payload of the response to a `KeyRequest`. Keys are in base64. */
 export interface KeyResponse {
   readonly type: 'key-response'
   readonly isOk: boolean
@@ -120,7 +120,7 @@ export interface Relay {
   readonly message: Uint8Array
 }
 
-/** Events of one time. */
+/** The events that share one Lamport time. */
 export interface EventsAt {
   readonly time: number
   readonly events: readonly { readonly name: string; readonly payload: Uint8Array }[]
@@ -139,7 +139,7 @@ export interface SerfState {
   readonly queryTime: number
   /** Polycast's own addition to a join, which Serf skips. Membership drops failed members, so a newcomer would not hear of them. */
   readonly failedMembers: readonly FailedMember[] | undefined
-  /** The same for the members that have stopped. */
+  /** Like `failedMembers`, for the members that have stopped. */
   readonly stoppedMembers?: readonly FailedMember[] | undefined
   /** Polycast's own addition: the `leftMembers` that have retired. The others have stopped. Undefined if the sender cannot tell. */
   readonly retiredMembers?: readonly string[] | undefined
@@ -150,7 +150,7 @@ export interface FailedMember {
   readonly address: Uint8Array
   readonly port: number
   readonly tags: ReadonlyMap<string, string>
-  /** The time since it failed or stopped. */
+  /** The time since the member failed or stopped. */
   readonly downMs: number
 }
 

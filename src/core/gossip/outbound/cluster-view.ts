@@ -14,7 +14,7 @@ export interface Row {
   readonly key: string
   /** Undefined removes the row. */
   readonly value: Uint8Array | undefined
-  /** Of the node's state; 0 in other rows. */
+  /** The generation of the node's state, in a state row. It is 0 in other rows. */
   readonly generation: number
   readonly version: number
 }
@@ -51,7 +51,7 @@ export class ClusterView {
     return new Map(rows.map(({ key, value }) => [key.slice(STATE_ROW.length), value!]))
   }
 
-  /** Returns whether the row has another value now. */
+  /** Sets or removes a row. Returns whether its value has changed. */
   set(row: Row): boolean {
     const [bucket, id] = [bucketOf(row), idOf(row)]
     const rows = this.#buckets[bucket]!

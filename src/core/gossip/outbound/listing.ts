@@ -23,7 +23,7 @@ export const VOUCHED_KEY = '_polycast/outbound'
 export const MAX_LISTING_BYTES = 4096
 
 export interface Listing extends SerfMember {
-  /** All nodes forget it at once. */
+  /** Tells all nodes to forget the member at once. */
   readonly isPruned?: boolean
 }
 
@@ -35,7 +35,10 @@ export function isUp({ status }: SerfMember): boolean {
   return status === 'alive' || status === 'leaving'
 }
 
-/** `wallOffsetMs` turns the machine's time into ms since 1970. A live member has no time, so that all seeds make the same bytes. */
+/**
+ * Encodes a member's record. `wallOffsetMs` turns the machine's time into ms since 1970. No time is written for a live member, so that all
+ * seeds produce the same bytes.
+ */
 export function encodeListing(member: Listing, wallOffsetMs: number): Uint8Array {
   const { outbound, isSuspect, isStopped, isPruned } = member
   const out = new Writer(128)
@@ -55,7 +58,7 @@ export function encodeListing(member: Listing, wallOffsetMs: number): Uint8Array
   return copyBytes(out.finish())
 }
 
-/** Undefined if the bytes cannot be read. No member has been gone since later than `now`. */
+/** Decodes a member's record, or returns undefined if it cannot be read. A time of departure in the future is clamped to `now`. */
 export function decodeListing(name: string, bytes: Uint8Array, seed: string, wallOffsetMs: number, now: number): Listing | undefined {
   const input = new Reader(bytes)
   const [address, port, tags] = [copyBytes(input.lengthBytes(16)), input.u16(), decodeTags(input.lengthBytes(MAX_META_BYTES))]
@@ -77,7 +80,7 @@ export function decodeListing(name: string, bytes: Uint8Array, seed: string, wal
   }
 }
 
-/** The value of `VOUCHED_KEY`. */
+/** Encodes a member's record and its seed as the value of `VOUCHED_KEY`. */
 export function encodeVouched(member: Listing, wallOffsetMs: number): Uint8Array {
   const out = new Writer(160)
   out.lengthBytes(encodeListing(member, wallOffsetMs))
@@ -85,14 +88,16 @@ export function encodeVouched(member: Listing, wallOffsetMs: number): Uint8Array
   return out.finish()
 }
 
-/** Undefined if the value cannot be read, or is not that of an outbound member. */
+/** Decodes the value of `VOUCHED_KEY`. Returns undefined if it cannot be read, or does not describe an outbound member. */
 export function decodeVouched(name: string, value: Uint8Array, wallOffsetMs: number, now: number): Listing | undefined {
   const input = new Reader(value)
   const listing = decodeListing(name, input.lengthBytes(MAX_LISTING_BYTES), input.text(MAX_NAME_BYTES), wallOffsetMs, now)
   return input.failed || listing?.outbound === undefined ? undefined : listing
 }
 
-/** How a change is reported. `recalled` is a change without an event, as that of a member which is gone when it is first heard of. */
+/**
+ * How a change is reported. `recalled` raises no event. It is used, for example, when a member is already gone when it is first heard of.
+ */
 export type ListingChange = MemberChange | 'recalled'
 
 /** The change from one record of a member to the next; undefined if there is none. */
@@ -103,7 +108,7 @@ export function changeOf(before: SerfMember | undefined, after: SerfMember): Lis
   }
   if (after.status !== before.status) return after.status === 'alive' ? 'updated' : after.status
   if (after.isSuspect !== before.isSuspect) return after.isSuspect ? 'suspected' : 'cleared'
-  // Handlers hear of new tags and addresses, as from gossip, but not of another seed or public address.
+  // New tags or a new address raise an event for handlers, as they do in gossip. A new seed or public address does not.
   if (ownPart(before) !== ownPart(after)) return 'updated'
   return JSON.stringify(before.outbound) === JSON.stringify(after.outbound) ? undefined : 'recalled'
 }

@@ -17,7 +17,10 @@ import type { ViewMirror } from './view-mirror.ts'
 
 /** The longest pause stays below `GRACE_MS`, so that the members of a restarted seed are back before it gives them up. */
 const REDIAL = { firstMs: 1000, maxMs: 20_000 }
-/** After the loss of a link, members spread their dials over this time for each member of the cluster, within the backoff's bounds. */
+/**
+ * After losing a link, members spread their dials over a period that grows by this much for each member of the cluster. The period stays
+ * within the bounds of the backoff.
+ */
 const SPREAD_PER_MEMBER_MS = 2
 /** A link may have been dead for this long when its end is noticed. */
 const UNNOTICED_MS = 20_000
@@ -29,13 +32,15 @@ const REFUSAL_TEXTS: Readonly<Record<RefusalCause, (seed: string, detail: string
   other: (seed, detail) => `the seed ${seed} refuses: ${detail}`,
 }
 
-/** The parts of its machine that a member uses. */
+/** The parts of the `GossipMachine` that an outbound member uses. */
 export interface MemberHost extends Omit<OutboundHost, 'serf' | 'state' | 'forget'> {
   readonly serf: Pick<OutboundHost['serf'], 'self' | 'handle'>
   readonly state: Pick<OutboundHost['state'], 'foreignEntries'>
 }
 
-/** The simulator has mirrors that share one view, since thousands of views do not fit into its memory. */
+/**
+ * The public interface of `ViewMirror`. The simulator passes mirrors that share one view, since thousands of views do not fit into memory.
+ */
 export type Mirror = Pick<ViewMirror, keyof ViewMirror>
 
 export class OutboundMember {
@@ -44,7 +49,7 @@ export class OutboundMember {
   readonly #random: Random
   readonly #recent: RecentPayloads = new RecentPayloads()
   #place: NonNullable<SerfMember['outbound']>
-  /** `isInStep`: the link has brought the whole view. */
+  /** The current link. `isInStep` is true once it has delivered the whole view. */
   #link: { readonly id: number; readonly seed: string; isInStep: boolean } | undefined
   #phase: 'idle' | 'running' | 'ended' = 'idle'
   #failures = 0
@@ -72,12 +77,12 @@ export class OutboundMember {
     return this.#problem === undefined || this.#cutOffAt < Infinity
   }
 
-  /** This node's record with its place. */
+  /** This node's own record, including how it is reached. */
   self(): SerfMember {
     return { ...this.#host.serf.self(), outbound: this.#place }
   }
 
-  /** Begins to dial, or dials at once if it waits. */
+  /** Starts dialling. If the member is already waiting to redial, it dials at once. */
   start(now: number): void {
     if (this.#phase === 'idle' || this.#dialAt < Infinity) this.#dialAt = now
     if (this.#phase === 'idle') this.#phase = 'running'
@@ -106,7 +111,7 @@ export class OutboundMember {
 
   // ---- to the seed ----
 
-  /** This node has other tags, or with `gone` leaves. */
+  /** Sends this node's record to the seed, after its tags have changed or, with `gone`, when it leaves. */
   update(gone?: { readonly isStopped: boolean }): void {
     if (this.#phase === 'ended') return
     const member: SerfMember = { ...this.self(), ...(gone && { status: 'left', ...gone }) }
@@ -114,20 +119,22 @@ export class OutboundMember {
     if (gone !== undefined) this.#end()
   }
 
-  /** A key of this node's state has changed. */
+  /** Tells the seed that a key of this node's state has changed. */
   put(key: string, now: number): void {
     const [entry = { key, value: undefined, ttlMs: undefined }] = this.#host.state.foreignEntries(this.#host.name, now, key)
     this.send({ type: 'put', entry })
   }
 
-  /** Sends an event, a query or a notice. The first two are repeated if the link turns out to be dead. */
+  /** Sends an event, a query or a notice. Events and queries are repeated if the link turns out to be dead. */
   spread(bytes: Uint8Array, now: number): void {
     const message = decodeSerfMessage(bytes)
     if (!isWireError(message)) this.#recent.add(bytes, now, message.type === 'query' ? message.timeoutNs / 1e6 : undefined)
     this.send({ type: 'spread', bytes })
   }
 
-  /** Without a link the message is dropped. The next hello has the member's record and keys. */
+  /**
+   * Sends a message to the seed. If there is no link the message is dropped; the next hello carries the member's record and keys anyway.
+   */
   send(message: OutboundMessage): void {
     if (this.#link !== undefined) this.#host.emit({ type: 'standing-send', links: [this.#link.id], bytes: encodeOutboundMessage(message) })
   }

@@ -1,4 +1,4 @@
-/** The life of outbound members among whole machines: how all nodes list them, and how that changes. */
+/** Tests with complete gossip machines how all nodes list an outbound member, and how that changes over the member's life. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { GossipOptions } from '../gossip-machine.ts'
@@ -22,7 +22,7 @@ function clusterOf(seed: string, options: Partial<GossipOptions> = {}, s1AheadMs
   return cluster
 }
 
-/** Asserts a member's status at each watcher, with its seed or its stop. */
+/** Asserts how each watcher lists a member: its status or `stopped`, and the seed of a live outbound member. */
 function assertListed(cluster: VirtualOutboundCluster, name: string, expected: string | undefined, watchers = WATCHERS): void {
   for (const at of watchers) {
     const one = cluster.listed(at).get(name)
@@ -68,7 +68,7 @@ for (const [what, seeds, seed] of [
       assert.equal(cluster.listed('b').get('a')!.outbound!.seenAddress, '198.51.100.7')
     })
 
-test('the loss of a seed fails only those of its members that find no other one', () => {
+test('when a seed is lost, only those of its members fail that find no other seed', () => {
   const cluster = clusterOf('seed lost')
   cluster.outbound('bound', ['s1'])
   cluster.run(SECOND)
@@ -82,7 +82,7 @@ test('the loss of a seed fails only those of its members that find no other one'
   assertChanges(cluster, 'bound', ['joined', 'failed'], others)
 })
 
-test('the members of a lost seed keep their grace if that seed is pruned at once', () => {
+test('when a lost seed is pruned at once, its members still get their grace period', () => {
   const cluster = clusterOf('seed pruned')
   cluster.run(2 * GRACE_MS)
   cluster.silence('a', 20 * SECOND, 20 * SECOND)
@@ -103,7 +103,7 @@ test('the failed members of a lost seed stay failed when that seed is retired', 
   assertChanges(cluster, 'a', ['joined', 'failed'], WATCHERS.slice(1))
 })
 
-test('a member without a link fails after the grace, on both sides, and comes back', () => {
+test('when a member has no link for the grace period, both sides list each other as failed until it comes back', () => {
   const cluster = clusterOf('grace')
   cluster.ways.set('a', [])
   cluster.silence('a', 0, 0)
@@ -164,7 +164,7 @@ test('a live member that is forgotten comes back', () => {
   assertListed(cluster, 'a', 'alive at s1')
 })
 
-test('two nodes that change one record at the same time end with the same one', () => {
+test('when two nodes change a record at the same time, all nodes end up with the same version', () => {
   const cluster = clusterOf('two writers')
   cluster.kill('a')
   cluster.run(GRACE_MS)
@@ -203,7 +203,7 @@ test('an outbound machine with the name of a member that gossips is refused', ()
 })
 
 for (const seed of ['s1', 's2'])
-  test(`of two machines with one name the later one must end, if it dials ${seed}`, () => {
+  test(`when a second machine with the name of a member dials ${seed}, the second machine is told to stop`, () => {
     const cluster = clusterOf('twins')
     cluster.addresses.set('twin', '198.51.100.7')
     cluster.outbound('twin', [seed], { node: 'a' })
@@ -228,7 +228,7 @@ test('a restarted member is not taken for a second machine by a seed that hears 
   assertListed(cluster, 'c', 'alive at s2')
 })
 
-test('a full seed refuses a further member, which goes to the next, but takes a new link of one that it has', () => {
+test('a full seed refuses a new member, which tries the next seed, but accepts a new link from one of its own members', () => {
   const cluster = clusterOf('limit', { maxStandingLinks: 2 })
   for (const name of ['c', 'd', 'e']) {
     cluster.outbound(name, ['s1', 's2'])

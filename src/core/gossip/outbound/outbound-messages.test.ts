@@ -1,4 +1,4 @@
-/** The two formats of standing links, and a seed that gets arbitrary messages in them. */
+/** Tests the two formats of standing links (messages and records), and how a seed copes with arbitrary messages. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
@@ -16,7 +16,7 @@ const SEED = 1
 const NOW = 1_000_000
 const OFFSET_MS = 1_750_000_000_000
 
-/** A record with the prototype of a literal, as the decoders make them. */
+/** Like `fc.record`, but the objects have the prototype of an object literal, as those from the decoders do. */
 const shape = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> => fc.record(model).map((one) => ({ ...one }))
 const is = <const T>(value: T): fc.Arbitrary<T> => fc.constant(value)
 const text = fc.string({ unit: 'grapheme', maxLength: 6 })
@@ -87,12 +87,12 @@ const message: fc.Arbitrary<OutboundMessage> = fc.oneof(
   shape({ type: is('page-end'), isLast: fc.boolean() }),
 )
 
-/** The bytes with one of them changed. */
+/** Changes one arbitrary byte in each generated array. */
 function damaged(whole: fc.Arbitrary<Uint8Array>): fc.Arbitrary<Uint8Array> {
   return fc.tuple(whole, fc.nat(), fc.nat(255)).map(([some, at, byte]) => some.with(at % some.length, byte))
 }
 
-test('a message comes out as it went in, also with later fields, and is refused if it is cut', () => {
+test('a message survives a round trip, even with fields of a later version appended, and is refused if truncated', () => {
   const property = fc.property(message, bytes, fc.nat(), (sent, later, cut) => {
     const encoded = encodeOutboundMessage(sent)
     const longer = concatBytes([encoded, later])
@@ -108,7 +108,7 @@ test('a message of an unknown type is ignored', () => {
   assert.equal(decodeOutboundMessage(Uint8Array.of(200, 1, 2)), undefined)
 })
 
-test('any bytes are refused, ignored, or a message that can be sent on', () => {
+test('arbitrary bytes are refused, ignored, or decoded as a message that can be encoded again', () => {
   const property = fc.property(fc.oneof(bytes, damaged(message.map(encodeOutboundMessage))), (some) => {
     const got = decodeOutboundMessage(some)
     if (got !== undefined && !isWireError(got)) assert.deepEqual(decodeOutboundMessage(encodeOutboundMessage(got)), got)
@@ -116,7 +116,7 @@ test('any bytes are refused, ignored, or a message that can be sent on', () => {
   fc.assert(property, { seed: SEED, numRuns: 1000 })
 })
 
-test('a record comes out as it went in, and is refused if it is cut', () => {
+test('a record survives a round trip, and is refused if truncated', () => {
   const property = fc.property(listing, bytes, fc.nat(), (sent, later, cut) => {
     const encoded = encodeVouched(sent, OFFSET_MS)
     const expected = { ...sent, changedAt: isUp(sent) ? NOW : sent.changedAt }
@@ -126,7 +126,7 @@ test('a record comes out as it went in, and is refused if it is cut', () => {
   fc.assert(property, { seed: SEED, numRuns: 300 })
 })
 
-test('any bytes are refused, or a listing that can be sent on', () => {
+test('arbitrary bytes are refused, or decoded as a listing that can be encoded again', () => {
   const property = fc.property(fc.oneof(bytes, damaged(listingBytes)), (some) => {
     const got = decodeListing('x', some, 's1', OFFSET_MS, NOW)
     if (got !== undefined) assert.deepEqual(decodeListing('x', encodeListing(got, OFFSET_MS), 's1', OFFSET_MS, NOW), got)
@@ -134,7 +134,7 @@ test('any bytes are refused, or a listing that can be sent on', () => {
   fc.assert(property, { seed: SEED, numRuns: 1000 })
 })
 
-test('no message of a member makes a seed throw, or other nodes refuse that seed', () => {
+test('whatever a member sends, its seed does not throw and passes nothing on that other nodes refuse', () => {
   const valid = ofMember.map(encodeOutboundMessage)
   const any = fc.oneof({ arbitrary: valid, weight: 12 }, damaged(valid), message.map(encodeOutboundMessage), bytes)
   const greeting = hello.map(encodeOutboundMessage)

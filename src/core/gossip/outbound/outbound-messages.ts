@@ -31,7 +31,10 @@ import type { ForeignEntry } from '../state/state-types.ts'
 import { BUCKETS, type Row } from './cluster-view.ts'
 import { MAX_LISTING_BYTES } from './listing.ts'
 
-/** `full`: the seed is at its limit. `gossiping`: a member that gossips has the name. `name-conflict`: an outbound one has. */
+/**
+ * Why a seed refuses a link. `full`: the seed is at its limit. `gossiping`: a member that gossips has the same name. `name-conflict`:
+ * another outbound member has the same name.
+ */
 export const REFUSALS = ['other', 'full', 'gossiping', 'name-conflict'] as const
 export type RefusalCause = (typeof REFUSALS)[number]
 
@@ -45,7 +48,7 @@ export type OutboundMessage =
       readonly hashes: readonly number[]
       readonly entries: readonly ForeignEntry[]
     }
-  /** The member has other tags, or leaves. */
+  /** The member's tags have changed, or it is leaving. */
   | { readonly type: 'update'; readonly listing: Uint8Array }
   | { readonly type: 'put'; readonly entry: ForeignEntry }
   /** Asks for the next page of rows. */
@@ -60,7 +63,9 @@ export type OutboundMessage =
       readonly queryTime: number
     }
   | { readonly type: 'refusal'; readonly cause: RefusalCause; readonly detail: string }
-  /** With `bucket`, that bucket begins here: its rows that do not come again before the end of the page are gone. */
+  /**
+   * If `bucket` is set, the whole bucket is sent from here on. Any of its old rows that is not sent before the page ends has been removed.
+   */
   | { readonly type: 'rows'; readonly bucket: number | undefined; readonly rows: readonly Row[] }
   | { readonly type: 'page-end'; readonly isLast: boolean }
   /** An event, a query or a notice, as the trees carry it. */
@@ -71,7 +76,10 @@ export type OutboundMessage =
 const TYPES = ['hello', 'update', 'put', 'more', 'forget', 'welcome', 'refusal', 'rows', 'page-end', 'spread', 'response'] as const
 const MAX_PAYLOAD_BYTES = 128 * 1024
 const MAX_DETAIL_BYTES = 1024
-/** Each join changes buckets that the next member needs whole. Without this cache, their rows are a third of a seed's work. */
+/**
+ * Caches encoded rows. Each join changes some buckets, which the next member then needs in full. Without the cache, encoding their rows is
+ * a third of a seed's work.
+ */
 const ENCODED_ROWS: WeakMap<Row, Uint8Array> = new WeakMap()
 const MAX_CACHED_ROW_BYTES = 1024
 
@@ -125,7 +133,7 @@ export function encodeOutboundMessage(message: OutboundMessage): Uint8Array {
   return copyBytes(out.finish())
 }
 
-/** Undefined for a message of a later version. Nothing of the result is a view into `bytes`. */
+/** Decodes a message. Returns undefined for a type from a later version. The result holds no views into `bytes`. */
 export function decodeOutboundMessage(bytes: Uint8Array): OutboundMessage | WireError | undefined {
   const input = new Reader(bytes)
   const type = TYPES[input.u8() - 1]

@@ -33,7 +33,7 @@ type Options = OutboundOptions &
 export class OutboundPart {
   /** Empty on an outbound node. */
   readonly roster: Roster
-  /** One of these two is set. */
+  /** A node that gossips has `vouching`, and an outbound node has `own`. */
   readonly vouching: Vouching | undefined
   readonly own: OutboundMember | undefined
   readonly #machine: Machine
@@ -64,7 +64,7 @@ export class OutboundPart {
     return this.own?.mirror.members.size ?? this.roster.size
   }
 
-  /** Whether a name's state is that of an outbound member. */
+  /** Whether the state under this name belongs to an outbound member. */
   hasRecord(name: string): boolean {
     return this.roster.written(name) !== undefined
   }
@@ -82,13 +82,13 @@ export class OutboundPart {
     ;(this.own ?? this.vouching!).handle(input, now)
   }
 
-  /** This node sends a notice. */
+  /** Sends a notice of this node over its standing links. */
   spreadNotice(payload: Uint8Array, now: number): void {
     this.own?.spread(payload, now)
     this.vouching?.spread(() => payload, 0, now)
   }
 
-  /** Sees an input for Serf's layer, and returns whether that layer must not get it. */
+  /** Inspects an input for Serf's layer. Returns true if the input is fully handled here, and that layer must not get it. */
   takesInput(input: SerfInput, now: number): boolean {
     const { own, vouching } = this
     if (input.type === 'leave') own?.update({ isStopped: input.isStop === true })
@@ -101,19 +101,22 @@ export class OutboundPart {
     return own !== undefined
   }
 
-  /** Sees an output of Serf's layer, and returns whether it has gone up the standing link in place of the network. */
+  /** Inspects an output of Serf's layer. Returns true if it was sent over the standing link instead of the network. */
   takesOutput(output: SerfOutput, now: number): boolean {
     const { own, vouching } = this
     if (output.type === 'event') vouching?.spread(() => encodeSerfMessage(output.event), Infinity, now)
     if (output.type === 'spread') own?.spread(output.bytes, now)
     if (own === undefined || (output.type !== 'send' && output.type !== 'send-stream')) return false
-    // A node without other members sends nothing but replies to queries.
+    // On an outbound node Serf's layer knows no other members, so everything that it sends is a reply to a query.
     for (const message of output.type === 'send' ? output.messages : [output.message])
       if (message.type === 'user') own.send({ type: 'response', asker: output.node ?? '', bytes: message.bytes })
     return true
   }
 
-  /** Sees an output of Serf's layer on its way out, and returns whether it is about an earlier life of an outbound member. */
+  /**
+   * Inspects an output of Serf's layer before the caller gets it. Returns true if it must be withheld: either it is about an earlier life
+   * of an outbound member, or this node is outbound and has emitted a completed copy.
+   */
   hides(output: SerfOutput, now: number): boolean {
     if (output.type !== 'member' && output.type !== 'recalled') return false
     const { member } = output
@@ -128,7 +131,7 @@ export class OutboundPart {
     return false
   }
 
-  /** Sees a change of the state, and returns whether it is the record of an outbound member. */
+  /** Inspects a change of the state. Returns true if the changed key is the record of an outbound member. */
   takesChange(change: Extract<StateOutput, { type: 'changed' }>, now: number): boolean {
     if (change.key !== VOUCHED_KEY) {
       this.own?.put(change.key, now)

@@ -1,7 +1,8 @@
 /**
  * The outbound members as a node that gossips knows them (docs/specs/22-outbound.md §3).
  *
- * Nobody can probe such a member. Its seed writes its record into its state, which reaches every node, and this class reads those records.
+ * Nobody can probe an outbound member. Its seed writes its record into its state, which reaches every node, and this class reads those
+ * records.
  * A lost seed writes nothing more. So each node lists that seed's members as failed by itself, unless they appear at another seed in time.
  */
 import type { SerfMember } from '../serf/serf-types.ts'
@@ -9,7 +10,7 @@ import { changeOf, decodeVouched, encodeVouched, isUp, type Listing } from './li
 import { GRACE_MS, type OutboundHost } from './outbound-types.ts'
 
 export interface RosterTimes {
-  /** How long a failed or stopped member stays listed, and one that has retired. */
+  /** How long a failed or stopped member stays listed. `tombstoneTimeoutMs` is the same for a retired member. */
   readonly reconnectTimeoutMs: number
   readonly tombstoneTimeoutMs: number
 }
@@ -17,9 +18,9 @@ export interface RosterTimes {
 interface Entry {
   readonly written: Listing
   readonly learnedAt: number
-  /** It is from an earlier run of this node, and is dropped unless the cluster confirms it. */
+  /** The record is from an earlier run of this node, and is dropped unless the cluster confirms it. */
   readonly isRecalled: boolean
-  /** When it has to be judged again. */
+  /** When the member's status has to be evaluated again. */
   dueAt: number
 }
 
@@ -29,9 +30,12 @@ export class Roster {
   readonly #entries: Map<string, Entry> = new Map()
   /** The members as they were last reported. */
   readonly #listed: Map<string, SerfMember> = new Map()
-  /** The names that records have given as their seed, each with the time of its loss. Gossip forgets that time when a seed is retired. */
+  /**
+   * The seeds that the records name, each with the time at which it was lost. The time is kept here because gossip forgets it when a seed
+   * is retired.
+   */
   readonly #seeds: Map<string, number | undefined> = new Map()
-  /** All records are saved again a few seconds after any change, and few of them are new. */
+  /** Caches the encoded records. All records are saved again a few seconds after any change, although few of them are new. */
   readonly #saved: WeakMap<SerfMember, Uint8Array> = new WeakMap()
   #dueAt = Infinity
 
@@ -79,7 +83,7 @@ export class Roster {
     }
   }
 
-  /** Takes the record in a node's state; undefined if it has none any more. */
+  /** Handles a change of the record in a node's state. `value` is undefined if the record was removed. */
   note(name: string, value: Uint8Array | undefined, now: number, isRecalled: boolean = false): void {
     const written = value && name !== this.#host.name ? decodeVouched(name, value, this.#host.wallOffsetMs, now) : undefined
     if (written === undefined) this.#entries.delete(name)
@@ -96,7 +100,7 @@ export class Roster {
     for (const [other, { written }] of [...this.#entries]) if (written.outbound!.seed === name) this.#judge(other, now)
   }
 
-  /** `forgottenAt` counts for a seed that gossip does not know. */
+  /** Notes whether a seed is lost, and since when. If gossip does not know the seed, `forgottenAt` is taken as the time of the loss. */
   #noteSeed(name: string, forgottenAt: number | undefined): void {
     const seed = this.#host.serf.member(name)
     this.#seeds.set(name, seed !== undefined && isUp(seed) ? undefined : (this.#seeds.get(name) ?? seed?.changedAt ?? forgottenAt))
@@ -106,7 +110,7 @@ export class Roster {
     const { serf, state } = this.#host
     const [entry, before, gossiping] = [this.#entries.get(name), this.#listed.get(name), serf.member(name)]
     if (entry !== undefined) entry.dueAt = Infinity
-    // Gossip's own report replaces the listed one.
+    // If a live member of this name gossips, gossip reports on it, so it leaves the roster without an event.
     if (gossiping !== undefined && isUp(gossiping)) return void this.#listed.delete(name)
     const member = entry && this.#present(entry, now)
     const isOver = entry === undefined || this.#isPast(entry, this.#endOf(entry, member!), now)
@@ -122,7 +126,7 @@ export class Roster {
     this.#host.report(change, listed)
   }
 
-  /** The written record, or a failed one if its seed has been gone for too long. */
+  /** Returns the record as the seed wrote it, but with the status `failed` if that seed has been gone for longer than the grace period. */
   #present(entry: Entry, now: number): Listing {
     const { written, learnedAt } = entry
     const seed = this.#host.serf.member(written.outbound!.seed)
@@ -140,7 +144,7 @@ export class Roster {
     return member.changedAt + (member.isPruned === true ? 2 * GRACE_MS : isExpected ? reconnectTimeoutMs : tombstoneTimeoutMs)
   }
 
-  /** Whether a time has come. If not, the entry is judged again then. */
+  /** Returns whether `time` has come. If not, schedules the entry to be evaluated again at that time. */
   #isPast(entry: Entry, time: number, now: number): boolean {
     if (time <= now) return true
     entry.dueAt = Math.min(entry.dueAt, time)

@@ -1,4 +1,4 @@
-/** The traffic of standing links among whole machines: state, events, notices, queries, and the view. */
+/** Tests with complete gossip machines the traffic on standing links: state, events, notices, queries, and the view. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { utf8Decode, utf8Encode } from '../../lib/bytes.ts'
@@ -25,7 +25,7 @@ function send(cluster: VirtualOutboundCluster, from: string, name: string): void
   cluster.input(from, { type: 'event', event: 0, name, payload: ONE, canCoalesce: false, wantsReport: false })
 }
 
-/** The nodes that have delivered an event, each as often as it has. */
+/** The nodes that have delivered an event. A node that delivered it twice is listed twice. */
 function heard(cluster: VirtualOutboundCluster, name: string): string[] {
   const events = cluster.eventsOf('event').filter(({ output }) => output.event.name === name)
   return events.map(({ node }) => node).toSorted()
@@ -35,7 +35,7 @@ function holders(cluster: VirtualOutboundCluster, name: string, key: string): st
   return NODES.filter((at) => at !== name && cluster.valueAt(at, name, key) !== undefined)
 }
 
-test('keys go both ways, and a new link brings those that have changed meanwhile', () => {
+test('state keys travel in both directions, and a new link catches up on those that changed while there was none', () => {
   const cluster = clusterOf('state')
   for (const node of ['a', 'plain'])
     for (const key of ['kept', 'gone']) cluster.input(node, { type: 'set-state', key, value: ONE, ttlMs: undefined })
@@ -61,7 +61,7 @@ test('keys go both ways, and a new link brings those that have changed meanwhile
 })
 
 for (const isOff of [false, true])
-  test(`a key ends with its time to live, also after a new link, if its member is ${isOff ? 'off' : 'on'}`, () => {
+  test(`a key expires after its time to live, even across a new link, while its member is ${isOff ? 'off' : 'on'}`, () => {
     const cluster = clusterOf('ttl')
     cluster.input('a', { type: 'set-state', key: 'k', value: ONE, ttlMs: 60 * SECOND })
     cluster.run(20 * SECOND)
@@ -75,7 +75,7 @@ for (const isOff of [false, true])
   })
 
 for (const seed of ['s1', 's2'])
-  test(`each event comes once to each node, although a link breaks and the next one goes to ${seed}`, () => {
+  test(`when a link breaks and the next one goes to ${seed}, each node still gets each event exactly once`, () => {
     const cluster = clusterOf('events')
     const names: string[] = []
     for (let second = 0; second < 20; second++) {
@@ -87,7 +87,7 @@ for (const seed of ['s1', 's2'])
     for (const name of names) assert.deepEqual(heard(cluster, name), NODES, name)
   })
 
-test('a member gets no event from before its start, and its own first one is not taken for old', () => {
+test('a new member gets no event from before its start, and its own first event is not dropped as old', () => {
   const cluster = clusterOf('newcomer')
   for (let count = 0; count < 600; count++) send(cluster, 'plain', 'old')
   cluster.run(10 * SECOND)
@@ -102,7 +102,7 @@ test('a member gets no event from before its start, and its own first one is not
 })
 
 for (const from of ['a', 's1', 'plain']) {
-  test(`a notice of ${from} comes once to each other node`, () => {
+  test(`a notice from ${from} reaches every other node exactly once`, () => {
     const cluster = clusterOf('notices')
     cluster.input(from, { type: 'notice', bytes: ONE })
     cluster.run(SECOND)
@@ -113,7 +113,7 @@ for (const from of ['a', 's1', 'plain']) {
     )
   })
 
-  test(`all nodes acknowledge and answer a query of ${from}, also one that was without a link`, () => {
+  test(`all nodes acknowledge and answer a query from ${from}, including a member that had no link when it was sent`, () => {
     const cluster = clusterOf('queries')
     cluster.silence('c', 2 * SECOND, 16 * SECOND)
     const query = { query: 7, name: 'who', payload: ONE, filters: [], wantsAck: true, relayFactor: 0, timeoutMs: 10 * SECOND }
@@ -134,7 +134,7 @@ for (const from of ['a', 's1', 'plain']) {
   })
 }
 
-test('a large view comes in pages, goes on where a link broke, and costs few bytes at the next seed', () => {
+test('a large view is sent in pages, resumes where a link broke, and costs few bytes after a move to another seed', () => {
   const cluster = clusterOf('pages')
   const owners = Array.from({ length: 24 }, (_, at) => `owner-${at}`)
   const value = new Uint8Array(50_000).fill(7)
@@ -161,7 +161,7 @@ test('a large view comes in pages, goes on where a link broke, and costs few byt
   assert.ok(cluster.fedBytes.get('new')! < 200, `${cluster.fedBytes.get('new')} bytes`)
 })
 
-test('a member that comes back loses the members that were forgotten meanwhile', () => {
+test('when a member reconnects, it drops the members that the cluster has forgotten meanwhile', () => {
   const cluster = clusterOf('stale rows')
   cluster.silence('a', 11 * SECOND, 16 * SECOND)
   cluster.kill('b')

@@ -5,7 +5,7 @@ import type { StateMachine } from '../state/state-machine.ts'
 import type { StateOutput } from '../state/state-types.ts'
 import type { ListingChange } from './listing.ts'
 
-/** A member without a standing link counts as failed after this time. It covers the loss of a seed, and the way to the next one. */
+/** A member without a standing link counts as failed after this time, which is enough to notice a lost seed and reach the next one. */
 export const GRACE_MS = 30_000
 
 /** A member pings sooner than its seed, since only the member can make a new link. Routers may forget a connection after 45 s. */
@@ -15,10 +15,12 @@ export const HEARTBEAT_MS: Readonly<Record<'member' | 'seed', number>> = { membe
 export const EXTENSION = 0x50
 
 export type StandingInput =
-  /** A new link with the node `name`. On a seed, `mark` is the address that it comes from; on a member, its LAN. */
+  /**
+   * A link with the node `name` has opened. On a seed, `mark` is the link's remote address. On a member, it identifies the member's LAN.
+   */
   | { readonly type: 'standing-opened'; readonly link: number; readonly name: string; readonly mark: string; readonly site?: string }
   | { readonly type: 'standing-message'; readonly link: number; readonly bytes: Uint8Array }
-  /** Without `link`, all links have ended, or a dial has failed. */
+  /** A link has ended. If `link` is not set, all links have ended or a dial has failed. */
   | { readonly type: 'standing-closed'; readonly link?: number; readonly reason: string }
 
 export type StandingOutput =
@@ -26,7 +28,7 @@ export type StandingOutput =
   | { readonly type: 'standing-close'; readonly link: number; readonly reason: string }
   /** Make a standing link to a seed. After `failures` in a row, the driver begins with another address. */
   | { readonly type: 'standing-dial'; readonly failures: number }
-  /** An outbound member has its link and knows the cluster, or with `problem` has lost it or cannot get one. */
+  /** This outbound member has a link and knows the cluster. If `problem` is set, it has lost the link or cannot get one. */
   | { readonly type: 'standing'; readonly problem: string | undefined }
 
 export interface OutboundHost {

@@ -4,14 +4,14 @@
  */
 
 const KEPT_MS = 60_000
-/** Beyond this the oldest are dropped. */
+/** When the payloads exceed this size, the oldest are dropped. */
 const MAX_BYTES = 1024 * 1024
 
 export class RecentPayloads {
   readonly #payloads: { readonly bytes: Uint8Array; readonly at: number; readonly until: number }[] = []
   #bytes = 0
 
-  /** `lastsMs` is the timeout of a query. */
+  /** Remembers a payload. For a query, `lastsMs` is its timeout, after which it is no longer repeated. */
   add(bytes: Uint8Array, now: number, lastsMs: number = KEPT_MS): void {
     this.#payloads.push({ bytes, at: now, until: now + Math.min(lastsMs, KEPT_MS) })
     this.#bytes += bytes.length

@@ -51,14 +51,14 @@ class Fed {
   }
 }
 
-test('a few moves are told with the next batch', () => {
+test('when a few members move to another seed, the next batch reports it', () => {
   const fed = new Fed()
   for (const name of ['n1', 'n2']) fed.feed.memberChanged(name, memberAt(name, 'b'))
   fed.run(100)
   assert.deepEqual([fed.namesAt('b'), fed.feed.nextDeadline()], [['n1', 'n2'], Infinity])
 })
 
-test('a wave of moves costs a member that comes back nothing, and is told in small batches after the grace', () => {
+test('a wave of moves is not sent to a member that reconnects, but follows in small batches after the grace period', () => {
   const fed = new Fed()
   for (const name of NAMES) fed.feed.memberChanged(name, memberAt(name, 'b'))
   fed.run(GRACE_MS)
@@ -68,7 +68,7 @@ test('a wave of moves costs a member that comes back nothing, and is told in sma
   assert.deepEqual([fed.namesAt('b'), fed.counts], [NAMES, [40, 40, 40, 40, 40]])
 })
 
-test('other news passes a wave, and a move that is overtaken is never told', () => {
+test('while a wave of moves is held back, other changes are still sent, and a move that has become obsolete never is', () => {
   const fed = new Fed()
   for (const name of NAMES) fed.feed.memberChanged(name, memberAt(name, 'b'))
   fed.feed.memberChanged('n0', undefined)

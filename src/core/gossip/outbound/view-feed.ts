@@ -13,14 +13,17 @@ import { encodeListing, VOUCHED_KEY } from './listing.ts'
 import { encodeOutboundMessage } from './outbound-messages.ts'
 import { GRACE_MS, type OutboundHost } from './outbound-types.ts'
 
-/** A page ends with the bucket that takes it past this size, and a message with the row that does. */
+/** A page ends after the bucket that takes it past this size. Likewise, a message ends after the row that takes it past this size. */
 const PAGE_BYTES = 256 * 1024
-/** A batch costs a write for each link, so the pause between two grows with the links. */
+/** Each batch costs one write per link, so the pause between batches grows with the number of links. */
 const MIN_BATCH_PAUSE_MS = 20
 const BATCH_PAUSE_PER_LINK_MS = 0.5
-/** With the pause above, moves cost a seed about 2 MB/s at the most. */
+/** The most moves in one batch. Together with the pause above, this limits the traffic for moves to about 2 MB/s per seed. */
 const MAX_BATCH_MOVES = 40
-/** A wave is more moves than a batch takes, or more than this many rows on all links. Its first few moves would change many buckets. */
+/**
+ * Pending moves count as a wave if they do not fit into one batch, or would add up to more than this many rows over all links. A wave must
+ * be recognised early, because even its first few moves would change many buckets.
+ */
 const WAVE_ROWS = 5000
 
 export class ViewFeed {
@@ -28,9 +31,9 @@ export class ViewFeed {
   readonly #view: ClusterView = new ClusterView()
   /** The buckets that each link still lacks. */
   readonly #links: Map<number, number[]> = new Map()
-  /** The changes that the links have not been told. */
+  /** The changes that have not been sent to the links yet. */
   readonly #untold: Map<string, Row> = new Map()
-  /** The messages of the buckets that have not changed since a link needed them. */
+  /** Caches the encoded messages of each bucket that a link has needed, until the bucket changes. */
   readonly #encoded: Map<number, Uint8Array[]> = new Map()
   /** The new seeds of members, which are not in the view yet, by member. */
   readonly #moves: Map<string, Row> = new Map()
@@ -50,7 +53,7 @@ export class ViewFeed {
     return [...this.#links.keys()]
   }
 
-  /** Undefined for a member that is forgotten. */
+  /** Updates a member's rows. `member` is undefined if it has been forgotten. */
   memberChanged(node: string, member: SerfMember | undefined): void {
     const row = { node, generation: 0, version: 0 }
     this.#set({ ...row, key: LISTING_ROW, value: member && encodeListing(member, this.#host.wallOffsetMs) })
@@ -66,7 +69,10 @@ export class ViewFeed {
     if (key !== VOUCHED_KEY) this.#set({ node, key: STATE_ROW + key, value, generation, version })
   }
 
-  /** Begins to feed a link whose member has buckets with these hashes. A change that is still untold does it no harm later. */
+  /**
+   * Begins to feed a link whose member has buckets with these hashes. The pages may contain changes that the next batch repeats, which does
+   * no harm.
+   */
   add(link: number, hashes: readonly number[]): void {
     this.#links.set(
       link,

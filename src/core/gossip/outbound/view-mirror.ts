@@ -12,7 +12,7 @@ export class ViewMirror {
   readonly #host: OutboundHost
   /** The rows that have changed since the last report. */
   readonly #changed: Map<string, Row> = new Map()
-  /** The rows of the present page's buckets that have not come again yet. */
+  /** The old rows of the buckets in the current page. Those that the seed has not sent again by the end of the page are removed. */
   readonly #stale: Map<string, Row> = new Map()
   #isCutOff = false
 
@@ -25,7 +25,9 @@ export class ViewMirror {
     for (const row of rows) this.#set(row)
   }
 
-  /** A page has ended. If it is not whole because its link has ended, its buckets differ, and come again. */
+  /**
+   * Ends a page. If a lost link has cut the page short, no rows are removed: its buckets still differ, so the next link sends them again.
+   */
   endPage(isWhole: boolean): void {
     for (const row of isWhole ? [...this.#stale.values()] : []) this.#set({ ...row, value: undefined })
     this.#stale.clear()
@@ -43,7 +45,7 @@ export class ViewMirror {
       if (row.key.startsWith(STATE_ROW)) this.#host.emit({ type: 'changed', ...row, key: row.key.slice(STATE_ROW.length) })
   }
 
-  /** Lists all members as failed until the next report, as a node does that no other one answers. */
+  /** Lists all members as failed until the next report, just as a gossiping node does when nobody answers it. */
   cutOff(now: number): void {
     this.#isCutOff = true
     for (const [name, member] of this.members) if (isUp(member)) this.#list(name, { ...member, status: 'failed', changedAt: now })

@@ -23,19 +23,25 @@ import { ViewFeed } from './view-feed.ts'
 
 /** The most open queries of linked members. Replies to the oldest are dropped. */
 const MAX_ASKED = 4096
-/** A link without a hello does not count towards the limit, so it ends after this time. A hello may have a megabyte, on a thin line. */
+/**
+ * A link that has sent no hello does not count towards the limit of links, so it is closed after this time. The time is long because a
+ * hello may be a megabyte in size, and the line may be slow.
+ */
 const HELLO_WITHIN_MS = 45_000
-/** Each node writes only generations with its own remainder by this number. So two writers of one record rarely choose the same. */
+/**
+ * Each node writes only generations that have its own remainder modulo this number. So when two nodes write the same record, they rarely
+ * choose the same generation.
+ */
 const GENERATION_STEP = 1024
 
 interface Held {
   readonly link: number
   readonly name: string
   readonly seenAddress: string
-  /** Both are set by the hello. */
+  /** `place` and `generation` are set when the hello arrives. */
   place?: NonNullable<SerfMember['outbound']>
   generation?: number
-  /** The start of the agent whose record the hello has replaced. */
+  /** The `start` in the record that this link's hello has replaced. */
   replacedStart?: number | undefined
 }
 
@@ -44,18 +50,18 @@ export class Vouching {
   readonly #roster: Roster
   readonly #maxLinks: number
   readonly #links: Map<number, Held> = new Map()
-  /** The links that wait for their hello, and when that ends. The earliest is first. */
+  /** The links that have not sent their hello yet, each with its deadline, earliest first. */
   readonly #ungreeted: Map<Held, number> = new Map()
   /** The links whose hello was accepted. */
   readonly #byName: Map<string, Held> = new Map()
-  /** The members that this seed vouches for without a link, and when that ends. The earliest is first. */
+  /** The members that this seed still vouches for although they have no link, each with the end of its grace period, earliest first. */
   readonly #unlinked: Map<string, number> = new Map()
   /** The askers of queries whose replies come here, by the query's time and id. */
   readonly #askers: Map<string, string> = new Map()
   readonly #recent: RecentPayloads = new RecentPayloads()
-  /** Made for the first link, since most nodes never have one. */
+  /** The feed is created with the first link, since most nodes never have one. */
   #feed: ViewFeed | undefined
-  /** The link whose notice is being passed on. Nothing would recognise a notice that came back to its sender. */
+  /** The link whose notice is being passed on. It is skipped, because the sender would not recognise its own notice as a duplicate. */
   #noticeLink: number | undefined
 
   constructor(host: OutboundHost, roster: Roster, maxLinks: number) {
@@ -102,7 +108,10 @@ export class Vouching {
 
   // ---- records ----
 
-  /** Takes the records of an earlier run. This node writes those that it had vouched for, in a generation that any other one replaces. */
+  /**
+   * Restores the records of an earlier run. Those that this node had vouched for are written to the state again, in a generation so low
+   * that any other write replaces them.
+   */
   recall(saved: readonly (readonly [string, Uint8Array])[], now: number): void {
     const { name: self, state, wallOffsetMs } = this.#host
     for (const [name, value] of saved) {
@@ -111,7 +120,7 @@ export class Vouching {
     }
   }
 
-  /** Changes the record of a member without a link here. Its keys stay, and its next link replaces the change. */
+  /** Changes the record of a member that has no link to this node. The member's keys are kept, and its next link overwrites the change. */
   rewrite(name: string, change: Partial<Listing>, now: number): void {
     const { state } = this.#host
     const written = this.#roster.written(name)
@@ -125,13 +134,14 @@ export class Vouching {
     const [held, written] = [this.#byName.get(name), this.#roster.written(name)]
     if (held === undefined) return this.#awaitLink(name, now)
     if (this.#host.state.generationOf(name) === held.generation) return
-    // A record that the hello has not replaced may be an old one that arrives late, so it proves no second machine.
+    // Another node has written the record of a member that is linked here. That points to a second machine only if the record comes from
+    // the agent that the hello had replaced. Any other record may just be an old one that arrives late.
     if (written !== undefined && isUp(written) && written.outbound!.start === held.replacedStart)
       this.#replace(held, written.outbound!, now)
     else this.#close(held, 'the cluster has another record of this member', now)
   }
 
-  /** Undefined for a member that is forgotten. */
+  /** Passes a member's change on to the view. `member` is undefined if it has been forgotten. */
   memberChanged(name: string, member: SerfMember | undefined): void {
     this.#feed?.memberChanged(name, member)
   }
@@ -151,12 +161,12 @@ export class Vouching {
     if (links.length > 0) this.#send(links, { type: 'spread', bytes })
   }
 
-  /** Outbound members have no vote in a conflict of names, since they gossip with neither claimant. */
+  /** Passes a query on to the linked members. A vote on a name conflict is left out, since they gossip with neither claimant. */
   queried(query: Query, now: number): void {
     if (query.name !== CONFLICT_QUERY) this.spread(() => encodeSerfMessage(query), query.timeoutNs / 1e6, now)
   }
 
-  /** Passes on a reply to the query of a linked member. Returns whether it was one. */
+  /** If a reply belongs to the query of a linked member, passes it on to that member and returns true. */
   responded(response: QueryResponse): boolean {
     const asker = this.#askers.get(`${response.time} ${response.id}`)
     const held = asker === undefined ? undefined : this.#byName.get(asker)
@@ -211,13 +221,16 @@ export class Vouching {
     this.#write(held, [this.#entryOf({ ...member, outbound: place }), ...entries.filter(({ key }) => key !== VOUCHED_KEY)], now)
     if (!this.#links.has(link)) return
     this.#send([link], { type: 'welcome', ...place, ...serf.clocks() })
-    // An outbound member's record replaces that of its earlier life in gossip.
+    // The roster comes last, so that an outbound member's record replaces any record from a time when it gossiped.
     this.#feed ??= new ViewFeed(this.#host, [...serf.members(), ...this.#roster.members()], now)
     this.#feed.add(link, hashes)
     for (const bytes of missedMs === 0 ? [] : this.#recent.since(now - missedMs, now)) this.#send([link], { type: 'spread', bytes })
   }
 
-  /** A query gets this seed's endpoint, so that its replies come here. A payload that other nodes would refuse is dropped. */
+  /**
+   * Spreads a member's event, query or notice. A query gets this seed's endpoint, so that its replies come here. A payload that other nodes
+   * would refuse is dropped.
+   */
   #spreadFor({ link, name }: Held, payload: Uint8Array, now: number): void {
     if (payload.length > DEFAULT_BROADCAST_SETTINGS.maxPayloadBytes) return
     if (payload[0] === EXTENSION) {
@@ -236,7 +249,10 @@ export class Vouching {
     this.#host.deliver(encodeSerfMessage({ ...message, address, port, sourceNode: name }), true, now)
   }
 
-  /** The member names the asker and no address, so it cannot make this seed send a packet anywhere else. */
+  /**
+   * Forwards a member's reply to a query. The member gives only the asker's name and no address, so it cannot make this seed send a packet
+   * anywhere else.
+   */
   #respondFor(held: Held, asker: string, bytes: Uint8Array, now: number): void {
     const { serf } = this.#host
     const response = decodeSerfMessage(bytes)
@@ -245,7 +261,7 @@ export class Vouching {
     serf.handle({ type: 'pass-response', to: to.name, response }, now)
   }
 
-  /** Closes the link if the listing cannot be read. */
+  /** Decodes a listing that a member has sent. If it cannot be read, closes the link and returns undefined. */
   #listingIn(held: Held, bytes: Uint8Array, now: number): Listing | undefined {
     const member = decodeListing(held.name, bytes, this.#host.name, this.#host.wallOffsetMs, now)
     if (member?.outbound !== undefined) return member
@@ -262,14 +278,20 @@ export class Vouching {
     return { key: VOUCHED_KEY, value: encodeVouched(member, this.#host.wallOffsetMs), ttlMs: undefined }
   }
 
-  /** The next link begins a new generation, without the tombstones of this one. */
+  /**
+   * Writes entries to a member's state. If there is no room, the link is closed: the next link begins a new generation, which is free of
+   * this one's tombstones.
+   */
   #write(held: Held, entries: readonly ForeignEntry[], now: number): void {
     if (!this.#host.state.writeFor(held.name, held.generation!, entries, now)) this.#close(held, 'there is no room for its state', now)
   }
 
   // ---- links ----
 
-  /** An agent that has started earlier and dials again is alive, so the later one is a second machine with the same name. */
+  /**
+   * Ends a link because a newer link has the same name. If the agent on the newer link started earlier, it is evidently still alive, so the
+   * agent on this link is a second machine with that name.
+   */
   #replace(held: Held, { start, seenAddress }: NonNullable<Held['place']>, now: number): void {
     if (start < held.place!.start) this.#refuse(held, 'name-conflict', seenAddress, now)
     else this.#close(held, 'the member has a newer link', now)
@@ -305,7 +327,10 @@ export class Vouching {
   }
 }
 
-/** Members are of one site if they have the same router and the same public address. In IPv6 each has an address of its own. */
+/**
+ * Members belong to the same site if they have the same router and the same public address. With IPv6 each member has a public address of
+ * its own, so only the prefix is compared.
+ */
 function siteOf(lan: string, seenAddress: string): string {
   const text = lan !== '' && seenAddress.includes(':') ? `${lan} ${seenAddress.split(':', 3).join()}` : `${lan} ${seenAddress}`
   return toHex(new Uint8Array(Uint32Array.of(hashText(text), hashText(text, 1)).buffer, 0, 6))

@@ -37,7 +37,7 @@ export class Leaving {
     if (this.#departure !== undefined && now >= this.#departure.at) this.#end(this.#departure.isTold)
   }
 
-  /** The snapshot of a member that only stops gets no `leave`, so that its next start rejoins. */
+  /** Begins the leave. If the member only stops, no `leave` line is written to its snapshot, so that it rejoins at its next start. */
   start(isStop: boolean, now: number): void {
     if (this.#state.isLeaving) return
     this.#state.isLeaving = true

@@ -34,9 +34,9 @@ interface RecalledMember {
   readonly name: string
   readonly endpoint: Endpoint
   readonly tags: ReadonlyMap<string, string>
-  /** It has stopped, and not failed. */
+  /** True if the member has stopped, false if it has failed. */
   readonly isStopped: boolean
-  /** When it went, ms. */
+  /** When the member stopped or failed, ms. */
   readonly since: number
   /** The lowest Lamport time with which it is reported to others. */
   readonly statusTime: number
@@ -172,7 +172,10 @@ export class MemberRules {
     return true
   }
 
-  /** An intent by gossip. Without a kind, one about a failed member is the forced leave of Serf or of an older agent. */
+  /**
+   * Handles a leave intent that came by gossip. If it is about a failed member and has no `isStop`, it is a forced leave from Serf or from
+   * an older agent, and so retires the member.
+   */
   gossipedLeave(intent: LeaveIntent, now: number): boolean {
     const isForced = intent.isStop === undefined && this.#state.members.get(intent.node)?.status === 'failed'
     return this.leave(isForced ? { ...intent, isStop: false } : intent, now)
@@ -197,7 +200,10 @@ export class MemberRules {
     return true
   }
 
-  /** A retirement may first arrive without its kind, by way of an older agent. Returns whether this copy of it is news. */
+  /**
+   * An older agent passes a retirement on without `isStop`, so the member may first be listed as stopped. When a complete copy of the same
+   * intent arrives, this retires the member. Returns whether the copy was news.
+   */
   #retireAt(time: number, node: string): boolean {
     const word = this.#recent.get(node)
     if (word?.type === 'leave' && word.time === time) this.#recent.set(node, { ...word, isStop: false })
@@ -207,7 +213,7 @@ export class MemberRules {
     return true
   }
 
-  /** Serf knows only that the member has left, so a later change of the kind raises no event. */
+  /** Marks a member as stopped or retired. Serf knows only that a member has left, so a later change between the two raises no event. */
   #setStopped(entry: Entry, isStopped: boolean): void {
     if (entry.isStopped === isStopped) return
     entry.isStopped = isStopped
@@ -272,10 +278,11 @@ export class MemberRules {
     entry.isSuspect = false
     entry.incarnation = record.incarnation
     const status = hasLeft || entry.status === 'leaving' ? 'left' : 'failed'
-    // No intent has said why it leaves.
+    // If the member is still listed as alive, no intent has said why it leaves. A Polycast member that has left then counts as stopped.
     if (entry.status === 'alive') entry.isStopped = hasLeft && this.#state.isPeer(entry.name)
     if ((status === 'failed' || entry.isStopped) && entry.statusTime === 0) {
-      // It ended before its join intent arrived. Time 0 would mean "only remembered", so use 1. A forced leave then gets a later time.
+      // The member went before its join intent arrived. Time 0 would mean "only remembered", so use 1. A forced leave then gets a later
+      // time.
       entry.statusTime = 1
       this.#state.memberClock.witness(1)
     }

@@ -64,9 +64,9 @@ export class Queries {
   /** The ids of the queries that were seen. */
   readonly ring: SeenRing<number>
   readonly #deliver: (request: number, query: Query, deadlineAt: number) => void
-  /** By the query's Lamport time, which is unique among this member's queries. */
+  /** This member's open queries by their Lamport time, which is unique among them. */
   readonly #gatherings: Map<number, Gathering> = new Map()
-  /** The oldest first. */
+  /** The incoming queries that are still open, oldest first. */
   readonly #requests: Map<number, Request> = new Map()
   readonly #repeats: Set<Repeat> = new Set()
   #nextRequest = 1
@@ -154,7 +154,7 @@ export class Queries {
     return undefined
   }
 
-  /** Takes a reply for this member, or sends it to another one. */
+  /** Handles a reply if `to` is this member, and otherwise sends it to `to`. */
   pass(to: string, response: QueryResponse): void {
     const asker = this.#state.members.get(to)
     if (asker === this.#state.self) this.handleResponse(response)
@@ -241,7 +241,9 @@ export class Queries {
     return problem
   }
 
-  /** An asker that wants outcomes would take a lost response for silence. So the response is sent several times, and counts once. */
+  /**
+   * Schedules repeats of a response, because an asker that wants outcomes would take a lost response for silence. The asker counts it once.
+   */
   #repeat(query: Query, flags: number, payload: Uint8Array, now: number): void {
     const { random, limits } = this.#state
     if (this.#state.isOwnEndpoint({ address: query.address, port: query.port })) return
@@ -272,7 +274,7 @@ export class Queries {
     const bytes = encodeSerfMessage(response)
     if (bytes.length > limits.maxQueryBytes)
       return `a response may have ${limits.maxQueryBytes} bytes with all its fields, it has ${bytes.length}`
-    // An outbound member may have the same private address as the asker.
+    // The endpoint alone does not show that this member is the asker: an outbound member may have the same private address as the asker.
     if (this.#state.isOwnEndpoint(to) && (sourceNode === '' || sourceNode === self.name)) {
       this.handleResponse(response)
       return undefined

@@ -27,10 +27,13 @@ import { hasStopped, type SerfState } from './serf-state.ts'
 import type { SerfMember } from './serf-types.ts'
 import { formerMemberLines, type FormerMember, type Snapshot } from './snapshot.ts'
 
-/** How long a restarted member waits for a first push/pull before it counts the others as missing, and then how long for further ones. */
+/**
+ * A restarted member waits `ALONE_MS` for a first push/pull before it counts the others as missing. After the first push/pull, it waits
+ * `TOLD_MS` for further ones.
+ */
 const ALONE_MS = 2500
 const TOLD_MS = 10_000
-/** The most failed members that a join lists, and the most stopped ones. Those that went last come first. */
+/** A join lists at most this many failed members, and as many stopped ones. The most recent come first. */
 const MAX_LISTED = 10_000
 
 export class Remembered {
@@ -43,7 +46,7 @@ export class Remembered {
   /** The members that some push/pull did not list. */
   readonly #unknown: Set<string> = new Set()
   #isTold = false
-  /** Until then the failed members that others list are taken. */
+  /** Until this time, this member adopts the failed members that others list. */
   #newUntil = Infinity
   #dueAt: number
 
@@ -147,7 +150,8 @@ export class Remembered {
     const word = this.#rules.wordOf(name)
     const since = now - downMs
     if (known !== undefined) {
-      // The merge has taken the sender's time only if it is the later one. The member has then started again, and has failed since.
+      // A member that is listed here as stopped may have started again and failed since. In that case the sender's status time is the later
+      // one, and the merge has adopted it.
       if (isStopped || !hasStopped(known) || known.statusTime !== times.get(name)) return
       this.#rules.relist(known, false, since)
     } else {

@@ -28,7 +28,7 @@ import type { Verdict } from '../swim/verdict.ts'
 export type Entry = { -readonly [Key in keyof SerfMember]: SerfMember[Key] } & {
   /** When the member is to be forgotten after a prune; Infinity for never. */
   pruneAt: number
-  /** Why it is thought to be gone. */
+  /** Why the member is thought to be gone. */
   verdict: Verdict | undefined
 }
 
@@ -120,7 +120,10 @@ export class SerfState {
     if (name !== this.self.name && isLineSafe(name)) this.emit({ type: 'snapshot', line: `not-alive: ${name}` })
   }
 
-  /** The snapshot's line for a failed or stopped member. Others have none, and neither has a failed one without a wall clock. */
+  /**
+   * The snapshot's line for a failed or stopped member. It is undefined for any other member, and for a failed one if this node has no wall
+   * clock.
+   */
   downLine(entry: Entry): string | undefined {
     const { name, tags, address, port, status, statusTime, changedAt } = entry
     if (entry === this.self || !isLineSafe(name)) return undefined
@@ -129,7 +132,7 @@ export class SerfState {
     return status === 'failed' && downSince !== undefined ? memberLine(name, tags, downSince, endpoint) : undefined
   }
 
-  /** Converts this machine's time to ms since 1970, and `fromWall` back; undefined without a wall clock. */
+  /** Converts this machine's time to ms since 1970; `fromWall` is the inverse. Both return undefined without a wall clock. */
   toWall(time: number): number | undefined {
     return this.#wallOffsetMs === undefined ? undefined : Math.round(time + this.#wallOffsetMs)
   }
@@ -152,7 +155,7 @@ export class SerfState {
     return this.#hasForeigners
   }
 
-  /** Whether a member understands more than Serf. */
+  /** Whether a member understands Polycast's extensions to Serf. */
   isPeer(name: string): boolean {
     const entry = this.members.get(name)
     return entry !== undefined && this.options.isPolycast?.(entry) === true

@@ -15,9 +15,9 @@ export interface SerfMember {
   readonly port: number
   readonly tags: ReadonlyMap<string, string>
   readonly status: SerfStatus
-  /** It is still alive or leaving, but has failed to answer some member's probe. */
+  /** The member is still alive or leaving, but has failed to answer some member's probe. */
   readonly isSuspect: boolean
-  /** It is leaving or has left only until its next start, so it is still expected. */
+  /** The member is leaving or has left only until its next start, so it is still expected. */
   readonly isStopped: boolean
   readonly incarnation: number
   readonly versions: ProtocolVersions | undefined
@@ -27,7 +27,7 @@ export interface SerfMember {
   readonly changedAt: number
   /** The last round trip of a probe to it, ms. */
   readonly lastRttMs: number | undefined
-  /** Set if it does not gossip, and a seed vouches for it (docs/specs/22-outbound.md). */
+  /** Set if the member does not gossip, and a seed vouches for it (docs/specs/22-outbound.md). */
   readonly outbound?: OutboundPlace
 }
 
@@ -45,11 +45,11 @@ export interface OutboundPlace {
 
 /** Callbacks by which a node serves members that do not gossip. */
 export interface OutboundHooks {
-  /** The number of such members. */
+  /** The number of members that do not gossip. */
   count(): number
-  /** A query is new here, whomever it is for. */
+  /** Called for each query that is new to this node, whether or not its filters match. */
   queried(query: Query, now: number): void
-  /** A reply belongs to no query of this member. Returns whether it was passed on. */
+  /** Called for a reply that belongs to none of this member's queries. Returns whether the reply was passed on. */
   responded(response: QueryResponse): boolean
 }
 
@@ -61,7 +61,10 @@ export type TransportInput = Extract<
 
 export type SerfInput =
   | TransportInput
-  /** Join by a push/pull with these endpoints, optionally ignoring earlier events. With `node`, only if that member answers there. */
+  /**
+   * Join by a push/pull with these endpoints, optionally ignoring earlier events. If `node` is set, the join succeeds only if that member
+   * answers there.
+   */
   | {
       readonly type: 'join'
       readonly endpoints: readonly Endpoint[]
@@ -101,7 +104,7 @@ export type SerfInput =
   | { readonly type: 'pass-response'; readonly to: string; readonly response: QueryResponse }
   /** Another member's Lamport clocks. With `ignoresOlder`, earlier events and queries are dropped from now on. */
   | { readonly type: 'witness'; readonly eventTime: number; readonly queryTime: number; readonly ignoresOlder: boolean }
-  /** Send bytes to the layer above at another member: by packet if they fit, else on a stream. */
+  /** Send bytes to the layer above at another member: by packet if they fit, and otherwise on a stream. */
   | { readonly type: 'send-extension'; readonly to: string; readonly bytes: Uint8Array }
 
 export type MemberChange = 'joined' | 'updated' | 'suspected' | 'cleared' | 'failed' | 'left' | 'leaving' | 'reaped'
@@ -123,11 +126,14 @@ export type SerfOutput =
           | 'departed'
       }
     >
-  /** Open a stream, write this, close it; nothing is answered. A failure comes back as `send-failed`. */
+  /** Open a stream, write the message and close the stream. There is no answer. A failure comes back as `send-failed`. */
   | { readonly type: 'send-stream'; readonly to: Endpoint; readonly node: string | undefined; readonly message: User }
   /** A member, possibly this one, has changed. The verdict says why it is thought to be gone. */
   | { readonly type: 'member'; readonly change: MemberChange; readonly member: SerfMember; readonly verdict: Verdict | undefined }
-  /** A member is listed or changed without an event: it failed or stopped unseen by this run, or it had stopped and is now retired. */
+  /**
+   * A member is listed or changed without an event. Either it failed or stopped without this run seeing it, or it had stopped and is now
+   * retired.
+   */
   | { readonly type: 'recalled'; readonly member: SerfMember }
   /** An event, including this member's own. Each is delivered once. */
   | { readonly type: 'event'; readonly event: UserEvent }
@@ -161,13 +167,13 @@ export type SerfOutput =
 /** The options of the membership machine, less those that this layer fills in, plus its own. */
 export interface SerfOptions extends Omit<SwimOptions, 'meta' | 'layer' | 'isPeer'> {
   readonly tags: ReadonlyMap<string, string>
-  /** Changed by queries; undefined where the cluster does not encrypt. */
+  /** The encryption keys, which queries can change. Undefined if the cluster does not encrypt. */
   readonly keyring: Keyring | undefined
   /** The lines of the snapshot of an earlier run. */
   readonly snapshot?: readonly string[]
   /** Whether a snapshot that ends with a leave is still used. */
   readonly rejoinsAfterLeave?: boolean
-  /** Milliseconds since 1970 at the start. Without it, the times since when members are missing are neither written nor read. */
+  /** Milliseconds since 1970 at the start. Without it, the times at which members went missing are neither written nor read. */
   readonly wallClockMs?: number | undefined
   /** Whether a member also understands Polycast's extensions, such as the trees. By default none does. */
   readonly isPolycast?: (member: SerfMember) => boolean

@@ -402,7 +402,8 @@ export class SerfMachine {
     for (let outputs = this.#swim.drain(); outputs.length > 0; outputs = this.#swim.drain()) {
       for (const output of outputs) this.#swimOutput(output, now)
     }
-    // Start a vote only now. The rest of a push/pull brings the members to ask, and the Lamport time that the query needs.
+    // A vote on a name conflict starts only after all outputs are handled, because the rest of a push/pull brings the members to ask and
+    // the Lamport time that the query needs.
     const claim = this.#claim
     this.#claim = undefined
     if (claim !== undefined) this.#vote.start(claim, this.#claimSource, now)
@@ -440,7 +441,7 @@ export class SerfMachine {
       case 'left':
         return this.#rules.gone(output.member, output.type === 'left', output.verdict, now)
       case 'forgotten':
-        // This layer remembers members for longer.
+        // Membership has forgotten the member, but this layer remembers members for longer.
         return
       case 'conflict':
         this.#state.emit(output)
@@ -481,7 +482,10 @@ export class SerfMachine {
     if (this.#vivaldi.update(node, coordinate, rttMs)) this.#coordinates.set(node, coordinate)
   }
 
-  /** Asks for a coordinate in every ack until the own one has settled. After that only in some: they would be most of the idle traffic. */
+  /**
+   * Until this member's coordinate has settled, every probe asks for a coordinate in its ack. After that only some probes do, because
+   * coordinates would otherwise be most of the idle traffic.
+   */
   #wantsCoordinate(): boolean {
     this.#probes++
     return this.#vivaldi.own.error > SURE_ERROR || this.#probes % PROBES_PER_COORDINATE === 0

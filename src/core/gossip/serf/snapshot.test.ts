@@ -5,7 +5,7 @@ import { aliveLine, formatEndpoint, parseEndpoint, readSnapshot } from './snapsh
 
 const endpoint = { address: Uint8Array.of(10, 0, 0, 7), port: 7946 }
 
-test('the last word on each matter counts, and lines that are none do not', () => {
+test('a later line overrides an earlier one on the same subject, and malformed lines are ignored', () => {
   const lines = [
     'alive: a 10.0.0.7:7946',
     'alive: b two words 10.0.0.8:1',
@@ -21,7 +21,7 @@ test('the last word on each matter counts, and lines that are none do not', () =
   assert.deepEqual([snapshot.memberTime, snapshot.eventTime, snapshot.queryTime], [9, 3, 4])
 })
 
-test('entries from before a leave count only on request', () => {
+test('entries from before a leave are used only if the member is set to rejoin after a leave', () => {
   const lines = ['alive: a 10.0.0.7:7946', 'clock: 5', 'leave']
   assert.deepEqual(readSnapshot(lines, false), {
     members: new Map(),

@@ -33,9 +33,9 @@ export interface Snapshot {
 export interface FormerMember {
   readonly endpoint: Endpoint
   readonly tags: ReadonlyMap<string, string>
-  /** Since when it is missing, ms since 1970; undefined if it was present. */
+  /** When the member went missing, ms since 1970; undefined if it was present. */
   readonly downSince: number | undefined
-  /** It was alive when this node last saw other members, so a rejoin tries it. */
+  /** The member was alive when this node last saw other members, so a rejoin tries it. */
   readonly isAsked: boolean
 }
 
@@ -45,7 +45,7 @@ export interface StoppedMember extends Omit<FormerMember, 'isAsked'> {
   readonly statusTime: number
 }
 
-/** Further members are not read, since each of them would be tried. */
+/** At most this many members are read from a snapshot, because a rejoin would try each of them. */
 const MAX_MEMBERS = 100_000
 const MEMBER = '# member: '
 const STOPPED = '# stopped: '
@@ -105,7 +105,7 @@ interface Remark extends Pick<FormerMember, 'tags' | 'downSince'> {
   readonly time: number
 }
 
-/** Undefined for a remark that is truncated, or that another program has written. */
+/** Parses the JSON of a remark. Returns undefined if it is truncated, or was written by another program. */
 function readRemark(json: string): Remark | undefined {
   const told = parseJson(json)
   const { name, tags, address, downSince, time } = isRecord(told) ? told : {}
@@ -145,7 +145,7 @@ export function aliveLine(name: string, endpoint: Endpoint): string {
   return `alive: ${name} ${formatEndpoint(endpoint)}`
 }
 
-/** As Go writes it: `10.0.0.1:7946`, `[fe80:0:0:0:0:0:0:1]:7946`. */
+/** Formats an endpoint as Go does: `10.0.0.1:7946`, `[fe80:0:0:0:0:0:0:1]:7946`. */
 export function formatEndpoint({ address, port }: Endpoint): string {
   assert(address.length === 4 || address.length === 16, 'an address of 4 or 16 bytes')
   if (address.length === 4) return `${address.join('.')}:${port}`

@@ -1,4 +1,4 @@
-/** Members that have left: those that only stop are told from those that retire, and are remembered. */
+/** Tests that members which only stop are distinguished from those which retire, and are remembered. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeTags } from '../codec/serf-codec.ts'
@@ -16,7 +16,7 @@ function node(options: Partial<SerfOptions> = {}): ScriptedSerf {
   return new ScriptedSerf({ tags: TAGS, isPolycast, wallClockMs: WALL_MS, ...options })
 }
 
-/** A node that has seen web1 leave, by an intent of the time 5. */
+/** A node that has seen web1 leave, with an intent at Lamport time 5. */
 function afterLeave(isStop: boolean | undefined, options: Partial<SerfOptions> = {}, tags = TAGS): ScriptedSerf {
   const script = node(options).meet(aliveOf('web1', { meta: encodeTags(tags) }))
   script.hear({ type: 'leave', time: 5, node: 'web1', isPrune: false, isStop })
@@ -35,7 +35,7 @@ function restarted(script: ScriptedSerf, wallClockMs = WALL_MS): ScriptedSerf {
 
 const timeOf = (time: number): Map<string, number> => new Map([['web1', time]])
 
-test('the intent says whether a member stops or retires; without a kind, only an agent of Serf has retired', () => {
+test('a leave intent says whether a member stops or retires; if it does not, only a Serf agent counts as retired', () => {
   const scripts = [afterLeave(true), afterLeave(false), afterLeave(undefined), afterLeave(undefined, {}, new Map())]
   assert.deepEqual(scripts.map(stateOf), ['stopped', 'retired', 'stopped', 'retired'])
   for (const script of scripts)
@@ -67,7 +67,7 @@ test('a forced leave retires a stopped member, and raises no second event', () =
   assert.deepEqual([script.pushPull({}).retiredMembers, stateOf(restarted(script))], [['web1'], undefined])
 })
 
-test('a retirement whose kind an older agent has dropped is learned later, and an earlier one does not count', () => {
+test('when an older agent has dropped the kind of a leave, a push/pull reveals the retirement, unless its time is older', () => {
   const script = afterLeave(undefined)
   const tell = (time: number, retiredMembers?: string[]): string | undefined => {
     script.pushPull({ statusTimes: timeOf(time), leftMembers: ['web1'], retiredMembers })
@@ -80,7 +80,7 @@ test('a retirement whose kind an older agent has dropped is learned later, and a
   )
 })
 
-test('a failed member is retired by the forced leave of an older agent, and not by its list of members that have left', () => {
+test("a forced leave from an older agent retires a failed member, but that agent's list of left members does not", () => {
   const failed = (): ScriptedSerf => {
     const script = node().meet(aliveOf('web1', { meta: encodeTags(TAGS) }))
     script.packet([{ type: 'dead', incarnation: 1, node: 'web1', from: 'teller' }])

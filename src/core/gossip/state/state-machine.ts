@@ -113,7 +113,7 @@ export class StateMachine {
 
   /**
    * Writes keys for a node that does not gossip (docs/specs/22-outbound.md §3). A later generation replaces all its keys. Only one node may
-   * write in a generation. Returns false if a later one is known, or there is no room.
+   * write in a generation. Returns false if a later generation is known, or there is no room.
    */
   writeFor(node: string, generation: number, written: readonly ForeignEntry[], now: number): boolean {
     const map = this.#store.get(node)
@@ -161,7 +161,7 @@ export class StateMachine {
     return this.#outputs.splice(0)
   }
 
-  /** When to call `handleTimeout`, ms; always a time, as rounds never end. */
+  /** When to call `handleTimeout`, ms. It is never Infinity, because rounds never end. */
   nextDeadline(): number {
     return Math.min(this.#roundAt(), this.#pushDueAt(), this.#exchanges.nextDeadline(), this.#store.expiryAt, this.#store.collectAt)
   }
@@ -320,12 +320,15 @@ export class StateMachine {
 
   #rumor(node: string, from: number | undefined, isFirst: boolean = from === 0): void {
     const { fanout } = this.#settings
-    // After ln(n) + 4 pushes from each, a node is missed with probability e^-4 / n.
+    // After ln(n) + 4 pushes from each node, a given node is missed with probability e^-4 / n.
     const rounds = Math.ceil((Math.log(this.#live.size + 1) + 4) / fanout)
     this.#rumors.add(node, from, rounds, isFirst)
   }
 
-  /** Each join brings a first state. While members keep joining, those share their pushes. Other news does not wait. */
+  /**
+   * Each member that joins brings its first state as news. While members keep joining, pushes are delayed so that several of those states
+   * share one. Other news does not wait.
+   */
   #pushDueAt(): number {
     const { joinPushIntervalMs, joinPushMinNodes } = this.#settings
     const mayWait = !this.#rumors.isUrgent && this.#live.size >= joinPushMinNodes && this.#upAt > this.#pushedAt - joinPushIntervalMs

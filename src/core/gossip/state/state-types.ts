@@ -31,7 +31,7 @@ export type StateOutput =
       readonly version: number
       readonly generation: number
     }
-  /** A message that no honest node sends. */
+  /** A node has sent a message that no honest node sends. */
   | { readonly type: 'refused'; readonly from: string; readonly reason: string }
 
 /** Times and limits. docs/specs/05-state.md §6 explains their trade-offs. */
@@ -43,7 +43,10 @@ export interface StateSettings {
   readonly calmAfterMs: number
   /** The least time between two pushes. */
   readonly pushIntervalMs: number
-  /** The same while members join and only their first states wait, in a cluster of at least `joinPushMinNodes`. */
+  /**
+   * The least time between two pushes while members are joining and the only news is their first states. It applies in clusters of at least
+   * `joinPushMinNodes`.
+   */
   readonly joinPushIntervalMs: number
   readonly joinPushMinNodes: number
   /** How many nodes each push goes to. */
@@ -75,7 +78,10 @@ export interface StateSettings {
   readonly maxNodeBytes: number
   /** The same limit for all nodes together. */
   readonly maxTotalBytes: number
-  /** How far a generation may be ahead of this node's clock: more than any clock is wrong, and little enough to be refuted. */
+  /**
+   * How far a generation may be ahead of this node's clock. The limit is larger than any clock's error, but small enough that a false
+   * generation can still be refuted.
+   */
   readonly maxGenerationAheadMs: number
 }
 

@@ -13,7 +13,7 @@ import { VirtualNetwork } from './virtual-network.ts'
 const PLAIN = { label: new Uint8Array(0), encryption: undefined, isCompressing: false }
 
 export class VirtualGossipCluster extends VirtualNetwork<GossipInput, GossipOutput, GossipMachine> {
-  /** Since the last `resetTraffic`. */
+  /** The traffic since the last `resetTraffic`. */
   packets = 0
   packetBytes = 0
   streamBytes = 0

@@ -37,9 +37,9 @@ export interface Host<Input, Kind> {
   endpoint: Endpoint
   readonly machine: Kind
   isUp: boolean
-  /** It was told to leave, so it may have no deadline any more. */
+  /** The machine was told to leave, so it may have no deadline any more. */
   hasLeft: boolean
-  /** The inputs that arrived during a stall; undefined if it is not stalled. */
+  /** The inputs that arrived during a stall; undefined if the host is not stalled. */
   waiting: (Input | TransportInput)[] | undefined
   wakeAt: number
 }
@@ -60,7 +60,7 @@ export class VirtualNetwork<
   onPacket: (from: string, to: string, messages: readonly PacketMessage[]) => void = () => {}
   /** Sees each message on a stream before it is sent. */
   onStream: (message: StreamMessage) => void = () => {}
-  /** Sees each output that is not traffic. It must not give a machine an input at once. */
+  /** Sees each output that is not traffic. It must not pass an input to a machine synchronously. */
   protected onEvent: (host: Host<Input, Kind>, output: Output) => void = () => {}
   readonly events: NetworkEvent<Output>[] = []
   readonly hosts: Map<string, Host<Input, Kind>> = new Map()
@@ -116,7 +116,7 @@ export class VirtualNetwork<
     this.host(node).isUp = false
   }
 
-  /** The host is at another endpoint from now on; its machine does not know yet. */
+  /** Moves a host to another endpoint without telling its machine. */
   protected place(host: Host<Input, Kind>, endpoint: Endpoint): void {
     this.#byEndpoint.delete(endpointKey(host.endpoint))
     host.endpoint = endpoint

@@ -13,7 +13,7 @@ interface Link {
   readonly id: number
   readonly member: string
   readonly seed: string
-  /** Nothing passes any more, and neither end knows. */
+  /** The link drops everything, and neither end has noticed yet. */
   isSilent: boolean
 }
 
@@ -45,7 +45,8 @@ export class VirtualOutboundCluster extends VirtualGossipCluster {
   /** Starts an outbound member, or starts it again. */
   outbound(label: string, seeds: readonly string[], options: Partial<GossipOptions> = {}): void {
     this.ways.set(label, seeds)
-    // The driver gives an outbound machine no gossip, so the address of an earlier life must stay dead.
+    // The real driver passes no gossip to an outbound machine. A fresh endpoint has the same effect here: if the node gossiped before, its
+    // old address stays dead.
     this.gossiping(label, undefined, { ...options, isOutbound: true, endpoint: this.freeEndpoint() })
     this.input(label, { type: 'join', endpoints: [], ignoreOldEvents: true })
   }
@@ -56,7 +57,7 @@ export class VirtualOutboundCluster extends VirtualGossipCluster {
     for (const link of this.#linksOf(label)) this.#end(link, link.member === label ? [link.seed] : [link.member])
   }
 
-  /** The link of a member loses all that is on its way or sent from now on. Each end notices after its own time. */
+  /** Makes a member's link drop everything, including the messages under way. Each end notices after its own delay. */
   silence(label: string, memberAfterMs: number, seedAfterMs: number): void {
     for (const link of this.#linksOf(label)) {
       link.isSilent = true

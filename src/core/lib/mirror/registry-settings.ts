@@ -11,7 +11,10 @@ export const ENGINE_SETTINGS_DIRECTORY = '/etc/polycast/engines'
 /** A request with this header is served by the named engine's file alone, and is refused if the agent does not have that file. */
 export const ENGINE_HEADER = 'polycast-engine'
 
-/** The engines that have a file. `polycast image pull` follows the first one with upstreams for a registry, or else with other settings. */
+/**
+ * The engines that have a settings file. For each registry, `polycast image pull` follows the first engine that has upstreams for it. If
+ * none has, it follows the first that has any other settings for it.
+ */
 export const SETTINGS_ENGINES = ['containerd', 'k3s', 'crio', 'podman', 'docker'] as const
 export type SettingsEngine = (typeof SETTINGS_ENGINES)[number]
 
@@ -23,10 +26,12 @@ export interface HostSettings {
   readonly client?: readonly { readonly cert: string; readonly key?: string | undefined }[] | undefined
   /** With false, any certificate is accepted. */
   readonly verify?: boolean | undefined
-  /** Whether the host speaks plain HTTP, or TLS although it is on loopback. The scheme of an upstream's `url` overrides it. */
+  /** True if the host speaks plain HTTP, and false if it speaks TLS even on loopback. The scheme of an upstream's `url` overrides this. */
   readonly http?: boolean | undefined
   readonly headers?: Readonly<Record<string, string>> | undefined
-  /** A file with `USER:PASSWORD`, the agent's own login. Every client of the cluster can pull the images that it opens. */
+  /**
+   * A file with `USER:PASSWORD`, the agent's own login. Every client of the cluster can pull the images that this login gives access to.
+   */
   readonly login?: string | undefined
 }
 
@@ -34,21 +39,21 @@ export interface HostSettings {
 export interface UpstreamSettings extends HostSettings {
   /** The root of the API. Without a path it is `/v2`; a path is taken as it is. Without `url` the upstream is the registry itself. */
   readonly url?: string | undefined
-  /** Is put before the names of repositories. */
+  /** A path that is put before the names of repositories. */
   readonly prefix?: string | undefined
   /** `resolve` allows requests for tags, `pull` those for digests. The default is both. */
   readonly capabilities?: readonly ('pull' | 'resolve')[] | undefined
   /** Whether requests name the registry in `?ns=`, as containerd's do at a mirror. */
   readonly ns?: boolean | undefined
-  /** Whether a client's credential may go there. By default it goes only to the registry itself. */
+  /** Whether a client's credential may be sent to this upstream. By default it goes only to the registry itself. */
   readonly credentials?: boolean | undefined
 }
 
 /** A file or directory of an engine, as it was when setup had finished. */
 export interface SettingsInput {
-  /** Absolute, as the engine sees it. */
+  /** The absolute path, as the engine sees it. */
   readonly path: string
-  /** In hex, of a file's bytes or of a directory's sorted names joined by line feeds. It is null if nothing was there. */
+  /** The hash in hex of a file's bytes, or of a directory's sorted names joined by line feeds. It is null if the path did not exist. */
   readonly sha256: string | null
   /** A file's size. It is compared if the agent may not read the file. */
   readonly bytes?: number | undefined
@@ -56,13 +61,13 @@ export interface SettingsInput {
 
 /** The settings of one registry. Those of `HostSettings` apply wherever its host is asked, also as another registry's upstream. */
 export interface RegistrySettings extends HostSettings {
-  /** In the order in which they are asked. The registry itself is asked only if it is listed, or if there is no list. */
+  /** The upstreams, in the order in which they are asked. The registry itself is asked only if it is listed, or if there is no list. */
   readonly upstreams?: readonly UpstreamSettings[] | undefined
   /** With true, the agent refuses every request for the registry. */
   readonly blocked?: boolean | undefined
   /** With `seeds`, other members never connect to the upstreams. */
   readonly via?: 'any' | 'seeds' | undefined
-  /** If one of them has changed, this entry is outdated. */
+  /** The engine's files that this entry was made from. If one of them has changed, the entry is outdated. */
   readonly inputs?: readonly SettingsInput[] | undefined
 }
 
@@ -74,13 +79,13 @@ export interface ProxyVariables {
 }
 
 export interface RegistrySettingsFile {
-  /** It takes the place of the agent's own proxies, for the requests that this file serves. */
+  /** These proxies replace the agent's own for the requests that this file serves. */
   readonly proxy?: ProxyVariables | undefined
   /**
-   * By `HOST[:PORT]`, `HOST[:PORT]/PATH`, `*.DOMAIN` or `*`; the longest match counts. An upstream with `url` gets names without the
-   * key's PATH.
+   * The settings by `HOST[:PORT]`, `HOST[:PORT]/PATH`, `*.DOMAIN` or `*`; the longest match wins. The key's PATH is removed from the names
+   * that are sent to an upstream with `url`.
    */
   readonly registries: Readonly<Record<string, RegistrySettings>>
-  /** If one of them has changed, the whole file is outdated. */
+  /** The engine's files that these settings were made from. If one of them has changed, the whole file is outdated. */
   readonly inputs?: readonly SettingsInput[] | undefined
 }

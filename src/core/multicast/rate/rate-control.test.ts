@@ -33,7 +33,7 @@ function within(value: number, least: number, most: number, what: string): void 
   assert.ok(value >= least && value <= most, `${what}: ${value.toFixed(3)}, from ${least} to ${most}`)
 }
 
-test('alone, the start is at the speed of the link in 200 ms, and it stays there', () => {
+test('a session that has the link to itself reaches the speed of the link within 200 ms, and stays there', () => {
   for (const bufferBytes of [100_000, ...BUFFERS]) {
     const { world } = bedOf({}, three(), { links: [{ bytesPerSec: LINK, bufferBytes }] })
     world.run(100)
@@ -75,7 +75,7 @@ test('a known rate is reached after one round, and spares a slow link the losses
   within(sentPerArrived(0), 1.5, 10, 'sent without it')
 })
 
-test('a known rate that no longer holds is corrected within half a second, and a limit comes first', () => {
+test('an outdated known rate is corrected within half a second, and a limit takes precedence over a known rate', () => {
   for (const factor of [1 / 20, 20]) {
     const links = [{ bytesPerSec: LINK / 10, bufferBytes: 250_000 }]
     const { world, rate } = bedOf({ knownBytesPerSec: (factor * LINK) / 10 }, three(), { links })
@@ -98,7 +98,7 @@ test('neither a limit nor a slow source counts as the rate of the path', () => {
   }
 })
 
-test('a rate that was found on an empty link leaves a CUBIC flow its half', () => {
+test('a session that starts with a rate found on an empty link still leaves half of the link to a CUBIC flow', () => {
   for (const bufferBytes of BUFFERS) {
     const links = [{ bytesPerSec: LINK, bufferBytes, hasTcp: true }]
     const { world } = bedOf({ knownBytesPerSec: LINK }, three(), { links, reportEveryMs: 50 })
@@ -116,7 +116,7 @@ test('the known capacity of the link is not exceeded', () => {
   within(shareIn(world, 1000), 0.95, 1.01, 'the second second')
 })
 
-test('a limit holds from the moment it is set, and what it took away comes back after it', () => {
+test('a limit applies as soon as it is set, and the rate recovers once it is lifted', () => {
   const { world, rate } = bedOf({ mostBytesPerSec: LINK }, three())
   world.run(1000)
   rate.limit(5 * MB, 1000)
@@ -140,7 +140,7 @@ test('when a low limit ends, the rate is back within a second, also if the sessi
   }
 })
 
-test('a fixed rate is lower as long as a limit is, and never higher', () => {
+test('a limit lowers a fixed rate for as long as it is set, and never raises it', () => {
   const rate = new SessionRate({ mode: 'fixed', initialBytesPerSec: 10 * MB, mostBytesPerSec: 10 * MB }, 0)
   const rates = [2 * MB, 20 * MB, 1 * MB, Infinity].map((limit, now) => {
     rate.limit(limit, now)
@@ -149,7 +149,7 @@ test('a fixed rate is lower as long as a limit is, and never higher', () => {
   assert.deepEqual(rates, [2 * MB, 10 * MB, 1 * MB, 10 * MB])
 })
 
-test('fair leaves about half to a CUBIC flow that is there already', () => {
+test('in fair mode, a session leaves about half of the link to a CUBIC flow that was there first', () => {
   for (const bufferBytes of BUFFERS) {
     for (const warmUpMs of [1000, 4000]) {
       const links = [{ bytesPerSec: LINK, bufferBytes, hasTcp: true }]
@@ -161,7 +161,7 @@ test('fair leaves about half to a CUBIC flow that is there already', () => {
   }
 })
 
-test('a session that has the link takes in a CUBIC flow', () => {
+test('a session that already fills the link makes room for a new CUBIC flow', () => {
   for (const bufferBytes of BUFFERS) {
     const links = [{ bytesPerSec: LINK, bufferBytes, hasTcp: true }]
     const { world } = bedOf({ initialBytesPerSec: 0.9 * LINK }, three(), { links, reportEveryMs: 50 })
@@ -171,11 +171,11 @@ test('a session that has the link takes in a CUBIC flow', () => {
   }
 })
 
-test('a flow that keeps a short queue without any loss is left a third of the link or more, which comes back after it', () => {
+test('a flow that keeps a short queue without loss gets at least a third of the link, and the rate recovers when it ends', () => {
   const linkBytesPerSec = 6 * MB
   const rate = new SessionRate({}, 0)
   let [now, queuedBytes] = [0, 0]
-  /** The other flow always has `otherBytes` in the sender's own queue, beside up to 100 kB of the session. Gives the session's share. */
+  /** The other flow always has `otherBytes` in the sender's own queue, beside up to 100 kB of the session. Returns the session's share. */
   const share = (ms: number, otherBytes: number): number => {
     let arrived = 0
     for (const until = now + ms; now < until;) {
@@ -203,7 +203,7 @@ test('a flow that keeps a short queue without any loss is left a third of the li
   within(share(1000, 0), 0.9, 1, 'alone again')
 })
 
-test('scavenger leaves the link to a CUBIC flow, and takes it when it is alone', () => {
+test('in scavenger mode, a session leaves the link to a CUBIC flow, and takes the link when it is alone', () => {
   for (const bufferBytes of BUFFERS) {
     const links = [{ bytesPerSec: LINK, bufferBytes, hasTcp: true }]
     const { world } = bedOf({ mode: 'scavenger' }, three(), { links, reportEveryMs: 50 })
@@ -216,7 +216,7 @@ test('scavenger leaves the link to a CUBIC flow, and takes it when it is alone',
   }
 })
 
-test('2 % of random loss cost at most 15 % of the rate, from the first second on, and become parity', () => {
+test('random loss of 2 % costs at most 15 % of the rate from the first second on, and is covered by proactive parity', () => {
   const { world } = bedOf({}, three())
   world.run(500)
   const clean = shareIn(world, 4000)
@@ -228,15 +228,15 @@ test('2 % of random loss cost at most 15 % of the rate, from the first second on
   }
 })
 
-test('random loss that begins later is found out, and given back', () => {
+test('when random loss begins in mid-transfer, it is recognised as random and the cut of the rate is undone', () => {
   const { world, rate } = bedOf({ mostBytesPerSec: 0.9 * LINK }, three({ loss: (now) => (now > 500 ? 0.02 : 0) }))
   world.run(500)
   within(shareIn(world, 2500), 0.85 * 0.9 * 0.98, 0.9, 'rate')
   assert.ok(rate.status().trialsUndone > 0)
 })
 
-test('random loss in bursts costs no more', () => {
-  // Each 300 ms all packets of half a millisecond, about 40, and of 6 ms, about 450.
+test('when random loss comes in bursts, the session keeps most of its rate', () => {
+  // Every 300 ms, all packets are lost for half a millisecond (about 40 packets) or for 6 ms (about 450).
   for (const [burstMs, least] of [
     [0.5, 0.9],
     [6, 0.6],
@@ -252,13 +252,13 @@ test('random loss in bursts costs no more', () => {
   }
 })
 
-test('a receiver whose clock is off by milliseconds does not make random loss a congestion', () => {
+test("when a receiver's clock jitters by milliseconds, random loss is still not mistaken for congestion", () => {
   const { world } = bedOf({}, three({ loss: () => 0.02, jitterMs: 15 }))
   world.run(500)
   within(shareIn(world, 4000), 0.8, 1.01, 'rate')
 })
 
-test('a socket that overflows holds the rate at what is read, without a cut as for congestion', () => {
+test("when a receiver's socket overflows, the rate is held at that receiver's reading speed and not cut as for congestion", () => {
   const { world, rate } = bedOf({}, [{}, {}, { readsBytesPerSec: 0.6 * LINK }])
   world.run(500)
   within(shareIn(world, 3000), 0.5, 0.65, 'rate')
@@ -266,7 +266,7 @@ test('a socket that overflows holds the rate at what is read, without a cut as f
   assert.ok(rate.status().overrunCuts > 0)
 })
 
-test('a receiver at a tenth of the others is given out soon, and the others lose next to nothing by it', () => {
+test('a receiver with a tenth of the speed of the others is soon reported as slow, and hardly slows them down', () => {
   const links = [
     { bytesPerSec: LINK, bufferBytes: MB },
     { bytesPerSec: LINK / 10, bufferBytes: MB },
@@ -285,7 +285,7 @@ test('a receiver at a tenth of the others is given out soon, and the others lose
   assert.deepEqual(alone.world.slow, [])
 })
 
-test('a link that becomes slow in mid-transfer, and one that reads slowly, are given out as well', () => {
+test('a receiver that reads slowly, or whose link degrades in mid-transfer, is also reported as slow', () => {
   const { world } = bedOf({}, [{}, {}, {}, { readsBytesPerSec: LINK / 10 }])
   world.run(1500)
   assert.deepEqual(world.slow, [3])
@@ -296,7 +296,7 @@ test('a link that becomes slow in mid-transfer, and one that reads slowly, are g
   assert.deepEqual(late.world.slow, [2])
 })
 
-test('a receiver at 60 % is waited for, and nobody is slow where the link of all is', () => {
+test('the session waits for a receiver at 60 % of the speed, and reports nobody as slow when all have a bad link', () => {
   const links = [
     { bytesPerSec: LINK, bufferBytes: MB },
     { bytesPerSec: 0.6 * LINK, bufferBytes: MB },
@@ -310,13 +310,13 @@ test('a receiver at 60 % is waited for, and nobody is slow where the link of all
   assert.deepEqual(half.world.slow, [])
 })
 
-test('a sender that cannot send as fast does not raise its rate for ever', () => {
+test('when the sender cannot keep up with its rate, the rate stops growing', () => {
   const { world, rate } = bedOf({}, three(), { sendsBytesPerSec: 60 * MB })
   world.run(3000)
   within(rate.rateBytesPerSec, 60 * MB, 160 * MB, 'rate')
 })
 
-test('a session that nobody answers falls to next to nothing, and comes again with the first report', () => {
+test('when no receiver reports, the rate falls to almost nothing, and it recovers when reports return', () => {
   for (const mode of ['fair', 'fixed'] as const) {
     const { world, rate } = bedOf({ mode }, three({ isSilent: (now) => now > 500 && now < 9500 }))
     world.run(500)
@@ -329,13 +329,13 @@ test('a session that nobody answers falls to next to nothing, and comes again wi
   }
 })
 
-test('without a report at all no more than two halves of a second go out at the first rate', () => {
+test("a session that never gets a report sends only about one second's worth of its initial rate", () => {
   const { world } = bedOf({}, three({ isSilent: () => true }))
   world.run(60_000)
   within(world.sentBytes, 5 * MB, 13 * MB, 'bytes')
 })
 
-test('reports of more receivers than are told apart are counted, and change nothing', () => {
+test('reports from receivers beyond mostReceivers are counted, but do not change the rate', () => {
   const rate = new SessionRate({ mostReceivers: 2 }, 0)
   const report = {
     receivedPackets: 100,
@@ -355,7 +355,7 @@ test('reports of more receivers than are told apart are counted, and change noth
   assert.equal(rate.status().reportsUnread, 1)
 })
 
-test('parity ahead follows the receiver in the middle, none below a thousandth', () => {
+test('proactive parity follows the loss of the median receiver, and is off below a loss of a thousandth', () => {
   const rate = new SessionRate({}, 0)
   const losses = [0, 0.0005, 0.0005, 0.3, 0]
   const told = (scale: number, from: number): void => {
@@ -385,7 +385,7 @@ test('parity ahead follows the receiver in the middle, none below a thousandth',
   within(rate.proactiveShare, 0.018, 0.022, 'share')
 })
 
-test('a queue on the way to one of several does not end the start, nor for ever hold it up', () => {
+test('a queue on the path to only one of several receivers neither ends the start phase nor delays it for ever', () => {
   const startOf = (queued: number, untilMs: number): number => {
     const rate = new SessionRate({ initialBytesPerSec: 10_000_000 }, 0)
     for (let now = 25; now <= untilMs; now += 25) {
@@ -415,7 +415,7 @@ test('a queue on the way to one of several does not end the start, nor for ever 
   assert.ok(startOf(1, 2000) <= startOf(1, 500), 'one of four that loses nothing: the start ends in the end')
 })
 
-test("beside a flow that fills only one receiver's port, fair does not yield without end", () => {
+test("when another flow fills only one receiver's port, fair mode does not keep yielding for ever", () => {
   const rate = new SessionRate({ initialBytesPerSec: 2 * MB, mostBytesPerSec: 2 * MB }, 0)
   for (let now = 100; now < 30_000; now += 100) {
     const receivedBytesPerSec = rate.rateBytesPerSec

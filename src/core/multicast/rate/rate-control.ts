@@ -25,7 +25,7 @@ import { SendMeter } from './send-meter.ts'
 import type { RateControl, ReceiverReport } from '../packets/session-types.ts'
 import { SlowReceivers } from './slow-receivers.ts'
 
-/** A cut that the next reports of the same receiver judge. */
+/** A cut of the rate that is on trial: the next reports of the same receiver show whether it has helped. */
 interface Trial {
   readonly path: ReceiverPath
   readonly kind: 'loss' | 'queue'
@@ -42,7 +42,7 @@ interface Trial {
   reports: number
 }
 
-/** A queue that has lowered the rate, and the capacity of its link. That is never more than the rate before the cuts. */
+/** A queue that has lowered the rate, and the capacity of its link. The capacity is never more than the rate before the cuts. */
 interface Drain {
   readonly path: ReceiverPath
   readonly queueMs: number
@@ -80,7 +80,10 @@ const REFILL_SHARE = 0.99
 const OVERRUN_HOLD_MS = 1000
 /** A sender that is blocked is held back by its own interface if less than this share of its rate comes through. */
 const BLOCKED_SHARE = 0.9
-/** After giving way in its own interface, the rate does not grow for this long, ms. TCP takes no more room there than it is left. */
+/**
+ * After the session has given way in the sender's own interface, the rate does not grow for this long, ms. In that queue, TCP takes only
+ * the room that is left to it.
+ */
 const BLOCKED_HOLD_MS = 3000
 /** The rate grows only while the sender uses at least this share of it. */
 const USED_SHARE = 0.75
@@ -94,11 +97,15 @@ const NEAR_ABOVE_SHARE = 0.05
 const NEAR_GROWTH = 0.25
 /**
  * `fair` grows by at most this share between two reports of a receiver. TCP hears of a queue after one round trip, and a session only with
- * the next report. On a slow link, TCP's growth would double the rate before that. Longer intervals count as the limit, ms.
+ * the next report. On a slow link, TCP's growth would double the rate before that. An interval between reports counts as at most
+ * `MAX_GROWTH_INTERVAL_MS`.
  */
 const MAX_GROWTH_SHARE = 0.05
 const MAX_GROWTH_INTERVAL_MS = 200
-/** Further above the rate of the last congestion, its cause has gone. The rate may then grow by its distance from it, up to this share. */
+/**
+ * When the rate is well above that of the last congestion, the cause of that congestion has gone. The rate may then grow by the distance
+ * between the two rates, up to this share.
+ */
 const MAX_FREE_GROWTH_SHARE = 0.25
 /** With a queue, loss counts as random after this many cuts that did not reduce it. */
 const MAX_FUTILE_CUTS = 3
@@ -118,7 +125,7 @@ export class SessionRate implements RateControl {
   /** The upper bound of the rate: the option's, or a lower one set by `limit`. */
   #mostBytesPerSec: number
   #rate: number
-  /** The rate that `limit` has cut; 0 if the cap is above it. */
+  /** The rate before `limit` lowered it. It is reset to 0 once the cap is no longer below it. */
   #rateBeforeCap = 0
   #found: number | undefined
   #proactive = 0
@@ -188,7 +195,8 @@ export class SessionRate implements RateControl {
     const before = this.#mostBytesPerSec
     const most = (this.#mostBytesPerSec = Math.min(mostBytesPerSec, bytesPerSec))
     if (most < this.#rate && !this.#isStarting) this.#rateBeforeCap = Math.max(this.#rateBeforeCap, this.#rate)
-    // Growth alone would take many seconds. So the rate rises with its cap to where it was, or starts anew if it was never free.
+    // When the cap is raised, normal growth would take many seconds to follow. So the rate rises in proportion to the cap, up to where it
+    // was before. If the session has been capped from the beginning, it repeats its start phase instead.
     const risen = Math.max(this.#rate, Math.min(this.#rateBeforeCap, this.#rate * (most / before)))
     if (mode !== 'fixed' && this.#rateBeforeCap === 0 && this.#rate >= before && most > before) this.#isStarting = true
     if (most >= this.#rateBeforeCap) this.#rateBeforeCap = 0
@@ -196,7 +204,7 @@ export class SessionRate implements RateControl {
     if (Math.min(wanted, this.#mostBytesPerSec) !== this.#rate) this.#set(wanted, now)
   }
 
-  /** Changes between the two modes that follow reports. A fixed rate stays fixed. */
+  /** Switches between the modes `fair` and `scavenger`. A fixed rate stays fixed. */
   setScavenging(isScavenging: boolean): void {
     if (this.#options.mode === 'fixed') return
     this.#options = { ...this.#options, mode: isScavenging ? 'scavenger' : 'fair' }
@@ -329,7 +337,8 @@ export class SessionRate implements RateControl {
       return
     }
     const { knownBytesPerSec: known, initialBytesPerSec } = this.#options
-    // The path may carry more. So this rate is worth remembering only if it makes the next start begin higher.
+    // During the start, the path may carry more than has come through so far. So that rate is remembered only if it would make the next
+    // session start faster.
     const through = Math.min(this.#rate, path.throughBytesPerSec)
     if (through > Math.max(known, 2 * initialBytesPerSec)) this.#find(through)
     const excess = this.#rate - known
@@ -352,7 +361,8 @@ export class SessionRate implements RateControl {
     if (this.#trial?.kind === 'queue' && path.reportFrom < this.#trial.judgedAt) return
     const isCommon = this.#isQueueCommon(path, now)
     const through = this.#noteQueue(path, isCommon)
-    // The rate falls only in steps for a queue that few see. A slow port then overflows, and its receiver is found to be slow.
+    // If only a few receivers see the queue, the rate falls in steps rather than straight to their speed. A slow port then overflows, and
+    // its receiver is found to be slow.
     const usedBytesPerSec = isCommon ? Math.min(this.#rate, Math.max(MIN_YIELD * this.#rate, through)) : this.#rate
     if (this.#futileYields === 0) this.#rateBeforeYields = usedBytesPerSec
     this.#futileYields++
@@ -364,7 +374,7 @@ export class SessionRate implements RateControl {
     }
     this.#counts.yields++
     const { yieldFactor } = this.#options
-    // If the queue is this session's own, it takes this long to shrink by a quarter.
+    // If the queue is this session's own, it takes this long to shrink to a quarter of its length.
     this.#try(path, 'queue', path.queueMs, now, (0.75 * path.queueMs) / (1 - yieldFactor))
     this.#set(yieldFactor * usedBytesPerSec, now)
   }
@@ -389,7 +399,10 @@ export class SessionRate implements RateControl {
     if (REFILL_SHARE * fullBytesPerSec > this.#rate) this.#set(REFILL_SHARE * fullBytesPerSec, now)
   }
 
-  /** The queue of the sender's own interface loses nothing, and TCP puts only a few packets into it. So a full buffer counts as a loss. */
+  /**
+   * Cuts the rate because the send buffer is full. That counts as a loss, since the queue of the sender's own interface never drops
+   * packets, and a competing TCP flow puts only a few into it.
+   */
   #giveWay(path: ReceiverPath, now: number): void {
     this.#counts.cuts++
     this.#heldUntil = now + BLOCKED_HOLD_MS
@@ -512,7 +525,7 @@ export class SessionRate implements RateControl {
     return this.#sent.bytesPerSec(now) >= USED_SHARE * this.#rate
   }
 
-  /** A rate at the limit says nothing about the path. */
+  /** Records the rate that the path was found to carry. A rate at the limit is not recorded, since it says nothing about the path. */
   #find(bytesPerSec: number): void {
     if (bytesPerSec < this.#mostBytesPerSec) this.#found = bytesPerSec
   }

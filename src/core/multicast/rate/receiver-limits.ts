@@ -16,7 +16,7 @@ export class ReceiverLimits {
     return REPORT_MS * this.#limits.size
   }
 
-  /** Infinity ends a receiver's limit. */
+  /** Records a receiver's limit. Infinity removes it. */
   note(name: string, bytesPerSec: number, now: number): void {
     if (bytesPerSec === Infinity) this.#limits.delete(name)
     else this.#limits.set(name, { bytesPerSec, since: this.#limits.get(name)?.since ?? now })

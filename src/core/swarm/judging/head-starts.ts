@@ -10,7 +10,7 @@ const CLOSED_SHARE = 1 / 4
 
 export class HeadStarts {
   readonly #aheadBytes: number
-  /** The bytes of a complete peer, or half of the bytes of a peer that has found them on its own disk. */
+  /** The mark that peers are compared with: all bytes of a complete peer, or half the bytes of a peer that found them on its own disk. */
   #sourceBytes = 0
   /** When each peer that is behind was last judged, and its bytes then. */
   readonly #behind: Map<string, { readonly at: number; readonly bytes: number }> = new Map()
@@ -20,8 +20,8 @@ export class HeadStarts {
   }
 
   /**
-   * Notes a peer's progress, and returns whether it stays far behind such a peer. `sentBytes` are those of the origin, and `periodMs` is
-   * that of `TreeLag`, which is long on long paths.
+   * Notes a peer's progress, and returns whether it stays far behind a peer with a head start. `sentBytes` are those of the origin, and
+   * `periodMs` is that of `TreeLag`, which is long on long paths.
    */
   isBehind({ id, haveBytes, isComplete }: ForestNode, sentBytes: number, periodMs: number, now: number): boolean {
     if (isComplete || haveBytes > sentBytes) this.#sourceBytes = Math.max(this.#sourceBytes, isComplete ? haveBytes : haveBytes / 2)

@@ -4,11 +4,11 @@
 export const PERIOD_RUNS = 16
 /** Full links are shared unevenly for a while, so a small difference must last for this many periods. */
 export const PERIODS = 3
-/** The worse side keeps up with this share of the better side's gain. Smaller differences are chance. */
+/** The worse side counts as keeping up if it gains at least this share of the better side's gain. Smaller differences are chance. */
 export const KEEPING_UP = 0.8
-/** Below this share it is thin, as a peer is that gets only one of its two stripes. */
+/** Below this share the worse side counts as thin. An example is a peer that gets only one of its two stripes. */
 export const THIN_SHARE = 0.6
-/** Below this share it is starved, which no uneven sharing explains. */
+/** Below this share the worse side counts as starved. Uneven sharing of a link cannot explain so large a difference. */
 export const STARVED_SHARE = 0.25
 /** At the end of every transfer, peers are up to this many runs apart. */
 export const TAIL_RUNS = 32

@@ -12,11 +12,14 @@ import type { Mark, TreeLag } from './tree-lag.ts'
 
 /** The recent reports against a peer. */
 interface Reports {
-  /** The time of the last one. */
+  /** The time of the last report. */
   readonly mark: Mark
-  /** The child behind each report of its silence, since it was last heard. */
+  /** One entry for each report that the peer is silent since it was last heard, naming the child that sent it. */
   readonly silences: ForestNode[]
-  /** The child behind each report that it is slow, or the peer itself if it has named the origin. */
+  /**
+   * One entry for each report that the peer is slow, naming the child that sent it. If the peer has complained about the origin, the entry
+   * is the peer itself.
+   */
   readonly complaints: ForestNode[]
   /** The parents that have a backlog for it. */
   readonly backlogs: Set<ForestNode>
@@ -38,7 +41,8 @@ export class Suspects {
   /** Notes the peers that an announcement names, and returns them. A peer is believed about itself, its parents and its children. */
   note(from: ForestNode, { slowPeers, lostPeers, lateStripes }: AnnounceMessage, now: number): ForestNode[] {
     return slowPeers.flatMap((id) => {
-      // The origin serves the other stripe well. So a child that names it has a poor path there, and should not be its child.
+      // When a child complains about the origin, the complaint counts against the child. The origin serves the other stripe well, so this
+      // child has a poor path to it and should not be its child.
       if (id === this.#forest.origin.id && from.parents.includes(this.#forest.origin)) this.complain(from, from, now)
       const named = this.#forest.nodes.get(id)
       if (named === undefined || named.isSlow) return []
@@ -108,7 +112,10 @@ export class Suspects {
     return complaints.length > 0 || childrenOf(node).some((child) => this.#lag.isFarBehind(child, node) || getsLittle(child))
   }
 
-  /** Whether a peer is short of downlink, and not of uplink. Its children then overtake it, since they get another stripe elsewhere. */
+  /**
+   * Whether a peer is limited by its downlink rather than its uplink. In that case its children overtake it, since they get their other
+   * stripe elsewhere.
+   */
   isSlow(node: ForestNode, now: number): boolean {
     const share = this.#lag.shareOf(node.id)
     if (node.isSlow || share < STARVED_SHARE) return true
@@ -118,7 +125,7 @@ export class Suspects {
 
   /** The cause of a peer's lag: the first peer on the way up that is reported, or whose own parents keep the pace. */
   causeOfLag(behind: ForestNode, now: number): ForestNode {
-    // The way changes stripes, so it may lead in a circle. The set ends it there.
+    // The walk upwards switches between stripes, so it may lead in a circle. The set stops it at the first repeated peer.
     const way = new Set([behind])
     for (const node of way) {
       if (this.#of(node, now) !== undefined || node.isSlow) break

@@ -8,9 +8,15 @@ import type { ForestNode } from '../planning/stripe-forest.ts'
 import type { OriginLoad } from '../planning/tracker-types.ts'
 import { KEEPING_UP, PERIOD_RUNS, PERIODS, SETTLING_MS, THIN_SHARE } from './measures.ts'
 
-/** Each `SETTLING_MS` that the trees have lasted adds `PERIODS` to a verdict, up to this many times as many in all. */
+/**
+ * The longer the trees have lasted, the more slow periods a verdict needs: `PERIODS` more for each `SETTLING_MS`, up to this multiple of
+ * `PERIODS`.
+ */
 const MAX_TIMES = 4
-/** A period's weight is multiplied by this if the peer gains less than half, and if a parent has a backlog for it. */
+/**
+ * A slow period's weight is multiplied by this if the peer gains less than half as much as the leader, and again if a parent has a backlog
+ * for it.
+ */
 const BAD_PERIOD = 1.75
 /** A period lasts at least as long as the first run took, up to this limit, ms. */
 const MAX_PERIOD_MS = 3000
@@ -21,7 +27,10 @@ const FAST_RATE = 6000
 /** Timers run about 1 ms late on a machine with free cores. Above these delays it is short of CPU, or starved of it. */
 const SHORT_WAIT_MS = 4
 const STARVED_WAIT_MS = 100
-/** A shortage counts for this long, because the origin has nothing left to send before the last peers have it all. */
+/**
+ * A shortage of CPU still counts for this long after it was seen, because the origin finishes sending before the last peers have
+ * everything.
+ */
 const SHORTAGE_MS = 5000
 
 /** A moment, by the clock and by the leader's progress. */
@@ -33,7 +42,7 @@ export interface Mark {
 /** The start of a peer's current period. */
 interface Progress extends Mark {
   bytes: number
-  /** Its rate in the period before, bytes per ms. */
+  /** The peer's rate in the previous period, bytes per ms. */
   rate: number
   slowPeriods: number
   goodPeriods: number
@@ -45,7 +54,7 @@ export class TreeLag {
   #periodMs: number
   #startedAt: number | undefined
   readonly #peers: Map<string, Progress> = new Map()
-  /** The most bytes that a peer has, and when the first came. */
+  /** The most bytes that any peer has, and when the first bytes arrived. */
   #leaderBytes = 0
   #firstAt = 0
   /** The leader's best average rate, bytes per ms, and the bytes that the origin has. */
@@ -56,7 +65,7 @@ export class TreeLag {
   /** When the origin was last short of CPU, and when it was last starved of it, ms. */
   #shortAt = -Infinity
   #starvedAt = -Infinity
-  /** The end of the first peer. From then on the leader is taken to go on at that peer's average rate. */
+  /** When the first peer finished, and its bytes. From then on the leader is assumed to continue at that peer's average rate. */
   #end: { readonly at: number; readonly bytes: number } | undefined
 
   constructor(runBytes: number, periodMs: number) {
@@ -82,7 +91,7 @@ export class TreeLag {
     let share = bytes / Math.max(1, leaderBytes)
     const gain = bytes - (last?.bytes ?? bytes)
     const rate = last === undefined || now === last.at ? 0 : gain / (now - last.at)
-    // The first runs of a peer come when the trees above it have filled.
+    // A peer is not judged until it has some bytes, because its first runs come only when the trees above it have filled.
     if (last !== undefined && last.bytes > 0) {
       const leaderGain = leaderBytes - last.leaderBytes
       if (now - last.at < this.#periodMs) return false
@@ -100,14 +109,17 @@ export class TreeLag {
     return slowPeriods >= PERIODS * Math.min(MAX_TIMES, times)
   }
 
-  /** Whether a peer far behind is slow while the leader waits. At the top of a tree it stops the leader, and then no period ends. */
+  /**
+   * Whether a peer that is far behind stays slow while the leader waits. This needs its own check: a slow peer at the top of a tree stops
+   * the leader too, and then no period ever ends.
+   */
   #holdsUpLeader(bytes: number, gain: number, waitedMs: number): boolean {
     const periodBytes = PERIOD_RUNS * this.#runBytes
     const isFarBehind = 2 * bytes + periodBytes < this.#leaderBytes && this.#leaderBytes + periodBytes < this.#originBytes
     return isFarBehind && waitedMs > SETTLING_MS + this.#periodMs && this.#leaderRate * waitedMs > 2 * Math.max(periodBytes, gain)
   }
 
-  /** A peer's gain over the leader's, in its last period; before that, since the start. */
+  /** The ratio of a peer's gain to the leader's in its last period. Until a period has ended, it is the ratio since the start. */
   shareOf(id: string): number {
     return this.#peers.get(id)?.share ?? 1
   }
@@ -122,7 +134,10 @@ export class TreeLag {
     return (this.#peers.get(id)?.slowPeriods ?? 0) < 0 || this.shareOf(id) > 1 + 2 / PERIOD_RUNS
   }
 
-  /** Whether a peer has got enough in so many periods in a row. A leaf without a slot cannot get the full rate. */
+  /**
+   * Whether a peer has kept up for `periods` periods in a row. `THIN_SHARE` is enough, because a leaf without a slot cannot get the full
+   * rate.
+   */
   hasKeptUp(id: string, periods: number): boolean {
     return (this.#peers.get(id)?.goodPeriods ?? 0) >= periods
   }

@@ -18,16 +18,19 @@ const BURST_TRIPS = 3
 const MAX_BURST_BYTES = 1_000_000
 /** A peer has room if its burst passes at this many times the origin's rate. */
 const ROOM_TIMES = 1.3
-/** Bursts delay the content on equal links. So they may take this share of its bytes at once, and half as much while it flows. */
+/**
+ * On equal links, bursts only delay the content. So their budget is this share of the content's bytes at the start, and grows by half as
+ * much again while the content is sent.
+ */
 const BUDGET_SHARE = 0.005
 /** A round ends with a burst, or after this many empty probes. A pause of one period keeps a busy moment from spoiling all bursts. */
 const ROUND_PROBES = 8
 
 export class TreeProbes {
   readonly #forest: StripeForest
-  /** The starts of the first period and of the current one, since runs have waited for the links. */
+  /** The starts of the first period and of the current one, counted from when runs began to wait for the links. */
   #marks: { readonly at: number; readonly bytes: number }[] = []
-  /** Bytes per ms; 0 until two periods have passed. */
+  /** The origin's rate in bytes per ms; 0 until two periods have passed. */
   #rate = 0
   #budgetBytes = 0
   #spentBytes = 0

@@ -9,7 +9,10 @@ import { TOKEN_BYTES } from './link-frames.ts'
 
 /** Received data is acknowledged after this long at the latest, ms. */
 export const ACK_WITHIN_MS = 40
-/** The guess: an eighth of all bytes received so far, within these bounds. At first the sender's window is still small. */
+/**
+ * If the sender has stated no window, the receiver guesses: it acknowledges after an eighth of all bytes received so far, within these
+ * bounds. At first the sender's window is still small.
+ */
 const RECEIVED_SHARE = 1 / 8
 const MIN_GUESSED_BYTES = 64 * 1024
 const MAX_GUESSED_BYTES = 1024 * 1024
@@ -42,8 +45,8 @@ export class LinkAcks {
   }
 
   /**
-   * Takes note of this side's window, and returns whether a ping must state it. It is first stated when it is large, or when it is below
-   * the guess and has waited for the timer. From then on it is stated whenever it has halved or doubled.
+   * Takes note of this side's window, and returns whether a ping must state it. The window is first stated when it is large, or when it is
+   * below the guess and has waited for the timer. From then on it is stated whenever it has halved or doubled.
    */
   restate(windowBytes: number, hasWaited: boolean): boolean {
     const bytes = Math.min(LARGE_WINDOW_BYTES, Math.floor(windowBytes))

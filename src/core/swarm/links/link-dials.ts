@@ -45,7 +45,7 @@ export class DialPatience {
   }
 }
 
-/** The trackers of a swarm. They are dialled in turn until one answers, and again when that one is lost. */
+/** The trackers of a swarm. They are dialled in turn until one answers, and again when that tracker is lost. */
 export class TrackerDials {
   readonly #random: () => number
   #addresses: readonly string[]
@@ -104,7 +104,9 @@ export class TrackerDials {
     this.#dialAt = now
   }
 
-  /** A node has answered at an address. Returns true if it is a tracker whose dial is due now because of that. */
+  /**
+   * A node has answered at an address. If that is a tracker which waits to be redialled, its dial becomes due now, and the result is true.
+   */
   heard(address: string, now: number): boolean {
     if (this.#state !== 'waits' || !this.#addresses.includes(address)) return false
     this.#tries = this.#addresses.indexOf(address)

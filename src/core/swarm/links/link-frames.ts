@@ -44,7 +44,10 @@ export type LinkMessage =
   | { readonly type: 'bye'; readonly reason: string }
   /** The other side sends the token back. */
   | { readonly type: 'ping' | 'pong'; readonly token: Uint8Array }
-  /** Bytes of chunks that have come over the connection, modulo 2³². From version 2 on: when the last of them came, ms modulo 2³². */
+  /**
+   * Acknowledges the bytes of chunks that have come over the connection, modulo 2³². From version 2 on, `at` is when the last of them came,
+   * in ms modulo 2³².
+   */
   | { readonly type: 'ack'; readonly bytes: number; readonly at?: number }
 
 /** Whether frames of this type are a link's own. */
@@ -54,7 +57,7 @@ export function isLinkFrame(frameType: number): boolean {
   )
 }
 
-/** A whole frame. */
+/** Encodes one of a link's own messages as a whole frame. */
 export function encodeLinkFrame(message: LinkMessage): Uint8Array {
   switch (message.type) {
     case 'hello': {
@@ -88,7 +91,7 @@ export function encodeLinkFrame(message: LinkMessage): Uint8Array {
   }
 }
 
-/** Turns the body of one of a link's own frames into its message; nothing of it is a view into `body`. */
+/** Decodes the body of one of a link's own frames. The result holds no views into `body`. */
 export function decodeLinkBody(frameType: number, body: Uint8Array): LinkMessage | WireError {
   const input = new Reader(body)
   switch (frameType) {

@@ -14,20 +14,20 @@
  */
 const MIN_WAIT_MS = 40
 const MAX_WAIT_MS = 400
-/** Fewer bytes come in a packet or two, and are not worth gathering. */
+/** If fewer bytes than this are missing, they come in a packet or two, and are not worth gathering. */
 const MIN_GATHERED_BYTES = 2048
 /** Links faster than this get no waits, bytes per ms. For them, `wakeBytes` is enough. */
 const SLOW_LINK_RATE = 150
 /**
- * The process is woken once the bytes of this many ms have gathered, or for every byte if these are fewer than the minimum. So it still
- * notices in time that the other side is alive.
+ * The process is woken once this many ms' worth of bytes have gathered, so that it still notices in time that the other side is alive. If
+ * that is less than `MIN_GATHERED_BYTES`, it is woken for every byte.
  */
 const WOKEN_AFTER_MS = 100
 /** The weight of a measurement below the current estimate. It is small because slow data may just have been sent slowly. */
 const FALL = 1 / 4
 
 export class LinkGather {
-  /** Bytes per ms; 0 until it was measured. */
+  /** The link's rate in bytes per ms; 0 until it has been measured. */
   #rate = 0
   /** When the socket was last empty, ms (undefined if that was between frames), and the bytes read since. */
   #emptyAt: number | undefined

@@ -112,7 +112,7 @@ export class LinkMachine {
 
   // ---- in ----
 
-  /** Any bytes arrived. */
+  /** Notes that some bytes have arrived, of whatever kind. */
   heard(now: number): void {
     this.#silence.heardAt = now
   }
@@ -176,7 +176,7 @@ export class LinkMachine {
   }
 
   ping(now: number): void {
-    // A lane would take the ping for the beginning of a run.
+    // A connection for a lane is never pinged, because the lane would take the ping for the beginning of a run.
     if (this.isEnded || (this.lane !== undefined && !this.#isParallel)) return
     this.#silence.asked(now)
     this.#outlet.say({ type: 'ping', token: this.#acks.token })

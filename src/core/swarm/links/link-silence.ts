@@ -15,7 +15,7 @@ const IDLE_MS = 8000
 const IDLE_PING_AFTER_MS = 30_000
 /** An unanswered ping is not repeated sooner than this, ms. Otherwise pings would be most of the traffic on a full link. */
 const PING_AGAIN_MS = 5000
-/** Generous, because on a slow link that has just filled, a hello waits behind other data. */
+/** The timeout for the hello. It is generous, because on a slow link that has just filled, a hello waits behind other data. */
 const HELLO_WITHIN_MS = 15_000
 /** The silence that ends a link: `SLOW_ANSWER_TRIPS` times the last round trip of a ping, within these bounds, ms. */
 const MIN_SILENCE_MS = 8000
@@ -58,7 +58,7 @@ export class LinkSilence {
     this.#askedAt ??= now
   }
 
-  /** It has answered a ping, or said hello. */
+  /** The other side has answered a ping, or sent its hello. */
   answered(now: number): void {
     if (this.#askedAt !== undefined) this.#tripMs = now - this.#askedAt
     this.#askedAt = undefined
@@ -70,7 +70,7 @@ export class LinkSilence {
     return now - this.#askedAt! > HELLO_WITHIN_MS ? { reason: 'no hello came' } : 'nothing'
   }
 
-  /** `isEmpty`: no data waits for its acknowledgement. */
+  /** The check for a link that has had its hello. `isEmpty` means that no data waits for an acknowledgement. */
   look(isEmpty: boolean, now: number): Finding {
     const silentMs = now - Math.max(this.heardAt, this.#wokenAt)
     // A peer that falls silent in the middle of a transfer is not idle.

@@ -53,7 +53,10 @@ export class LinksMachine implements LinkShared {
     if (this.#all.size === 0) this.#lookAt = Infinity
   }
 
-  /** Links that already acknowledged because of volume are still in the table. They send nothing. */
+  /**
+   * Sends the acknowledgements that are due. A link that has already acknowledged because enough bytes came is still in the table, but
+   * sends nothing.
+   */
   #acknowledge(now: number): void {
     this.#acknowledgeAt = Infinity
     for (const [link, since] of this.#unacknowledged) {
@@ -70,7 +73,8 @@ export class LinksMachine implements LinkShared {
     const lateMs = now - this.#lookAt
     this.#lookAt = now + LOOK_EVERY_MS
     this.uplink.release(now)
-    // This process was stalled, and the data that arrived meanwhile is still unread. The peers are not to blame for the silence.
+    // If the check is this late, the process was stalled, and the data that arrived meanwhile is still unread. The peers are not to blame
+    // for the silence.
     if (lateMs > LOOK_EVERY_MS) return
     for (const link of this.#all) link.look(now)
   }

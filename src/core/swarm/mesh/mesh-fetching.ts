@@ -16,11 +16,17 @@ import { SiteLink } from './site-link.ts'
 const AHEAD_RUNS = 128
 /** The least window for all requests on a short path. */
 const MIN_RUNS = 6
-/** A link that was made behind a queue seems long. So its delay is capped at the quickest answer, plus this for other sites, ms. */
+/**
+ * If a link was opened while the path had a queue, its delay is overestimated. So the delay is capped at the quickest answer, plus this
+ * much for a neighbour at another site, ms.
+ */
 const LONGER_REMOTE_MS = 150
 
 export class MeshFetching implements Fetching {
-  /** Many peers wait for their turn at a thin uplink, and their requests move elsewhere meanwhile. */
+  /**
+   * Requests get twice the usual timeout, because many peers may wait for their turn at a thin uplink. Meanwhile they are repeated
+   * elsewhere.
+   */
   readonly timeoutTimes = 2
   readonly stuckMs: number = MIN_STUCK_MS
   readonly siteLink: SiteLink
@@ -85,7 +91,10 @@ export class MeshFetching implements Fetching {
     return MIN_RUNS * (1 + this.#suppliers.delayMs / OWN_WAIT_MS) * this.#state.runBytes(0)
   }
 
-  /** The origin is asked only if no other neighbour would bring a run about as soon. So is another site for a further copy. */
+  /**
+   * Chooses the neighbour to ask next. The origin is asked only if no other neighbour would bring a run about as soon. The same goes for
+   * asking another site for a further copy.
+   */
   nextSupplier(now: number): Neighbour | undefined {
     const mayCross = this.siteLink.hasRoom(now)
     const isFit = ({ drySearches, isRemote, pausedUntil }: Neighbour): boolean =>
@@ -120,12 +129,18 @@ export class MeshFetching implements Fetching {
     return !isRemote || isAwaited || this.siteLink.hasRoomToSpare(now)
   }
 
-  /** A peer mostly has a run because the origin has handed it out, and then the origin pushes it to nobody else. */
+  /**
+   * Whether a run requested from this neighbour may also be pushed by the origin. An incomplete neighbour usually has a run because the
+   * origin has handed it out, and then the origin pushes it to nobody else.
+   */
   mayComeTwice(from: Neighbour): boolean {
     return this.#state.isFull(from)
   }
 
-  /** While runs keep coming, it is usual that no neighbour has the next ones. */
+  /**
+   * Whether to connect to the origin. While runs keep arriving, it is normal that no neighbour has the next ones yet, so that alone is no
+   * reason.
+   */
   needsOrigin(wanted: readonly number[], now: number): boolean {
     const { availability, limits, neighbours, pace } = this.#state
     if (wanted.some((run) => this.#isFarAhead(run))) return true
@@ -135,7 +150,7 @@ export class MeshFetching implements Fetching {
     return neighbours.size === 0 || due.some((run) => availability.holders(run) === 0)
   }
 
-  /** Whether the origin, which hands out its runs in order, is far from this one. */
+  /** Whether the origin, which hands out its runs in order, is still far from reaching this run. */
   #isFarAhead(run: number): boolean {
     const { availability } = this.#state
     return availability.holders(run) === 0 && run > availability.seenRuns + AHEAD_RUNS

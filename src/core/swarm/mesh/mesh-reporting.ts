@@ -38,7 +38,10 @@ export class MeshReporting implements Reporting {
     return waiting.slice(0, count)
   }
 
-  /** The neighbour chooses its next request when these bytes arrive. */
+  /**
+   * Notes an upload. Returns true so that the neighbour also hears of new chunks now, since it chooses its next request when these bytes
+   * arrive.
+   */
   sent(bytes: number, uplinkWaitMs: number, now: number): boolean {
     this.#state.uplinkWaitMs = uplinkWaitMs
     this.#state.uploadedAt = now
@@ -46,7 +49,9 @@ export class MeshReporting implements Reporting {
     return true
   }
 
-  /** The only stripe is late if the site's link is full. A peer names itself as slow while requests wait for it. */
+  /**
+   * A mesh has one stripe, which is reported as late if the site's link is full. A peer reports itself as slow while requests wait for it.
+   */
   report(now: number): ReturnType<Reporting['report']> {
     const { isDone, neighbours, options } = this.#state
     const isWaiting = ({ asked, waitingSince }: Neighbour): boolean => asked.length > 0 && now - waitingSince > SLOW_CHILD_MS

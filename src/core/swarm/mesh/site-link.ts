@@ -18,12 +18,15 @@ import { MIN_STUCK_MS, OWN_WAIT_MS, STUCK_TIMES } from '../suppliers.ts'
 
 /** The window aims at answers that wait this long between the sites, ms. */
 const AIMED_WAIT_MS = 300
-/** These times, and `MAX_PAUSE_MS`, grow with the slowness beyond this one. */
+/** When the content's slowness exceeds this, the target waits and `MAX_PAUSE_MS` grow in proportion. */
 const USUAL_SLOWNESS = 5
 /** A neighbour whose answer has waited too long is left alone for this many times the excess. Many sites may share its site's link. */
 const PAUSE_TIMES = 8
 const MAX_PAUSE_MS = 3000
-/** Each gateway leaves a new run to the one before it for `TURN_MS`. Later it still prefers the runs in which its turn is early. */
+/**
+ * The gateways take turns for each run, and each leaves a new run to the gateway before it for this long, ms. After that, a gateway still
+ * prefers the runs for which its turn is early.
+ */
 const TURN_MS = 100
 /** A claim holds until its request would be stuck, and at least this long. */
 const MIN_CLAIM_MS = 2000
@@ -56,7 +59,7 @@ export class SiteLink {
 
   /** Whether the window allows one more request to another site. */
   hasRoom(now: number): boolean {
-    // A few gateways may have as many requests open together as a full set would.
+    // If a site has only a few gateways, together they may have as many requests open as a full set of gateways would.
     const leastRuns = this.#gateways === undefined ? 0 : GATEWAYS / (1 + this.#gateways.length)
     return this.#openRuns(now) < Math.max(this.#windowRuns, leastRuns)
   }
@@ -102,20 +105,28 @@ export class SiteLink {
     return ageMs < turn * TURN_MS ? Infinity : turn
   }
 
-  /** The cost of fetching a run again, which the site has but would pass on later than `from`. */
+  /**
+   * The cost of fetching a further copy of a run from another site. That is allowed only if this site's holders would be slower than
+   * `from`.
+   */
   furtherCopyCost(from: Neighbour, run: number, now: number): number {
     if (this.#isSparing || now - this.#state.availability.seenAt(run) <= MIN_STUCK_MS) return Infinity
     return this.#isAtSite(run, now) && !this.#isAtSite(run, now, from.answerMs(now)) ? 0 : Infinity
   }
 
-  /** Tells the neighbours at this site of the first copies among runs that were just requested from another site. */
+  /**
+   * Takes runs that were just requested from another site, and tells the neighbours at this site which of them are the site's first copy.
+   */
   claim(runs: readonly number[], now: number): void {
     const ranges = this.#state.rangesOf(runs.filter((run) => !this.#isAtSite(run, now)))
     for (const { id, isRemote, isOrigin, isOlder } of ranges.length > 0 ? this.#state.neighbours.values() : [])
       if (!isRemote && !isOrigin && !isOlder) this.#state.send(id, { type: 'withheld', ranges })
   }
 
-  /** A neighbour fetches these chunks for the site. It can claim a run only once, so it cannot keep one from the site. */
+  /**
+   * A neighbour has claimed these chunks, and fetches them for the site. Only its first claim of a run counts, so it cannot keep the run
+   * from the site by repeating the claim.
+   */
   claimed(neighbour: Neighbour, ranges: Ranges, now: number): void {
     const { content, runChunks } = this.#state
     if (neighbour.isRemote || neighbour.isOrigin) return

@@ -78,7 +78,7 @@ export class ForestPlaces {
       if (!node.isSlow && freeSlots(candidate, stripe) <= 0) continue
       // A slow node takes a little from its siblings. So it goes where a slot is free, or else deep down, where they have no subtrees.
       let score = node.isSlow ? FAR * (candidate.usedBySlow - freeSlots(candidate, stripe)) - Math.min(...candidate.depths) : depth
-      // With both stripes on one connection, it could never show that it has recovered.
+      // A slow node should have different parents. With both stripes on one connection, it could never show that it has recovered.
       if (node.isSlow && node.parents.includes(candidate)) score += BEHIND
       if (!isHost(candidate, stripe) && !node.isSlow) score += this.#canLend(candidate) ? LENDING_DEPTH : 4 * LENDING_DEPTH
       score += this.#faults(candidate, node, stripe)
@@ -124,7 +124,9 @@ export class ForestPlaces {
     return (zone.innerStripe === stripe ? 0 : 20) + (spare > 0 ? 0 : 100 * (1 - spare))
   }
 
-  /** The fallback when no slot is free: the least loaded node of the zone, else a node of another zone, else the origin. */
+  /**
+   * The parent to use when no slot is free. In order of preference: the least loaded node of the zone, a node of another zone, the origin.
+   */
   leastLoaded(node: ForestNode, stripe: number): ForestNode {
     let best: ForestNode | undefined
     let bestScore = Infinity

@@ -17,35 +17,38 @@ export interface MeshNode extends Uploader {
   readonly zone: string
   site: string
   readonly neighbours: Set<MeshNode>
-  /** The nodes that it has failed to reach. They are not chosen for it again. */
+  /** The nodes that this node has failed to reach. They are not chosen as its neighbours again. */
   readonly lost: WeakSet<MeshNode>
   losses: number
   isComplete: boolean
-  /** It is chosen as a neighbour of others. */
+  /** The node may be chosen as a neighbour of others. */
   canPassOn: boolean
   isGateway: boolean
-  /** It gets new runs from the origin. */
+  /** The node gets new runs from the origin. */
   isFed: boolean
-  /** It cannot send nearly as much as the best peers: of all, and of its site. */
+  /** The node cannot send nearly as much as the best peers of the swarm (`isWeak`), or of its own site (`isWeakAtSite`). */
   isWeak: boolean
   isWeakAtSite: boolean
-  /** As a gateway it finds the link of its site full. */
+  /** The node is a gateway, and reports that the link of its site is full. */
   isWaiting: boolean
-  /** It is no gateway, and has been told to spare that link. */
+  /** The node is not a gateway, and has been told to spare the link of its site. */
   isSparing: boolean
 }
 
 /** A gateway's neighbours at other sites. */
 const REMOTE_NEIGHBOURS = 4
-/** A site's link is full if this share of its gateways say so. The other peers' places on it then halve, and else double in `PLACES_MS`. */
+/**
+ * A site's link counts as full if more than this share of its gateways say so. The number of other peers that may use the link is then
+ * halved. While the link is not full, that number doubles every `PLACES_MS`.
+ */
 const FULL_SHARE = 1 / 3
 const PLACES_MS = 700
-/** The neighbours of a peer that sends as much as the others, and the most that a plan names. */
+/** `NEIGHBOURS` is the number of neighbours for a peer that sends as much as the others. No plan names more than `MAX_NEIGHBOURS`. */
 export const NEIGHBOURS = 12
 const MAX_NEIGHBOURS = 48
-/** The peers that the origin feeds at first. */
+/** The number of peers that the origin feeds at first. */
 const FIRST_FED = 24
-/** A node gets further neighbours once its share of the sending calls for this many times their number. */
+/** A node gets more neighbours once its share of the uploads calls for this many times as many as it has. */
 const GROWTH = 1.5
 /** A node that has lost this many neighbours may have a low limit for them. It then gets no more than `MIN_NEIGHBOURS`. */
 const MAX_LOSSES = 24
@@ -121,7 +124,7 @@ export class MeshPlan {
     this.#changed.delete(node)
   }
 
-  /** No plan names the node any more. It still has neighbours of its own. */
+  /** Removes a node from the plans of all others. It keeps its own neighbours. */
   exclude(id: string): void {
     const node = this.nodes.get(id)!
     if (!node.canPassOn) return
@@ -170,8 +173,8 @@ export class MeshPlan {
     if (this.#isFeedingDue) this.#feed()
     const changed = [...this.#changed]
     this.#changed.clear()
-    // A run that goes to another site has to be fetched back. But one that stays may cross the origin's site link once for each site.
-    // Without zones, the origin's site gets the new runs first only if it may be a rack.
+    // If the origin gives a new run to another site, its own site has to fetch the run back. If the run stays at home, it may cross that
+    // site's link once for each other site. So without zones, the origin's site gets new runs first only if it may be a rack.
     const isHomeLarge = (this.#sites.get(this.#originSite)?.length ?? 0) >= RACK_PEERS
     const rankOf = ({ isWeak, site, zone }: MeshNode): number =>
       (isWeak ? 2 : 0) + ((zone !== '' || isHomeLarge) && site !== this.#originSite ? 1 : 0)
@@ -218,7 +221,7 @@ export class MeshPlan {
 
   // ---- roles ----
 
-  /** Takes the roles from weak nodes, and gives more neighbours to those that send more than their share, the origin too. */
+  /** Takes the roles away from weak nodes, and gives more neighbours to the nodes that send more than their share, including the origin. */
   #review(now: number): void {
     const isWeak = this.#shares.weakAmong(this.#all, now)
     for (const [site, members] of this.#sites) {
@@ -306,7 +309,7 @@ export class MeshPlan {
     const isRemote = ({ isGateway, site }: MeshNode): boolean => isGateway && site !== node.site
     const remote = node.isGateway || members.length === 0 ? this.#sampleOf(this.#gateways).filter(isRemote) : []
     this.#connect(node, remote, node.neighbours.size + REMOTE_NEIGHBOURS - [...node.neighbours].filter(isRemote).length)
-    // The gateways of a large site need neighbours beside each other.
+    // In a large site, the gateways need other neighbours in addition to each other.
     this.#connect(node, members, NEIGHBOURS + (node.isGateway ? Math.min(NEIGHBOURS / 2, members.length - GATEWAYS) : 0))
     this.#connect(node, remote, NEIGHBOURS)
   }
@@ -326,7 +329,7 @@ export class MeshPlan {
     return nodes.length <= SAMPLE_NODES ? nodes : Array.from({ length: SAMPLE_NODES }, () => this.#options.random.pick(nodes))
   }
 
-  /** Makes two nodes neighbours. Gateways must know each other, so a full one gives up another neighbour. */
+  /** Makes two nodes neighbours. Gateways must know each other, so a node that is at its limit gives up another neighbour. */
   #join(node: MeshNode, other: MeshNode): void {
     for (const [one, added] of node.canPassOn ? [[node, other] as const, [other, node] as const] : [[node, other] as const]) {
       this.#changed.add(one)

@@ -84,7 +84,7 @@ test('suppliers that join after the sites take over their share, and the sites o
   assert.deepEqual([sitesOf('origin'), sitesOf('q')], [15, 16])
 })
 
-test('a site is not given a supplier again that it has lost, or that was accused', () => {
+test('a site never gets a supplier again that it has lost, or that has been accused', () => {
   const swarm = new Swarm('p q a.0')
   swarm.announce('a.0', { lostPeers: ['p'] })
   assert.deepEqual(swarm.parents('a.0'), ['q,q'])
@@ -93,7 +93,7 @@ test('a site is not given a supplier again that it has lost, or that was accused
   assert.deepEqual(swarm.parents('a.0'), ['origin,origin'])
 })
 
-test('a site leaves a slow supplier, and another stays with a quick one', () => {
+test('a site with a slow supplier moves to another, while a site with a fast supplier stays', () => {
   const swarm = new Swarm('p q a.0 b.0 c.0')
   assert.deepEqual(swarm.parents('a.0', 'b.0', 'c.0'), ['p,p', 'q,q', 'origin,origin'])
   for (const id of ['p', 'q']) swarm.announce(id, COMPLETE)
@@ -120,7 +120,7 @@ test('a machine that stays ahead of a root becomes the head, until the roots hav
   assert.deepEqual(swarm.parents('a.0', 'a.2'), ['origin,a.1', 'a.0,a.1'])
 })
 
-test('a machine that comes with a part, or finds everything on its disk, becomes the head at once', () => {
+test('a machine that joins with part of the content, or finds all of it on its disk, becomes the head at once', () => {
   const swarm = new Swarm('a.0 a.1 a.2')
   swarm.announce('a.3', { haveBytes: 100 * RUN_BYTES })
   assert.deepEqual(swarm.parents('a.0', 'a.3'), ['a.3,a.1', 'origin,origin'])
@@ -137,7 +137,7 @@ test('a late stripe counts against the parent only if the child gains nothing, a
   assert.deepEqual(swarm.parents('a.1'), ['a.3,origin'])
 })
 
-test('a parent that is named twice becomes a leaf, and of two leaves the one that keeps pace relays again', () => {
+test('a parent that is reported twice becomes a leaf; when there are two leaves, a leaf that keeps pace relays again', () => {
   const ids = Array.from({ length: 9 }, (_, machine) => `a.${machine}`)
   const swarm = new Swarm(ids.join(' '))
   const relays = (id: string): boolean => swarm.parents(...ids).some((text) => text.includes(id))
@@ -164,7 +164,7 @@ test('in a site of 1,000 a machine that comes or goes changes few plans, and pro
   for (let at = 0; at < 100; at++) assert.ok(plansAfter(() => swarm.handle({ type: 'gone', id: `a.${at}` })) <= 6)
 })
 
-test('a machine that comes complete replaces the supplier, unless it sends too little', () => {
+test('a machine that joins with the whole content replaces the supplier, unless it sends too little', () => {
   const swarm = new Swarm('a.0')
   swarm.announce('a.1', COMPLETE)
   swarm.announce('a.0')

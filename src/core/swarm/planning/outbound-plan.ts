@@ -14,7 +14,7 @@ import { SiteSuppliers } from './site-suppliers.ts'
 import type { TrackedPeer, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 import { STRIPES } from './twin-trees.ts'
 
-/** A head must bring a root this many bytes per ms in each period, or the line is used after all. */
+/** A head must send each root at least this many bytes per ms in each period. Otherwise the roots fetch from the supplier after all. */
 const MIN_LAN_RATE = 1000
 const ROOT_PERIOD_MS = 2000
 /** A machine stays a leaf at least this long, and twice as long each further time. */
@@ -49,7 +49,7 @@ export class OutboundPlan {
     this.#machines.set(peer.id, machine)
     row.add(machine, 'relay')
     this.#changed.add(row)
-    // Nothing is on its way to a new machine, so its lead or its lag needs no period to be believed.
+    // No data is under way to a new machine, so its lead or lag is real, and a head can be chosen without waiting for a period.
     const isRoot = machine.place < STRIPES
     if (isRoot || row.lead === machine) this.#chooseHead(row)
   }
@@ -64,14 +64,14 @@ export class OutboundPlan {
     for (const other of row.machines) other.lost.delete(machine)
     for (const other of apart) {
       if (!other.lost.delete(machine) || other.lost.size > 0) continue
-      // The machines that it could not reach were down, so the site does not isolate it.
+      // All machines that `other` could not reach are gone. So they were down and it is not isolated, and it returns to the site's row.
       apart.delete(other)
       this.#move(other, other.probationMs === Infinity ? 'leaf' : 'relay', row)
     }
     if (row.machines.length + apart.size === 0) this.#sites.delete(row.zone)
   }
 
-  /** The machine passes nothing on any more. */
+  /** Makes a machine a leaf for good, so that it passes nothing on. */
   exclude(id: string): void {
     const machine = this.#machines.get(id)!
     machine.probationMs = Infinity
@@ -174,7 +174,10 @@ export class OutboundPlan {
     if (machine.lost.size >= STRIPES) this.#separate(machine)
   }
 
-  /** The trees have room for one leaf. Further ones overload their parents, and may only have paused, so they get another try. */
+  /**
+   * Lets a leaf relay again if it has kept pace and is not the only leaf. The trees have room for one leaf. Further leaves overload their
+   * parents, and may only have paused.
+   */
   #judgeLeaf(leaf: Machine, now: number): void {
     const { row, peer } = leaf
     const mark = endPeriod(leaf, leaf.probationMs, now)
@@ -193,7 +196,7 @@ export class OutboundPlan {
       if (peer.haveBytes + this.#behindBytes < mark.siteBytes) this.#chooseHead(row)
     } else if (!head.peer.isComplete && !this.#isBehind(root, head)) this.#move(head, 'relay')
     else if (peer.haveBytes - mark.bytes >= MIN_LAN_RATE * (now - mark.at)) return
-    // Of two machines either may be the slow one, so neither should depend on the other.
+    // If there is only the head and one relay, either may be the slow machine, so neither should depend on the other.
     else if (row.relays.length === 1 && !head.peer.isComplete) this.#separate(head)
     else this.#makeLeaf(head)
   }
@@ -207,7 +210,7 @@ export class OutboundPlan {
   #completed(machine: Machine): void {
     const { row, peer } = machine
     if (isSupplied(machine)) this.#changed.add(row)
-    // So far ahead of a root, it has found the content on its own disk.
+    // A machine that completes this far ahead of a root must have found the content on its own disk.
     if (row.roots.some((root) => 2 * root.peer.haveBytes + this.#behindBytes < peer.haveBytes)) this.#chooseHead(row)
   }
 

@@ -11,9 +11,9 @@ import { leafParentPlace, parentPlace, STRIPES } from './twin-trees.ts'
 export interface Machine {
   peer: TrackedPeer
   row: Row
-  /** Its index among the relays or among the leaves. */
+  /** The machine's index among the relays or among the leaves. */
   place: number
-  /** The time that it must spend as a leaf; 0 if it has never been one. */
+  /** The time that the machine must spend as a leaf; 0 if it has never been one. */
   probationMs: number
   /** The start of the period over which a root or a leaf is judged, with its own bytes and the site's at that time. */
   mark?: { readonly at: number; readonly bytes: number; readonly siteBytes: number } | undefined
@@ -22,7 +22,7 @@ export interface Machine {
   lateStripes: readonly number[]
   /** The machines of its site that it has failed to reach. */
   readonly lost: Set<Machine>
-  /** The ids of the parents, the supplier and the spare one in its last plan; empty if it needs a plan in any case. */
+  /** The ids of the parents, the supplier and the spare supplier in the machine's last plan; empty if it needs a plan in any case. */
   planned: readonly (string | undefined)[]
 }
 
@@ -30,7 +30,7 @@ export class Row extends Feed {
   head: Machine | undefined
   readonly relays: Machine[] = []
   readonly leaves: Machine[] = []
-  /** The machine with the most bytes that is no leaf. */
+  /** The machine with the most bytes, not counting leaves. */
   lead: Machine | undefined
 
   get machines(): Machine[] {
@@ -63,7 +63,7 @@ export class Row extends Feed {
     this.noteProgress(machine)
   }
 
-  /** The last machine of the same role takes the place, so that few parents change. */
+  /** Removes a machine. The last machine with the same role takes its place, so that few parents change. */
   remove(machine: Machine): void {
     if (machine === this.head) this.head = undefined
     else {

@@ -13,7 +13,7 @@ const PERIOD_MS = 1500
 const MAX_PERIOD_MS = 12_000
 /** A site moves if another supplier promises this many times the rate. */
 const GAIN = 1.25
-/** A supplier that waits for the content is taken to have this many times its rate. */
+/** A supplier that is itself waiting for the content is assumed to be capable of this many times its current rate. */
 const WAITING_TIMES = 2
 /** Reports of progress may be this many runs old. */
 export const STALE_RUNS = 64
@@ -36,7 +36,7 @@ export interface Supplier {
 export class Feed {
   readonly zone: string
   supplier: Supplier | undefined
-  /** An ordinary peer to which a site of the origin can turn if the origin is lost, and the tracker with it. */
+  /** If the origin supplies this site: an ordinary peer to which the site can turn when the origin is lost, and the tracker with it. */
   spare: Supplier | undefined
   /** The bytes of the site's leading machine. */
   haveBytes = 0
@@ -107,7 +107,7 @@ export class SiteSuppliers {
     }
   }
 
-  /** An ordinary peer supplies no site any more. */
+  /** Removes an ordinary peer as a supplier, and gives its sites to others. */
   remove(id: string): void {
     const supplier = this.#peers.get(id)
     if (supplier === undefined) return
@@ -168,7 +168,7 @@ export class SiteSuppliers {
 
   /**
    * The supplier that promises a site the most, if that is clearly more than `rate`. An untried peer is taken to be like the tried ones.
-   * Only a try tells whether the suppliers or the lines are the limit. So a second peer gets one in any case, and so does the origin.
+   * Only a try tells whether the suppliers or the lines are the limit. So a second peer is always tried, and so is the origin.
    */
   #betterFor(feed: Feed, rate: number): Supplier | undefined {
     const others = this.#candidates(feed).filter((one) => one !== feed.supplier && this.#isLevel(one, feed))
@@ -190,7 +190,7 @@ export class SiteSuppliers {
     return supplier.haveBytes + this.#staleBytes >= feed.haveBytes
   }
 
-  /** The origin also sends a copy to the ordinary peers. */
+  /** The number of copies that a supplier sends: one for each site, and for the origin one more to the ordinary peers. */
   #loadOf(supplier: Supplier): number {
     return supplier.sites + (supplier === this.#origin ? 1 : 0)
   }

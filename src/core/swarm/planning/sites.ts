@@ -58,7 +58,7 @@ function isFar({ pathMs = 0 }: Site): boolean {
   return pathMs >= FAR_MS
 }
 
-/** The site by a peer's own facts: its zone, or else its /24 of IPv4 or its /64 of IPv6. */
+/** A peer's site before any merging: its zone if it has one, and otherwise its IPv4 /24 or its IPv6 /64. */
 export function siteOf(address: string, zone: string): string {
   if (zone !== '') return `zone ${zone}`
   const host = address.slice(0, address.lastIndexOf(':'))

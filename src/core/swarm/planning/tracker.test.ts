@@ -64,7 +64,7 @@ test('when a peer is gone, its children get other parents at once, and nobody is
   assert.equal(tracker.peers().length, 29)
 })
 
-test('a peer that is accused of wrong bytes keeps its parents, and is named to nobody for good', () => {
+test('a peer that is accused of sending wrong bytes keeps its parents, but never appears in the plan of another peer again', () => {
   const tracker = trackerWith()
   const ids = join(tracker, 30)
   const { parent, child } = innerEdge(tracker)
@@ -80,7 +80,7 @@ test('a peer that is accused of wrong bytes keeps its parents, and is named to n
   for (const [to, { peers }] of plans) assert.ok(!peers.some(({ id }) => id === parent), to)
 })
 
-test('a stranger can accuse nobody, and a peer only a few', () => {
+test('accusations from outside the swarm are ignored, and each peer can accuse only a few others', () => {
   const tracker = trackerWith()
   const ids = join(tracker, 30)
   const accuseAll = (from: string): string[] => {
@@ -117,7 +117,7 @@ test('a peer that can not reach its parent gets another one', () => {
   assert.ok(!parentsIn(plansOf(tracker).get(child)!).includes(parent))
 })
 
-test('a peer to which a stripe comes late is moved, but not again within the pause, and not when its parent is late itself', () => {
+test('a peer whose stripe is late gets a new parent, unless it was just moved or its parent is late too', () => {
   const tracker = trackerWith()
   join(tracker, 30)
   const { parent, child, stripe } = innerEdge(tracker)
@@ -169,7 +169,7 @@ test('a restarted tracker plans from incoming announcements, even after its orig
   assert.ok(parentsIn(plans.get('p1')!).every((parent) => parent !== undefined && parent !== 'origin'))
 })
 
-void test('a peer that multicast does not reach is placed below one that it does, while the session lasts', () => {
+void test('during a multicast session, the peers that it does not reach are placed below those that it reaches', () => {
   const tracker = trackerWith()
   const ids = join(tracker, 6)
   const topOf = (): string[] => childrenOf(tracker, 'origin')
@@ -182,7 +182,7 @@ void test('a peer that multicast does not reach is placed below one that it does
     [],
   )
   for (const id of outside) for (const parent of tracker.forest().nodes.get(id)!.parents) assert.notEqual(parent, undefined)
-  // One that joins later does not take their place, however quick it is.
+  // A peer that joins later does not replace the peers that multicast reaches, however quick it is.
   announce(tracker, 'late', 200)
   const now = progress(tracker, [...ids, 'late'], 200, 20)
   assert.ok(topOf().every((id) => covered.includes(id)))
@@ -222,7 +222,7 @@ test('the origin of a mesh feeds no more peers than its limit', () => {
   assert.equal([...plansOf(tracker).values()].filter((plan) => parentsIn(plan).includes('origin')).length, 3)
 })
 
-test('in a mesh, an accused peer is named to nobody and is not fed, but keeps its neighbours', () => {
+test('in a mesh, an accused peer is in no other plan and is not fed by the origin, but keeps its neighbours', () => {
   const { tracker } = meshOf(5)
   plansOf(tracker)
   tracker.handle({ type: 'accused', from: 'p1', id: 'p0' }, 100)

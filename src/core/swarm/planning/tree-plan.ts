@@ -11,15 +11,15 @@ import type { TrackedPeer, TrackerLimits, TrackerOptions, TrackerOutput } from '
 
 /** Limit for the peers that are moved down in one stripe at a time, to make way for a peer that multicast reaches. */
 const MAX_UNCOVERED_MOVES = 8
-/** The most recent children of the origin that are named to a new one. */
+/** A new child of the origin is told of up to this many of the origin's most recent children. */
 const MAX_ROOTS = 6
 
 interface Member {
   readonly node: ForestNode
   readonly address: string
-  /** Its neighbours beside the trees. */
+  /** The member's neighbours other than its parents and children. */
   readonly extra: Set<string>
-  /** By stripe: when it last got another parent for a complaint, ms. */
+  /** For each stripe, when the member last got a new parent because it had complained, ms. */
   readonly movedAt: number[]
 }
 
@@ -128,7 +128,8 @@ export class TreePlan {
     const parents = node.parents.map((parent) => (parent === undefined ? -1 : index(parent.id)))
     for (const id of this.#members.get(node.id)!.extra) index(id)
     if (node.parents.includes(this.forest.origin)) {
-      // The origin withholds the chunks that it gave to earlier children. Those may be in another zone, and so no neighbours.
+      // The origin withholds the chunks that it gave to earlier children, so the plan names those children. They may be in another zone,
+      // and would not be neighbours otherwise.
       const earlier = this.#roots.filter((id) => id !== node.id).slice(-MAX_ROOTS)
       for (const id of earlier) index(id)
       this.#roots = [...earlier, node.id]
@@ -136,12 +137,15 @@ export class TreePlan {
     return { type: 'plan', runChunks, stripes: this.#limits.stripes, parents, peers }
   }
 
-  /** The trees cross each site's link once. A live content keeps to the zones that are tagged, because sites make the trees deeper. */
+  /**
+   * The zone in which the trees place a peer. That is normally its site, so that the trees cross each site's link once. A live content uses
+   * only tagged zones, because sites make the trees deeper.
+   */
   #zoneOf(address: string, zone: string): string {
     return this.#options.isLive === true ? zone : siteOf(address, zone)
   }
 
-  /** Gives the peer another parent. Returns the last one, if that is to blame. */
+  /** Gives a peer a new parent for a late stripe, if the present parent is to blame. Returns that parent in this case. */
   #late({ node, movedAt }: Member, stripe: number, now: number): ForestNode[] {
     const parent = node.parents[stripe]
     const { reparentPauseMs } = this.#limits

@@ -22,7 +22,7 @@ export function parentPlace(place: number, stripe: number, count: number, hasLea
 
 /**
  * The parent's place for a leaf of both trees, which stands outside the row; -1 if the row is empty. The first leaf gets the slots that
- * are left. Each further one is a third child of a pair, from the bottom up, where it delays the fewest.
+ * are left. Each further leaf is a third child of a pair, from the bottom up, where it delays the fewest machines.
  */
 export function leafParentPlace(leaf: number, stripe: number, count: number): number {
   const pairs = count >> 1
@@ -34,8 +34,8 @@ export function leafParentPlace(leaf: number, stripe: number, count: number): nu
 }
 
 /**
- * In a row of odd length only the last place has free slots. A leaf with a single parent could not tell that the parent is slow. So the
- * leaf changes slots with this place in stripe 1.
+ * The place with which the first leaf swaps slots in stripe 1, if any. In a row of odd length only the last place has free slots, so the
+ * leaf would get both stripes from one parent, and could not tell if that parent is slow.
  */
 function lentPlace(count: number): number | undefined {
   return count % 2 === 1 ? count - 3 : undefined

@@ -18,7 +18,7 @@ interface Tally {
   chunks: number
   /** The number of periods in a row in which its parent has kept it thin. */
   thinPeriods: number
-  /** At the start: the number of chunks that the parent had announced, and the last run among them that was due here. */
+  /** At the start of the period: the number of chunks that the parent had announced, and the last run among them that was due here. */
   readonly announced: number
   readonly owedRun: number | undefined
 }
@@ -63,13 +63,13 @@ export class FailingParents {
     const ms = now - this.#startedAt
     if (ms < PERIOD_MS) return false
     if (chunks >= PERIOD_RUNS * runChunks) {
-      // The best stripe is the measure, so its next run ends the period.
+      // The other stripes are compared with the best one, so the period ends with a run of the best stripe.
       if (this.#tallies.some((other) => other.chunks > chunks) && ms < 2 * PERIOD_MS) return false
       this.#failing = parents.flatMap((id, other) => (id !== undefined && id !== from.id && this.#fails(other, chunks) ? id : []))
       this.#tallies[stripe]!.thinPeriods = 0
       this.#rate = chunks / ms
     } else if (this.#rate * ms >= PERIOD_RUNS * runChunks && this.#isLast(stripe)) {
-      // The other stripe is finished, so its last rate is the measure.
+      // The other stripe is finished, so this one is compared with the last rate that it had.
       this.#failing = chunks < STARVED_SHARE * this.#rate * ms && this.#isKeptBack(stripe) ? [from.id] : []
     } else if (this.#rate === 0 && this.#isLast(stripe)) {
       // The other stripe of a small content has ended within the first period, which therefore goes on.

@@ -11,7 +11,7 @@ import { noteAsked, takeNext } from '../upload.ts'
 
 const STRIPES = 4
 const RUN_CHUNKS = 2
-/** Runs that a stripe may be ahead, and how long it is held then, ms. */
+/** How many runs a stripe may be ahead of the others, and for how many ms it is then held back. */
 const LEAD_RUNS = 48
 const HOLD_MS = 150
 
@@ -67,7 +67,7 @@ class Origin {
   }
 }
 
-test('a repeated request waits while new runs remain, and is served when nobody takes new ones or all are out', () => {
+test('a request for a run that was already sent waits while new runs remain, unless nobody is taking the new ones', () => {
   const origin = new Origin(100)
   const child = origin.child('c', 0b1111)
   const other = origin.child('other', 0)
@@ -87,7 +87,7 @@ test('a repeated request waits while new runs remain, and is served when nobody 
   assert.equal(repeated(502), 20, 'everything was handed out')
 })
 
-test('in whatever order its children take, each run is handed out once, and no stripe gets far ahead of the others', () => {
+test('in whatever order the children take runs, each is handed out once, and no stripe gets far ahead of the others', () => {
   const run = (turns: number[]): void => {
     const origin = new Origin(200)
     const children = Array.from({ length: STRIPES }, (_, stripe) => origin.child(`c${stripe}`, 1 << stripe))
@@ -109,7 +109,7 @@ test('in whatever order its children take, each run is handed out once, and no s
   fc.assert(fc.property(fc.array(fc.nat(STRIPES - 1), { maxLength: 300 }), run), { numRuns: 100 })
 })
 
-test('a stripe that nobody takes holds the others for a moment only', () => {
+test('a stripe without a subscriber holds back the other stripes only for a moment', () => {
   const origin = new Origin(400)
   const child = origin.child('c0', 0b0001)
   let last = -1

@@ -29,7 +29,7 @@ interface Mark {
   readonly at: number
   /** By stripe: the highest run that had come by plan. */
   readonly fronts: readonly number[]
-  /** Parents were free to send the chunks below. */
+  /** Parents were free to send the chunks below this index. */
   readonly clearedTo: number
 }
 
@@ -145,7 +145,10 @@ export class Lateness {
     return false
   }
 
-  /** A peer that is left behind waits little: the least time if it lacks much, and else a quarter of the transfer's time at most. */
+  /**
+   * The time after which a run counts as late. A peer that is left behind waits less: only `minLateMs` if it lacks much, and otherwise at
+   * most a quarter of the time that the transfer has taken.
+   */
   #lateMs(now: number): number {
     const { content, have, limits, pace, runChunks } = this.#state
     const lateMs = Math.min(MAX_LATE_MS * pace.slowness, Math.max(limits.minLateMs * pace.slowness, this.usualMs))
@@ -192,7 +195,8 @@ export class Lateness {
       const parent = state.parentOf(stripe)
       const isPending = parent !== undefined && state.hasAnnounced(parent, run)
       const isStill = now - Math.max(seenAt, this.#arrivedAt[stripe] ?? 0) > STALL_MS * slowness
-      // While the stream flows, a run that the parent has will come later, or at the end. But some contents have no end.
+      // While the stream flows, a run that the parent has will come later, or at the end. A growing content may have no end, so there a
+      // forgotten run counts as late.
       if (isPending && !isStill && !isTail && (state.content.isComplete || !this.#isForgotten(run, now))) return
       this.#runs.push(run)
       if (!isPending || isStill) this.#counts[stripe]!++

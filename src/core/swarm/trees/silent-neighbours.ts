@@ -10,13 +10,13 @@ import type { PeerState } from '../peer-state.ts'
 
 /** A neighbour is pinged after a pause of this many ms times the slowness, which is the time of about two runs of its stripe. */
 const PAUSE_MS = 50
-/** It has four round trips to answer, and at least as long as TCP needs to repeat a lost packet, ms. */
+/** A pinged neighbour has four round trips to answer, and at least as long as TCP needs to repeat a lost packet, ms. */
 const MIN_ANSWER_MS = 300
 
 interface Watch {
   /** The time that the open ping has waited, ms; undefined if none is open. */
   waitedMs: number | undefined
-  /** When it last answered, and since when it has been awaited, ms. */
+  /** When the neighbour last answered, and since when it has been awaited, ms. */
   heardAt: number
   readonly since: number
 }
@@ -43,7 +43,7 @@ export class SilentNeighbours {
       const watch = this.#watches.get(neighbour) ?? { waitedMs: undefined, heardAt: now, since: now }
       this.#watches.set(neighbour, watch)
       if (watch.waitedMs !== undefined) {
-        // Ticks are counted, and not the clock: while this process stands still, the answer may lie unread.
+        // The wait is counted in ticks rather than by the clock, because the answer may lie unread while this process is stalled.
         watch.waitedMs += state.tickMs
         const tripMs = neighbour.tripMs < Infinity ? neighbour.tripMs : neighbour.delayMs
         // At the start the answer waits behind the manifest, and the process may still be loading.
@@ -76,7 +76,10 @@ export class SilentNeighbours {
     watch.heardAt = now
   }
 
-  /** Nobody could replace the origin. Both parents of a live content send its manifest, so one of them shows that runs are missing. */
+  /**
+   * Whether this peer is waiting for a neighbour. The origin is not watched, since nobody could replace it. For a live content only known
+   * missing runs count: both parents send the manifest, so if one freezes the other shows what is missing.
+   */
   #isAwaited({ isOrigin, mask, outstanding }: Neighbour): boolean {
     if (isOrigin || (mask === 0 && outstanding.size === 0)) return false
     const { from, to } = this.#state.wantedSpan()

@@ -14,7 +14,7 @@ import type { Suppliers } from '../suppliers.ts'
 import type { WithheldRuns } from '../withheld-runs.ts'
 import { Lateness } from './lateness.ts'
 
-/** Late runs under way at a time while the stream flows. */
+/** The most late runs that are requested at a time while the stream flows. */
 const MAX_LATE_RUNS = 8
 /** How long the tracker has to name another parent before the runs of a lost one are asked for, ms. */
 const PLAN_GRACE_MS = 300
@@ -75,7 +75,7 @@ export class TreeFetching implements Fetching {
     const stripe = state.stripeOf(run)
     const parent = state.parentOf(stripe)
     if (parent !== undefined) return now - parent.silentSince < PLAN_GRACE_MS
-    // The parent is being dialled or was just lost. There will be one in a moment.
+    // The parent is being dialled or was just lost. The run still counts as covered, because there will be a parent in a moment.
     return state.isTrackerUp && state.parents[stripe] !== undefined && now - this.lateness.changedAt(stripe) < PLAN_GRACE_MS
   }
 

@@ -17,7 +17,7 @@ const LOAD_PERIOD_MS = 500
 export class TreeReporting implements Reporting {
   readonly #state: PeerState
   readonly #lateness: Lateness
-  /** The stripes of a live content differ with its source, so only an outbound peer compares them. */
+  /** Undefined for a live content, whose stripes vary with its source, unless this peer is outbound. */
   readonly #failingParents: FailingParents | undefined
   #loadCheckedAt: number
   #isOverloaded = false
@@ -56,7 +56,10 @@ export class TreeReporting implements Reporting {
     this.#failingParents?.reset()
   }
 
-  /** A parent that fails is named as slow, and its stripe as late. Without the stripe, the name could mean a child. */
+  /**
+   * A failing parent is reported as slow, and its stripe as late. Without the stripe, the tracker could take the name for that of a slow
+   * child.
+   */
   report(now: number): ReturnType<Reporting['report']> {
     const { isDone, isOutbound, heldFrom, neighbours, parents } = this.#state
     const isFetching = !isDone && heldFrom === Infinity

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { temporaryDirectory } from '../../../outputs/testing/sample-source.ts'
 
-/** Returns a private folder that ends with the test. A content that begins with `-> ` makes a link. */
+/** Returns a private folder that is removed after the test. A content that begins with `-> ` makes a link. */
 export function layFiles(t: TestContext, files: Readonly<Record<string, string>> = {}): string {
   const folder = temporaryDirectory(t)
   for (const [name, content] of Object.entries(files)) {

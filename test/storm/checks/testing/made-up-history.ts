@@ -45,7 +45,7 @@ export function partition(cut: Cut, from: number, to: number): Fault {
   return { kind: 'partition', cuts: [cut], from: 1000 * from, to: 1000 * to }
 }
 
-/** The files of m. A text stands for a single file. */
+/** A sighting of the files on m. A string stands for a single file. */
 export function seen(
   occasion: Sighting['occasion'],
   at: number,

@@ -87,7 +87,7 @@ export const GOSSIP_ROUTES = [
       const listed = parts.gossip.gossipMembers().find(({ name }) => name === path.name)
       if (listed?.status === 'alive' && !listed.isSuspect && (await isRunning(parts, listed.name)))
         throw fail('member-alive', { name: listed.name })
-      // With `prune`, the others can be told even of a member that this node has forgotten already.
+      // With `prune`, the name is not looked up, so the others can be told to forget a member that this node has already forgotten.
       const name = body.prune === true ? path.name : memberOf(parts.gossip, path.name).name
       await parts.gossip.forget(name, { isPrune: body.prune === true })
       return DONE
@@ -230,7 +230,10 @@ function memberOf(gossip: Gossip, name: string): GossipMember {
   return member
 }
 
-/** Gossip lists a member as alive for some seconds after its agent has stopped, so its port is tried. Serf's agents have none. */
+/**
+ * Gossip lists a member as alive for some seconds after its agent has stopped, so its port is tried. Serf agents have no port for
+ * deliveries, and count as running.
+ */
 async function isRunning({ gossip, tryPort }: ApiParts, name: string): Promise<boolean> {
   const member = gossip.members().find((one) => one.name === name)
   if (member === undefined || member.swarmPort === 0 || name === gossip.self.name) return true

@@ -225,7 +225,7 @@ function watchState(request: RouteRequest<z.output<typeof watchQuery>>): Promise
   ])
 }
 
-/** An answer that goes on until the client has gone, or has as many lines as it wants. */
+/** A streamed answer that continues until the client disconnects or has received the number of lines that it asked for. */
 class Follow<Event extends { event: string }> {
   readonly #stream: EventStream
   #left: number

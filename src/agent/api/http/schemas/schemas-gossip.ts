@@ -31,11 +31,11 @@ const listedMember = answer('Member', 'A node as this node sees it.', {
   outbound,
   isSuspect: optional(z.boolean().describe('it does not answer, and has some time left to show that it lives')),
   isPolycast: optional(z.boolean().describe('another Polycast node, not just an agent of Serf')),
-  /** When it changed last, ms since 1970. */
+  /** The time of the member's last change, in ms since 1970. */
   changedAt: optional(time),
   lastRttMs: optional(milliseconds.describe('the last round trip to it that was measured here')),
   version: optional(text.describe('its version of Polycast; absent if the member does not tell it')),
-  /** In a secured cluster: the end of its certificate, ms since 1970. An agent of an earlier version does not tell it. */
+  /** In a secured cluster, the time at which the member's certificate expires, in ms since 1970. Older agents do not report it. */
   certificateExpiresAt: optional(time.describe('the end of its certificate, ms since 1970; absent if the member does not tell it')),
 })
 
@@ -116,10 +116,10 @@ const givenUpTo = (most: number) => ({
   payload: optional(z.base64().max(most).describe('bytes, in base64')),
   text: optional(text.max(most).describe('or a text, which is sent as UTF-8')),
 })
-/** Bytes to send. Neither field means an empty payload. */
+/** A payload to send. If neither field is set, the payload is empty. */
 export type GivenBytes = Inferred<z.ZodObject<typeof given>>
 const given = givenUpTo(MAX_TEXT)
-/** Bytes that came. */
+/** A payload that was received. */
 export type ShownBytes = Inferred<z.ZodObject<typeof shown>>
 const shown = {
   payload: z.base64().describe('the bytes, in base64'),
@@ -173,7 +173,7 @@ export const clusterEvent = register(
     z.object({
       event: z.literal('member'),
       at: time,
-      /** In the terms of Serf's handlers: `member-join`. */
+      /** The kind of event as Serf's handlers name it, such as `member-join`. */
       kind: text,
       member: gossipMember,
       verdict: optional(verdict),
@@ -211,7 +211,7 @@ const queryAnswer = answer('QueryAnswer', 'The answer of one member.', { from: t
 const queryCounts = {
   acks: z.int(),
   responses: z.int(),
-  /** As this node saw them when the query began. */
+  /** The members are counted as this node saw them when the query began. */
   of: z.int().describe('live members that it was for'),
   members: optional(z.array(memberOutcome).describe('with acknowledgements: all members that it was for, including those that are down')),
   stopped,
@@ -242,7 +242,7 @@ const stateEntry = answer('StateEntry', 'A key of the state of a node.', { key: 
 export type NodeState = Inferred<typeof nodeState>
 export const nodeState = answer('NodeState', 'The state that a node keeps for all to see.', {
   node: text,
-  /** By key. */
+  /** The entries are sorted by key. */
   entries: z.array(stateEntry),
 })
 

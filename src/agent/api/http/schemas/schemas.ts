@@ -37,7 +37,7 @@ export const agentInfo = answer('Agent', 'The node that answers.', {
   outbound,
   linkProblem: optional(text.describe('on an outbound member: why it has no link to a seed')),
   tags: z.record(text, text),
-  /** `host:port` each. */
+  /** Each address has the form `host:port`. */
   addresses: z.object({
     gossip: text,
     swarm: text,
@@ -164,7 +164,7 @@ export const gcResult = answer('GcResult', 'The number and size of the removed c
 
 export const verifyResult = answer('VerifyResult', 'The result of a verification.', {
   chunks: z.int(),
-  /** Indexes of chunks whose bytes don't have their hash; they were dropped, and a get fetches them again. */
+  /** The indexes of the chunks whose bytes do not match their hash. They were dropped, and a get fetches them again. */
   bad: z.array(z.int()).describe('chunks that were dropped; a get fetches them again'),
 })
 

@@ -58,7 +58,7 @@ export class TestApi {
   readonly gossip: FakeGossip
   /** The link speeds that the doctor reports. */
   links: LinkSpeed[] = []
-  /** The registry of images that name none. */
+  /** The default registry, for image names that do not include a registry. */
   readonly registry: MockRegistry
   #server: HttpServer | undefined
 
@@ -68,7 +68,7 @@ export class TestApi {
     this.gossip = new FakeGossip(bed.node(name).membership)
   }
 
-  /** Serves the API of the first of these nodes. With `access`, callers need a token. With `signsOrders`, it is a seed. */
+  /** Serves the API of the first of these nodes. With `access`, callers need a token. With `signsOrders`, the node is a seed. */
   static async open(
     t: { after: (clean: () => Promise<void>) => void },
     names: [string, ...string[]],

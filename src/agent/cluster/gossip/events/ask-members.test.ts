@@ -1,4 +1,4 @@
-/** Questions to members of which some are stopped, or come back meanwhile. */
+/** Tests of queries when some members are stopped, or come back while the query runs. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
@@ -69,13 +69,13 @@ test('if all are required, each member that comes back is asked once, and one th
   assert.deepEqual(await ended, { outcomes: 'a done, b done, c done, d done, e stopped', stopped: ['e'], handled: ['a', 'b', 'c', 'd'] })
 })
 
-test('thousands of names that nobody has cost no queries', async () => {
+test('when a selector has thousands of unknown names, they cause no extra queries', async () => {
   const names = ['a', ...Array.from({ length: 5000 }, (_, index) => `host-${index}.zone.example.test`)]
   const { ended, queries } = ask({ a: 'alive' }, names.map((name) => `name=${name}`).join(','), false)
   assert.deepEqual([(await ended).handled, queries()], [['a'], 1])
 })
 
-test('a list that takes more queries than may be open reaches each member once, without waiting for a timeout', async () => {
+test('when a list needs more queries than may be open, each member is asked once, without waiting for a timeout', async () => {
   const names = Array.from({ length: 2100 }, (_, index) => `${index}-`.padEnd(120, 'x'))
   const states = Object.fromEntries(names.map((name): [string, State] => [name, 'alive']))
   const { ended, queries } = ask(

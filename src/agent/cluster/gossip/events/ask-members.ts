@@ -19,9 +19,12 @@ export interface Question {
 
 /** The default timeout if all members are required. A delivery waits as long for a member that is away. */
 export const REQUIRED_MS = 30_000
-/** The members that are back are looked for at this interval. */
+/** The interval at which to check for members that have come back. */
 const RETURN_MS = 500
-/** A member that was asked as it went down may still get that query when it is back. It has this long to acknowledge, or gets another. */
+/**
+ * A member that was asked as it went down may still get that query when it is back. It has this long to acknowledge, and is then sent
+ * another query.
+ */
 const CATCH_UP_MS = 6000
 /** The most queries for one list of names that are open at once. Members drop a query once 512 later ones have overtaken it. */
 const MAX_OPEN = 256
@@ -37,7 +40,7 @@ export async function askMembers(
   if (roll.isComplete) return { acks: 0, responses: 0 }
   const { filters = [] } = options
   const fits = (part: readonly QueryFilter[]): boolean =>
-    // The encoder refuses a list that is far too long.
+    // The length of the names is checked first, because the encoder refuses a list that is far too long.
     namesIn(part).join('').length <= DEFAULT_SERF_LIMITS.maxQueryBytes &&
     queryBytes(gossip.self.name, name, payload, part) <= DEFAULT_SERF_LIMITS.maxQueryBytes
   const complete = new AbortController()
@@ -57,7 +60,7 @@ export async function askMembers(
     counts.responses += responses
   }
   const ask = async (wanted: readonly QueryFilter[], timing: Pick<QueryOptions, 'timeoutMs'>): Promise<void> => {
-    // A list of thousands of names takes fewer queries without those of absent members.
+    // When the names do not fit into one query, those of absent members are dropped, so that fewer queries are needed.
     const present = fits(wanted)
       ? wanted
       : wanted.map((one) => (one.type === 'nodes' ? { ...one, nodes: one.nodes.filter((node) => roll.isSilent(node)) } : one))
@@ -84,11 +87,12 @@ export async function askMembers(
     round.catch(() => complete.abort())
     rounds.push(round)
   }
-  // A node that starts gets the queries of the last seconds, so the first one must not match the absent members.
+  // A node that starts also receives the queries of the last few seconds. Absent members get a query of their own when they return, so the
+  // first query must not match them.
   const awaited = roll.members.map((member) => member.name).filter((node) => roll.isAwaited(node))
   const present = awaited.filter((node) => roll.isSilent(node))
   begin(present, timeoutMs, present.length < awaited.length)
-  /** By member that is back: the time that is left when it is asked. */
+  /** For each member that has come back, the value of `leftMs` at which to ask it. */
   const due = new Map<string, number>()
   for (let leftMs = timeoutMs; leftMs > 0 && !over.aborted; leftMs -= RETURN_MS) {
     for (const node of roll.takeReturned(gossip.members())) due.set(node, leftMs - (asked.has(node) ? CATCH_UP_MS : 0))

@@ -9,7 +9,7 @@ import { lazySchema, type Accepted } from '../../../base/lazy-schema.ts'
 
 /** The limit for each text, in UTF-8. */
 export const MAX_TEXT_BYTES: number = 200
-/** `running` is reported this long before the deadline, or a quarter of the time before it if that is less. */
+/** A handler that has not ended is reported as `running` this long before the deadline, but at most a quarter of the time early. */
 const SAY_BEFORE_MS = 500
 /** The limit for the whole JSON, in which quotes take double room. A response has 1024 bytes, including its member's name. */
 const MAX_OUTCOME_BYTES = 640

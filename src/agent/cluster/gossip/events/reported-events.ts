@@ -37,7 +37,7 @@ export const OUTCOME_QUERY: string = `${OWN_PREFIX}outcome`
 
 /** The default time that members have to report an event's outcome. */
 const REPORT_MS = 5000
-/** The same if they must fetch its payload first. */
+/** The default time to report when members must fetch the event's payload first. */
 const CARRIED_REPORT_MS = 30_000
 /** Payloads up to this size travel in the query, and larger ones as a content. */
 const MAX_INLINE_BYTES = 400
@@ -100,7 +100,8 @@ export class ReportedEvents {
     const members = this.#options.gossip.members().filter(({ swarmPort }) => swarmPort > 0)
     const roll = new RollCall(parseSelector('all'), members, { canTake: (member) => !isMissing.has(member.name) })
     await this.#ask(OUTCOME_QUERY, { name, time }, [], roll, reportMs)
-    // The trees count only the members that gossip, and none at all for an outbound sender. The others count by their replies.
+    // The report from the trees counts only members that gossip, and no members at all if the sender is outbound. The remaining members are
+    // counted by their replies.
     const { self } = this.#options.gossip
     const isUncounted = ({ name: member, outbound, status }: Member): boolean =>
       member !== self.name && (outbound ?? self.outbound) !== undefined && (status === 'alive' || status === 'suspect')
@@ -142,7 +143,7 @@ export class ReportedEvents {
     this.#outcomes.note(event, outcome)
   }
 
-  /** Takes an incoming query if it is one of the two above. Returns whether it did. */
+  /** Handles an incoming query if it is `AIMED_QUERY` or `OUTCOME_QUERY`. Returns whether it did. */
   take(query: IncomingQuery): boolean {
     if (query.name === AIMED_QUERY) void this.#explain(query, this.#receive(query))
     else if (query.name === OUTCOME_QUERY) {

@@ -15,14 +15,14 @@ function call(selector: string, ...replies: QueryReply[]): string {
   return roll.members.map(({ name, outcome }) => `${name} ${outcome}`).join(', ')
 }
 
-test('all that are meant are in it, those that are down or unknown too', () => {
+test('the roll lists every selected member, including those that are down or unknown', () => {
   assert.equal(call('role=web'), 'web1 no-answer, web2 dead, web4 no-answer')
   assert.equal(call('name=web1,name=web3,name=wbe1'), 'wbe1 unknown, web1 no-answer, web3 unknown')
   assert.equal(call('name=db1,name=web1,role=web'), 'web1 no-answer')
   assert.ok(new RollCall(parseSelector('role=mail'), MEMBERS).isEmpty)
 })
 
-test('a member reports its own outcome, but nothing hides a failure', () => {
+test('the outcome of a member follows from its replies, and an answer never hides a failure', () => {
   const ack = { type: 'ack', from: 'web1' } as const
   const response = { type: 'response', from: 'web1', payload: new Uint8Array() } as const
   const outcome = (result: HandlerOutcome['result']): QueryReply => ({ type: 'outcome', from: 'web1', outcome: { result } })
@@ -41,7 +41,7 @@ test('a member reports its own outcome, but nothing hides a failure', () => {
   assert.equal(call('name=new', { type: 'ack', from: 'new' }), 'new silent', 'one that has just come')
 })
 
-test('it is complete when all that are there have said how it ended, and their answers have come', () => {
+test('the roll is complete when every present member has reported an outcome and its answer has arrived', () => {
   const roll = new RollCall(parseSelector('role=web'), MEMBERS, { canTake: ({ name }) => name !== 'web4' })
   roll.note({ type: 'ack', from: 'web1' })
   assert.ok(!roll.isComplete)

@@ -23,7 +23,7 @@ interface Entry {
 const WENT_DOWN: HandlerOutcome = { result: 'failed', reason: 'the member went down before it reported' }
 
 export interface RollOptions {
-  /** No reply is expected from members that it rejects. */
+  /** No reply is expected from a member for which this function returns false. */
   readonly canTake?: (member: Member) => boolean
   /** Members that are dead, stopped or unknown are awaited too. */
   readonly requiresAll?: boolean
@@ -84,7 +84,7 @@ export class RollCall {
     return entry?.expected === 'no-answer' && !entry.isAcknowledged && !entry.hasAnswered && entry.outcome === undefined
   }
 
-  /** Follows the awaited members. Returns those that were away and are alive now. */
+  /** Updates the awaited members from the current list of members. Returns those that were away and are alive now. */
   takeReturned(members: readonly Member[]): string[] {
     const returned: string[] = []
     for (const member of members) {
@@ -92,7 +92,7 @@ export class RollCall {
       const entry = this.#entries.get(name)
       if (entry === undefined || !this.#awaited.has(name) || entry.hasAnswered) continue
       if (entry.isAcknowledged) {
-        // Its handler may have begun, so it is not asked again.
+        // A member that acknowledged the query and then went down may have started its handler, so it is not asked again.
         if (status === 'dead' || status === 'left') this.note({ type: 'outcome', from: name, outcome: WENT_DOWN })
       } else if (status === 'dead') entry.expected = 'dead'
       else if (isStopped === true) this.#noteStopped(name)

@@ -76,7 +76,7 @@ const matrixEntry: z.ZodType<MatrixEntry> = z.object({
   lossShare: z.number().describe('share of datagrams to the group that are lost, 0 to 1'),
 })
 
-/** One family on one interface. */
+/** The report on multicast for one address family on one interface. */
 export type MulticastLinkReport = Inferred<typeof multicastLink>
 const multicastLink = z.object({
   interface: text,
@@ -100,7 +100,7 @@ export const examination = z.object({
   name: text,
   /** `host:port`, or the target as it was given if it resolves to no address. */
   address: text,
-  /** `self` for this node, `unknown` for an address of no member, else the member's status. */
+  /** The member's status. It is `self` for this node, and `unknown` for an address that belongs to no member. */
   status: z.enum(['self', 'unknown', 'alive', 'leaving', 'left', 'failed']),
   findings: z.array(finding).describe('the cause first; none where all is well'),
 })
@@ -109,7 +109,7 @@ export const examination = z.object({
 export type DoctorReport = Inferred<typeof gossipReport>
 export const gossipReport = z.object({
   node: text.describe('the node that examined'),
-  /** This node first. */
+  /** This node comes first in the list. */
   examined: z.array(examination),
   skipped: z.int().describe('members that were left out because there are so many'),
   /** Undefined if a target was named, or multicast is off. */

@@ -35,7 +35,10 @@ export class BlobHolders {
     this.#searches = new SharedSearches(parts.clock)
   }
 
-  /** Finds a holder of the blob's recorded content, or notes that there is none any more. `lost` has failed to give it to the caller. */
+  /**
+   * Finds a holder of the blob's recorded content, or notes that there is none any more. `lost` names a member that has failed to give the
+   * blob to the caller.
+   */
   find(digest: string, known: WholeBlob, lost?: string): Promise<WholeOffer | undefined> {
     const { calls, register, isSecured } = this.#parts
     // A miss is not reused, because a node may get the blob at any moment.
@@ -65,7 +68,10 @@ export class BlobHolders {
     return this.#searches.find(digest, (_found, ageMs = 0) => ageMs < FOUND_MS, search)
   }
 
-  /** The content id is only some member's claim. A ticket that this node got for that id, with its own rights, could open any content. */
+  /**
+   * In a secured cluster, holders are asked by digest, because the recorded content id is only some member's claim. If this node used its
+   * own rights to get a ticket for that id, the ticket could open any content.
+   */
   async #findByDigest(digest: string, holders: readonly Member[]): Promise<WholeOffer | undefined> {
     const { calls, blobCalls, closing } = this.#parts
     const among = (members: readonly Member[], timeoutMs?: number): Promise<WholeOffer | undefined> =>

@@ -5,7 +5,10 @@ import type { BlobOrder } from './blob-supply.ts'
 
 type Parts = Pick<Node, 'dataPlane' | 'defaultPriority'>
 
-/** A client that waits is one step above the node's option, which preloads have by default. There is no step above `high`. */
+/**
+ * The priority of an order. A preload has the node's option by default. A blob that a client is waiting for is one step higher, up to
+ * `high`.
+ */
 export function priorityOf({ preload }: BlobOrder, option: Priority): Priority {
   if (preload !== undefined) return preload.priority ?? option
   return option === 'low' ? 'normal' : 'high'
@@ -20,7 +23,7 @@ export class BlobPriority {
     this.#parts = parts
   }
 
-  /** Takes the present readers. Without any, the priority stays. */
+  /** Recomputes the priority from the current readers. If there are none, it stays as it is. */
   update(readers: Iterable<BlobOrder>): void {
     const { dataPlane, defaultPriority } = this.#parts
     const wanted = Array.from(readers, (order) => priorityOf(order, defaultPriority()))

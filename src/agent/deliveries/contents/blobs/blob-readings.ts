@@ -71,7 +71,10 @@ interface Parts extends Pick<Node, 'dataPlane' | 'log' | 'closing' | 'defaultPri
 /** Failures that are remembered for coordinators that ask later. */
 const MAX_FAILED = 1_024
 
-/** With more readings than this, clients wait for the store. That bounds the memory of the blobs that wait for a slow disk. */
+/**
+ * When more readings than this are running, clients have to wait until their blob is stored. That bounds the memory of the blobs that are
+ * waiting for a slow disk.
+ */
 const MAX_AHEAD_OF_STORE = 128
 
 /** A registry need not be read: another node has the blob, or reads it. */
@@ -105,7 +108,10 @@ export class BlobReadings {
     return reading?.ticket === undefined ? undefined : { contentId: reading.ticket.swarmId, totalBytes: reading.totalBytes }
   }
 
-  /** Resolves when this blob, or without a digest every blob, is no longer between its clients and the store. Never rejects. */
+  /**
+   * Clients may get a short blob before it is stored. This resolves once the store has caught up with that blob, or with all blobs if no
+   * digest is given. Never rejects.
+   */
   async stored(digest?: string): Promise<void> {
     const readings = digest === undefined ? [...this.#running.values()] : [this.#running.get(digest)]
     await Promise.allSettled(readings.flatMap((reading) => (reading?.isStoring === true ? [reading.sealed] : [])))

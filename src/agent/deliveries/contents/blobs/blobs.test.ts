@@ -33,7 +33,7 @@ function failsWith(code: string): (error: unknown) => boolean {
   }
 }
 
-test('one node reads the registry for all that ask in the same moment, each with a credential that stays with it', async (t) => {
+test('when several nodes ask at once, one reads the registry for all, and no credential leaves its node', async (t) => {
   const bed = await BlobBed.open(t, NODES)
   const bytes = randomBytes(20 * KIB)
   const { source, order } = bed.blob(bytes)
@@ -65,7 +65,7 @@ test('one node reads the registry for all that ask in the same moment, each with
   assert.equal(source.fetches, 1)
 })
 
-test('a node alone reads by itself, and agents of earlier versions are skipped', async (t) => {
+test('a node that is alone reads the registry itself, and agents of earlier versions are skipped', async (t) => {
   const bed = await BlobBed.open(t, ['n1'])
   const first = bed.blob(randomBytes(5 * KIB))
   assert.ok((await bed.during(get(bed, 'n1', first.order))).equals(first.source.bytes))
@@ -104,7 +104,7 @@ test('a node that has just started reads no registry before it knows the others'
   assert.equal(source.fetches, 1)
 })
 
-test('a part that nobody goes on with is kept for some minutes, and then removed', async (t) => {
+test('a partial blob that nobody resumes is kept for some minutes, and then removed', async (t) => {
   const bed = await BlobBed.open(t, NODES)
   const [ended, end] = gate()
   const { source, order } = bed.blob(randomBytes(60 * KIB), ended)
@@ -127,7 +127,7 @@ test('a part that nobody goes on with is kept for some minutes, and then removed
   reader.release()
 })
 
-test('a blob is known by its digest though its reader has all and leaves before the disk has synced', async (t) => {
+test('when a client has all bytes and leaves before the disk has synced, the blob is still recorded by its digest', async (t) => {
   const bed = await BlobBed.open(t, NODES)
   const { order } = bed.blob(randomBytes(60 * KIB))
   await bed.during(get(bed, 'n1', order))
@@ -182,7 +182,7 @@ test('bytes are read while they come, and the last ones only when the digest is 
   }
 })
 
-test('wrong bytes are an error for all, and nothing of them stays', async (t) => {
+test('when the registry sends wrong bytes, every client gets an error and none of the bytes are kept', async (t) => {
   const bed = await BlobBed.open(t, NODES)
   const bytes = randomBytes(40 * KIB)
   const { source, order } = bed.blob(bytes)
@@ -286,7 +286,7 @@ test('coordinators that are restarted know the reader and the holders', async (t
   assert.equal(source.fetches, 1)
 })
 
-test('a new member that becomes the first coordinator learns from the others what is there', async (t) => {
+test('a new member that becomes the first coordinator learns from the others that the cluster has the blob', async (t) => {
   const bed = await BlobBed.open(t, NODES)
   // Fixed bytes, because the digest decides which member comes first.
   const bytes = Buffer.alloc(10 * KIB, 10)
@@ -299,7 +299,7 @@ test('a new member that becomes the first coordinator learns from the others wha
   assert.equal(source.fetches, 1)
 })
 
-test('a node that the registry refuses gets the blob if another node is authorised, else the refusal', async (t) => {
+test('a node that the registry refuses gets the blob if another node is authorised, and otherwise gets the refusal', async (t) => {
   const bed = await BlobBed.open(t, NODES)
   const bytes = randomBytes(10 * KIB)
   const { source, order } = bed.blob(bytes)
@@ -334,7 +334,7 @@ test('a registry that fails is asked by three nodes one after the other, and all
   assert.ok((await bed.during(get(bed, 'x1', order))).equals(source.bytes))
 })
 
-test('a reading that breaks off goes on with a renewed place, and is given up at the fourth break', async (t) => {
+test('when a reading breaks off, the blob is located again and the reading resumes; the fourth break ends it', async (t) => {
   const bed = await BlobBed.open(t, ['n1', 'n2'])
   for (const breaks of [3, 4]) {
     const { source, order } = bed.blob(randomBytes(10 * KIB))
@@ -363,7 +363,7 @@ test('without a registry only the cluster is asked', async (t) => {
   assert.equal(source.fetches, 1)
 })
 
-test('a reader with a registry gets the blob, though an answer that nobody has it was on its way to another reader', async (t) => {
+test('a reader with a registry gets the blob, even if it joins while another reader is being told that nobody has it', async (t) => {
   const bed = await BlobBed.open(t, NODES)
   const { source, order } = bed.blob(randomBytes(10 * KIB))
   const name = bed.coordinators(order.digest).at(-1)!
@@ -409,7 +409,7 @@ test('a transfer goes on until its last client leaves', async (t) => {
   assert.equal(source.fetches, 1)
 })
 
-test('a thousand readers on 250 nodes that ask in the same moment get it by one reading', async (t) => {
+test('when a thousand readers on 250 nodes ask for a blob at once, the registry is read only once', async (t) => {
   const names = Array.from({ length: 250 }, (_, index) => `n${index}`)
   const bed = await BlobBed.open(t, names)
   const { source, order } = bed.blob(randomBytes(2 * KIB))
@@ -420,7 +420,7 @@ test('a thousand readers on 250 nodes that ask in the same moment get it by one 
   assert.ok(asks.length <= 300, `${asks.length} questions`)
 })
 
-test('a client that joins a low preload raises the blob until it leaves, at the reader and at a peer', async (t) => {
+test('a client that joins a low-priority preload raises its priority until it leaves, at the reader and at a peer', async (t) => {
   const bed = await BlobBed.open(t, ['n1', 'n2'])
   const [reading, finish] = gate()
   const { order } = bed.blob(randomBytes(20 * KIB), reading)

@@ -11,8 +11,8 @@ const MAX_ASKED_AT_ONCE = 64
 type Ask<T> = (member: Member, signal: AbortSignal) => Promise<T | undefined>
 
 /**
- * Asks members in parallel, seeds first. Those with thin lines are asked only if no other one answers. Returns the first answer but
- * undefined, and aborts the other calls. `ask` must not reject.
+ * Asks members in parallel, seeds first. Members with slow links are asked only if no other member answers. Returns the first answer that
+ * is not undefined, and aborts the other calls. `ask` must not reject.
  */
 export async function firstAnswer<T>(members: readonly Member[], signal: AbortSignal, ask: Ask<T>): Promise<T | undefined> {
   const others = members.filter((member) => !canServeAll(member))
@@ -49,7 +49,10 @@ export class SharedSearches<T> {
     this.#clock = clock
   }
 
-  /** `accepts` judges the last result. Its age is undefined if that search ended after this call. `search` gets that result as a hint. */
+  /**
+   * Returns the last result for the key if `accepts` agrees, and otherwise runs `search` with that result as a hint. The age that `accepts`
+   * gets is undefined if the last search ended after this call began.
+   */
   async find(
     key: string,
     accepts: (found: T | undefined, ageMs: number | undefined) => boolean,

@@ -89,7 +89,10 @@ export class S3Prefixes {
     }
   }
 
-  /** An object that was archived after the version `held` stays, and comes from the store. A release needs it. */
+  /**
+   * An object that was archived after the version `held` was read stays in the tree, because a release needs it. Its bytes come from the
+   * store.
+   */
   #archiveCheck(source: PrefixUrl, held: string | undefined): Pick<ArchiveCheck, 'isKept' | 'urlsOf'> {
     let former: ReturnType<typeof objectsOfVersion> | undefined
     return {

@@ -23,9 +23,9 @@ interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log' | 'is
   readonly records: SourceRecords
 }
 
-/** Each reading that breaks off leaves one part, which may not have caught up with the one before. */
+/** The most parts that are recorded for a source. Each reading that breaks off leaves one, which may be shorter than the part before. */
 const MAX_PARTS = 3
-/** Members hold about the same, so the search ends when this many have some. */
+/** The members all hold about the same amount of a part, so the search ends once this many holders are found. */
 const ENOUGH_HOLDERS = 8
 const CALL_TIMEOUT_MS = 2000
 const SEARCH_MS = 5000
@@ -44,7 +44,7 @@ type PartResult = z.infer<typeof partResult>
 
 export class UrlParts {
   readonly #parts: Parts
-  /** By growing id. The next order may come before the record of such a reading is removed. */
+  /** The growing ids of readings that failed their digest. The next order may arrive before their records are removed. */
   readonly #wrong = new Map<string, true>()
 
   constructor(parts: Parts) {
@@ -52,7 +52,7 @@ export class UrlParts {
     parts.calls.handle(CONTENT_PART, (params, from) => this.#serve(params, from))
   }
 
-  /** Whether one of the parts is of a reading here that has failed its digest. */
+  /** Whether any of the parts comes from a reading on this node that failed its digest. */
   hasWrong(unfinished: Unfinished | undefined): boolean {
     return unfinished?.parts.some((id) => this.#wrong.has(id)) === true
   }
@@ -77,7 +77,9 @@ export class UrlParts {
     }
   }
 
-  /** Keeps the record of a source's parts true until a reading has ended. Without a reading the source needs none. Never rejects. */
+  /**
+   * Keeps the record of a source's parts up to date until a reading has ended. If there is no reading, no parts are needed. Never rejects.
+   */
   async follow(source: SourceIdentity, before: Unfinished | undefined, reading: Publication | undefined): Promise<void> {
     const { dataPlane, records, log } = this.#parts
     try {
@@ -150,7 +152,7 @@ export class UrlParts {
 
   async #serve({ ids, lend }: PartParams, { hasSeedRole }: Caller): Promise<PartResult | null> {
     const { dataPlane, publisher, isSecured } = this.#parts
-    // The content may be private, and seeds alone read sources for others.
+    // In a secured cluster only seeds are told of parts: the content may be private, and only seeds read sources for others.
     const part = isSecured && hasSeedRole !== true ? undefined : await this.#fullestHere(ids)
     if (part === undefined) return null
     const { id, haveBytes, name } = part

@@ -38,7 +38,7 @@ export const archivedRelease = z.object({
     doneCount: bytes,
   },
   orderedBy: optional(text),
-  /** `holderOf` the token that has signed the order. Agents before 0.4.0 record only its name. */
+  /** The result of `holderOf` for the token that signed the order. Agents before 0.4.0 record only the token's name. */
   holder: optional(text),
   batches: z.object({ batch: text, maxFailed: text }).optional(),
   settings: z.object({
@@ -80,7 +80,7 @@ export function laterOf(a: ArchivedRelease, b: ArchivedRelease): ArchivedRelease
 
 function settingsOf(order: ShownOrder): Settings {
   const { name, createDirectories, isTree, attributes, placing, steps, totalBytes, leftOut, isUncompressed } = order
-  // The rules of the source only protect files from removal, and a new folder has none.
+  // `spare` is dropped: the source's rules only protect existing files from removal, and a new release folder has no files yet.
   const { spare: _spare, ...kept } = placing ?? {}
   return {
     ...{ name, createDirectories, ...(isTree !== undefined && { isTree }), ...(attributes && { attributes }), ...(steps && { steps }) },

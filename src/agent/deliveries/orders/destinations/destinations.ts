@@ -29,7 +29,7 @@ interface Parts {
   readonly closing: AbortSignal
   readonly archive: ReleaseArchive
   readonly isSecured: boolean
-  /** Relative destinations are taken to be below it on the other members, too. */
+  /** This node's root for relative destinations. The other members are assumed to have the same one. */
   readonly destRoot: string
   /** The deliveries of the cluster that its replicas still have. Errors: member-unreachable. */
   readonly orders: () => Promise<ShownOrder[]>
@@ -50,7 +50,10 @@ export class Destinations {
     this.#parts = parts
   }
 
-  /** The lowest rank that a new release may have, and the shared paths of the release before it that it lacks. Never rejects. */
+  /**
+   * Returns the lowest rank that a new release may have, and the paths that the previous release shared but this one does not. Never
+   * rejects.
+   */
   async placeInHistory(order: NewRelease): Promise<{ leastRank: number; unshared: string[] }> {
     const { archive, ledger } = this.#parts
     const dest = destOf(order)
@@ -77,8 +80,8 @@ export class Destinations {
   }
 
   /**
-   * The histories that a text means: by the id of a delivery, by their destination, or by the name of a content or of the destination's
-   * folder. Without a text, all. Errors: member-unreachable.
+   * Finds the histories that `text` refers to. It may be the id of a delivery, a destination, or the name of a content or of a
+   * destination's folder. Without a text, all histories are returned. Errors: member-unreachable.
    */
   async find(text?: string): Promise<History[]> {
     const { all, unproven } = await this.#histories()
@@ -89,11 +92,14 @@ export class Destinations {
       ({ dest, settings }) => settings.name === text || posix.basename(dest) === text,
     ]
     const found = tests.map((test) => all.filter((history) => history.some(test))).find((some) => some.length > 0)
-    // Without a history around it, a release can only be taken back by each member's own.
+    // An unproven release is in no history, so it is returned alone. Each member can then undo it only by its own local history.
     return found ?? unproven.filter(({ id }) => id === text).map((entry) => [entry])
   }
 
-  /** With a text, each member is asked for its release. Errors: release-not-found, member-unreachable. */
+  /**
+   * Lists the destinations. If `text` is given, each member is also asked which release it runs.
+   * Errors: release-not-found, member-unreachable.
+   */
   async list(text?: string): Promise<DestinationInfo[]> {
     const found = await this.find(text)
     if (text !== undefined && found.length === 0) throw fail('release-not-found', { what: `to ${text}` })
@@ -122,8 +128,9 @@ export class Destinations {
   }
 
   /**
-   * The deliveries are read after the archive, so a release that the archive has as running and that they lack is gone for good. In a
-   * secured cluster, a delivery of another node is `unproven` until the archive has checked its signature.
+   * Merges the archive with the cluster's deliveries. The deliveries are read second, so if the archive shows a release as running and they
+   * lack it, it is gone for good. In a secured cluster, a delivery of another node is `unproven` until the archive has checked its
+   * signature.
    */
   async #histories(): Promise<{ all: History[]; unproven: ArchivedRelease[] }> {
     const { archive, orders, isSecured } = this.#parts
@@ -137,7 +144,7 @@ export class Destinations {
     const proven = new Map([...archived, ...live.values()].map((entry) => [keyOf(entry), entry]))
     const unproven: ArchivedRelease[] = []
     for (const entry of (await orders()).filter(isRelease).map(archivedOf)) {
-      // A shown order has no signature, and so no holder.
+      // A shown order has no signature, so its holder is taken from the proven entry.
       const { holder } = proven.get(keyOf(entry)) ?? {}
       if (isSecured && !proven.has(keyOf(entry))) unproven.push(entry)
       else live.set(entry.id, { ...laterOf(live.get(entry.id) ?? entry, entry), ...(holder !== undefined && { holder }) })

@@ -42,7 +42,7 @@ interface Parts {
 
 /** Running releases whose last archived stage is remembered. */
 const MAX_STAGES = 2_000
-/** A new release does not wait longer for the history. Its rank then comes from the clock of orders alone. */
+/** The longest that a new release waits for the history. After that, its rank comes from the clock of orders alone. */
 const QUICK_READ_MS = 500
 
 export class ReleaseArchive {
@@ -101,7 +101,7 @@ export class ReleaseArchive {
 
   async #writeDue(): Promise<void> {
     const { records, log, closing } = this.#parts
-    // The write that has called back is still under way.
+    // This runs from the change callback of a write that is still under way, so let that write finish first.
     await Promise.resolve()
     while (this.#due.size > 0 && !closing.aborted) {
       const entries = [...this.#due]
@@ -139,7 +139,7 @@ export class ReleaseArchive {
     const known = entriesIn(found)
     const merged = historyOf(merge([...known, ...entries.filter((entry) => entry.dest === dest)]))
     if (JSON.stringify(merged.map((entry) => archivedRelease.parse(entry))) === JSON.stringify(historyOf(known))) return
-    // A selector may list thousands of names.
+    // A selector may list thousands of names, so the oldest entries are dropped until the record fits.
     while (merged.length > 1 && bytesInCall(JSON.stringify(merged)) > MAX_RECORD_BYTES / 2) merged.shift()
     const writers = new Set([calls.selfName, ...records.replicas.all().map(({ name }) => name)])
     const former = [...found.values()].filter(({ key, value }) => value !== '' && !writers.has(key))

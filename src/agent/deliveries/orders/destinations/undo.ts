@@ -56,7 +56,8 @@ export async function prepareUndo(
   const { steps: _steps, leftOut, ...settings } = { ...(target ?? undone).settings, leftOut: undone.settings.leftOut }
   const course = courseOf(plan, order)
   const isStanding = target !== undefined && overruled.some((entry) => entry.isStanding && entry.selector === selector)
-  // A member that has left since the release may be rebooting, and would come back with it. A standing undo serves it then.
+  // A member that has left since the release may only be rebooting, and would come back running that release, so it counts as a receiver. A
+  // standing undo does not need that, since it serves the member on its return.
   const absenceMs = isStanding ? 0 : clock.now() - undone.createdAt
   const meant = parseSelector(selector)
   const members = [calls.self, ...calls.others()]
@@ -67,7 +68,7 @@ export async function prepareUndo(
     guard?.checkSigner(signer, members.filter(isLive), settings.placing)
     checkReach(parts, signer, plan)
   } else if (guard?.isSeed === false) await checkAccepted(calls, members, signal)
-  // A standing order of a wider group goes on for the others.
+  // A standing order for a wider group is not cancelled, because it still serves the other members.
   const ending = overruled.filter((entry) => entry.verdict === 'running' || (entry.isStanding && entry.selector === selector))
   for (const { id } of ending) await cluster.leadership.command(id, 'cancel', signer)
   const contentId = target?.contentId
@@ -130,7 +131,7 @@ function checkReach({ destinations }: UndoParts, { identity }: OrderSigner, { se
   if (target.holder === undefined ? target.orderedBy === name : target.holder === holderOf(identity)) return
   const membersOf = destinations.membersOf()
   const members = [...membersOf(selector)]
-  // A standing undo without members would serve whoever comes later.
+  // An undo that has no members is refused too: if it is standing, it would serve any member that joins later.
   if (members.length > 0 && members.every((member) => membersOf(target.selector).has(member))) return
   const limit = `may not bring the release ${target.id} to ${selector}, because that went to ${target.selector}`
   throw fail('token-limited', { name, limit, hint: 'Choose a release of these members with --to-release, or send the files again.' })
@@ -156,7 +157,8 @@ function courseOf({ undone, target }: Planned, order: UndoOrder): ReturnType<typ
   const { batch = undone.batches?.batch, maxFailed = undone.batches?.maxFailed } = order
   const { hook = earlier.hook, keep } = later
   const { before } = earlier
-  // The data of a path that has become shared since is no longer in the releases. A release that has failed may have failed for that path.
+  // If a path has become shared since the target release, its data is no longer in the release folders, so the undo keeps it shared. This
+  // applies only if the undone release was good, since a failed one may have failed because of that path.
   const since = undone.verdict === 'good' ? later.shared : undefined
   const shared = target === undefined ? [] : [...(earlier.shared ?? []), ...(since ?? [])]
   const wishes = Object.entries({ release: true, hook, before, keep, shared, batch, maxFailed }).filter(([, value]) => value !== undefined)

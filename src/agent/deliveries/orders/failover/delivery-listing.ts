@@ -16,14 +16,14 @@ import { shownOrder } from '../ledger/order-fields.ts'
 
 interface Parts extends Pick<Node, 'calls' | 'records'> {
   readonly ledger: Ledger
-  /** In a secured cluster. */
+  /** Set in a secured cluster. */
   readonly guard?: OrderGuard | undefined
   /** A delivery that this node drives, or has driven to its end. */
   readonly driven: (id: string) => DeliveryInfo | undefined
   readonly hindranceOf: (id: string) => string | undefined
 }
 
-/** Ended deliveries in a list, and running ones. A replica holds about as many ended ones (record-kinds.ts). */
+/** The most ended and running deliveries in a list. A replica holds about as many ended ones (record-kinds.ts). */
 const MAX_ENDED = 500
 const MAX_RUNNING = 2_000
 
@@ -82,7 +82,7 @@ export class Listing {
     const { source, rollout, warnings = [] } = whole
     const order = shownOrder.parse({
       ...whole,
-      // The query of a URL may be a signature.
+      // In a secured cluster a URL is shown without its query, which may be a signature.
       source:
         guard !== undefined && source.kind === 'url' ? { kind: 'url', url: loggable(source.url), hasHeaders: source.hasHeaders } : source,
       warnings: warnings.slice(0, MAX_WARNINGS),

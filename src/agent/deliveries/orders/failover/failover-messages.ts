@@ -42,7 +42,7 @@ const shown = z.object({
 export interface ShowResult {
   /** One for each id that was looked at; null for an unknown one. */
   readonly shown: readonly (Shown | null)[]
-  /** The last one has more members. */
+  /** Whether the last delivery has more members than fit into this answer. */
   readonly isCut: boolean
 }
 const showResult: z.ZodType<ShowResult> = z.object({ shown: z.array(shown.nullable()), isCut: z.boolean() })
@@ -53,7 +53,7 @@ const commandParams = z.object({
   id: deliveryId,
   command: z.enum(['cancel', 'pause', 'resume', 'force']),
   mayTakeOver: z.boolean(),
-  /** In a secured cluster. */
+  /** Set in a secured cluster. */
   signed: z.exactOptional(orderSignature),
 })
 

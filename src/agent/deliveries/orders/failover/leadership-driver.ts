@@ -56,7 +56,7 @@ export interface LeadershipParts extends Pick<Node, 'records' | 'calls' | 'clock
 
 type RequestOf<Type extends Request['type']> = Extract<Request<OrderRecord>, { type: Type }>
 
-/** A claim is three rounds of calls, and a cancel waits for members. */
+/** A command can take long: claiming the delivery takes three rounds of calls, and a cancel waits for the members. */
 const COMMAND_TIMEOUT_MS = 30_000
 
 export class LeadershipDriver {
@@ -118,7 +118,7 @@ export class LeadershipDriver {
     return `${coordinator} is gone, and the agent of ${obstacle.member} is too old to report to a standby. ${advice}`
   }
 
-  /** The order with the lead of its first term. Errors: those of etcd, for a rolling delivery where that decides. */
+  /** Returns the order with the lead of its first term. Errors: those of etcd, if etcd decides the steps of a rolling delivery. */
   async lead(order: OrderRecord): Promise<LedOrder> {
     return { ...order, lead: resultOf('led', await this.#ask(order.id, { type: 'lead', order })).lead }
   }
@@ -154,7 +154,7 @@ export class LeadershipDriver {
     return resultOf('resumed', await this.#ask(id, { type: 'resume' })).fate
   }
 
-  /** A receiver says that another node coordinates an order. */
+  /** Called when a receiver says that another node coordinates the order. */
   doubt(id: string): void {
     this.#driver.handle({ type: 'doubt', id })
   }
@@ -172,7 +172,8 @@ export class LeadershipDriver {
   /** Cancels an order that `newer` replaces, with the rights of the signer of `newer`. Errors: those of `command`. */
   async endReplaced(id: string, newer: OrderRecord, signer: OrderSigner | undefined): Promise<void> {
     const { calls, ledger, records, guard } = this.#parts
-    // A token's key is at hand only in the process that took the order, and another node's never is.
+    // The cancel cannot always be signed by the signer of `newer`: a token's key is available only in the process that took the order, and
+    // another node's key never is. This node then checks that signer's rights itself.
     if (guard !== undefined && signer === undefined && newer.signed !== undefined) {
       const order = ledger.orders.get(id) ?? headOf((await records.read(subjectOf(id))).records)
       if (order === undefined && (await this.#find(id)) === undefined) throw fail('delivery-not-found', { id })

@@ -26,7 +26,7 @@ export interface Found extends Listed {
   readonly holders: readonly string[]
 }
 
-/** A node that takes longer is left out of the answer. */
+/** A node that takes longer than this to answer is left out of the result. */
 const CALL_TIMEOUT_MS = 3_000
 const MAX_IDS_A_CALL = 1_000
 

@@ -13,7 +13,7 @@ interface Parts extends Pick<Node, 'clock' | 'closing'> {
 
 /** The pause between two polls. It grows by a millisecond for each member, because the answer grows. */
 const ASK_EVERY_MS = 200
-/** A delivery of which no node tells anything for so long is lost. */
+/** If no node reports anything about a delivery for this long, it counts as lost. */
 const MAX_UNKNOWN_MS = 60_000
 
 export class WatchedDelivery {
@@ -71,7 +71,10 @@ export class WatchedDelivery {
   }
 }
 
-/** `receipts` are those that were told so far. A new coordinator may lack one for a moment, and it must not be told twice. */
+/**
+ * Yields the events between two states. `receipts` holds the receipts reported so far: a new coordinator may lack one for a moment, and it
+ * must not be reported twice.
+ */
 function* changesOf(before: DeliveryInfo, now: DeliveryInfo, receipts: Map<string, Receipt | undefined>): Generator<DeliveryEvent> {
   const known = new Map(before.members.map((member) => [member.name, member]))
   const changed = now.members.filter(

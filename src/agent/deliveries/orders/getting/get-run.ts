@@ -54,14 +54,14 @@ export class RunningGet implements Get {
   readonly #throttle: Throttle
   readonly #standstill: Standstill
   readonly #yields: YieldWatch
-  /** The work after the transfer, as "It waits for …" goes on. */
+  /** The work that remains after the transfer, worded to complete the sentence "It waits for …". */
   #lastWork: string | undefined
   /** When it was ordered, by the steady time. */
   readonly #since: number
   #progress: TransferProgress = NO_PROGRESS
   /** Aborts when the content of the last fetch is no longer needed. */
   #keeping = new AbortController()
-  /** The swarm, once a provider has named it, and once it has reported progress. */
+  /** The swarm's id. `#foundId` is set once a provider has named it, and `#arrivingId` once it has reported progress. */
   #foundId: string | undefined
   #arrivingId: string | undefined
   #isInterrupted = false

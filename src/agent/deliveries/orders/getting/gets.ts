@@ -80,7 +80,7 @@ export class Gets {
     return [...this.#parts.ledger.gets.values()].map((record) => this.#running.get(record.id)?.info() ?? infoOf(record))
   }
 
-  /** Goes on with the gets that the last end of this process interrupted. */
+  /** Resumes the gets that were interrupted when the agent last stopped. */
   resume(): void {
     for (const record of [...this.#parts.ledger.gets.values()]) {
       if (record.ended !== undefined || this.#running.has(record.id)) continue
@@ -100,7 +100,7 @@ export class Gets {
       }
       this.#parts.log.info({ get: record.id }, 'going on with a get that was interrupted')
       const digest = record.digest === undefined ? undefined : parseDigest(record.digest)
-      // Nobody waits for it: its end is in the ledger and in the log.
+      // Nobody waits for a resumed get, so its error is ignored here. Its outcome is in the ledger and in the log.
       this.#start(record, source.kind === 'url' ? { ...source, headers: {} } : source, digest).done.catch(() => undefined)
     }
   }

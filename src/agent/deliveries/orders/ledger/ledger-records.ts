@@ -57,7 +57,7 @@ export interface GetRecord {
   priority?: Priority
   isFresh: boolean
   mayBeStale?: boolean
-  /** A client waits for it, and a restart ends it; earlier versions left it out. */
+  /** Whether a client is waiting for the get, in which case a restart ends it. Earlier versions left this out. */
   isAttended?: boolean
   createdAt: number
   ended?: { at: number; isCancelled: boolean; result?: GetResult; error?: ErrorBody }
@@ -86,7 +86,7 @@ export interface LedgerLimits {
   names: number
   /** The limit for each of ended orders, ended inbound deliveries and ended gets. */
   ended: number
-  /** Destinations whose last order is remembered. At a forgotten destination, an older order that arrives late would be written. */
+  /** How many destinations have their last order remembered. At a forgotten one, an older order that arrives late would be written. */
   written?: number
   /** The limit for the receipts of all ended deliveries together. Deliveries to thousands of machines are therefore forgotten sooner. */
   receipts?: number

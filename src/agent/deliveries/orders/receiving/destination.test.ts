@@ -35,7 +35,7 @@ function failsWith(code: string): (error: unknown) => boolean {
   return (error) => isPolycastError(error) && error.code === code
 }
 
-test('destinations below the root', async (t) => {
+test('a destination below the root resolves to its absolute path', async (t) => {
   const { root, to } = await place(t)
   assert.equal(await to('a'), join(root, 'a'))
   assert.equal(await to(''), join(root, 'app.bin'))
@@ -46,7 +46,7 @@ test('destinations below the root', async (t) => {
   assert.equal(await to('./in//b'), join(root, 'in', 'b'))
 })
 
-test('where the whole machine is a root, the first one is only the start of relative paths', async (t) => {
+test('when / is one of the roots, the first root only serves as the base of relative paths', async (t) => {
   const { root, outside } = await place(t)
   const to = (dest: string) => resolveDestination([root, '/'], { dest, name: 'app', createDirectories: false, isTree: true })
   assert.equal(await to('out/b'), join(outside, 'b'))
@@ -54,7 +54,7 @@ test('where the whole machine is a root, the first one is only the start of rela
   await assert.rejects(to('/.'), failsWith('dest-is-root'))
 })
 
-test('destinations that lead out are refused', async (t) => {
+test('destinations that lead out of the root are refused', async (t) => {
   const { root, outside, to } = await place(t)
   for (const dest of [
     '../x',
@@ -88,7 +88,7 @@ test('each refusal names its own cause, also for a limited token', async (t) => 
   }
 })
 
-test('the root itself, a file on the way, a directory that is missing', async (t) => {
+test('a destination is refused if it is the root itself, passes through a file, or lies in a missing directory', async (t) => {
   const { root, to } = await place(t)
   await assert.rejects(to('.'), failsWith('dest-exists-as-directory'))
   await assert.rejects(to(root), failsWith('dest-exists-as-directory'))
@@ -107,7 +107,7 @@ test('missing directories are created only where that is asked for, never throug
   await assert.rejects(to('broken/x', true), { code: 'dest-missing-directory', message: /root\/broken / })
 })
 
-test('created directories are open to all whatever the umask, which can only let a group write too', async (t) => {
+test('created directories are readable by all under any umask; the umask can only add write permission', async (t) => {
   const { root, to } = await place(t)
   const before = process.umask()
   t.after(() => void process.umask(before))
@@ -128,7 +128,7 @@ test('absolute destinations may be below any root, relative ones are below the f
   assert.equal(await to('x'), join(root, 'x'))
 })
 
-test('a link at the end is followed below a root, also to what is not there yet, and refused elsewhere', async (t) => {
+test('a destination that is a link is followed if it points below a root, even to a missing path, and refused otherwise', async (t) => {
   const { root, outside, to } = await place(t)
   const link = async (target: string, name: string): Promise<void> => symlink(target, join(root, name))
   await link('file', 'to-file')
@@ -153,7 +153,7 @@ test('a content keeps its own name, whatever characters and bytes are in it', as
   }
 })
 
-test('no text at all leads out of the root', async (t) => {
+test('fuzz: no destination leads out of the root', async (t) => {
   const { root, to } = await place(t)
   const part = fc.oneof(fc.constantFrom('..', '.', '', 'in', 'out', 'within', '~', '%2e%2e', '/', '\\', '\0', 'a'), fc.string())
   const dests = fc.array(part, { maxLength: 6 }).map((parts) => parts.join('/'))

@@ -40,19 +40,19 @@ export interface DestinationRequest {
   readonly createDirectories: boolean
   /** Whether the content is a directory, if that is known. */
   readonly isTree?: boolean | undefined
-  /** A refusal names the token that has signed. */
+  /** The order's signature, so that a refusal can name the token that signed it. */
   readonly signed?: OrderSignature | undefined
 }
 
 /**
- * The absolute path to write to, links on the way resolved, its directory existing.
+ * Returns the absolute path to write to. All links on the way are resolved, and its directory exists.
  * Errors: dest-outside-root, dest-missing-directory, dest-is-root and dest-exists-as-directory (the root itself), dest-not-writable,
  * dest-behind-release-link.
  */
 export async function resolveDestination(roots: readonly string[], request: DestinationRequest): Promise<string> {
   const wanted = checkedPath(roots, request)
   const outside = { path: wanted, roots: roots.join(', ') }
-  // Where the whole machine is a root, the others limit nothing.
+  // If `/` is one of the roots, the other roots restrict nothing.
   for (const root of roots.includes(sep) ? [sep] : roots) {
     const path = resolve(roots[0]!, wanted)
     if (path === resolve(root)) throw fail(request.isTree === true ? 'dest-is-root' : 'dest-exists-as-directory', { path })
@@ -88,7 +88,8 @@ export async function resolveWithin(
 }
 
 /**
- * The absolute path of a destination, and the place of a token that it lies in. `name` is the token's. It does not look at the disk.
+ * Returns the absolute path of a destination, and which of a token's allowed places contains it. `name` is the token's name. This does not
+ * look at the disk.
  * Errors: dest-outside-root.
  */
 export function placeOf(
@@ -110,7 +111,7 @@ export function outsideToken(path: string, places: readonly string[], name: stri
   return fail('dest-outside-root', { path, roots: `${token} may write only below ${places.join(', ')}`, variant: 'token' })
 }
 
-/** `wantedPath`, unless no destination may be written like that. Errors: dest-outside-root. */
+/** Returns `wantedPath`, after checking that its text is acceptable for a destination. Errors: dest-outside-root. */
 function checkedPath(roots: readonly string[], request: WantedPlace): string {
   const path = wantedPath(request)
   const params = { path, roots: roots.join(', ') }
@@ -141,7 +142,7 @@ export function wantedPath({ dest, name }: WantedPlace): string {
   return dest === '' || dest.endsWith('/') ? `${dest}${plainName(name)}` : dest
 }
 
-/** The path itself, or where it leads if it is a link; below a root in either case. */
+/** If the path is a symbolic link, returns its target, and otherwise the path itself. The result is always below a root. */
 async function followed(path: string, roots: readonly string[]): Promise<string> {
   try {
     const start = await Directory.open(dirname(path))
@@ -192,7 +193,7 @@ async function realDirectory(path: string, realRoot: string, create: boolean): P
   }).catch((error: unknown) => {
     throw fromErrno(error, { doing: 'write-dest', path: made })
   })
-  // This fails if a link that leads nowhere has the name.
+  // If a dangling link already has the directory's name, this call fails.
   return realDirectory(made, realRoot, false)
 }
 

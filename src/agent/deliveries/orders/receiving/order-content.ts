@@ -22,7 +22,7 @@ type ByteCounts = Pick<TransferProgress, 'receivedBytes' | 'savedBytes' | 'multi
 const NO_BYTES: ByteCounts = { receivedBytes: 0, savedBytes: 0, multicastBytes: 0, reusedBytes: 0 }
 /** How long the end of an order waits for its early stage to be removed. */
 const UNSTAGING_MS = 2000
-/** A member that waits for the lock of a destination looks at it more often than this. */
+/** A member that is waiting for a destination's lock polls it more often than this, so an older report means that the wait is over. */
 const WAIT_TOLD_MS = 1500
 
 export class OrderContent {
@@ -31,7 +31,7 @@ export class OrderContent {
   readonly signal: AbortSignal
   /** The progress of the present fetch. */
   progress: TransferProgress = { ...NO_BYTES, haveBytes: 0, totalBytes: undefined, peers: 0 }
-  /** Whether it waits for the data plane to bring the content. */
+  /** Whether the order is waiting for the data plane to bring the content. */
   isFetching = false
   readonly #throttle: Throttle
   readonly #isResumed: boolean
@@ -65,7 +65,7 @@ export class OrderContent {
     }
   }
 
-  /** The other member whose lock at the destination it waits for. */
+  /** The other member that holds the destination's lock, while this order is waiting for it. */
   get writingMember(): string | undefined {
     return this.#lastWait !== undefined && this.parts.clock.now() - this.#lastWait.at < WAIT_TOLD_MS ? this.#lastWait.member : undefined
   }
@@ -121,7 +121,7 @@ export class OrderContent {
     return result
   }
 
-  /** Has a content's files staged while its fetch, which has just begun, is running. `write` takes them. */
+  /** Starts staging the content's files while it is being fetched. Call it just after the fetch has begun. `write` uses those files. */
   stageEarly({ path, roots }: ReleasePlace): void {
     const { dataPlane, log } = this.parts
     const { id, ticket, isRepair } = this.record
@@ -137,7 +137,10 @@ export class OrderContent {
     if (this.record.progressMs > 0) this.#throttle.poke()
   }
 
-  /** `given`: the paths inside that stay untouched. With `keepsOthers`, files that the content lacks stay whatever the order says. */
+  /**
+   * Writes the content to its destination. `given` lists the paths inside it that must stay untouched. With `keepsOthers`, files that the
+   * content lacks are kept, whatever the order says.
+   */
   async write(
     contentId: string,
     { path, roots }: ReleasePlace,
@@ -159,7 +162,7 @@ export class OrderContent {
     return (await this.parts.dataPlane.output(contentId, path, request, this.#onWait, this.signal)).files
   }
 
-  /** The signal must have aborted. */
+  /** Releases the content and its early stage. Call this only after the signal has aborted. */
   async release(): Promise<void> {
     this.#hold?.release()
     this.#throttle.close()

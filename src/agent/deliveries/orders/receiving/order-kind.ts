@@ -32,7 +32,7 @@ export interface ReceivingParts {
   readonly dataDirectory: string
   readonly writer: LockOwner
   readonly callTimeoutMs: number
-  /** In a secured cluster. */
+  /** Set in a secured cluster. */
   readonly guard?: OrderGuard | undefined
 }
 
@@ -54,7 +54,7 @@ export interface FinalStep {
   readonly isGone?: () => Promise<boolean>
   /** Readies a release for its switch. An outcome that has failed ends the order. */
   readonly before?: () => Promise<Outcome>
-  /** `spared`: the paths inside that newer orders have written. */
+  /** Changes the destination. `spared` lists the paths inside it that newer orders have written. */
   readonly apply: (spared: readonly string[]) => Promise<Outcome>
   readonly runHook?: () => Promise<Outcome>
 }

@@ -29,7 +29,7 @@ export async function checkPlace(
     await checkSourceStays(parts, id, place.path, placing)
     await checkCanBeWritten(place.path, isTree, placing)
   }
-  // An undo may find nothing to do.
+  // An undo skips the remaining checks, because it may turn out to have nothing to do.
   if (undoes !== undefined) return
   for (const name of [hook, before]) if (name !== undefined) parts.hooks.check(name)
   if (isRelease === true) await (await parts.releases()).check(place)

@@ -67,7 +67,7 @@ test('a dry run fails at a member whose quota would refuse the content, unless t
   assert.equal(await errorOf(true), undefined)
 })
 
-test('a dry run refuses the root as the destination of a directory with the error of the delivery', async (t) => {
+test('when a directory is sent to the root itself, a dry run fails with the same error as the delivery', async (t) => {
   const { outcomeAt } = await withDirectory(t)
   for (const dryRun of [false, true]) assert.match(await outcomeAt('n2', { dest: '.', dryRun }), /^dest-is-root/)
 })

@@ -14,7 +14,7 @@ interface Parts {
 /** A member that was alive for longer than this after its name was revoked has joined again. */
 const SHUTTING_OUT_MS = 60_000
 
-/** `receivers` get a receipt, and so need not be listed. */
+/** Lists the absent members that the selector `text` matches. Members in `receivers` get a receipt, and so need not be listed. */
 export function absentOf(
   parts: Parts,
   text: string,
@@ -25,7 +25,7 @@ export function absentOf(
   const gone = calls
     .others()
     .filter((member) => !isLive(member) && member.status !== 'dead' && isReceiver(selector, member, calls.selfName))
-  // One name more than is shown tells that there are others.
+  // Keep one name more than a warning shows, so that it can tell that there are others.
   const some = (names: readonly string[]): string[] => names.slice(0, MAX_DEPARTED + 1)
   const unlisted = gone.filter(({ name }) => !isRevoked(parts, name) && receivers?.has(name) !== true)
   const stopped = some(unlisted.flatMap(({ name, isStopped }) => (isStopped ? name : [])))

@@ -1,4 +1,4 @@
-/** Shows the agent's membership, supply and table of errors to a `Coordinator`. */
+/** Adapts the agent's membership, supply and table of errors to the options of a `Coordinator`. */
 import type { CoordinatorOptions } from '../../../../core/delivery/coordinator/coordinator-types.ts'
 import { PolycastError, serialiseError } from '../../../base/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'

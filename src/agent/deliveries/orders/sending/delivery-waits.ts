@@ -54,7 +54,7 @@ function byUrgency(a: MemberProgress, b: MemberProgress): number {
 /** Undefined if the member is making progress. */
 async function ask({ calls, clock }: Parts, id: string, name: string): Promise<string | undefined> {
   if (!calls.supports(name, 'delivery-waits')) return 'the agent is too old to say why'
-  // The call's own timeout runs in the data plane's thread, which may be the one that hangs.
+  // The wait has a second timeout here, because the call's own runs in the data plane's thread, which may be what hangs.
   const calling = calls.call({ name }, DELIVERY_WAIT, { id }, { timeoutMs: ASK_MS }).catch(() => undefined)
   const answer = await within(clock, ASK_MS, calling)
   return answer === undefined ? 'not answering' : answer.waitsFor && `waiting for ${answer.waitsFor}`

@@ -45,7 +45,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   const { calls, ticketSupplier, guard } = parts
   const { isNamed, ...freshness } = order.opening!
   const source = given?.source ?? sourceOf(order)
-  // The same path on a standby's machine is another file.
+  // A standby cannot open a path source, because the same path on its machine is a different file.
   if (source.kind === 'path' && !isOwn(order, calls.selfName))
     throw fail('content-not-found', { id: source.path, where: `anywhere but on ${order.lead?.origin}, which is gone` })
   const isDryRun = order.placing?.dryRun === true

@@ -40,7 +40,7 @@ export interface Delivery {
    * with the source's error.
    */
   readonly sourceRead: Promise<void>
-  /** Ends it: members that have it keep it, the others are told to give up. */
+  /** Cancels the delivery. Members that have the content keep it, and the others are told to give up. */
   cancel(reason: string): void
 }
 
@@ -81,7 +81,7 @@ export class Outbounds {
   readonly #taken = new WeakSet<OrderRecord>()
   /** The deliveries that the last process left unfinished, until `start` resumes them. */
   readonly #interrupted: Outbound[]
-  /** Settles when this node knows whether it still drives an interrupted one. */
+  /** For each interrupted delivery, a promise that settles when this node knows whether it is still the coordinator. */
   readonly #unsure = new Map<string, Promise<void>>()
   readonly #ended = { done: 0, partial: 0, failed: 0, cancelled: 0 }
   #unwatch: (() => void) | undefined
@@ -107,7 +107,7 @@ export class Outbounds {
       openSource: this.openSource,
       endReplaced: (order) => cluster.endReplaced(order),
     }
-    // A client that asks for a delivery while the agent starts is to find it.
+    // Interrupted deliveries are loaded now, so that a client that asks for one while the agent starts finds it.
     this.#interrupted = [...ledger.orders.values()].filter(({ ended }) => ended === undefined).map((order) => this.#resumed(order))
     calls.handle(DELIVERY_RECEIPT, (params, from) => this.takeReceipt(params, from.name))
     calls.handle(DELIVERY_CONFIRM, ({ id }, from) => this.#serve<ConfirmResult>(id, { type: 'confirm', member: from.name }))
@@ -122,7 +122,7 @@ export class Outbounds {
     return this.#running.size
   }
 
-  /** How many have ended in the life of this process, by their state. */
+  /** How many deliveries have ended in the life of this process, by their state. */
   get ended(): { done: number; partial: number; failed: number; cancelled: number } {
     return { ...this.#ended }
   }
@@ -197,7 +197,7 @@ export class Outbounds {
     const { id } = given
     if (isMadeId(id)) return this.#begin(given, beginning, false)
     return this.#idLocks.holding(id, beginning.abort.signal, async () => {
-      const other = await this.cluster.find(id).catch(() => undefined) // Without replicas nobody knows.
+      const other = await this.cluster.find(id).catch(() => undefined) // If no replica answers, the id counts as free.
       if (other !== undefined && beginning.isSame?.(other) === true)
         throw fail('delivery-moved', { id, driver: other.origin ?? 'another node' })
       return this.#begin(given, beginning, other !== undefined)
@@ -235,7 +235,7 @@ export class Outbounds {
     return outbound
   }
 
-  /** Stops all without ending any. */
+  /** Stops all deliveries without ending any of them. */
   close(): Promise<void> {
     this.#unwatch?.()
     for (const outbound of this.#unfinished.values()) outbound.interrupt()
@@ -243,7 +243,7 @@ export class Outbounds {
     return Promise.resolve()
   }
 
-  /** A standby may have taken it over, or ended it, while this node was away. */
+  /** Resumes an interrupted delivery, unless a standby has taken it over or ended it while this node was away. */
   async #goOnWith(outbound: Outbound): Promise<void> {
     const order = this.#parts.ledger.orders.get(outbound.id)
     if (order?.lead === undefined) return outbound.start()
@@ -259,7 +259,10 @@ export class Outbounds {
     await outbound.giveUp(error)
   }
 
-  /** An ended order with untold members comes from the last process, or from the copy of another coordinator. */
+  /**
+   * Resumes the recalls of ended orders whose members have not all been told of the end. These orders come from the last process, or from
+   * another coordinator's copy.
+   */
   #resumeRecalls(): void {
     for (const order of this.#parts.ledger.orders.values())
       if (order.untold !== undefined && !this.#taken.has(order)) this.#resumed(order).start()
@@ -295,7 +298,7 @@ export class Outbounds {
       throw fail('overloaded', { reason: `the coordinator does not know yet that ${request.member} is back` })
     if (answer?.reason === 'not-a-member') throw fail('delivery-not-found', { id })
     await this.#parts.joined
-    // The receiver is to wait for the next coordinator of a delivery that this node has lost or given up.
+    // If this node has lost or given up the delivery, `delivery-moved` makes the receiver wait for the next coordinator.
     const isMoved = this.#parts.ledger.orders.has(id) || (await this.cluster.runsElsewhere(id))
     throw isMoved ? fail('delivery-moved', { id, driver: 'another node' }) : fail('delivery-not-found', { id })
   }

@@ -21,7 +21,7 @@ interface Parts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log' | 'de
 /** How long another member keeps a limit, and how often the limit is renewed. */
 const HELD_MS = 90_000
 const TOLD_EVERY_MS = 30_000
-/** Rates of deliveries of others that are held here at the same time. */
+/** The most rate limits that this node holds at one time for the deliveries of other nodes. */
 const MAX_HELD = 10_000
 
 export class SupplyRates {

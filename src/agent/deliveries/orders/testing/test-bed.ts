@@ -136,7 +136,7 @@ export class Bed {
     this.services.delete(name)
   }
 
-  /** kill -9, and gossip's verdict. */
+  /** Crashes a node as kill -9 would, and has gossip declare it dead. */
   kill(name: string): void {
     this.crash(name)
     this.cluster.setStatus(name, 'dead')
@@ -160,7 +160,7 @@ export class Bed {
       assert.ok(this.clock.now() < end, `${String(isWanted)}: ${JSON.stringify(info)}\n${this.logged.slice(-40).join('\n')}`)
       await filesIdle()
       this.clock.advance(100)
-      // Hooks take the machine's time, in which this clock must not run for minutes.
+      // Hooks run in real time. Without this sleep, the manual clock would advance by minutes while one runs.
       await new Promise((resolve) => setTimeout(resolve, 2))
     }
   }
@@ -202,7 +202,7 @@ export function receiptOf(info: DeliveryInfo, member: string): Receipt {
   return receipt
 }
 
-/** Rejects as `fail(code)` does. */
+/** A check for `assert.rejects` that the error has this code. */
 export function failsWith(code: string): (error: unknown) => boolean {
   return (error) => {
     assert.ok(isPolycastError(error), String(error))

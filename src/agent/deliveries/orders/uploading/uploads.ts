@@ -63,7 +63,7 @@ interface Upload extends Pick<UploadRequest, 'totalBytes'> {
 /** Open uploads, of all clients and of one token. Further ones are refused with `overloaded`, and their clients wait. */
 const MAX_UPLOADS = 64
 const MAX_UPLOADS_OF_TOKEN = 32
-/** Bodies that are in memory at the same time, unless it is a single one. */
+/** The most bytes of request bodies in memory at one time. A single body may exceed this. */
 const MAX_BODY_BYTES = 128 * 1024 * 1024
 /** An upload without a request for this long ends, and its chunks stay. A finished one is kept this long for its order. */
 const IDLE_MS = 60_000
@@ -162,7 +162,7 @@ export class Uploads {
       .finally(() => ended.signal.aborted && intake.call('close', id))
     upload.contentId = contentId
     if (!isComplete) await this.#unfinished.note(contentId)
-    // Its chunks may come from private contents, so no member may fetch it before a delivery names that member.
+    // An upload's chunks may come from private contents, so no member may fetch it before a delivery names that member.
     if (!isComplete && isSecured) await contents.urlResolver.keepPrivate(contentId)
     const gathered = { ...place, contentId, totalBytes, reuse: () => intake.call('reuse', id) }
     upload.planning = gather({ ...this.#parts, cluster: deliveries.cluster }, gathered, ended.signal).then(() => intake.call('plan', id))
@@ -199,7 +199,7 @@ export class Uploads {
     this.#bodyBytes += body.bytes
     const memory = new Reservation(processBudget)
     try {
-      // The pieces of a body are joined into a copy.
+      // A body needs twice its size, because its pieces are joined into a copy.
       await memory.need(2 * body.bytes)
       return await use(await body.read())
     } finally {

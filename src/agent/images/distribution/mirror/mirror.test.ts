@@ -30,7 +30,7 @@ function assertManifest(answer: MirrorAnswer, image: MockManifest, isHead: boole
   assert.deepEqual(answer.body, isHead ? Buffer.alloc(0) : image.bytes)
 }
 
-test('manifests by tag and by digest', async (t) => {
+test('a manifest is served by its tag and by its digest', async (t) => {
   const { node, image } = await pulled(t)
   assert.equal((await node.ask('/v2/')).status, 200)
   for (const reference of ['v1', image.digest]) {
@@ -39,7 +39,7 @@ test('manifests by tag and by digest', async (t) => {
   }
 })
 
-test('blobs: the whole, its head, and ranges', async (t) => {
+test('a blob is served whole, for a HEAD request, and in ranges', async (t) => {
   const { node } = await pulled(t)
   const path = `/v2/team/app/blobs/${LAYER_DIGEST}`
   const head = await node.ask(path, { method: 'HEAD' })
@@ -144,7 +144,7 @@ test('referrers come as the registry gives them, with its filter', async (t) => 
   )
 })
 
-test('the registry is named in four ways', async (t) => {
+test('a client can name the registry in four ways', async (t) => {
   const { bed, image } = await pulled(t)
   const node = await bed.start('n2', { 'mirror-registry': 'registry.invalid' })
   const { host } = bed.registry
@@ -185,7 +185,7 @@ test('web pages get nothing', async (t) => {
   }
 })
 
-test('an index, one of its images, and other artifacts', async (t) => {
+test('the mirror serves an index, one of its images, and other artifacts', async (t) => {
   const { bed, node } = await pulled(t)
   const image = bed.registry.push('multi', 'amd64', [LAYER])
   const platform = { os: 'linux', architecture: 'amd64' }
@@ -232,7 +232,7 @@ test('the last build of an image that comes by an index is a base for the next o
   assert.deepEqual(node.supply.orders.at(-1)?.older, [digestOf(layers[0]!)])
 })
 
-test('a manifest leaves its registry once for the cluster, and a tag is asked for by few', async (t) => {
+test('when many nodes pull an image, its manifest is downloaded once and only a few ask the registry for the tag', async (t) => {
   const bed = await ImageBed.open(t)
   const image = bed.registry.push('team/app', 'v1', [LAYER])
   const nodes = await Promise.all(['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8'].map((name) => bed.start(name)))
@@ -260,7 +260,7 @@ test('the very next pull after a push has the new image', async (t) => {
   for (const one of [other, node]) assertManifest(await one.ask('/v2/team/app/manifests/v1'), next)
 })
 
-test('a blob that stops on its way goes on, by another way in the end', async (t) => {
+test("when a blob's transfer breaks off, it resumes, and finally falls back to the registry", async (t) => {
   const { node } = await pulled(t)
   const path = `/v2/team/app/blobs/${LAYER_DIGEST}`
   node.supply.cuts.push(2000, 3000)
@@ -281,14 +281,14 @@ test('a blob that stops on its way goes on, by another way in the end', async (t
   assert.equal(node.supply.readers, 0)
 })
 
-test('a client that asks the mirror through the mirror is told so', async (t) => {
+test('a request that would loop back through the mirror gets an error', async (t) => {
   const { bed } = await pulled(t)
   const other = await bed.start('n2')
   const answer = await other.ask(`/v2/team/app/manifests/v1?ns=${encodeURIComponent((await bed.start('n3')).service.address ?? '')}`)
   assert.deepEqual([answer.status, answer.code], [502, 'UNAVAILABLE'])
 })
 
-test('where its port is taken, or none is wanted, there is no mirror, and all else goes on', async (t) => {
+test("when the mirror's port is taken or the mirror is off, the agent runs without one", async (t) => {
   const { bed, node } = await pulled(t)
   const second = await bed.start('n2', { mirror: node.service.address! })
   assert.equal(second.service.address, undefined)
@@ -297,7 +297,7 @@ test('where its port is taken, or none is wanted, there is no mirror, and all el
   assert.deepEqual(await (await second.service.images()).views.list(), [])
 })
 
-test('an agent that stops lets a pull end, and does not wait for the connection after it', async (t) => {
+test('a stopping agent lets a running pull finish, and does not wait for the idle connection afterwards', async (t) => {
   const { bed, node } = await pulled(t)
   let finish = (): void => undefined
   bed.registry.faults.set('/v2/team/app/tags/list', (_request, response) => {

@@ -109,13 +109,13 @@ export class ImageProvider {
     const blob = { repository: this.#repository, digest, size, credential: this.#credential }
     const request = { ...blob, blob: listed, preload }
     if (await isOnlyInline(this.#parts, request)) return void this.#inline.push(digest)
-    // A public repository is read with a login only once the registry has accepted that.
+    // A public repository is read with a login only after the registry has accepted that login, so it is presented first.
     if (this.#isPublic) await access.registryOnBlob(this.#repository, digest, this.#credential)
     // Wait only for the beginning: members fetch the blob while it arrives.
     await new Promise<void>((begun) => void this.#read(request, begun).catch((error: unknown) => this.#failed(error)))
     // The blob may be public here, and private at the member that gives it to the others.
     const order = await orders.order(blob)
-    // The blob came here without a key, so it may come there too.
+    // A failure to get the key is ignored. The blob reached this node without one, so it may reach the members too.
     if (order.isPublic === false) await order.key?.(this.#abort.signal).catch(() => undefined)
     const key = orders.keyOf(blob)
     if (key !== undefined) this.#keys.set(digest, key)

@@ -46,7 +46,7 @@ function pushIndex(registry: MockRegistry): { index: MockManifest; layers: Recor
   return { index: registry.pushManifest('multi', 'latest', OCI_INDEX, { schemaVersion: 2, mediaType: OCI_INDEX, manifests }), layers }
 }
 
-test('one id at two nodes in the same instant is one pull, and both callers get its result', async (t) => {
+test('when two nodes get a pull with the same id at once, it runs once and both callers get its result', async (t) => {
   const bed = await ImageBed.open(t)
   bed.registry.push('team/app', 'v1', [LAYER])
   const nodes = await Promise.all(NAMES.map((name) => bed.start(name)))
@@ -86,7 +86,7 @@ test('all members get an image, and their engines have it though the registry is
   )
 })
 
-test('of an index each member gets its own platform, or those that are named', async (t) => {
+test('for an image with an index, each member gets its own platform, or the platforms that the order names', async (t) => {
   const bed = await ImageBed.open(t)
   const { layers } = pushIndex(bed.registry)
   const node = await bed.start('n1')
@@ -101,7 +101,7 @@ test('of an index each member gets its own platform, or those that are named', a
   assert.match(missing.members[0]?.receipt?.error?.message ?? '', /for linux\/none: it is there for linux\/.*, linux\/other\/v9/)
 })
 
-test('an image without an index is refused for another named platform, and else brought with a warning', async (t) => {
+test('an image without an index is refused if the order names another platform, and otherwise pulled with a warning', async (t) => {
   const bed = await ImageBed.open(t)
   const bytes = Buffer.from(JSON.stringify({ os: 'linux', architecture: 'other' }))
   bed.registry.push('team/app', 'blobs', [bytes])
@@ -120,7 +120,7 @@ test('an image without an index is refused for another named platform, and else 
 })
 
 for (const isPrivate of [false, true])
-  test(`a manifest that a ${isPrivate ? 'private' : 'public'} index lists in vain is named, with its platform`, async (t) => {
+  test(`when a ${isPrivate ? 'private' : 'public'} index lists a missing manifest, the error names it and its platform`, async (t) => {
     const bed = await ImageBed.open(t)
     const digest = digestOf(LAYER)
     const manifests = [{ digest, size: 9, platform: { os: 'linux', architecture: 'arm64' } }]
@@ -130,7 +130,7 @@ for (const isPrivate of [false, true])
     assert.match(JSON.stringify(info), new RegExp(`app@${digest} at its registry, though the index lists this manifest for linux/arm64`))
   })
 
-test('a private image: the node that has the login gives it to the others, and tells it nobody', async (t) => {
+test('the node that has the login supplies a private image to the others, and never shares the login', async (t) => {
   const bed = await ImageBed.open(t)
   bed.registry.push('private/app', 'v1', [LAYER])
   for (const scheme of ['basic', 'bearer'] as const) {
@@ -160,7 +160,7 @@ test('a private image: the node that has the login gives it to the others, and t
   }
 })
 
-test('whoever does not get it is named, with the reason', async (t) => {
+test('each member that does not get the image is named, with the reason', async (t) => {
   const bed = await ImageBed.open(t)
   bed.registry.push('team/app', 'v1', [LAYER])
   const first = await bed.start('n1')
@@ -185,7 +185,7 @@ test('whoever does not get it is named, with the reason', async (t) => {
   await assert.rejects(pulls.order({ image: 'No Name', selector: 'all' }), /is not a valid image name/)
 })
 
-test('a member that is restarted goes on, and one that hangs is ended by the time of the order', async (t) => {
+test("a restarted member resumes its pull, and a member that hangs is ended by the order's timeout", async (t) => {
   const bed = await ImageBed.open(t)
   bed.registry.push('team/app', 'v1', [LAYER])
   const first = await bed.start('n1')

@@ -97,7 +97,7 @@ export class ImagePulls {
     })
   }
 
-  /** A client repeats its order after a restart of this agent, and so brings the login again. */
+  /** Joins a pull that already has this id. After a restart of this agent a client repeats its order, which supplies the login again. */
   async #rejoin(known: DeliveryInfo, order: GivenOrder, name: string, digest = ''): Promise<Pull> {
     const { coordination, deliveries } = this.#parts
     const here = deliveries.outbounds.find(known.id)
@@ -119,7 +119,7 @@ export class ImagePulls {
     const { access } = this.#parts
     const forAll = await access.resolve(repository, reference, undefined)
     const isPublic = forAll === undefined || !('refusal' in forAll)
-    // An old answer may stand in for a refusal at the limit for anonymous pulls.
+    // A stale answer is not enough, because it may hide a refusal at the rate limit for anonymous pulls. The credential is tried then.
     const isAnswered = forAll === undefined || (!('refusal' in forAll) && forAll.stale === undefined)
     const forUser = isAnswered || credential === undefined ? forAll : await access.resolve(repository, reference, credential)
     const answer = isPublic && forUser !== undefined && 'refusal' in forUser ? forAll : forUser

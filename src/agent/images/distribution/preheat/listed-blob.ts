@@ -19,7 +19,7 @@ export interface ListedBlob {
   readonly preload: Preload
 }
 
-/** Whether a blob exists only within its manifest. One that the registry has too is brought, since some engines ask for it. */
+/** Whether a blob exists only inside its manifest. If the registry has it too, it is fetched, because some engines ask for it. */
 export async function isOnlyInline(parts: ListedBlobParts, listed: ListedBlob): Promise<boolean> {
   return inlineBytes(listed.blob) !== undefined && (await statusOf(parts, listed)) === 404
 }

@@ -129,7 +129,10 @@ export class PullCoordination {
     if (lacks.some((digest) => provider.canTell(digest) && offered?.told.has(digest) !== true)) pull.handle({ type: 'offer-again', member })
   }
 
-  /** The repeated offers bring further reports, so a pull that goes on lacking something ends here. */
+  /**
+   * Called when a receiver lacks a part and this node does not have the login. Repeated offers bring further reports, so the pull fails
+   * here if the part is still missing after `LOGIN_WAIT_MS`.
+   */
   #missLogin(pull: Outbound): void {
     const now = this.#parts.clock.now()
     const since = this.#loginMissedAt.get(pull) ?? now

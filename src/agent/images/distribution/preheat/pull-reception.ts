@@ -22,7 +22,10 @@ const TELL_TIMEOUT_MS = 20_000
 export class PullReception {
   readonly #parts: Parts
   readonly #running: Map<string, ImageDownload> = new Map()
-  /** By the caller's name and the pull's id. Manifests and keys are never written to the ledger. */
+  /**
+   * The metadata of offers whose fetch has not begun, by the caller's name and the pull's id. Manifests and keys are never written to the
+   * ledger.
+   */
   readonly #waiting: Map<string, OfferedMetadata> = new Map()
   #isClosed = false
 
@@ -66,7 +69,7 @@ export class PullReception {
     let told = ''
     const tell = async (): Promise<void> => {
       const standing = await download.standing()
-      // An offer may come from a new coordinator, which has heard nothing yet.
+      // The report is repeated after each offer, because the offer may come from a new coordinator that has heard nothing yet.
       const news = JSON.stringify([download.offers, standing])
       if (news === told) return
       await calls.call(pull.coordinator(), IMAGES_STANDING, { id, standing }, { timeoutMs: TELL_TIMEOUT_MS, signal })

@@ -44,7 +44,7 @@ const fetchParams = z.object({
   size: z.int().min(0).optional(),
   /** The caller wants the blob's key in place of the blob. */
   isForKey: z.boolean(),
-  /** That of a preload. For a client that waits, the member raises the priority once it fetches. */
+  /** The priority of a preload. If a client is waiting for the blob, the member raises the priority once it starts fetching. */
   priority: priority.optional(),
 })
 const fetchResult = z.object({ key: hex.optional() })

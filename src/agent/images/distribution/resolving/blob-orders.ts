@@ -77,7 +77,7 @@ export class BlobOrders {
     })
   }
 
-  /** An order is for use at once, because tokens last only minutes. */
+  /** Builds the order for a blob. Use it at once, because its token lasts only minutes. */
   async order(blob: BlobRequest): Promise<Order> {
     const { access, registry, isSecured } = this.#parts
     const { repository, digest, size, credential } = blob

@@ -21,7 +21,7 @@ interface Parts extends Pick<Node, 'calls' | 'clock' | 'log'> {
   readonly orders: BlobOrders
 }
 
-/** The challenge is not among them, because no credential would reach the registry. */
+/** The headers that are passed on to the member. The challenge is left out, because no credential would reach the registry. */
 const PASSED_HEADERS = [
   'content-type',
   'content-length',
@@ -67,7 +67,7 @@ export class RelayService {
 
   /** Answers `images.fetch`. Errors: bad-request, shutting-down, and those of `BlobOrders.open`. */
   fetch(params: FetchParams): Promise<{ key?: string | undefined }> {
-    // With `shutting-down` the member asks another seed.
+    // If this seed is closing, it reports `shutting-down`, which makes the member ask another seed.
     return this.#fetch(params).catch((error: unknown) => Promise.reject(this.#closed.signal.aborted ? fail('shutting-down', {}) : error))
   }
 
@@ -79,7 +79,7 @@ export class RelayService {
     if (isForKey) return { key: await (await orders.order(request)).key?.(signal) }
     const blob = unlessRefused(request.repository, await orders.open(request, signal))
     void orCancelled(blob.whole, signal)
-      // The member notices that too, and asks again.
+      // If the blob breaks off, that is only logged. The member notices it too, and asks again.
       .catch((error: unknown) => log.debug({ digest, reason: asPolycastError(error).message }, 'a blob for a member broke off'))
       .finally(() => blob.release())
     return {}

@@ -39,7 +39,7 @@ export interface Match {
   readonly file: string
 }
 
-/** Settings of a host, with the file in which their relative paths stand. */
+/** Settings of a host, with the file against which their relative paths are resolved. */
 interface Layer {
   readonly entry: HostSettings
   readonly file: string
@@ -159,7 +159,10 @@ function upstreamOf({ files, insecure }: RouteContext, { repository, there, entr
   }
 }
 
-/** Everything that may change an answer. Passwords and client certificates differ between machines that get the same answers. */
+/**
+ * Identifies upstreams by everything that may change an answer. Passwords and client certificates are left out, because they differ between
+ * machines that get the same answers.
+ */
 function identityOf(upstreams: readonly Upstream[]): string {
   return JSON.stringify(
     upstreams.map((upstream) => {

@@ -70,7 +70,7 @@ export class Routes {
         const route = this.#build(repository, engine && this.#sourceOf(engine))
         if (route.placesId === placesId) return route
       } catch (error) {
-        // Settings that block the registry, or cannot be used, equal no route.
+        // Settings that block the registry, or cannot be used, match no route and are skipped.
         if (!isPolycastError(error)) throw error
       }
     }
@@ -111,6 +111,6 @@ function rankOf(source: SettingsSource, repository: Repository): number {
   const { upstreams, headers, inputs: _inputs, ...own } = matchOf(source, repository)!.entry
   if (upstreams !== undefined) return 0
   if (Object.keys(own).length > 0) return 1
-  // An engine may have these for all registries alike.
+  // Headers and proxies say less about a repository, because an engine may set them for all registries alike.
   return headers !== undefined || source.proxy !== undefined ? 2 : 3
 }

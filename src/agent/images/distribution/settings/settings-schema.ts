@@ -43,7 +43,7 @@ export function checkSettings(given: unknown): RegistrySettingsFile | string {
     const key = normalKey(typed)
     if (key === undefined) return `${typed} is none of HOST, HOST:PORT, HOST/PATH, *.DOMAIN and *`
     if (registries.has(key)) return `${key} is there twice`
-    // Clients choose the registry, so any server on the internet could collect these.
+    // A login for `*` is refused: clients choose the registry, so any server on the internet could collect it.
     const own = [entry, ...(entry.upstreams ?? []).filter(({ url }) => url === undefined)]
     if (key === '*' && own.some(({ login }) => login !== undefined)) return 'a login for * would go to every registry; name the registry'
     registries.set(key, entry)

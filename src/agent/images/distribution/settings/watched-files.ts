@@ -56,7 +56,7 @@ function look(path: string, before?: { stamp: string; state: FileState }): { sta
     const found = statSync(path)
     const stamp = [found.dev, found.ino, found.size, found.mtimeMs, found.ctimeMs].join(' ')
     if (stamp === before?.stamp) return { stamp, state: before.state }
-    // Reading a pipe would stop the agent.
+    // Only directories and small regular files are read. Reading a pipe would block the agent.
     if (!found.isDirectory() && (!found.isFile() || found.size > MAX_FILE_BYTES)) throw new Error('it is no regular file of at most 4 MiB')
     if (found.isFile()) bytes = found.size
     const content = found.isFile() ? readFileSync(path) : readdirSync(path).toSorted().join('\n')

@@ -83,7 +83,7 @@ const SHAPES: Record<string, [MeshShape, string, string]> = {
 }
 
 for (const [name, [shape, expected, sentence]] of Object.entries(SHAPES)) {
-  test(`the bound with ${name}`, () => {
+  test(`with ${name}, the report has the expected cause and bound`, () => {
     const report = judge(sampleMesh(shape))
     assert.deepEqual([[report.cause, report.member].join(' ').trim(), report.bound?.sentence], [expected, sentence])
   })
@@ -119,7 +119,7 @@ test('a bound has its numbers as fields', () => {
   assert.deepEqual(figures, { limits, leastMs: 64_000, tookMs: 66_200, ratio: 1.03 })
 })
 
-test('full uplinks are not called the speed of one link', () => {
+test('when the uplinks are full, the verdict says so instead of giving the speed of one link', () => {
   const { sentence, advice } = judge(sampleMesh(THIN))
   assert.equal(sentence, 'Nothing held it back but the links: they were full.')
   assert.match(advice, /faster uplink than h0, or let multicast/)
@@ -151,5 +151,5 @@ const UNBOUND: Record<string, Evidence> = {
 }
 
 for (const [name, evidence] of Object.entries(UNBOUND)) {
-  test(`no bound with ${name}`, () => assert.equal(judge(evidence).bound, undefined))
+  test(`with ${name}, the report has no bound`, () => assert.equal(judge(evidence).bound, undefined))
 }

@@ -24,10 +24,13 @@ const MIN_QUEUE_SHARE = 0.25
 const CLEAR_FACTOR = 1.5
 /** The origin has a queue of its own if those of the members explain less than this share of its packets' wait. */
 const MAX_EXPLAINED_SHARE = 0.75
-/** The origin sent about one copy. With more, the members could not pass on all that they got. */
+/**
+ * The origin's uplink is the bound only if the origin sent about one copy of the content. If it sent more, the members could not pass on
+ * all that they received.
+ */
 const MIN_COPIES = 0.9
 const MAX_COPIES = 1.25
-/** The uplinks were full if those of this share of the members were. */
+/** The uplinks as a whole count as full if at least this share of the members had a full uplink. */
 const MIN_FULL_SHARE = 0.9
 /** The sum of the uplinks is named only if it needs this many times as long as the origin's uplink, because the rates are estimates. */
 const MIN_SUM_FACTOR = 1.1
@@ -44,7 +47,10 @@ interface Network extends Scene {
   readonly memberCount: number
 }
 
-/** Undefined unless the delivery has ended, went by the swarm, and a full link explains half of the transfer's time. */
+/**
+ * Returns the bound of a delivery. There is none unless the delivery has ended, went by the swarm, and a full link explains half of the
+ * transfer's time.
+ */
 export function boundOf(scene: Scene, verdict: Verdict): Bound | undefined {
   const { delivery, subject, standing, receiver, origin, witnesses, ms } = scene
   if (delivery?.endedAt === undefined || delivery.rollout !== undefined || receiver?.isWhole !== true || origin === undefined)
@@ -99,7 +105,10 @@ function bySharedLink(network: Network): Least | undefined {
   return { limits: [{ kind: 'shared-link', members: crossing.far, bytesPerSec }], leastMs: msFor(network.bytes, bytesPerSec) }
 }
 
-/** The receiver fell behind, all its packets waited, and one of its senders had no such queue. */
+/**
+ * The receiver's downlink is the bound if the receiver fell behind, all its packets were queued, and one of its senders had no similar
+ * queue.
+ */
 function byDownlink({ name, links, witnesses, bytes, ms }: Network): Least | undefined {
   const side = sideOf(links, name, 'to')
   const inbound = links.filter(({ to }) => to === name)
@@ -109,13 +118,14 @@ function byDownlink({ name, links, witnesses, bytes, ms }: Network): Least | und
   const queueMs = ownQueueMs(name, links)
   const isQueued = (other: string): boolean => SLOW_FACTOR * ownQueueMs(other, links) > queueMs
   if (inbound.every(({ from }) => isQueued(from))) return undefined
-  // Members behind one shared link have its queue too, unless they send to each other.
+  // If other members show the same queue, it may be that of a link which they all share. Only traffic between them and the receiver can
+  // rule that out.
   const rivals = [...new Set(links.map(({ to }) => to))].filter((other) => other !== name && isQueued(other))
   if (rivals.length > 0 && !links.some((link) => touches(link, name) && rivals.some((other) => touches(link, other)))) return undefined
   return { limits: [{ kind: 'downlink', member: name, bytesPerSec: side.bytesPerSec }], leastMs: msFor(bytes, side.bytesPerSec) }
 }
 
-/** The origin's uplink, or the sum of all uplinks. Both need a full uplink at the origin. */
+/** Returns the bound that the origin's uplink or the sum of all uplinks sets. In both cases, the origin's uplink must have been full. */
 function byUplinks(network: Network): Least | undefined {
   const { origin, links, bytes, memberCount, ms } = network
   const side = sideOf(links, origin.name, 'from')
@@ -138,7 +148,8 @@ function usualUplink({ witnesses, origin, links, ms }: Network): number | undefi
   const members = witnesses.filter((one) => one !== origin && one.receivedBytes > 0)
   const rates = members.flatMap(({ name, sentBytes }) => {
     const own = links.filter(({ from }) => from === name)
-    // The links of a thin uplink take turns, so only the kernel's time, which includes the member's requests, covers all of its work.
+    // Connections take turns on a slow uplink. Only the kernel's busy time, which includes the member's requests, covers all of the
+    // uplink's work.
     const busyMs = Math.min(ms, Math.max(0, ...own.map(({ tcp }) => tcp!.busyMs)))
     return busyMs >= ms / 2 && hasQueue(own) ? [perSecond(sentBytes, busyMs)] : []
   })
@@ -146,7 +157,10 @@ function usualUplink({ witnesses, origin, links, ms }: Network): number | undefi
   return rates.reduce((sum, rate) => sum + rate, 0) / rates.length
 }
 
-/** Full downlinks would keep the origin's links busy too. They had room if a member took much more, or if the queue was the origin's. */
+/**
+ * Whether the members' downlinks had spare capacity. Full downlinks would keep the origin's links busy too. They are ruled out if a member
+ * received much faster, or if the queue was at the origin.
+ */
 function hadDownlinksRoom({ name, origin, links }: Network, eachBytesPerSec: number): boolean {
   if ((sideOf(links, name, 'to')?.bytesPerSec ?? 0) >= CLEAR_FACTOR * eachBytesPerSec) return true
   const relayed = links.filter((link) => !touches(link, origin.name))
@@ -172,7 +186,7 @@ function ownQueueMs(name: string, links: readonly MeasuredLink[]): number {
   return Math.min(...links.filter((link) => touches(link, name)).map((link) => packetsOf([link]).queueMs))
 }
 
-/** A long path keeps a connection busy without being full. */
+/** Whether packets waited in a queue on these links. Being busy is not enough: a long path keeps a connection busy without being full. */
 function hasQueue(links: readonly MeasuredLink[]): boolean {
   const tripMs = Math.min(...links.map(({ tcp }) => tcp!.minRttMs))
   return packetsOf(links).queueMs >= Math.max(MIN_QUEUE_MS, MIN_QUEUE_SHARE * tripMs)

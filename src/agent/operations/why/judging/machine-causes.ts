@@ -24,9 +24,9 @@ export function rateLimit(scene: Scene): Verdict | undefined {
   const near = involved(scene)
   const reached = [...new Set([...near, ...scene.witnesses])].flatMap((witness) => {
     const wholeMs = witness === scene.receiver ? scene.ms : Math.max(scene.ms, witness.activeMs)
-    // A limit on sending counts only where the receiver's bytes came from.
+    // A limit on sending counts only at the members that supplied the receiver.
     const counts = ({ kind }: LimitFacts): boolean => (kind === 'download' ? near : scene.suppliers).includes(witness)
-    // All bytes of a site may pass through one member, far from the receiver.
+    // An offsite limit counts at any member, because all bytes of a site may pass through one member that is far from the receiver.
     const limits = [...witness.limits.filter(counts), ...(witness.offsiteLimits ?? [])]
     return limits.filter((limit) => limit.ms >= MIN_SHARE * wholeMs).map((limit) => ({ witness, limit, wholeMs }))
   })

@@ -6,27 +6,27 @@ import type { Evidence, Witness } from './evidence.ts'
 const MIN_SUPPLIER_SHARE = 0.25
 /** Two transfers took about as long if their times differ by no more than this share. */
 const MAX_LAG_SHARE = 0.2
-/** The share of a transfer that has to remain without its pauses. */
+/** A transfer is judged without its pauses only if at least this share of its time remains. */
 const MIN_MOVING_SHARE = 1 / 3
-/** A member that received for this share of the time did so while the limit held. */
+/** A member that received for at least this share of the time is assumed to have done so while the limit applied. */
 const MIN_SIMULTANEOUS_SHARE = 0.75
 
 export interface Scene extends Evidence {
   /** The member that was asked about, or else the slowest receiver. */
   readonly name: string
-  /** Its standing in the delivery, and its measurements, as far as there are any. */
+  /** That member's state in the delivery and its measurements, if there are any. */
   readonly standing: DeliveryMember | undefined
   readonly receiver: Witness | undefined
   /** The time that is to be explained: the receiver's transfer, with the writing of its destination. */
   readonly ms: number
   readonly origin: Witness | undefined
-  /** The origin, and the peers that gave the receiver much. */
+  /** The origin, and the peers that supplied a large share of the receiver's bytes. */
   readonly suppliers: readonly Witness[]
   /** The receiver, and then the members that took about as long. One of them may have been the receiver's only way to some chunks. */
   readonly laggards: readonly Witness[]
 }
 
-/** Undefined if nobody has received anything, or is to. */
+/** Picks the receiver to judge. Returns undefined if no member has received anything or is expected to. */
 export function sceneOf(evidence: Evidence): Scene | undefined {
   const { subject, delivery } = evidence
   const isAsked = subject.kind === 'member' && delivery?.members.some(({ name }) => name === subject.name) === true
@@ -53,7 +53,7 @@ function sceneAt(name: string, evidence: Evidence): Scene {
 
 /**
  * The same scene without the receiver's pauses; undefined if there were none, or if too little time remains to matter.
- * A run that does not come is asked for some seconds later, and that wait would hide the limit of a short transfer.
+ * A run that does not arrive is requested some seconds later, and that wait would hide the limit of a short transfer.
  */
 export function withoutPauses(scene: Scene): Scene | undefined {
   const pausedMs = scene.receiver?.pausedMs ?? 0
@@ -97,7 +97,10 @@ export function suspectsOf({ laggards, suppliers }: Scene): { name: string; end:
   return [...laggards.map(({ name }) => ({ name, end: 'to' as const })), ...suppliers.map(({ name }) => ({ name, end: 'from' as const }))]
 }
 
-/** The links to a member that came late may have run when a queue was gone, so they clear nobody. */
+/**
+ * Whether a member received during most of the judged transfer. A member that came late may have received after a queue had drained, so its
+ * links cannot clear any machine.
+ */
 export function isSimultaneous(name: string, { witnesses, ms }: Scene): boolean {
   return witnesses.some((one) => one.name === name && one.receivingMs >= MIN_SIMULTANEOUS_SHARE * ms)
 }

@@ -43,7 +43,7 @@ function withFarMembers(more: Partial<Witness>): Evidence {
   return { ...IN_TURNS, witnesses: IN_TURNS.witnesses.map((one) => (one.zone === 'far' ? { ...one, ...more } : one)) }
 }
 
-test('a link that connections use in turns is named, with its own rate', () => {
+test('when connections take turns on a shared link, the link is blamed and its own rate is reported', () => {
   const { cause, sentence, figures, bound } = judge(IN_TURNS)
   assert.equal(cause, 'shared-link')
   assert.match(sentence, /^The link from the zone near to the zone far limited it/)
@@ -59,7 +59,7 @@ test('a pause does not count as time of the shared link', () => {
   }
 })
 
-test('connections whose packets did not wait are not taken to fill a link in turns', () => {
+test('when packets were not queued, connections that take turns are not assumed to fill a shared link', () => {
   const witnesses = IN_TURNS.witnesses.map((one) => ({
     ...one,
     links: one.links.map((link) => ({ ...link, tcp: { ...link.tcp!, rttMs: 1 } })),

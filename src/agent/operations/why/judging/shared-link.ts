@@ -12,15 +12,18 @@ import { isHeld, linksOf, MIN_LINK_BYTES, multicastSpeed, packetsOf, SLOW_FACTOR
 import { isSimultaneous, type Scene } from './scene.ts'
 import { perSecond, timeShare } from './shares.ts'
 
-/** A shorter queue is no sign of a full link on a busy machine, ms. */
+/** On a busy machine, a queueing delay below this many ms is no sign of a full link. */
 export const MIN_SHARED_QUEUE_MS = 20
-/** A connection with a longer queue passes a full link itself, however long the queues of the others are, ms. */
+/** A connection with a queueing delay above this many ms passes a full link itself, however long the delays of the others are. */
 const MAX_CLEAR_QUEUE_MS = 50
 /** A member that got this share of its bytes at its own site did not depend on a link between sites. */
 const MIN_LOCAL_SHARE = 3 / 4
 /** A member that received for this share of the time was as slow as the judged one. */
 const MIN_AS_SLOW_SHARE = 0.9
-/** A connection that is busy for more of the time is not called unhindered, however short its queue. A mesh keeps all in use. */
+/**
+ * A connection that is busy for more than this share of the time does not count as unhindered, however short its queue. A mesh keeps all
+ * connections in use.
+ */
 const MAX_CLEAR_SHARE = 1 / 2
 
 /** The bytes of several connections, and the time during which some were under way. */
@@ -30,7 +33,7 @@ interface Traffic {
   readonly bytesPerSec: number
 }
 
-/** The slow connections from other sites into one. */
+/** The slow connections that lead into one site from the other sites. */
 export interface Crossing extends Traffic {
   /** The members of the receiving site, and of the sending ones. */
   readonly far: readonly string[]
@@ -76,7 +79,7 @@ export function sharedLink(scene: Scene): Verdict | undefined {
   }
 }
 
-/** Undefined unless the slow connections lead from one group of members into another. */
+/** Finds the slow connections that lead from one group of members into another. Returns undefined if they do not follow that pattern. */
 export function crossingOf(scene: Scene): Crossing | undefined {
   const { witnesses, origin, ms } = scene
   const links = linksOf(witnesses).filter(({ sentBytes }) => sentBytes >= MIN_LINK_BYTES)
@@ -130,7 +133,10 @@ function isSlowAtHome(
   return together(local).bytes > MIN_LOCAL_SHARE * receivedBytes && busyMs >= ms / 2 && receivingMs >= MIN_AS_SLOW_SHARE * ms
 }
 
-/** On a busy machine multicast is slower than its links. A member that had everything early is then still on the origin's side. */
+/**
+ * Whether multicast served a member quickly or early. On a busy machine, multicast is slower than the links, so a member that had
+ * everything early also counts as being on the origin's side.
+ */
 function isServedEarly(witness: Witness, fastBytesPerSec: number, ms: number): boolean {
   const bytesPerSec = multicastSpeed(witness)
   return bytesPerSec !== undefined && (bytesPerSec >= fastBytesPerSec || witness.receivingMs <= ms / 2)
@@ -164,7 +170,7 @@ function throughOneLink(links: readonly MeasuredLink[], witnesses: readonly Witn
   return { bytes: simultaneous.bytes, busyMs, bytesPerSec: perSecond(simultaneous.bytes, busyMs) }
 }
 
-/** The connections belong to one transfer, so they count as simultaneous. */
+/** Adds up the traffic of several connections. They belong to one transfer, so they count as simultaneous. */
 function together(links: readonly MeasuredLink[]): Traffic {
   const bytes = links.reduce((sum, link) => sum + link.sentBytes, 0)
   const busyMs = Math.max(0, ...links.map((link) => link.busyMs))

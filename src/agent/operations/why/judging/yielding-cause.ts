@@ -15,7 +15,7 @@ export function mostlyYielding(scene: Scene): Verdict | undefined {
   return verdictOn(involved(scene), MIN_SHARE, scene)
 }
 
-/** One of them yielded for so long that the network cannot be judged. */
+/** The receiver or one of its suppliers yielded for so long that the network cannot be judged. */
 export function partlyYielding(scene: Scene): Verdict | undefined {
   return verdictOn(involved(scene), MIN_YIELDED_SHARE, scene)
 }

@@ -317,7 +317,7 @@ export const RECORDED_RUNS: Record<string, [Evidence, string]> = {
     }),
     'shared-link',
   ],
-  // The source was the staged limit. The evidence cannot show that.
+  // This run was set up with the source as its limit, but the evidence cannot show that.
   'a slow source, read by a thread that got 3 % of a core and never slept': [
     recorded(
       {

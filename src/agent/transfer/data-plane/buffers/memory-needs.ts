@@ -8,29 +8,32 @@ import { affordable } from '../../../base/process-limits.ts'
 import { BYTES_PER_LANE, MIN_LANE_CONTENT_BYTES } from '../lanes/content-lanes.ts'
 
 const MIB = 1024 * 1024
-/** The entries of a chunk in a manifest, with the room for its growth. */
+/** The memory that one chunk's entries take in a manifest, including the manifest's room to grow. */
 const CHUNK_BYTES = 60
-/** An entry of a tree is rarely shorter. */
+/** An encoded entry of a tree is rarely shorter than this. */
 const ENCODED_ENTRY_BYTES = 20
 
-/** Reading a source: the blocks that are cut, those that wait for the link, and the runs in each lane. Infinity is an unknown length. */
+/**
+ * The memory for reading a source: the blocks that are being cut, the blocks that wait for the link, and the runs in each lane.
+ * `totalBytes` is Infinity if the length is unknown.
+ */
 export function readingBytes(totalBytes: number, threads: number): number {
   return Math.min(2 * totalBytes, 8 * MIB + affordable((24 + 24 * lanesOf(totalBytes, threads)) * MIB))
 }
 
-/** Fetching a content: its manifest, its unwritten runs, and those that are kept for peers, plain or as the codec made them. */
+/** The memory for fetching a content: its manifest, its unwritten runs, and the plain or compressed runs that are kept for peers. */
 export function fetchingBytes(manifest: Manifest, threads: number): number {
   const { expectedBytes = Infinity, averageBytes } = manifest
   const runs = Math.min(2 * expectedBytes, 2 * MIB + affordable(16 * MIB) + lanesOf(expectedBytes, threads) * affordable(8 * MIB))
   return runs + (expectedBytes === Infinity ? 0 : (CHUNK_BYTES * expectedBytes) / averageBytes) + likelyListBytes(manifest)
 }
 
-/** The lists of a directory whose tree has not come yet; 0 for a file. */
+/** Estimates the memory for the lists of a directory whose tree has not arrived yet. Returns 0 for a file. */
 export function likelyListBytes({ treeBytes }: Manifest): number {
   return listBytes(treeBytes / ENCODED_ENTRY_BYTES)
 }
 
-/** Writing the files of a directory, without its lists. */
+/** The memory for writing the files of a directory, not counting its lists. */
 export function writingBytes(totalBytes: number): number {
   return Math.min(totalBytes, 8 * MIB + affordable(16 * MIB))
 }

@@ -1,6 +1,6 @@
 /**
- * Reserves the memory for writing directories. An early stage only saves time, so it does not wait for memory: it begins only if that is
- * free. Its output takes the reservation over.
+ * Reserves the memory for writing directories. Staging files early only saves time, so a stage does not wait for memory: it begins only if
+ * the memory is free. The output that follows takes over the stage's reservation.
  */
 import { MIN_EARLY_FILE_BYTES } from '../../store/content-output.ts'
 import { listBytes, requireMemoryForChanges } from '../../../base/directory-memory.ts'
@@ -25,7 +25,7 @@ type Host = Pick<NodeParts, 'budget' | 'store'>
 
 export class OutputMemory {
   readonly #host: Host
-  /** By the id of the content in the store. */
+  /** The reservation of each stage, by the id of its content in the store. */
   readonly #stages: Map<string, Reservation> = new Map()
 
   constructor(host: Host) {
@@ -44,7 +44,7 @@ export class OutputMemory {
     await staged.finally(release)
   }
 
-  /** Runs `write` once its memory is there. The signal ends only the wait. Errors: too-little-memory, cancelled. */
+  /** Runs `write` once its memory is reserved. The signal ends only the wait. Errors: too-little-memory, cancelled. */
   async forOutput<T>(
     stored: StoredContent,
     dest: string,

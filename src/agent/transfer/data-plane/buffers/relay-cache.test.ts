@@ -22,7 +22,7 @@ test('unwritten bytes stay, however many; written ones are evicted, oldest first
   assert.equal(cache.get(20, 10), undefined)
 })
 
-test('only exactly the range that came is given', () => {
+test('a lookup finds a payload only by the exact range that it was added with', () => {
   const cache = new RelayCache(1000)
   cache.add(4, 4, payload(10))
   assert.equal(cache.get(4, 3), undefined)
@@ -30,7 +30,7 @@ test('only exactly the range that came is given', () => {
   assert.equal(cache.get(4, 4)?.bytes.length, 10)
 })
 
-test('the same range again changes nothing', () => {
+test('adding the same range again changes nothing', () => {
   const cache = new RelayCache(1000)
   const first = payload(10)
   cache.add(0, 1, first)
@@ -40,7 +40,7 @@ test('the same range again changes nothing', () => {
   assert.equal(cache.get(0, 1), undefined)
 })
 
-test('the caches of a thread have a limit together, and the one that was added to longest ago gives way', () => {
+test('when the caches of a thread exceed their shared limit, the cache that was added to least recently loses entries', () => {
   const huge = (): Payload => new Payload({ length: Math.floor(spareMemoryBytes() / 15) } as Uint8Array)
   const caches = [0, 1, 2].map(() => new RelayCache(Infinity))
   for (const cache of caches) {

@@ -1,8 +1,8 @@
 /**
- * Chunks that have just come, kept for those they are passed on to, so that relaying reads nothing from disk.
+ * Keeps chunks that have just arrived for the peers that they are passed on to, so that relaying reads nothing from disk.
  *
- * An entry stays at least until it is written; beyond that the oldest go first when there are more bytes than allowed.
- * Peers are served without a claim on the budget of memory, so the caches of a thread also have a limit together.
+ * An entry stays at least until it is written. When the cache is over its limit, the oldest written entries are evicted first.
+ * Serving peers reserves nothing from the memory budget, so the caches of a thread also share one overall limit.
  */
 import { spareMemoryBytes } from '../../../base/process-limits.ts'
 import type { Payload } from './slabs.ts'
@@ -17,7 +17,7 @@ const MAX_THREAD_BYTES = spareMemoryBytes() / 6
 
 export class RelayCache {
   static #threadBytes = 0
-  /** The caches of this thread that have entries. The last one was added to last. */
+  /** The caches of this thread that have entries, from the least to the most recently added to. */
   static readonly #filled: Set<RelayCache> = new Set()
   readonly #maxBytes: number
   readonly #entries: Map<number, Entry> = new Map()
@@ -55,7 +55,7 @@ export class RelayCache {
     return entry !== undefined && entry.count === count ? entry.payload.retain() : undefined
   }
 
-  /** As `get`, and the range leaves the cache. */
+  /** Like `get`, but also removes the range from the cache. */
   take(firstChunk: number, count: number): Payload | undefined {
     const entry = this.#entries.get(firstChunk)
     if (entry?.count !== count) return undefined

@@ -16,7 +16,7 @@ function bed(stepMs = 0): { compressor: Compressor; clock: { nowMs: number; idle
   }
 }
 
-/** For each of so many runs: whether it was tried. */
+/** Offers the run `count` times, and returns for each time whether the compressor tried it. */
 function offer(compressor: Compressor, run: Uint8Array, count: number): boolean[] {
   return Array.from({ length: count }, () => compressor.wantsNext() && (compressor.compress(run), true))
 }
@@ -34,14 +34,14 @@ test('text and base64 are compressed', () => {
   assert.ok(compressor.compress(Buffer.from(randomBytes(30_000).toString('base64')))!.length < 32_000)
 })
 
-test('runs that do not shrink are tried ever more rarely, and one that does ends the pauses', () => {
+test('while runs do not shrink, fewer and fewer are tried, until a run shrinks again', () => {
   const { compressor } = bed()
   const tried = offer(compressor, randomBytes(5000), 53).flatMap((isTried, index) => (isTried ? [index] : []))
   assert.deepEqual(tried, [0, 2, 5, 10, 19, 36])
   assert.deepEqual(offer(compressor, ROWS, 3), [true, true, true])
 })
 
-test('a busy thread compresses only a part of the runs, and an idle one all', () => {
+test('a busy thread compresses only some of the runs, and an idle thread compresses all of them', () => {
   const { compressor, clock } = bed(10)
   const busy = offer(compressor, ROWS, 200).filter(Boolean).length
   assert.ok(busy > 20 && busy < 150, `${busy} runs`)

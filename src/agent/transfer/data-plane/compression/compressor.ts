@@ -7,19 +7,19 @@ import type { Codec } from './zstd.ts'
 
 /** A link above this rate outruns the codec. */
 export const CODEC_BYTES_PER_SEC = 150_000_000
-/** Fewer bytes are hardly more than a few packets. */
+/** Anything shorter than this is not compressed, because it takes only a few packets anyway. */
 export const MIN_COMPRESSED_BYTES = 4096
 
-/** A run that keeps more of its length than this goes plain. */
+/** If a compressed run still has more than this share of its length, the run is sent plain. */
 const MAX_SHARE = 0.9
-/** After each run in a row that does not shrink, twice as many are not tried, up to this number. */
+/** When a run does not shrink, the next runs are skipped. Their number doubles with each failure in a row, up to this limit. */
 const MAX_SKIPPED_RUNS = 16
 /** The codec gets this share of the time even in a busy thread. That is enough for a thin link, where it gains most. */
 const MIN_TIME_SHARE = 0.2
 const MAX_CREDIT_MS = 100
 const LEVELS = { usual: 3, hurried: 1 } as const
 const SAMPLE = { spots: 16, spotBytes: 64 } as const
-/** Two bytes of a sample are equal at least this many times as often as in random bytes, or the run is not tried. */
+/** A run is tried only if pairs of equal bytes are at least this many times as frequent in its sample as in random data. */
 const MIN_REPEATS = 1.3
 
 /** The time that the codec may still take in one thread. */
@@ -69,7 +69,7 @@ export class Compressor {
     return this.#skippedRuns++ >= this.#pauseRuns && this.#time.creditMs > 0
   }
 
-  /** Undefined if the bytes should go as they are. */
+  /** Returns the compressed bytes, or undefined if the bytes should be sent as they are. */
   compress(bytes: Uint8Array): Uint8Array | undefined {
     if (bytes.length < MIN_COMPRESSED_BYTES) return undefined
     const compressed = looksCompressible(bytes) ? this.#run(bytes) : undefined

@@ -17,7 +17,7 @@ const BYTES = 3_000_000
 const ROWS = sampleRows(1, BYTES)
 const LIMITED = { uploadRateBytesPerSec: 20_000_000 }
 
-/** The codec always has time, however busy the machine is. */
+/** Publishes the bytes, and mocks the codec's time budget so that it never runs out on a busy machine. */
 async function publish(t: TestContext, { node, directory }: TestNode, bytes: Uint8Array): Promise<Ticket & { contentId: string }> {
   t.mock.getter(CodecTime.prototype, 'creditMs', () => 100)
   const path = join(directory, `source-${bytes.length}`)
@@ -40,7 +40,7 @@ test('the origin compresses each run once, and relays pass it on as it came', as
   const results = await Promise.all(receivers.map((receiver) => fetch(receiver, ticket)))
   for (const { receivedBytes, savedBytes } of results) assert.ok(receivedBytes === BYTES && savedBytes > BYTES / 2, `${savedBytes} saved`)
   for (const receiver of receivers) await assertHas(receiver, ticket.contentId, ROWS)
-  // A run that is asked for in other parts than it came in is compressed again.
+  // A relay compresses a run again if a peer requests it in different parts than it arrived in.
   const relayed = receivers.reduce((sum, { node }) => sum + node.stats()['swarm.sentBytes'], 0)
   assert.ok(receivers.reduce((sum, receiver) => sum + compressedAt(receiver), 0) <= relayed / 2)
   assert.ok(compressedAt(origin!) < 1.5 * BYTES)
@@ -54,7 +54,7 @@ test('rates count the bytes on the wire', async (t) => {
   assert.equal(origin.node.sessions.pump.sentBytes, stats['swarm.sentBytes'] - stats['compression.savedBytes'])
 })
 
-test("a receiver's download limit has a quick sender compress", async (t) => {
+test('when the receiver has a download limit, even a fast sender compresses', async (t) => {
   const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver', { downloadRateBytesPerSec: 20_000_000 })])
   assert.ok((await fetch(receiver, await publish(t, origin, ROWS))).savedBytes > BYTES / 2)
 })

@@ -18,7 +18,7 @@ import { CODEC_BYTES_PER_SEC, Compressor, MIN_COMPRESSED_BYTES } from './compres
 import { LinkSpeed, type KernelTimes } from './link-speed.ts'
 import { isCodecMissing, loggedCodec, type Codec } from './zstd.ts'
 
-/** `Session` documents these. */
+/** The parts of a session that compression uses. `Session` documents them. */
 export interface CompressionOwner {
   readonly host: {
     readonly options: { readonly isCompressing: boolean }
@@ -35,22 +35,25 @@ export interface CompressionOwner {
   readonly uploadBytesPerSec: number
 }
 
-/** The compressed runs that a session keeps. On a link that is worth compressing for, they last for seconds. */
+/** The bytes of compressed runs that a session keeps. On a link that is slow enough for compression, this is seconds of traffic. */
 const KEPT_BYTES = affordable(8 * 1024 * 1024)
 /** The weight of the newest run in the expected share. */
 const SHARE_WEIGHT = 1 / 4
 
-/** A link's speed outlasts sessions. */
+/** The speed of each link. It is kept outside the sessions, because a link outlasts them. */
 const speeds = new WeakMap<Link, LinkSpeed>()
 
 export class SessionCompression {
-  /** The bytes that compression has kept off the links, of those that were sent, and of those that were received and new. */
+  /** The bytes that compression has saved in sending and in receiving. Of the received bytes, only new ones count. */
   savedSentBytes = 0
   savedReceivedBytes = 0
   readonly compressor: Compressor = new Compressor(() => this.codec())
   readonly #session: CompressionOwner
   readonly #kept: RelayCache = new RelayCache(KEPT_BYTES)
-  /** By name, because two nodes that dial each other at once may each send on another link. */
+  /**
+   * Each peer's wish for compression.
+   * The key is the peer's name, because two nodes that dial each other at once may each send on a different link.
+   */
   readonly #wishes: Map<string, CompressionWish> = new Map()
   #share = 1
   #isMissingTold = false
@@ -93,7 +96,7 @@ export class SessionCompression {
     return this.isAgreed(link) ? this.#share : 1
   }
 
-  /** A run that is here in compressed form, if the peer takes that. */
+  /** Returns the compressed form of a run, if it has been kept and the peer accepts compressed runs. */
   kept(link: Link, { firstChunk, count }: Run): Payload | undefined {
     return this.isAgreed(link) ? this.#kept.get(firstChunk, count) : undefined
   }
@@ -108,7 +111,7 @@ export class SessionCompression {
     return (isLimited || speed.isSlow(this.#share < 1, kernelTimes)) && this.compressor.wantsNext()
   }
 
-  /** Takes over one use of a run's bytes, and returns those to send. */
+  /** Takes over one use of a run's bytes, and returns the bytes to send, compressed or plain. */
   compress(run: Run, plain: Payload): Payload {
     // Another link may have asked for the same run while it was read.
     const compressed = this.#kept.get(run.firstChunk, run.count)?.bytes ?? this.compressor.compress(plain.bytes)
@@ -141,7 +144,10 @@ export class SessionCompression {
     return undefined
   }
 
-  /** A compressed run has been verified, and `newBytes` of it were missing. It is copied, because it lies in a much larger slab. */
+  /**
+   * Call when a compressed run has been verified; `newBytes` of it were missing here.
+   * The run is kept as a copy, because the original lies in a much larger slab.
+   */
   verified(run: Run, compressed: Uint8Array, newBytes: number): void {
     this.savedReceivedBytes += Math.round(newBytes * (1 - compressed.length / run.bytes))
     this.#keep(run, new Uint8Array(compressed))
@@ -164,7 +170,7 @@ export class SessionCompression {
     return payload
   }
 
-  /** The first compressed run counts in full. */
+  /** Updates the moving average of the share of their length that runs keep. The first compressed run replaces the initial value. */
   #expect(share: number): void {
     this.#share += (share - this.#share) * (this.#share === 1 ? 1 : SHARE_WEIGHT)
   }

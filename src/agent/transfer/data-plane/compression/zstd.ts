@@ -1,5 +1,5 @@
 /**
- * The zstd codec: Node's own from 22.15 on, else libzstd as WebAssembly. Each thread loads it at its first use.
+ * The zstd codec. Node has its own from 22.15 on, and older versions use libzstd as WebAssembly. Each thread loads it on first use.
  *
  * The package's own functions load asynchronously and allocate by the size that a frame claims. So its Emscripten module is used directly,
  * and its version is pinned.
@@ -11,7 +11,7 @@ import zlib from 'node:zlib'
 import type { LogFunction } from '../../../base/coded-log.ts'
 
 export interface Codec {
-  /** One frame that states its content size. */
+  /** Compresses the bytes into one frame that states its content size. */
   compress(bytes: Uint8Array, level: number): Uint8Array
   /** Returns whether the frame has filled the target exactly. It never writes or allocates more. */
   decompress(frame: Uint8Array, target: Uint8Array): boolean

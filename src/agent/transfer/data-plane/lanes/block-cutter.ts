@@ -27,7 +27,9 @@ export interface CutterTools {
 /** A block is scanned in pieces that fit the processor's cache. Shorter ones cost more in calls than they save. */
 const PIECE_BYTES = 1024 * 1024
 
-/** This thread's areas that hold no run any more. The next block takes one, of whatever content, unless the collector has come first. */
+/**
+ * This thread's scan areas that no longer hold a run. The next block of any content reuses one, unless the garbage collector has freed it.
+ */
 const free: WeakRef<ScanArea>[] = []
 
 export class BlockCutter {

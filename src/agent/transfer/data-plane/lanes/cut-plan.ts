@@ -20,9 +20,12 @@ export interface Block {
   /** The source from `rangesFrom` to the block's end. That includes the `leadBytes` before the block. */
   readonly ranges: readonly FileRange[]
   readonly rangesFrom: number
-  /** `run`: an unfinished run waits for the next block. `chunk`: only an unfinished chunk does. `byte`: nothing waits, as at the end. */
+  /**
+   * Where the cutting of this block stops. With `run`, an unfinished run is left to the next block.
+   * With `chunk`, only an unfinished chunk is left. With `byte`, nothing is left, as at the end of the source.
+   */
   readonly endsWith: 'run' | 'chunk' | 'byte'
-  /** Set if its chunks are kept aside. A failure to write them is no error. */
+  /** Set if the block's chunks are kept aside. A failure to write them is not an error. */
   readonly aside?: WritableFile | undefined
 }
 
@@ -32,7 +35,7 @@ export interface CutBlock {
   readonly hashes: Uint8Array
   /** The time that reading the block took. */
   readonly readMs: number
-  /** They were written to the block's `aside`. */
+  /** Whether the chunks were written to the block's `aside` file. */
   readonly isAside: boolean
 }
 

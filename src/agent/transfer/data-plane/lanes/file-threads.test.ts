@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { temporaryDirectory } from '../../store/testing/store-fixture.ts'
 import { FileThreads } from './file-threads.ts'
 
-test('batches on the store’s disk run without a thread until they have taken long, and those on another disk always get one', async (t) => {
+test('batches on the store’s disk get a thread only after a time budget, and batches on another disk always get one', async (t) => {
   const directory = temporaryDirectory(t)
   let [now, stepMs] = [0, 0]
   const open = () => {

@@ -12,14 +12,14 @@ import { nativePath } from '../../../../outputs/native-path.ts'
 import { spareMemoryBytes } from '../../../base/process-limits.ts'
 import { laneFailure, LanePool, type LanePoolOptions, type LaneThread } from './lane-pool.ts'
 
-/** Further jobs share these threads. */
+/** When there are more jobs than this, they share threads. */
 const MAX_THREADS = 16
-/** Under a memory limit there is a thread for each this many spare bytes. It takes a third of them. */
+/** Under a memory limit, each thread requires this many spare bytes. A thread uses a third of that. */
 const BYTES_PER_THREAD = 32 * 1024 * 1024
 const MIN_THREADS = 2
 /** Batches run without a thread until they have taken this long together. */
 const OWN_BUDGET_MS = 1500
-/** The budget is whole again after this long without a batch. */
+/** The time budget is reset after this long without a batch. */
 const IDLE_MS = 2000
 
 export class FileThreads {
@@ -65,7 +65,7 @@ export class FileThreads {
     }
   }
 
-  /** The looks are calls of the thread pool, so the event loop also turns between two batches. */
+  /** Whether a batch works on the store's disk. The `stat` calls are asynchronous, which also lets the event loop turn between batches. */
   async #isOnOwnDisk({ prefix, shown }: Base): Promise<boolean> {
     const deviceOf = (path: string): Promise<number | undefined> =>
       fs.promises.stat(nativePath(path)).then(

@@ -15,12 +15,12 @@ import { laneFailure, type LanePool } from './lane-pool.ts'
 
 export const TOKEN_BYTES = 16
 const TOKEN = new RegExp(`^[0-9a-f]{${2 * TOKEN_BYTES}}$`)
-/** A peer whose further connections have failed gets none for this long. */
+/** When the lane connections to a peer have failed, no new ones are opened for this long. */
 export const FAILED_MS = 60_000
 /** A link is quick from this rate on. Below it the data plane's thread has time to spare. */
 export const QUICK_BYTES_PER_SEC = 25_000_000
 
-/** The other end may have closed a connection on purpose. Its call then comes within this time. */
+/** When a connection ends, the other node may have closed it on purpose. If so, its call to end the bundle arrives within this time. */
 const BROKEN_MS = 2000
 
 export function isToken(value: unknown): value is string {
@@ -35,7 +35,7 @@ export interface BundleHost {
   readonly pool: LanePool
   /** Makes a connection for a bundle to the other end of a link. */
   dial(link: Link, token: string): Promise<DetachedConnection>
-  /** The lanes to a peer do not work, so it gets none for a while. */
+  /** Records that the lanes to a peer do not work, so that the peer gets none for a while. */
   failed(link: Link, reason: string): void
   hasFailed(link: Link): boolean
   now(): number
@@ -66,7 +66,7 @@ export abstract class LaneBundle {
     return this.#abort.signal.aborted
   }
 
-  /** Its open connections. */
+  /** The bundle's open connections. */
   get connections(): DetachedConnection[] {
     return [...this.#connections.keys()]
   }
@@ -77,12 +77,13 @@ export abstract class LaneBundle {
     this.#stop()
     this.host.calls.ask(this.link, 'swarm.lanes-end', { token: this.token, bytes: this.bytes }).then(
       (bytes) => this.#settle(bytes),
-      // The link has ended, and its window with it. Or the other end is of a version that never opened the bundle.
+      // The call fails if the link has ended, and then its window is gone too.
+      // It also fails if the other end runs a version that never opened the bundle.
       () => this.#settle(0),
     )
   }
 
-  /** The other end has ended the bundle after so many bytes. Returns the total of this end. */
+  /** Call when the other end has ended the bundle with a total of `bytes`. Returns the total of this end. */
   endedThere(bytes: unknown): number {
     this.#stop()
     this.#settle(bytes)
@@ -108,7 +109,7 @@ export abstract class LaneBundle {
     this.#connections.set(connection, closed)
   }
 
-  /** Runs may have been lost, unless the other end is about to end the bundle. */
+  /** Handles a connection that has broken. Runs may have been lost, unless the other end closed it in order to end the bundle. */
   protected broken(reason: string): void {
     if (this.isEnded) return
     this.#stop()
@@ -121,11 +122,11 @@ export abstract class LaneBundle {
     }, BROKEN_MS).unref()
   }
 
-  /** A lane has failed, or its disk has. Sending fails only with its lane, and `ContentLanes` reports that. */
+  /** Called when a lane or its disk has failed. A sending bundle fails only if its lane does, and `ContentLanes` reports that. */
   protected onFault?(error: PolycastError): void
-  /** No run is sent or counted any more. `closed` resolves once the lanes have left the connections. */
+  /** Called when the bundle has stopped sending and counting runs. `closed` resolves once the lanes have left the connections. */
   protected abstract onStopped(closed: Promise<unknown>): void
-  /** The other end has counted `theirBytes`. */
+  /** Called when the totals are settled, with the bytes that the other end has counted. */
   protected onSettled?(theirBytes: number): void
 
   #stop(): void {

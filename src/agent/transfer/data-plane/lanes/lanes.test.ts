@@ -43,7 +43,7 @@ class Bed {
   onFirstRuns: ((receiver: Session) => void) | undefined
   readonly #nodes: TestNode[] = []
 
-  /** Every link is quick and waits for its bundle, and cores are to spare. So the speed of the machine decides nothing. */
+  /** Mocks make every link fast, make it wait for its bundle, and report spare cores. So no test depends on the machine's speed. */
   constructor(t: TestContext) {
     useBundledThreads(t)
     this.t = t
@@ -108,7 +108,7 @@ function bundlesOf(session: Session): number {
   return session.host.lanes.bundles.size
 }
 
-test('a large file is cut as by the reference, travels in lanes, and leaves no bundle and no byte in the window', { skip }, async (t) => {
+test("a large file gets the reference's chunks, travels in lanes, and leaves no bundle or unacknowledged byte", { skip }, async (t) => {
   const bed = new Bed(t)
   const [origin, receiver] = await Promise.all([bed.node('origin', { threads: 3 }), bed.node('receiver')])
   assert.equal(origin.node.stats()['swarm.lanes'], 0)
@@ -155,7 +155,7 @@ test('nodes that are short of cores start no lanes, and the sender does not read
   assert.ok(readAgain.mock.calls.reduce((sum, call) => sum + call.arguments[3], 0) < BYTES.length / 4)
 })
 
-test('in a secured cluster receivers relay in lanes, and a stranger to the bundle gets none', { skip }, async (t) => {
+test('in a secured cluster, receivers relay in lanes, and a third node cannot join a bundle', { skip }, async (t) => {
   const bed = new Bed(t)
   const trust = new ClusterTrust()
   const material = trust.material('origin')
@@ -235,7 +235,7 @@ test('wrong bytes in a lane are not written, and their sender is dropped', { ski
   await fetching
 })
 
-test('a connection of a lane that breaks ends the link, and the content comes on the next one', { skip }, async (t) => {
+test('when a connection of a lane breaks, the link ends, and the content arrives on the next link', { skip }, async (t) => {
   const bed = new Bed(t)
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
   const { ticket } = await bed.publish(origin)
@@ -346,7 +346,7 @@ test('a receiver whose lane hangs in a write waits for its disk, and names the d
   await failing
 })
 
-test('the limits of the rate count the bytes of all lanes, and a low one keeps a content on its link', { skip }, async (t) => {
+test('rate limits count the bytes of all lanes, and under a low limit a content stays on its link', { skip }, async (t) => {
   const bed = new Bed(t)
   const rate = 100_000_000
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver', { downloadRateBytesPerSec: rate })])

@@ -48,7 +48,7 @@ export class NodeLanes implements BundleHost {
     return this.#failedPeers.has(link.name) || [link.remote!.address, this.#host.address()].some(isOutboundAddress)
   }
 
-  /** A stranger gets the same answer as for a content that is not here. */
+  /** Answers a request to open a bundle. A node that is not a neighbour gets the same answer as if the content were not here. */
   async serveOpen({ swarmId, token }: Unchecked<'swarm.lanes'>, link: Link): Promise<boolean> {
     if (typeof swarmId !== 'string' || !isToken(token)) return false
     if (this.#host.downloadLimit.bytesPerSec < QUICK_BYTES_PER_SEC || isOutboundAddress(this.#host.address())) return false

@@ -58,7 +58,7 @@ export class RecordCipher {
     this.#require(this.#ssl.control(this.#context, GET_TAG, TAG_BYTES, record.subarray(plain.length)))
   }
 
-  /** Decrypts the next record in place. Returns false if it was not sealed so; its bytes are then of no use. */
+  /** Decrypts the next record in place. Returns false if the record fails authentication, and its bytes must then not be used. */
   open(record: Uint8Array): boolean {
     const plainBytes = record.length - TAG_BYTES
     assert(plainBytes >= 0, 'a record with its tag')

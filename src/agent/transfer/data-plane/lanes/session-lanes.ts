@@ -17,7 +17,7 @@ import { canEncryptRecords } from './record-cipher.ts'
 import type { TakenRun } from './thread/run-receiver.ts'
 import type { Run } from './thread/run-records.ts'
 
-/** `Session` documents these. */
+/** The parts of a session that its lanes use. `Session` documents them. */
 export interface LanesOwner extends BundleSender {
   readonly stored: StoredContent
   readonly isOrigin: boolean
@@ -32,7 +32,7 @@ const SAMPLE_BYTES = 4 * 1024 * 1024
 const AGAIN_MS = 5000
 /** A write that takes longer than this for each MiB has waited for the disk. */
 const QUICK_WRITE_MS = 8
-/** A thread that waits for a core for this share of its running time would only compete with further threads. */
+/** If this thread already waits for a core for this share of its running time, further threads would only compete with it. */
 const MAX_QUEUED_SHARE = 0.5
 
 /** A link that the content is sent on. */
@@ -52,9 +52,9 @@ export class SessionLanes {
   readonly #incoming: Map<Link, IncomingBundle> = new Map()
   /** This thread's times at the beginning; undefined for a short content. */
   readonly #firstTimes: ThreadTimes | undefined
-  /** The time of the slow writes that lanes have reported, on average over those that receive. */
+  /** The time that lanes have reported for slow writes, averaged over the receiving lanes. */
   #slowWritesMs = 0
-  /** The time between ticks that found a lane in a slow call. A write that hangs is never reported. */
+  /** The time between ticks that found a lane in a slow call. It is counted here because a lane never reports a write that hangs. */
   #hangingMs = 0
   #tickedAt: number | undefined
   #isEnded = false
@@ -68,7 +68,7 @@ export class SessionLanes {
 
   /** Whether further threads would make the transfer quicker. */
   get wouldPay(): boolean {
-    // A lane would open each file again, although its bytes have just been read.
+    // With many small files, a lane would have to open each file again, although its bytes have just been read.
     if (this.#owner.stored.isInSmallFiles) return false
     const first = this.#firstTimes ?? { runMs: 0, queuedMs: 0 }
     if (this.content.totalBytes >= ALWAYS_LANES_BYTES || this.content.running.length > 0) return true
@@ -96,7 +96,7 @@ export class SessionLanes {
     return [...this.ownConnectionsOf(link), ...link.parallel]
   }
 
-  /** Those of them that carry only this content. */
+  /** The connections beside a link that carry only this content. */
   ownConnectionsOf(link: Link): DetachedConnection[] {
     return this.#routes.get(link)?.bundle?.connections ?? []
   }
@@ -121,7 +121,7 @@ export class SessionLanes {
     return true
   }
 
-  /** Answers a sender's wish for a bundle. Resolves with true once the lanes are ready for its connections. */
+  /** Answers a sender's request for a bundle. Resolves with true once the lanes are ready for the bundle's connections. */
   async accept(link: Link, token: string): Promise<boolean> {
     if (this.content.totalBytes < MIN_LANE_CONTENT_BYTES || !canHaveLanes(link) || !this.wouldPay) return false
     let bundle: IncomingBundle | undefined
@@ -158,7 +158,7 @@ export class SessionLanes {
     this.#tickedAt = now
   }
 
-  /** The peer has left the content, or its link has ended. */
+  /** Ends the bundles beside a link. Call it when the peer has left the content, or the link has ended. */
   forget(link: Link): void {
     this.#routes.get(link)?.bundle?.end()
     this.#incoming.get(link)?.end()
@@ -186,7 +186,7 @@ export class SessionLanes {
     const now = this.#host.now()
     if (route.bundle !== undefined) Object.assign(route, { bundle: undefined, notBefore: now + AGAIN_MS })
     if (bytes - route.bytes < SAMPLE_BYTES || now < route.notBefore) return undefined
-    // The few connections of a bundle would carry less over a lossy path.
+    // On a lossy path the link has parallel connections. The few connections of a bundle would carry less than they do.
     if (link.window.connections > 1) return undefined
     const bytesPerSec = Math.min((1000 * (bytes - route.bytes)) / (busyMs - route.busyMs), this.#owner.uploadBytesPerSec)
     Object.assign(route, { bytes, busyMs })
@@ -194,7 +194,7 @@ export class SessionLanes {
     try {
       route.bundle = new OutgoingBundle(this.#host, link, this.content, this.#owner)
     } catch (error) {
-      // The system has no thread to give, so the link goes on alone.
+      // The system cannot start another thread, so the link carries the content alone.
       this.#host.failed(link, asPolycastError(error).message)
     }
     return route.bundle

@@ -16,7 +16,7 @@ export interface OutgoingCall extends Omit<CallOptions, 'signal'> {
 /** The node that a call has reached. */
 export interface CalledNode {
   readonly name: string
-  /** From its certificate, in a secured cluster. */
+  /** The identity in the node's certificate. Set only in a secured cluster. */
   readonly identity: Identity | undefined
   readonly send: (signal: AbortSignal) => Promise<unknown>
 }

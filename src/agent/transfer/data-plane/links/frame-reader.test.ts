@@ -18,7 +18,7 @@ function encoded({ frameType, channel, body }: Frame): Buffer {
   return frame
 }
 
-/** Feeds bytes in pieces of these lengths, again and again; gives the frames that came out, and the error that ended it. */
+/** Feeds the bytes to a reader, cycling through the lengths in `pieces`. Returns the frames, and the error that stopped the reader. */
 function feed(bytes: Buffer, pieces: readonly number[], isFrugal = false): { frames: Frame[]; error: string | undefined } {
   const frames: Frame[] = []
   const reader = new FrameReader((frameType, channel, body) => frames.push({ frameType, channel, body: Buffer.from(body) }), isFrugal)
@@ -44,7 +44,7 @@ const someFrames = fc.array(
   { maxLength: 12 },
 )
 
-test('frames come out as they went in, in whatever pieces the connection brings them', () => {
+test('frames come out unchanged, however the connection splits their bytes', () => {
   fc.assert(
     fc.property(someFrames, fc.array(fc.integer({ min: 1, max: 100_000 }), { minLength: 1, maxLength: 8 }), (wanted, pieces) => {
       const frames = wanted.map(({ frameType, channel, length }, i) => {
@@ -76,7 +76,7 @@ test('a frugal reader holds 2 KiB between frames, also after a long one', () => 
   assert.equal(frames, 4)
 })
 
-test('a length that the type does not allow ends it before anything is allocated for it', () => {
+test('when a frame has a length that its type does not allow, the reader fails before it allocates anything', () => {
   for (const frameType of [0, FRAME_TYPES.ping, FRAME_TYPES.have, FRAME_TYPES.data, 99, 255]) {
     const head = Buffer.alloc(8)
     writeFrameHeader(head, 0, maxBodyBytes(frameType) + 1, frameType, 1)

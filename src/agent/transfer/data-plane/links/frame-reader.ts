@@ -13,7 +13,7 @@ export type FrameListener = (frameType: number, channel: number, body: Buffer, s
 
 /** With less room than this in a slab, the next read goes to a new one. */
 const MIN_SPACE_BYTES = 16 * 1024
-/** The same for a frugal reader, whose usual buffer has twice this size. */
+/** Replaces `MIN_SPACE_BYTES` for a frugal reader, whose usual buffer has twice this size. */
 const FRUGAL_SPACE_BYTES = 1024
 /**
  * After a frame of this length, a read ends `NEXT_BYTES` after the current frame. The next frame is probably long too, and its beginning
@@ -55,7 +55,7 @@ export class FrameReader {
     return this.#slab.buffer.subarray(this.#end, this.#end + this.spaceBytes)
   }
 
-  /** `count` bytes were read into `space()`. */
+  /** Call after reading `count` bytes into `space()`. Hands out the frames that are now complete. */
   commit(count: number): WireError | undefined {
     this.#end += count
     this.#missingBytes = 0
@@ -86,7 +86,7 @@ export class FrameReader {
     return undefined
   }
 
-  /** No frame is handed out any more. The slab stays: a socket that is being closed may still read into `space()`. */
+  /** Stops handing out frames. The slab is kept, because a socket that is being closed may still read into `space()`. */
   stop(): void {
     this.#isStopped = true
   }

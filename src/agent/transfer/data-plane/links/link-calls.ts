@@ -17,7 +17,7 @@ import { callerOf } from './call-checks.ts'
 import type { Link } from './link.ts'
 import { SWARM_CALL_TIMEOUTS_MS, type SwarmCalls } from './swarm-calls.ts'
 
-/** `link` is the one that the call came on. */
+/** Answers a call that has arrived on `link`. */
 export type CallHandler = (method: string, params: unknown, from: Caller, link: Link) => Promise<unknown>
 
 /** The call that carries another one through seeds (`outbound/forwarding.ts`). */
@@ -25,9 +25,9 @@ export const FORWARD_CALL = 'link.forward'
 
 const MAX_METHOD_BYTES = 128
 const MAX_NAME_BYTES = 255
-/** Calls of one link that wait for their handler. */
+/** The most calls of one link that may wait for their handlers at once. */
 const MAX_RUNNING_PER_LINK = 1024
-/** The same for a link on which a seed forwards the calls of many members. */
+/** Replaces `MAX_RUNNING_PER_LINK` for a link on which a seed forwards the calls of many members. */
 const MAX_FORWARDED_PER_LINK = 16_384
 
 interface Waiting {
@@ -85,7 +85,7 @@ export class LinkCalls {
     }
   }
 
-  /** A call or reply came. */
+  /** Handles an incoming call or reply. */
   receive(link: Link, frameType: number, body: Buffer): void {
     const input = new Reader(body)
     const id = input.varint()

@@ -35,7 +35,7 @@ const PLAIN_PEER =
 const HANDSHAKE_MS = 15_000
 /** The time allowed for sending the reason of a refusal. */
 const LAST_WORDS_MS = 1000
-/** Members with which a session can be resumed. */
+/** The most members for which a TLS session is kept, so that it can be resumed. */
 const MAX_SESSIONS = 1024
 
 /** The other end of an encrypted connection. */
@@ -66,7 +66,7 @@ export type Visit =
 export class LinkSeal {
   #check: PeerCheck
   #material: TrustMaterial
-  /** By the name of the dialled member, or by the address if no name was given. */
+  /** The TLS sessions that can be resumed, by the name of the dialled member, or by its address if no name was given. */
   readonly #sessions: Map<string, Session> = new Map()
 
   constructor(material: TrustMaterial) {
@@ -107,7 +107,7 @@ export class LinkSeal {
     const socket = connect({
       ...target,
       secureContext: check.context(),
-      // An older agent chooses the usual protocol. Offered only another one, it would end the handshake without showing its name.
+      // The usual protocol is always offered too. Without it, an older agent would end the handshake before showing its name.
       ALPNProtocols: [...new Set([PROTOCOLS[purpose], PROTOCOLS.link])],
       rejectUnauthorized: false,
       // Certificates name members, and not their addresses.
@@ -126,8 +126,8 @@ export class LinkSeal {
   }
 
   /**
-   * Encrypts a connection that was made in any way, as its dialling side. Rejects, and ends the connection, unless the member `name` or
-   * with undefined any member is at the other end, and knows the purpose.
+   * Encrypts an existing connection of any kind, as its dialling side. The other end must be the member `name` (any member if `name` is
+   * undefined), and must know the purpose. Otherwise this rejects and ends the connection.
    */
   async open(raw: Duplex, name: string | undefined, purpose: Purpose, signal: AbortSignal): Promise<Sealed> {
     const { socket, peer: examine } = this.dial({ socket: carrierOf(raw) }, name, purpose)
@@ -192,14 +192,17 @@ export function refuse(socket: Socket, reason: string): void {
   endWith(socket, { type: 'bye', reason })
 }
 
-/** Why an encrypted connection did not come about. */
+/** Explains why an encrypted connection could not be established. */
 export function explainSealed(error: Error & { readonly reason?: string }): string {
   if (isOfPlainPeer(error)) return PLAIN_PEER
   // The rest of OpenSSL's message is about its own source code.
   return error.reason === undefined ? error.message : `the connection could not be encrypted (${error.reason})`
 }
 
-/** Hides the descriptor of a connection that is encrypted already. A link would take its bytes for those of its own records. */
+/**
+ * When TLS runs inside a connection that is already encrypted, this hides the descriptor.
+ * Otherwise a link would mistake the bytes of the outer connection for those of its own TLS records.
+ */
 function carrierOf(raw: Duplex): Duplex {
   return raw instanceof TLSSocket ? Duplex.from({ readable: raw, writable: raw }).on('error', () => undefined) : raw
 }

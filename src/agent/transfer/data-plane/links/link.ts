@@ -42,17 +42,25 @@ import { WakeThreshold } from './wake-threshold.ts'
 
 export type { Hello }
 
-/** Limits on the unread bytes other than data. Above the first the connection is ended, and above the second pings are not answered. */
+/**
+ * Limits on the bytes other than data that the peer has not read.
+ * Above the first limit the connection is ended, and above the second pings are not answered.
+ */
 const MAX_UNREAD_BYTES = 8 * 1024 * 1024
 const MAX_UNREAD_PONG_BYTES = 256 * 1024
 /** The most bytes of chunks that wait in this process for the kernel to take them. */
 const MAX_HELD_BYTES = affordable(MAX_QUEUED_BYTES)
 /** The length of the longest TLS record. */
 const SEALED_RECORD_BYTES = 16 * 1024 + 22
-/** Under a download limit, a read takes the bytes of this time, or the minimum. More would be followed by a pause that looks like death. */
+/**
+ * Under a download limit, one read takes only the bytes that the limit allows in this time, but at least the minimum below.
+ * A larger read would be followed by such a long pause that the peer would consider this node dead.
+ */
 const LIMITED_READ_MS = 250
 const MIN_LIMITED_READ_BYTES = 16 * 1024
-/** A link that the limit holds back gives a sign of life this often, because the other side's pings wait behind its data. */
+/**
+ * While the download limit holds a link back, the other side's pings wait behind its data. So this side sends a sign of life this often.
+ */
 const LIMITED_PING_MS = 2000
 /** The time allowed for sending the last frames. */
 const LAST_WORDS_MS = 1000
@@ -72,13 +80,13 @@ export interface LinkOwner {
   /** Set on a secured node. A peer must prove a pass before it is heard about a content. `onUnproved` is called when it has not. */
   readonly guard?: { readonly passes: SwarmPasses; onUnproved(link: Link, swarmId: string): void } | undefined
   onHello(link: Link): void
-  /** A member has made a connection for a token. The owner detaches, joins or closes it, and hears no more of it. */
+  /** Called when a member has opened a connection with a token. The owner detaches, joins or closes it, and gets no more calls about it. */
   onLane(connection: Link, token: string): void
-  /** Something was said about a content on a channel that `open` has named. */
+  /** Called for each message about a content, on a channel that `open` has named. */
   onMessage(link: Link, swarmId: string, message: SwarmMessage, slab: Slab): void
-  /** A call, a reply, or on a standing link a message of gossip. */
+  /** Called for each call and reply. On a standing link, it is also called for gossip messages. */
   onCall(link: Link, frameType: number, body: Buffer): void
-  /** There is room again after there was none. */
+  /** Called when a link that was full has room for data again. */
   onRoom(link: Link): void
   onClose(link: Link, reason: string): void
 }
@@ -88,12 +96,12 @@ export interface LinkOptions extends LinkIdentity {
   readonly peer?: Peer | undefined
   /** Gets the messages and calls of all links. */
   readonly owner: LinkOwner
-  /** These two are called in place of the owner's. */
+  /** The link calls these two instead of the owner's `onHello` and `onClose`. */
   readonly onHello: (link: Link) => void
   readonly onClose: (link: Link, reason: string) => void
-  /** For a connection that was dialled for a lane: the other side has accepted it. */
+  /** Called when the other side has accepted a connection that was dialled for a lane. */
   readonly onLane?: ((link: Link) => void) | undefined
-  /** At the end that has dialled: makes another connection in the same way, whose hello has the token. */
+  /** Set only at the end that dialled the link. Dials another connection in the same way, with the token in its hello. */
   readonly dialParallel?: ((token: string) => Promise<unknown>) | undefined
   /** Counts received bytes against the download rate, and returns how long to wait before more are read, ms. */
   readonly onTaken: (link: Link, count: number) => number
@@ -110,7 +118,7 @@ export class Link implements LinkOutlet {
   readonly peer: Peer | undefined
   /** The chunks under way, of all contents, on this connection and on those of its lanes. */
   readonly window: LinkMachine['window']
-  /** The connections that carry its chunks over a lossy path, in either direction. */
+  /** The further connections that carry this link's chunks over a lossy path, in either direction. */
   readonly parallel: Set<Link> = new Set()
   readonly dialParallel: LinkOptions['dialParallel']
   remote: Hello | undefined
@@ -140,7 +148,7 @@ export class Link implements LinkOutlet {
   /** Bytes of chunks that were handed over, to the socket or to lanes. */
   #handedBytes = 0
   #isDetached = false
-  /** When a pause for the download limit was last told by a ping, or first began. */
+  /** When the last ping was sent because of the download limit. Before the first ping, it is when the limit first paused reading. */
   #limitedAt: number | undefined
   #endPendingClose: (() => void) | undefined
   /** Set on a parallel connection: the link whose chunks it carries. */
@@ -150,7 +158,7 @@ export class Link implements LinkOutlet {
   #rests = 0
   /** Bytes of chunks that the socket holds because the kernel has not taken them yet. The window may be much larger. */
   #queuedBytes = 0
-  /** Whether `hasRoom` has refused because of them. */
+  /** Whether `hasRoom` has returned false because `#queuedBytes` was at its limit. */
   #isQueueFull = false
   /** Callbacks that wait for a sign of life. They get undefined if the link ends. */
   readonly #waiting: ((link: Link | undefined) => void)[] = []
@@ -242,13 +250,13 @@ export class Link implements LinkOutlet {
     this.close('a lane has the connection')
   }
 
-  /** A lane sends chunks, which count against the window. They have arrived when `acknowledgedBytes` reaches the returned total. */
+  /** Counts chunks that a lane sends against the window. They have arrived when `acknowledgedBytes` reaches the returned total. */
   sentByLane(bytes: number): number {
     this.sentBytes += bytes
     return this.#handed(bytes)
   }
 
-  /** A lane has received chunks, which are acknowledged here. Returns how long the lanes must wait for the download rate, ms. */
+  /** Acknowledges chunks that a lane has received. Returns how long the lanes must wait to keep to the download limit, ms. */
   receivedByLane(bytes: number): number {
     if (this.isClosed) return 0
     this.hear()
@@ -280,7 +288,7 @@ export class Link implements LinkOutlet {
     return this.#reader.missingBytes
   }
 
-  /** `count` bytes were read into `space()`. */
+  /** Call after reading `count` bytes into `space()`. */
   read(count: number): void {
     const { spaceBytes } = this.#reader
     this.take(count)
@@ -322,7 +330,7 @@ export class Link implements LinkOutlet {
     }
   }
 
-  /** Reads nothing for so long, ms. */
+  /** Pauses reading for `waitMs`. */
   rest(waitMs: number): void {
     if (waitMs <= 0 || this.isClosed) return
     this.#rests++
@@ -339,7 +347,7 @@ export class Link implements LinkOutlet {
     for (const connection of this.parallel) connection.#pauseOrResume()
   }
 
-  /** Reads nothing for so long, to keep the download limit. */
+  /** Pauses reading for `waitMs`, to keep to the download limit. */
   restForLimit(waitMs: number): void {
     this.rest(waitMs)
     if (waitMs === 0 || this.heardAt - (this.#limitedAt ??= this.heardAt) < LIMITED_PING_MS) return
@@ -382,7 +390,10 @@ export class Link implements LinkOutlet {
     else if (link === this || message.type === 'data') owner.onMessage(link, swarmId, message, slab)
   }
 
-  /** A parallel connection acknowledges at once, because the sender picks the next one by that. Its link acknowledges too. */
+  /**
+   * Counts received chunks. A parallel connection acknowledges them at once, because the sender uses the acknowledgements to pick its next
+   * connection. The link that it belongs to acknowledges them too.
+   */
   #received(bytes: number): void {
     const link = this.#joined?.link
     this.#machine.received(bytes, this.heardAt, link !== undefined)
@@ -402,12 +413,12 @@ export class Link implements LinkOutlet {
 
   // ---- out ----
 
-  /** Chunks were sent that are not acknowledged yet. */
+  /** Whether any sent chunks are not acknowledged yet. */
   get isSending(): boolean {
     return !this.window.isEmpty
   }
 
-  /** A mesh is about to send. Returns the load of this node's uplink. */
+  /** Call before a mesh sends. Returns the load of this node's uplink. */
   meshLoad(now: number): UplinkLoad {
     return this.#options.links.uplink.meshLoad(now)
   }
@@ -425,7 +436,7 @@ export class Link implements LinkOutlet {
     return () => this.window.reserve(-bytes, this.#options.now())
   }
 
-  /** Says something about a content; names the channel first where that is new. */
+  /** Sends a message about a content. If the content has no channel yet, one is opened first. */
   send(swarmId: string, message: Exclude<SwarmMessage, { type: 'data' }>): void {
     if (!this.isClosed) this.#writeCounted(encodeFrame(this.#channel(swarmId), message))
     // The other end forgets the channel, so a later message must open another one.
@@ -458,7 +469,7 @@ export class Link implements LinkOutlet {
     this.#writeCounted(frameOf(frameType, body))
   }
 
-  /** Asks whether the other side is there; resolves when it is heard next, with undefined where the link ends before. */
+  /** Checks that the other side is alive. Resolves with the link when something is next received, or with undefined if it ends first. */
   answers(): Promise<Link | undefined> {
     if (this.isClosed) return Promise.resolve(undefined)
     return new Promise((resolve) => {
@@ -467,7 +478,7 @@ export class Link implements LinkOutlet {
     })
   }
 
-  /** The channel of a content is not needed any more on this side. */
+  /** Drops a content's channel when this side no longer needs it. */
   forget(swarmId: string): void {
     this.#channels.ours.delete(swarmId)
     for (const one of this.parallel) if (one.#channels.ours.has(swarmId)) one.send(swarmId, { type: 'close', reason: '' })

@@ -52,7 +52,7 @@ test('two nodes identify each other by name, and exchange messages about a conte
   assert.equal(await b.links.dial(a.address), b.last, 'the way back is the same connection')
 })
 
-test('a message about a content after its `close` does not cost the link', async (t) => {
+test('a message about a content after its `close` does not end the link', async (t) => {
   const [a, b] = [await LinksNode.open(t, 'a'), await LinksNode.open(t, 'b')]
   const link = await a.links.dial(b.address)
   link.send(SWARM, { type: 'close', reason: 'enough' })
@@ -61,7 +61,7 @@ test('a message about a content after its `close` does not cost the link', async
   assert.deepEqual(b.closed, [])
 })
 
-test('no more than the window is under way; acknowledgements make room, and it is told once', async (t) => {
+test('sending stops at a full window, and the owner is told once when acknowledgements make room', async (t) => {
   const [a, b] = [await LinksNode.open(t, 'a'), await LinksNode.open(t, 'b')]
   const link = await a.links.dial(b.address)
   let sent = 0
@@ -101,7 +101,7 @@ test('the window of a slow link shrinks to one second of data, and that of a qui
       time += everyMs
       if (acked < sent) await acknowledge(Math.min(24 * 1024, sent - acked))
       fill()
-      // From here on the window has found its size, about which it swings.
+      // By now the window has settled, and only oscillates around its final size.
       if (i >= 20) underWay += (sent - acked) / 40
     }
     for (const bytes of [Math.round(underWay), sent - acked]) {
@@ -201,7 +201,7 @@ test('data that is read from the disk for a link counts as under way', async (t)
   assert.ok(link.hasRoom())
 })
 
-test('however large the window, a socket holds a limited queue in memory, and room is told when the kernel has taken it', async (t) => {
+test('even with a huge window, a socket queues limited data, and has room again once the kernel takes it', async (t) => {
   t.mock.method(LinkWindow.prototype, 'hasRoom', () => true)
   const [a, b] = [await LinksNode.open(t, 'a'), await LinksNode.open(t, 'b')]
   const link = await a.links.dial(b.address)
@@ -246,14 +246,14 @@ test('a connection without a complete hello is closed, even if it keeps sending 
   }
   assert.equal(node.links.count, 1, 'a full link is given its time')
   await until('it is closed', () => {
-    // About as fast as real time, so that the node does not take itself for having been away.
+    // The clock advances about as fast as real time, so that the node does not conclude that it was suspended.
     time += 2
     return isEnded
   })
   assert.equal(node.links.count, 0)
 })
 
-test('a dial that is accepted but not greeted says that the port is open, and a refused one does not', async (t) => {
+test('when a dial connects but gets no hello, its error says that the port is open, unlike a refused dial', async (t) => {
   const mute = createServer((socket) => socket.on('error', () => undefined).resume())
   mute.listen(0, '127.0.0.1')
   await once(mute, 'listening')
@@ -268,7 +268,7 @@ test('a dial that is accepted but not greeted says that the port is open, and a 
   assert.equal(await port(), undefined)
 })
 
-test('each dial that nobody answers in time makes the next one more patient, until one is answered', async (t) => {
+test('each dial that times out lengthens the timeout of the next, until a dial is answered', async (t) => {
   const mute = createServer(() => undefined)
   mute.listen(0, '127.0.0.1')
   await once(mute, 'listening')
@@ -282,13 +282,13 @@ test('each dial that nobody answers in time makes the next one more patient, unt
   }
   for (let tries = 0; tries < 4; tries++) await dial()
   assert.deepEqual(limits, ['40 ms', '60 ms', '90 ms', '120 ms'])
-  // On a busy machine this dial may time out too. By the node's clock the one that succeeds takes no time.
+  // On a busy machine this dial may time out too, so it is repeated. By the node's clock, the successful dial takes no time.
   while ((await a.links.dial(b.address).catch(() => undefined)) === undefined);
   await dial()
   assert.equal(limits.at(-1), '40 ms', 'the way is free again')
 })
 
-test('of a frame that takes long to come the rest is read in one go, and one that comes at once is not waited for', async (t) => {
+test('when a frame arrives slowly, its rest is read in one go, but a fast frame is read without waiting', async (t) => {
   for (const [stepMs, parts] of [
     [0, 2], // the next one would be read with the rest
     [100, 3],
@@ -312,7 +312,7 @@ test('of a frame that takes long to come the rest is read in one go, and one tha
   }
 })
 
-test('a hello is understood with more behind it, as later versions may say it', async (t) => {
+test('a hello with extra bytes at its end is accepted, because later versions may add fields', async (t) => {
   const node = await LinksNode.open(t, 'n')
   const body = Buffer.concat([hello('later').subarray(8), Buffer.from([0, 2, 0xff, 0xff])]) // nobody is meant; version 2; something else
   const socket = await speakTo(node, t, frame(FRAME_TYPES.hello, body), open)
@@ -353,7 +353,7 @@ for (const [what, bytes, reason] of cases) {
   })
 }
 
-test('nobody there, and nobody that answers, are errors that name the address', async (t) => {
+test('when a dial is refused or is dropped before the hello, the error names the address', async (t) => {
   const a = await LinksNode.open(t, 'a')
   const named = (error: unknown): boolean => isPolycastError(error, 'member-unreachable') && error.message.includes('127.0.0.1:')
   await assert.rejects(a.links.dial('127.0.0.1:1'), named)
@@ -366,7 +366,7 @@ test('nobody there, and nobody that answers, are errors that name the address', 
   assert.equal(a.links.count, 0)
 })
 
-test('a port is tried by a new connection, which stays only where it is the first', async (t) => {
+test('a port is tested with a new connection, which is kept only if there was no link before', async (t) => {
   const [a, b] = [await LinksNode.open(t, 'a'), await LinksNode.open(t, 'b')]
   assert.equal((await a.links.tryPort(b.address, 'b', 2000)).result, 'answered')
   assert.equal(a.links.count, 1, 'the other side may use it by now')
@@ -376,7 +376,7 @@ test('a port is tried by a new connection, which stays only where it is the firs
   assert.equal(await a.links.dial(b.address, 'b'), link)
 })
 
-test('why a port does not answer is told', async (t) => {
+test('when the test of a port fails, the result says why', async (t) => {
   const [a, b] = [await LinksNode.open(t, 'a'), await LinksNode.open(t, 'b')]
   const other = await a.links.tryPort(b.address, 'c', 2000)
   assert.equal(other.result, 'closed')

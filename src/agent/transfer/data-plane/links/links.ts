@@ -37,13 +37,13 @@ export interface LinksOptions {
   readonly dialTimeoutMs: number
   readonly downloadLimit: RateLimit
   readonly offsite: Pick<OffsiteLimits, 'of'>
-  /** Gets the bytes of connections that are gone. */
+  /** The counters to which a connection's bytes are added when it closes. */
   readonly counts: DataPlaneStats
   /** Set on a secured node, whose links are all encrypted. */
   readonly trust?: TrustMaterial | undefined
-  /** Takes the encrypted connections that become no link. */
+  /** Takes the encrypted connections that do not become links. */
   readonly strangers: Pick<Strangers, 'serve' | 'noteRefused'>
-  /** Takes the connections of outbound members that become no link here. */
+  /** Takes the connections of outbound members that do not become ordinary links. */
   readonly onOutbound: (purpose: 'standing' | 'splice', sealed: Sealed) => void
   readonly now: () => number
 }
@@ -64,7 +64,7 @@ type OtherEnd = Pick<LinkOptions, 'meant' | 'peer' | 'lane' | 'dialParallel'>
 interface Dial {
   readonly onConnect?: () => void
   readonly way?: Way | undefined
-  /** Puts a token into the hello. With `onDetached` the connection is for a lane, and that is called in place of resolving. */
+  /** Puts a token into the hello. If `onDetached` is set, the connection is for a lane, and the dial calls it instead of resolving. */
   readonly lane?: { readonly token: string; readonly onDetached?: (connection: DetachedConnection) => void }
 }
 
@@ -77,7 +77,7 @@ const RIVAL_MS = 2000
 const EXAMINE_EVERY_MS = 60_000
 /** The most bytes that one connection's keys may encrypt, with a margin until the next check (RFC 8446 §5.5: 2^24.5 records). */
 const MAX_SEALED_BYTES = 2 ** 38
-/** Members that are dialled at once after this node has moved. */
+/** How many members are dialled at once after this node's address has changed. */
 const REDIALS = 32
 
 export class Links {
@@ -138,7 +138,10 @@ export class Links {
     return this.#all.size + this.#visitors.size + this.#dialling.size === 0
   }
 
-  /** Serves `swarm.close`: closes the link if the other end had seen all that this end has sent. A running dial may yet return the link. */
+  /**
+   * Serves `swarm.close`: closes the link if the other end has seen every frame that this end has sent.
+   * While a dial is running the link stays open, because the dial may yet return it.
+   */
   serveClose(link: Link, frames: unknown): void {
     if (frames === link.sentFrames && this.#dialling.size === 0) link.close('the link is not needed any more')
   }
@@ -329,7 +332,7 @@ export class Links {
 
   /** Takes a connection on which nothing was read yet, however it has come. */
   accept(socket: Socket): void {
-    // Before it has an address of its own, this node would tell a wrong one.
+    // A node that has no address yet accepts no connections, because its hello would announce a wrong one.
     if (this.#all.size >= MAX_LINKS || this.#options.self().address === '') return void socket.destroy()
     const ends: LinkEnds = {
       onHello: (which) => (which.lane === undefined ? this.#greeted(which, false) : this.#options.owner.onLane(which, which.lane)),
@@ -420,7 +423,7 @@ export class Links {
     return link
   }
 
-  /** `isMeant`: this node has dialled the link, at the address that the membership gives. */
+  /** Registers a link after its hello. `isMeant` is true if this node dialled the link, at the address that the membership gives. */
   #greeted(link: Link, isMeant: boolean): void {
     const { name, address, instance } = link.remote!
     const known = this.#byName.get(name)
@@ -456,7 +459,7 @@ export class Links {
   }
 }
 
-/** The link that is known, if it answers before the dial has succeeded. */
+/** Resolves with the existing link if that answers before the dial succeeds, and otherwise with the dialled link. */
 async function firstOf(known: Promise<Link | undefined>, dialled: Promise<Link>): Promise<Link> {
   const failed = dialled.catch(async (error: unknown) => (await known) ?? Promise.reject(error))
   return Promise.race([known.then((link) => link ?? dialled), failed])

@@ -13,9 +13,9 @@ export interface MemberPlace {
   readonly name: string
   readonly address: string
   readonly zone?: string
-  /** It does not know of outbound members. */
+  /** Set if the member runs a version that does not know of outbound members. */
   readonly isOlder?: true
-  /** `lanAddress` is its swarm address at its own site. */
+  /** Set for an outbound member. `lanAddress` is its swarm address within its own site. */
   readonly outbound?: { readonly seed: string; readonly site: string; readonly lanAddress: string; readonly isLive: boolean }
 }
 
@@ -46,7 +46,7 @@ export class MemberPlaces {
     return [...this.#places.values()].filter((one) => one.name !== name && one.outbound?.isLive === true && one.outbound.site === site)
   }
 
-  /** One of the members that have had this address last. */
+  /** Finds a member by its last known address. If several have that address, any one of them is returned. */
   byAddress(address: string): MemberPlace | undefined {
     const named = this.#places.get(outboundName(address) ?? '')
     if (named?.address === address) return named

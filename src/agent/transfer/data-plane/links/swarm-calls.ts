@@ -13,11 +13,11 @@ export interface SwarmCalls {
   'swarm.pace': { low: number; normal: number; high: number }
   /** Tells a neighbour the priority at which this node fetches a content, if it does (docs/specs/24-sharing.md). */
   'swarm.priority': { swarmId: string; priority: string | undefined }
-  /** Asks an origin to multicast a content no faster. The answer is a `LimitAnswer` (docs/specs/24-sharing.md). */
+  /** Asks an origin to multicast a content at no more than this rate. The answer is a `LimitAnswer` (docs/specs/24-sharing.md). */
   'swarm.group-pace': { swarmId: string; bytesPerSec: number }
   /** Opens a bundle. The answer says whether the receiver accepts it. */
   'swarm.lanes': { swarmId: string; token: string }
-  /** Ends a bundle after so many bytes. The answer is the other end's total. */
+  /** Ends a bundle, and gives the caller's total of bytes. The answer is the other end's total. */
   'swarm.lanes-end': { token: string; bytes: number }
   /** Asks for more parallel connections. The answer says whether the receiver accepts them (docs/specs/25-links.md §3). */
   'swarm.parallel': { token: string; count: number }

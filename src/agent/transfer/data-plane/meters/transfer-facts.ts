@@ -60,7 +60,7 @@ const link = z.object({
 export type SourceFacts = Inferred<typeof source>
 const source = z.object({
   bytes: amount,
-  /** From the first request to the last byte. */
+  /** The time from the first request to the last byte. */
   readMs: amount,
   /** The part of `readMs` that passed before other nodes could join. */
   openMs: amount,
@@ -78,11 +78,11 @@ const source = z.object({
   connectionLimit: optional(amount),
 })
 
-/** One thread, over all contents. */
+/** The CPU times of one thread, over all contents. */
 export type ThreadTimes = Inferred<typeof threadTimes>
 const threadTimes = z.object({
   runMs: amount,
-  /** It was ready, and other threads had the processors. */
+  /** The time during which the thread was ready to run, but other threads had the processors. */
   queuedMs: amount,
 })
 
@@ -97,10 +97,10 @@ const lanes = z.object({
   obstacles: z.array(z.object({ peer: nodeName, reason: obstacle })).max(256),
 })
 
-/** The data plane's thread. */
+/** The CPU times of the data plane's thread. */
 export type CpuFacts = Inferred<typeof cpu>
 const cpu = threadTimes.extend({
-  /** The CPU quota of its control group was used up. */
+  /** The time during which the CPU quota of the thread's control group was used up. */
   throttledMs: amount,
 })
 
@@ -128,11 +128,11 @@ export const transferFacts = z.object({
   isForImages: z.boolean(),
   /** The node that plans the swarm; empty if this node never reached it. */
   origin: z.string().max(255),
-  /** The node's zone at that time. */
+  /** The node's zone at the time of the transfer. */
   zone: z.string().max(512),
   /** Milliseconds since 1970, by this node's clock. */
   begunAt: amount,
-  /** From the beginning to the last byte that was received or sent. */
+  /** The time from the beginning to the last byte that was received or sent. */
   activeMs: amount,
   /** The part of `activeMs` until the content was whole and synced here. */
   receivingMs: amount,
@@ -157,15 +157,15 @@ export const transferFacts = z.object({
   /** Missing if the agent is of a version without lanes. */
   lanes: optional(lanes),
   limits: z.array(limit).max(RATE_LIMIT_KINDS.length),
-  /** They are not in `limits`, where older agents refuse their kinds. */
+  /** The limits on traffic with other sites. They are kept apart from `limits`, because older agents would reject their kinds there. */
   offsiteLimits: optional(z.array(limit).max(OFFSITE_LIMIT_KINDS.length)),
   /** The times during which the node held the transfer back, the longest first. Each has the mean rate of the other traffic, or 0. */
   yielded: optional(z.array(z.object({ to: z.enum(YIELD_CAUSES), ms: amount, bytesPerSec: amount })).max(YIELD_CAUSES.length)),
-  /** Of the node that read the source. */
+  /** Set on the node that read the source. */
   source: optional(source),
-  /** Of a node that sent by multicast. */
+  /** Set on a node that sent by multicast. */
   multicast: optional(multicast),
-  /** Of an origin that chose between swarm and multicast: its last choice. */
+  /** If this node was the origin and chose between swarm and multicast, this is its last choice. */
   choice: optional(choice),
   /** The links with the most bytes. */
   links: z.array(link).max(256),

@@ -22,7 +22,7 @@ export interface MeteredNode extends NodeParts {
   laneTimes(): LaneTimes
 }
 
-/** A transfer is over when the content is whole and nothing was sent for so long, ms. */
+/** A transfer is over when the content is whole and nothing has been sent for this long, ms. */
 const PAUSE_MS = 10_000
 /** A meter is read several times a second, so a longer gap means that the thread has stood still, ms. */
 const FROZEN_MS = 2000
@@ -113,7 +113,10 @@ export class TransferMeter {
     this.#noteSettings()
   }
 
-  /** The content was written to a destination in so many ms. The CPU's times include them, or a quota would look like a slow disk. */
+  /**
+   * Records that writing the content to a destination took `ms`.
+   * The CPU times are read again to cover that period, because a CPU quota would otherwise look like a slow disk.
+   */
   placed(ms: number, now: number): void {
     this.#placingMs = ms
     this.#isPending = true

@@ -52,7 +52,7 @@ export class TransferWaits {
     if (limit !== undefined) return limit
     if (session.yielding !== undefined) return `room beside ${rivalText(session.yielding)}`
     if (session.isOrigin) {
-      // The reading may be held up by the receivers, unless one of them has all that was read.
+      // If every receiver is behind, the receivers may be holding up the reading. Otherwise the source is the cause.
       const tracked = session.trackedPeers()
       return tracked.length > 0 && tracked.every((one) => one.haveBytes < haveBytes) ? undefined : 'the source, which sends nothing'
     }

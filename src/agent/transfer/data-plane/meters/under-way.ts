@@ -48,7 +48,7 @@ export class UnderWay {
   }
 }
 
-/** A content that this node reads from its source comes in as well. */
+/** The bytes that a session has taken in. On the origin, these are the bytes that were read from the source. */
 function receivedBytes(session: Session): number {
   const { haveBytes, receivedBytes: fromPeers } = session.progress()
   return session.isOrigin ? haveBytes : fromPeers

@@ -1,4 +1,4 @@
-/** Adds up the time during which a transfer has yielded, by cause. It sees only the present state, which it is shown now and then. */
+/** Adds up the time during which a transfer has yielded, by cause. It works from periodic samples of the transfer's state. */
 import type { Yielding } from '../../../../core/lib/priority.ts'
 import type { TransferFacts } from './transfer-facts.ts'
 
@@ -6,7 +6,7 @@ export class YieldMeter {
   /** `ratedMs` is the part of `ms` in which the other traffic had a known rate, and `bytes` is that traffic. */
   readonly #sums: Map<Yielding['to'], { ms: number; ratedMs: number; bytes: number }> = new Map()
 
-  /** The state has held for so many ms. */
+  /** Adds a sample: the transfer has been in this state for `ms`. */
   read(yielding: Yielding | undefined, ms: number): void {
     if (yielding === undefined || ms <= 0) return
     const sum = this.#sums.get(yielding.to) ?? { ms: 0, ratedMs: 0, bytes: 0 }

@@ -45,12 +45,12 @@ test('any mix of blocks arrives whole and in order, in blocks that fit', async (
   )
 })
 
-test('blocks of text share one', async () => {
+test('several blocks of text are compressed into a single block', async () => {
   const { payloads } = await sent([1, 2, 3].map((seed) => blockOf(sampleRows(seed, BLOCK_BYTES))))
   assert.equal(payloads.length, 1)
 })
 
-test('a changed block never throws, and never stands for more than 32 times its length', async () => {
+test('a corrupted block never causes an exception, and never expands to more than 32 times its length', async () => {
   const [good] = (await sent([1, 2].map((seed) => blockOf(sampleRows(seed, BLOCK_BYTES))))).payloads
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.oneof(fc.nat(20), fc.nat(good!.length - 1)), fc.nat(255)), { minLength: 1 }), (changes) => {

@@ -50,15 +50,15 @@ function joinsAfter(foundBytes: number): Promise<number> {
   })
 }
 
-test('chunks from other nodes are no reason to wait for more from the disk', async () => {
+test('a receiver whose chunks all came from other nodes joins without waiting for the search of its disk', async () => {
   assert.ok((await joinsAfter(0)) < 500)
 })
 
-test('a disk that has given chunks is searched on before the receiver joins', async () => {
+test('a receiver that has found chunks on its own disk keeps searching before it joins', async () => {
   assert.ok((await joinsAfter(100_000)) >= 2000)
 })
 
-test('no session is begun for receivers that make the content themselves, until they give that up with much missing', async (t) => {
+test('receivers that make the content themselves get no session, unless they give up with much still missing', async (t) => {
   const totalBytes = 10_000
   const names = ['a', 'b', 'c']
   const sessions = new FakeSessions()

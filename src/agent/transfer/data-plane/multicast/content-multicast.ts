@@ -72,17 +72,17 @@ export class ContentMulticast {
     this.#intake = new MulticastIntake(intakeHostOf(part, session, this.#after, () => this.#needs()))
   }
 
-  /** Something is sent, received or waited for. */
+  /** Whether this node is sending, receiving or waiting for the content by multicast. */
   get isActive(): boolean {
     return this.#intake.isActive || this.origin?.isActive === true
   }
 
-  /** This node plans the content's swarm, and may send it. */
+  /** Called when this node begins to plan the content's swarm, and so may send it by multicast. */
   becomeOrigin(): void {
     this.origin ??= new MulticastOrigin(originHostOf(this.#part, this.#session, this.#after, this.#busy, this.#abstaining))
   }
 
-  /** An invitation is announced by the ticket or by the origin; small contents do not wait for one. */
+  /** Waits for an invitation that the ticket or the origin has announced. Small contents do not wait. */
   expect(waitMs: number): void {
     const total = this.#session.view.manifest.expectedBytes
     const { minBytes } = this.#part.settings
@@ -112,7 +112,7 @@ export class ContentMulticast {
     this.origin?.receiverLimited(name, Infinity)
   }
 
-  /** This node makes the content itself from now on. The few chunks that it lacks afterwards come by the swarm. */
+  /** Called when this node begins to make the content itself. The few chunks that it lacks afterwards come by the swarm. */
   supplied(): void {
     this.#intake.leave()
     tellOrigin(this.#session, Uint8Array.of(DO_NOT_INVITE))
@@ -159,7 +159,7 @@ export class ContentMulticast {
     if (isHoldingUp === true && !this.#isEnded) this.#intake.leave()
   }
 
-  /** Answers `tellLimit`. Anything but a number is no limit, as JSON's null for Infinity is. */
+  /** Answers `tellLimit`. JSON turns Infinity into null, so any value that is not a number means no limit. */
   serveLimit(from: string, bytesPerSec: unknown): LimitAnswer | undefined {
     return this.origin?.receiverLimited(from, typeof bytesPerSec === 'number' ? Math.max(MIN_BYTES_PER_SEC, bytesPerSec) : Infinity)
   }

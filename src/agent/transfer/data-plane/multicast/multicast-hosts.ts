@@ -40,7 +40,7 @@ export interface MulticastPart {
   readonly shares: LimitShares
 }
 
-/** `Session` and its parts document these. */
+/** The parts of a session that multicast uses. `Session` and its parts document them. */
 export interface MulticastSession {
   readonly host: {
     readonly counts: DataPlaneStats
@@ -90,7 +90,7 @@ export type OriginHost = ReturnType<typeof originHostOf>
 
 /** The one byte of an `invite` by which the origin announces an invitation. */
 export const INVITATION_FOLLOWS = 4
-/** Bytes on their way to the disk above which nothing is taken from a session. */
+/** While more bytes than this wait to be written to the disk, chunks from a multicast session are dropped. */
 const MAX_UNWRITTEN_BYTES = affordable(64 * 1024 * 1024)
 
 /** `needs` gives the list of needs for the origin. It waits a limited time for the search of this node's disk. */
@@ -109,9 +109,9 @@ export function intakeHostOf(part: MulticastPart, session: MulticastSession, aft
     chunkBytes: (chunk: number) => view.manifest.chunkBytes(chunk),
     isMissing: (chunk: number) => chunk >= peer.have.length || !peer.have.has(chunk),
     isDone: () => peer.isDone,
-    /** Known chunks are missing. */
+    /** Whether any chunks that the manifest already lists are missing. */
     isLacking: () => Math.max(peer.wantedFrom, peer.have.nextClear(peer.wantedFrom)) < view.knownChunks,
-    /** Missing chunks come by multicast from this one on; Infinity: none do. */
+    /** Leaves the missing chunks from `fromChunk` on to multicast. With Infinity, none are left to it. */
     hold: (fromChunk: number) => intake.hold('multicast', fromChunk),
     acceptManifest: (piece: ManifestPart) => {
       // A faulty piece is ignored. No neighbour is to blame, and the swarm brings the right one.
@@ -157,7 +157,10 @@ export function originHostOf(
   return {
     ...commonOf(part, session, after),
     ...{ settings, findings, shares },
-    /** The way is chosen by measurement. Topics and streams go at their source's pace, so no rate could be compared. */
+    /**
+     * Whether measurement decides between swarm and multicast.
+     * Topics and streams go at their source's pace, so their rates cannot be compared.
+     */
     isChoosing: settings.use === 'auto' && !view.isLive,
     /** The swarm's figures at the origin. */
     swarmSample: () => {
@@ -217,7 +220,7 @@ export function spareBytesPerSec({ host, priority }: MulticastSession, direction
   return Math.min(host.precedence.limitBytesPerSec(direction, priority), besideForeign)
 }
 
-/** Whether `offsite-rate` covers a receiver. It is left to the swarm, because a session has one rate for all. */
+/** Whether `offsite-rate` covers a receiver. If so, the swarm serves it, because a multicast session has one rate for all receivers. */
 export function isLimitedOffsite({ host }: MulticastSession, { id, address }: TrackedPeer): boolean {
   return host.offsite.of('upload', { name: id, address }) !== undefined
 }

@@ -105,7 +105,7 @@ class Bed {
     })
   }
 
-  /** These are reached, lack everything, and have said so. */
+  /** Adds receivers that multicast reaches, and that have reported that they lack everything. */
   arrive(...names: string[]): void {
     for (const name of names) {
       this.candidates.set(name, { id: name, haveBytes: 0, isComplete: false })
@@ -123,7 +123,7 @@ class Bed {
     this.time.advance(30)
   }
 
-  /** The sockets of a session are there. */
+  /** Reports that a session's sockets are open. */
   open(sender: FakeSender = this.sender): void {
     sender.say({ type: 'open', address: '10.0.0.1', controlPort: 4000, maxPayloadBytes: 1000 })
   }
@@ -376,7 +376,7 @@ void test('sent bytes are counted, and the tracker is told which peers hear the 
   assert.equal(bed.counts['multicast.sentBytes'], 1600)
   assert.equal(bed.counts['multicast.sourcePackets'], 9)
   assert.ok(!bed.origin.isActive)
-  // Both will have said in a moment that they have everything.
+  // Both receivers are about to report that they have everything, so no new session begins.
   bed.look()
   assert.equal(bed.sessions.senders.length, 1)
 })
@@ -418,7 +418,7 @@ void test('the end stops all sessions', () => {
   assert.equal(bed.sessions.senders.length, 1)
 })
 
-test('a session keeps away from the groups of those that run', () => {
+test('a new session avoids the groups of running sessions', () => {
   const bed = new Bed()
   let asked = 0
   bed.sessions.groups = () => {
@@ -456,7 +456,7 @@ test('a swarm that keeps up with the origin starts neither a session nor its thr
   assert.deepEqual([bed.sessions.senders.length, bed.sessions.prepared, bed.origin.chooser?.choice?.way], [0, 0, 'swarm'])
 })
 
-test('a swarm that falls behind gets a session, and so does the next content to these receivers, but not one to others', async () => {
+test('when the swarm falls behind, a session starts, as it does for the next content if most receivers are the same', async () => {
   const findings = new Findings()
   const bed = new Bed(64 * MIB, { isChoosing: true, findings })
   bed.arrive('a', 'b', 'c')
@@ -483,7 +483,7 @@ test('a swarm that falls behind gets a session, and so does the next content to 
   assert.deepEqual([sessionsFor('a', 'b', 'd'), sessionsFor('a', 'd', 'e')], [1, 0])
 })
 
-test('the rate that a session has found goes to the next one to these receivers, also after a rest, but not to one to others', () => {
+test('a session passes its measured rate to the next session if most receivers are the same, even after a rest', () => {
   const findings = new Findings()
   const sessionTo = (kept: Findings, ...names: string[]): FakeSender => {
     const bed = new Bed(10 * MIB, { findings: kept })

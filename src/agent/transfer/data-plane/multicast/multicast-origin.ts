@@ -14,7 +14,10 @@ import { Sending } from './multicast-sending.ts'
 import { WayChooser } from './way-chooser.ts'
 import type { Candidate, OriginHost } from './multicast-hosts.ts'
 
-/** The shortest time between two checks of the receivers, and between two reports. Each of thousands announces itself twice a second. */
+/**
+ * The shortest time between two checks of the receivers, and between two reports.
+ * There may be thousands of receivers, and each announces itself twice a second.
+ */
 const LOOK_MS = 25
 /** A receiver that dropped out is invited again after this time, which doubles with each dropout. */
 const AGAIN_MS = 2000
@@ -24,7 +27,7 @@ const SERVED_MS = 1500
 /** The UDP payload that the smallest network allowed by IPv4 lets through. */
 const MIN_DATAGRAM_BYTES = 512
 
-/** `ReceiverLimits` documents these. */
+/** The origin's answer to a receiver that reports its limit. `ReceiverLimits` documents the fields. */
 export interface LimitAnswer {
   readonly pauseMs: number
   readonly isHoldingUp: boolean
@@ -42,7 +45,7 @@ export class MulticastOrigin {
   /** Undefined if multicast is always used. */
   readonly chooser: WayChooser | undefined
   readonly #host: OriginHost
-  /** By interface and family. */
+  /** The running sessions, by interface and address family. */
   readonly #running: Map<string, Sending> = new Map()
   readonly #dropped: Map<string, Dropped> = new Map()
   /** The interfaces whose last session had so much loss that TCP is slow. There a session pays off even for a single latecomer. */
@@ -87,7 +90,7 @@ export class MulticastOrigin {
     }
   }
 
-  /** A receiver has only this rate to spare. The answer is undefined if it is in no session. */
+  /** Records that a receiver has only this rate to spare. Returns undefined if the receiver is in no session. */
   receiverLimited(name: string, bytesPerSec: number): LimitAnswer | undefined {
     const [limits, now] = [this.#receiverLimits, this.#host.now()]
     const group = [...this.#running.values()].find((sending) => sending.has(name))?.reached
@@ -95,12 +98,12 @@ export class MulticastOrigin {
     return group && { pauseMs: limits.pauseMs, isHoldingUp: !this.#host.isLow() && limits.isHoldingUp(name, group, now) }
   }
 
-  /** Ends the sessions that have one of these receivers. The others are invited to a new one. */
+  /** Ends the sessions that have any of these receivers. Their other receivers are invited to a new session. */
   withdrawFrom(names: readonly string[]): void {
     for (const sending of this.#running.values()) if (names.some((name) => sending.has(name))) sending.withdraw()
   }
 
-  /** There is more of the content, or it has its end. */
+  /** Called when the content has grown or reached its end. */
   grew(): void {
     for (const sending of this.#running.values()) sending.fill()
   }
@@ -139,7 +142,7 @@ export class MulticastOrigin {
     })
   }
 
-  /** The bytes of the reached receivers that lack enough, if they are enough for a session. */
+  /** Lists the reached receivers that lack enough of the content, with the bytes that each has. Empty if they are too few for a session. */
   #servable(): Map<string, number> {
     const reached = new Set(this.#host.reached().flatMap(({ name, datagramBytes }) => (datagramBytes >= MIN_DATAGRAM_BYTES ? [name] : [])))
     const servable = new Map(this.#lacking().flatMap(({ id, haveBytes }) => (reached.has(id) ? [[id, haveBytes] as const] : [])))
@@ -156,7 +159,7 @@ export class MulticastOrigin {
     if (this.chooser !== undefined && this.chooser.choice?.way !== 'multicast') return
     const ways = new Map<string, ReachedNode[]>()
     for (const node of this.#wanting(reached)) appendTo(ways, `${node.interface} ${node.family}`, node)
-    // The interface that reaches the most goes first, so a node that several reach joins the largest session.
+    // The interface that reaches the most nodes goes first, so that a node that several interfaces reach joins the largest session.
     const invited = new Set<string>()
     for (const [way, nodes] of [...ways].toSorted((a, b) => b[1].length - a[1].length)) {
       const fresh = nodes.filter(({ name }) => !invited.has(name))
@@ -192,7 +195,8 @@ export class MulticastOrigin {
   }
 
   #begin(way: string, nodes: readonly ReachedNode[]): void {
-    // The receivers start their threads while this node starts its own, and their uplinks drain for the joins.
+    // The session is announced early, so that the receivers start their threads while this node starts its own, and
+    // their uplinks drain before they join.
     if (this.chooser !== undefined) for (const { name } of nodes) this.#host.announce(name)
     const sending = new Sending(this.#host, nodes, {
       isSwarmSlow: this.chooser !== undefined,

@@ -18,7 +18,7 @@ import { CompressedBlocks } from './compressed-blocks.ts'
 import type { BlockSource } from './multicast-blocks.ts'
 import type { OriginHost } from './multicast-hosts.ts'
 
-/** Source symbols of a block: larger ones need less parity for the same loss. */
+/** The number of source symbols in a block. Larger blocks need less parity for the same loss. */
 const BLOCK_SYMBOLS = 200
 /** Above this much parity per source packet, a network counts as so lossy that TCP is slow. */
 const LOSSY_SHARE = 0.05
@@ -55,12 +55,12 @@ export class Sending {
   readonly #group: string
   readonly #startedAt: number
   readonly #handle: SenderHandle
-  /** Invited, and not gone since. */
+  /** The receivers that were invited and have not left since. */
   readonly #invited: Set<string> = new Set()
   readonly #joined: Set<string> = new Set()
-  /** Known to hear the session. */
+  /** The receivers that are known to hear the session. */
   readonly reached: Set<string> = new Set()
-  /** Those that have heard it at any time. Its rate is remembered for them. */
+  /** The receivers that have heard the session at any time. The session's rate is remembered for them. */
   readonly #heard: Set<string> = new Set()
   readonly #left: Map<string, string> = new Map()
   #waiting: string[] = []
@@ -69,7 +69,7 @@ export class Sending {
   #blocks: CompressedBlocks | undefined
   #wanted = 0
   #isFilling = false
-  /** Something changed meanwhile. */
+  /** Set if `fill` was called while a fill was running, so that another one has to follow. */
   #isFillDue = false
   #isEnding = false
   #isOver = false
@@ -178,7 +178,7 @@ export class Sending {
         this.#isFilling = false
         if (this.#isFillDue) this.fill()
       },
-      // A chunk that cannot be read: the session's receivers are told that it is over, and ask the swarm.
+      // When a chunk cannot be read, the receivers are told that the session is over, and they ask the swarm instead.
       (error: unknown) => this.#unreadable(error),
     )
   }

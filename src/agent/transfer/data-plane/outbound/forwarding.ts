@@ -1,6 +1,6 @@
 /**
  * Carries calls from and to outbound members (docs/specs/22-outbound.md §5). A call goes over the standing link, and the seeds pass it on.
- * The first seed adds who the caller is, and the last one checks the called member's certificate. Only a seed is believed in either.
+ * The first seed adds the caller's identity, and the last seed checks the called member's certificate. Only seeds are trusted to do either.
  */
 import { fail } from '../../../base/errors.ts'
 import { systemClock } from '../../../base/time/clock.ts'
@@ -14,13 +14,13 @@ import { outboundName } from '../../../../core/lib/outbound-address.ts'
 
 /** A member may move while a call is on its way to it. After this many seeds the call waits where it is. */
 const MAX_HOPS = 3
-/** A call without a way looks for one at this interval. */
+/** While a call has no route to its member, it looks for one at this interval. */
 const LOOK_MS = 100
 const MAX_TIMEOUT_MS = 3_600_000
 
 export interface ForwardedCall extends OutgoingCall {
   readonly member: string
-  /** Both are set by the seeds. */
+  /** The seeds set `from` and `hops` when they pass the call on. */
   readonly from?: Caller
   readonly hops?: number
 }
@@ -32,7 +32,7 @@ export class Forwarding {
     this.#parts = parts
   }
 
-  /** Whether calls to a member go this way. An older agent does not know forwarded calls, so an outbound member dials it. */
+  /** Whether calls to a member are forwarded by seeds. An older agent does not know forwarded calls, so an outbound member dials it. */
   carries(member: string): boolean {
     const { places, isOutbound } = this.#parts
     const place = places.byName(member)
@@ -68,7 +68,7 @@ export class Forwarding {
     return this.call({ ...call, timeoutMs: Math.min(call.timeoutMs, MAX_TIMEOUT_MS), from, hops: hops + 1 })
   }
 
-  /** Waits while a live member is between two links, since that takes only seconds. */
+  /** Finds the link for a call's next hop. If a live member is just reconnecting, this waits, because that takes only seconds. */
   async #nextLink({ member, hops = 0 }: ForwardedCall, signal: AbortSignal): Promise<Link> {
     const { name, places, standing, links, isOutbound } = this.#parts
     for (; ; await pause(systemClock, LOOK_MS, signal)) {

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { GossipWriter } from './gossip-writer.ts'
 
-/** A writer whose socket notes the lengths of the messages in each write. Unless it `isRead`, no write ends. */
+/** Makes a writer whose socket records the lengths of the messages in each write. If `isRead` is false, no write ever completes. */
 function writerOf(isRead: boolean): { writer: GossipWriter; writes: number[][]; socket: Writable } {
   const writes: number[][] = []
   const socket = new Writable({
@@ -17,7 +17,7 @@ function writerOf(isRead: boolean): { writer: GossipWriter; writes: number[][]; 
   return { writer: new GossipWriter({ socket, isClosed: false, sendCall }), writes, socket }
 }
 
-test('messages go out in order, in writes below 16 KiB, and a longer one alone', async () => {
+test('messages go out in order, in writes below 16 KiB, and a longer message gets a write of its own', async () => {
   const { writer, writes } = writerOf(true)
   for (const length of [6000, 6001, 6002, 40_000, 1]) writer.add(new Uint8Array(length))
   writer.write()

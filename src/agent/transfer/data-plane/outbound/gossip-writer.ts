@@ -7,9 +7,9 @@
 import { FRAME_HEADER_BYTES, FRAME_TYPES } from '../../../../core/swarm/frames.ts'
 import type { Link } from '../links/link.ts'
 
-/** Below one record of TLS. A longer message is a portion of its own. */
+/** A portion fits into one TLS record. A longer message is a portion of its own. */
 const PORTION_BYTES = 15 * 1024
-/** Beyond this all messages go to the link at once, which ends if its peer leaves too much unread. */
+/** When more bytes than this are waiting, all messages go to the link at once. The link ends if its peer leaves too much unread. */
 const MAX_WAITING_BYTES = 1024 * 1024
 const NOTHING = new Uint8Array(0)
 
@@ -25,7 +25,7 @@ export class GossipWriter {
     this.#link = link
   }
 
-  /** The message waits for `write` or `flush`. */
+  /** Queues a message until `write` or `flush` is called. */
   add(message: Uint8Array): void {
     this.#waiting.push(message)
     this.#waitingBytes += message.length

@@ -9,7 +9,7 @@ import type { StandingLinks } from './standing-links.ts'
 export interface OutboundParts {
   readonly name: string
   readonly isOutbound: boolean
-  /** By this node's certificate. */
+  /** Whether this node's certificate makes it a seed. */
   readonly isSeed: () => boolean
   readonly places: MemberPlaces
   readonly links: Links

@@ -2,8 +2,8 @@
  * Decides how this node reaches a member, in a secured cluster (docs/specs/22-outbound.md §5). It is the only code above the links that
  * tells outbound members from others.
  *
- * Calls from and to an outbound member go through seeds. For chunks there is a link of the usual kind, which the outbound side dials: by
- * its own wish, or when it is asked to. Two outbound members dial each other at their site, and meet at a seed otherwise.
+ * Calls from and to an outbound member go through seeds. Chunks travel on an ordinary link, which the outbound side dials, either because
+ * it needs one or because it is asked to. Two outbound members at the same site dial each other. Otherwise they meet at a seed.
  */
 import type { StandingInput } from '../../../../core/gossip/outbound/outbound-types.ts'
 import { isOutboundAddress, outboundAddress } from '../../../../core/lib/outbound-address.ts'
@@ -77,7 +77,7 @@ export class OutboundPlane {
     this.#parts.standing.carryOut(outputs)
   }
 
-  /** Takes a member's connection that is no usual link. */
+  /** Takes a member's connection that is meant for a standing link or a splice. */
   take(purpose: 'standing' | 'splice', sealed: Sealed): void {
     const { name, standing } = this.#parts
     if (!this.#isSeed || sealed.peer.identity.role === 'seed')
@@ -106,7 +106,7 @@ export class OutboundPlane {
 
   // ---- links for chunks ----
 
-  /** As `Links.dial`, for a member's address. Without `isNeeded`, the caller can do without a link that costs a site's line. */
+  /** Like `Links.dial`, for a member's address. If `isNeeded` is false, the caller can do without a link that would use a site's line. */
   dial(address: string, name: string | undefined, isNeeded: boolean): Promise<Link> {
     const { links, places } = this.#parts
     if (this.#ways === undefined && !isOutboundAddress(address)) return links.dial(address, name)
@@ -119,7 +119,7 @@ export class OutboundPlane {
     return asked
   }
 
-  /** As `Links.tryPort`. A member that is reached through seeds counts as open if it answers there, and returns `bytes` of padding. */
+  /** Like `Links.tryPort`. A member that is reached through seeds counts as open if it echoes a call with `bytes` of padding. */
   tryPort(address: string, name: string, timeoutMs: number, bytes: number = 0): Promise<PortAnswer> {
     if (!this.forwarding.carries(name)) return this.#parts.links.tryPort(address, name, timeoutMs)
     return this.#ask(name, CALLS.ping, { padding: '.'.repeat(bytes) }, timeoutMs).then(
@@ -144,7 +144,7 @@ export class OutboundPlane {
     return links.byName(member) ?? Promise.reject(fail('member-unreachable', { address: member, reason: 'it has not dialled back' }))
   }
 
-  /** The caller has no link with this node, so one that seems open here is tested first. */
+  /** Dials the caller at its request. The caller has no link with this node, so a link that still seems open here is tested first. */
   async #dialBack({ name }: Caller): Promise<void> {
     const { links, places } = this.#parts
     if ((await links.byName(name)?.answers()) === undefined) await this.dial(places.byName(name)?.address ?? '', name, true)

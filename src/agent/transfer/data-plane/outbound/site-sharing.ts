@@ -10,7 +10,7 @@ import type { Unchecked } from '../links/swarm-calls.ts'
 import type { Ticket } from '../plane-types.ts'
 import type { TransferParts } from '../sessions/fetching.ts'
 
-/** A content that has come by then is not worth the calls. */
+/** The site's other machines are asked only after this time. A content that arrives sooner is not worth the calls. */
 const ASK_AFTER_MS = 200
 /** The most machines that are asked, one after the other. */
 const MAX_ASKED = 8
@@ -38,7 +38,7 @@ export class SiteSharing {
     }
   }
 
-  /** Joins the swarm of a content that is whole here. The asker is served only by a pass that the tracker confirms, as any peer is. */
+  /** Joins the swarm of a content that is whole here. Like any peer, the asking node is served only if the tracker confirms its pass. */
   async serve({ swarmId, trackers, pass }: Unchecked<'swarm.share'>): Promise<boolean> {
     const { fetching, store, options } = this.#parts
     if (options.outbound === undefined || typeof swarmId !== 'string' || typeof pass !== 'string') return false

@@ -18,7 +18,7 @@ import type { OutboundParts } from './outbound-parts.ts'
 
 /** The most splices of a seed. Further ones are refused. */
 const MAX_SPLICES = 4096
-/** The time for a request, for the second leg, and for a leg's last bytes. */
+/** The timeout for reading a request, for opening the second leg, and for sending a leg's last bytes. */
 const OPEN_MS = 15_000
 const MAX_ERROR_CHARACTERS = 1000
 
@@ -39,7 +39,7 @@ export function offerLeg({ socket }: Sealed, token: string): Socket {
   return socket
 }
 
-/** A seed's side. */
+/** The seed's side: it answers requests for splices, and joins their legs. */
 export class Splices {
   readonly #parts: OutboundParts
   readonly #askForLeg: (member: string, token: string, signal: AbortSignal) => Promise<unknown>
@@ -56,7 +56,7 @@ export class Splices {
     return this.#legs.size > 0
   }
 
-  /** Never rejects. */
+  /** Serves a connection that a member has opened for a splice. Never rejects. */
   async serve({ socket, peer }: Sealed): Promise<void> {
     const signal = AbortSignal.timeout(OPEN_MS)
     this.#legs.add(socket.once('close', () => this.#legs.delete(socket)))
@@ -104,7 +104,10 @@ export class Splices {
   }
 }
 
-/** A leg that ends takes the other with it, after its last bytes. `pipeline` would add so many listeners that Node warns of a leak. */
+/**
+ * Pipes two legs into each other. When one ends, the other is closed after its last bytes.
+ * This avoids `pipeline`, which would add so many listeners that Node warns of a leak.
+ */
 function joinLegs(first: Socket, second: Socket): void {
   for (const [from, to] of [
     [first, second],

@@ -16,7 +16,7 @@ import { GossipWriter } from './gossip-writer.ts'
 
 /** How often the certificates are looked at again, because they may expire. */
 const EXAMINE_EVERY_MS = 60_000
-/** A certificate takes up to a millisecond. Thousands in one turn of the event loop would hold up the heartbeats. */
+/** Examining a certificate takes up to a millisecond. Examining thousands in one turn of the event loop would hold up the heartbeats. */
 const EXAMINED_PER_TURN = 64
 
 /** An output of gossip for the links that are open. */
@@ -30,7 +30,7 @@ export interface StandingHost {
   readonly now: () => number
 }
 
-/** As in the input `standing-opened`. */
+/** These fields are documented at gossip's input `standing-opened`. */
 export type Marks = Pick<Extract<StandingInput, { type: 'standing-opened' }>, 'mark' | 'site'>
 
 export class StandingLinks {
@@ -77,7 +77,7 @@ export class StandingLinks {
     return this.#byName.values().next().value
   }
 
-  /** Makes a link of a connection, and tells gossip of it once it is greeted. Rejects with the reason if it ends before. */
+  /** Turns a connection into a standing link, and tells gossip after the hello. Rejects with the reason if the connection ends first. */
   add({ socket, peer }: Sealed, side: keyof typeof HEARTBEAT_MS, marks: Marks): Promise<void> {
     const { self, calls, tellGossip, now } = this.#host
     const { name } = peer.identity
@@ -134,7 +134,7 @@ export class StandingLinks {
     if (links.length > 0) setImmediate(() => this.examine(links))
   }
 
-  /** Without new trust material, only its end makes a valid certificate invalid. */
+  /** While the trust material stays the same, a valid certificate can become invalid only by expiring. So only those are examined. */
   #examineExpired(): void {
     this.examine([...this.#ids.keys()].filter(({ peer }) => Date.parse(peer!.certificate.validTo) < Date.now()))
   }

@@ -23,7 +23,7 @@ import { requestSplice } from './splices.ts'
 
 /** The time that a way has before the next one is tried as well. It covers the proxy's late start, and a handshake on a long line. */
 const HEAD_START_MS = 2000
-/** The time that each address of a seed has. */
+/** The timeout for trying one address of a seed. */
 const SEED_MS = 10_000
 /** A machine at the same site answers within this time. */
 const LAN_MS = 1500
@@ -44,7 +44,7 @@ export class WaysOut {
     this.#settings = settings
   }
 
-  /** Makes the standing link. Each failure begins with the next address, because a seed that is full still answers. */
+  /** Makes the standing link. After each failure the attempts start at the next address, because a seed that is full still answers. */
   async dialSeed(failures: number, signal: AbortSignal): Promise<void> {
     const targets = await this.#seedAddresses()
     if (targets.length === 0) throw new Error('it knows the address of no seed; give one with polycast up --join')
@@ -70,7 +70,10 @@ export class WaysOut {
     await this.#parts.standing.add(found, 'member', { mark, site: this.#settings.site || (isUnique ? mark : '') })
   }
 
-  /** The way to a member. Unless it `isNeeded`, an outbound one is tried only at this site, because a splice costs both sites' lines. */
+  /**
+   * Returns the way to connect to a member. A splice between outbound members uses the lines of both sites.
+   * So unless `isNeeded` is set, an outbound member is tried only within this site.
+   */
   to({ name, address, outbound }: MemberPlace, purpose: Purpose, isNeeded: boolean): Way {
     const { places, seal, name: self } = this.#parts
     const entrance = this.#entrance
@@ -109,7 +112,7 @@ export class WaysOut {
     return this.#parts.seal.open(socket, name, 'link', signal)
   }
 
-  /** Each kind is in random order, so that the seeds share the members. */
+  /** The seeds' addresses. The given and the learned ones are each shuffled, so that members spread over the seeds. */
   async #seedAddresses(): Promise<Target[]> {
     if (this.#settings.entrance !== undefined) return [this.#settings.entrance]
     const files = new TrustFiles(this.#options.dataDirectory)

@@ -23,9 +23,9 @@ export class LongPath {
   readonly #host: PathHost
   readonly #meter: PathMeter
   #count: ConnectionCount = new ConnectionCount()
-  /** The oldest first, with the time at which each was last needed. */
+  /** The parallel connections, oldest first, with the time at which each was last needed. */
   readonly #connections: Map<Link, number> = new Map()
-  /** When a run last came that may travel on parallel connections. */
+  /** When the link last had a run to send that may travel on parallel connections. */
   #usedAt = -Infinity
   #movedAt: number
   #isOpening = false
@@ -91,7 +91,10 @@ export class LongPath {
     return this.#count.wanted > Math.max(1, this.#connections.size)
   }
 
-  /** Beside parallel connections the link's own carries no runs, so that its messages do not wait for lost packets. */
+  /**
+   * The connections that carry runs.
+   * While there are parallel connections, the link's own connection carries none, so that its messages do not wait behind lost packets.
+   */
   get #carriers(): Link[] {
     const { wanted } = this.#count
     return wanted === 1 || this.#connections.size === 0 ? [this.link] : [...this.#connections.keys()].slice(0, wanted)
@@ -104,7 +107,7 @@ export class LongPath {
     this.#settle()
   }
 
-  /** Makes do with the connections that there are. */
+  /** If fewer connections could be opened than were wanted, settles for that number. */
   #settle(): void {
     if (this.#isShort) this.#count.refused(this.#connections.size, this.#host.now())
   }

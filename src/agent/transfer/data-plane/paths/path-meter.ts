@@ -9,14 +9,16 @@ export type ReadState = (connection: Link) => SendingState | undefined
 export class PathMeter {
   readonly #read: ReadState
   #last: Map<Link, SendingState> = new Map()
-  /** Of all connections, because one that was made behind a queue takes that for the path. */
+  /**
+   * The shortest round trip of all connections. A connection that was opened behind a queue mistakes the queue for the path's own delay.
+   */
   #delayMs = Infinity
 
   constructor(read: ReadState) {
     this.#read = read
   }
 
-  /** Undefined if none of the connections has sent anything since its last reading. */
+  /** Takes a sample. Returns undefined if none of the connections has sent anything since its last reading. */
   sample(connections: readonly Link[]): PathSample | undefined {
     let [packets, losses, limited, tripMs] = [0, 0, 0, Infinity]
     const before = this.#last
@@ -30,7 +32,7 @@ export class PathMeter {
       packets += (state.packets - last.packets) >>> 0
       if (state.resentPackets !== last.resentPackets) losses++
       if (state.isWindowFull && state.receiveWindowMs - last.receiveWindowMs <= state.busyMs - last.busyMs) limited++
-      // A queue delays all connections, and a delayed acknowledgement only one.
+      // The shortest round trip is used, because a queue delays all connections, while a delayed acknowledgement affects only one.
       if (state.packets !== last.packets) tripMs = Math.min(tripMs, state.rttMs)
     }
     if (packets === 0) return undefined

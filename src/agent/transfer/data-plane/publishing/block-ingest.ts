@@ -23,7 +23,7 @@ export interface BlockInput {
   readonly totalBytes: number
   /** Set for a stream, whose bytes are in this thread's memory. It ends with `end`, and counts its bytes and waits itself. */
   readonly stream?: { readonly read: ReadMemory; readonly isUrgent: boolean }
-  /** Lanes download the bytes, so they cut them too. Only then is there a digest. */
+  /** Whether lanes download the bytes, in which case they cut them too. `digest` is set only for a download. */
   readonly isDownload: boolean
   readonly digest: Digests | undefined
   readonly meter: SourceMeter
@@ -39,29 +39,29 @@ export interface BlockInput {
   readonly abort: AbortController
 }
 
-/** A block is a share of the content, within these bounds. Each costs this thread a wake-up, and its lane the memory. */
+/** A block's length is this share of the content, within the bounds below. Each block costs this thread a wake-up, and its lane memory. */
 const BLOCK_SHARE = 1 / 128
 const MIN_BLOCK_BYTES = 2 * 1024 * 1024
 const MAX_BLOCK_BYTES = Math.max(MIN_BLOCK_BYTES, affordable(8 * 1024 * 1024))
-/** This thread's blocks are signed one by one, so they are not the shortest. */
+/** The length of the blocks that this thread cuts itself. Each of them is signed separately, so they are longer than the minimum. */
 const OWN_BLOCK_BYTES = Math.max(MIN_BLOCK_BYTES, affordable(4 * 1024 * 1024))
 /** Blocks are signed together, one from each lane up to this number. Each signature costs every receiver several wake-ups. */
 const MAX_SIGNED_BLOCKS = 4
 /**
- * The bytes of a slow source are cut although they fill no block: the first ones at once, and later ones after a wait that grows with the
- * ingest's age. Cut ones are signed after `SLOW_MS`.
+ * When a source is slow, its bytes are cut before they fill a block: the first bytes at once, and later ones after a wait that grows with
+ * the ingest's age. Blocks that have been cut are signed after `SLOW_MS`.
  */
 const MIN_SLOW_MS = 20
 const SLOW_SHARE = 1 / 16
 const SLOW_MS = 100
-/** With more lanes than this, the one that computes the digest cuts nothing. */
+/** With more lanes than this, the lane that computes the digest cuts no blocks. */
 const FEW_LANES = 2
 
 export class BlockIngest {
   readonly #input: BlockInput
   readonly #author: ManifestAuthor
   readonly #session: Session
-  /** Undefined while this thread cuts. */
+  /** The lanes that cut the blocks. Undefined while this thread cuts them itself. */
   #held: HeldLanes | undefined
   #own: BlockCutter | undefined
   #isAlone: boolean
@@ -83,7 +83,7 @@ export class BlockIngest {
   #onDealt: (() => void) | undefined
   #dealtBlocks = 0
   #appendedBlocks = 0
-  /** The blocks whose entries the author has and has not signed, and when the first of them came. */
+  /** The number of blocks whose entries were given to the author but are not signed yet, and when the first of them came. */
   #unsigned = { blocks: 0, since: 0 }
   #digestedBytes = 0
   #isDigesting = false
@@ -116,7 +116,7 @@ export class BlockIngest {
       await unlessAborted(new Promise<void>((resolve) => (this.#onDealt = resolve)), this.#input.abort.signal)
   }
 
-  /** A stream has no more bytes. */
+  /** Call when a stream has no more bytes. */
   end(): void {
     this.#totalBytes = this.#readableBytes
     this.#advance()
@@ -156,7 +156,10 @@ export class BlockIngest {
     return this.#isAllDealt && this.#appendedBlocks === this.#dealtBlocks
   }
 
-  /** Runs are best cut by the thread that sends them. Only the files of the machine are read at the pace of the sending. */
+  /**
+   * Whether lanes should cut the blocks. Runs are best cut by the thread that sends them, but that matters only for this machine's own
+   * files, because only they are read at the pace of the sending.
+   */
   get #needsLanes(): boolean {
     const { totalBytes, isDownload } = this.#input
     const { stored, readAhead, lanes } = this.#session
@@ -174,7 +177,7 @@ export class BlockIngest {
     try {
       this.#held = holdLanes()
     } catch {
-      // The system has no thread to give, so this one goes on alone.
+      // The system cannot start another thread, so this thread cuts all blocks itself.
       this.#isAlone = true
       return
     }
@@ -196,7 +199,7 @@ export class BlockIngest {
     return this.#starvedSince + Math.min(SLOW_MS, Math.max(MIN_SLOW_MS, (this.#starvedSince - this.#begunAt) * SLOW_SHARE))
   }
 
-  /** When the appended blocks are to be signed. The first and the last of the content do not wait for others. */
+  /** When the appended blocks are due to be signed. The content's first and last blocks do not wait for others. */
   get #signAt(): number {
     const { blocks, since } = this.#unsigned
     if (blocks === 0) return Infinity

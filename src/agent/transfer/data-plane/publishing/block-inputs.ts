@@ -18,12 +18,12 @@ import { DigestCheck } from './digest-check.ts'
 import type { Origin, Reading } from './ingest-stream.ts'
 import { BlockIngest, type BlockInput } from './block-ingest.ts'
 
-/** A directory with shorter files on average is read as one stream, because its listing has read most of them already. */
+/** If a directory's files are shorter than this on average, it is read as one stream, because its listing has read most of them already. */
 const MIN_AVERAGE_FILE_BYTES = 1024 * 1024
 
 /**
- * Whether the cutters should read a content's files themselves. Not those of a directory that is short or in use: as a stream its
- * small files come from the listing, so they may change while the large ones are read.
+ * Whether the cutters should read a content's files themselves. A directory that is short or in use is read as a stream instead.
+ * Its small files then come from the listing, so they are free to change while the large ones are read.
  */
 export function suitsFiles(totalBytes: number | undefined, { files, tree, isInUse }: Origin): boolean {
   if (totalBytes === undefined || files.count === 0 || isInUse === true) return false

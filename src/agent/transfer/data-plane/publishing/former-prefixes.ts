@@ -13,10 +13,10 @@ import type { ListedObject } from '../../sources/s3/bucket-listing.ts'
 import { markOf } from '../../sources/s3/prefix-tree.ts'
 import type { Store, StoredContent } from '../../store/contract.ts'
 
-/** A file as it was read. */
+/** The decoded contents of one version's file. */
 interface Note {
   readonly contentId: string
-  /** By the mark of the object. */
+  /** The offset of each object in the content, by the object's mark. */
   readonly offsets: ReadonlyMap<string, number>
   readonly totalBytes: number
 }
@@ -24,7 +24,7 @@ interface Note {
 /** The most versions of a family that are searched for an object. */
 const MAX_FAMILY = 8
 const FOLDER = 's3-prefixes'
-/** Files that are kept; the oldest go first. */
+/** The most files that are kept. The oldest are removed first. */
 const MAX_FILES = 256
 const HASH_BYTES = 32
 const MARK_BYTES = 16
@@ -37,7 +37,7 @@ const PIECE_BYTES = 1024 * 1024
 /** The objects that earlier versions have left in the store. */
 export type FormerFiles = Pick<FormerPrefix, 'read'>
 
-/** The objects of the newest versions of this version's family. Those begin with the same `FAMILY_DIGITS` digits. */
+/** Finds the objects of the newest versions in this version's family: the versions that begin with the same `FAMILY_DIGITS` digits. */
 export async function familyOf(store: Store, { version, files, blobs = new Map() }: Listing): Promise<FormerFiles> {
   const folder = join(store.directory, FOLDER)
   const members: FormerPrefix[] = []
@@ -71,21 +71,21 @@ export class FormerPrefix {
     this.#note = note
   }
 
-  /** Undefined where the file or the content of that version is not here. */
+  /** Opens an earlier version. Returns undefined if its file or its content is not on this node. */
   static async open(store: Store, version: string): Promise<FormerPrefix | undefined> {
     const note = await readNote(store.directory, version)
     const stored = note === undefined ? undefined : store.find(note.contentId)
     return stored === undefined ? undefined : new FormerPrefix(stored, note!)
   }
 
-  /** A content that is one object alone. */
+  /** Treats a content that consists of a single object as an earlier version with only that object. */
   static ofBlob(store: Store, object: ListedObject, contentId: string | undefined): FormerPrefix | undefined {
     const stored = contentId === undefined ? undefined : store.find(contentId)
     const offsets = new Map([[markOf(object).toString('latin1'), 0]])
     return stored && new FormerPrefix(stored, { contentId: stored.id, offsets, totalBytes: object.bytes })
   }
 
-  /** The bytes of an object from `from` to before `to`, verified. They end early, or at once, where they are not here. */
+  /** Yields the verified bytes of an object from `from` up to `to`, exclusive. Stops early, or yields nothing, if the store lacks them. */
   async *read(object: ListedObject, from: number, to: number): AsyncGenerator<Uint8Array, void> {
     const begin = this.#isLost ? undefined : this.#note.offsets.get(markOf(object).toString('latin1'))
     if (begin === undefined) return
@@ -103,7 +103,7 @@ export class FormerPrefix {
       this.#piece = { offset, bytes: await this.#stored.readBytes(offset, Math.min(PIECE_BYTES, this.#note.totalBytes - offset), true) }
       return true
     } catch (error) {
-      // It was evicted, or changed where it was delivered to. The source has the rest.
+      // The content was evicted, or its delivered files were changed. The remaining bytes are read from the source.
       if (!isPolycastError(error)) throw error
       this.#isLost = true
       return false
@@ -111,7 +111,7 @@ export class FormerPrefix {
   }
 }
 
-/** Tells whether a version had this very object. It had none if its file is not here. */
+/** Returns a function that tells whether a version had exactly this object. If the version's file is missing, it always says no. */
 export async function objectsOfVersion(dataDirectory: string, version: string): Promise<(object: ListedObject) => boolean> {
   const note = await readNote(dataDirectory, version)
   return (object) => note?.offsets.has(markOf(object).toString('latin1')) === true

@@ -15,19 +15,19 @@ export interface IngestStream {
   readonly name: string
   readonly mediaType: string
   readonly chunks: AsyncIterable<Uint8Array>
-  /** If it is set, `totalBytes` is known and `chunks` is not read. */
+  /** Set if lanes download the source. `totalBytes` is then known, and `chunks` is not read. */
   readonly download?: Download | undefined
   /** A pause of the source ends a chunk, so that receivers get all bytes without waiting for the next ones. */
   readonly isUrgent?: boolean
-  /** The disk space that it takes, if it is sparse. */
+  /** The disk space that the content takes, if it is sparse. */
   readonly diskBytes?: number | undefined
   /** The parts of the source that were left out, with the reasons. */
   readonly warnings?: readonly string[]
-  /** The digest that the whole has to have, or those of its files. */
+  /** The digest that the whole content must have, or the digests of its files. */
   readonly digest?: Digests | undefined
   /** See `UrlInput`. */
   readonly onVerified?: ((content: VerifiedContent) => void) | undefined
-  /** It is brought for container images. */
+  /** Whether the content is read for container images. */
   readonly isForImages?: boolean | undefined
   /** Set if the bytes come from files of this machine. */
   readonly origin?: Origin | undefined
@@ -38,7 +38,7 @@ export interface IngestStream {
 export interface Origin {
   readonly path: string
   readonly files: FileList
-  /** For each file, see `marksOf` in steady-file.ts. */
+  /** The marks of each file. See `marksOf` in steady-file.ts. */
   readonly marks: readonly (number | undefined)[]
   /** The encoded tree of a directory. */
   readonly tree?: Uint8Array
@@ -50,7 +50,7 @@ export interface Origin {
 
 /** A stream that is being read. */
 export interface Reading extends IngestStream {
-  /** The ingest tells it the bytes and the time that it waits for them, for a download too. */
+  /** The ingest reports to this meter the bytes that it reads and the time that it waits for them, also during a download. */
   readonly meter: SourceMeter
   readonly signal: AbortSignal
 }

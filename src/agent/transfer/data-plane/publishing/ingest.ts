@@ -2,9 +2,9 @@
  * From a source into the store: the stream is cut into chunks, each is hashed, written, and offered to the swarm at once, long
  * before the source has ended.
  *
- * A source that announces little is read whole first: its content is known by its content id from the start, and a receiver
- * that has it already needs nothing. All others begin as growing contents, whose pages this node signs with a key made for them.
- * Those are cut in blocks (`block-ingest.ts`).
+ * A source that announces a short length is read whole first. Its content id is then known from the start, and a receiver that already has
+ * it needs nothing. All other sources begin as growing contents, whose pages this node signs with a key made for them. Growing contents are
+ * cut in blocks (`block-ingest.ts`).
  */
 import { averageChunkBytes, buildSealed, type Manifest, type ManifestAuthor } from '../../../../core/content/index.ts'
 import { toHex } from '../../../../core/lib/bytes.ts'
@@ -31,7 +31,7 @@ export interface Ingested {
 /** Begins to give a content to others, in the swarm of that id. */
 type Begin = (stored: StoredContent, swarmId: string) => Session
 
-/** At most this much is read whole before anybody hears of it. */
+/** A source of up to this length is read whole before other nodes hear of it. */
 export const WHOLE_BYTES: number = 1024 * 1024
 
 /**

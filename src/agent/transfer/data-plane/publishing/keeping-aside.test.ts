@@ -35,7 +35,7 @@ async function openBed(t: TestContext, quota?: number, disk?: string) {
     await sender.node.publishing.publish({ path }, {}, (begun) => (ticket = begun.ticket))
     return ticket
   }
-  /** Stands for a running delivery, and returns its end. */
+  /** Simulates a running delivery, and returns the function that ends it. */
   const order = ({ swarmId }: Ticket): (() => void) => {
     const abort = new AbortController()
     void sender.node.sessions.watch(swarmId, () => undefined, abort.signal)
@@ -66,7 +66,7 @@ function age(t: TestContext): void {
   t.mock.method(Date, 'now', () => now() + 2 * RECENT_MS)
 }
 
-test('a fresh file is delivered as ordered, beyond the quota, and its kept bytes go with the order', async (t) => {
+test('a recently changed file is delivered as ordered, even beyond the quota, and its copy is freed when the order ends', async (t) => {
   const bed = await openBed(t, MIB)
   const ordered = bed.write('image', 40 * MIB)
   const ticket = await bed.publish(join(bed.app, 'image'))
@@ -79,7 +79,7 @@ test('a fresh file is delivered as ordered, beyond the quota, and its kept bytes
   assert.equal((await bed.sender.node.contents.content(ticket.swarmId))?.state, 'partial')
 })
 
-test('of old files only the one that is open for writing is kept, and its writer is not held up', async (t) => {
+test('an old file is kept aside only if it is open for writing, and its writer is not held up', async (t) => {
   const bed = await openBed(t)
   bed.write('archive', 20 * MIB)
   const ordered = bed.write('db', 2 * MIB)
@@ -93,7 +93,7 @@ test('of old files only the one that is open for writing is kept, and its writer
   assert.ok((await bed.receive(ticket, 'db')).equals(ordered))
 })
 
-test('a directory whose changes alone are read keeps its newest small file at once, and the others once it is slow', async (t) => {
+test('when only changed files are read, the newest small file is kept at once, and the others if the delivery is slow', async (t) => {
   const bed = await openBed(t)
   bed.write('archive', 8 * MIB)
   await bed.publish()
@@ -118,7 +118,7 @@ test('a large file that peers take at once is not copied beyond its first blocks
   assert.ok(bed.keptBytes() <= 33 * MIB)
 })
 
-test('without room nothing is kept and the file is delivered, and kept bytes give way to other uses of the disk', async (t) => {
+test('on a full disk a file is delivered without being kept aside, and kept bytes are freed when the room is needed', async (t) => {
   const bed = await openBed(t)
   bed.write('first', 2 * MIB)
   const ticket = await bed.publish(join(bed.app, 'first'))

@@ -1,11 +1,11 @@
 /**
- * Keeps the restless files of a slow delivery aside (store/placed/kept-bytes.ts), where no reading has done that: the content was
- * known, only the changes of a directory were read, or the delivery was quick at first.
+ * When a delivery is slow, this keeps its restless files aside (store/placed/kept-bytes.ts), unless reading the source has already done so.
+ * That has not happened if the content was known, if only a directory's changes were read, or if the delivery was quick at first.
  */
 import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 import type { Session } from '../sessions/session.ts'
 
-/** The rate of a delivery is judged over this time. Most are over by then. At first its limit stands for it. */
+/** A delivery's rate is measured over this time, and most deliveries end sooner. Until the first measurement, its rate limit is used. */
 const LOOK_MS = 1000
 
 export class KeepingAside {
@@ -18,7 +18,7 @@ export class KeepingAside {
     const [at, last] = [host.now(), this.#looks.get(session)]
     if (last !== undefined && at - last.at < LOOK_MS) return
     const bytesPerSec = last === undefined ? session.uploadBytesPerSec : (1000 * (sentBytes - last.sentBytes)) / (at - last.at)
-    // A peer that has all of it serves the others.
+    // Once a peer has the whole content, it can serve the others, so nothing needs to be kept.
     const isKept = bytesPerSec < QUICK_BYTES_PER_SEC && !session.trackedPeers().some(({ isComplete }) => isComplete)
     this.#looks.set(session, { at: isKept ? Infinity : at, sentBytes })
     if (isKept) void stored.location.keepAllAside()

@@ -29,7 +29,7 @@ export type BegunContent = Omit<PublishedContent, 'sealed'>
 
 /** How long a reading continues while nobody wants it. The node that ordered it may need time to connect. */
 const UNWANTED_MS = 10_000
-/** After a longer wait for memory a path may hold a half-written successor. It is then read only if it is finished. */
+/** If the wait for memory took longer than this, a half-written new version may be at the path. It is then read only if it is finished. */
 const MAX_UNCHECKED_WAIT_MS = 10_000
 
 /** One attempt to open a source. */
@@ -40,7 +40,7 @@ interface Opening extends UrlOrder {
 export class Publishing {
   readonly #host: TransferParts
   readonly #urls: UrlInputs
-  /** By the id in the store. */
+  /** The readings that are running, by the id of their content in the store. */
   readonly #running: Map<string, { readonly abort: AbortController; wantedAt: number }> = new Map()
 
   constructor(host: TransferParts) {
@@ -93,7 +93,7 @@ export class Publishing {
           onBegun(begun)
         })
       } finally {
-        // The source holds files or a connection until it is read, and lanes do not read its stream.
+        // A source holds files or a connection until its stream is read. Lanes bypass the stream, so only the abort releases them.
         abort.abort()
       }
     }
@@ -147,8 +147,8 @@ export class Publishing {
   }
 
   /**
-   * A source that has to wait for memory is opened again afterwards, because its server would not wait. Some URLs work only once. So the
-   * memory comes first, unless the URL is known to work again.
+   * If an open source has to wait for memory, it is opened again afterwards, because its server would not wait.
+   * But some URLs work only once. So the memory is reserved before the URL is opened, unless the URL is known to work again.
    */
   async #openUrl(input: UrlInput, opening: Opening): Promise<OpenedInput | undefined> {
     const { held, memory } = opening
@@ -161,7 +161,7 @@ export class Publishing {
     return opened
   }
 
-  /** Undefined where a directory is as it was when it had the version that is held. */
+  /** Opens a file or directory. Returns undefined for a directory that still has the version `held`. */
   async #openPath(input: Extract<PublishInput, { path: string }>, { held, memory, signal }: Opening): Promise<OpenedInput | undefined> {
     const stats = await stat(nativePath(input.path)).catch(rethrow('read-path', input.path))
     if (stats.isDirectory()) return this.#host.trees.open(input, held, memory, signal)

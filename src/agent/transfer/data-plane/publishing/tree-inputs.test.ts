@@ -106,7 +106,7 @@ test('a version can still be fetched when the next one has been published', asyn
   assertHas(await bed.fetch(ticket), { contentId })
 })
 
-test('files are staged while they are fetched, and go if the order ends first', async (t) => {
+test('files are staged while they are fetched, and are removed if the order ends first', async (t) => {
   const bed = await openBed(t)
   const { ticket, contentId } = await bed.publish()
   const beside = (): string[] => fs.readdirSync(dirname(bed.dest)).filter((name) => name !== 'site')
@@ -151,7 +151,7 @@ test('a stage needs ample room, also on a disk that compresses, and gives way to
   assertHas(await bed.output(contentId), { written: FILES })
 })
 
-test('a look ahead serves its own order while it is recent, and not after another output or order', async (t) => {
+test('a look-ahead is used only by its own order, while it is recent, and before any other output or order', async (t) => {
   const bed = await openBed(t)
   const { contents } = bed.receiver.node
   await bed.deliver()

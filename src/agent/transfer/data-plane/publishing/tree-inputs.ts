@@ -58,7 +58,7 @@ export class TreeInputs {
   }
 
   /**
-   * Undefined where the directory is as it was when it had the version that is held. The thread is held until the signal aborts.
+   * Opens a directory. Returns undefined if it still has the version `held`. The thread is held until the signal aborts.
    * Errors: path-…, link-not-copied, source-empty, too-many-files, too-little-memory, disk-stalled, cancelled.
    */
   async open(
@@ -69,7 +69,7 @@ export class TreeInputs {
   ): Promise<OpenedInput | undefined> {
     const { path, choice, hasTimes = false, isKept = false, isFresh = false, orderedAt } = input
     const indexes = join(this.#host.store().directory, 'sent')
-    // A copy in the store takes all bytes.
+    // If the store keeps a copy, it needs all bytes, so unchanged files are read too.
     const request = {
       path,
       choice,
@@ -119,14 +119,14 @@ export class TreeInputs {
 
   #list(request: TreeRequest, memory: Reservation, signal: AbortSignal): Promise<OpenTree> {
     const id = newLaneId()
-    // The reading's memory is asked for too, so that a listing is rarely made in vain.
+    // The memory for reading the files is reserved too, so that a listing is rarely made in vain.
     const needMemory = lend((bytes: number) => memory.need(bytes + readingBytes(Infinity, 0)))
     const listing = new Promise<OpenTree>((resolve, reject) => {
       this.#withReader((reader) => {
         const onListed = ({ files, ...listed }: ListedTree): void => resolve({ id, reader, listed, files: new FileList(files) })
         return reader.call('open', id, request, onListed, signal, needMemory)
       }).catch((error: PolycastError) => {
-        // A thread that was ended has not taken its files off the count.
+        // A thread that was terminated has not subtracted its open files from the counter, so the count starts over.
         if (['disk-stalled', 'thread-stuck', 'lane-failed'].includes(error.code)) this.#openFiles = newCounter()
         reject(error)
       })
@@ -144,7 +144,7 @@ export class TreeInputs {
     if (source === undefined) return undefined
     const kept = existing === undefined ? await KeptBytes.of(source.placement, this.#host.store()) : undefined
     if ((await kept?.keepNewest(manifest, placedBytes(inMemory(tree), source.placement))) !== false) return { manifest, source, kept }
-    // A file has changed again. A stream takes it from the listing, which reads it at one moment.
+    // A file has changed again, so the directory is read as a stream. That takes the file from the listing, which reads it at one moment.
     source.placement.letGo()
     await kept?.giveWay()
     return undefined
@@ -166,7 +166,7 @@ function newCounter(): Int32Array {
   return new Int32Array(new SharedArrayBuffer(4))
 }
 
-/** The next part is read while the present one is cut. */
+/** Yields the tree and then the bytes of the files. Each part is read while the part before it is cut. */
 async function* partsOf({ id, reader, listed: { tree } }: OpenTree, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
   const read = (): Promise<Uint8Array | undefined> => {
     const part = unlessAborted(reader.call('next', id), signal).catch((error: unknown) => Promise.reject(laneFailure(error)))

@@ -26,7 +26,7 @@ export interface TreeRequest extends Pick<ListOptions, 'hasTimes' | 'choice' | '
 }
 
 export interface ListedTree extends Omit<TreeStream, 'fileBytes' | 'files' | 'source'> {
-  /** Without the empty ones. The indexes of `marks` and `changedFiles` are those of this list. */
+  /** The files that are not empty. The indexes of `marks` and `changedFiles` refer to this list. */
   readonly files: FileColumns
   /** Set if most files are unchanged. The content's chunks are then known, and it is not read with `next`. */
   readonly cut?: ChunkList & { readonly changedFiles: readonly number[] }
@@ -38,7 +38,7 @@ interface OpenTree {
   readonly parts: AsyncIterator<Uint8Array>
 }
 
-/** With a larger share of changed bytes all are read as a stream, so that the sending begins at once. */
+/** If more than this share of the bytes has changed, the whole directory is read as a stream, so that sending begins at once. */
 const MAX_CHANGED_SHARE = 1 / 2
 
 export class TreeReader {
@@ -49,7 +49,7 @@ export class TreeReader {
     this.#system = new QuickFiles(watched)
   }
 
-  /** Lists a directory, tells `onListed`, and knows it by `id` until the signal aborts. Errors: those of `openTree`. */
+  /** Lists a directory, calls `onListed`, and keeps it open under `id` until the signal aborts. Errors: those of `openTree`. */
   async open(
     id: number,
     request: TreeRequest,
@@ -72,7 +72,7 @@ export class TreeReader {
     onListed(listedOf(stream, changed?.cut))
     await whenAborted(signal)
     this.#trees.delete(id)
-    // A part may still be read.
+    // A read of a part may still be running.
     await parts.return?.()
     source.files.free()
     await collectLists(count)
@@ -83,7 +83,7 @@ export class TreeReader {
     return requireFinished({ files: new FileList(file), directories: new Map() }, { orderedAt, watched: this.#system.watched, signal })
   }
 
-  /** The next bytes of the files; undefined at its end. */
+  /** Returns the next bytes of the files, or undefined after the last file. */
   async next(id: number): Promise<Uint8Array | undefined> {
     const next = await this.#trees.get(id)?.parts.next()
     return next === undefined || next.done === true ? undefined : handOver(next.value, [next.value.buffer])
@@ -111,7 +111,10 @@ export class TreeReader {
     return chunks === undefined || files.count === 0 ? undefined : { ...chunks, files: files.toColumns() }
   }
 
-  /** Undefined if the directory has to be read whole: much has changed, or it is changing now. Errors: those of `openTree`. */
+  /**
+   * Reads only the changed files of a directory.
+   * Returns undefined if it has to be read whole, because much has changed or it is changing now. Errors: those of `openTree`.
+   */
   async #readChanges(
     path: string,
     index: SentIndex,
@@ -126,7 +129,8 @@ export class TreeReader {
     if (changedFiles.reduce((sum, at) => sum + files.bytesAt(at), 0) > MAX_CHANGED_SHARE * (totalBytes - head.length)) return undefined
     const chunks = await unlessFaulty(chunksOfFiles({ head, files, averageBytes }, earlier, this.#system, options.signal), options.signal)
     if (chunks !== undefined) return { stream, cut: { ...chunks, changedFiles } }
-    // A log may have grown, and the next listing takes it as it is. That listing would also take a file that is being written anew.
+    // A file that has grown may be a log, which the next listing takes as it is.
+    // But a file that has shrunk may be half rewritten, and that listing would accept it too, so it is an error here.
     const truncated = changedFiles.map((at) => files.at(at)).find(({ path, bytes }) => this.#isShorter(path, bytes))
     if (truncated !== undefined) throw fail('path-changed', { path: truncated.path })
     return undefined
@@ -154,7 +158,7 @@ function listedOf({ fileBytes: _fileBytes, source: _source, files: all, ...strea
   return handOver(listed, [stream.tree.buffer, files.offsets.buffer, files.lengths.buffer, files.looks.buffer])
 }
 
-/** Gives undefined for a file that has changed or cannot be read. The caller goes on without this short cut. */
+/** Returns undefined if `work` fails because a file has changed or cannot be read. The caller then goes on without its shortcut. */
 async function unlessFaulty<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   try {
     return await work

@@ -39,7 +39,7 @@ let mostOpenFiles: number | undefined
 
 /** The files of one tree, numbered in the order of their listing. */
 export class ListedFiles {
-  /** Their lengths are the bytes that are delivered. */
+  /** The files, each with the length that is delivered. */
   list: FileList = new FileList()
   /** See `marksOf` in steady-file.ts. The array has holes for the files that were not opened. */
   marks: (number | undefined)[] = []
@@ -67,7 +67,7 @@ export class ListedFiles {
     return MAX_HELD_BYTES - this.#heldBytesLeft
   }
 
-  /** Adds a file that is known by its status alone. It is opened if its turn comes. */
+  /** Adds a file from its status alone. The file is opened only when its bytes are read. */
   addUnopened(path: string, stats: BigIntStats): number {
     return this.#add(path, Number(stats.size), stats, undefined, undefined)
   }
@@ -86,7 +86,7 @@ export class ListedFiles {
           const stats = fstatSync(fd, { bigint: true })
           return (index = isUntouched(seen, stats) ? this.#addOpen(path, fd, stats) : undefined)
         }
-        // One byte more shows a file that is longer than its file system says.
+        // Reading one extra byte reveals a file that is longer than its file system says.
         if (this.#room.length <= bytes) this.#rooms.push((this.#room = Buffer.allocUnsafeSlow(PART_BYTES)))
         const isRead = readSync(fd, this.#room, 0, bytes + 1, 0) === bytes
         const stats = fstatSync(fd, { bigint: true })
@@ -197,7 +197,7 @@ export class ListedFiles {
     return this.#add(path, Number(stats.size), stats, marks, isHeld ? fd : undefined)
   }
 
-  /** False if the file has been touched since its listing, or cannot be read. */
+  /** Reads a listed file into `into`. Returns false if the file has been touched since its listing, or cannot be read. */
   #readIfQuiet(index: number, into: Uint8Array, at: number): boolean {
     const held = this.#held.get(index)
     if (typeof held === 'object') {

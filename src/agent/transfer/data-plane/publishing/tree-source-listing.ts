@@ -24,7 +24,7 @@ import { isGone, ListedFiles } from './tree-source-files.ts'
 import { leadsOutside, targetOf } from './tree-source-links.ts'
 
 export interface ListOptions {
-  /** Entries tell when they were last changed. */
+  /** Whether each entry records its modification time. */
   readonly hasTimes: boolean
   readonly choice?: SourceChoice | undefined
   /** Files are not opened, and their stamps are trusted for their lengths. */
@@ -32,9 +32,9 @@ export interface ListOptions {
   /** A directory with more files and links, or with more directories, is refused. */
   readonly maxFiles?: number
   readonly system?: QuickFiles
-  /** Counts the files that are held open, for all listings that are given it. */
+  /** Counts the files that are held open. Several listings may share one counter. */
   readonly openFiles?: Int32Array
-  /** Is asked before the listing takes more memory, with the new total. A rejection ends the listing. */
+  /** Called with the new total before the listing takes more memory. A rejection ends the listing. */
   readonly needMemory?: ((bytes: number) => Promise<void>) | undefined
   readonly signal: AbortSignal
 }
@@ -45,7 +45,7 @@ const MAX_LOOKS = 5
 const MAX_WARNINGS = 100
 /** The most links that the warning about links names. */
 const MAX_NAMED_LINKS = 10
-/** So many bare names take the memory of one listed entry. */
+/** This many bare names take as much memory as one listed entry. */
 const NAMES_PER_ENTRY = 4
 
 /** A directory while it is listed. */
@@ -53,7 +53,7 @@ export class Listing {
   readonly files: ListedFiles
   /** See `ListedSource`. */
   readonly directories: Map<string, bigint> = new Map()
-  /** It has no files, and the order does not expect that. */
+  /** Set if the directory has no files, and the order does not expect that. */
   isSuspectEmpty = false
   readonly #root: string
   readonly #prefix: string
@@ -100,7 +100,7 @@ export class Listing {
       throw fromErrno(error, { doing: 'read-path', path: this.#root })
     }
     await this.#list('', names)
-    // Some programs delete a file and write it anew: it is away for a moment only.
+    // Some programs delete a file and then write it again, so entries that had disappeared get a second try.
     for (const path of this.#gone.splice(0)) await this.#add(path)
     for (const path of this.#gone) this.#leaveOut(path, 'it was deleted while the directory was read')
     this.isSuspectEmpty = !this.#hasFiles && this.#options.choice?.allowsEmpty !== true
@@ -110,7 +110,7 @@ export class Listing {
     return encoded
   }
 
-  /** The memory that it takes so far. */
+  /** The memory that the listing takes so far. */
   get memoryBytes(): number {
     return listBytes(this.#tree.count) + this.files.heldBytes
   }
@@ -139,14 +139,17 @@ export class Listing {
     }
   }
 
-  /** The names of one directory alone may be too many for the memory. Its size is at least their number, so few need counting. */
+  /**
+   * Reads the names in a directory, unless they are too many for the memory.
+   * A directory's size is at least its number of names, so the names have to be counted first only if that size is large.
+   */
   #namesIn(directory: string, { size }: BigIntStats): string[] {
     const maxNames = NAMES_PER_ENTRY * this.#maxEntries
     if (size > maxNames && this.#system.hasMoreNames(directory, maxNames)) throw tooLittleMemory(this.#root, `more than ${maxNames}`)
     return this.#system.namesIn(directory)
   }
 
-  /** Adds the usual entry without waiting: a file with bytes that nobody is changing. */
+  /** The synchronous fast path for the usual entry: a file that is not empty and that nobody is changing. */
   #addIfPlain(path: string): boolean {
     const full = this.#prefix + path
     try {
@@ -199,7 +202,10 @@ export class Listing {
     return this.#addAs(path, target, behind)
   }
 
-  /** Gives the names in a directory, none for anything else; undefined when it became something else. */
+  /**
+   * Adds an entry as the kind that `stats` shows.
+   * Returns the names in it for a directory, an empty list for other kinds, and undefined if its kind has changed meanwhile.
+   */
   async #addAs(path: string, full: string, stats: BigIntStats): Promise<readonly string[] | undefined> {
     if (stats.isFile()) {
       // A file without a length may still have bytes, as in /proc.

@@ -54,7 +54,7 @@ async function chosen(folder: string, choice: SourceChoice): Promise<{ paths: st
   return { paths, text: (await bytesOf(stream)).subarray(stream.treeBytes).toString(), warnings: stream.warnings }
 }
 
-test('excluded entries are left out without a warning, and a source of only such is refused', async (t) => {
+test('excluded entries are left out without a warning, and a source whose files are all excluded is refused', async (t) => {
   const folder = await folderFor(t)
   for (const name of ['.git', 'cache', 'lib']) await mkdir(join(folder, name))
   for (const name of ['.git/HEAD', 'cache/x', 'lib/cache', 'lib/a.log', 'lib/B.LOG', 'keep.log']) await writeFile(join(folder, name), '')
@@ -132,7 +132,7 @@ test('a tree is its list, with modes and links, and then the bytes of its files'
   }
 })
 
-test('names and targets that are no UTF-8 keep their bytes', async (t) => {
+test('names and link targets that are not UTF-8 keep their bytes', async (t) => {
   const folder = await folderFor(t)
   const latin1 = (path: string): Buffer => Buffer.from(join(folder, path), 'latin1')
   await mkdir(latin1('été'))
@@ -150,7 +150,7 @@ test('names and targets that are no UTF-8 keep their bytes', async (t) => {
   assert.equal(bytes.toString('utf8', stream.treeBytes), 'menu')
 })
 
-test('times of change are in the tree when they are asked for, and only then', async (t) => {
+test('the tree has modification times only when they are requested', async (t) => {
   const folder = await folderFor(t)
   await mkdir(join(folder, 'a'))
   await writeFile(join(folder, 'a/b'), '')
@@ -209,7 +209,7 @@ test('files that are deleted or replaced after they were listed are delivered as
   assert.equal(bytes.toString('latin1', stream.treeBytes), `${'a'.repeat(100_000)}${'b'.repeat(100_000)}ab`)
 })
 
-test('a file that is rewritten after it was listed ends it, with its name; one that grows does not', async (t) => {
+test('a file that is rewritten after the listing fails the stream and is named, but a file may grow', async (t) => {
   for (const change of ['', 'x'.repeat(10), 'y'.repeat(300_000), 'y'.repeat(400_000)]) {
     const folder = await folderFor(t)
     await writeFile(join(folder, 'a'), 'x'.repeat(300_000))
@@ -288,7 +288,7 @@ test('files whose system does not tell their length are read to their end', { sk
   assert.equal(stream.files.count, 0, 'a delivery cannot rely on finding the bytes there again')
 })
 
-test('a directory that is not there is an error, and an aborted signal lets go of all files', async (t) => {
+test('a missing directory is an error, and aborting the signal closes all files', async (t) => {
   const folder = await folderFor(t)
   await assert.rejects(opened(join(folder, 'missing')), failsWith('path-not-found'))
   await writeFile(join(folder, 'a'), Buffer.alloc(100_000))
@@ -338,7 +338,7 @@ test('files that are open for writing get one warning, also among many', { skip:
   for (let index = 0; index < 300; index++) await writeFile(join(folder, `f${index}`), 'x')
   const writers = [await open(join(folder, 'empty'), 'w'), await open(join(folder, 'f299'), 'a')]
   await writers[1]!.write('y')
-  // Files of one tick of the clock have the same time of change.
+  // Files that change within one tick of the clock get the same ctime, so the writers' files are touched until theirs is later.
   const last = (await stat(join(folder, 'f298'), { bigint: true })).ctimeNs
   for (const writer of writers) while ((await writer.stat({ bigint: true })).ctimeNs <= last) await writer.chmod(0o644)
   const { warnings, version } = await opened(folder)

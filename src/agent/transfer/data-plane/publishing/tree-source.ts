@@ -20,19 +20,19 @@ export interface TreeStream {
   readonly name: string
   /** When the listing began, ms since 1970. */
   readonly listedAt: number
-  /** The memory of its lists, and of the bytes that the listing has read. */
+  /** The memory taken by the directory's lists, and by the bytes that the listing has read. */
   readonly memoryBytes: number
   /** A small file has just been rewritten in place, as a running program does with its status. */
   readonly isInUse: boolean
-  /** The tree's files in its order; empty if the delivered bytes of some cannot be read from them again. */
+  /** The files, in the tree's order. The list is empty if the delivered bytes of any file cannot be read from it again. */
   readonly files: FileList
   /** All files and directories, for `requireFinished`. */
   readonly source: ListedSource
-  /** For some of `files`, by their indexes: see `marksOf` in steady-file.ts. */
+  /** The marks of some of `files`, by index. See `marksOf` in steady-file.ts. */
   readonly marks: readonly (number | undefined)[]
   /** One sentence for each entry that was left out, with the reason, and one each about links that lead outside and about writers. */
   readonly warnings: readonly string[]
-  /** The same as long as nothing in the directory changes; undefined where that cannot be told, or there is a warning. */
+  /** Stays the same as long as nothing in the directory changes. Undefined if changes cannot be detected, or if there is a warning. */
   readonly version: string | undefined
   /**
    * The bytes after the tree. Each part has a buffer of its own. The caller must read this or abort the signal, because files are held open
@@ -49,7 +49,7 @@ export async function openTree(path: string, options: ListOptions): Promise<Tree
   const listed = listing.files
   try {
     const { tree, fileOrder } = await listing.run()
-    // With millions of files, the encoding and the rest each take seconds.
+    // With millions of files, encoding the tree and the steps below each take seconds, so the event loop gets a turn between them.
     await new Promise(setImmediate)
     if (fileOrder !== undefined) listed.reorder(fileOrder)
     const totalBytes = listed.list.lineUp(tree.length)

@@ -88,7 +88,7 @@ test('a large source that offers ranges is read in ranges, with an ETag, a date 
   }
 })
 
-test('a single request reads a source without ranges or versions, one that expires soon, and any with one connection', async (t) => {
+test('a source is read in one request if it has no ranges or version, expires soon, or may use only one connection', async (t) => {
   const expiring = `/a?Expires=${Math.round(Date.now() / 1000) + 30}`
   for (const [served, path, connections] of [
     [{ ...SERVED, headers: {} }, '/a', 16],
@@ -117,7 +117,7 @@ test('held bytes are not read again, unless they are of another version', async 
   assert.deepEqual(await read(t, { ...input, partsVersion: VERSION.replace('1', '0') }), ['ranges', BYTES.length])
 })
 
-test('a required version is read, and any other is refused: at the first answer, and in the middle of the ranges', async (t) => {
+test('when a version is required, any other is refused, both in the first answer and in a later range', async (t) => {
   const other = serve({ ...SERVED, bytes: Buffer.alloc(BYTES.length), etag: '"2"' })
   const readFrom = async (handler: Handler) => read(t, { url: (await serverOf(t, handler)).url('/a').href, version: VERSION })
   assert.equal((await readFrom(serve(SERVED)))[0], 'ranges')
@@ -163,7 +163,7 @@ test('a source that was read in ranges before is read as one stream if it has no
   }
 })
 
-test('FTP goes on at the first byte that is not held, if the version is the same', async (t) => {
+test('an FTP download resumes at the first missing byte if the version is the same', async (t) => {
   const server = await FtpServer.start()
   t.after(() => server.close())
   const partsVersion = JSON.stringify({ kind: 'ftp', totalBytes: BYTES.length, modified: '20200101000000' })
@@ -197,7 +197,7 @@ test('a prefix of large objects is read in ranges, and goes on from held bytes',
   await assert.rejects(read(t, { url, listing }), { code: 'source-changed', message: /s3:\/\/b\/4 .*in the listing/ })
 })
 
-test('ranges whose signatures are refused go on with new ones', async (t) => {
+test('when the signature of a range request is refused, the download continues with a new signature', async (t) => {
   const { server, url, listing } = await prefixOf(t)
   const large = {
     ...listing,

@@ -18,7 +18,7 @@ function limitsIn(zone: string): OffsiteLimits {
   return limits
 }
 
-test("a site is a zone, an outbound member's site, or else a subnet", () => {
+test("a site is defined by a zone or an outbound member's site, and by the subnet if there is neither", () => {
   const unlimited = (zone: string): string[] => PLACES.filter((peer) => !limitsIn(zone).of('upload', peer)).map(({ name }) => name)
   assert.deepEqual(['', 'eu', 'shop'].map(unlimited), [['near'], ['zoned'], ['till']])
   assert.equal(limitsIn('').of('download', PLACES[1]), undefined)

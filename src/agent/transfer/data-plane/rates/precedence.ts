@@ -6,7 +6,7 @@ import { RateLimit } from './rate-limit.ts'
 
 const DIRECTIONS = ['up', 'down'] as const
 
-/** `Session` documents these. */
+/** The parts of a session that `Precedence` uses. `Session` documents them. */
 export interface RankedSession {
   readonly priority: Priority | undefined
   wireBytes(direction: Direction): number
@@ -41,7 +41,7 @@ export class Precedence {
     return this.#flows[direction][priority].limit
   }
 
-  /** Infinity for no limit, and for the missing priority of topics and streams. */
+  /** The limit of a priority. It is Infinity if there is none, and for topics and streams, which have no priority. */
   limitBytesPerSec(direction: Direction, priority: Priority | undefined): number {
     return priority === undefined ? Infinity : this.limit(direction, priority).bytesPerSec
   }
@@ -51,7 +51,10 @@ export class Precedence {
     return this.#flows[direction][priority].bytesPerSec
   }
 
-  /** Set while a session's priority uses half of its limit, or the higher ones take more than that limit. */
+  /**
+   * Tells whether a session yields to higher priorities.
+   * It does while its priority uses half of its limit, or while the higher priorities take more than that limit.
+   */
   yielding({ priority }: RankedSession): Yielding | undefined {
     if (priority === undefined) return undefined
     const rates = DIRECTIONS.flatMap((direction) => {
@@ -98,7 +101,7 @@ export class Precedence {
     this.release(sessions)
   }
 
-  /** Lifts the limits of the priorities above which no transfer is left. */
+  /** Lifts the limit of a priority once no transfer of a higher priority is left. */
   release(sessions: readonly RankedSession[]): void {
     for (const direction of DIRECTIONS) {
       for (const priority of PRIORITIES.toReversed()) {

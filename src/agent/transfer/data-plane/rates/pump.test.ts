@@ -81,7 +81,7 @@ test('the upload rate is shared by all links', (t) => {
   for (const name of ['a', 'b', 'c', 'd']) assert.ok(bed.count(`to ${name}`) >= 15, `${name} had ${bed.count(`to ${name}`)} runs`)
 })
 
-test('a rate that is lifted is not waited for', (t) => {
+test('when a rate limit is lifted, the links stop waiting for it', (t) => {
   mock.timers.enable({ apis: ['setTimeout'] })
   t.after(() => mock.timers.reset())
   const bed = new Bed()
@@ -119,7 +119,7 @@ test('the rate between sites holds up only the links to other sites', (t) => {
   assert.deepEqual([bed.count('far'), bed.count('near')], [1, 499])
 })
 
-test('beside a high content, a normal one trickles on every link until that ends, and a stream is not held', (t) => {
+test('until a high-priority content ends, a normal one trickles on every link, but a stream is not held back', (t) => {
   mock.timers.enable({ apis: ['setTimeout'] })
   t.after(() => mock.timers.reset())
   const bed = new Bed()

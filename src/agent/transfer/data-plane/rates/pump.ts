@@ -10,7 +10,7 @@ import type { NodeParts } from '../node-parts.ts'
 import type { RateLimit } from './rate-limit.ts'
 import { RateTurns } from './rate-turns.ts'
 
-/** `Session` documents these. */
+/** The parts of a session that the pump uses. `Session` documents them. */
 export interface PumpedSession {
   readonly uploadLimit: RateLimit
   readonly priority: Priority | undefined
@@ -43,7 +43,7 @@ export class Pump {
     this.#turns = new RateTurns(host.uploadLimit, (link) => this.fill(link))
   }
 
-  /** A session has something for a link: it is asked for it soon. */
+  /** Notes that a session has data for a link. The pump asks the session for it in a microtask. */
   offer(link: Link, session: PumpedSession): void {
     addTo(this.#offers, link, session)
     this.#due.add(link)
@@ -69,7 +69,7 @@ export class Pump {
       if (session === undefined) return
       // The offer is taken before the session is asked, because a session that finds nothing may offer again during that call.
       offered.delete(session)
-      // It is offered again when it is this link's turn.
+      // If a limit holds the session back, its offer is renewed when this link's turn comes.
       if (!this.#limitsOf(link, session).every((limit) => this.#admits(limit, link, session))) continue
       const bytes = session.sendNext(link, this.#host.now())
       if (bytes > 0) {

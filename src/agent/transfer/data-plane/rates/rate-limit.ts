@@ -1,4 +1,4 @@
-/** A token bucket: so many bytes a second, with a tenth of a second's worth of burst; a rate of 0 limits nothing. */
+/** A token bucket for a rate in bytes per second, with a burst of a tenth of a second. A rate of 0 means no limit. */
 export class RateLimit {
   /** The time that all bytes so far need at the rates that held for them, ms. */
   spentMs = 0

@@ -41,7 +41,7 @@ class Peer {
   }
 }
 
-test('a content has the highest priority of its users, and keeps the last one', () => {
+test('a content has the highest priority of its users, and keeps the last priority when they have all gone', () => {
   const peer = new Peer('low', 'high')
   assert.equal(peer.priority.value, 'high')
   peer.name('low')
@@ -49,7 +49,7 @@ test('a content has the highest priority of its users, and keeps the last one', 
   assert.equal(peer.priority.value, 'low')
 })
 
-test('a provider serves at the highest priority of those that fetch from it now', () => {
+test('a provider serves at the highest priority of the peers that are fetching from it', () => {
   const provider = new Peer('high')
   provider.isFetching = false
   provider.name()
@@ -70,7 +70,7 @@ test('two peers do not keep each other high after the urgent user has gone', () 
   assert.deepEqual([peer.priority.value, other.priority.value], ['normal', 'normal'])
 })
 
-test('a node whose default is low is raised only by high', () => {
+test('on a node whose default priority is low, a neighbour can raise it only by naming high', () => {
   const provider = new Peer()
   provider.usual = 'low'
   provider.meet('normal')
@@ -79,7 +79,7 @@ test('a node whose default is low is raised only by high', () => {
   assert.equal(provider.priority.value, 'high')
 })
 
-test('normal peers make no calls, and strangers and unknown words change nothing', () => {
+test('peers at normal priority make no calls, and non-neighbours and unknown priorities are ignored', () => {
   const peer = new Peer('normal')
   peer.priority.heard(peer.meet('normal'), { urgent: true })
   peer.priority.heard(new Peer(), 'high')

@@ -18,7 +18,7 @@ export interface PriorityHost<Link> {
   changed(): void
 }
 
-/** A node that has not met this one after so many calls is not going to. */
+/** How often a priority is repeated to a neighbour that has not met this node yet. After this many calls it is not going to. */
 const MAX_REPEATS = 20
 
 interface Exchange {
@@ -52,7 +52,7 @@ export class SessionPriority<Link> {
     this.#tell([[link, exchange]])
   }
 
-  /** Returns false for a node that is no neighbour, which has no say. A word that is no priority counts as none. */
+  /** Records the priority that a neighbour names. An unknown word counts as no priority. Returns false if the node is not a neighbour. */
   heard(link: Link, word: unknown): boolean {
     const exchange = this.#neighbours.get(link)
     if (exchange === undefined) return false
@@ -64,7 +64,7 @@ export class SessionPriority<Link> {
     return true
   }
 
-  /** Tells a neighbour again that did not know this node as its neighbour yet. */
+  /** Sends the priority again to a neighbour that did not yet know this node as its neighbour at the last call. */
   repeat(link: Link): void {
     const exchange = this.#neighbours.get(link)
     if (exchange?.told !== undefined && exchange.repeats++ < MAX_REPEATS) this.#host.tell(link, exchange.told.priority)

@@ -12,7 +12,7 @@ export class SourceLimit {
   readonly #host: SourceLimitHost
   readonly #url: string
   readonly #priority: () => Priority
-  /** Undefined until a limit between sites makes it matter. The source counts as elsewhere while its name is resolved. */
+  /** Whether the source is at this site. That is looked up only once an off-site limit is set. During the lookup it counts as off-site. */
   #isHere: boolean | undefined
 
   constructor(host: SourceLimitHost, url: string, priority: () => Priority) {

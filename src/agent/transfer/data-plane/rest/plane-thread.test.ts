@@ -24,7 +24,7 @@ import { ClusterTrust } from '../testing/cluster-trust.ts'
 import { loopbackSettings } from '../testing/plane-settings.ts'
 import { descriptors } from '../lanes/descriptors.ts'
 
-/** Unused sessions end after this real time, too. */
+/** The idle time before a rest. Unused sessions also end after this long, but in real time. */
 const REST_MS = 200
 const CALL = { timeoutMs: 60_000 }
 const options = { skip: descriptors() === undefined && 'the thread rests only where the C library can be called' }
@@ -84,7 +84,7 @@ for (const trust of [undefined, new ClusterTrust()]) {
     return nodes
   }
 
-  test(`${kind}: a node that has rested has its figures, and provides its contents`, options, async (t) => {
+  test(`${kind}: after a rest, a node still has its figures and provides its contents`, options, async (t) => {
     const [origin, relay, late] = (await cluster(t, 'origin', 'relay', 'late')) as [Node, Node, Node]
     const bytes = randomBytes(600_000)
     const ticket = await publish(origin, bytes)
@@ -130,7 +130,7 @@ for (const trust of [undefined, new ClusterTrust()]) {
   })
 }
 
-test('a health check, a request for a certificate, a call to itself and new settings start no thread', options, async (t) => {
+test('no thread starts for a health check, a certificate request, a call to the node itself or new settings', options, async (t) => {
   const trust = new ClusterTrust().material('a')
   const node = await open(t, 'a', { trust })
   const { plane, address } = node
@@ -148,7 +148,7 @@ test('a health check, a request for a certificate, a call to itself and new sett
   assert.equal(node.logged('starts'), 0)
 })
 
-test('a call to itself carries the role of its certificate, and is refused and timed like any other', async (t) => {
+test('when a node calls itself, the call carries its certified role, and is refused or times out like any other', async (t) => {
   const trust = new ClusterTrust()
   const { plane, address } = await open(t, 'a', { trust: trust.material('a') })
   plane.onCall('who', async (_params, from) => from)
@@ -163,7 +163,7 @@ test('a call to itself carries the role of its certificate, and is refused and t
   await assert.rejects(plane.call(address, 'give-up', {}, { ...CALL, signal: abort.signal }), { code: 'cancelled' })
 })
 
-test('a node that expects to call a member has its thread start, unless a secured node does not know the address', options, async (t) => {
+test('an expected call starts the thread of the callee, unless a secured caller does not know its address', options, async (t) => {
   const trust = new ClusterTrust()
   const [a, b, c] = await Promise.all(['a', 'b', 'c'].map((name) => open(t, name, { trust: trust.material(name) })))
   const known = { name: 'c', address: c!.address }
@@ -194,7 +194,7 @@ test("tickets have valid passes after the node's key has changed, during a rest 
   }
 })
 
-test('an open part of a chain keeps the thread, and a new quota evicts during a rest', options, async (t) => {
+test('an open part of a chain prevents a rest, and a new quota evicts contents even during a rest', options, async (t) => {
   const node = await open(t, 'a')
   const { plane } = node
   const id = await plane.live.open('log')

@@ -86,7 +86,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   readonly #port: PortListener
   readonly #wakeUps: WakeUps = new WakeUps()
   #settings: WorkerOptions
-  /** By name. Only a secured node is told them. */
+  /** The members' places, by name. A secured node keeps all of them, and an open node only those of members that have had a zone. */
   readonly #places: Map<string, MemberPlace> = new Map()
   #multicast: Parameters<DataNode['setMulticast']> = [[], []]
   /** Undefined until a thread has run, or the store was found empty. */
@@ -201,7 +201,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
         this.#wakeUps.send(address)
   }
 
-  /** A part of the thread's `DataNode`. Each call of it is a use. */
+  /** A proxy for a part of the thread's `DataNode`. Each call through it counts as a use of the thread. */
   protected part<Name extends keyof DataNode>(name: Name): Pick<Remote<DataNode[Name]>, 'call'> {
     return { call: (method, ...args) => this.use((thread) => thread.part(name).call(method, ...args)) }
   }
@@ -251,7 +251,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
     if (changed.length > 0) this.#thread?.part('places').tell('note', changed)
   }
 
-  /** Carries out gossip's wish about standing links. A thread that rests has none. */
+  /** Carries out an output of gossip that concerns standing links. A resting thread has no standing links. */
   tellStanding(output: Exclude<StandingOutput, { type: 'standing' }>): void {
     const planeOf = (thread: Thread) => thread.part('outbound') as unknown as Remote<OutboundPlane>
     if (output.type !== 'standing-dial') {
@@ -289,7 +289,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
     this.#settings = { ...this.#settings, swarmPort }
   }
 
-  /** The files belong to another agent now, so the thread ends without saving anything, and no other starts. */
+  /** Called when another agent has taken the data directory. The thread ends without saving anything, and no new thread starts. */
   #lockLost(): void {
     const error = fail('data-dir-lost', { path: this.#settings.dataDirectory })
     this.#options.log('warn', 'store: lock-lost', { logCode: 'store-lock-lost' })
@@ -351,9 +351,11 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
       throw fail('thread-stuck', { thread: 'data', reason: 'it cannot be ended before a system call returns, as on a dead disk' })
   }
 
-  /** Starts the successor of a stuck thread at once, which clears away half-written outputs. It counts on from the last figures. */
+  /**
+   * Replaces a stuck thread at once, because the new thread clears away half-written outputs. Its counters continue from the last figures.
+   */
   #replace(claims: ThreadClaims): void {
-    // A thread in a system call may never exit.
+    // A thread that hangs in a system call may never exit, so its memory is released now.
     claims.close()
     this.standing.call({ type: 'standing-closed', reason: 'the thread for transfers was stuck' })
     this.#saved = { ...(this.#saved ?? INITIAL_STATE), stats: this.#lastStats }
@@ -371,7 +373,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
     if (code !== this.#failure?.code)
       log('warn', 'the thread for transfers cannot start', { logCode: 'transfers-cannot-start', code, error: message, advice })
     this.#failure = error
-    // A further failure comes here again.
+    // The error can be ignored, because another failed start calls this method again.
     this.#cancelRetry = clock.schedule(RETRY_MS, () => void this.#maintainStore().catch(() => undefined))
     return error
   }
@@ -422,15 +424,15 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
     this.#cancelLook = this.#options.clock.schedule(LOOK_MS, () => void look())
   }
 
-  /** Undefined if the disk cannot be asked. The next use of the store reports that. */
+  /** The space on the store's disk, or undefined if that cannot be read. The next use of the store reports the error. */
   #disk(): Promise<DiskSpace | undefined> {
     return diskSpace(contentsDirectoryOf(this.#settings.dataDirectory)).catch(() => undefined)
   }
 }
 
 /**
- * Does work again that has failed because a thread was stuck. The work may be the cause itself, so by default it is tried only twice.
- * It must be safe to do after a crash in its middle.
+ * Repeats work that has failed because a thread was stuck. The work itself may be the cause, so by default it is tried only twice.
+ * It must be safe to repeat after a crash halfway through.
  */
 export async function repeatIfStuck<T>(work: () => Promise<T>, mayRepeat: (tries: number) => boolean = (tries) => tries < 2): Promise<T> {
   for (let tries = 1; ; tries++) {

@@ -17,14 +17,14 @@ import type { NodeParts } from '../node-parts.ts'
 export interface FetchingHost extends NodeParts {
   readonly sessions: SwarmSessions
   readonly trees: TreeInputs
-  /** Called when a content begins to be fetched. `isNeeded` says whether it still is. */
+  /** Called when the fetch of a content begins. `isNeeded` says whether the content is still being fetched. */
   readonly onFetch?: ((ticket: Ticket, isNeeded: () => boolean) => void) | undefined
 }
 
 /** The node, for the parts that are built on its transfers. */
 export type TransferParts = FetchingHost & { readonly fetching: Fetching }
 
-/** A shorter content is fetched sooner than the files at its destination are read. */
+/** For a content shorter than this, fetching it is quicker than reading the files at its destination. */
 const MIN_SURVEYED_BYTES = 1024 * 1024
 
 interface RunningTransfer {
@@ -60,7 +60,10 @@ export class Fetching {
     }
   }
 
-  /** Undefined if the session has ended for a reason that does not concern this ticket. All tickets of a swarm share one session. */
+  /**
+   * Fetches in the swarm's session, which all tickets of that swarm share.
+   * Returns undefined if the session has ended for a reason that does not concern this ticket.
+   */
   async #fetchInSession(
     ticket: Ticket,
     options: FetchOptions,
@@ -68,7 +71,7 @@ export class Fetching {
     signal: AbortSignal,
   ): Promise<CompletedTransfer | undefined> {
     const memory = new Reservation(this.#host.budget, this.#host.sessions.isUrgent(ticket.swarmId) ? 'high' : 'normal')
-    // A transfer that waits has no session yet. So no peer depends on it, and it cannot stall.
+    // While a transfer waits for memory it has no session. So no peer depends on it, and it cannot stall.
     const joining = memory.run(() => this.join(ticket, options, signal, memory), signal)
     const transfer: RunningTransfer = { swarmId: ticket.swarmId, joining, onProgress, memory }
     this.#transfers.add(transfer)
@@ -90,7 +93,7 @@ export class Fetching {
       } finally {
         stopUsing(signal.aborted)
       }
-      // A member that had the content already has not met the tracker. It can relay to the others of its order.
+      // A member that already had the content has not met the tracker. It connects now, so that it can relay to the order's other members.
       if (options.orderId !== undefined) void session.peers.contact.connect()
       const progress = session.progress()
       const contentId = session.stored.manifest.contentId()

@@ -7,7 +7,7 @@
 import type { Payload } from '../buffers/slabs.ts'
 import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 
-/** The session's side. */
+/** The view of its session that `ReadAhead` needs. */
 export interface Sending {
   /** Whether peers are there or expected, and no limit keeps them below a quick rate. */
   mayBeQuick(): boolean
@@ -19,14 +19,14 @@ export interface Sending {
   isRead(): boolean
 }
 
-/** The peers may fall behind a quick rate by this long. The first one has half of it to join. */
+/** The peers may fall behind a quick rate by this long. The first peer has half of this time to join. */
 const GRACE_MS = 1000
-/** A kept run holds the memory of its whole block, so it goes when so many more blocks were read. */
+/** A kept run holds the memory of its whole block, so it is freed once this many further blocks have been read. */
 const KEPT_BLOCKS = 4
 
 export class ReadAhead {
   readonly #sending: Sending
-  /** By their first chunks, the oldest first. */
+  /** The kept runs by their first chunks, oldest first. */
   readonly #runs: Map<number, { readonly count: number; readonly run: Payload; readonly block: number }> = new Map()
   #blocks = 0
   #begunAt: number | undefined
@@ -78,20 +78,20 @@ export class ReadAhead {
     return kept.run
   }
 
-  /** Chunks may have been sent, or a peer may have found them on its own disk. */
+  /** Checks whether the reading can go on. Call it when chunks may have been sent, or a peer may have found them on its own disk. */
   look(): void {
     if (this.#isOver || this.#sending.unsentBytes() > (this.#wait?.leadBytes ?? 0)) return
     if (this.#sending.isRead()) this.end()
     else this.#goOn()
   }
 
-  /** For the end of the reading. Resolves when no run is kept any more: the peers have taken them, or have been too slow. */
+  /** Call when the reading has ended. Resolves once no run is kept any more, because the peers have taken them all or were too slow. */
   async drain(): Promise<void> {
     if (this.#runs.size > 0) await this.#waitForPeers(0, GRACE_MS)
     this.end()
   }
 
-  /** Frees the kept runs. The reading waits no more. */
+  /** Frees the kept runs. From now on the reading does not wait for peers. */
   end(): void {
     this.#isOver = true
     this.#freeBefore(Infinity)

@@ -64,7 +64,7 @@ test('bytes that are made here wait for a slow disk, and the session says that i
   assert.equal(session.isWaitingForDisk, false)
 })
 
-test('the disk is searched for chunks only once some of them are not made here', async (t) => {
+test('while a content is made locally, the disk is searched for chunks only once some are left out', async (t) => {
   const older = makeEvenSample(randomBytes('build', 64 * 1024), 1024)
   const { bytes, manifest } = makeEvenSample(older.bytes.subarray(0, 60 * 1024), 1024)
   const { store } = await openSample(t, temporaryDirectory(t))
@@ -82,7 +82,7 @@ test('the disk is searched for chunks only once some of them are not made here',
   assert.deepEqual([session.receivedBytes, search.mock.callCount()], [0, 1])
 })
 
-test('each wait for the end of a content can be given up alone, and a failure ends the others', async (t) => {
+test('one wait for a content can be cancelled on its own, and a failure ends the remaining waits', async (t) => {
   const { manifest } = makeEvenSample(randomBytes('waits', 4096), 1024)
   const { store } = await openSample(t, temporaryDirectory(t))
   const session = openSession(t, await store.create(manifest, { name: 'file' }), false)
@@ -113,7 +113,7 @@ test('a transfer without progress fails as stalled', async (t) => {
   t.mock.timers.reset()
 })
 
-test('a holder that cannot sync its content sends its peers to another one', async (t) => {
+test('when a provider cannot sync its content, it sends its peers to another provider', async (t) => {
   const { store } = await openSample(t, temporaryDirectory(t))
   const stored = await put(store, makeEvenSample(randomBytes('held', 4096), 1024))
   stored.finish = () => Promise.reject(fail('no-space', { path: stored.path }))
@@ -123,7 +123,7 @@ test('a holder that cannot sync its content sends its peers to another one', asy
   assert.equal(session.error?.code, 'content-not-found')
 })
 
-/** The end of a link to n2, which notes the types of the messages that it is given, and its own end. */
+/** A fake link to n2. It records the type of each message that is sent on it, and that it was closed. */
 function linkToPeer(): Link & { readonly told: string[] } {
   const told: string[] = []
   const send = (_id: string, { type }: { type: string }): number => told.push(type)
@@ -153,7 +153,7 @@ test('a peer that comes back on a new link begins anew, although its old link is
   )
 })
 
-test('a neighbour that is sent away by a node that is no tracker is forgotten there too', async (t) => {
+test('when a node that is not the tracker sends a neighbour away, it also forgets that neighbour', async (t) => {
   const { store } = await openSample(t, temporaryDirectory(t))
   const session = openSession(t, await store.create(makeEvenSample(randomBytes('fetched', 4096), 1024).manifest, { name: 'file' }), false)
   const link = linkToPeer()

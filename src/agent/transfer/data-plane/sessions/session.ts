@@ -58,7 +58,7 @@ interface Waiter {
   readonly reject: (error: Error) => void
 }
 
-/** A session that nobody uses is kept this long for those who may still ask, unless the thread is to rest sooner. */
+/** An unused session is kept this long for peers that may still ask for chunks, unless the thread is due to rest sooner. */
 const IDLE_MS = 60_000
 /** A cancelled transfer continues this long, because it may be ordered again at once. */
 const GIVEN_UP_MS = 1000
@@ -66,7 +66,7 @@ const GIVEN_UP_MS = 1000
 const SENDING_MS = 1000
 /** The pause before a neighbour that has not met this node yet is told its priority again. */
 const REPEAT_PRIORITY_MS = 50
-/** A slow link gets a longer run in parts, so that its peer sees progress and relays sooner. */
+/** On a slow link, a run longer than this may be sent in parts, so that the peer sees progress and relays sooner. */
 const MIN_PART_BYTES = 128 * 1024
 /** A content that is held back goes in small parts, so that each of its peers still gets some in time. */
 const HELD_PARTS_PER_SEC = 16
@@ -96,9 +96,9 @@ export class Session implements SessionState {
   /** When every chunk was here and durable, by the host's clock. */
   finishedAt: number | undefined
   isEnded = false
-  /** Why it ended, where that is a fault. */
+  /** The error that ended the session, if it failed. */
   error: PolycastError | undefined
-  /** It has ended because the whole content is here by another way. */
+  /** Whether the session has ended because the whole content arrived in another way. */
   isReplaced = false
   /** This node is the tracker, and chunks that it has offered are gone. */
   hasLost = false
@@ -266,14 +266,14 @@ export class Session implements SessionState {
     return this.#users > 0
   }
 
-  /** Somebody here waits for the content, or another node gets it from this one. */
+  /** Whether a local user waits for the content, or another node is fetching it from this node. */
   isUsed(now: number): boolean {
     if (this.#users > 0 || this.#waiters.size > 0 || this.multicast?.isActive === true) return true
     for (const neighbour of this.peer.neighbours.values()) if (neighbour.isChild || now - neighbour.askedAt < this.#idleMs) return true
     return false
   }
 
-  /** Nobody has used the session for long. */
+  /** Whether the session has been unused for longer than its idle time. */
   isIdle(now: number): boolean {
     if (this.isUsed(now)) this.#idleSince = now
     return now - this.#idleSince > this.#idleMs
@@ -285,7 +285,7 @@ export class Session implements SessionState {
   }
 
   /**
-   * Resolves once every chunk is here, written and durable; rejects when that can't be any more, or when `signal` says that nobody waits.
+   * Resolves once every chunk is here, written and durable. Rejects when that has become impossible, or when `signal` aborts.
    */
   completed(signal?: AbortSignal): Promise<void> {
     if (this.error !== undefined) return Promise.reject(this.error)
@@ -354,8 +354,8 @@ export class Session implements SessionState {
   }
 
   /**
-   * A session that is fetching gets lost chunks again. A finished one does not, because no order wants them. A tracker stays as long as
-   * its peers can do without those chunks.
+   * Handles chunks that the store has lost. A session that is still fetching gets them again. A finished session does not, because no order
+   * wants them. A tracker stays in the swarm as long as its peers can do without those chunks.
    */
   #lost(chunks: readonly number[]): void {
     const isSource = this.isOrigin && this.stored.placedAt !== undefined
@@ -413,11 +413,11 @@ export class Session implements SessionState {
     return Math.min(usualBytes, precedence.limitBytesPerSec('up', this.priority) / HELD_PARTS_PER_SEC)
   }
 
-  /** With `expectedBytes` the run is compressed. The rates have counted that many for it. */
+  /** Reads a run and sends it. If `expectedBytes` is set, the run is compressed, and the rate limits have already counted that estimate. */
   async readAndSend(link: Link, run: Run, expectedBytes?: number): Promise<void> {
     const { firstChunk, count, bytes } = run
     const payload = await this.io.read(link, firstChunk, count, bytes, expectedBytes)
-    // The peer is told, and asks another one.
+    // If the run could not be read, the peer is told, and asks another peer for it.
     if (payload === undefined) link.send(this.swarmId, { type: 'lost', ranges: [firstChunk, count] })
     else if (expectedBytes === undefined) this.#sendData(link, run, payload)
     else this.host.pump.count(link, this, this.#sendData(link, run, this.compression.compress(run, payload)) - expectedBytes)
@@ -431,7 +431,7 @@ export class Session implements SessionState {
   #sendData(link: Link, { firstChunk, count, bytes }: Run, payload: Payload): number {
     const wireBytes = payload.bytes.length
     this.compression.savedSentBytes += bytes - wireBytes
-    // The receiver of a live content takes a run that was overtaken for lost.
+    // Runs of a live content are not spread over parallel connections, because its receiver treats an overtaken run as lost.
     const carrier = this.host.paths.carrier(link, !this.view.isLive && this.priority !== 'low')
     link.sendData(this.swarmId, firstChunk, count, payload, carrier)
     return wireBytes
@@ -452,7 +452,10 @@ export class Session implements SessionState {
     return this.#end.signal
   }
 
-  /** Ends the session if it cannot serve a complete content: it has told its peers of a loss, or is still fetching a twin. */
+  /**
+   * Called when a content has become complete. Ends the session if it cannot serve that content, because it has told its peers of a loss,
+   * or is still fetching another stored copy of it.
+   */
   yieldTo(complete: StoredContent): void {
     if (!this.hasLost && (complete === this.stored || this.peer.isDone)) return
     this.isReplaced = true

@@ -33,7 +33,7 @@ export interface SessionHost<Session> extends NodeParts {
   sessionEnded(session: Session): void
 }
 
-/** `session.ts` implements and documents it. */
+/** A session as its parts see it. `session.ts` implements and documents the members. */
 export interface SessionState extends Omit<MulticastSession, 'host' | 'peers' | 'intake'>, Pick<PumpedSession, 'sendNext'> {
   readonly host: SessionHost<this>
   readonly priorities: SessionPriority<Link>

@@ -22,7 +22,7 @@ test("an interface's bytes and packets are read from columns of any width", () =
   )
 })
 
-test('multicast is the sum of both families, also where one is missing', () => {
+test('multicast bytes are summed over IPv4 and IPv6, even if the figures of one are missing', () => {
   assert.deepEqual(multicastBytes(NETSTAT, 'Ip6InMcastOctets   \t4\nIp6OutMcastOctets  \t5\n'), { down: 24, up: 305 })
   assert.deepEqual(multicastBytes(NETSTAT, ''), { down: 20, up: 300 })
 })

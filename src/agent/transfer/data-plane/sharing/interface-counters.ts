@@ -19,7 +19,10 @@ export function interfaceCounters(text: string = readSystemFile('/proc/net/dev')
   return counters
 }
 
-/** The bytes of multicast in both families. The first file has a line of names above a line of values, and the second a pair a line. */
+/**
+ * Sums the multicast bytes of IPv4 and IPv6.
+ * `netstat` has a line of names above a line of values, and `snmp6` has one name and value on each line.
+ */
 export function multicastBytes(
   netstat: string = readSystemFile('/proc/net/netstat'),
   snmp6: string = readSystemFile('/proc/net/snmp6'),
@@ -30,7 +33,10 @@ export function multicastBytes(
   return { up: sum('OutMcastOctets'), down: sum('InMcastOctets') }
 }
 
-/** The network cards below a bridge, a bond or a VLAN, or the interface itself if it is one. Only they count the traffic of guests. */
+/**
+ * The network cards below a bridge, a bond or a VLAN, or the interface itself if it is a card.
+ * Only the cards' counters include the traffic of guests.
+ */
 export function cardsOf(name: string, folder: string = '/sys/class/net'): string[] {
   if (existsSync(`${folder}/${name}/device`)) return [name]
   const lower = listSystemFolder(`${folder}/${name}`).flatMap((entry) => /^lower_(.+)/.exec(entry)?.[1] ?? [])
@@ -51,7 +57,7 @@ function readSystemFile(path: string): string {
   try {
     return readFileSync(path, 'latin1')
   } catch {
-    // As for a folder.
+    // The system has no such file, or the process has no free descriptor. Transfers then go on without the figures.
     return ''
   }
 }

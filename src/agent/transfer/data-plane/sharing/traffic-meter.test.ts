@@ -31,7 +31,7 @@ function measure(moved: Moved[], cards: Record<string, number>, { sourceBytes = 
   return { meter, ...meter.read(sourceBytes, true) }
 }
 
-test('headers and connections within the machine count for neither side', () => {
+test('packet headers and connections within the machine count as neither own nor foreign traffic', () => {
   const moved = [PEER, { ...PEER, remote: PEER.local }, { ...PEER, local: '127.0.0.1', remote: '127.0.0.2', down: 9e6 }]
   assert.deepEqual(measure(moved, { eth0: 1_566_000, lo: 1e7 }).down, { own: 1e6, foreign: 5e5 })
 })
@@ -40,7 +40,7 @@ test('multicast and closed connections to a source are own traffic', () => {
   assert.deepEqual(measure([PEER], { eth0: 5_066_000 }, { sourceBytes: 2e6, multicastBytes: 3e6 }).down, { own: 5e6, foreign: 0 })
 })
 
-test('with two interfaces each direction has its own, and a bond is the sum of its cards', () => {
+test('with two interfaces, each direction watches its own, and a bond counts as the sum of its cards', () => {
   const sending = { local: '2001:db8::1', remote: '2001:db8::2', up: 1e6, down: 0 }
   const { meter, up, down } = measure([PEER, sending], { eth0: 1_066_000, eth1: 1_086_000, eth2: 2_086_000 })
   assert.deepEqual([up?.foreign, down?.foreign], [2e6, 0])

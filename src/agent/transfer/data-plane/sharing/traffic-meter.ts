@@ -10,7 +10,7 @@ import { OwnConnections, type Moved } from './own-connections.ts'
 
 type Address = Pick<InterfaceAddress, 'name' | 'address' | 'family' | 'isLoopback'>
 
-/** An address with the cards below its interface. Its name is theirs, so VLANs of the same cards count as one interface. */
+/** An address with the cards below its interface. It is named after the cards, so VLANs on the same cards count as one interface. */
 type CardAddress = Address & { readonly cards: readonly string[] }
 
 /** The system's figures; tests replace them. */
@@ -23,9 +23,13 @@ export interface TrafficSystem {
   cardsOf(name: string): readonly string[]
 }
 
-/** The Ethernet, IP and TCP headers of a packet, with timestamps. Without them, acknowledgements count as nothing. */
+/**
+ * The length of a packet's Ethernet, IP and TCP headers, with timestamps. It is subtracted, so bare acknowledgements count as no traffic.
+ */
 const HEADER_BYTES = { 4: 66, 6: 86 } as const
-/** Headers can be longer. So this share of the own bytes in the other direction is put down to their acknowledgements. */
+/**
+ * Headers can be longer than `HEADER_BYTES`. So this share of the own bytes in the other direction is attributed to their acknowledgements.
+ */
 const ACKNOWLEDGING_SHARE = 0.005
 /** The addresses are listed again after this long, ms. */
 const ADDRESSES_MS = 10_000
@@ -40,7 +44,7 @@ export class TrafficMeter {
   readonly #system: TrafficSystem
   readonly #watched: Partial<Record<Direction, CardAddress>> = {}
   #addresses: ReadonlyMap<string, Address> = new Map()
-  /** Only the addresses in use, because a host of containers has hundreds. */
+  /** The addresses with their cards. Only addresses in use are looked up, because a host of containers has hundreds. */
   readonly #withCards: Map<string, CardAddress> = new Map()
   #listedAt = -Infinity
   #last: Reading | undefined
@@ -107,7 +111,7 @@ export class TrafficMeter {
     return moved.reduce((sum, one) => sum + (this.#interfaceOf(one.local, one.remote)?.name === name ? one[direction] : 0), 0)
   }
 
-  /** Undefined for a connection within this machine. */
+  /** The interface that a connection passes, or undefined for a connection within this machine. */
   #interfaceOf(local: string, remote: string): CardAddress | undefined {
     const own = this.#addresses.get(local)
     if (own?.isLoopback !== false || this.#addresses.has(remote)) return undefined

@@ -16,7 +16,7 @@ export interface PlanePair {
   readonly b: DataPlane
   /** Nothing listens at `nobody`. */
   readonly addresses: { readonly a: string; readonly b: string; readonly nobody: string }
-  /** For the files of the tests. */
+  /** A folder for the files of the tests. */
   readonly directory: string
   /** Makes the source give these bytes, with a version, at a path. It holds their end back until `end` resolves. Returns the URL. */
   readonly serve: (path: string, bytes: Buffer | undefined, end?: Promise<void>) => string

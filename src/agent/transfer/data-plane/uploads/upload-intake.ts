@@ -25,7 +25,7 @@ interface Account {
   readonly held: Bitfield
   /** The chunks that need nothing more from the client. */
   readonly settled: Bitfield
-  /** For each chunk that repeats an earlier one, that chunk. */
+  /** Maps each chunk that repeats an earlier chunk to that earlier chunk. */
   readonly originals: Map<number, number>
 }
 

@@ -26,7 +26,7 @@ import { openTree, type TreeStream } from '../publishing/tree-source.ts'
 /** Aborting the signal closes all files. */
 type SourceOptions = Pick<ListOptions, 'hasTimes' | 'choice' | 'signal'>
 
-/** The tree of a file is empty. */
+/** For a single file, `tree` is empty. */
 interface Stream extends Pick<TreeStream, 'totalBytes' | 'tree' | 'files' | 'warnings'> {
   readonly mediaType: string
   readonly chunks: AsyncIterable<Uint8Array>
@@ -68,7 +68,9 @@ export class UploadSource {
     return this.#listed.warnings
   }
 
-  /** The number that the option max-directory-files limits: of files and links, or of directories if those are more. */
+  /**
+   * The count that the option max-directory-files limits: the number of files and links, or the number of directories if that is larger.
+   */
   countFiles(): number {
     if (!this.isTree) return 0
     const tree = Tree.read(this.#listed.tree) as Tree

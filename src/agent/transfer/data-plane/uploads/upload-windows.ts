@@ -23,7 +23,7 @@ export class UploadWindows {
   readonly #held: Bitfield
   readonly #compressor: Compressor | undefined
 
-  /** `warn` hears it if the codec cannot be loaded. The windows then go plain. */
+  /** If the codec cannot be loaded, `warn` is called, and the windows are sent uncompressed. */
   constructor(manifest: Manifest, { nonce, missing, held, codec }: UploadPlan, warn: (message: string) => void = () => undefined) {
     this.#compressor = codec === 'zstd' ? new Compressor(() => loggedCodec((...[, message]) => warn(message))) : undefined
     this.#manifest = manifest

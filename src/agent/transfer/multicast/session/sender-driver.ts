@@ -35,8 +35,8 @@ const SCAVENGER_SEND_BUFFER_BYTES = 16 * 1024
  */
 const TAKEN_FACTOR = 10
 /**
- * One message to the system holds at most this long a stretch of the rate that was sent, ms, as TCP's segments do. An interface with a low
- * rate splits longer ones, and every hop and receiver then handles their datagrams one by one.
+ * One message to the system holds at most the bytes that are sent in this many ms, as with TCP's segments.
+ * A slow interface splits longer messages, and every hop and receiver then handles their datagrams one by one.
  */
 const BUNDLE_MS = 1.8
 /** The buffer is resized when it is off by this factor. */
@@ -58,7 +58,7 @@ const FULL_SHARE = 1 / 4
 const MIN_FULL_MS = 0.3
 /** How often the status is reported, ms. */
 const STATUS_MS = 100
-/** It is also reported when the sent bytes have grown by this share, because a small delivery ends between two of those reports. */
+/** The status is also reported when the sent bytes have grown by this share, because a small delivery can end between two timed reports. */
 const STATUS_SHARE = 1 / 64
 
 export class SenderDriver implements Paced {

@@ -50,7 +50,7 @@ export interface ReceiverHandle {
 export interface MulticastSessions {
   /** Starts the thread, so that a session soon after does not wait for it. */
   prepare(): void
-  /** The same for receiving a content. */
+  /** Like `prepare`, for a content that is about to be received. */
   prepareReceiving(content: ReceivedContent): void
   send(settings: SenderSettings, listener: SenderListener): SenderHandle
   receive(settings: ReceiverSettings, listener: ReceiverListener): ReceiverHandle
@@ -69,7 +69,7 @@ const MIN_SHARED_BUFFER_BYTES = 4_000_000
 /** A crash of the thread fails its sessions. Deliveries then go on by the swarm, and the next session starts a new thread. */
 export class NodeSessions implements MulticastSessions {
   readonly #thread: OnDemandThread<SessionHost> = new OnDemandThread({ name: 'multicast', settings: undefined, spawn, idleMs: IDLE_MS })
-  /** By the session's number. */
+  /** The group of each running session, by the session's number. */
   readonly #groups: Map<number, string> = new Map()
   /** The receivers of this thread. Their code is loaded at the first use. */
   #local: Promise<SessionReceivers> | undefined
@@ -122,7 +122,10 @@ export class NodeSessions implements MulticastSessions {
     await Promise.all([this.#thread.close(), this.#withLocal((local) => local.leaveAll())])
   }
 
-  /** The buffers of whole blocks go back to the thread. Those of a sealed session are the cipher's, and of no use there. */
+  /**
+   * Receives a session in the thread for sessions. The buffers of whole blocks are returned to that thread, unless the session is
+   * encrypted: its buffers come from the cipher, and are of no use there.
+   */
   #receiveInThread(id: number, settings: ReceiverSettings, onEvent: (event: ReceiverEvent) => void): Promise<void> {
     return this.#thread.call('receive', id, settings, (event) => {
       if (event.type !== 'received' || settings.key !== undefined) return onEvent(event)
@@ -139,7 +142,10 @@ export class NodeSessions implements MulticastSessions {
     ))
   }
 
-  /** Acts after the running call, because a listener may leave in the middle of an event. Without the code there is no session. */
+  /**
+   * Calls `act` with this thread's receivers, but only after the running call, because a listener may leave in the middle of an event.
+   * If their code is not loaded, there is no session to act on.
+   */
   async #withLocal(act: (local: SessionReceivers) => void): Promise<void> {
     await this.#local?.then(act, () => undefined)
   }

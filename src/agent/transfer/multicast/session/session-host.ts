@@ -34,7 +34,7 @@ export class SessionHost {
 
   /** Runs a receiving session. Resolves after `ended`; rejects if the session cannot begin. */
   receive(id: number, settings: ReceiverSettings, onEvent: (event: ReceiverEvent) => void): Promise<void> {
-    // The socket's buffer may be too small for a pause at the first loss.
+    // The coding kernel is loaded now. Loading it at the first loss would cause a pause that the socket's buffer may be too small for.
     sessionKernel()
     return this.#receivers.receive(id, settings, (event) => onEvent(withBuffers(event)))
   }

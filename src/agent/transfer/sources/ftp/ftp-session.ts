@@ -32,7 +32,7 @@ export interface FileFacts {
 
 /** A transfer that the server has begun. */
 export interface Transfer {
-  /** Its first byte in the file: the one that was asked for, or 0 if the server has no REST. */
+  /** The file offset of the transfer's first byte: the requested offset, or 0 if the server has no REST. */
   readonly offset: number
   /** Ends only once the server has confirmed the transfer. */
   readonly chunks: AsyncIterable<Uint8Array>
@@ -67,7 +67,8 @@ export class FtpSession {
     onAbort(this.#over.signal, () => {
       this.#control.close()
       this.#connections.close()
-      // A TLS socket goes before the plain one below it. In the other order Node frees its state at once, and crashes if a read is running.
+      // A TLS socket is destroyed before the plain socket below it.
+      // In the other order Node frees the TLS state at once, and crashes if a read is running.
       for (const socket of this.#sockets.toReversed()) socket.destroy()
     })
     this.#unlisten = onAbort(signal, () => this.#over.abort(cancelledBy(signal)))
@@ -90,7 +91,7 @@ export class FtpSession {
       await this.#require('PBSZ 0')
       await this.#require('PROT P')
     }
-    // Servers on Windows read names in their code page without it. Others may not know the command.
+    // Without this command, servers on Windows read names in their own code page. Other servers may not know the command.
     await this.#askOptional('OPTS UTF8 ON')
     await this.#require('TYPE I')
     for (const folder of folders) await this.#require(`CWD ${folder}`, 'path')
@@ -132,12 +133,15 @@ export class FtpSession {
       if (next.done === true) break
       yield next.value
     }
-    // The end of the data connection alone could be a cut.
+    // A broken data connection looks the same as a finished one, so the server has to confirm the transfer.
     const reply = await this.#soon(ended, 'it did not confirm the transfer')
     if (!isPositive(reply)) throw this.#refusal(reply, 'the transfer', 'other')
   }
 
-  /** With TLS from the first byte, unless the port is 21 or the server greets in clear text. Then AUTH TLS has to succeed. */
+  /**
+   * Opens the control connection. For ftps it uses TLS from the first byte, unless the port is 21 or the server greets in clear text.
+   * In those cases AUTH TLS has to succeed.
+   */
   async #connect(): Promise<void> {
     const { isSecure, server } = this.#location
     if (isSecure && server.port !== '') {
@@ -176,7 +180,10 @@ export class FtpSession {
     if (!isPositive(reply)) throw this.#refusal(reply, 'the connection', 'other')
   }
 
-  /** As curl does, it tries PASV also if the port of EPSV cannot be reached: some firewalls open only the ports of PASV. */
+  /**
+   * Opens the data connection.
+   * Like curl, it also falls back to PASV if the port from EPSV cannot be reached, because some firewalls open only the ports of PASV.
+   */
   async #connectData(): Promise<Socket> {
     const extended = await this.#ask('EPSV')
     if (extended.code === 421) throw this.#refusal(extended, 'EPSV', 'other')
@@ -200,19 +207,19 @@ export class FtpSession {
 
   async #dial(place: URL): Promise<Socket> {
     const socket = await this.#connections.connect(place, this.#location.server)
-    // Its reader gets the errors, also those from before it began to read.
+    // Errors are ignored here. The socket's reader gets them, including any from before it began to read.
     return this.#kept(socket.on('error', () => undefined))
   }
 
   async #secure(plain: Socket, session?: Buffer): Promise<TLSSocket> {
     const { signal } = this.#over
     const host = bareHost(this.#location.server.hostname)
-    // No protocol is named by ALPN: servers refuse another one than their own, and do not agree on its name.
+    // The handshake names no protocol by ALPN. Servers refuse any name but their own, and they do not agree on that name.
     const handshake = secure(plain, host, this.#authorities!, signal, true, session === undefined ? {} : { session })
     return this.#kept(await this.#soon(handshake, 'it did not complete the TLS handshake'))
   }
 
-  /** Has a socket closed with the session. */
+  /** Registers a socket, so that it is closed with the session. */
   #kept<S extends Socket>(socket: S): S {
     const { signal } = this.#over
     if (signal.aborted) socket.destroy()
@@ -221,12 +228,15 @@ export class FtpSession {
     return socket
   }
 
-  /** The data connection resumes the session of the control connection. Servers such as vsftpd take that as the proof of one client. */
+  /**
+   * The control connection's TLS session, which the data connection resumes.
+   * Servers such as vsftpd take that as proof that both connections come from the same client.
+   */
   #tlsSession(): Buffer | undefined {
     return this.#control.tlsSessionStore ?? (this.#control.socket as TLSSocket).getSession()
   }
 
-  /** A server that has hung up after its refusal cannot tell. */
+  /** Whether the refused path is a folder. It is false if the server has hung up after its refusal, and so cannot be asked. */
   #isFolder(): Promise<boolean> {
     return this.#ask(`CWD ${this.#location.file}`).then(isPositive, () => false)
   }
@@ -271,7 +281,7 @@ function verbOf(command: string): string {
   return command.split(' ', 1)[0]!
 }
 
-/** 0 if the reply names none. */
+/** The port in a reply to PASV, or 0 if the reply names none. */
 function portOfPasv({ message }: FTPResponse): number {
   try {
     return parsePasvResponse(message).port

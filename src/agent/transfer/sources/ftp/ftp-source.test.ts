@@ -62,7 +62,7 @@ for (const scheme of ['ftp', 'ftps']) {
   })
 }
 
-test('it logs in anonymously, changes folders one by one, and reads in binary mode', async (t) => {
+test('the client logs in anonymously, changes folders one by one, and reads in binary mode', async (t) => {
   const server = await serverFor(t)
   server.put('/srv/a b/ü.bin', BYTES)
   await assertGives(server.url('%2Fsrv/a b/ü.bin'))
@@ -160,7 +160,7 @@ test('a silent server times out: in the data, before its 226, and at the login',
   await outlast(opening, /did not answer for 30 s/)
 })
 
-test('a file that changes is never spliced', async (t) => {
+test('when a file changes during a fetch, bytes of the two versions are never joined', async (t) => {
   for (const [replies, fault, modified] of [
     [{}, CUT, LATER],
     [{}, {}, LATER],
@@ -174,7 +174,7 @@ test('a file that changes is never spliced', async (t) => {
   }
 })
 
-test('a file that is removed after its whole transfer is good, and one that is removed in the middle is not', async (t) => {
+test('a fetch succeeds if the file is removed after its transfer, and fails if it is removed midway', async (t) => {
   const removing = async (fault: Fault): Promise<URL> => {
     const server = await serverFor(t)
     server.faults.push({ ...fault, meanwhile: () => void Object.assign(server.replies, { SIZE: '550 Gone', MDTM: '550 Gone' }) })

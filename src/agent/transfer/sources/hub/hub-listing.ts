@@ -2,7 +2,7 @@
  * Lists the chosen files of an `hf://` source at one commit, and proves that the caller may read them. The proof is needed because
  * everybody may list a gated repository, and the files may then come from the cluster instead of the hub.
  *
- * Git cannot hold a path that leads out of its directory. So a listing with one is refused whole, unlike one of S3.
+ * Git cannot hold a path that leads out of its directory. So a listing with such a path is refused whole, unlike a listing from S3.
  */
 import { sortTree, tryEncodeTree, type TreeEntry } from '../../../../core/content/tree.ts'
 import { fail } from '../../../base/errors.ts'
@@ -52,7 +52,7 @@ export async function listHub(api: HubApi, source: HubSource): Promise<HubListin
   return { commit, tree, files: sorted.flatMap(({ object }) => object ?? []), ...sparing(others, folders, source.exclude) }
 }
 
-/** The file that the source's path names, or else the files below it. */
+/** Finds the file that the source's path names. If the path is a folder, it finds the files below it. */
 async function find(api: HubApi, source: HubSource, commit: string): Promise<{ readonly file?: HubEntry; readonly below: HubEntry[] }> {
   const folder = source.path.replace(/\/$/, '')
   const below: HubEntry[] = []
@@ -92,8 +92,8 @@ function foldersOf(paths: readonly string[]): Set<string> | undefined {
 }
 
 /**
- * The rules by which members keep their files that the order leaves out. A pattern of `--exclude` also spares files that the repository
- * lacks, as it does for other sources. One rule stands for a folder of which nothing is delivered.
+ * Builds the rules that make members keep their copies of the files that the order leaves out. A pattern of `--exclude` also spares files
+ * that the repository lacks, as it does for other sources. A folder of which nothing is delivered gets a single rule.
  */
 function sparing(
   others: readonly string[],

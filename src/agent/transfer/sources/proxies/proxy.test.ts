@@ -11,7 +11,7 @@ function way(url: string, environment: Record<string, string>, options: Partial<
   return proxy === undefined ? 'directly' : `${proxy.host}:${proxy.port}`
 }
 
-test('the variables of curl name the proxy, the lower case first, an empty one as none', () => {
+test("curl's variables name the proxy, lower-case names win, and an empty variable counts as unset", () => {
   const both = { http_proxy: 'http://plain:1', https_proxy: 'http://secure:2', all_proxy: 'http://any:3' }
   assert.equal(way('http://h/', both), 'plain:1')
   assert.equal(way('https://h/', both), 'secure:2')
@@ -27,7 +27,7 @@ test('HTTP_PROXY counts for a service, and not in a CGI script, where a client s
   assert.equal(way('http://h/', { HTTP_PROXY: 'http://evil:1', REQUEST_METHOD: 'GET' }), 'directly')
 })
 
-test('options go before the environment', () => {
+test('options take precedence over the environment', () => {
   const environment = { http_proxy: 'http://p:1', https_proxy: 'http://p:1', no_proxy: 'h' }
   assert.equal(way('http://h/', environment, { httpProxy: 'http://own:2', noProxy: 'other' }), 'own:2')
   assert.equal(way('https://other/', environment, { noProxy: 'other' }), 'directly')
@@ -88,7 +88,7 @@ test("a proxy's URL is read as curl reads it", () => {
   assert.match(String(at('http://')), /not a URL/)
 })
 
-test('credentials of a proxy are sent to it and are in no text', () => {
+test("a proxy's credentials are sent to it, and appear in no message", () => {
   const environment = { http_proxy: 'http://ann:p%40ss@proxy:3128' }
   const proxy = proxyFor(new URL('http://h/'), proxySettings(NOTHING, environment))
   assert.deepEqual([proxy?.user, proxy?.password], ['ann', 'p@ss'])

@@ -38,7 +38,7 @@ export interface Proxy {
   readonly kind: 'http' | 'https' | 'socks5' | 'socks5h'
   readonly host: string
   readonly port: number
-  /** Both empty where its URL has none. */
+  /** `user` and `password` are empty if the proxy's URL has no credentials. */
   readonly user: string
   readonly password: string
 }

@@ -39,7 +39,7 @@ async function connected(t: TestContext, port: number): Promise<Socket> {
 const OPEN = Buffer.from('05000001000000000000', 'hex')
 const { signal } = new AbortController()
 
-test('a name is told to the proxy, after user and password (RFC 1928, RFC 1929)', async (t) => {
+test('the host name is sent to the proxy, after user and password (RFC 1928, RFC 1929)', async (t) => {
   const { port, asked } = await proxyThat(t, [Buffer.from('0502', 'hex'), Buffer.from('0100', 'hex'), OPEN])
   await openSocks(await connected(t, port), { host: 'h.io', port: 443, user: 'ann', password: 'pw' }, signal)
   assert.deepEqual(asked, ['05020002', '0103616e6e027077', `0501000304${Buffer.from('h.io').toString('hex')}01bb`])
@@ -51,7 +51,7 @@ for (const [host, address] of [
   ['::ffff:10.0.0.1', '0400000000000000000000ffff0a000001'],
   ['::', '0400000000000000000000000000000000'],
 ] as const) {
-  test(`the address ${host} is told as ${address}`, async (t) => {
+  test(`the address ${host} is encoded as ${address}`, async (t) => {
     const { port, asked } = await proxyThat(t, [Buffer.from('0500', 'hex'), OPEN])
     await openSocks(await connected(t, port), { host, port: 80, user: '', password: '' }, signal)
     assert.deepEqual(asked, ['050100', `050100${address}0050`])
@@ -113,7 +113,7 @@ for (const scheme of ['http', 'https'] as const) {
   }
 }
 
-test('a SOCKS proxy that refuses is named', async (t) => {
+test('when a SOCKS proxy refuses, the error names it', async (t) => {
   const { port } = await proxyThat(t, [Buffer.from('0500', 'hex'), Buffer.from('05050001000000000000', 'hex')])
   const proxies = proxySettings({ httpProxy: '', httpsProxy: '', noProxy: '' }, { all_proxy: `socks5h://127.0.0.1:${port}` })
   await assert.rejects(

@@ -9,7 +9,9 @@ import { trustedAuthorities } from '../authorities.ts'
 import { Connections } from '../connections.ts'
 import { NO_PROXIES, proxyFor, type ProxySettings } from './proxy.ts'
 
-/** The direct way comes first, since many machines have a proxy only for the internet. */
+/**
+ * The head start of the way that is tried first. That is usually the direct way, since many machines have a proxy only for the internet.
+ */
 const HEAD_START_MS = 1000
 /** The time left to the direct way once the proxy has failed. A firewall's silence must not hide the proxy's reason. */
 const AFTER_PROXY_MS = 2500
@@ -24,13 +26,13 @@ export interface Tunnel {
 
 export interface TunnelOptions {
   readonly proxies: ProxySettings
-  /** For a proxy that speaks HTTPS. */
+  /** A file of trusted authorities, for a proxy that speaks HTTPS. */
   readonly caFile: string
-  /** The proxy has led there before, so it gets the head start. */
+  /** Set if this host has been reached through the proxy before. The proxy then gets the head start. */
   readonly isProxyFirst?: boolean
 }
 
-/** Rejects with the reasons of both ways in words. */
+/** Connects directly or through the proxy. If both ways fail, the error explains both reasons. */
 export async function connectOutwards(
   { host, port }: Place,
   { proxies, caFile, isProxyFirst = false }: TunnelOptions,
@@ -61,7 +63,7 @@ export async function connectOutwards(
   return firstWay(ways, { headStartMs: HEAD_START_MS, signal, discard: ({ socket }) => socket.destroy() }).finally(() => cancel())
 }
 
-/** The end of a sentence which says that a place is silent. Empty if no proxy is tried. */
+/** Names the ways that were tried, to end a message that says that a host does not answer. Empty if no proxy is tried. */
 export function waysTried({ host, port }: Place, proxies: ProxySettings): string {
   const name = proxyName(new URL(`https://${formatAddress(host, port)}`), proxies)
   return name === undefined ? '' : `, directly or through the proxy ${name}`
@@ -71,6 +73,6 @@ function proxyName(server: URL, proxies: ProxySettings): string | undefined {
   try {
     return proxyFor(server, proxies)?.name
   } catch {
-    return `of ${proxies.https.from}` // Its URL is invalid. The way through it says so, and the direct one may work.
+    return `of ${proxies.https.from}` // The proxy's URL is invalid. Connecting through it reports that, and the direct way may work.
   }
 }

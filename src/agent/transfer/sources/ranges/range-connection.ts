@@ -18,7 +18,7 @@ export interface Exchange {
   readonly bytesPerSec: number
   /** Gives the length of the body, or undefined to drop it together with the connection. */
   readonly onHead: (head: AnswerHead) => number | undefined
-  /** The next bytes of the body, valid only during the call. An error of it ends the exchange. */
+  /** Takes the next bytes of the body, which are valid only during the call. If it throws, the exchange ends. */
   readonly onBody: (bytes: Uint8Array) => void
   readonly signal: AbortSignal
 }
@@ -30,11 +30,11 @@ interface Running {
   body?: { readonly bytes: number; readonly begunAt: number; readonly isKeptAlive: boolean; handedBytes: number }
 }
 
-/** Holds the longest head, and still fits into the processor's cache. */
+/** The read buffer is large enough for the longest head, and still fits into the processor's cache. */
 const BUFFER_BYTES = Math.max(MAX_HEAD_BYTES + 64 * 1024, affordable(1024 * 1024))
 /** Bytes wait in the buffer for this long at most, if more follow. */
 const HAND_ON_MS = 50
-/** One read at a limited rate takes the bytes of `HAND_ON_MS`, and at least these. */
+/** Under a rate limit, one read takes the bytes that the limit allows in `HAND_ON_MS`, but at least this many. */
 const MIN_READ_BYTES = 1024
 
 export class RangeConnection {
@@ -54,7 +54,7 @@ export class RangeConnection {
     socket.on('error', (error) => this.#broke(toldFailure(error)))
     socket.on('close', () => this.#broke(new TransientError('the connection was closed before the end', { isShort: true })))
     readInto(socket, { buffer: () => this.#space(), callback: (count, space) => this.#read(space.subarray(0, count)) })
-    // Only for a version of Node whose sockets cannot be changed.
+    // This is the fallback for a version of Node in which `readInto` cannot redirect the socket's reads.
     socket.on('data', (bytes: Buffer) => {
       for (let at = 0; at < bytes.length && this.isOpen; at += MIN_READ_BYTES) this.#read(bytes.subarray(at, at + MIN_READ_BYTES))
     })
@@ -98,7 +98,7 @@ export class RangeConnection {
       const what = this.#running?.body === undefined ? 'did not answer' : 'sent nothing'
       this.#broke(new TransientError(`it ${what} for ${idleTimeoutMs / 1000} s`))
     }
-    // The socket is polled first, because a slow disk may have held up this thread.
+    // A slow disk may have held up this thread. So `setImmediate` lets the socket be polled before it is judged silent.
     const watch = setInterval(() => setImmediate(look), idleTimeoutMs / 4)
     this.#socket.write(text, 'latin1')
     const unlisten = onAbort(signal, () => this.#broke(signal.reason))
@@ -120,7 +120,7 @@ export class RangeConnection {
   #read(bytes: Uint8Array): boolean {
     const running = this.#running
     if (running === undefined) {
-      // Nothing was asked, so the connection is out of step.
+      // Bytes have arrived although no request is running, so the connection is out of step.
       this.close()
       return true
     }
@@ -189,7 +189,7 @@ export class RangeConnection {
     this.#running!.exchange.onBody(bytes)
   }
 
-  /** The bytes that have come are good, so they are handed on first. */
+  /** Fails the running exchange. The bytes that have already arrived are good, so they are handed on first. */
   #broke(error: unknown): void {
     if (this.#running === undefined) return
     try {

@@ -94,7 +94,7 @@ test('a connection carries one range after the other', async (t) => {
   assert.ok(ports.size < server.requests.length)
 })
 
-test('an unknown authority is named', async (t) => {
+test('when the certificate has an unknown authority, the error suggests --ca-file', async (t) => {
   const { server, run } = await fetchOf(t, good, 'https')
   await assert.rejects(run(), { code: 'source-failed', message: /--ca-file/ })
   assert.equal(server.requests.length, 0)
@@ -121,7 +121,7 @@ test('a refusal midway fails the download, and the prefix holds the bytes that h
   assert.equal(bed.prefix(), MIB)
 })
 
-test('a server that forbids ranges but gives the whole file finishes it by one stream', async (t) => {
+test('when a server forbids ranges but gives the whole file, one stream finishes the download', async (t) => {
   const { counts, run } = await fetchOf(t, laterOn(answer(403)))
   await run()
   assert.equal(counts.otherVersions, 0)
@@ -152,14 +152,14 @@ test('another version midway fails the download, whether or not the server honou
   }
 })
 
-test('a mirror with another ETag for the same bytes finishes it by one stream, and that is reported', async (t) => {
+test('when a mirror has another ETag for the same bytes, one stream finishes the download, and that is reported', async (t) => {
   const mirror = serve({ ...SERVED, etag: '"mirror"' })
   const { counts, run } = await fetchOf(t, inTurn(good, mirror, good, mirror))
   await run()
   assert.equal(counts.otherVersions, 1)
 })
 
-test('a server that stops giving ranges finishes it by one stream', async (t) => {
+test('when a server stops giving ranges, one stream finishes the download', async (t) => {
   for (const fault of [{ knowsRange: false }, { announced: 'none' as const }]) {
     const { counts, run } = await fetchOf(t, laterOn(serve({ ...SERVED, ...fault })))
     await run()
@@ -181,7 +181,7 @@ test('under a rate limit ranges are short, and all bytes count against it', asyn
   assert.ok(server.requests.some(({ headers }) => headers.range === `bytes=0-${(3 * MIB) / 4 - 1}`))
 })
 
-test('a cancelled download and a lane that dies end it', async (t) => {
+test('a download ends when it is cancelled or a lane dies', async (t) => {
   const ends = {
     cancelled: (bed: DownloadBed) => bed.abort.abort(),
     internal: (bed: DownloadBed) => bed.ports[0]!.end(fail('internal', { reason: 'the lane has crashed' })),
@@ -192,7 +192,7 @@ test('a cancelled download and a lane that dies end it', async (t) => {
   }
 })
 
-test('a file that cannot be written is named', async (t) => {
+test('when the file cannot be written, the error names it', async (t) => {
   const { bed, run } = await fetchOf(t, good)
   const readOnly = await open(bed.path, 'r')
   t.after(() => readOnly.close())

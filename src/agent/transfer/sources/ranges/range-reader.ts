@@ -74,7 +74,7 @@ export class RangeReader {
 
   constructor(write: WriteRange) {
     this.#write = write
-    // Each running range listens, and their number is limited elsewhere.
+    // Each running range listens to this signal. Their number is limited elsewhere, so Node's limit on listeners is lifted.
     setMaxListeners(0, this.#closed.signal)
   }
 
@@ -155,7 +155,7 @@ class RangeAttempt {
       return await this.#follow(movedTo)
     } catch (error) {
       if (this.#abort.signal.aborted) return { kind: 'aborted' }
-      // The reader of whole sources meets the same fault, and explains it.
+      // The error is dropped here. The download falls back to one stream, which meets the same fault and explains it.
       if (!(error instanceof TransientError)) return { kind: 'unusable' }
       return { kind: 'failed', message: error.message, retryAfterMs: error.retryAfterMs, isShort: error.isShort }
     }

@@ -19,9 +19,9 @@ export interface ArchiveCheck extends Pick<PrefixTreeOptions, 'bucket' | 'prefix
   readonly signal: AbortSignal
 }
 
-/** Objects that are asked for at the same time. */
+/** The most objects that are requested at the same time. */
 const MAX_ASKED = 32
-/** Paths that are remembered. The others are only counted. */
+/** The most paths of archived objects that are remembered. Further ones are only counted. */
 const MAX_PATHS = 10_000
 /** Objects that were left out are named one by one up to this number. */
 const MAX_WARNINGS = 100
@@ -29,7 +29,7 @@ const MAX_SHOWN_CHARACTERS = 300
 
 export class ArchivedObjects {
   readonly #check: ArchiveCheck
-  /** Below the prefix. */
+  /** The paths of the archived objects, relative to the prefix. */
   readonly #paths: string[] = []
   #others = 0
 
@@ -37,7 +37,7 @@ export class ArchivedObjects {
     this.#check = check
   }
 
-  /** The other objects of a listing, in any order. Errors: those of the listing; object-archived if nothing else has bytes. */
+  /** Yields the objects that are not archived, in any order. Errors: those of the listing; object-archived if nothing else has bytes. */
   async *without(listing: AsyncIterable<ListedObject>): AsyncGenerator<ListedObject, void> {
     const { prefix, choice, http, isKept } = this.#check
     const selection = new Selection(choice?.rules ?? [])
@@ -47,7 +47,7 @@ export class ArchivedObjects {
       http: { ...http, connections },
       isKept: async (object: ListedObject) => {
         const path = object.key.slice(prefix.length)
-        // Without its ignore file a prefix must fail. An excluded object needs no warning.
+        // The ignore file stays in the listing, because a prefix must fail if that cannot be read. An excluded object needs no warning.
         return path === IGNORE_FILE || selection.excludes(path, false) || isKept(object)
       },
     }
@@ -90,7 +90,7 @@ export class ArchivedObjects {
   }
 }
 
-/** A rule of gitignore(5) for one path. Any character stands in for one that is special there. */
+/** Makes a gitignore(5) rule for one path. Each character that is special in a rule is replaced by the wildcard `?`. */
 export function ruleFor(path: string): string {
   return `/${path.replaceAll(/[*[\]\\\p{Cc}]| $/gu, '?')}`
 }
@@ -119,7 +119,7 @@ async function isRestored(url: string, { http, signal }: ArchiveCheck): Promise<
     return true
   } catch (error) {
     if (isArchived(error)) return false
-    // The reading meets the same refusal, and names the object.
+    // The object stays in the listing. Reading it later meets the same refusal, and that error names the object.
     if (isPolycastError(error, 'source-forbidden') || isPolycastError(error, 'source-not-found')) return true
     throw error
   }

@@ -13,7 +13,7 @@ function more(token: string): string {
   return `<IsTruncated>true</IsTruncated><NextContinuationToken>${token}</NextContinuationToken>`
 }
 
-/** The keys of a store whose pages are called by their tokens. */
+/** Lists the keys of a fake store, which serves each of `pages` under its continuation token. */
 async function keysOf(t: TestContext, pages: Record<string, string>): Promise<string[]> {
   const server = await UnrulyServer.start()
   t.after(() => server.close())
@@ -34,7 +34,7 @@ test('pages are followed, empty ones too', async (t) => {
   assert.deepEqual(await keysOf(t, { first: page(['a'], more('x')), x: page([], more('y')), y: page(['b']) }), ['a', 'b'])
 })
 
-test('a listing that is cut, endless or none never passes for a whole one', async (t) => {
+test('a truncated, endless or bogus listing never passes for a complete one', async (t) => {
   await assert.rejects(keysOf(t, { first: page(['a'], '<IsTruncated>true</IsTruncated>') }), /cut short/)
   await assert.rejects(keysOf(t, { first: page(['a'], more('first')) }), /does not come to an end/)
   await assert.rejects(keysOf(t, { first: page(['a']).slice(0, -10) }), /is not a listing of S3/)

@@ -8,11 +8,11 @@ import { elements, textIn } from './xml.ts'
 export interface ListedObject {
   readonly key: string
   readonly bytes: number
-  /** Without quotes; empty where the store names none. */
+  /** The ETag without quotes; empty if the store names none. */
   readonly etag: string
   /** Milliseconds since 1970; 0 where the store names none. */
   readonly modifiedAt: number
-  /** Its storage class lets it be read only while it is restored. */
+  /** Set if the object's storage class allows reading it only while it is restored. */
   readonly isInArchiveClass?: true
 }
 
@@ -36,7 +36,7 @@ const MAX_PAGE_BYTES = 16 * 1024 * 1024
 const MAX_EMPTY_PAGES = 1000
 const MAX_TOKEN_CHARACTERS = 8192
 
-/** Holds one page at a time. Errors: source-…, cancelled. */
+/** Yields the objects, with only one page in memory at a time. Errors: source-…, cancelled. */
 export async function* listObjects({ location, pageUrl, http, signal }: ListingRequest): AsyncGenerator<ListedObject, void> {
   const broken = (reason: string): Error => fail('source-failed', { url: location, reason: `its listing ${reason}` })
   const connections = openConnections(http)

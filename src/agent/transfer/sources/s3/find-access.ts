@@ -33,9 +33,9 @@ type Variable = (...names: string[]) => string | undefined
 interface Profile {
   readonly name: string
   readonly settings: Section
-  /** The section `[services NAME]` that it names. */
+  /** The section `[services NAME]` that the profile names. */
   readonly services: Section | undefined
-  /** The file that has its keys. */
+  /** The file that holds the profile's keys. */
   readonly keysFile: string
   readonly paths: readonly string[]
   /** All profiles by their bare names, each joined from both files, and the sections of sessions and services. */
@@ -47,7 +47,7 @@ type Provider = Pick<KeyRequest, 'provider' | 'origin'>
 /** Settings by which a profile gets its keys from a service, even if it holds some. */
 const BEFORE_KEYS = ['role_arn', 'sso_session', 'sso_start_url', 'web_identity_token_file']
 const AFTER_KEYS = ['login_session', 'credential_process']
-/** A program may wait for its user to log in. */
+/** The timeout is long, because a program that supplies keys may wait for its user to log in. */
 const DEFAULT_TIMEOUT_MS = 600_000
 
 /** All settings that this process can find. The others are left out. Errors: aws-settings-unusable. */
@@ -57,7 +57,7 @@ export async function findAccess(chosen: S3Choices, environment: Environment, op
   const place = placeOf(chosen, profile, variable)
   if (chosen.anonymous === true) return { ...place, anonymous: true }
   const mayAskInstance = options.mayAskInstanceMetadata === true && !isTrue(variable('AWS_EC2_METADATA_DISABLED'))
-  // A profile that was chosen goes before the variables; one that a variable names does not.
+  // An explicitly chosen profile takes precedence over keys in variables. A profile that only a variable names does not.
   const found =
     (chosen.profile === undefined ? keysOfVariables(variable, profile) : undefined) ??
     keysOfProfile(profile, mayAskInstance) ??
@@ -88,7 +88,7 @@ async function readProfile(named: string | undefined, variable: Variable): Promi
   const keysPath = pathOf('AWS_SHARED_CREDENTIALS_FILE', 'credentials')
   const configPath = pathOf('AWS_CONFIG_FILE', 'config')
   const [keysFile, configFile] = await Promise.all([readAwsFile(keysPath), readAwsFile(configPath)])
-  // Each file has one right form, and people mix them up.
+  // The config file calls a section `profile NAME`, and the credentials file just `NAME`. People mix them up, so both forms are accepted.
   const keysIn = (name: string): Section | undefined => keysFile.get(name) ?? keysFile.get(`profile ${name}`)
   const joined = (name: string): Section =>
     new Map([...(configFile.get(`profile ${name}`) ?? configFile.get(name) ?? []), ...(keysIn(name) ?? [])])
@@ -134,7 +134,7 @@ function endpointOf({ settings, services }: Profile, variable: Variable): string
 
 function keysOfVariables(variable: Variable, { settings }: Profile): S3Credentials | Provider | undefined {
   const keys = keysOf((name) => variable(name.toUpperCase()), 'the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
-  // A profile's role goes before that of a pod.
+  // A profile's role takes precedence over a pod's role.
   if (keys !== undefined || variable('AWS_WEB_IDENTITY_TOKEN_FILE') === undefined || settings.has('role_arn')) return keys
   if (variable('AWS_ROLE_ARN') !== undefined) return { provider: 'web-identity', origin: 'the role in AWS_ROLE_ARN' }
   throw fail('aws-settings-unusable', { reason: 'AWS_WEB_IDENTITY_TOKEN_FILE is set, and AWS_ROLE_ARN is not' })

@@ -1,5 +1,6 @@
 /**
- * Reads the objects of a prefix. An object that is not the one that was listed ends the reading: the tree has told its length already.
+ * Reads the objects of a prefix.
+ * If an object has changed since the listing, the reading fails, because the tree has already stated its length.
  *
  * All URLs were signed before the first byte. A store may refuse them later, because the keys have expired or a policy limits
  * `s3:signatureAge`. The node that has the keys then signs the refused object again, and those after it.
@@ -32,7 +33,7 @@ class ObjectUrls {
   readonly #listed: Listing
   readonly #sign: SignObjects | undefined
   readonly #bucket: Bucket
-  /** By the index of the file. */
+  /** The renewed signatures, by the index of the file. */
   readonly #renewed = new Map<number, readonly [query: Query, signature: string | undefined]>()
   /** The renewals that are under way, by the index of their first file. */
   readonly #renewals = new Map<number, Promise<boolean>>()

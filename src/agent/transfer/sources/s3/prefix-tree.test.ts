@@ -42,7 +42,7 @@ test('a key that cannot be a path is left out and named', async () => {
   assert.deepEqual(many.warnings.slice(100), ['50 more were left out.'])
 })
 
-test('a prefix without files is an error, whatever folders it marks, and so is an endless one', async () => {
+test('a prefix that has only folder markers is an error, and so is an endless listing', async () => {
   for (const keys of [[], ['p/'], ['p/', 'p/a/', 'p/a/b/'], ['p/a', 'p/a/'], ['p/a_$folder$'], ['p/.polycastignore']]) {
     const markers = keys.map((key) => object(key, 0))
     await assert.rejects(treeOf(markers, OPTIONS), { code: 'source-not-found' }, keys.join())
@@ -63,7 +63,7 @@ test('excluded objects are left out, and a prefix may be empty where the order a
   assert.deepEqual(entriesOf(await treeOf(listed, { ...OPTIONS, choice: { rules: ['*'], allowsEmpty: true } })), [])
 })
 
-test('any keys give a valid tree, and each object is in it or named', async () => {
+test('any keys give a valid tree, and each object is either in the tree or in a warning', async () => {
   const key = fc.string({ unit: fc.constantFrom('a', 'b', '/', '.', '\0', 'ü'), maxLength: 6 })
   const property = fc.asyncProperty(fc.uniqueArray(key, { minLength: 1 }), async (some) => {
     const keys = [...some, 'file']

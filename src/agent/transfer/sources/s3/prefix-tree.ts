@@ -1,6 +1,6 @@
 /**
- * The objects below a prefix as the tree of a directory. A key is any text, and a path is not: a key that cannot be a path inside the
- * directory is left out and named. No key is rewritten to fit, since two keys could then become one file.
+ * Turns the objects below a prefix into the tree of a directory. A key can be any text, so some keys are not valid paths inside the
+ * directory. Those are left out with a warning. No key is rewritten to fit, since two keys could then become one file.
  */
 import { createHash } from 'node:crypto'
 import { encodeTree, MAX_NAME_BYTES, sortTree, treeProblem, type TreeEntry } from '../../../../core/content/tree.ts'
@@ -14,7 +14,7 @@ import type { ListedObject } from './bucket-listing.ts'
 export interface PrefixTree {
   /** The encoded tree. */
   readonly tree: Uint8Array
-  /** The objects that are its files, in its order. */
+  /** The objects that are the tree's files, in the tree's order. */
   readonly files: readonly ListedObject[]
   /** The objects that were left out and why, a sentence each. */
   readonly warnings: readonly string[]
@@ -71,7 +71,7 @@ export async function treeOf(
 
 /** 16 bytes that tell an object from others, and from its other versions. */
 export function markOf({ key, bytes, etag, modifiedAt }: ListedObject): Buffer {
-  // The same bytes that were written again have the same ETag, and need not be read.
+  // The ETag is preferred to the time. An object that was rewritten with the same bytes keeps its ETag, and need not be read again.
   return createHash('sha256')
     .update(JSON.stringify([key, bytes, etag === '' ? modifiedAt : etag]))
     .digest()
@@ -83,7 +83,7 @@ class TreeBuilder {
   readonly included: ListedObject[] = []
   readonly #options: PrefixTreeOptions
   readonly #location: string
-  /** By their paths. */
+  /** The objects that become files, by path. */
   readonly #files = new Map<string, ListedObject>()
   readonly #directories = new Set<string>()
   readonly #warnings: string[] = []
@@ -131,7 +131,7 @@ class TreeBuilder {
     }
     const sorted = sortTree(entries)
     const files = sorted.flatMap(({ object }) => object ?? [])
-    // As an empty directory, a misspelt or emptied prefix would empty its destinations.
+    // If a misspelt or emptied prefix were delivered as an empty directory, it would empty its destinations.
     const isEmpty = files.every(({ key }) => key === this.#options.prefix + IGNORE_FILE)
     if (isEmpty && this.#options.choice?.allowsEmpty !== true)
       throw fail('source-not-found', {
@@ -181,7 +181,7 @@ export function problemOf(path: string): string | undefined {
   return undefined
 }
 
-/** Empty at the top. */
+/** The parent of a path, or the empty string for a top-level name. */
 export function parentOf(path: string): string {
   return path.slice(0, Math.max(0, path.lastIndexOf('/')))
 }

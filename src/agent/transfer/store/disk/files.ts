@@ -101,7 +101,7 @@ export async function writeFully(fd: number, buffers: readonly Uint8Array[], pos
 
 /**
  * Replaces a file atomically by `bytes`, which may come in pieces. Even after a power loss it is either the whole old file or the whole new
- * one. Without `isDurable` that holds only for the end of the process. A kill may leave a temporary file beside it.
+ * one. Without `isDurable`, that holds only if the process dies, not if the power fails. A kill may leave a temporary file beside it.
  */
 export async function replaceFile(
   path: string,

@@ -76,7 +76,7 @@ export class ManifestFile {
   #savedChunks = 0
   #isSealSaved = false
 
-  /** `validBytes` is 0 for a file to be made; else the file holds all that the manifest knows now. */
+  /** `validBytes` is 0 if the file is still to be created. Otherwise the file must hold all that the manifest knows now. */
   constructor(path: string, manifest: Manifest, validBytes: number) {
     this.#file = new SideFile(path, validBytes)
     this.#manifest = manifest
@@ -122,7 +122,7 @@ export class ManifestFile {
     return this.#file.sync()
   }
 
-  /** Writes no more. */
+  /** Stops all further writing to the file. */
   shut(): Promise<void> {
     return this.#file.shut()
   }

@@ -17,7 +17,7 @@ const READ_WRITE_CREATE = fs.constants.O_RDWR | fs.constants.O_CREAT
 export function readSideFile(path: string): { bodies: Uint8Array[]; validBytes: number } {
   const file = readIfThere(path) ?? Buffer.alloc(0)
   const records = decodeRecords(file)
-  // Truncated, so that a new record as long as the bad one cannot revive the records behind it.
+  // The damaged tail is cut off. Otherwise a new record of the same length as the bad one would revive the records behind it.
   if (records.validBytes < file.length) fs.truncateSync(path, records.validBytes)
   return records
 }

@@ -102,7 +102,7 @@ test('a delivered file is the only copy on the disk, belongs to the machine, and
   assert.ok(await isReadable(again, sample))
 })
 
-test('a content is there for others while its copy gets another name', async (context) => {
+test('a content stays available while its data file is renamed to the destination', async (context) => {
   const { store, content, out } = await makeBed(context, makeSample(randomBytes('moved', 100)))
   for (let round = 0; round < 50; round++) {
     let isWritten = false
@@ -134,7 +134,7 @@ test('bytes appended to a delivered file stay there, and are not part of the con
   assert.equal(fs.statSync(dest).ino, inode)
 })
 
-test('chunks that somebody changed are missing, and come back without a touch to the file', async (context) => {
+test('when a delivered file is edited, its changed chunks go missing, and are restored without touching the file', async (context) => {
   const sample = makeSample(randomBytes('changed', 50_000))
   const { store, content, out, dest } = await makeBed(context, sample)
   await give(content, dest)
@@ -154,7 +154,7 @@ test('chunks that somebody changed are missing, and come back without a touch to
   assert.ok(fs.readFileSync(dest).equals(edited), 'the file with the edit is as its owner left it')
 })
 
-test('a removed file takes its chunks along, and a link in its place is not followed', async (context) => {
+test('when a delivered file is removed, its chunks go missing, and a link in its place is not followed', async (context) => {
   const sample = makeSample(randomBytes('removed', 5000))
   const { content, out, dest } = await makeBed(context, sample)
   await give(content, dest)
@@ -164,7 +164,7 @@ test('a removed file takes its chunks along, and a link in its place is not foll
   assert.equal(content.have.count, 0)
 })
 
-test("a directory's files hold its content, and each gives what it still has", async (context) => {
+test('a delivered directory holds its content, and each file supplies the chunks that it still has', async (context) => {
   const sample = makeTreeSample(ENTRIES, FILES)
   const { directory, store, content, out } = await makeBed(context, sample)
   await writeTree(content, sample, out)
@@ -195,7 +195,7 @@ test('a pinned content keeps a copy of its own, also when it is pinned later', a
   assert.equal(fs.statSync(join(content.directory, 'data')).size, 5000)
 })
 
-test('a name that is taken meanwhile stays with its owner, and the store keeps its copy', async (context) => {
+test("when another file takes the destination's name meanwhile, it is left alone, and the store keeps its copy", async (context) => {
   const sample = makeSample(randomBytes('taken', 5000))
   const { store, content, dest } = await makeBed(context, sample)
   fs.writeFileSync(dest, 'mine')
@@ -208,7 +208,7 @@ test('a name that is taken meanwhile stays with its owner, and the store keeps i
   assert.equal(fs.statSync(join(content.directory, 'data')).size, 5000)
 })
 
-test('a crash right after the rename finds the bytes where they went', async (context) => {
+test('after a crash right after the rename, the bytes are found at the destination', async (context) => {
   const sample = makeSample(randomBytes('crash', 50_000))
   const { directory, content, dest } = await makeBed(context, sample)
   const copy = temporaryDirectory(context)
@@ -223,7 +223,7 @@ test('a crash right after the rename finds the bytes where they went', async (co
   assert.ok(await isReadable(store, sample))
 })
 
-test('a crash right before the rename finds the bytes in the store', async (context) => {
+test('after a crash right before the rename, the bytes are found in the store', async (context) => {
   const sample = makeSample(randomBytes('crash', 50_000))
   const { directory, content, dest } = await makeBed(context, sample)
   const copy = temporaryDirectory(context)

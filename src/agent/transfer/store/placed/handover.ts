@@ -29,9 +29,9 @@ const MAX_PLACEMENTS = 4
 export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'liesIn' | 'roomAt'> {
   readonly #content: ContentState
   readonly #places: string
-  /** The files that were told last. */
+  /** The files that the output last reported. */
   #files: FileList = new FileList()
-  /** From this index on, they are written and follow each other to the content's end. */
+  /** From this index on, the files are written, and cover the content to its end without a gap. */
   #first = 0
   /** The length that the store's copy was truncated to. */
   #cutAt: number | undefined
@@ -111,7 +111,8 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     const others = this.#cutAt === undefined ? placements.filter((placement) => placement.files.pathAt(0) !== files.pathAt(0)) : []
     const all = [new Placement(files), ...others].slice(0, MAX_PLACEMENTS)
     await savePlacements(this.#places, all)
-    // A directory's tree would have to be copied, and a tight disk may have no room for that.
+    // A directory's data file is always truncated in place.
+    // Replacing it would mean copying the tree, and a tight disk may have no room for that.
     const shorten = (isHeld: boolean): Promise<void> =>
       isHeld && manifest.treeBytes === 0
         ? replaceFile(content.path, new Uint8Array(0), { isDurable: false })
@@ -126,7 +127,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
     const files = content.load()
     const first = files.manifest.chunkAt(this.#cutAt)
     const cut = Array.from({ length: files.manifest.knownChunks - first }, (_, index) => first + index)
-    // They must be gone before the placements are, or a reader would get zeros for them.
+    // The chunks must be dropped before the placements are, or a reader would get zeros for them.
     const dropping = content.drop(cut.filter((chunk) => files.have.has(chunk) && !content.loans.has(chunk, 1)))
     files.placements = []
     await Promise.all([dropping, fs.promises.truncate(content.path, content.totalBytes ?? 0)])
@@ -147,7 +148,7 @@ async function moveFile(from: string, to: string, replaces: boolean): Promise<vo
       return await fs.promises.unlink(from)
     } catch (error) {
       if (errorCode(error) === 'EEXIST' || errorCode(error) === 'EXDEV') throw error
-      // A file system without hard links.
+      // The file system has no hard links, so the plain rename below is used.
     }
   }
   await freeingLater(to, () => fs.promises.rename(from, nativePath(to)))

@@ -2,9 +2,9 @@
  * Keeps the ordered bytes of restless files (restless-files.ts) aside, so that a delivery survives their next change
  * (docs/specs/03-deliveries.md §12). The store reads them only where the machine's files no longer have the right bytes.
  *
- * The bytes lie in files without a name, so no crash leaves them behind. One has chunks at their offsets in the content. A large file
- * gets a clone of its own where the file system shares blocks. Keeping is a precaution: it does not count against the quota, needs ample
- * room, gives way to any other use of the disk, and never fails a delivery.
+ * The bytes lie in unlinked files, so no crash leaves them behind. One such file holds chunks at their offsets in the content. If the file
+ * system shares blocks, each large source file gets a clone of its own. Keeping is a precaution: it does not count against the quota, needs
+ * ample room, gives way to any other use of the disk, and never fails a delivery.
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -26,9 +26,9 @@ export interface KeepingHost {
   readonly stageRoom: Pick<StageRoom, 'admit'>
 }
 
-/** So many bytes are kept however quick the delivery is. The first blocks are read before its rate is known. */
+/** This many bytes are kept even for a quick delivery, because the first blocks are read before its rate is known. */
 const FIRST_BYTES = 32 * 1024 * 1024
-/** A shorter file is copied. A clone has to wait until the file's new bytes are on the disk. */
+/** A file shorter than this is copied instead of cloned, because a clone has to wait until the file's new bytes are on the disk. */
 const MIN_CLONED_BYTES = 16 * 1024 * 1024
 /** `keepNewest` takes this many files of at most this length. */
 const NEWEST = { files: 4, bytes: 1024 * 1024 } as const
@@ -38,7 +38,7 @@ const TMPFS_SHARE = 1 / 32
 const truncate = promisify(fs.ftruncate)
 
 export class KeptBytes {
-  /** Resolves when it is dropped. */
+  /** Resolves when the kept bytes are dropped. */
   readonly ended: Promise<void>
   readonly #host: KeepingHost
   readonly #placement: Placement
@@ -46,15 +46,15 @@ export class KeptBytes {
   readonly #restlessBytes: number
   readonly #chunks: Set<number> = new Set()
   readonly #clones: Map<number, number> = new Map()
-  /** By the index of each file whose cloning was tried. */
+  /** The result of each attempt to clone a file, by the file's index. */
   readonly #cloning: Map<number, Promise<boolean>> = new Map()
-  /** The file of the chunks. It is undefined if it cannot be made, or has no room. */
+  /** The descriptor of the file for kept chunks. Resolves with undefined if the file cannot be made, or there is no room for it. */
   #opening: Promise<number | undefined> | undefined
   #fd: number | undefined
   readonly #copies: ByteSource = { read: async (buffer, position) => (this.#fd === undefined ? 0 : readFully(this.#fd, buffer, position)) }
   #firstBytes = 0
   #hasRoomForAll: Promise<boolean> | undefined
-  /** A descriptor must stay open while anybody may write to it. */
+  /** The number of writers of that file. Its descriptor must stay open while there are any. */
   #writers = 0
   #isDropped = false
   #end: () => void = () => undefined
@@ -67,7 +67,7 @@ export class KeptBytes {
     this.ended = new Promise((resolve) => (this.#end = resolve))
   }
 
-  /** Undefined if no file is restless. Nothing is kept yet. */
+  /** Prepares to keep a placement's restless files, without copying anything yet. Returns undefined if no file is restless. */
   static async of(placement: Placement, host: KeepingHost): Promise<KeptBytes | undefined> {
     const restless = await findRestless(placement)
     return restless.length === 0 ? undefined : new KeptBytes(host, placement, restless)
@@ -96,7 +96,7 @@ export class KeptBytes {
     return (await this.#admitAll()) ? this.#write() : undefined
   }
 
-  /** These chunks were written to the file of `fileFor`. */
+  /** Records that these chunks were written to the file from `fileFor`. */
   noteKept(firstChunk: number, count: number): void {
     for (let chunk = firstChunk; chunk < firstChunk + count; chunk++) this.#chunks.add(chunk)
   }
@@ -185,7 +185,7 @@ export class KeptBytes {
       if (this.#isDropped || (await (this.#opening ??= this.#open())) === undefined) return false
       const cloned = [...this.#clones.keys()].reduce((sum, index) => sum + this.#placement.files.bytesAt(index), 0)
       if (await this.#admit(this.#restlessBytes - cloned)) return true
-      // The first bytes may still stay.
+      // There is no room for all restless files, but there may still be room for the first bytes.
       await this.#admit(Math.min(FIRST_BYTES, this.#restlessBytes))
       return false
     }
@@ -213,7 +213,7 @@ export class KeptBytes {
     return this.#cloning.get(index)!
   }
 
-  /** Undefined if the disk refuses it. The store reports such a fault when it needs the disk itself. */
+  /** Creates an unlinked file. Returns undefined if that fails: the store reports faults of the disk when it needs the disk itself. */
   async #makeFile(): Promise<number | undefined> {
     const path = join(this.#host.directory, `kept-${randomName()}`)
     const fd = await openFile(path, 'wx+').catch(() => undefined)

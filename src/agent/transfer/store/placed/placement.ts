@@ -19,7 +19,7 @@ import { READ_FLAGS, type FileRange } from '../disk/file-ranges.ts'
 import { heldFiles } from './held-files.ts'
 import type { ByteSource } from '../verification.ts'
 
-/** A read of fewer files costs less in the thread pool than as a batch. */
+/** A read that spans fewer files than this costs less in the thread pool than as a batch. */
 const MIN_BATCHED_READS = 4
 /** Each batch that runs takes a thread, and so about 12 MB. */
 const MAX_RUNNING_BATCHES = 2
@@ -35,11 +35,11 @@ export class Placement {
   /** The list, or a way to read it again. */
   #files: FileList | (() => FileList)
   readonly #fds: Map<number, number>
-  /** The ends of the latest batches of reads. */
+  /** Promises that settle when the latest batches of reads have ended. */
   readonly #batches: Promise<unknown>[] = []
 
   /**
-   * `files` in the content's order, without empty ones, and from `start` on without a gap; at least one.
+   * `files` has at least one file and no empty ones. They are in the content's order, and cover it from `start` on without a gap.
    * `fds` has the descriptors that a sender holds open, by the files' indexes.
    */
   constructor(files: FileList, fds: Map<number, number> = new Map(), start: number = files.offsetAt(0)) {
@@ -48,7 +48,7 @@ export class Placement {
     this.#fds = fds
   }
 
-  /** Their looks are as they were when the files last had the right bytes. */
+  /** The files, with their looks from when they last had the right bytes. */
   get files(): FileList {
     this.isUsed = true
     return typeof this.#files === 'function' ? (this.#files = this.#files()) : this.#files
@@ -109,7 +109,7 @@ export class Placement {
   /** Calls `work` for each file that holds a part of a range, with that part's position in the file. Files that are gone are left out. */
   async forFilesOf(position: number, bytes: number, work: (fd: number, position: number, bytes: number) => Promise<void>): Promise<void> {
     for (const range of this.rangesOf(position, bytes)) {
-      // Not the descriptor that a sender holds, which may be closed at any moment.
+      // The file is opened anew, because a descriptor that a sender holds may be closed at any moment.
       const fd = await openPlaced(range.path)
       if (fd !== undefined) await work(fd, range.position, range.bytes).finally(() => closeFile(fd))
     }
@@ -141,7 +141,7 @@ export function placedBytes(own: ByteSource, placement: Placement, runBatch?: Ru
   }
 }
 
-/** Where a range lies, of a content whose first bytes are in the file `own` and the rest at a placement, if it has one. */
+/** Locates a range of a content. The content's first bytes are in the file `own`, and the rest are at its placement, if it has one. */
 export function placedRanges(own: string, placement: Placement | undefined, offset: number, bytes: number): FileRange[] {
   const ownBytes = Math.min(bytes, Math.max(0, (placement?.start ?? Infinity) - offset))
   const placed = placement?.rangesOf(offset, bytes) ?? []
@@ -164,7 +164,7 @@ export async function realPathIn(directories: Map<string, Promise<string>>, path
   return join(await real, basename(path))
 }
 
-/** Gives files that are no links their real paths. */
+/** Replaces the paths of files by their real paths. The files themselves must not be links. */
 export async function makePathsReal(files: FileList): Promise<void> {
   const real = new Map<string, string>()
   for (let index = 0; index < files.count; index++) {

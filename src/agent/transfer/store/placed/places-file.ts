@@ -78,7 +78,7 @@ function encodeColumns({ paths, offsets, lengths, looks }: FileColumns): Encoded
 }
 
 function decodeColumns({ paths, offsets, lengths, looks }: Encoded): FileColumns {
-  // The copy is aligned, which a part of Node's pool need not be.
+  // The bytes are copied, because typed arrays need aligned memory, and a buffer from Node's pool may not be aligned.
   const bytesOf = (text: string): ArrayBuffer => new Uint8Array(Buffer.from(text, 'base64')).buffer
   return {
     paths,

@@ -4,10 +4,10 @@ import { RECENT_MS } from '../../sources/source-file.ts'
 import { closeFile } from '../disk/files.ts'
 import { openPlaced, type Placement } from './placement.ts'
 
-/** Of a longer list, only the files that are held open are asked for their writers. */
+/** If a placement has more files than this, only those that are already held open are checked for writers. */
 const MAX_OPENED_FILES = 1024
 
-/** Their indexes, in order. Never rejects. */
+/** Returns the indexes of the restless files, in order. Never rejects. */
 export async function findRestless(placement: Placement): Promise<number[]> {
   const { files } = placement
   const sinceNs = BigInt(Date.now() - RECENT_MS) * 1_000_000n

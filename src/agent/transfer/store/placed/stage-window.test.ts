@@ -1,4 +1,4 @@
-/** A new directory's chunks reach its staged files past the store, and no end of the stage loses them. */
+/** A new directory's chunks bypass the store and go straight to its staged files. They are not lost, however the stage ends. */
 import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -57,7 +57,7 @@ async function makeBed(context: TestContext, { root = fastDirectory(context), sa
     await until(() => asides().some((aside) => fs.readdirSync(aside).length > 0))
     return { ended }
   }
-  /** Writes runs in order, as a network does that is slower than the disk. */
+  /** Writes runs in order, at the pace of a network that is slower than the disk. */
   async function receive(end: number): Promise<void> {
     for (let chunk; (chunk = content.have.nextClear(0)) < end;) {
       const count = Math.min(RUN_CHUNKS, end - chunk)

@@ -76,7 +76,7 @@ export class StagedFiles implements ByteSource {
   }
 }
 
-/** Writes the side file. After a power cut that takes it, the staged chunks are fetched again. Rejects with errno errors. */
+/** Writes the side file. If a power cut loses it, the staged chunks are fetched again. Rejects with errno errors. */
 export function saveStage(content: ContentState, roots: readonly string[]): Promise<void> {
   return replaceFile(sideFileOf(content), encodeRecord(Buffer.from(JSON.stringify(roots))), { isDurable: false })
 }

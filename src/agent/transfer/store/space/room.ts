@@ -23,7 +23,7 @@ export interface RoomOptions {
   readonly otherBytes: number
   /** Contents that are not complete. */
   partial(): Iterable<Content>
-  /** Contents in delivered files that may be earlier versions of one: they have its name, or are at its destination. */
+  /** The contents in delivered files that may be earlier versions of `content`, because they have its name or are at its destination. */
   earlierVersions(content: Content): Iterable<Content>
   /** Partial contents that were last used before this time go first. */
   expiredBefore(): number
@@ -143,8 +143,8 @@ export class Room {
   }
 
   /**
-   * Makes sure that the disk can hold the chunks that a content still lacks, or rejects with `no-space`. `searchedBytes` is the part of it
-   * that has been looked for on this disk. So a content that shares less than `checkDisk` has hoped does not fill the disk.
+   * Makes sure that the disk can hold the chunks that a content still lacks, or rejects with `no-space`. `searchedBytes` is the part of the
+   * content that has been looked for on this disk. This keeps a content that shares less than `checkDisk` assumed from filling the disk.
    */
   async checkRest(content: Content, searchedBytes: number): Promise<void> {
     if (content.dataBytes <= this.#disk.freeBytes) return
@@ -199,7 +199,7 @@ export class Room {
     return this.#disk
   }
 
-  /** Makes room for a content that has grown. One of unknown size must not fill the disk, which other programs need too. */
+  /** Makes room for a content that has grown. A content of unknown size must not fill the disk, which other programs need too. */
   async #mayGrow(content: Content): Promise<boolean> {
     await this.#dropStagesFor(content)
     const { freeBytes } = await this.look()
@@ -236,12 +236,15 @@ export class Room {
     return Math.min(bytesOf(keepFree, this.#disk) ?? -Infinity, keepFree > 1 ? Infinity : MAX_KEPT_FREE)
   }
 
-  /** No content is refused or evicted because of an early stage. A content's output may need its room a second time. */
+  /**
+   * Drops early stages that are in a content's way, so that no content is refused or evicted because of them.
+   * The content's bytes count twice, because its output may need the same room again.
+   */
   #dropStagesFor(content: Content): Promise<void> {
     return this.#options.dropStagesFor((content.isHeld ? 0 : 2 * unwrittenBytes(content)) + Math.max(0, this.#wantedFreeBytes))
   }
 
-  /** `promisedBytes` with a content that may not be held yet. */
+  /** Like `promisedBytes`, but includes `content` even if it is not held yet. */
   #promisedBytes(content: Content): number {
     let bytes = unwrittenBytes(content)
     for (const other of this.#options.partial()) if (other.isHeld && other !== content) bytes += unwrittenBytes(other)

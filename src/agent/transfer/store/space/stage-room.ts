@@ -25,7 +25,7 @@ export class StageRoom implements RoomForStages {
   }
 
   admit(stage: Stage, path: string, bytes: number): Promise<boolean> {
-    // It counts before the disk is asked, so that stages that begin together see each other.
+    // The stage is registered before the disk is checked, so that stages that begin together see each other.
     this.#stages.set(stage, { path, bytes })
     const leave = (): void => {
       this.#stages.delete(stage)

@@ -191,7 +191,7 @@ function mount(context: TestContext, what: readonly string[]): string | undefine
     return undefined
   }
   context.after(async () => {
-    // Hooks run in the order in which they were added, and the stores on this disk were opened after this one.
+    // The stores on this disk are closed here. Hooks run in the order in which they were added, so the stores' own hooks run too late.
     for (const store of openStores.get(context) ?? []) await store.close()
     // Files that were held open may still be closing, and nothing awaits that.
     for (const endsAt = performance.now() + UNMOUNT_MS; spawnSync('umount', [path]).status !== 0;) {

@@ -91,7 +91,7 @@ export function childrenOf(tracker: SwarmTracker, id: string): string[] {
   return nodes.filter((node) => node.parents.some((parent) => parent?.id === id)).map((node) => node.id)
 }
 
-/** A peer that gets a stripe from the origin, one that gets it from that one, and the stripe. */
+/** Finds a parent that gets a stripe straight from the origin, and one of its children in that stripe. */
 export function innerEdge(tracker: SwarmTracker): { parent: string; child: string; stripe: number } {
   for (const node of tracker.forest().nodes.values()) {
     const stripe = node.parents.findIndex((parent, index) => parent?.parents[index]?.isOrigin)
@@ -100,7 +100,7 @@ export function innerEdge(tracker: SwarmTracker): { parent: string; child: strin
   assert(false, 'some peer has a peer as parent')
 }
 
-/** Turns the trees of any tracker into a mesh, by two passing peers of which one stays far behind the other. */
+/** Turns the trees of any tracker into a mesh. Two temporary peers join for that, and one stays far behind the other. */
 export function forceMesh(tracker: SwarmTracker, now: number, ahead: string = 'ahead', behind: string = 'behind'): void {
   announce(tracker, ahead, now, { haveBytes: 1e12, isComplete: true })
   for (const at of [now - 10_000, now]) announce(tracker, behind, at)

@@ -13,7 +13,7 @@ import { differenceParams, joinOlder, splitOlder } from '../blob-messages.ts'
 
 const blob = (last: string): string => `sha256:${last.repeat(64)}`
 
-test('a difference that finds no room leaves its thread to others, and is made when there is room again', async () => {
+test('when the disk has no room for a difference, its thread is freed, and the difference is made once there is room', async () => {
   let running = 0
   let hasRoom = false
   let isRefusedAtOnce = true

@@ -20,7 +20,7 @@ interface Sampling {
   isDone: boolean
 }
 
-/** The sampled bytes of a newer blob. It may still be arriving, so its difference has to begin before its end. */
+/** How much of a newer blob is sampled. The blob may still be arriving, and its difference has to begin before all of it is here. */
 const NEWER_BYTES = 2 * 1024 * 1024
 const MAX_NEWER_SHARE = 0.75
 /** More is sampled of an older blob, because files may have been removed since. */
@@ -45,7 +45,7 @@ export class BlobLikeness {
   async of(newer: Sampled, older: readonly Sampled[]): Promise<number[]> {
     const wanted = this.#sample(ofNewer(newer))
     const samples: LayerSample[] = []
-    // One at a time, to bound the memory.
+    // The older blobs are sampled one at a time, to bound the memory.
     for (const blob of older) samples.push(await this.#sample(ofOlder(blob)))
     const sample = await wanted
     return samples.map((one) => likeness(sample, one))
@@ -61,7 +61,7 @@ export class BlobLikeness {
   #begin(stretch: Stretch): Sampling {
     const { dataPlane, closing } = this.#parts
     const sample = dataPlane.read(stretch.contentId, 0, stretch.bytes, closing).then(sampleLayer, () => {
-      // A blob that cannot be read is like no other. It may be repaired before the next question.
+      // A blob that cannot be read gets an empty sample, which matches nothing. That is not cached, because the blob may be repaired.
       this.#samples.delete(keyOf(stretch))
       return new Uint32Array(0)
     })

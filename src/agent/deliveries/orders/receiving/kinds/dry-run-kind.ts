@@ -48,7 +48,7 @@ async function previewFor(parts: ReceivingParts, record: InboundRecord, content:
   const host = { ...(await previewHostOf(parts.dataPlane, parts.dataDirectory)), records: deliveredRecords(parts) }
   try {
     const { preview, refusal } = await previewOutput(prints, dest, { ...request, ...(attributes && { attributes }) }, host)
-    // A delivery meets the quota first, because it fetches before it plans.
+    // The quota error takes precedence, as in a real delivery, which fetches before it plans.
     const error = (await quotaRefusal(parts, prints.totalBytes)) ?? (refusal && wordedFailure(refusal, dest))
     return { path, preview, ...(error && { status: 'failed', error: serialiseError(error) }) }
   } catch (error) {
@@ -56,7 +56,10 @@ async function previewFor(parts: ReceivingParts, record: InboundRecord, content:
   }
 }
 
-/** A content that is here needs no room. The fingerprints do not have its id, so a complete one of the same length is taken for it. */
+/**
+ * The error with which the quota would refuse the content, if any. A content that is already here needs no room. The fingerprints do not
+ * include its id, so any complete content of the same length is assumed to be it.
+ */
 async function quotaRefusal({ dataPlane }: ReceivingParts, totalBytes: number): Promise<PolycastError | undefined> {
   const refusal = await dataPlane.checkQuota(totalBytes).then(() => undefined, asPolycastError)
   if (refusal === undefined) return undefined

@@ -11,7 +11,7 @@ export function pullKind(content: OrderContent, image: OrderedImage): OrderKind 
       const images = await parts.images()
       const outcome = await images.fetch({
         id: record.id,
-        // A pull may be resumed long after its offer.
+        // A pull may be resumed long after its offer, so the time since then is added to the age of the registry's answer.
         image: { ...image, ageMs: image.ageMs + Math.max(0, parts.time.now() - record.receivedAt) },
         priority: record.priority,
         progressMs: record.progressMs,

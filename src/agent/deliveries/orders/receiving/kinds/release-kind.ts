@@ -58,7 +58,7 @@ export function switchStep(
   }
 }
 
-/** An earlier process may have staged the release. Without a destination nothing was staged. */
+/** Gives up a staged release, which an earlier process may have staged. If the destination does not resolve, nothing was staged. */
 export async function abandon({ parts, record }: OrderContent): Promise<void> {
   const place = await resolveWithin(parts.destRoots, { ...record, createDirectories: false }, record.within).catch(() => undefined)
   if (place !== undefined) await (await parts.releases()).abandon(place, record.id)

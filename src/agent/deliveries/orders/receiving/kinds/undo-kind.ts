@@ -26,7 +26,7 @@ async function returnTo(content: OrderContent, { contentId, isTree }: NonNullabl
   const { parts, record } = content
   const [place, releases] = await Promise.all([content.resolve(), parts.releases()])
   content.checkSigner(contentId)
-  // The folder has had its hook `before` when it was new.
+  // When the existing folder is reused, the hook `before` is skipped, because it already ran when the folder was new.
   const whole = releaseOrderOf(content, contentId, isTree)
   const { before: _before, ...order } = whole
   if (record.isRetry === true && record.isPlacing !== true) await releases.forget(place, order, true)
@@ -34,7 +34,7 @@ async function returnTo(content: OrderContent, { contentId, isTree }: NonNullabl
     const differingFiles = await releases.reserve(place, whole, isLastResort)
     if (differingFiles === undefined) return undefined
     const step = switchStep(content, place, order)
-    // The look after the switch counts only the missing files.
+    // The check after the switch counts only missing files, so this count, which includes changed files, replaces it.
     const counted = differingFiles > 0 ? { differingFiles } : {}
     return { final: { ...step, apply: async (spared) => ({ ...(await step.apply(spared)), ...counted }) } }
   }
@@ -52,7 +52,7 @@ async function returnTo(content: OrderContent, { contentId, isTree }: NonNullabl
   }
 }
 
-/** The coordinator knows no earlier release, so the history of the destination decides. */
+/** When the coordinator knows no earlier release, this member goes back by the local history of its destination. */
 async function goBackAlone(content: OrderContent): Promise<Fetched> {
   const { id: deliveryId, steps: { undoes = '', hook } = {} } = content.record
   const [place, releases] = await Promise.all([content.resolve(), content.parts.releases()])

@@ -73,7 +73,7 @@ export class RunDecoder {
     return (this.#open?.record.bytes ?? this.#head).subarray(this.#filledBytes)
   }
 
-  /** `count` bytes were read into `space()`. After an error only `space` and `free` may be called. */
+  /** Call after reading `count` bytes into `space()`. After an error, only `space` and `free` may be called. */
   commit(count: number): RunRecord | WireError | undefined {
     const bytes = this.#open?.record.bytes ?? this.#head
     this.#filledBytes += count
