@@ -13,3 +13,13 @@ export function atLeast(least, value, flag) {
   if (!Number.isInteger(value) || value < least) throw new Error(`${flag} must be a whole number of at least ${least}`)
   return value
 }
+
+/** Gives the options that `read` returns. If it throws, prints the reason and the usage, and exits with 2. */
+export function optionsOrExit(usage, read) {
+  try {
+    return read()
+  } catch (error) {
+    process.stderr.write(`NOT MEASURED: ${error.message}\n${usage}\n`)
+    return process.exit(2)
+  }
+}

@@ -1,4 +1,5 @@
 /** Draws the results of this bench as an SVG: for each network, a bar for each contender's time over the bound. */
+import { svgOf, text } from '../svg.mjs'
 
 const WIDTH = 760
 const LABEL_WIDTH = 290
@@ -29,22 +30,14 @@ export function chartOf(title, contenders, rows) {
       }),
     ]
   })
-  return [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${bottom + 22}" width="${WIDTH}" font-family="sans-serif" font-size="12">`,
-    `<rect width="${WIDTH}" height="${bottom + 22}" fill="#fff"/>`,
-    text(12, 22, title, 'font-size="14" font-weight="bold"'),
+  return svgOf(title, WIDTH, bottom + 22, [
     ...legend,
     ...bars,
     `<path d="M${xOf(1)} ${HEAD_HEIGHT - 5}V${bottom - 3}" stroke="#1f2328" stroke-dasharray="3 3"/>`,
     text(xOf(1), bottom + 11, 'the least that the links allow', 'text-anchor="middle"'),
-    '</svg>\n',
-  ].join('\n')
+  ])
 }
 
 function bar(x, y, width, contender) {
   return `<rect x="${x}" y="${y}" width="${width}" height="${BAR_HEIGHT - 2}" fill="${COLOURS[contender % COLOURS.length]}"/>`
-}
-
-function text(x, y, words, attributes = '') {
-  return `<text x="${x}" y="${y}" ${attributes}>${words.replaceAll('&', '&amp;').replaceAll('<', '&lt;')}</text>`
 }

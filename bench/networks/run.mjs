@@ -20,15 +20,15 @@ import {
   wrongCopies,
 } from '../bed.mjs'
 import { DELAY_PROGRAMS } from '../delay.mjs'
-import { atLeast, namesIn } from '../flags.mjs'
+import { atLeast, namesIn, optionsOrExit } from '../flags.mjs'
 import { missingPrograms } from '../peers/peer.mjs'
 import { chartOf } from './chart.mjs'
 import { CONTENDERS, polycastIn } from './contenders.mjs'
-import { boundOf, networkOf, SHAPES } from './shapes.mjs'
+import { boundOf, networkOf, scaled, SHAPES } from './shapes.mjs'
 import { makeSites, setLinks } from './shaping.mjs'
 
 const USAGE = `usage: npm run bench -- networks [--shapes A,B] [--contenders A,B] [--checkout NAME=DIR]
-         [--receivers N] [--runs R] [--size F] [--json FILE] [--svg FILE]
+         [--receivers N] [--runs R] [--scale S] [--size F] [--json FILE] [--svg FILE]
   shapes: ${Object.keys(SHAPES).join(', ')}
   contenders: ${Object.keys(CONTENDERS).join(', ')}`
 /** With fewer, a site or a group of receivers would be empty. */
@@ -41,14 +41,13 @@ const SPARE_MS = 180_000
 /** Pieces of 64 KiB for libtorrent. A piece of its usual size would take a second on a thin uplink. */
 const PIECE_POWER = '16'
 
-const { shapes, contenders, receiverCount, rounds, size, json, svg } = readOptions()
+const { shapes, contenders, receiverCount, rounds, scale, size, json, svg } = optionsOrExit(USAGE, readOptions)
 const parent = folderUntilExit('networks')
 
-const works = shapes.map((shape) => ({
-  shape,
-  network: networkOf(SHAPES[shape], receiverCount),
-  bytes: size ?? SHAPES[shape].megabytes * 1e6,
-}))
+const works = shapes.map((shape) => {
+  const fields = scaled(SHAPES[shape], scale)
+  return { shape, network: networkOf(fields, receiverCount), bytes: size ?? Math.round(fields.megabytes * 1e6) }
+})
 const runs = []
 save()
 for (let turn = 1; turn <= rounds; turn++) {
@@ -74,37 +73,35 @@ if (svg !== undefined) writeFileSync(svg, chart())
 process.exitCode = runs.some(({ errors }) => errors.length > 0) ? 1 : 0
 
 function readOptions() {
-  try {
-    const { values } = parseArgs({
-      options: {
-        shapes: { type: 'string', default: Object.keys(SHAPES).join(',') },
-        contenders: { type: 'string', default: Object.keys(CONTENDERS).join(',') },
-        checkout: { type: 'string', multiple: true, default: [] },
-        receivers: { type: 'string' },
-        runs: { type: 'string', default: '1' },
-        size: { type: 'string' },
-        json: { type: 'string' },
-        svg: { type: 'string' },
-      },
-    })
-    const options = {
-      shapes: namesIn(SHAPES, values.shapes),
-      contenders: contendersOf(values),
-      receiverCount: values.receivers === undefined ? undefined : atLeast(MIN_RECEIVERS, Number(values.receivers), '--receivers'),
-      rounds: atLeast(1, Number(values.runs), '--runs'),
-      size: values.size === undefined ? undefined : atLeast(1, parseBytes(values.size), '--size'),
-      json: values.json,
-      svg: values.svg,
-    }
-    const hasDelay = options.shapes.some((shape) => SHAPES[shape].sites?.tripsMs !== undefined)
-    const missing = [...options.contenders.values(), { needs: hasDelay ? DELAY_PROGRAMS : [] }].flatMap((tool) => missingPrograms(tool))
-    if (missing.length > 0) throw new Error(`not installed or not built: ${missing.join(', ')}`)
-    if (process.getuid() !== 0) throw new Error('the testbed needs root')
-    return options
-  } catch (error) {
-    process.stderr.write(`NOT MEASURED: ${error.message}\n${USAGE}\n`)
-    return process.exit(2)
+  const { values } = parseArgs({
+    options: {
+      shapes: { type: 'string', default: Object.keys(SHAPES).join(',') },
+      contenders: { type: 'string', default: Object.keys(CONTENDERS).join(',') },
+      checkout: { type: 'string', multiple: true, default: [] },
+      receivers: { type: 'string' },
+      runs: { type: 'string', default: '1' },
+      scale: { type: 'string', default: '1' },
+      size: { type: 'string' },
+      json: { type: 'string' },
+      svg: { type: 'string' },
+    },
+  })
+  const options = {
+    shapes: namesIn(SHAPES, values.shapes),
+    contenders: contendersOf(values),
+    receiverCount: values.receivers === undefined ? undefined : atLeast(MIN_RECEIVERS, Number(values.receivers), '--receivers'),
+    rounds: atLeast(1, Number(values.runs), '--runs'),
+    scale: Number(values.scale),
+    size: values.size === undefined ? undefined : atLeast(1, parseBytes(values.size), '--size'),
+    json: values.json,
+    svg: values.svg,
   }
+  if (!(options.scale > 0)) throw new Error('--scale must be a number above 0')
+  const hasDelay = options.shapes.some((shape) => SHAPES[shape].sites?.tripsMs !== undefined)
+  const missing = [...options.contenders.values(), { needs: hasDelay ? DELAY_PROGRAMS : [] }].flatMap((tool) => missingPrograms(tool))
+  if (missing.length > 0) throw new Error(`not installed or not built: ${missing.join(', ')}`)
+  if (process.getuid() !== 0) throw new Error('the testbed needs root')
+  return options
 }
 
 function contendersOf(values) {

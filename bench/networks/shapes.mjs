@@ -120,6 +120,19 @@ export function networkOf(shape, n) {
   }
 }
 
+/** The shape with all its rates and its size multiplied by a factor. The bound stays the same. */
+export function scaled(shape, factor) {
+  const scale = (fields, keys) => ({
+    ...fields,
+    ...Object.fromEntries(keys.filter((key) => key in fields).map((key) => [key, fields[key] * factor])),
+  })
+  return {
+    ...scale(shape, ['megabytes', 'rate', 'up', 'originPerReceiver']),
+    ...(shape.except && { except: scale(shape.except, ['down', 'up']) }),
+    ...(shape.sites && { sites: scale(shape.sites, ['rate']) }),
+  }
+}
+
 /** The least seconds until all of `hosts` have `bytes`. If the links change, the rest of the file comes at the rate of the new ones. */
 export function boundOf({ links, change, sites }, hosts, bytes) {
   const megabits = (bytes * 8) / 1e6 / PAYLOAD

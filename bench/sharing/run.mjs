@@ -3,32 +3,23 @@
  * standard error. README.md beside this file has the method.
  */
 import { parseArgs } from 'node:util'
-import {
-  addressesOfHosts,
-  attemptOnBed,
-  cli,
-  folderUntilExit,
-  machineCpu,
-  machineShare,
-  round,
-  spread,
-  startAgents,
-  table,
-} from '../bed.mjs'
-import { atLeast, namesIn } from '../flags.mjs'
+import { attemptOnBed, cli, folderUntilExit, machineCpu, machineShare, round, spread, startAgents, table } from '../bed.mjs'
+import { atLeast, namesIn, optionsOrExit } from '../flags.mjs'
+import { makeSites } from '../networks/shaping.mjs'
 import { missingPrograms } from '../peers/peer.mjs'
-import { LINK_MBIT, RECEIVERS, SITUATIONS } from './situations.mjs'
+import { networkOf, RECEIVERS, SITUATIONS } from './situations.mjs'
 
 const USAGE = `usage: npm run bench -- sharing [--situations A,B] [--runs R]
   situations: ${Object.keys(SITUATIONS).join(', ')}`
-const UP = [String(RECEIVERS), '--rate', `${LINK_MBIT}mbit`, '--buffer', '50']
 
-const { situations, rounds } = readOptions()
+const { situations, rounds } = optionsOrExit(USAGE, readOptions)
 const parent = folderUntilExit('sharing')
 const runs = new Map(situations.map((situation) => [situation, []]))
 for (let turn = 1; turn <= rounds; turn++) {
   for (const situation of situations) {
-    const { figures, errors } = await attemptOnBed(UP, parent, (place) => measure(situation, place))
+    const network = networkOf(situation)
+    const up = [RECEIVERS, '--rate', `${network.linkMbit}mbit`, '--buffer', network.bufferMs].map(String)
+    const { figures, errors } = await attemptOnBed(up, parent, (place) => measure(situation, network, place))
     if (errors === undefined) runs.get(situation).push(figures)
     else process.exitCode = 1
     const outcome =
@@ -42,23 +33,18 @@ const rows = [...runs].flatMap(([situation, good]) =>
 process.stdout.write(table(['situation', 'runs', 'figure', 'median (range)'], rows))
 
 function readOptions() {
-  try {
-    const { values } = parseArgs({
-      options: { situations: { type: 'string', default: Object.keys(SITUATIONS).join(',') }, runs: { type: 'string', default: '1' } },
-    })
-    const options = { situations: namesIn(SITUATIONS, values.situations), rounds: atLeast(1, Number(values.runs), '--runs') }
-    const missing = missingPrograms({ needs: [cli, 'nginx', 'curl', 'ping'] })
-    if (missing.length > 0) throw new Error(`not installed or not built: ${missing.join(', ')}`)
-    if (process.getuid() !== 0) throw new Error('the testbed needs root')
-    return options
-  } catch (error) {
-    process.stderr.write(`NOT MEASURED: ${error.message}\n${USAGE}\n`)
-    return process.exit(2)
-  }
+  const { values } = parseArgs({
+    options: { situations: { type: 'string', default: Object.keys(SITUATIONS).join(',') }, runs: { type: 'string', default: '1' } },
+  })
+  const options = { situations: namesIn(SITUATIONS, values.situations), rounds: atLeast(1, Number(values.runs), '--runs') }
+  const missing = missingPrograms({ needs: [cli, 'nginx', 'curl', 'ping'] })
+  if (missing.length > 0) throw new Error(`not installed or not built: ${missing.join(', ')}`)
+  if (process.getuid() !== 0) throw new Error('the testbed needs root')
+  return options
 }
 
-async function measure(situation, { directory, processes }) {
-  const addresses = addressesOfHosts()
+async function measure(situation, network, { directory, processes }) {
+  const addresses = await makeSites(network, { directory, processes })
   await startAgents({ n: RECEIVERS, addresses, directory, agents: processes, flags: ['no-multicast'] })
   const before = machineCpu()
   const figures = await SITUATIONS[situation]({ addresses, directory, processes })

@@ -9,13 +9,20 @@ import { PAYLOAD } from '../networks/shapes.mjs'
 import { nginxCommand, PORT } from '../wire/servers.mjs'
 
 export const RECEIVERS = 8
-export const LINK_MBIT = 20
+const LINK_MBIT = 20
 
 export const SITUATIONS = {
   'default-leaves-a-share': (place) => besideLongDelivery(place, [], serviceFigures),
+  'default-on-a-shared-line': (place) => besideLongDelivery(place, ['--to', 'h1,h2,h3'], () => serviceFigures(place, ACROSS_THE_LINE)),
   'low-priority-yields': (place) => besideLongDelivery(place, ['--priority', 'low'], serviceFigures),
   'low-priority-alone': lowPriorityAlone,
   'urgent-overtakes': urgentOvertakes,
+}
+
+/** A shared line has the rate of the usual links, and the hosts behind it are four times as quick. */
+export function networkOf(situation) {
+  const sites = situation.endsWith('shared-line') ? [{ rate: LINK_MBIT, hosts: ['h1', 'h2', 'h3', 'h4'] }] : []
+  return { sites, bufferMs: 50, linkMbit: sites.length > 0 ? 4 * LINK_MBIT : LINK_MBIT }
 }
 
 const LINK_BYTES_PER_SEC = (LINK_MBIT * 1e6 * PAYLOAD) / 8
@@ -24,9 +31,9 @@ const ALONE_BYTES = 32e6
 const URGENT_BYTES = 4e6
 /** The long delivery is at full speed after this time. */
 const HEAD_START_MS = 6000
-const DOWNLOAD_SEC = 12
-/** The two receivers that also run the service. */
-const [SERVER, CLIENT] = [3, 4]
+/** The hosts of the service: two receivers, or two hosts at both ends of the line that take no part in the delivery. */
+const AT_RECEIVERS = { server: 3, client: 4, seconds: 12 }
+const ACROSS_THE_LINE = { server: 8, client: 4, seconds: 24 }
 const CURL_TIMED_OUT = 28
 
 async function lowPriorityAlone(place) {
@@ -42,7 +49,9 @@ async function urgentOvertakes(place) {
   return { 'alone, s': alone, 'beside the long delivery, s': beside, 'time, × alone': beside / alone }
 }
 
-/** Gives the result of `measure`. Rejects if the long delivery ends first, since the links would then be idle. */
+/**
+ * Runs `measure` during a long delivery, and returns its result. Rejects if the delivery ends first, since the links would then be idle.
+ */
 async function besideLongDelivery(place, flags, measure) {
   const ended = send(place, makeFile(join(place.directory, 'long'), LONG_BYTES), flags).then(() => {
     throw new Error('the long delivery ended before the measurement')
@@ -51,19 +60,19 @@ async function besideLongDelivery(place, flags, measure) {
   return await Promise.race([ended, measure(place)])
 }
 
-async function serviceFigures(place) {
+async function serviceFigures(place, { server, client, seconds } = AT_RECEIVERS) {
   const { addresses, directory, processes } = place
   const page = join(directory, 'page')
   writeFileSync(page, '')
   truncateSync(page, LONG_BYTES)
-  const server = onHost(SERVER, nginxCommand(page, directory, `0.0.0.0:${PORT}`))
-  processes.push({ child: server })
-  await listening(server, PORT)
+  const nginx = onHost(server, nginxCommand(page, directory, `0.0.0.0:${PORT}`))
+  processes.push({ child: nginx })
+  await listening(nginx, PORT)
 
-  const pings = await outputOf(place, SERVER, ['ping', '-q', '-c', '30', '-i', '0.1', addresses.get(`h${CLIENT}`)])
+  const pings = await outputOf(place, server, ['ping', '-q', '-c', '30', '-i', '0.1', addresses.get(`h${client}`)])
   const [, meanMs] = /= [\d.]+\/([\d.]+)/.exec(pings)
-  const curl = ['curl', '-fsS', '--noproxy', '*', '--max-time', String(DOWNLOAD_SEC), '-o', '/dev/null', '-w', '%{speed_download}']
-  const bytesPerSec = await outputOf(place, CLIENT, [...curl, `http://${addresses.get(`h${SERVER}`)}:${PORT}/page`], CURL_TIMED_OUT)
+  const curl = ['curl', '-fsS', '--noproxy', '*', '--max-time', String(seconds), '-o', '/dev/null', '-w', '%{speed_download}']
+  const bytesPerSec = await outputOf(place, client, [...curl, `http://${addresses.get(`h${server}`)}:${PORT}/page`], CURL_TIMED_OUT)
   return { 'download, % of the link': (100 * Number(bytesPerSec)) / LINK_BYTES_PER_SEC, 'round trip, ms': Number(meanMs) }
 }
 
@@ -79,7 +88,8 @@ async function timeDelivery(place, name, bytes, priority) {
 }
 
 function send(place, source, flags) {
-  return outputOf(place, 0, [process.execPath, cli, 'send', source, '--to', 'role=receiver', '--timeout', '100s', ...flags])
+  const to = flags.includes('--to') ? [] : ['--to', 'role=receiver']
+  return outputOf(place, 0, [process.execPath, cli, 'send', source, ...to, '--timeout', '100s', ...flags])
 }
 
 /** Runs a program on a host without blocking this process. Rejects unless it exits with `expectedCode`. */

@@ -1,7 +1,7 @@
 /**
  * `polycast why` in staged cases. Each case is staged once and asked about once. Its limit is far below everything else and holds for
- * many seconds, so that the verdict is the same on a busy machine. Two clusters share the LAN and work at the same time: one has the
- * limits of machines, and the other those of the network. Multicast is on, and does not cross the router.
+ * many seconds, so that the verdict is the same on a busy machine. Two clusters work at the same time: one has the limits of machines,
+ * and the other those of the network. Each has its own LAN, because the other's multicast would be foreign traffic on its links.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
@@ -34,25 +34,25 @@ const SLOW_DISK_HOST = 2
 const PATIENT_FLAGS = ['--gossip-profile', 'wan', '--call-timeout', '2m']
 const FLAGS = ['--no-discovery', '--mirror', '127.0.0.1:0', '--keep-free', '0', ...PATIENT_FLAGS]
 const MBIT = 1e6 / 8
-/** The looks at a delivery are few, so that they take no CPU from the cases. */
+/** The pause between two polls of a delivery. It is long, so that polling takes no CPU from the cases. */
 const LOOK_PAUSE_MS = 1000
 
 interface Bed {
   readonly lan: Lan
   readonly cluster: Cluster
   readonly disk: OwnDisk | undefined
-  start(hosts: readonly number[]): Promise<Agent[]>
+  start(): Promise<Agent[]>
   throttle(controller: 'cpu' | 'io', agent: Agent): Throttle
 }
 
 test('polycast why names the limit that was staged', { skip: whyNotRouted(), concurrency: true }, async (t) => {
-  const bed = await openBed(t)
-  await Promise.all([t.test('in a machine', (c) => machineCases(c, bed)), t.test('in the network', (c) => networkCases(c, bed))])
+  await Promise.all([t.test('in a machine', machineCases), t.test('in the network', networkCases)])
 })
 
-async function machineCases(t: TestContext, bed: Bed): Promise<void> {
+async function machineCases(t: TestContext): Promise<void> {
+  const bed = await openBed(t, MACHINE_HOSTS)
   const { lan, disk } = bed
-  const [h0, h1, h2, h3] = (await bed.start(MACHINE_HOSTS)) as [Agent, Agent, Agent, Agent]
+  const [h0, h1, h2, h3] = (await bed.start()) as [Agent, Agent, Agent, Agent]
   const send = sender(bed, h0)
   const [command, ...args] = [...lan.launcher(0), process.execPath, path.join(import.meta.dirname, 'testing/slow-registry.js')]
   const registry = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] })
@@ -117,9 +117,11 @@ async function machineCases(t: TestContext, bed: Bed): Promise<void> {
   })
 }
 
-async function networkCases(t: TestContext, bed: Bed): Promise<void> {
+async function networkCases(t: TestContext): Promise<void> {
+  const bed = await openBed(t, NETWORK_HOSTS)
   const { lan } = bed
-  const agents = await bed.start(NETWORK_HOSTS)
+  lan.routed(ROUTED_HOSTS, [])
+  const agents = await bed.start()
   const [h4, h5, , h7, h8] = agents as [Agent, Agent, Agent, Agent, Agent]
   const send = sender(bed, h4)
 
@@ -172,13 +174,13 @@ async function networkCases(t: TestContext, bed: Bed): Promise<void> {
   })
 }
 
-async function openBed(t: TestContext): Promise<Bed> {
-  const lan = Lan.up({ prefix: process.env['TESTBED_PREFIX'] ?? 'why', hosts: MACHINE_HOSTS.length + NETWORK_HOSTS.length })
+async function openBed(t: TestContext, hosts: readonly number[]): Promise<Bed> {
+  const lan = Lan.up({ prefix: `${process.env['TESTBED_PREFIX'] ?? 'why'}${hosts[0]}`, hosts: hosts.at(-1)! + 1 })
   const cluster = await Cluster.open(t)
   // The data directories are in memory, because other writers can stall the machine's disk for seconds.
   const scratch = await mkdtemp(path.join(tmpdir(), 'polycast-test-why-'))
   execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', scratch])
-  const disk = whyNoThrottle('io') === false ? new OwnDisk(scratch) : undefined
+  const disk = hosts.includes(SLOW_DISK_HOST) && whyNoThrottle('io') === false ? new OwnDisk(scratch) : undefined
   const throttles: Throttle[] = []
   t.after(async () => {
     lan.down()
@@ -187,7 +189,6 @@ async function openBed(t: TestContext): Promise<Bed> {
     execFileSync('umount', ['--lazy', scratch])
     await rm(scratch, { recursive: true })
   })
-  lan.routed(ROUTED_HOSTS, [])
   const startOne = (host: number, join: Agent[]): Promise<Agent> =>
     startOn(cluster, lan, host, {
       join,
@@ -198,7 +199,7 @@ async function openBed(t: TestContext): Promise<Bed> {
     lan,
     cluster,
     disk,
-    async start(hosts) {
+    async start() {
       const first = await startOne(hosts[0]!, [])
       const agents = [first, ...(await Promise.all(hosts.slice(1).map((host) => startOne(host, [first]))))]
       await allAlive(agents)

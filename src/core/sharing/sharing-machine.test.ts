@@ -1,4 +1,4 @@
-/** Turns, paces and marks of a node's links. */
+/** Tests how a node's links take turns, are paced, and have their packets marked. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
@@ -11,18 +11,28 @@ const QUIET: Round<string> = {
   down: undefined,
   received: new Map(),
   sourceBytesPerSec: 0,
+  lowest: 'low',
   left: { limits: NO_LIMITS, used: NO_LIMITS },
 }
 /** A full link of 10 MB/s, on which `low` is down to its tenth. */
 const SHARED = { own: 1e6, foreign: 9e6 }
+const QUEUED = { rttMs: 100, minRttMs: 20, lostPackets: 0 }
 
 class Bed {
   now = 0
   readonly turns: string[] = []
   readonly told = new Map<string, Limits>()
+  readonly packetLimits = new Map<string, number>()
+  /** The links whose packets wait in a queue. */
+  readonly queued = new Set(['offsite'])
   readonly marks = new Map<string, boolean>()
   readonly machine: SharingMachine<string> = new SharingMachine({
-    readPath: () => ({ arrivedBytes: 0, waitMs: 0, tcp: undefined }),
+    readPath: (link, priority) =>
+      priority === 'low'
+        ? { arrivedBytes: 0, waitMs: 0, tcp: undefined }
+        : { arrivedBytes: 1000 * this.now, waitMs: this.queued.has(link) ? 80 : 0, tcp: QUEUED },
+    sharesLine: (link) => link === 'offsite',
+    limitPackets: (link, bytesPerSec) => void this.packetLimits.set(link, bytesPerSec),
     isOnUplink: (link) => link !== 'local',
     onTurn: (link) => {
       this.turns.push(link)
@@ -72,12 +82,23 @@ test('on a shared downlink a quick sender gets the share that a slow one leaves,
   assert.deepEqual(bed.told.get('quick'), NO_LIMITS)
 })
 
-test('without foreign traffic, normal is not paced, tells nothing and needs no timer', () => {
+test('without foreign traffic, normal priority is not paced, sends no pace to neighbours and needs no timer', () => {
   const bed = new Bed()
   bed.rounds(10, { up: { own: 1e7, foreign: 1e4 }, down: { own: 1e7, foreign: 1e4 }, received: new Map([['a', 1e7]]) })
   bed.machine.sent('a', 'normal', 1e9, bed.now)
   assert.ok(bed.machine.admits('a', 'normal', bed.now))
   assert.deepEqual([bed.told.size, bed.marks.size, bed.machine.nextDeadline()], [0, 0, Infinity])
+})
+
+test('a node with only normal transfers does not tell its senders the limit for low', () => {
+  const bed = new Bed()
+  const left = { limits: { ...NO_LIMITS, low: 1e5 }, used: { low: 0, normal: 1e6, high: 0 } }
+  const round = { received: new Map([['a', 1e6]]), left }
+  bed.rounds(10, { ...round, lowest: 'normal' })
+  bed.machine.met('new')
+  assert.equal(bed.told.size, 0)
+  bed.rounds(1, { ...round, lowest: 'low' })
+  assert.deepEqual(bed.told.get('a'), left.limits)
 })
 
 test("a receiver's pace holds for its priority only, and lapses", () => {
@@ -113,4 +134,34 @@ test('a link is marked only while it carries nothing but low', () => {
   assert.equal(bed.marks.get('a'), true)
   bed.rounds(LAPSE_MS / ROUND_MS)
   assert.deepEqual([bed.marks.get('a'), bed.machine.nextDeadline()], [false, Infinity])
+})
+
+test('with a standing queue, normal priority is limited only on links to other sites, and not while they carry high priority', () => {
+  const bed = new Bed()
+  const send = (rounds: number): void => {
+    for (let round = 0; round < rounds; round++) {
+      for (const link of ['offsite', 'near']) bed.machine.sent(link, 'normal', 1, bed.now)
+      bed.rounds(1)
+    }
+  }
+  send(45)
+  assert.deepEqual([...bed.packetLimits.keys()], ['offsite'])
+  assert.ok(Math.abs(bed.packetLimits.get('offsite')! - 5e5) < 1e4)
+  assert.deepEqual(bed.machine.yielding('up', 'normal'), { to: 'traffic', bytesPerSec: 0 })
+  bed.machine.sent('offsite', 'high', 1, bed.now)
+  assert.equal(bed.packetLimits.get('offsite'), Infinity)
+  send(45)
+  assert.ok(bed.packetLimits.get('offsite')! < Infinity)
+  bed.rounds(2 + LAPSE_MS / ROUND_MS)
+  assert.deepEqual([bed.packetLimits.get('offsite'), bed.machine.nextDeadline()], [Infinity, Infinity])
+})
+
+test('a link to another site does not yield to a queue that the links within the site have too', () => {
+  const bed = new Bed()
+  bed.queued.add('near')
+  for (let round = 0; round < 45; round++) {
+    for (const link of ['offsite', 'near']) bed.machine.sent(link, 'normal', 1000, bed.now)
+    bed.rounds(1)
+  }
+  assert.equal(bed.packetLimits.size, 0)
 })

@@ -1,8 +1,8 @@
 /**
  * Decides when a node's links may send beside traffic that is not Polycast's (docs/specs/24-sharing.md).
  *
- * Three things pace a link: the node's share of its uplink, the pace that the receiver has asked for, and for the priority `low` the
- * queue on the path. Like a link's machine it calls its outlet directly, because it is asked
+ * Three things pace a link: the node's share of its uplink, the pace that the receiver has asked for, and the queue on the path. The queue
+ * counts for the priority `low`, and between sites for `normal`. Like a link's machine it calls its outlet directly, because it is asked
  * before every frame.
  */
 import { PRIORITIES, type Priority, type Yielding } from '../lib/priority.ts'
@@ -10,6 +10,7 @@ import { DelayControl, READ_EVERY_MS, type PathReading } from './delay-control.t
 import { Displacement } from './displacement.ts'
 import { Headroom } from './headroom.ts'
 import { InterfaceShare, type Traffic } from './interface-share.ts'
+import { LineShare, queueMsOf } from './line-share.ts'
 import { LAPSE_MS, FramePacer } from './frame-pacer.ts'
 import { byPriority, NO_LIMITS, type Limits } from './priority-limits.ts'
 import { SenderPaces, type Allowance, type Intake } from './sender-paces.ts'
@@ -24,14 +25,22 @@ export interface Round<Link> extends Intake<Link>, Readonly<Record<Direction, Tr
 
 /** The driver's side of the machine. */
 export interface SharingOutlet<Link> {
-  readPath(link: Link): PathReading
+  /** Reads the connection that carries a priority. */
+  readPath(link: Link, priority: Priority): PathReading
+  /** Whether a link leads to another site, on a line that other links of the swarm may take too. */
+  sharesLine(link: Link): boolean
+  /** Limits the rate at which the kernel sends the packets of the priority `normal`; Infinity for no limit. */
+  limitPackets(link: Link, bytesPerSec: number): void
   /** Whether a link passes the interface whose uplink is measured. */
   isOnUplink(link: Link): boolean
   /** A link that `admits` has refused may send now. */
   onTurn(link: Link): void
   /** Asks the other end to keep a pace. */
   tellPace(link: Link, pace: Limits): void
-  /** Sets whether the link's packets are marked as lower effort. It is repeated while they are, for connections that are new. */
+  /**
+   * Sets whether the link's packets are marked as lower effort. While they are, the call is repeated so that new connections are marked
+   * too.
+   */
   mark(link: Link, isLowerEffort: boolean): void
 }
 
@@ -39,9 +48,13 @@ export interface SharingOutlet<Link> {
 export const ROUND_MS = 300
 /** A paced frame holds the bytes of this time, or one chunk, ms. */
 const FRAME_MS = 20
-/** A link stays unmarked for this long after data of a higher priority, ms. */
-const UNMARKED_MS = 1000
-/** Transfers are said to yield if they use this share of their limit, and foreign traffic is at least this share of theirs. */
+/** After data of a higher priority, a link's packets are neither marked nor limited for this long, ms. */
+const HIGHER_MS = 1000
+/** At most this many links within the site are read to find the queue of the uplink. */
+const MAX_NEAR_READINGS = 8
+/**
+ * Transfers are reported as yielding if they use the share `ofLimit` of their limit, and foreign traffic is at least `ofOwn` of their rate.
+ */
 const YIELDING = { ofLimit: 0.5, ofOwn: 0.25 } as const
 
 type Pacers = Readonly<Record<Priority, FramePacer>>
@@ -55,11 +68,14 @@ interface Path<Link> {
   pacedAt: number
   /** Set while the link carries the priority `low`. */
   delay: DelayControl | undefined
-  lowAt: number
-  higherAt: number
+  /** Set while the link carries `normal` to another site, and nothing higher. */
+  line: LineShare | undefined
+  /** When the link last carried each priority. */
+  readonly sentAt: Record<Priority, number>
   isMarked: boolean
-  /** The outlet's answer in this round. */
+  /** The outlet's answers in this round. */
   isOnUplink?: boolean | undefined
+  sharesLine?: boolean | undefined
 }
 
 interface Turn<Link> {
@@ -73,12 +89,14 @@ export class SharingMachine<Link> {
   readonly #displacements: Record<Direction, Displacement> = { up: new Displacement(), down: new Displacement() }
   readonly #uplink: Pacers = byPriority(() => new FramePacer())
   readonly #paths: Map<Link, Path<Link>> = new Map()
-  /** The longest waiting first. */
+  /** The links that wait for their turn, with the longest waiting first. */
   readonly #waiting: Set<Turn<Link>> = new Set()
   readonly #paces: SenderPaces<Link> = new SenderPaces()
   #headroom: Headroom = new Headroom()
   #turnAt = Infinity
   #readAt = Infinity
+  /** The offset from this machine's time to the clock that the nodes have in common. */
+  #wallOffsetMs = 0
 
   constructor(outlet: SharingOutlet<Link>) {
     this.#outlet = outlet
@@ -105,11 +123,15 @@ export class SharingMachine<Link> {
     const path = this.#pathOf(link)
     path.pacers[priority].sent(bytes, now)
     this.#uplinkOf(link, priority)?.sent(bytes, now)
+    path.sentAt[priority] = now
     if (priority === 'low') {
-      path.lowAt = now
       path.delay ??= new DelayControl()
       this.#readAt = Math.min(this.#readAt, now + READ_EVERY_MS)
-    } else path.higherAt = now
+    } else if (priority === 'high') this.#endLine(link, path)
+    else if (path.line === undefined && now - path.sentAt.high > HIGHER_MS && (path.sharesLine ??= this.#outlet.sharesLine(link))) {
+      path.line = new LineShare()
+      this.#readAt = Math.min(this.#readAt, now + READ_EVERY_MS)
+    }
     this.#mark(link, path, now)
   }
 
@@ -130,6 +152,7 @@ export class SharingMachine<Link> {
 
   /** Takes the measurements of a round. `wallMs` is the time on a clock that the nodes have in common. */
   measured(round: Round<Link>, now: number, wallMs: number = now): void {
+    this.#wallOffsetMs = wallMs - now
     for (const direction of ['up', 'down'] as const) {
       const traffic = round[direction]
       if (traffic === undefined) this.#shares[direction] = new InterfaceShare()
@@ -142,7 +165,7 @@ export class SharingMachine<Link> {
     setAll(this.#uplink, limits, this.#headroom.measured(round.up?.own ?? 0, count('queuedAt') > count('emptyAt'), now), now)
     for (const [link, path] of this.#paths) {
       this.#setRates(path, now)
-      path.isOnUplink = undefined
+      path.isOnUplink = path.sharesLine = undefined
       if (path.isMarked) this.#outlet.mark(link, true)
     }
     const downlink = { limits: this.#shares.down.limits, used: byPriority(() => round.down?.own ?? 0) }
@@ -170,10 +193,10 @@ export class SharingMachine<Link> {
     const { own, foreign } = this.#shares[direction].traffic
     const isHeld = own >= YIELDING.ofLimit * this.limitBytesPerSec(direction, priority)
     if (isHeld && foreign >= YIELDING.ofOwn * own) return { to: 'traffic', bytesPerSec: Math.round(foreign) }
-    if (direction === 'down' || priority !== 'low') return undefined
-    const delays = this.#delays
+    if (direction === 'down' || priority === 'high') return undefined
+    const controls = priority === 'low' ? this.#delays : [...this.#paths.values()].flatMap(({ line }) => line ?? [])
     const bytesPerSec = foreign > own ? Math.round(foreign) : 0
-    return 2 * delays.filter(({ isYielding }) => isYielding).length > delays.length ? { to: 'traffic', bytesPerSec } : undefined
+    return 2 * controls.filter(({ isYielding }) => isYielding).length > controls.length ? { to: 'traffic', bytesPerSec } : undefined
   }
 
   /** The traffic that has taken the place of transfers in a direction, with or without a limit. */
@@ -203,14 +226,40 @@ export class SharingMachine<Link> {
 
   #readPaths(now: number): void {
     this.#readAt = Infinity
+    let ownQueueMs: number | undefined
     for (const [link, path] of this.#paths) {
+      if (path.line !== undefined) this.#readLine(link, path, path.line, now, () => (ownQueueMs ??= this.#ownQueueMs(now)))
       if (path.delay === undefined) continue
-      this.#readAt = now + READ_EVERY_MS
-      if (now - path.lowAt > LAPSE_MS) path.delay = undefined
-      else path.delay.measured(this.#outlet.readPath(link), this.#headroom.peakBytesPerSec, now)
+      this.#readAt = Math.min(this.#readAt, now + READ_EVERY_MS)
+      if (now - path.sentAt.low > LAPSE_MS) path.delay = undefined
+      else path.delay.measured(this.#outlet.readPath(link, 'low'), this.#headroom.peakBytesPerSec, now)
       this.#setRates(path, now)
       this.#mark(link, path, now)
     }
+  }
+
+  #readLine(link: Link, path: Path<Link>, line: LineShare, now: number, ownQueueMs: () => number): void {
+    if (now - path.sentAt.normal > LAPSE_MS) return this.#endLine(link, path)
+    const wallMs = now + this.#wallOffsetMs
+    const before = line.bytesPerSec
+    if (line.idleMs(wallMs) === 0) line.measured(this.#outlet.readPath(link, 'normal'), wallMs, ownQueueMs())
+    if (line.bytesPerSec !== before) this.#outlet.limitPackets(link, line.bytesPerSec)
+    this.#readAt = Math.min(this.#readAt, now + (line.idleMs(wallMs) || READ_EVERY_MS))
+  }
+
+  /**
+   * The queue that all busy links within the site have in common, which is that of the uplink. Those links do not yield to it, so a link to
+   * another site that did would only lose its share.
+   */
+  #ownQueueMs(now: number): number {
+    const near = [...this.#paths].filter(([, { line, sentAt }]) => line === undefined && now - sentAt.normal < HIGHER_MS)
+    const queues = near.slice(0, MAX_NEAR_READINGS).map(([link]) => queueMsOf(this.#outlet.readPath(link, 'normal')))
+    return queues.length === 0 ? 0 : Math.min(...queues)
+  }
+
+  #endLine(link: Link, path: Path<Link>): void {
+    if ((path.line?.bytesPerSec ?? Infinity) < Infinity) this.#outlet.limitPackets(link, Infinity)
+    path.line = undefined
   }
 
   #setRates({ pacers, pace, pacedAt, delay }: Path<Link>, now: number): void {
@@ -218,7 +267,7 @@ export class SharingMachine<Link> {
   }
 
   #mark(link: Link, path: Path<Link>, now: number): void {
-    const isMarked = path.delay !== undefined && now - path.higherAt > UNMARKED_MS
+    const isMarked = path.delay !== undefined && now - Math.max(path.sentAt.normal, path.sentAt.high) > HIGHER_MS
     if (isMarked !== path.isMarked) this.#outlet.mark(link, (path.isMarked = isMarked))
   }
 
@@ -255,8 +304,8 @@ export class SharingMachine<Link> {
       pace: NO_LIMITS,
       pacedAt: -Infinity,
       delay: undefined,
-      lowAt: -Infinity,
-      higherAt: -Infinity,
+      line: undefined,
+      sentAt: byPriority(() => -Infinity),
       isMarked: false,
     }
     this.#paths.set(link, path)
@@ -264,7 +313,7 @@ export class SharingMachine<Link> {
   }
 }
 
-/** Sets pacers to their limits. That of `low` has a second one. */
+/** Sets each pacer to its limit. The pacer of `low` is also capped at `lowBytesPerSec`. */
 function setAll(pacers: Pacers, limits: Limits, lowBytesPerSec: number, now: number): void {
   for (const priority of PRIORITIES) pacers[priority].set(Math.min(limits[priority], priority === 'low' ? lowBytesPerSec : Infinity), now)
 }

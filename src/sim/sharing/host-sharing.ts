@@ -30,7 +30,9 @@ export class HostSharing {
       const minRttMs = network.pathMs(index, other)
       return { arrivedBytes, waitMs, tcp: { minRttMs, rttMs: minRttMs + network.queueMs(index, other), lostPackets: 0 } }
     }
-    const outlet: SharingOutlet<number> = { readPath, onTurn, tellPace, isOnUplink: () => true, mark: () => undefined }
+    // The network has no packets, so nothing is marked or limited below the frames.
+    const packets = { sharesLine: () => false, limitPackets: () => undefined, mark: () => undefined }
+    const outlet: SharingOutlet<number> = { readPath, onTurn, tellPace, isOnUplink: () => true, ...packets }
     this.machine = new SharingMachine(outlet)
   }
 
@@ -62,6 +64,7 @@ export class HostSharing {
     const down = split(receivedBytes - last.receivedBytes, foreignReceivedBytes - last.foreignReceivedBytes)
     const received = new Map(Array.from(this.#received, ([other, bytes]) => [other, perSec(bytes)]))
     for (const other of received.keys()) this.#received.set(other, 0)
-    this.machine.measured({ up, down, received, sourceBytesPerSec: 0, left: { limits: NO_LIMITS, used: NO_LIMITS } }, now)
+    const left = { limits: NO_LIMITS, used: NO_LIMITS }
+    this.machine.measured({ up, down, received, sourceBytesPerSec: 0, lowest: this.priority, left }, now)
   }
 }

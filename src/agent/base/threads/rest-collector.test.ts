@@ -9,7 +9,7 @@ function handClock(): { schedule(delayMs: number, callback: () => void): () => v
   const timers: (() => void)[] = []
   return {
     schedule(delayMs, callback) {
-      if (delayMs < 1000) setImmediate(callback)
+      if (delayMs < 5000) setImmediate(callback)
       else timers.push(callback)
       return () => undefined
     },
@@ -35,11 +35,11 @@ test('a heap is collected at the first rest, and at a later one only if it has g
   assert.deepEqual(counts, [0, 1, 1, 1, 2])
 })
 
-test('while other threads work, a collection waits for their end, but not for ever', async () => {
+test('while other threads are busy, a collection is postponed, but not for ever', async () => {
   for (const workMs of [5000, Infinity]) {
     const clock = handClock()
     let [usedMs, collectedAt] = [0, 0]
-    const processMs = (): number => (usedMs = Math.min(usedMs + 100, workMs))
+    const processMs = (): number => (usedMs = Math.min(usedMs + 200, workMs))
     collectAtRest({ busyMs: () => 0, processMs, bytes: () => 1, collect: async () => void (collectedAt = usedMs) }, clock)
     await clock.look()
     assert.ok(collectedAt >= 5000)

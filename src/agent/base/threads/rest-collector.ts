@@ -20,12 +20,15 @@ export interface ThreadHeap {
 }
 
 const LOOK_MS = 10_000
-/** A thread rests if it has worked less than this between two looks. */
+/** A thread counts as resting if it was busy for less than this between two checks. */
 const MAX_BUSY_MS = 500
-/** A collection takes about 100 ms of CPU, which a transfer in another thread would miss. So it waits for a calm moment, up to a minute. */
-const CALM_MS = 250
-const MAX_CALM_CPU_MS = 25
-const MAX_CALM_LOOKS = 240
+/**
+ * A collection takes about 100 ms of CPU, which a transfer in another thread would miss. So it waits for a calm moment, up to a minute.
+ * The moment is long enough to show a transfer on a slow link, which takes a few percent of a core.
+ */
+const CALM_MS = 2000
+const MAX_CALM_CPU_MS = 40
+const MAX_CALM_LOOKS = 30
 /** A heap is collected again when it has grown by this factor. */
 const GROWTH = 1.2
 
@@ -77,6 +80,6 @@ async function collectAndShrink(): Promise<void> {
   } catch {
     // This Node was built without the inspector. The heap then shrinks at its next ordinary collection.
   }
-  // One thread does this for all, so that the others need not load the C library's binding.
+  // The main thread returns free memory for the whole process, so that the other threads need not load the C library's binding.
   if (isMainThread) returnFreeMemory()
 }

@@ -22,7 +22,7 @@ async function publish({ node, directory }: TestNode, bytes: Uint8Array): Promis
   return ticket!
 }
 
-test('a ticket without a header gets it from the tracker, and a wrong one is refused', async (t) => {
+test('when a ticket has no header, the receiver gets it from the tracker, and a wrong header is refused', async (t) => {
   const [origin, receiver] = await Promise.all([openNode(t, 'origin'), openNode(t, 'receiver')])
   const { header, ...bare } = await publish(origin, randomBytes(50_000))
   const swarmId = 'ab'.repeat(32)
@@ -45,7 +45,7 @@ test('a peer opens a session for a stored content, and the totals outlive the se
   await assert.rejects(fetch(second, ticket), { code: 'content-not-found', message: /on origin/ })
 })
 
-test('a chosen limit for neighbours holds for the origin of a mesh, which otherwise takes more', async (t) => {
+test('the origin of a mesh obeys a configured limit on neighbours, and takes more if none is set', async (t) => {
   for (const [settings, limit] of [
     [{ maxNeighbours: 3 }, 3],
     [{}, 1064],
@@ -71,6 +71,23 @@ test('a watch keeps a content and a delivery sets its rate, each until its signa
   abort.abort()
   await Promise.all(held)
   assert.deepEqual([(await contents.gc([])).removed, uploadLimit.bytesPerSec, sessions.isBusy], [1, Infinity, false])
+})
+
+test('when a delivery ends while a receiver still fetches, its rate stays until that receiver has left', async (t) => {
+  const origin = await openNode(t, 'origin')
+  const { sessions } = origin.node
+  const { swarmId } = await publish(origin, randomBytes(1000))
+  const session = sessions.get(swarmId)!
+  const peers = t.mock.method(session, 'trackedPeers', () => [{ id: 'web1', haveBytes: 10, isComplete: false }])
+  const abort = new AbortController()
+  const held = sessions.deliver(swarmId, 5000, abort.signal)
+  abort.abort()
+  await held
+  sessions.tick()
+  assert.equal(session.uploadLimit.bytesPerSec, 5000)
+  peers.mock.restore()
+  sessions.tick()
+  assert.equal(session.uploadLimit.bytesPerSec, Infinity)
 })
 
 test('a call without an answer ends at its timeout, or when the other node closes', async (t) => {
@@ -112,7 +129,7 @@ test('the tracker learns which peer sent wrong bytes, and the receiver gets the 
   assert.equal(origin.logged.filter((line) => line.includes('wrong bytes')).length, 1)
 })
 
-test('a start that finds its port taken gives the data directory free again', async (t) => {
+test('when the port is taken, the failed start releases the data directory', async (t) => {
   const other = await openNode(t, 'other')
   const settings = loopbackSettings(join(other.directory, 'second'), 'second')
   const swarmPort = Number(other.address.split(':')[1])
@@ -123,7 +140,7 @@ test('a start that finds its port taken gives the data directory free again', as
   await assert.rejects(node.contents.contents(), { code: 'shutting-down' })
 })
 
-test('a holder serves at the priority of a node that fetches without an order', async (t) => {
+test('when a node fetches without an order, the provider serves it at the priority of the fetch', async (t) => {
   const [holder, receiver] = await Promise.all([openNode(t, 'holder', { uploadRateBytesPerSec: 1024 }), openNode(t, 'receiver')])
   const path = join(holder.directory, 'file')
   await writeFile(path, randomBytes(2_000_000))

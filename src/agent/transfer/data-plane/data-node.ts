@@ -192,7 +192,7 @@ export class DataNode {
     if (own >= 0) this.links.adopt(own)
   }
 
-  /** Gives up the links if nothing is going on. After the result true, only the main thread can give this thread work. */
+  /** Closes the links if the node is idle. Once this has returned true, only the main thread can give this thread work. */
   async windDown(): Promise<boolean> {
     if (this.#isBusy || isSlowToOpen(this.#store)) return false
     const areClosed = await this.links.requestClose((link, frames) => this.#node.calls.ask(link, 'swarm.close', { frames }))
@@ -319,6 +319,7 @@ export class DataNode {
       sessions: () => this.sessions.all(),
       sourceBytes: () => this.#node.counts['source.receivedBytes'],
       links: () => this.links.all,
+      isOffsite: ({ remote }) => remote !== undefined && this.#node.offsite.isOffsite(remote),
       precedence: () => this.#node.precedence,
       fill: (link) => this.sessions.pump.fill(link),
       askPace: (link, pace) => this.#node.calls.ask(link, 'swarm.pace', pace),

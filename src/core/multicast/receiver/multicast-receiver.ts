@@ -65,6 +65,8 @@ const FAREWELLS = 2
 
 /** How often the linger timer may restart. */
 const MAX_LINGERS = 8
+/** This receiver's index until a welcome assigns it one. It shares the value of `REFUSED`, which is never a real index. */
+const NOT_WELCOMED = REFUSED
 
 /** The names of the timers. */
 type ReceiverTimer = 'join' | 'nack' | 'report' | 'silent' | 'linger'
@@ -96,7 +98,7 @@ export class MulticastReceiver {
   }
   #outputs: ReceiverOutput[] = []
   #phase: ReceiverStatus['phase'] = 'joining'
-  #receiver = REFUSED
+  #receiver = NOT_WELCOMED
   #counter = 0
   #isHeard = false
   #joinPauseMs: number
@@ -153,7 +155,7 @@ export class MulticastReceiver {
         this.#blocks.skip(input.block)
         return this.#considerEnd(now)
       case 'leave':
-        if (this.#receiver !== REFUSED) for (let i = 0; i < FAREWELLS; i++) this.#send({ type: 'leave', receiver: this.#receiver })
+        if (this.#receiver !== NOT_WELCOMED) for (let i = 0; i < FAREWELLS; i++) this.#send({ type: 'leave', receiver: this.#receiver })
         return this.#finish('left')
     }
   }
@@ -269,7 +271,7 @@ export class MulticastReceiver {
     this.#echo(packet.timestampUs, now)
     this.#requests.setGroupSize(packet.groupSize)
     this.#reportMs = packet.reportMs
-    if (this.#receiver !== REFUSED) return
+    if (this.#receiver !== NOT_WELCOMED) return
     const entry = packet.members.find(({ senderId }) => senderId === this.#senderId)
     if (entry === undefined) return
     if (entry.receiver === REFUSED) return this.#finish('refused')
@@ -293,7 +295,7 @@ export class MulticastReceiver {
     this.#reportMs = packet.reportMs
     if (this.#phase === 'complete') return this.#lingerOn(packet, now)
     this.#loss.reach(packet.sequence, now)
-    if (this.#receiver !== REFUSED && !this.#blocks.learn(packet.firstBlock, packet.nextBlock)) return this.#finish('silent')
+    if (this.#receiver !== NOT_WELCOMED && !this.#blocks.learn(packet.firstBlock, packet.nextBlock)) return this.#finish('silent')
     if (packet.isEnd) {
       this.#end = packet.nextBlock
       if (this.#phase === 'receiving') this.#phase = 'ending'
@@ -310,7 +312,7 @@ export class MulticastReceiver {
   }
 
   #planNack(now: number): void {
-    this.#timers.set('nack', this.#receiver === REFUSED ? Infinity : this.#requests.nextAt(now))
+    this.#timers.set('nack', this.#receiver === NOT_WELCOMED ? Infinity : this.#requests.nextAt(now))
   }
 
   #nack(now: number): void {
@@ -341,7 +343,7 @@ export class MulticastReceiver {
 
   #report(now: number): void {
     this.#timers.set('report', now + this.#reportMs * (0.75 + this.#random.float() / 2))
-    if (this.#receiver === REFUSED) return
+    if (this.#receiver === NOT_WELCOMED) return
     const { received, lost, bursts } = this.#loss.take()
     this.#counters.lostPackets += lost
     const { receivedBytes } = this.#blocks.counters
@@ -391,7 +393,10 @@ export class MulticastReceiver {
     this.#reportSoon(now)
   }
 
-  /** The sender still announces the end, so it may not have heard that this receiver is complete. */
+  /**
+   * Handles a status packet that arrives after this receiver is complete. The sender may not have heard of that, so the receiver lingers
+   * on.
+   */
   #lingerOn(packet: StatusPacket, now: number): void {
     if (packet.isOver) return this.#finish('complete')
     if (this.#lingers++ < MAX_LINGERS) this.#timers.set('linger', now + this.#limits.lingerMs)

@@ -17,12 +17,12 @@ import {
 } from '../planning/testing/tracked-swarm.ts'
 import type { SwarmTracker } from '../planning/tracker.ts'
 
-/** 'mesh', or else the leaves of the trees. */
+/** Returns 'mesh' if the swarm has become a mesh, and otherwise the peers that were made leaves. */
 function outcomeOf(tracker: SwarmTracker): string {
   return tracker.isMesh ? 'mesh' : [...tracker.forest().nodes.values()].flatMap(({ id, canPassOn }) => (canPassOn ? [] : id)).join()
 }
 
-/** A peer announces troubles, and no progress. */
+/** Makes a peer announce problems without any progress. */
 function report(tracker: SwarmTracker, id: string, now: number, troubles: Partial<AnnounceMessage>): void {
   announce(tracker, id, now, { haveBytes: tracker.forest().nodes.get(id)!.haveBytes, ...troubles })
 }
@@ -59,6 +59,18 @@ test('a few slow peers become leaves, and many turn the trees into a mesh', () =
   assert.deepEqual([outcomeWith(10, 0.1), outcomeWith(5, 0.5), outcomeWith(39, 0.7)], ['mesh', 'mesh', 'mesh'])
 })
 
+test('leaves that were slow only for a moment do not make the next slow peer end the trees', () => {
+  const { tracker, ids, now } = underWay()
+  const brief = ids.slice(-3)
+  let later = now
+  while (outcomeOf(tracker).split(',').length < brief.length)
+    later = progress(tracker, ids, later, 1, (id) => (brief.includes(id) ? 0.1 : 1))
+  const { parent: relay, stripe } = innerEdge(tracker)
+  later = progress(tracker, ids, later, 1, (id) => (id === relay ? 0.1 : 1))
+  for (const child of childrenOf(tracker, relay)) report(tracker, child, later, { slowPeers: [relay], lateStripes: [stripe] })
+  assert.deepEqual(outcomeOf(tracker).split(',').sort(), [relay, ...brief].sort())
+})
+
 test('when a subtree lags, the slow relay at its top becomes the leaf', () => {
   const { tracker, ids, now, relay, children } = underWay()
   const rateOf = (id: string): number => (id === relay ? 0.1 : children.includes(id) && outcomeOf(tracker) === '' ? 0.45 : 1)
@@ -66,7 +78,7 @@ test('when a subtree lags, the slow relay at its top becomes the leaf', () => {
   assert.equal(outcomeOf(tracker), relay)
 })
 
-test('a slow leaf stays one when it joins again, and relays again once it keeps the pace', () => {
+test('a slow leaf is still a leaf after it rejoins, and becomes a relay again once it keeps the pace', () => {
   const { tracker, ids, now, relay } = underWay()
   const later = progress(tracker, ids, now, 4, (id) => (id === relay ? 0.1 : 1))
   tracker.handle({ type: 'gone', id: relay }, later)
@@ -109,7 +121,7 @@ test('a relay becomes a weak leaf only if both children complain within a while,
   assert.equal(outcomeOf(tracker), '')
 })
 
-test('a child of the origin that keeps getting too little from it gives up its place', () => {
+test('a child of the origin that keeps complaining about the origin loses its place and becomes a leaf', () => {
   const { tracker, now, relay, complaint } = underWay()
   for (const at of [now, now + 700]) report(tracker, relay, at, { ...complaint, slowPeers: ['origin'] })
   assert.deepEqual([outcomeOf(tracker), rootsOf(tracker).includes(relay)], [relay, false])
@@ -121,7 +133,7 @@ test('reports about a relay count only from its own children', () => {
   assert.equal(outcomeOf(tracker), '')
 })
 
-test('when a whole site is slow, or a gateway on long paths, the trees become a mesh without a leaf', () => {
+test('when a whole site is slow, or a gateway on a long path is, the trees become a mesh and no peer is made a leaf', () => {
   for (const [sites, tripMs] of [
     [2, 1],
     [20, 80],
@@ -134,7 +146,7 @@ test('when a whole site is slow, or a gateway on long paths, the trees become a 
   }
 })
 
-test('one slow period is enough if a parent reports a backlog, but not if a stranger does or the peer keeps the pace', () => {
+test('a backlog report makes a peer a leaf after one slow period, unless it is not from a parent or the peer keeps the pace', () => {
   const outcomeAfter = (isParent: boolean, rate: number): string => {
     const tracker = trackerWith()
     const ids = join(tracker, 40)
@@ -168,7 +180,7 @@ test('a peer that gets only a run or two in each period becomes a leaf', () => {
   assert.equal(outcomeOf(tracker), 'p7')
 })
 
-test('after the first peer has finished, a slow one is still found, but not one that keeps the pace', () => {
+test('after the first peer has finished, a slow peer still becomes a leaf, and a peer that keeps the pace does not', () => {
   const outcomeAfter = (rate: number): string => {
     const tracker = trackerWith()
     join(tracker, 2)
@@ -213,7 +225,7 @@ test('the trees end when a burst reaches a peer faster than the content, and bur
   /** Every probe takes 1 ms, and its bytes pass at `rate` times the content's. */
   const run = (
     rate: number,
-    { canTakeMore = true, isHeldUp = true, contents = 1, options = {} } = {},
+    { canTakeMore = true, isHeldUp = true, contents = 1, options = {}, yielding = {} } = {},
   ): { isMesh: boolean; share: number } => {
     const tracker = trackerWith({}, options)
     const ids = join(tracker, 8)
@@ -221,7 +233,7 @@ test('the trees end when a burst reaches a peer faster than the content, and bur
     for (let step = 1; step <= 100 && !tracker.isMesh; step++) {
       let now = step * STEP_MS
       const haveBytes = step * STEP_BYTES
-      const load = { haveBytes: contentBytes, isHeldUp, sentBytes: haveBytes, uplinkBytes: contents * haveBytes }
+      const load = { haveBytes: contentBytes, isHeldUp, sentBytes: haveBytes, uplinkBytes: contents * haveBytes, ...yielding }
       for (const id of ids) announce(tracker, id, now, { haveBytes }, load)
       for (let probe; (probe = tracker.nextProbe(now)) !== undefined; sentBytes += probe.bytes) {
         assert.ok(!rootsOf(tracker).includes(probe.to))
@@ -234,6 +246,8 @@ test('the trees end when a burst reaches a peer faster than the content, and bur
   const equal = run(1)
   assert.ok(!equal.isMesh && equal.share > 0.004 && equal.share < 0.0075, `bursts of ${equal.share} of the content`)
   assert.ok(run(3).isMesh)
+  assert.deepEqual(run(3, { yielding: { isYielding: true } }), { isMesh: false, share: 0 }, 'the origin leaves its link to other traffic')
+  assert.ok(run(3, { yielding: { isYielding: true, isYieldingOnlyToQueues: true } }).isMesh, 'the origin yields to queues at slow children')
   assert.ok(!run(3, { contents: 3 }).isMesh, 'other contents fill the link')
   assert.deepEqual(run(3, { isHeldUp: false }), { isMesh: false, share: 0 }, 'the source is the limit')
   assert.deepEqual(run(3, { canTakeMore: false }), { isMesh: false, share: 0 }, 'a peer with a limit on its rate')
@@ -274,7 +288,7 @@ test('in a live content, a peer that keeps starving its children becomes a leaf'
   )
 })
 
-test('when half of all are leaves, no more are made', () => {
+test('once half of the peers are leaves, no further peer is made one', () => {
   const tracker = trackerWith({}, LIVE)
   for (const id of join(tracker, 20)) announce(tracker, id, 1000, { slowPeers: [id] })
   const leaves = [...tracker.forest().nodes.values()].filter((node) => !node.canPassOn)

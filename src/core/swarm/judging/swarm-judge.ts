@@ -9,21 +9,12 @@ import type { AnnounceMessage } from '../frames.ts'
 import { NEIGHBOURS } from '../planning/mesh-plan.ts'
 import { FAR_MS, siteOf } from '../planning/sites.ts'
 import type { ForestNode, StripeForest } from '../planning/stripe-forest.ts'
-import type { OriginLoad, Probe, TrackerLimits, TrackerOptions } from '../planning/tracker-types.ts'
+import type { Fault, OriginLoad, Probe, TrackerLimits, TrackerOptions, Verdict } from '../planning/tracker-types.ts'
 import { HeadStarts } from './head-starts.ts'
 import { KEEPING_UP, THIN_SHARE } from './measures.ts'
 import { childrenOf, Suspects } from './suspects.ts'
 import { TreeLag, type Mark } from './tree-lag.ts'
 import { TreeProbes } from './tree-probes.ts'
-
-/** A `silent` peer does not answer, a `slow` one receives too little, and a `weak` one receives enough but sends too little. */
-type Fault = 'silent' | 'slow' | 'weak'
-
-export type Verdict =
-  | { readonly type: 'keep' | 'mesh' }
-  | { readonly type: 'leaf'; readonly node: ForestNode; readonly fault: Fault }
-  /** A leaf has recovered, and may relay again. */
-  | { readonly type: 'relay'; readonly node: ForestNode }
 
 /** The facts that only the tracker has. */
 export interface JudgeHost {
@@ -33,11 +24,14 @@ export interface JudgeHost {
   isDueToSites(node: ForestNode): boolean
 }
 
-/** At most this share of the peers become leaves, and at least one. */
+/** At most this share of the peers become leaves, although one leaf is always allowed. */
 const MAX_LEAF_SHARE = 0.2
 /** Leaves receive without sending. The trees' spare slots carry one copy for them, and each relay may add this share of a copy. */
 const SPARE_SHARE = 0.02
-/** Only a trial shows whether a weak leaf can relay again, and a failed one delays its subtree. So it waits for this many periods. */
+/**
+ * Only a trial shows whether a weak leaf can relay again, and a failed trial delays its subtree. So the leaf must first keep up for this
+ * many periods.
+ */
 const WEAK_PERIODS = 64
 /** With this many far subnets, the trees may enter one site several times, and all its peers are slow alike. Only a mesh finds that out. */
 const MANY_FAR_SUBNETS = 3
@@ -62,10 +56,12 @@ export class SwarmJudge {
   readonly #farSubnets: Set<string> = new Set()
   /** The peers that are a long path away from the origin. */
   readonly #distant: Set<ForestNode> = new Set()
-  /** Runs wait for the origin's links. */
+  /** True while the origin has runs that wait for its links. */
   #isHeldUp = false
   /** When the origin last held the content back. */
   #yielded: Mark | undefined
+  /** When it last did so on all its links. A burst would then pass faster than the content even on equal links. */
+  #throttled: Mark | undefined
 
   constructor(options: TrackerOptions, limits: TrackerLimits, forest: StripeForest, host: JudgeHost) {
     this.#options = options
@@ -102,6 +98,7 @@ export class SwarmJudge {
   noteOrigin(load: OriginLoad, now: number): void {
     this.#isHeldUp = load.isHeldUp
     if (load.isYielding === true) this.#yielded = this.#lag.mark(now)
+    if (load.isYielding === true && load.isYieldingOnlyToQueues !== true) this.#throttled = this.#yielded
     this.#lag.note(load, now)
     this.#probes.note(load, now)
   }
@@ -110,10 +107,10 @@ export class SwarmJudge {
   announced(node: ForestNode, message: AnnounceMessage, lateParents: readonly ForestNode[], now: number): Verdict {
     const suspects = this.#suspects
     suspects.heard(node)
-    // A peer that had kept the pace until it fell silent has only paused.
+    // If a silent leaf announces again and had kept the pace before, it has only paused, and may relay again.
     if (this.#leaves.get(node) === 'silent' && this.#lag.shareOf(node.id) >= THIN_SHARE) return this.#relay(node)
     const isStarved = this.#canMesh && this.#lag.isStarved(now)
-    const isSteady = !isStarved && !this.#lag.isUnsteady(now) && !this.#isYielding(now)
+    const isSteady = !isStarved && !this.#lag.isUnsteady(now) && !this.#isRecent(this.#yielded, now)
     // A peer with a poor link finds fault with all its parents, so a leaf's reports do not count.
     const named = this.#leaves.has(node) ? [] : suspects.note(node, message, now)
     if (isSteady || !this.#canMesh) for (const parent of lateParents) suspects.complain(parent, node, now)
@@ -143,7 +140,8 @@ export class SwarmJudge {
   }
 
   /**
-   * Each frozen relay delays its subtree, and trees have no capacity to make up for that. A small mesh has, and costs little.
+   * Makes a silent relay a leaf. If a small swarm already has a leaf, it becomes a mesh instead: each frozen relay delays its subtree, and
+   * trees have no spare capacity to catch up. A small mesh has that capacity, and costs little.
    */
   #judgeSilent(node: ForestNode, isSteady: boolean): Verdict {
     const { size } = this.#forest.nodes
@@ -151,13 +149,16 @@ export class SwarmJudge {
     return this.#leaf(node, 'silent')
   }
 
-  /** A mesh is for good, so it needs evidence that `isSure`. A leaf gets another try. */
+  /**
+   * Decides what to do about a peer that holds others up. The change to a mesh is permanent, so it is made only if the evidence `isSure`.
+   * Making a leaf needs less evidence, because a leaf gets another try.
+   */
   #judgeCulprit(node: ForestNode, isSure: boolean, now: number): Verdict {
     if (this.#host.isDueToSites(node)) return { type: 'keep' }
     const fault = this.#suspects.isSlow(node, now) ? 'slow' : 'weak'
     if (this.#canMesh && !this.#helpsAsLeaf(node, fault, now)) return { type: isSure ? 'mesh' : 'keep' }
     if (!node.isSlow) return this.#leaf(node, this.#canMesh ? fault : 'weak')
-    // It is a leaf already, but may have been taken for a silent one.
+    // The peer is a leaf already, but its fault may have been recorded as `silent`.
     this.#leaves.set(node, fault)
     return { type: 'keep' }
   }
@@ -167,7 +168,9 @@ export class SwarmJudge {
     const { size } = this.#forest.nodes
     const isGateway = [...node.parents, ...childrenOf(node)].some((one) => one?.zone !== node.zone)
     if ((isGateway && this.#hasLongPaths) || (fault === 'weak' ? this.#leaves.has(node) : this.#isSiteSlow(node))) return false
-    const leaves = new Map([...this.#leaves].filter(([one, its]) => its !== 'silent' && !one.isComplete)).set(node, fault)
+    // A slow leaf that keeps up was only short of CPU for a moment, and will soon relay again.
+    const isLasting = (one: ForestNode, its: Fault): boolean => its === 'weak' || (its === 'slow' && this.#lag.shareOf(one.id) < KEEPING_UP)
+    const leaves = new Map([...this.#leaves].filter(([one, its]) => isLasting(one, its) && !one.isComplete)).set(node, fault)
     // Where many uplinks are thin, trying them one by one would only delay the mesh.
     if (fault === 'weak') for (const one of this.#suspects.overloaded(now)) leaves.set(one, 'weak')
     let copies = 0
@@ -183,7 +186,7 @@ export class SwarmJudge {
   }
 
   #leaf(node: ForestNode, fault: Fault): Verdict {
-    // If half of all peers seem to be at fault, the network is.
+    // If half of all peers seem to be at fault, the real cause is the network, and more leaves would not help.
     if (!this.#leaves.has(node) && this.#leaves.size + 1 > Math.max(1, this.#maxSlowShare * this.#forest.nodes.size))
       return { type: 'keep' }
     this.#leaves.set(node, fault)
@@ -219,10 +222,9 @@ export class SwarmJudge {
   /** Whether a mesh would use sources or links that the trees do not, although no peer is at fault. */
   #isCapacityUnused(node: ForestNode, now: number): boolean {
     const isBehind = this.#headStarts.isBehind(node, this.#lag.sentBytes, this.#lag.periodMs, now)
-    if (isBehind && this.#mayEndTrees(now) && !this.#host.isDueToSites(node)) return true
-    return (
-      this.#farSubnets.size >= MANY_FAR_SUBNETS && (this.#hasLongPaths ? this.#isHeldUp : this.#probes.isHeldUp) && this.#mayEndTrees(now)
-    )
+    if (!this.#mayEndTrees(now) || this.#isRecent(this.#yielded, now)) return false
+    if (isBehind && !this.#host.isDueToSites(node)) return true
+    return this.#farSubnets.size >= MANY_FAR_SUBNETS && (this.#hasLongPaths ? this.#isHeldUp : this.#probes.isHeldUp)
   }
 
   get #hasLongPaths(): boolean {
@@ -230,14 +232,14 @@ export class SwarmJudge {
   }
 
   #mayProbe(now: number): boolean {
-    return this.#mayEndTrees(now) && !this.#lag.isUnsteady(now)
+    return this.#mayEndTrees(now) && !this.#lag.isUnsteady(now) && !this.#isRecent(this.#throttled, now)
   }
 
   #mayEndTrees(now: number): boolean {
-    return this.#canMesh && !this.#host.hasMulticast() && !this.#lag.isStarved(now) && !this.#isYielding(now)
+    return this.#canMesh && !this.#host.hasMulticast() && !this.#lag.isStarved(now)
   }
 
-  #isYielding(now: number): boolean {
-    return this.#yielded !== undefined && this.#lag.isRecent(this.#yielded, now)
+  #isRecent(mark: Mark | undefined, now: number): boolean {
+    return mark !== undefined && this.#lag.isRecent(mark, now)
   }
 }

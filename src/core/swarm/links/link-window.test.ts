@@ -1,4 +1,4 @@
-/** A sender that always has data, and its receiver, over a path with a rate and a delay. Time is a number. */
+/** The tests model a sender that always has data, and its receiver, on a path with a rate and a delay. Time is simulated. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { EventQueue } from '../../lib/event-queue.ts'
@@ -22,6 +22,8 @@ interface PathOptions {
   readonly maxWindowBytes?: number
   /** With lanes, each run arrives up to 30 ms late. */
   readonly lanes?: number
+  /** The queue that the kernel reports, ms. */
+  readonly networkWaitMs?: number
   /** The side that is of an older version, which neither states a window nor reads one. */
   readonly older?: 'sender' | 'receiver'
 }
@@ -46,6 +48,7 @@ class Path {
     this.#sender = this.#open(0, () => this.#receiver)
     this.#receiver = this.#open(1, () => this.#sender)
     this.#sender.window.lanes = lanes
+    this.#sender.window.networkWaitMs = options.networkWaitMs ?? Infinity
     this.#sender.start()
     this.#receiver.start()
     this.#fill()
@@ -119,6 +122,14 @@ test('a window shrinks when its long path becomes slower', () => {
   assert.ok(mostBytes < 3.5 * path.rate * 80, `${mostBytes} bytes under way`)
 })
 
+test("a window keeps growing while frames wait for TCP's own window, but not while they wait in the network", () => {
+  const heldMs = (networkWaitMs: number): number =>
+    settled({ rate: 1000, tripMs: 300, runBytes: 64 * KIB, networkWaitMs }, 6000).run(2000).mostBytes / 1000
+  const [free, queued, unknown] = [heldMs(0), heldMs(400), heldMs(Infinity)]
+  assert.ok(free > 1.1 * queued && free < 2000, `${free} ms without a queue, and ${queued} ms with one`)
+  assert.equal(queued, unknown)
+})
+
 test('a short path has at most 8 MiB under way, however long it stays full', () => {
   for (const rate of [FAST / 100, FAST / 10, FAST]) {
     const { used, mostBytes } = new Path({ rate, tripMs: 0.4 }).run(25_000)
@@ -155,7 +166,7 @@ test('after a pause, a full window still grows', () => {
   assert.equal(window.sizeBytes, 192 * KIB)
 })
 
-test('an older sender is acknowledged for every MiB', () => {
+test('a sender of an older version gets an acknowledgement for every MiB', () => {
   const { used, bytesPerAck } = settled({ rate: FAST, tripMs: 0.2, maxWindowBytes: 2 * MIB, older: 'sender' }, 200).run(500)
   assert.ok(used > 0.95, `${used} of the rate`)
   assert.equal(Math.round(bytesPerAck / MIB), 1)

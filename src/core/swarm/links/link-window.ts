@@ -19,7 +19,7 @@ export const MAX_QUEUED_BYTES: number = 8 * 1024 * 1024
  * acknowledgements wait behind the other side's data.
  */
 const PRODUCTS = 3
-/** Lanes get the bytes of this many ms on top, up to a limit, because their threads wait for the CPU independently of each other. */
+/** A link with lanes gets this many ms' worth of extra window, up to a limit, because each lane's thread may have to wait for the CPU. */
 const LANE_SLACK_MS = 50
 const MAX_LANE_SLACK_BYTES = 64 * 1024 * 1024
 /** A lane needs one run to send, one that the receiver works on, and one whose acknowledgement is on its way. */
@@ -31,7 +31,10 @@ const START_WINDOW_BYTES = 128 * 1024
  * costs them more.
  */
 const MAX_WAIT_MS = 250
-/** A round trip at most this much longer than the receiver's timer is put down to that timer, if the path itself takes less, ms. */
+/**
+ * On a path whose delay is below this, a round trip that exceeds the receiver's acknowledgement timer by less than this is attributed to
+ * that timer, ms.
+ */
 const TIMER_ERROR_MS = 10
 const MIN_WINDOW_BYTES = 32 * 1024
 /** The period over which the acknowledgement rate is measured, ms. */
@@ -46,10 +49,10 @@ export interface WindowLimits {
 interface SentFrame {
   readonly at: number
   readonly bytes: number
-  /** The bytes that were under way before it, and all bytes handed over up to its end. */
+  /** The bytes that were under way before this frame, and all bytes handed over up to its end. */
   readonly aheadBytes: number
   readonly handedBytes: number
-  /** The bytes under way on all links, with its own. */
+  /** The bytes under way on all links, including this frame. */
   readonly loadBytes: number
 }
 
@@ -60,11 +63,11 @@ export class LinkWindow implements UplinkUser {
   helloMs: number = Infinity
   /** The number of lanes that carry the link's data. The driver sets it. */
   lanes = 0
-  /** The number of connections that carry it otherwise. The driver sets it. */
+  /** The number of connections that carry the link's data when there are no lanes. The driver sets it. */
   connections = 1
   /** On a long path the driver sets how long packets wait in the network, ms. Frames wait longer while TCP's own window is small. */
   networkWaitMs: number = Infinity
-  /** Whether the full window stood still until the last acknowledgement, for as long as the receiver's timer takes. */
+  /** Whether the window was full and had to wait for the receiver's timer to send the last acknowledgement. */
   hasWaited = false
   /** How long the last acknowledged frame waited on its way there, ms. */
   waitMs = 0
@@ -103,7 +106,7 @@ export class LinkWindow implements UplinkUser {
     this.#uplink = new Uplink(() => undefined)
   }
 
-  /** Each parallel connection needs a run to send, and one that follows it. */
+  /** The size of the window. With parallel connections it is large enough for each to have one run to send and one to follow. */
   get sizeBytes(): number {
     if (this.connections === 1) return this.#windowBytes
     return Math.min(this.#limits.maxWindowBytes, Math.max(this.#windowBytes, 2 * this.connections * START_WINDOW_BYTES))
@@ -168,7 +171,7 @@ export class LinkWindow implements UplinkUser {
     return bytes
   }
 
-  /** All acknowledged bytes. It has grown by the time that `onRoom` is called. */
+  /** The total of acknowledged bytes. It is updated before `onRoom` is called. */
   get arrivedBytes(): number {
     return this.#ackedBytes
   }
@@ -204,27 +207,32 @@ export class LinkWindow implements UplinkUser {
     }
     const waitMs = (this.waitMs = this.#waitMs(frame.at, arrivedAt, now))
     const { delayMs, rate } = this.#path
-    // An origin gains nothing by handing out runs before TCP takes them, but parallel connections have to be kept busy.
+    // For a relay, and for parallel connections, which have to be kept busy, only the wait in the network counts against the uplink. For an
+    // origin the wait for TCP counts too, since it gains nothing by handing out runs before TCP takes them.
     const uplinkWaitMs = this.#uplink.isRelaying(now) || this.connections > 1 ? Math.min(waitMs, this.networkWaitMs) : waitMs
     this.#uplink.measured(ackedBytes, frame.loadBytes, tripMs, uplinkWaitMs, Math.min(this.helloMs, delayMs), now)
-    // The wait of the acknowledgement in the other side's queue. On a long path it adds up to one more product.
+    // The wait of the acknowledgement in the other side's queue. On a long path it adds up to one more bandwidth-delay product.
     const returnWaitMs = arrivedAt === undefined ? 0 : Math.max(0, tripMs - waitMs - delayMs)
     const neededBytes = PRODUCTS * this.#path.bytes + rate * Math.min(delayMs, returnWaitMs) + this.#laneBytes(frame.bytes)
     const mostBytes = Math.min(this.#limits.maxWindowBytes, Math.max(MAX_QUEUED_BYTES, neededBytes))
-    // A parent that slowed down for the queue of its child would hide that the child is overloaded.
+    // In trees, a wait in the child's own queue does not shrink the window. A parent that slowed down for it would hide the child's
+    // overload.
     const allowedMs = MAX_WAIT_MS + (this.#uplink.servesMesh(now) ? 0 : returnWaitMs)
+    // On a long path frames also wait for TCP's window, which grows only while they do. Up to a second of that is no queue.
+    const countedMs = Math.min(tripMs, Math.max(this.#quickestMs + this.networkWaitMs, tripMs - MAX_TRIP_MS))
     // In a queue that never empties even the quickest acknowledgement has waited, so there is a cap.
-    const isLate = tripMs > Math.min(MAX_TRIP_MS, this.#quickestMs + allowedMs)
+    const isLate = countedMs > Math.min(MAX_TRIP_MS, this.#quickestMs + allowedMs)
     if (isLate || this.#windowBytes > mostBytes)
       this.#windowBytes = Math.max(isLate ? this.#leastWindowBytes() : mostBytes, this.#windowBytes - ackedBytes / 2)
-    // The rate of a whole period lags far behind a window that doubles in each round trip.
+    // A full window grows only up to what the measured rate justifies, unless the path needs a large one. There the window doubles in each
+    // round trip, and the rate of a whole period lags far behind.
     else if (this.#wasFull && (this.#windowBytes < this.#ackRate * MAX_TRIP_MS || neededBytes > MAX_QUEUED_BYTES))
       this.#windowBytes = Math.min(mostBytes, this.#windowBytes + ackedBytes)
   }
 
   /**
    * How long a frame has waited in queues on its way there, as in LEDBAT (RFC 6817). The way back does not count, since a full uplink of
-   * the receiver says nothing about this node's. Of an older agent only the round trip is known, and half of its wait is taken.
+   * the receiver says nothing about this node's. With an older agent only the round trip is known, and half of its wait is taken.
    */
   #waitMs(sentAt: number, arrivedAt: number | undefined, now: number): number {
     if (arrivedAt === undefined) return (now - sentAt - this.#path.delayMs) / 2
@@ -247,7 +255,10 @@ export class LinkWindow implements UplinkUser {
     return frame
   }
 
-  /** Enough to bridge a wait for the CPU. On a slow link that is little, and a larger window would delay the peers below by seconds. */
+  /**
+   * The smallest window, which is enough to bridge a wait for the CPU. On a slow link that is little, and a larger window would delay the
+   * peers below by seconds.
+   */
   #leastWindowBytes(): number {
     return Math.min(this.#limits.minWindowBytes, this.#windowBytes, Math.max(MIN_WINDOW_BYTES, this.#ackRate * MAX_TRIP_MS))
   }

@@ -12,17 +12,19 @@ import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
 import { mergeRanges, splitRanges, type Ranges } from '../ranges.ts'
 import { IDLE_SHARE } from '../suppliers.ts'
+import { NEW_PER_REPEAT } from '../trees/hand-out.ts'
 import { takeAsked, type ChunkRange } from '../upload.ts'
 
 /** The peers' time to spread a run: `PATIENCE_MS`, some round trips, and `PATIENCE_RUN_MS` times the content's slowness. */
 const PATIENCE_MS = 1200
 const PATIENCE_TRIPS = 6
 const PATIENCE_RUN_MS = 100
-/** Subscribers with less than `BEHIND_SHARE` of the released chunks cannot keep up. The patience is then cut to `BEHIND_PATIENCE`. */
+/**
+ * If the subscribers have less than `BEHIND_SHARE` of the released chunks, they cannot keep up. The patience is then cut to the share
+ * `BEHIND_PATIENCE`.
+ */
 const BEHIND_SHARE = 0.7
 const BEHIND_PATIENCE = 0.2
-/** While the link is busy with new runs, it repeats one run for this many new ones. */
-const NEW_PER_REPEAT = 32
 /**
  * The link has capacity to spare while it carries less than `IDLE_SHARE` of its peak. Delays cannot tell that, because the kernel lets a
  * new flow pass the queues of the others. A rate fades with `RATE_MS`, and the peak with `PEAK_MS`.
@@ -33,10 +35,16 @@ const PEAK_MS = 30_000
 const FULL_WAIT_MS = 120
 /** Every `PROBE_MS` the ranks are set aside for `RATE_MS`, to find the peak. */
 const PROBE_MS = 8000
-/** Repeats take nothing from new runs after a pause of `PAUSE_MS`, or of `PAUSE_RUN_MS` times the slowness if that is more. */
+/**
+ * When no new run has been sent for `PAUSE_MS`, or for `PAUSE_RUN_MS` times the slowness if that is longer, repeats are allowed. They then
+ * take nothing from new runs.
+ */
 const PAUSE_MS = 150
 const PAUSE_RUN_MS = 36
-/** Multicast fills the link too, and its chunks may still wait in its queue. So nothing is announced for this long after one, ms. */
+/**
+ * Multicast fills the link too, and its chunks may still wait in its queue. So nothing is announced for this long after a chunk has gone by
+ * multicast, ms.
+ */
 const MULTICAST_MS = 2000
 
 export class SuperSeeding {
@@ -133,7 +141,10 @@ export class SuperSeeding {
     return undefined
   }
 
-  /** Whether a run should go to this subscriber: no better one waits, or none has taken the run although the link has room. */
+  /**
+   * Whether a run should go to this subscriber: either no better-ranked subscriber waits, or none has taken the run although the link has
+   * room.
+   */
   #isDue(neighbour: Neighbour, firstChunk: number, now: number): boolean {
     const isProbing = (now - this.#startedAt) % PROBE_MS < RATE_MS
     return (
@@ -141,7 +152,7 @@ export class SuperSeeding {
     )
   }
 
-  /** Whether a peer of a better rank, of those that `isWaiting` names, waits for its turn on the link. */
+  /** Whether a better-ranked peer for which `isWaiting` is true waits for its turn on the link. */
   #isOutranked(neighbour: Neighbour, isWaiting: (other: Neighbour) => boolean): boolean {
     const rank = this.ranks.get(neighbour.id) ?? 0
     for (const other of rank === 0 ? [] : this.#state.neighbours.values())
@@ -150,7 +161,7 @@ export class SuperSeeding {
   }
 
   #hasSpare(now: number): boolean {
-    // The peak was taken just after a run was sent, which matters on slow links.
+    // The peak was measured just after a run was sent, so one run is added to the current rate too. That matters on slow links.
     return this.#rate.at(now) + this.#state.runChunks / RATE_MS <= IDLE_SHARE * this.#rate.peak
   }
 
@@ -164,7 +175,7 @@ export class SuperSeeding {
     this.#release(firstChunk, count, now)
   }
 
-  /** Peers have these chunks or get them. Those that were not handed out yet now need not be. */
+  /** Marks chunks as handed out, because some peers have them or are getting them. */
   #release(firstChunk: number, count: number, now: number): void {
     const { released } = this
     const end = Math.min(firstChunk + count, this.#state.have.length)
@@ -192,7 +203,7 @@ export class SuperSeeding {
     }
   }
 
-  /** Older agents request a run of their subscription only when they hear that it is withheld. */
+  /** Tells a subscriber of an older version which runs are withheld, since it would not request a run of its subscription otherwise. */
   withhold({ id, isChild, isOlder }: Neighbour, ranges: Ranges): void {
     if (isChild && isOlder) for (const part of splitRanges(ranges)) this.#state.send(id, { type: 'withheld', ranges: part })
   }

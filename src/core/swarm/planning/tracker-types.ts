@@ -1,11 +1,12 @@
 /** The inputs, outputs and options of a `SwarmTracker`. */
 import type { Random } from '../../lib/random.ts'
 import type { AnnounceMessage, PlanMessage } from '../frames.ts'
+import type { ForestNode } from './stripe-forest.ts'
 
 export type TrackerInput =
   /** A peer announces that it takes part, and its progress. With `origin` the tracker knows when to end the trees, and how many to feed. */
   | { readonly type: 'announce'; readonly from: string; readonly message: AnnounceMessage; readonly origin?: OriginLoad }
-  /** A peer has answered a probe, or cannot. `canTakeMore` is false then, and also if the peer limits its download rate. */
+  /** A peer has answered a probe, or cannot answer it. `canTakeMore` is false if it cannot, or if it limits its download rate. */
   | { readonly type: 'probed'; readonly from: string; readonly canTakeMore: boolean }
   /** The connection to a peer is gone. */
   | { readonly type: 'gone'; readonly id: string }
@@ -24,16 +25,23 @@ export interface TrackerOutput {
   readonly rank?: number
 }
 
-/** The origin at the time of an announcement. Its `SwarmPeer` has the first three. */
+/** The state of the origin at the time of an announcement. The first three fields come from its `SwarmPeer`. */
 export interface OriginLoad {
-  /** How late its timers run, smoothed. */
+  /** How late the origin's timers run, smoothed. */
   readonly cpuWaitMs: number
   readonly haveBytes: number
-  /** Runs wait for the links, and not for the source. It must be false under a limit on the rate, which a probe would pass. */
+  /**
+   * Runs wait for the links, and not for the source. This must be false while the rate is limited, because a probe would bypass the limit.
+   */
   readonly isHeldUp: boolean
-  /** It holds the content back for other traffic. Its peers may do so too, and are not slow for good. */
+  /** The origin holds the content back for other traffic. Its peers may be doing so too, and are then only slow for the moment. */
   readonly isYielding?: boolean
-  /** The bytes that it has sent: of this content, and of all contents. */
+  /**
+   * The origin yields only to queues on the way to its children, and is free to send more elsewhere. Such a queue may be the swarm's own:
+   * on a child's slow downlink, the runs of its other parent look like foreign traffic.
+   */
+  readonly isYieldingOnlyToQueues?: boolean
+  /** The bytes that the origin has sent: of this content, and of all contents. */
   readonly sentBytes: number
   readonly uplinkBytes: number
 }
@@ -43,6 +51,17 @@ export interface Probe {
   readonly to: string
   readonly bytes: number
 }
+
+/** A `silent` peer does not answer, a `slow` one receives too little, and a `weak` one receives enough but sends too little. */
+export type Fault = 'silent' | 'slow' | 'weak'
+
+/** An answer of the judge. */
+export type Verdict =
+  | { readonly type: 'keep' }
+  | { readonly type: 'mesh' }
+  | { readonly type: 'leaf'; readonly node: ForestNode; readonly fault: Fault }
+  /** A leaf has recovered, and may relay again. */
+  | { readonly type: 'relay'; readonly node: ForestNode }
 
 export interface TrackerOptions {
   /** The node that has the content and runs the tracker. */
@@ -58,12 +77,17 @@ export interface TrackerOptions {
   readonly canMesh?: boolean
   /** The shortest round trip to a peer that the connection has had, ms. Without it, each subnet stays a site of its own. */
   readonly pathMs?: (id: string) => number | undefined
+  /** Tells of each change that the judge makes, for the log. */
+  readonly onVerdict?: (verdict: Verdict) => void
   readonly random: Random
   readonly limits?: Partial<TrackerLimits>
 }
 
 export interface TrackerLimits {
-  /** Trees, and children of an inner node. More: lower trees, more connections per node. */
+  /**
+   * The number of trees, which is also the number of children of an inner node. More stripes give lower trees, but more connections per
+   * node.
+   */
   readonly stripes: number
   /** Neighbours beyond parents and children, for the runs that the trees do not bring. */
   readonly extraNeighbours: number

@@ -11,13 +11,13 @@
  */
 import type { AnnounceMessage } from '../frames.ts'
 import { isOutboundAddress } from '../../lib/outbound-address.ts'
-import { SwarmJudge, type Verdict } from '../judging/swarm-judge.ts'
+import { SwarmJudge } from '../judging/swarm-judge.ts'
 import { MeshPlan } from './mesh-plan.ts'
 import { OutboundPlan } from './outbound-plan.ts'
 import { STALE_RUNS } from './site-suppliers.ts'
 import type { ForestNode, StripeForest } from './stripe-forest.ts'
 import { DEFAULT_TRACKER_LIMITS } from './tracker-types.ts'
-import type { Probe, TrackedPeer, TrackerInput, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
+import type { Probe, TrackedPeer, TrackerInput, TrackerLimits, TrackerOptions, TrackerOutput, Verdict } from './tracker-types.ts'
 import { TreePlan } from './tree-plan.ts'
 
 /** An accusation cannot be checked, so one peer is believed only this often. */
@@ -133,9 +133,9 @@ export class SwarmTracker {
   }
 
   #carryOut(verdict: Verdict): void {
+    if (verdict.type === 'keep') return
+    this.#options.onVerdict?.(verdict)
     switch (verdict.type) {
-      case 'keep':
-        return
       case 'leaf':
         return verdict.fault === 'weak' ? this.#trees.makeLeaf(verdict.node) : this.forest().markSlow(verdict.node)
       case 'relay':
@@ -171,7 +171,7 @@ export class SwarmTracker {
     return isOutboundAddress(address) ? this.#outbound : (this.#mesh ?? this.#trees)
   }
 
-  /** Names the accused to nobody as a neighbour. It still gets the content, because the accusation may be false. */
+  /** Stops naming an accused peer as anybody's neighbour. It still gets the content, because the accusation may be false. */
   #accused(id: string, from: string): void {
     if (!this.#peers.has(id) || !this.#peers.has(from) || this.#distrusted.has(id) || this.#distrusted.size >= this.#limits.maxPeers) return
     if ([...this.#distrusted.values()].filter((accuser) => accuser === from).length >= MAX_ACCUSATIONS) return

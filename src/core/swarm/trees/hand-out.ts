@@ -21,7 +21,7 @@ const FREE_MS = 2000
  * While new chunks remain, the origin answers one request for an already sent range per this many new ranges. All chunks cross the origin's
  * link, so every peer waits for a range that it sends twice.
  */
-const NEW_PER_ASKED = 32
+export const NEW_PER_REPEAT = 32
 /** If no peer has taken a new range for this long, requests are answered anyway, ms. */
 const UNTAKEN_MS = 250
 
@@ -30,7 +30,7 @@ export class HandOut {
   /** Chunks that were handed out. */
   readonly released: Bitfield
   #releasedBelow = 0
-  /** Since when a stripe has been near its limit of lead, ms. */
+  /** Since when some stripe has been nearly `LEAD_RUNS` ahead, ms. */
   #leadSince: number = Infinity
   /** Until when no stripe is held back, ms. */
   #freeUntil = 0
@@ -67,7 +67,7 @@ export class HandOut {
     if (this.#state.options.isLive === true) return true
     const first = neighbour.asked[0]
     if (first === undefined || !this.released.has(first) || this.#releasedBelow >= this.#state.content.knownChunks) return true
-    return this.#repeatedRanges * NEW_PER_ASKED <= this.#newRanges || now - this.#newAt > UNTAKEN_MS
+    return this.#repeatedRanges * NEW_PER_REPEAT <= this.#newRanges || now - this.#newAt > UNTAKEN_MS
   }
 
   /** A range is being sent. */

@@ -43,13 +43,13 @@ function slowToC(changes: Parameters<typeof sampleEvidence>[0] = {}, more: Parti
 }
 
 /** `c` shares a subnet with `d` of the zone `west`; the others are in `east`. */
-function twoSites(zoneOfC: string): Evidence {
+function twoSites(zoneOfC: string, s: Partial<Witness> = {}): Evidence {
   const places = [
     ...sampleEvidence().places.slice(0, 3),
     { name: 'c', address: '10.0.1.1', zone: '' },
     { name: 'd', address: '10.0.1.2', zone: 'west' },
   ]
-  return slowToC({ s: { zone: 'east' }, a: { zone: 'east' }, b: { zone: 'east' }, c: { zone: zoneOfC } }, { places })
+  return slowToC({ s: { zone: 'east', ...s }, a: { zone: 'east' }, b: { zone: 'east' }, c: { zone: zoneOfC } }, { places })
 }
 
 /** `s` sends only to `a`, slowly, and `a` passes it on quickly. The arguments are the round trips of that link, and of those from `a`. */
@@ -205,6 +205,14 @@ const CASES: Record<string, [Evidence, string]> = {
   'loss from the origin': [withLinks(sampleEvidence(), (from) => from === 's' && tcp(0.1)), 'loss s'],
   'queues that overflow everywhere': [withLinks(sampleEvidence(), (_, to) => (to === 'c' ? tcp(0.12, 98) : tcp(0.24, 150))), 'nothing'],
   'loss everywhere': [withLinks(sampleEvidence(), () => tcp(0.05)), 'loss'],
+  'loss everywhere, and by chance a little more to one member': [
+    withLinks(sampleEvidence(), (_, to) => tcp(to === 'c' ? 0.07 : 0.05)),
+    'loss',
+  ],
+  'heavy loss to one member, while the other links resend a little': [
+    withLinks(sampleEvidence(), (_, to) => tcp(to === 'c' ? 0.21 : 0.022)),
+    'loss c',
+  ],
   'the overflowing queue of a slow link': [withLinks(slowToC(), (_, to) => to === 'c' && tcp(0.05, 200)), 'link c'],
   'a long queue that overflows often': [withLinks(slowToC(), (_, to) => to === 'c' && tcp(0.13, 324)), 'link c'],
   'loss that held nothing up': [withLinks(sampleEvidence(), () => ({ ...FAST, tcp: { ...tcp(0.05).tcp!, ...FAST } })), 'unknown'],
@@ -229,6 +237,7 @@ const CASES: Record<string, [Evidence, string]> = {
     withLinks(twoSites('east'), (from, to) => from === 'b' && to === 'c' && { sentBytes: 70_000, busyMs: 1 }),
     'zone c',
   ],
+  'a wrong zone, whose traffic fills the line that others yield on': [twoSites('east', yielded(0.9, 0)), 'zone c'],
   'a zone in other letters': [twoSites('West'), 'zone c'],
   'no zone among members that have one': [twoSites(''), 'zone c'],
   'the only receiver of its zone, behind a slow link': [twoSites('west'), 'path c'],

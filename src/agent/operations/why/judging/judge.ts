@@ -26,7 +26,7 @@ import { socketBuffers } from './socket-buffers.ts'
 import { wrongZone } from './wrong-zone.ts'
 import { mostlyYielding, partlyYielding, yieldingElsewhere } from './yielding-cause.ts'
 
-/** A shorter transfer is mostly its start, and shows no limit, ms. */
+/** A transfer that is shorter than this many ms consists mostly of its start, and shows no limit. */
 const MIN_JUDGED_MS = 1000
 
 type Cause = (scene: Scene) => Verdict | undefined
@@ -66,6 +66,10 @@ function verdictOf(scene: Scene): Verdict {
     betweenPauses([rateLimit, ...limits], scene) ??
     firstOf(isFull ? [surelyFullLinks, crowdedCpu, multicast, fullLinks] : [crowdedCpu], scene) ??
     yieldingElsewhere(scene)
+  // A connection that yields sees only the queue on its line, and not whose traffic is in it. If no other traffic was measured, the
+  // delivery's own connections may have filled the queue, so those causes are tried first.
+  if (verdict?.cause === 'yielding' && verdict.figures['trafficBytesPerSec'] === 0 && scene.delivery?.priority !== 'low')
+    return firstOf([wrongZone, surelyFullLinks], scene) ?? verdict
   if (verdict !== undefined) return verdict
   return scene.standing !== undefined && hasFailed(scene.standing) ? failure(scene.standing) : unknown(scene)
 }
@@ -78,7 +82,10 @@ function firstOf(causes: readonly Cause[], scene: Scene): Verdict | undefined {
   return undefined
 }
 
-/** Judges the time in which bytes came, and tells of the rest. The CPU is not judged so, because its times include the pauses. */
+/**
+ * Judges only the time in which bytes arrived, and mentions the pauses in the evidence. The CPU cannot be judged this way, because its
+ * times include the pauses.
+ */
 function betweenPauses(causes: readonly Cause[], scene: Scene): Verdict | undefined {
   const moving = withoutPauses(scene)
   const verdict = moving && firstOf(causes, moving)

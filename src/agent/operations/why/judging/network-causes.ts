@@ -17,6 +17,11 @@ const MIN_HEAVY_LOSS_SHARE = 0.1
 const MAX_QUEUE_MS = 10
 const MAX_HEAVY_LOSS_QUEUE_MS = 100
 const MIN_RESENT_PACKETS = 20
+/**
+ * Healthy links resend a few percent too, when packets are reordered or a busy receiver acknowledges late. So the whole network is blamed
+ * only if the worst machine resends at most this many times the share of the other links.
+ */
+const MAX_EVEN_LOSS_FACTOR = 2
 /** Delayed acknowledgements on a crowded machine keep links busy for less than this share of the time. */
 const MIN_SURELY_FULL_SHARE = 0.6
 /** The links were alike if this share of all bytes went over busy ones, and no member had the content in this share of the time. */
@@ -42,7 +47,7 @@ export function loss(scene: Scene): Verdict | undefined {
   if (found === undefined) return undefined
   const { name, end, losses, others } = found
   const { packets, resentPackets, queueMs } = losses
-  const isEverywhere = isLossy(others)
+  const isEverywhere = isLossy(others) && shareOf(losses) <= MAX_EVEN_LOSS_FACTOR * shareOf(others)
   // The other links lose as much by their full queues, so this machine is not at fault.
   if (!isEverywhere && others.resentPackets >= MIN_RESENT_PACKETS && shareOf(others) >= shareOf(losses)) return undefined
   const crossing = crossingOf(scene)

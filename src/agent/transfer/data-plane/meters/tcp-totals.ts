@@ -12,11 +12,13 @@ const AT = {
   unacked: 24,
   rtt: 68,
   sndCwnd: 80,
+  advMss: 84,
   totalRetrans: 100,
   bytesAcked: 120,
   bytesReceived: 128,
   notSentBytes: 144,
   minRtt: 148,
+  dataSegsIn: 152,
   dataSegsOut: 156,
   deliveryRate: 160,
   busyTime: 168,
@@ -27,8 +29,13 @@ const AT = {
 /** The offsets of fields that came with Linux 4.19. */
 const BYTES_SENT_AT = 200
 const DSACK_DUPS_AT = 216
+/** The offset of a field that came with Linux 5.4. */
+const OUT_OF_ORDER_AT = 224
 
-/** The counts of packets wrap at 2³². Undefined also for a closed socket, whose descriptor is -1. */
+/**
+ * Reads a connection's totals. Counts of packets wrap at 2³².
+ * Returns undefined if the totals are unavailable, as they are for a closed socket, whose descriptor is -1.
+ */
 export function tcpTotals(descriptor: number): Required<TcpFacts> | undefined {
   const info = infoOf(descriptor)
   return info && totalsOf(info)
@@ -69,12 +76,29 @@ export function deliveryRate(descriptor: number): number | undefined {
   return info && Number(info.getBigUint64(AT.deliveryRate, true))
 }
 
-/** The payload that a connection has sent and received. Before Linux 4.19, only acknowledged bytes count as sent. */
-export function tcpBytes(descriptor: number): { readonly up: number; readonly down: number } | undefined {
+/** The payload that a connection has sent, and that it has received in order. */
+export interface TcpBytes {
+  /** Before Linux 4.19, only acknowledged bytes count as sent. */
+  readonly up: number
+  readonly down: number
+  /** The received packets with data, and those of them that came behind a lost one. Both counts wrap at 2³². */
+  readonly packetsIn: number
+  readonly outOfOrderPackets: number
+  /** The payload of a full packet. */
+  readonly packetBytes: number
+}
+
+export function tcpBytes(descriptor: number): TcpBytes | undefined {
   const info = infoOf(descriptor)
   if (info === undefined) return undefined
   const sentAt = info.byteLength > BYTES_SENT_AT ? BYTES_SENT_AT : AT.bytesAcked
-  return { up: Number(info.getBigUint64(sentAt, true)), down: Number(info.getBigUint64(AT.bytesReceived, true)) }
+  return {
+    up: Number(info.getBigUint64(sentAt, true)),
+    down: Number(info.getBigUint64(AT.bytesReceived, true)),
+    packetsIn: info.getUint32(AT.dataSegsIn, true),
+    outOfOrderPackets: info.byteLength > OUT_OF_ORDER_AT ? info.getUint32(OUT_OF_ORDER_AT, true) : 0,
+    packetBytes: info.getUint32(AT.advMss, true),
+  }
 }
 
 /** The signs of congestion. Packets that have arrived twice were not lost: a busy receiver has only acknowledged them late. */

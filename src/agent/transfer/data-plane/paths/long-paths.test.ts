@@ -17,6 +17,7 @@ class End {
   readonly node: LinksNode
   readonly paths: LongPaths
   readonly logged: string[] = []
+  readonly paced: Set<number> = new Set()
   /** The path's round trip at its shortest, and the queue on it, ms. */
   delayMs = 80
   queueMs = 0
@@ -42,7 +43,7 @@ class End {
         address: () => node.address,
         log: (...entry) => void this.logged.push(entry[1]),
       },
-      { sendingState: () => this.#state(), ignoresLoss: () => this.hasBbr },
+      { sendingState: () => this.#state(), ignoresLoss: () => this.hasBbr, pacePackets: (fd) => void this.paced.add(fd) },
     )
     node.onCall = (...call) => calls.receive(...call)
     node.onLane = (connection, token) => {
@@ -68,7 +69,7 @@ class End {
     this.paths.tick()
   }
 
-  /** Sends for long enough that a lossy path gets its connections, and waits until the other end has had any call. */
+  /** Sends for long enough that a lossy path gets its connections, and waits until any resulting call has reached the other end. */
   async sendMany(maySpread = true): Promise<void> {
     for (let run = 0; run < 20; run++) this.send(maySpread)
     await this.arrived()
@@ -105,6 +106,7 @@ test('on a lossy path runs are spread over parallel connections, whichever end c
     for (const [sender, receiver] of [await linked(t, cluster), (await linked(t, cluster)).reverse() as [End, End]]) {
       await widen(sender, receiver)
       assert.equal(new Set([sender.link, sender.send(), sender.send(), sender.send(), sender.send()]).size, 5)
+      assert.deepEqual([sender.paced.size, receiver.paced.size], [5, 0], 'the kernel paces each connection that sends')
       await sender.arrived()
       assert.deepEqual([receiver.node.receivedBytes, sender.link.acknowledgedBytes], [sender.sentBytes, sender.sentBytes])
       sender.link.close('the test is over')
@@ -125,7 +127,7 @@ test('when a queue appears or the sending ends, the parallel connections close a
   }
 })
 
-test('a short path, a queue, BBR and runs that must not be spread ask for no connections', async (t) => {
+test('no parallel connections are requested on a short path, behind a queue, with BBR, or for runs that must not spread', async (t) => {
   for (const change of [{ delayMs: 1 }, { queueMs: 30 }, { hasBbr: true }, undefined]) {
     const [sender, receiver] = await linked(t)
     Object.assign(sender, change)
@@ -142,7 +144,7 @@ test('an older receiver gets all runs on the link, and is not asked again at onc
   assert.deepEqual([receiver.calls, receiver.node.links.count, receiver.node.receivedBytes], [1, 1, sender.sentBytes])
 })
 
-test('when a connection breaks with a run under way, the link ends and the next one stays alone', async (t) => {
+test('when a connection breaks with a run under way, the link ends, and the next link gets no parallel connections', async (t) => {
   const [sender, receiver] = await linked(t)
   await widen(sender, receiver)
   sender.send().socket.destroy()
@@ -163,7 +165,7 @@ test('while a link is held for a slow disk, its parallel connections are not rea
   await sender.arrived()
 })
 
-test('malformed and excessive wishes are declined, and a token admits only its member, as often as agreed', async (t) => {
+test('malformed or excessive requests are declined, and a token admits only the agreed connections of its member', async (t) => {
   const [sender, receiver] = await linked(t)
   const serve = (token: unknown, count: unknown): boolean => receiver.paths.serve({ token, count }, receiver.link)
   receiver.isInSwarm = false

@@ -13,6 +13,7 @@ import type { Link } from '../links/link.ts'
 import { SWARM_CALL_TIMEOUTS_MS, type Unchecked } from '../links/swarm-calls.ts'
 import { ignoresLoss, sendingState } from '../meters/tcp-totals.ts'
 import type { NodeParts } from '../node-parts.ts'
+import { pacePackets } from './kernel-pacing.ts'
 import { LongPath, type PathHost } from './long-path.ts'
 import type { ReadState } from './path-meter.ts'
 
@@ -24,6 +25,7 @@ interface LongPathsHost extends Pick<NodeParts, 'calls' | 'now' | 'address' | 'l
 interface Kernel {
   readonly sendingState: typeof sendingState
   readonly ignoresLoss: typeof ignoresLoss
+  readonly pacePackets: typeof pacePackets
 }
 
 /** Connections that both ends have agreed on. */
@@ -35,7 +37,10 @@ interface Opening {
   readonly onDone: () => void
 }
 
-/** On a shorter round trip TCP recovers from a loss quickly, and a queue cannot be told from the jitter of hosts. */
+/**
+ * A path counts as long from this round trip on.
+ * Below it TCP recovers from a loss quickly, and a queue cannot be told from the jitter of hosts.
+ */
 const LONG_MS = 10
 const SAMPLE_MS = 100
 /** The most parallel connections of a node, in both directions. Each takes a descriptor and a buffer. */
@@ -50,20 +55,20 @@ export class LongPaths implements PathHost {
   /** Links that are short, or that the kernel tells nothing about. */
   readonly #unmeasured: WeakSet<Link> = new WeakSet()
   readonly #failedPeers: Set<string> = new Set()
-  /** By token. */
+  /** The agreed connections that are still being opened, by token. */
   readonly #openings: Map<string, Opening> = new Map()
   /** The connections that are open or agreed on. */
   #count = 0
   #timer: NodeJS.Timeout | undefined
 
-  constructor(host: LongPathsHost, kernel: Kernel = { sendingState, ignoresLoss }) {
+  constructor(host: LongPathsHost, kernel: Kernel = { sendingState, ignoresLoss, pacePackets }) {
     this.#host = host
     this.#kernel = kernel
     this.read = ({ fd }) => kernel.sendingState(fd)
     this.now = host.now
   }
 
-  /** A link is about to send. Returns its path if that is long, which is then sampled until the link is idle. */
+  /** Call before a link sends. If the link's path is long, this returns the path, and samples it until the link is idle. */
   watch(link: Link): LongPath | undefined {
     return this.#unmeasured.has(link) ? undefined : (this.#paths.get(link) ?? this.#begin(link))
   }
@@ -89,11 +94,11 @@ export class LongPaths implements PathHost {
     await done
   }
 
-  /** Answers a sender's wish for more connections. */
+  /** Answers a sender's request for more connections. */
   serve({ token, count }: Unchecked<'swarm.parallel'>, link: Link): boolean {
     if (!isToken(token) || this.#openings.has(token) || typeof count !== 'number' || !Number.isInteger(count) || count < 1) return false
     const agreed = [...this.#openings.values()].reduce((sum, one) => sum + (one.link === link ? one.missing : 0), link.parallel.size)
-    // A link gets no more than remain free, so that later senders get some too.
+    // A link may have no more connections than would remain free afterwards, so that later senders get some too.
     const mostConnections = Math.min(2 * MAX_CONNECTIONS, MAX_NODE_CONNECTIONS - this.#count - count)
     if (agreed + count > mostConnections || !this.#host.isNeighbour(link.name)) return false
     void this.#expect(token, link, count, undefined)
@@ -110,12 +115,15 @@ export class LongPaths implements PathHost {
       this.#count--
       path?.closed(connection, hasLostRuns, reason)
     })
+    if (path !== undefined) this.#kernel.pacePackets(connection.fd)
     path?.add(connection)
     if (--opening.missing === 0) opening.onDone()
     return true
   }
 
-  /** Neither end knows which runs have arrived, so both begin anew. */
+  /**
+   * When a parallel connection breaks with runs under way, neither end knows which of them arrived. So the link ends, and both start over.
+   */
   async broken(link: Link, reason: string): Promise<void> {
     const peer = link.name
     // If the peer is gone, its link ends too, and the connections are not to blame.
@@ -133,6 +141,7 @@ export class LongPaths implements PathHost {
 
   #begin(link: Link): LongPath | undefined {
     if ((this.read(link)?.minRttMs ?? 0) < LONG_MS) return void this.#unmeasured.add(link)
+    this.#kernel.pacePackets(link.fd)
     const path = new LongPath(this, link)
     this.#paths.set(link, path)
     this.#timer ??= setInterval(() => this.tick(), SAMPLE_MS).unref()

@@ -37,11 +37,14 @@ export class OffsiteLimits {
   /** The limit for the traffic with a peer; undefined if none is set, or the peer is at this site. */
   of(direction: 'upload' | 'download', peer: Peer | undefined): RateLimit | undefined {
     const limit = this[direction]
-    if (limit.bytesPerSec === Infinity || peer === undefined) return undefined
+    return limit.bytesPerSec < Infinity && peer !== undefined && this.isOffsite(peer) ? limit : undefined
+  }
+
+  isOffsite(peer: Peer): boolean {
     const { address, zone } = this.#host.self()
     const place = this.#host.placeOf(peer.name)
     const peerZone = place?.outbound === undefined ? (place?.zone ?? '') : place.outbound.site || peer.name
-    return siteOf(peer.address, peerZone) === siteOf(address, zone) ? undefined : limit
+    return siteOf(peer.address, peerZone) !== siteOf(address, zone)
   }
 
   /** A source has no zone. So it is at this site only if it is on this machine or in its subnet. */
@@ -49,7 +52,7 @@ export class OffsiteLimits {
     if (!URL.canParse(url)) return false
     const { name, address } = this.#host.self()
     const subnet = siteOf(this.#host.placeOf(name)?.outbound?.lanAddress ?? address, '')
-    // A name that only a proxy can resolve is elsewhere.
+    // If the lookup fails, as for a name that only a proxy can resolve, the source counts as off-site.
     const found = await lookup(new URL(url).hostname.replace(/^\[|\]$/g, ''), { all: true }).catch(() => [])
     return found.some((one) => isLoopback(one.address) || siteOf(formatAddress(one.address, 0), '') === subnet)
   }

@@ -6,7 +6,7 @@ import { Random } from '../../../../core/lib/random.ts'
 import { withoutMesh, type AnnounceMessage, type SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 import type { PeerOutput } from '../../../../core/swarm/peer-types.ts'
-import type { Probe, TrackerInput, TrackerOutput } from '../../../../core/swarm/planning/tracker-types.ts'
+import type { Fault, Probe, TrackerInput, TrackerOutput, Verdict } from '../../../../core/swarm/planning/tracker-types.ts'
 import { SwarmTracker } from '../../../../core/swarm/planning/tracker.ts'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import { deserialiseError, fail, type PolycastError } from '../../../base/errors.ts'
@@ -17,6 +17,8 @@ import { DEFAULT_PEER_LIMITS } from '../../../../core/swarm/peer-types.ts'
 
 /** The outputs of the machines that are about other nodes. */
 export type PeersOutput = TrackerOutput | Exclude<PeerOutput, { type: 'write' | 'reuse' | 'complete' }>
+
+const FAULT_WORDS: Readonly<Record<Fault, string>> = { silent: 'does not answer', slow: 'receives slowly', weak: 'sends slowly' }
 
 export class SessionPeers {
   /** Set on the node that plans the swarm. */
@@ -59,7 +61,7 @@ export class SessionPeers {
     return this.#links.get(neighbour)?.pathMs
   }
 
-  /** Trackers that another order for the same swarm names. */
+  /** Adds the trackers that another order for the same swarm names. */
   addTrackers(addresses: readonly string[]): void {
     if (this.tracker === undefined) this.contact.add(addresses)
   }
@@ -78,6 +80,7 @@ export class SessionPeers {
       isLive: view.isLive,
       canMesh: true,
       pathMs: (id) => this.#tracked.get(id)?.pathMs,
+      onVerdict: (verdict) => this.#logVerdict(verdict),
       random: new Random(`tracker ${swarmId}`),
       // A limit that the operator has chosen holds for the origin of a mesh too.
       limits: { stripes, ...(maxNeighbours !== DEFAULT_PEER_LIMITS.maxNeighbours && { maxFed: maxNeighbours }) },
@@ -134,7 +137,9 @@ export class SessionPeers {
     this.#session.priorities.met(link)
     // The machine knows an outbound neighbour by its address. The plan gives it the addresses of the others.
     const address = link.remote?.address ?? ''
-    const up = { type: 'neighbour-up', id: link.name, tripMs: link.tripMs, isOlder: !link.readsMesh } as const
+    // The side that was dialled may have had the hello at once, and then has not measured the round trip yet.
+    const tripMs = Math.max(link.tripMs, link.pathMs ?? 0)
+    const up = { type: 'neighbour-up', id: link.name, tripMs, isOlder: !link.readsMesh } as const
     peer.handle(isOutboundAddress(address) ? { ...up, address } : up, host.now())
   }
 
@@ -218,7 +223,7 @@ export class SessionPeers {
 
   async #ping(id: string): Promise<void> {
     const link = this.#links.get(id)
-    // While this node does not read, as under a download limit, the pause is its own.
+    // If this node has paused reading, as under a download limit, the silence is not the peer's fault, so the peer counts as heard.
     const heard = await (link?.socket.isPaused() === true ? link : link?.answers())
     if (heard !== undefined && !this.#session.isEnded) this.#session.handle({ type: 'heard', from: id })
   }
@@ -253,13 +258,14 @@ export class SessionPeers {
       return this.linkClosed(old)
     }
     this.#tracked.set(link.name, link)
-    const { peer, sentBytes, uploadBytesPerSec, host, readAhead } = session
+    const { peer, sentBytes, uploadBytesPerSec, host, readAhead, yielding } = session
     const { cpuWaitMs, haveBytes, isHeldUp } = peer.load
     const origin = {
       cpuWaitMs,
       haveBytes,
       isHeldUp: (isHeldUp || readAhead.isWaiting) && uploadBytesPerSec === Infinity,
-      isYielding: session.yielding !== undefined,
+      isYielding: yielding !== undefined,
+      isYieldingOnlyToQueues: session.priority === 'normal' && yielding?.to === 'traffic' && yielding.bytesPerSec === 0,
       sentBytes,
       uplinkBytes: host.pump.sentBytes,
     }
@@ -268,14 +274,21 @@ export class SessionPeers {
   }
 
   #track(input: TrackerInput): void {
-    const { host, swarmId } = this.#session
+    const { host } = this.#session
     const tracker = this.tracker!
-    const wasMesh = tracker.isMesh
     tracker.handle(input, host.now())
-    if (tracker.isMesh && !wasMesh) host.log('info', 'the links are uneven, so the swarm becomes a mesh', { content: swarmId })
     this.#session.flush()
     const probe = tracker.nextProbe(host.now())
     if (probe !== undefined) void this.#probe(probe)
+  }
+
+  #logVerdict(verdict: Verdict): void {
+    const { host, swarmId: content } = this.#session
+    if (verdict.type === 'mesh') host.log('info', 'the links are uneven, so the swarm becomes a mesh', { content })
+    if (!('node' in verdict)) return
+    const peer = verdict.node.id
+    const words = verdict.type === 'relay' ? 'keeps up again, and may relay' : `${FAULT_WORDS[verdict.fault]}, so it no longer relays`
+    host.log('info', `peer ${peer} ${words}`, { content, peer })
   }
 
   async #probe({ to, bytes }: Probe): Promise<void> {
@@ -309,7 +322,7 @@ export class SessionPeers {
     session.flush()
   }
 
-  /** The other end of a link has no part in the swarm any more. */
+  /** Forgets the peer at the other end of a link, which no longer takes part in the swarm. */
   #forget(link: Link, isNeighbour: boolean): void {
     const { host, peer, lanes, multicast, priorities } = this.#session
     lanes.forget(link)
@@ -347,7 +360,7 @@ export class SessionPeers {
   }
 }
 
-/** The error that a `close` tells of, if it does. */
+/** Decodes the error in the reason of a `close`, if the reason is one. */
 function errorIn(reason: string): PolycastError | undefined {
   const body = reason.startsWith('{') ? parseJson(reason) : undefined
   return body === undefined ? undefined : deserialiseError(body)

@@ -33,12 +33,14 @@ interface Watch {
   /** The session at the start of the watch, and the bytes that it had sent by then. Those were for others and are not reported. */
   readonly session: Session | undefined
   readonly sentBytes: number
-  /** The count in its last report. */
+  /** The count of sent bytes in the watch's last report. */
   reportedBytes: number
 }
 
 /** Messages that are kept for a content while it is looked up. Later ones are dropped. */
 const MAX_EARLY_MESSAGES = 64
+/** When a delivery ends early, its receivers go on fetching until they hear of that. Its rate stays for at most this long, ms. */
+const MAX_LINGERING_RATE_MS = 10_000
 /** For messages without a payload. */
 const NO_SLAB = { retain: () => undefined, release: () => undefined } as unknown as Slab
 
@@ -53,6 +55,8 @@ export class SwarmSessions {
   readonly #opening: Map<string, { links: Set<Link>; early: { link: Link; message: SwarmMessage }[] }> = new Map()
   readonly #watches: Set<Watch> = new Set()
   readonly #rates: DeliveryRates
+  /** The sessions whose last delivery has ended, and the time at which each loses its rate at the latest. */
+  readonly #liftAt: WeakMap<Session, number> = new WeakMap()
   /** The running deliveries and fetches that name a priority. */
   readonly #prioritised: Set<{ readonly swarmId: string; readonly priority: Priority }> = new Set()
   /** The running deliveries that have turned compression off. */
@@ -89,7 +93,7 @@ export class SwarmSessions {
     return this.#sessions.get(swarmId)
   }
 
-  /** A copy, so the caller may end sessions while it walks the list. */
+  /** Returns a copy of the list of sessions, so the caller may end sessions while it iterates. */
   all(): Session[] {
     return [...this.#sessions.values()]
   }
@@ -159,7 +163,10 @@ export class SwarmSessions {
     const endPriority = priority && this.#beginPriority(swarmId, priority)
     const end = this.#rates.begin(swarmId, bytesPerSec)
     const session = this.#sessions.get(swarmId)
-    if (session !== undefined) this.meters.begin(session)
+    if (session !== undefined) {
+      this.meters.begin(session)
+      this.#liftAt.delete(session)
+    }
     this.rateChanged(session)
     const delivery = { swarmId }
     if (isUncompressed) {
@@ -217,8 +224,17 @@ export class SwarmSessions {
   #lastDeliveryEnded(swarmId: string): void {
     const session = this.#sessions.get(swarmId)
     if (session === undefined) return this.#rates.forget(swarmId)
-    if (session.peers.tracker !== undefined) this.#rates.lift(swarmId)
+    if (session.peers.tracker !== undefined) this.#liftAt.set(session, this.#host.now() + MAX_LINGERING_RATE_MS)
+    this.#liftRateIfDue(session)
     this.rateChanged(session)
+  }
+
+  /** Without this wait, a cancelled delivery would send its remaining bytes at full speed. */
+  #liftRateIfDue(session: Session): void {
+    const liftAt = this.#liftAt.get(session)
+    if (liftAt === undefined || (this.#host.now() < liftAt && hasUnfinishedPeers(session))) return
+    this.#liftAt.delete(session)
+    this.#rates.lift(session.swarmId)
   }
 
   #report(watch: Watch): void {
@@ -237,7 +253,7 @@ export class SwarmSessions {
     this.pump.fillAll()
   }
 
-  /** A tracker that is back calls its receivers, so they need not wait for their next dial. */
+  /** A tracker that has come back calls its receivers. Their sessions hear of the new link here, and need not wait for their next dial. */
   linkOpened({ remote }: Link): void {
     for (const session of this.#sessions.values()) session.peers.contact.heard(remote!.address)
   }
@@ -255,7 +271,7 @@ export class SwarmSessions {
     return session?.peer.neighbours.has(peer) === true ? session.lanes : undefined
   }
 
-  /** The answer is always the same, so it tells a stranger nothing about this node's contents. */
+  /** Serves `swarm.accuse`. The answer is always the same, so it tells a stranger nothing about this node's contents. */
   serveAccusation({ swarmId, peer }: Unchecked<'swarm.accuse'>, from: Caller): void {
     if (typeof swarmId !== 'string' || typeof peer !== 'string' || this.#sessions.get(swarmId)?.peers.accused(from.name, peer) !== true)
       return
@@ -268,7 +284,7 @@ export class SwarmSessions {
     return typeof swarmId === 'string' && this.#sessions.get(swarmId)?.priorities.heard(link, priority) === true
   }
 
-  /** A stranger gets null, whether the content is here or not. */
+  /** Serves `swarm.group-pace`. A stranger gets null, whether the content is here or not. */
   serveGroupPace({ swarmId, bytesPerSec }: Unchecked<'swarm.group-pace'>, from: Caller): unknown {
     const session = typeof swarmId === 'string' ? this.#sessions.get(swarmId) : undefined
     return session?.multicast?.serveLimit(from.name, bytesPerSec)
@@ -284,8 +300,8 @@ export class SwarmSessions {
   }
 
   /**
-   * A message about a content without a session. An `open` begins one if the whole content is in the store. So does an `announce`: the
-   * session may have ended between the two, and the peer then waits for an answer.
+   * Handles a message about a content that has no session. An `open` begins a session if the whole content is in the store.
+   * So does an `announce`, because the session may have ended between the two messages, and the peer then waits for an answer.
    */
   #earlyMessage(link: Link, swarmId: string, message: SwarmMessage): void {
     const waiting = this.#opening.get(swarmId)
@@ -332,6 +348,7 @@ export class SwarmSessions {
       this.meters.tick(session)
       session.lanes.tick()
       void session.multicast?.tellLimit()
+      this.#liftRateIfDue(session)
       session.checkSupply()
       if (session.isGivenUp(now())) session.end('the transfer was cancelled')
       else if (session.isIdle(now())) session.end('the session was idle for too long')
@@ -344,7 +361,7 @@ export class SwarmSessions {
   /** Whether a content of the store is watched here, or another node is fetching it from this one. */
   isWanted(id: string): boolean {
     const given = this.all().filter(({ stored }) => stored.id === id)
-    return given.some((session) => this.#isWatched(session.swarmId) || session.trackedPeers().some(({ isComplete }) => !isComplete))
+    return given.some((session) => this.#isWatched(session.swarmId) || hasUnfinishedPeers(session))
   }
 
   /** Adds the figures of the running sessions. Those of ended ones are in the node's counts. */
@@ -384,4 +401,8 @@ function addBytes(stats: DataPlaneStats, session: Session): void {
   stats['store.reusedBytes'] += session.reusedBytes
   stats['swarm.duplicateBytes'] += duplicateBytes
   stats['swarm.badBytes'] += badBytes
+}
+
+function hasUnfinishedPeers(session: Session): boolean {
+  return session.trackedPeers().some(({ isComplete }) => !isComplete)
 }

@@ -7,15 +7,15 @@ import { byPriority, readLimits, type Limits } from '../../../../core/sharing/pr
 import { ROUND_MS, SharingMachine, type Direction, type SharingOutlet } from '../../../../core/sharing/sharing-machine.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
 import { markLowerEffort } from '../../multicast/sockets/lower-effort.ts'
-import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import type { Link } from '../links/link.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
 import { tcpCongestion } from '../meters/tcp-totals.ts'
+import { pacePackets } from '../paths/kernel-pacing.ts'
 import type { Precedence } from '../rates/precedence.ts'
 import { RateLimit } from '../rates/rate-limit.ts'
 import { TrafficMeter } from './traffic-meter.ts'
 
-/** `Session` documents these. */
+/** The parts of a session that `NodeSharing` uses. `Session` documents them. */
 export interface PacedSession {
   readonly priority: Priority | undefined
   offer(link: Link): void
@@ -35,18 +35,19 @@ export interface SharingHost {
   sourceBytes(): number
   precedence(): Precedence
   links(): ReadonlySet<Link>
+  isOffsite(link: Link): boolean
   fill(link: Link): void
   askPace(link: Link, pace: Limits): Promise<unknown>
   now(): number
 }
 
-/** Measuring takes a system call for each connection. So with thousands of links, a round lasts this long for each, ms. */
+/** Measuring takes a system call for each connection. So on a node with thousands of links, a round lasts this many ms per link. */
 const ROUND_MS_PER_LINK = 0.25
 /** Normal transfers without foreign traffic have no limits to keep, so their rounds last this long and save CPU, ms. */
 const CALM_ROUND_MS = 1200
 
 export class NodeSharing implements SharingOutlet<Link> {
-  /** For all downloads from sources that have a priority. */
+  /** For each priority, the limit that all its downloads from sources share. */
   readonly sourceLimits: Readonly<Record<Priority, RateLimit>>
   readonly #host: SharingHost
   readonly #machine: SharingMachine<Link> = new SharingMachine(this)
@@ -56,6 +57,7 @@ export class NodeSharing implements SharingOutlet<Link> {
   /** The counts at the last round. */
   readonly #receivedBytes: WeakMap<Link, number> = new WeakMap()
   #last = { at: 0, sourceBytes: 0, movedBytes: 0 }
+  #neighbourCount = 0
   #movedAt = -Infinity
   #roundAt = Infinity
   /** Set while chunks move. */
@@ -91,10 +93,10 @@ export class NodeSharing implements SharingOutlet<Link> {
     return priority === undefined ? Infinity : this.#machine.frameBytes(link, priority)
   }
 
-  /** Topics and live streams count as `high`, so that they take the mark off their link. */
+  /** Counts bytes that were sent. Topics and live streams count as `high`, so that they remove the lower-effort mark from their link. */
   sent(link: Link, { priority = 'high' }: PacedSession, bytes: number): void {
     if (!link.isClosed) this.#machine.sent(link, priority, bytes, this.#host.now())
-    if (priority === 'low') this.#arm()
+    this.#arm()
   }
 
   servePace(pace: Unchecked<'swarm.pace'>, link: Link): void {
@@ -129,9 +131,23 @@ export class NodeSharing implements SharingOutlet<Link> {
 
   // ---- outputs of the machine ----
 
-  readPath(link: Link): PathReading {
+  readPath(link: Link, priority: Priority): PathReading {
     const { arrivedBytes, waitMs } = link.window
-    return { arrivedBytes, waitMs, tcp: tcpCongestion(this.#lowLanes(link)[0] ?? descriptorOf(link.socket)) }
+    return { arrivedBytes, waitMs, tcp: tcpCongestion(this.#lanesOf(link, priority)[0] ?? link.fd) }
+  }
+
+  /**
+   * Whether a link leads to another site, on a line that other links may use too.
+   * It is false for a node with only one neighbour, because a single connection takes no more than its share.
+   */
+  sharesLine(link: Link): boolean {
+    return this.#neighbourCount > 1 && this.#host.isOffsite(link)
+  }
+
+  limitPackets(link: Link, bytesPerSec: number): void {
+    const lanes = this.#lanesOf(link, 'normal')
+    pacePackets(link.fd, bytesPerSec)
+    for (const fd of lanes) pacePackets(fd, bytesPerSec / lanes.length)
   }
 
   isOnUplink({ socket }: Link): boolean {
@@ -150,16 +166,16 @@ export class NodeSharing implements SharingOutlet<Link> {
   }
 
   mark(link: Link, isLowerEffort: boolean): void {
-    markLowerEffort(descriptorOf(link.socket), isLowerEffort)
+    markLowerEffort(link.fd, isLowerEffort)
     for (const { lanes, priority } of this.#host.sessions())
       for (const { fd } of lanes.ownConnectionsOf(link)) markLowerEffort(fd, priority === 'low')
   }
 
-  /** The descriptors of the lanes that carry the priority `low` beside a link. */
-  #lowLanes(link: Link): number[] {
+  /** The descriptors of the lanes that carry a priority beside a link. */
+  #lanesOf(link: Link, wanted: Priority): number[] {
     return this.#host
       .sessions()
-      .flatMap(({ lanes, priority }) => (priority === 'low' ? lanes.ownConnectionsOf(link).map(({ fd }) => fd) : []))
+      .flatMap(({ lanes, priority }) => (priority === wanted ? lanes.ownConnectionsOf(link).map(({ fd }) => fd) : []))
   }
 
   // ---- rounds ----
@@ -187,6 +203,7 @@ export class NodeSharing implements SharingOutlet<Link> {
     const received = new Map<Link, number>()
     // Two nodes that have dialled each other at once have two links, and each may send on another one.
     const neighbours = new Set(sessions.flatMap(({ peers }) => Array.from(peers.links, ({ name }) => name)))
+    this.#neighbourCount = neighbours.size
     for (const link of host.links()) {
       if (!neighbours.has(link.name) || link.lane !== undefined) continue
       received.set(link, perSec(link.receivedBytes - (this.#receivedBytes.get(link) ?? link.receivedBytes)))
@@ -196,7 +213,9 @@ export class NodeSharing implements SharingOutlet<Link> {
       limits: byPriority((priority) => host.precedence().limitBytesPerSec('down', priority)),
       used: byPriority((priority) => host.precedence().usedBytesPerSec('down', priority)),
     }
-    this.#machine.measured({ up, down, received, left, sourceBytesPerSec: perSec(sourceBytes - last.sourceBytes) }, now, Date.now())
+    const lowest = PRIORITIES.find((one) => sessions.some(({ priority }) => priority === one)) ?? 'high'
+    const sourceBytesPerSec = perSec(sourceBytes - last.sourceBytes)
+    this.#machine.measured({ up, down, received, left, lowest, sourceBytesPerSec }, now, Date.now())
     for (const priority of PRIORITIES) this.sourceLimits[priority].adjust(this.#machine.sourceBytesPerSec(priority))
     this.#last = { at: now, sourceBytes, movedBytes }
     const isCalm = this.#machine.isAlone && sessions.every(({ priority }) => priority === 'normal')
