@@ -19,7 +19,10 @@ import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
 const PAGE_FILES = ['/', '/dashboard/page.js', '/dashboard/page.css', '/dashboard/icon.svg']
 const MARKUP = '<img src=x onerror=alert(1)><b>'
 
-/** Opens the dashboard. At the end of the test the page has had no error, broken no rule of its policy, and only read. */
+/**
+ * Opens the dashboard. When the test ends, this asserts that the page had no errors, did not violate its security policy, and made only
+ * read requests.
+ */
 async function openPage(t: TestContext, browser: Browser, address: string, options: BrowserContextOptions = {}): Promise<Page> {
   const context = await browser.newContext({ viewport: { width: 1280, height: 720 }, ...options })
   const page = await context.newPage()
@@ -79,6 +82,7 @@ test('the dashboard', async (all) => {
   await all.test('an agent that has not ordered a delivery shows it, with its failure and its nodes', withBrowser, async (t) => {
     const page = await openPage(t, browser, b.http)
     await shows(page.locator('main'), 'Nothing has been delivered yet')
+    for (const name of ['Deliveries', 'Bytes saved', 'Streams', 'Topics']) assert.equal(await panel(page, name).count(), 0, name)
     // At c a file is in the way of the directory.
     await cluster.file('data-c/files/in', Buffer.from('x'))
     const source = await cluster.file('app.bin', sampleBytes('dashboard', MIB))
@@ -110,20 +114,20 @@ test('the dashboard', async (all) => {
     const order = { source, selector: 'all', dest: 'slow', release: true, batch: '1', rateBytesPerSec: 128 * KIB, id: 'slow' }
     await a.api('POST', '/v1/deliveries?reply=start', order)
     await shows(panel(page, 'Batches'), 'None of 2 has begun')
-    await shows(panel(page, 'Delivery'), /Time left for bytes\d/)
+    await shows(panel(page, 'Delivery'), /\d % of the bytes at least \d.* left/)
     await page.locator('.chart canvas').waitFor()
     await shows(panel(page, 'Bytes saved'), 'Saved at registries 1.0 MiB (50 %)')
     await shows(panel(page, 'Topics'), 'news/eua')
     await shows(panel(page, 'Streams'), 'cam1c')
     await a.api('DELETE', '/v1/deliveries/slow')
     await b.api('POST', '/v1/image-pulls?reply=end', { image: `${registry.host}/team/app:v1`, selector: 'all' })
-    await shows(panel(page, 'Delivery'), /team\/app:v1 done.*3 of 3 have it/)
+    await shows(panel(page, 'Delivery'), /team\/app:v1 done.*100 % of the bytes done in .*3 of 3 have it/)
   })
 
-  await all.test('top prints the same once, as text or as JSON', async () => {
+  await all.test('top prints the same board once, as text or as JSON', async () => {
     const source = await cluster.file('top.bin', sampleBytes('top', 64 * KIB))
     const { contentId } = await a.send(source, { selector: 'name=b', dest: 'top', id: 'for-top' })
-    // The swarm ends at b with the content, and b still tells whom it got it from.
+    // Removing the content from b ends its swarm there. b must still report which node it got the content from.
     assert.deepEqual(await b.api('DELETE', `/v1/contents/${contentId}?force=true`), { isDone: true })
     const [text, json, unknown] = await Promise.all([
       c.cli('top', 'for-top', '--node', 'b'),
@@ -158,8 +162,9 @@ test('the dashboard', async (all) => {
     assert.ok(screen.endsWith('\u001B[?25h\u001B[?1049l'), 'the terminal is as it was')
   })
 
-  await all.test('in a secured cluster it asks for a token, and one that may only read will do', withBrowser, async (t) => {
-    await new SecuredCluster(cluster).directory('s1', 'seed')
+  await all.test('in a secured cluster it asks for a token, and a read-only token is enough', withBrowser, async (t) => {
+    const secured = new SecuredCluster(cluster)
+    await secured.directory('s1', 'seed')
     const seed = await cluster.start('s1')
     const [page, { stdout: token }] = await Promise.all([
       openPage(t, browser, seed.http),
@@ -174,11 +179,40 @@ test('the dashboard', async (all) => {
     assert.doesNotMatch(await page.content(), /s1/)
     await enter(` ${token}`)
     await shows(page.locator('header'), '1 of 1 node alive')
+
+    await t.test('when an outbound member joins, the page and top show it at its site', async () => {
+      await cluster.joined(seed, await cluster.start('till', await secured.outbound('till', 'lyon', [seed.swarm])))
+      await seed.send(await cluster.file('prices', sampleBytes('prices', 64 * KIB)), { selector: 'name=till', dest: 'prices' })
+      await page.getByRole('group', { name: 'site lyon: 1 of 1 done' }).getByRole('option', { name: 'till: done, outbound' }).click()
+      await shows(panel(page, 'Chosen node'), /outbound member\s*Site\s*lyon\s*Through\s*s1/)
+      assert.match((await seed.cli('top')).stdout, /Sites {2}1 outbound member at 1 site, 1 site done\n {2}lyon {2}100 %/)
+    })
+
     await page.reload()
     await page.getByRole('button', { name: 'Forget token' }).click()
     await page.getByLabel('Token').waitFor()
     assert.equal(await page.locator('main').count(), 0)
   })
+
+  await all.test(
+    'with 5,000 nodes at 500 sites, the bar has the length of the share, and a search finds a site',
+    withBrowser,
+    async (t) => {
+      const siteOf = (index: number): string => (index < 10 ? MARKUP : `shop${Math.floor(index / 10)}`)
+      // The delivery takes years, so its share stays the same during the test.
+      const server = await new SimulatedCluster({ clock: systemClock, nodeCount: 5000, durationMs: 1e11, elapsedMs: 2e10, siteOf }).serve()
+      t.after(() => server.close())
+      const page = await openPage(t, browser, `127.0.0.1:${server.port}`)
+      const percent = Number(await page.locator('.delivery .bar').getAttribute('aria-valuenow'))
+      const [bar, last] = await Promise.all(['', 'i:last-child'].map((part) => page.locator(`.delivery .bar ${part}`).boundingBox()))
+      const filled = (100 * (last!.x + last!.width - bar!.x)) / bar!.width
+      assert.ok(percent > 20 && percent < 80 && Math.abs(filled - percent) < 2, `${filled} % of the bar are filled for ${percent} %`)
+      assert.deepEqual([await page.locator('.sites > div').count(), await page.locator('img').count()], [500, 1])
+      await page.locator('#find').fill('shop498')
+      await shows(panel(page, 'Chosen node'), /Site\s*shop498/)
+      await until('the sites have scrolled', () => page.evaluate<boolean>('document.querySelector(".sites").scrollTop > 0'))
+    },
+  )
 
   await all.test('with 1,000 nodes the failures are seen without scrolling, on a laptop and on a phone', withBrowser, async (t) => {
     const nameOf = (index: number): string => (index === 9 ? MARKUP : index === 1 ? '__proto__' : `web${index + 1}`)
@@ -206,7 +240,7 @@ test('the dashboard', async (all) => {
       assert.match(await background(), /^rgb\(\d\d,/)
     })
 
-    await t.test('a hidden tab asks for nothing, and a page of another version loads itself again', async () => {
+    await t.test('a hidden tab makes no requests, and a page from another version reloads itself', async () => {
       const setHidden = (isHidden: boolean): Promise<unknown> =>
         page.evaluate(`{
           Object.defineProperty(document, 'hidden', { value: ${isHidden}, configurable: true })

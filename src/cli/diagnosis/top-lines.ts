@@ -1,9 +1,10 @@
 /** Lays out the dashboard's view as lines for a terminal. `lineText` makes every string printable, so no name brings an escape code. */
 import type { BoardView, ChainsView } from '../../dashboard/model/board-view.ts'
+import type { ByteBar } from '../../dashboard/model/byte-bar.ts'
 import type { DeliveryView } from '../../dashboard/model/shown-delivery-view.ts'
 import type { Flow, NodeView, SwarmView } from '../../dashboard/model/shown-node-view.ts'
-import { numberText, type Fact, type NodeState } from '../../dashboard/model/view-words.ts'
-import type { Square } from '../../dashboard/model/zones-view.ts'
+import { countText, numberText, type Fact, type NodeState } from '../../dashboard/model/view-words.ts'
+import { MAX_SITES_IN_SIGHT, type Square, type Zone } from '../../dashboard/model/zones-view.ts'
 import { formatTable, printable } from '../terminal/formatting.ts'
 
 /** Parameters of SGR (ECMA-48 §8.3.117). */
@@ -29,8 +30,9 @@ const MARKS: Readonly<Record<NodeState, readonly [Style, string]>> = {
 const INDENT = '  '
 const GAP = '   '
 const MAX_CHUNK_MARKS = 64
+const MAX_BAR_MARKS = 60
 
-/** The same parts as the page has, the failures first. */
+/** The same parts as the page has: the progress, then the failures, then the rest. */
 export function topLines(view: BoardView, columns: number): Line[] {
   const { delivery, node } = view
   const parts: Line[][] = [
@@ -45,7 +47,7 @@ export function topLines(view: BoardView, columns: number): Line[] {
     batchLines(delivery, columns),
     node === undefined ? [] : nodeLines(node, columns),
     zoneLines(view, columns),
-    listLines(view),
+    listLines(view, columns),
     view.savings.flatMap(({ title, figure, detail }) => [[['bold', title], `  ${figure}`], ...wrapped(detail, columns, 'quiet')]),
     ...view.chains.map(chainLines),
   ]
@@ -64,8 +66,21 @@ export function lineText(line: Line, columns: number, hasColours: boolean): stri
   return pieces.join('')
 }
 
-function deliveryLines({ name, state, route, headline, facts }: DeliveryView, columns: number): Line[] {
-  return [[['bold', name], `  ${state}  `, ['quiet', route]], [['bold', headline]], ...factLines(facts, columns)]
+function deliveryLines({ name, state, route, progress, done, facts }: DeliveryView, columns: number): Line[] {
+  const { figure, caption, outlook, tone, bar } = progress
+  return [
+    [['bold', name], `  ${state}  `, ['quiet', route]],
+    [['bold', figure], caption && ` ${caption}`, GAP, [tone === 'busy' ? 'bold' : tone, outlook]],
+    ...(bar === undefined ? [] : [barLine(bar, tone, columns)]),
+    [['bold', done]],
+    ...factLines(facts, columns),
+  ]
+}
+
+function barLine({ percent }: ByteBar, style: Style, columns: number): Line {
+  const width = Math.max(1, Math.min(MAX_BAR_MARKS, columns - 2))
+  const filled = Math.floor((width * percent) / 100)
+  return ['[', [style, '#'.repeat(filled)], ['quiet', '-'.repeat(width - filled)], ']']
 }
 
 function failureLines({ failures, failedCount }: DeliveryView, columns: number): Line[] {
@@ -116,27 +131,42 @@ function swarmTexts({ getsFrom, givesTo, more, chunks, parts }: SwarmView): stri
   return [`Gets from: ${flowsText(getsFrom)}`, `Gives to: ${flowsText(givesTo)}`, more, `Chunks: ${chunks} ${map.join('')}`]
 }
 
-function zoneLines({ zones, legend, node }: BoardView, columns: number): Line[] {
+function zoneLines({ zones, sites, legend, node }: BoardView, columns: number): Line[] {
   const markOf = ({ name, state, percent }: Square): readonly [Style, string] => [
     name === node?.name ? 'chosen' : MARKS[state][0],
     state === 'receiving' ? String(Math.min(9, Math.floor(percent / 10))) : MARKS[state][1],
   ]
   const key = legend.map(({ state, count, words }) => `[${MARKS[state][1]}] ${numberText(count)} ${words}`)
-  const grids = zones.flatMap(({ name, summary, squares }): Line[] => [
-    [`${INDENT}${name}  `, ['quiet', summary]],
+  const gridOf = ({ name, bar, summary, squares }: Zone): Line[] => [
+    [`${INDENT}${name}  `, bar === undefined ? '' : `${bar.percent} %  `, ['quiet', summary]],
     ...rowsOf(squares, columns - INDENT.length).map((row) => [INDENT, ...joinRuns(row.map(markOf))]),
-  ])
-  return [[['bold', 'Nodes']], ...packed(key, columns), ...grids]
+  ]
+  const lines: Line[] = [[['bold', 'Nodes']], ...packed(key, columns), ...zones.filter(({ isSite }) => !isSite).flatMap(gridOf)]
+  if (sites === '') return lines
+  // Hundreds of sites would bury the parts below them. So only the most urgent sites are listed, and the site of the chosen node.
+  const all = zones.filter(({ isSite }) => isSite)
+  const listed = all.filter(({ squares }, index) => index < MAX_SITES_IN_SIGHT || squares.some(({ name }) => name === node?.name))
+  const more = listed.length < all.length ? [[`${INDENT}and ${countText(all.length - listed.length, 'more site')}`]] : []
+  return [...lines, [], [['bold', 'Sites'], `  ${sites}`], ...listed.flatMap(gridOf), ...more]
 }
 
-function listLines({ deliveries, moreDeliveries }: BoardView): Line[] {
+function listLines({ deliveries, moreDeliveries }: BoardView, columns: number): Line[] {
   if (deliveries.length === 0) return []
-  const rows = deliveries.map(({ isShown, name, state, done, failed, age, id }) => [isShown ? '>' : '', name, state, done, failed, age, id])
+  // One long name would push the other columns of all rows off the screen.
+  const shortened = (name: string): string => lineText([name], Math.ceil(columns / 3), false)
+  const rows = deliveries.map(({ isShown, name, state, done, failed, age, id }) => [
+    isShown ? '>' : '',
+    shortened(name),
+    state,
+    done,
+    failed,
+    age,
+    id,
+  ])
   return [...tableLines(['', 'Delivery', 'State', 'Done', 'Failed', 'Began', 'Id'], rows), ...(moreDeliveries ? [[moreDeliveries]] : [])]
 }
 
-function chainLines({ title, headings, rows, more }: ChainsView): Line[] {
-  if (rows.length === 0) return [[['bold', title], '  none']]
+function chainLines({ headings, rows, more }: ChainsView): Line[] {
   const troubles = rows.flatMap(({ cells, trouble }): Line[] => (trouble === undefined ? [] : [[['bad', `${cells[0]}: ${trouble}`]]]))
   const cells = rows.map((row) => row.cells)
   return [...tableLines(headings, cells), ...troubles, ...(more ? [[more]] : [])]

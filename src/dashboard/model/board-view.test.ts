@@ -3,7 +3,7 @@ import test from 'node:test'
 import { deliveryBeside, findNode, nextInTrouble, viewOf } from './board-view.ts'
 import { sampleBoard } from './testing/sample-board.ts'
 
-test('squares are by zone and in the order in which people count, each with its own state', () => {
+test('when nodes have zones, their squares are grouped by zone, with web2 before web10', () => {
   const { zones, silent, census } = viewOf(sampleBoard())
   assert.deepEqual(
     zones.map(({ name, summary, squares }) => [name, summary, squares.map((one) => `${one.name} ${one.state} ${one.percent}`)]),
@@ -18,7 +18,7 @@ test('squares are by zone and in the order in which people count, each with its 
 
 test('the delivery, its batches, the savings and the node are put into words', () => {
   const { delivery, savings, node } = viewOf(sampleBoard())
-  assert.deepEqual(delivery?.facts[0], ['Time left for bytes', '4 s'])
+  assert.equal(delivery?.progress.outlook, 'paused by failures')
   assert.equal(delivery.batches?.summary, 'Batch 1 of 2, 1 failed (limit 0), paused by its failures')
   assert.deepEqual(
     delivery.batches.steps.map(({ state }) => state),
@@ -38,13 +38,13 @@ test('the delivery, its batches, the savings and the node are put into words', (
   )
 })
 
-test('an undo is named as one, in the list too, and counts the members that have rolled back', () => {
+test('when a delivery is an undo, its title and its line in the list say so, and it counts the members that have rolled back', () => {
   const board = sampleBoard()
   assert.equal(viewOf(board).delivery?.route, '/srv/app to all, at app')
   for (const row of [board.shown!, board.deliveries['d1']!]) Object.assign(row, { undoes: 'old', doneCount: 2 })
   const { delivery, deliveries } = viewOf(board)
   assert.deepEqual(
-    [delivery?.name, delivery?.route, delivery?.headline],
+    [delivery?.name, delivery?.route, delivery?.done],
     ['undo of app', 'rolls back old on all, at app', '2 of 3 rolled back'],
   )
   assert.deepEqual(
@@ -53,7 +53,7 @@ test('an undo is named as one, in the list too, and counts the members that have
   )
 })
 
-test('a batch that has begun shows its failures, and does not end as a successful one', () => {
+test('when members of a batch have failed, the batch shows their number, and ends as failed', () => {
   const board = sampleBoard()
   const stepsAt = (begun: number, states: string): string[] | undefined => {
     Object.assign(board.shown!, { states, batches: { sizes: [1, 2, 2, 2], failedCounts: [0, 2, 1, 1], begun, maxFailed: '5' } })
@@ -83,4 +83,11 @@ test('the saving of the cache is shown once a client has used it', () => {
     figure: '1.0 KiB (25 %)',
     detail: 'Clients got 4.0 KiB of models and packages since the agents started. Counted so far: 2 of 3 nodes.',
   })
+})
+
+test('without streams, topics, pulled images and outbound members, the view has no parts for them', () => {
+  const board = sampleBoard()
+  delete board.shown!.sourceBytes
+  const { savings, chains, sites } = viewOf({ ...board, streams: board.topics, registry: { ...board.registry, engineBytes: 0 } })
+  assert.deepEqual([savings, chains, sites], [[], [], ''])
 })

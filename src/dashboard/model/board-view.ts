@@ -1,14 +1,24 @@
 /**
  * The view model: the board in words, in the order in which people need it. The page and `polycast top` only lay it out.
  *
- * Its strings contain names and messages from other nodes as they came. Each of the two has to keep them from being anything but text.
+ * Its strings contain names and messages from other nodes as they came. The page and `top` must both show them as plain text.
  */
 import type { Board, ChainTable, DeliveryRow } from '../../agent/operations/board/board-data.ts'
 import { formatBytes } from '../../core/lib/quantities.ts'
 import { deliveryViewOf, titleOf, type DeliveryView } from './shown-delivery-view.ts'
 import { nodeViewOf, type NodeView } from './shown-node-view.ts'
 import { byName, countText, numberText, rateText, timeText } from './view-words.ts'
-import { legendOf, silentOf, zonesOf, type LegendItem, type SilentNodes, type Zone } from './zones-view.ts'
+import {
+  isInTrouble,
+  legendOf,
+  silentOf,
+  sitesText,
+  zonesOf,
+  type LegendItem,
+  type SilentNodes,
+  type Square,
+  type Zone,
+} from './zones-view.ts'
 
 export interface BoardView {
   /** `n1, version 0.2.0` */
@@ -17,17 +27,21 @@ export interface BoardView {
   readonly census: string
   readonly problems: readonly string[]
   readonly delivery: DeliveryView | undefined
-  /** In place of a delivery. */
+  /** The text that is shown when there is no delivery to show. */
   readonly emptyText: string
   readonly silent: SilentNodes
   readonly zones: readonly Zone[]
+  /** `12 outbound members at 4 sites, 1 site done`; empty without outbound members. */
+  readonly sites: string
   readonly legend: readonly LegendItem[]
   readonly node: NodeView | undefined
-  /** Those that have not ended come first, and the newest first. */
+  /** Open deliveries come before ended ones, and newer before older ones. */
   readonly deliveries: readonly DeliveryLine[]
   /** `and 3 more that run`; empty if all are listed. */
   readonly moreDeliveries: string
+  /** Only the savings that have bytes to count. */
   readonly savings: readonly Saving[]
+  /** Only the tables that have rows. */
   readonly chains: readonly ChainsView[]
 }
 
@@ -43,7 +57,7 @@ export interface DeliveryLine extends Pick<DeliveryRow, 'name' | 'state'> {
 
 export interface Saving {
   readonly title: string
-  /** `1.2 TiB (99 %)`; a dash where there is nothing to count. */
+  /** `1.2 TiB (99 %)` */
   readonly figure: string
   readonly detail: string
 }
@@ -71,15 +85,16 @@ export function viewOf(board: Board): BoardView {
     emptyText: emptyTextOf(board),
     silent: silentOf(board, squares),
     zones,
+    sites: sitesText(zones),
     legend: legendOf(squares, shown !== undefined),
     node: node && nodeViewOf(node, chosen, shown !== undefined),
     deliveries: deliveryLines(board),
     moreDeliveries: unlistedDeliveries === 0 ? '' : `and ${numberText(unlistedDeliveries)} more that run`,
-    savings: [sourceSaving(board), registrySaving(board), ...cacheSavings(board)],
+    savings: [...sourceSavings(board), ...registrySavings(board), ...cacheSavings(board)],
     chains: [
       chainsViewOf('Streams', ['Stream', 'Source', 'State', 'Rate', 'Nodes', 'Viewers', 'Delay', 'Skips'], board.streams),
       chainsViewOf('Topics', ['Topic', 'Publisher', 'State', 'Rate', 'Nodes', 'Subscribers', 'Delay', 'Missed'], board.topics),
-    ],
+    ].filter(({ rows }) => rows.length > 0),
   }
 }
 
@@ -108,26 +123,21 @@ function deliveryLines({ deliveries, shown, at }: Board): DeliveryLine[] {
     }))
 }
 
-function sourceSaving({ shown }: Board): Saving {
-  const title = 'Saved at the source'
-  if (shown?.sourceBytes === undefined)
-    return { title, figure: '–', detail: shown ? 'Not known for this delivery.' : 'No delivery is shown.' }
+function sourceSavings({ shown }: Board): Saving[] {
+  if (shown?.sourceBytes === undefined || shown.haveBytes === 0) return []
   const { haveBytes, sourceBytes } = shown
   const gave = `${sourceBytes.isAtMost ? 'at most ' : ''}${formatBytes(sourceBytes.bytes)}`
   const detail = `The receivers of this delivery have ${formatBytes(haveBytes)}. Its source gave ${gave}.`
-  return { title, figure: savedText(haveBytes, sourceBytes.bytes), detail }
+  return [{ title: 'Saved at the source', figure: savedText(haveBytes, sourceBytes.bytes), detail }]
 }
 
-function registrySaving({ registry }: Board): Saving {
+function registrySavings({ registry }: Board): Saving[] {
   const { engineBytes, registryBytes } = registry
-  const figures =
-    engineBytes + registryBytes === 0
-      ? 'No image was pulled since the agents started.'
-      : `Container engines got ${formatBytes(engineBytes)} since the agents started. Registries gave ${formatBytes(registryBytes)}.`
-  return { title: 'Saved at registries', figure: savedText(engineBytes, registryBytes), detail: figures + countedText(registry) }
+  if (engineBytes === 0) return []
+  const figures = `Container engines got ${formatBytes(engineBytes)} since the agents started. Registries gave ${formatBytes(registryBytes)}.`
+  return [{ title: 'Saved at registries', figure: savedText(engineBytes, registryBytes), detail: figures + countedText(registry) }]
 }
 
-/** The cache is off by default, so it is shown only once it has been used. */
 function cacheSavings({ registry }: Board): Saving[] {
   const { cacheBytes = 0, cacheSavedBytes = 0 } = registry
   if (cacheBytes === 0) return []
@@ -142,7 +152,6 @@ function countedText({ askedNodes, answeredNodes }: Board['registry']): string {
 }
 
 function savedText(gotBytes: number, gaveBytes: number): string {
-  if (gotBytes === 0) return '–'
   const saved = Math.max(0, gotBytes - gaveBytes)
   return `${formatBytes(saved)} (${Math.floor((1000 * saved) / gotBytes) / 10} %)`
 }
@@ -168,12 +177,12 @@ function chainsViewOf(title: string, headings: readonly string[], { rows, unlist
   }
 }
 
-/** The node after `name` that has failed, stalled or is silent; after the last one, the first. */
+/** The next node after `name` that has failed, stalled or is silent. At the end of the nodes, the search starts over. */
 export function nextInTrouble({ zones }: BoardView, name: string | undefined): string | undefined {
   const squares = zones.flatMap((zone) => zone.squares)
   const after = squares.findIndex((square) => square.name === name) + 1
   const fromThere = [...squares.slice(after), ...squares.slice(0, after)]
-  return fromThere.find(({ state }) => state === 'failed' || state === 'silent' || state === 'stalled')?.name
+  return fromThere.find(isInTrouble)?.name
 }
 
 /** The delivery so many lines below the shown one in the list, or above it. */
@@ -181,12 +190,14 @@ export function deliveryBeside({ deliveries }: BoardView, lines: number): string
   return deliveries[deliveries.findIndex(({ isShown }) => isShown) + lines]?.id
 }
 
-/** The first node whose name is the text, or else the first one whose name contains it, in any case. */
+/** Finds a node by its name, or the first node of a site by the site's name. A whole name wins over a part of one, and case is ignored. */
 export function findNode({ zones }: BoardView, text: string): string | undefined {
-  const names = zones.flatMap((zone) => zone.squares.map(({ name }) => name))
+  const squares = zones.flatMap((zone) => zone.squares)
   const wanted = text.trim().toLowerCase()
   if (wanted === '') return undefined
-  return names.find((name) => name.toLowerCase() === wanted) ?? names.find((name) => name.toLowerCase().includes(wanted))
+  const find = (matches: (name: string) => boolean): Square | undefined =>
+    squares.find(({ name }) => matches(name.toLowerCase())) ?? squares.find(({ outbound }) => matches(outbound?.site.toLowerCase() ?? ''))
+  return (find((name) => name === wanted) ?? find((name) => name.includes(wanted)))?.name
 }
 
 /** The sentence for an agent that does not answer. `now` and `since` are by the viewer's clock. */

@@ -1,17 +1,17 @@
-/** The shown delivery in words: how many have it, the time left, its failures and its batches. */
+/** The shown delivery in words: its progress, how many receivers have it, its failures and its batches. */
 import type { Batches, DeliveryRow, ShownDelivery } from '../../agent/operations/board/board-data.ts'
-import { formatBytes, formatDuration } from '../../core/lib/quantities.ts'
+import { formatBytes } from '../../core/lib/quantities.ts'
+import { progressOf, type ProgressView } from './progress-view.ts'
 import { countText, factsOf, numberText, rateText, timeText, type Fact } from './view-words.ts'
-import { legendOf, type LegendItem, type Square } from './zones-view.ts'
+import type { Square } from './zones-view.ts'
 
 export interface DeliveryView extends Pick<ShownDelivery, 'id' | 'name' | 'state' | 'notes' | 'failedCount'> {
   /** `/srv/app.tar to role=web at app, coordinated by ci` */
   readonly route: string
+  readonly progress: ProgressView
   /** `742 of 1,000 have it`; for an undo `742 of 1,000 rolled back` */
-  readonly headline: string
+  readonly done: string
   readonly facts: readonly Fact[]
-  /** The receivers by state. */
-  readonly shares: readonly LegendItem[]
   readonly failures: readonly FailureView[]
   readonly batches: BatchesView | undefined
 }
@@ -42,25 +42,24 @@ export interface BatchStep {
 }
 
 const STEP_WORDS = { over: 'over', failed: 'over', now: 'switching', stopped: 'stopped', paused: 'held back', later: 'later' } as const
+/** A whole content id would fill the line of the route, so only its first digits are shown. */
+const CONTENT_ID = /^([\da-f]{12})[\da-f]{52}$/
 const MAX_STEPS = 12
-/** Of these, so many come before the present batch. */
+/** When a rollout has more than `MAX_STEPS` batches, the list begins this many batches before the present one. */
 const STEPS_BEFORE = 3
 
 /** `at` is the time of the board. */
 export function deliveryViewOf(shown: ShownDelivery, squares: readonly Square[], at: number): DeliveryView {
   const { id, state, notes, source, selector, dest, driver, undoes, doneCount, failedCount, memberCount, batches } = shown
-  const action = undoes === undefined ? `${source} to` : `rolls back ${undoes} on`
+  const action = undoes === undefined ? `${source.replace(CONTENT_ID, 'content $1')} to` : `rolls back ${undoes} on`
   const by = shown.orderedBy === undefined ? '' : `, ordered with the token ${shown.orderedBy}`
-  const result = undoes === undefined ? `${doneCount === 1 ? 'has' : 'have'} it` : 'rolled back'
+  const receivers = squares.filter(({ isReceiver }) => isReceiver)
   return {
     ...{ id, name: titleOf(shown), state, notes, failedCount },
     route: `${action} ${selector}${dest && `, at ${dest}`}${by}${driver === undefined ? '' : `, coordinated by ${driver}`}`,
-    headline: `${numberText(doneCount)} of ${numberText(memberCount)} ${result}`,
+    progress: progressOf(shown, receivers),
+    done: `${numberText(doneCount)} of ${numberText(memberCount)} ${resultWords(shown)}`,
     facts: deliveryFacts(shown, at),
-    shares: legendOf(
-      squares.filter(({ isReceiver }) => isReceiver),
-      true,
-    ),
     failures: shown.failures.map(({ code, count, names, message, advice }) => ({
       ...{ code, names, message, advice },
       count: countText(count, 'node'),
@@ -75,19 +74,16 @@ export function titleOf({ name, undoes }: DeliveryRow): string {
   return undoes === undefined ? name : `undo of ${name}`
 }
 
-function deliveryFacts(shown: ShownDelivery, at: number): Fact[] {
-  const { createdAt, endedAt, totalBytes, bytesPerSec, leftMs, states } = shown
-  const size = totalBytes !== undefined && formatBytes(totalBytes)
-  if (endedAt !== undefined)
-    return factsOf({ Took: formatDuration(endedAt - createdAt), Size: size, Ended: `${timeText(at - endedAt)} ago` })
-  const needsBytes = /[rwhs]/.test(states)
+function resultWords({ undoes, isDryRun, doneCount }: ShownDelivery): string {
+  if (isDryRun) return 'checked'
+  return undoes === undefined ? `${doneCount === 1 ? 'has' : 'have'} it` : 'rolled back'
+}
+
+function deliveryFacts({ createdAt, endedAt, totalBytes, bytesPerSec }: ShownDelivery, at: number): Fact[] {
   return factsOf({
-    // Nobody knows how long the hooks of later batches will take.
-    [shown.batches === undefined ? 'Time left' : 'Time left for bytes']:
-      needsBytes && (leftMs === undefined ? 'unknown' : timeText(leftMs)),
     'Rate of all nodes': bytesPerSec !== undefined && rateText(bytesPerSec),
-    Size: size,
-    Began: `${timeText(at - createdAt)} ago`,
+    Size: totalBytes !== undefined && formatBytes(totalBytes),
+    [endedAt === undefined ? 'Began' : 'Ended']: `${timeText(at - (endedAt ?? createdAt))} ago`,
   })
 }
 

@@ -40,7 +40,7 @@ export interface Flow {
   readonly name: string
   readonly isNode: boolean
   readonly bytes: string
-  /** Of the largest flow of its list, 0 to 1. */
+  /** The size of this flow relative to the largest in its list, from 0 to 1. */
   readonly share: number
 }
 
@@ -52,10 +52,12 @@ export function nodeViewOf(node: ShownNode, square: Square | undefined, hasDeliv
     state: square?.state ?? 'left',
     stateWords: square === undefined ? 'not a member' : stateWords(square.state, hasDelivery),
     facts: factsOf({
-      Has: receipt === undefined && haveBytes !== undefined && `${formatBytes(haveBytes)} (${square?.percent ?? 0} %)`,
+      Has: receipt === undefined && haveBytes !== undefined && formatBytes(haveBytes) + (square?.percent ? ` (${square.percent} %)` : ''),
       Rate: bytesPerSec !== undefined && rateText(bytesPerSec),
       'Time left': leftMs !== undefined && timeText(leftMs),
-      Role: square?.isSeed === true && 'seed',
+      Role: square?.outbound === undefined ? square?.isSeed === true && 'seed' : 'outbound member',
+      Site: square?.outbound?.site,
+      Through: square?.outbound?.seed,
       Address: address,
       Tags: tags.join(' '),
       Version: version,

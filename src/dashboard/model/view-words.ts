@@ -29,7 +29,7 @@ export const STATE_WORDS: Readonly<Record<NodeState, string>> = {
   stalled: 'stalled',
   silent: 'silent',
   failed: 'failed',
-  alive: 'no receiver',
+  alive: 'not selected',
   left: 'left',
 }
 

@@ -8,7 +8,7 @@ export function DeliveriesPanel({ view, isPinned, choose }: { view: BoardView; i
   return (
     <section class="deliveries" aria-label="Deliveries">
       <h2>
-        Deliveries {view.deliveries.length === 0 && <span class="quiet">none</span>}
+        Deliveries
         {isPinned && <button onClick={() => choose({ delivery: undefined })}>Follow the newest</button>}
       </h2>
       <ul>
@@ -48,31 +48,27 @@ export function SavingsPanel({ savings }: { savings: readonly Saving[] }): JSX.E
 export function ChainsPanel({ chains: { title, headings, rows, more } }: { chains: ChainsView }): JSX.Element {
   return (
     <section aria-label={title}>
-      <h2>
-        {title} {rows.length === 0 && <span class="quiet">none</span>}
-      </h2>
-      {rows.length > 0 && (
-        <div class="table" tabIndex={0}>
-          <table>
-            <thead>
-              <tr>
-                {headings.map((heading) => (
-                  <th scope="col">{heading}</th>
+      <h2>{title}</h2>
+      <div class="table" tabIndex={0}>
+        <table>
+          <thead>
+            <tr>
+              {headings.map((heading) => (
+                <th scope="col">{heading}</th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map(({ cells, trouble }) => (
+              <tr class={trouble && 'bad'}>
+                {cells.map((cell) => (
+                  <td>{cell}</td>
                 ))}
               </tr>
-            </thead>
-            <tbody>
-              {rows.map(({ cells, trouble }) => (
-                <tr class={trouble && 'bad'}>
-                  {cells.map((cell) => (
-                    <td>{cell}</td>
-                  ))}
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
+            ))}
+          </tbody>
+        </table>
+      </div>
       {rows.map(({ cells, trouble }) => trouble && <p class="note">{`${cells[0]}: ${trouble}`}</p>)}
       {more && <p class="quiet">{more}</p>}
     </section>

@@ -62,6 +62,7 @@ interface PanelsProps {
 
 function Panels({ board, view, focus, choose, isStale }: PanelsProps): JSX.Element {
   const { delivery } = view
+  const isPinned = focus.delivery !== undefined
   useKeys(view, focus, choose)
   return (
     <main class={isStale ? 'stale' : ''}>
@@ -83,9 +84,9 @@ function Panels({ board, view, focus, choose, isStale }: PanelsProps): JSX.Eleme
       </div>
       <div class="column">
         {focus.node !== undefined && view.node && <NodePanel node={view.node} choose={choose} />}
-        <DeliveriesPanel view={view} isPinned={focus.delivery !== undefined} choose={choose} />
+        {(view.deliveries.length > 0 || isPinned) && <DeliveriesPanel view={view} isPinned={isPinned} choose={choose} />}
         {board.shown && <ProgressChart key={board.shown.id} shown={board.shown} at={board.at} />}
-        <SavingsPanel savings={view.savings} />
+        {view.savings.length > 0 && <SavingsPanel savings={view.savings} />}
         <ul class="quiet keys">
           <li>
             <kbd>n</kbd> next node in trouble
@@ -129,6 +130,6 @@ function useKeys(view: BoardView, focus: BoardFocus, choose: Choose): void {
 function titleOf(view: BoardView | undefined, isLost: boolean): string {
   if (isLost) return 'No answer · Polycast'
   if (view?.delivery === undefined) return 'Polycast'
-  const { headline, failedCount, name } = view.delivery
-  return `${headline}${failedCount > 0 ? `, ${failedCount} failed` : ''} · ${name} · Polycast`
+  const { progress, failedCount, name } = view.delivery
+  return `${progress.figure}, ${progress.outlook}${failedCount > 0 ? `, ${failedCount} failed` : ''} · ${name} · Polycast`
 }

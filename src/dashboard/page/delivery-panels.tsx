@@ -1,12 +1,13 @@
-/** The panels of the shown delivery: how many have it, its failures, the silent nodes, its batches. */
+/** The panels of the shown delivery: its progress, its failures, the silent nodes, its batches. */
 import type { JSX } from 'preact'
 import type { BatchesView, DeliveryView } from '../model/shown-delivery-view.ts'
 import { numberText } from '../model/view-words.ts'
 import type { SilentNodes } from '../model/zones-view.ts'
-import { Facts, NodeButton } from './page-parts.tsx'
+import { Bar, Facts, NodeButton } from './page-parts.tsx'
 import type { Choose } from './page-state.ts'
 
-export function DeliveryPanel({ delivery: { name, state, route, headline, facts, shares } }: { delivery: DeliveryView }): JSX.Element {
+export function DeliveryPanel({ delivery }: { delivery: DeliveryView }): JSX.Element {
+  const { name, state, route, progress, done, failedCount, facts } = delivery
   return (
     <section class="delivery" aria-label="Delivery">
       <h2>
@@ -15,14 +16,19 @@ export function DeliveryPanel({ delivery: { name, state, route, headline, facts,
       <p class="quiet route" title={route}>
         {route}
       </p>
+      <p class="lead">
+        <span>
+          <b>{progress.figure}</b> {progress.caption}
+        </span>{' '}
+        <strong class={progress.tone}>{progress.outlook}</strong>
+      </p>
+      {progress.bar && <Bar bar={progress.bar} />}
       <div class="figures">
-        <p class="headline">{headline}</p>
+        <p>
+          {done}
+          {failedCount > 0 && <span class="bad">, {numberText(failedCount)} failed</span>}
+        </p>
         <Facts facts={facts} />
-      </div>
-      <div class="shares" role="img" aria-label={shares.map(({ count, words }) => `${count} ${words}`).join(', ')}>
-        {shares.map(({ state, count }) => (
-          <i key={state} class={`is-${state}`} style={{ flexGrow: count }} />
-        ))}
       </div>
     </section>
   )

@@ -1,5 +1,5 @@
 /**
- * A square for each node, by zone. The grid is one list box: one stop for the Tab key, and arrow keys inside.
+ * A square for each node, by zone and by site. The grid is one list box: one stop for the Tab key, and arrow keys inside.
  *
  * A square shows progress in tenths by its class. So most squares do not change from one second to the next, and cost nothing.
  */
@@ -7,13 +7,16 @@ import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { findNode, type BoardView } from '../model/board-view.ts'
 import { numberText } from '../model/view-words.ts'
-import { stateWords, type Square } from '../model/zones-view.ts'
+import { stateWords, type Square, type Zone } from '../model/zones-view.ts'
+import { Bar } from './page-parts.tsx'
 import type { Choose } from './page-state.ts'
 
 const CHOSEN_ID = 'chosen-square'
-/** Up to so many nodes, squares are large and have names. Above the second number they are tiny. */
+/** With up to `MAX_NAMED` nodes, the squares are large and have names. With more than `MAX_SMALL`, they are tiny. */
 const MAX_NAMED = 48
 const MAX_SMALL = 2000
+/** A site with more nodes than this takes a whole row, because its tile would be very tall. */
+const MAX_IN_TILE = 40
 
 export function NodeGrid({ view, chosen, choose }: { view: BoardView; chosen: string | undefined; choose: Choose }): JSX.Element {
   const grid = useRef<HTMLDivElement>(null)
@@ -21,7 +24,9 @@ export function NodeGrid({ view, chosen, choose }: { view: BoardView; chosen: st
   const swarm = view.node?.name === chosen ? view.node?.swarm : undefined
   const peers = new Set([...(swarm?.getsFrom ?? []), ...(swarm?.givesTo ?? [])].flatMap(({ name, isNode }) => (isNode ? [name] : [])))
   useEffect(() => {
-    if (document.activeElement === grid.current) document.getElementById(CHOSEN_ID)?.scrollIntoView({ block: 'nearest' })
+    const square = document.getElementById(CHOSEN_ID)
+    if (document.activeElement === grid.current) square?.scrollIntoView({ block: 'nearest' })
+    else if (square !== null) revealSite(square)
   }, [chosen])
 
   const chooseSquare = (square: Element | null | undefined): void => {
@@ -34,8 +39,8 @@ export function NodeGrid({ view, chosen, choose }: { view: BoardView; chosen: st
     event.preventDefault()
     chooseSquare(next)
   }
-  const draw = ({ name, state, percent, isSeed }: Square): JSX.Element => {
-    const words = `${stateWords(state, view.delivery !== undefined)}${isSeed ? ', seed' : ''}`
+  const draw = ({ name, state, percent, isSeed, outbound }: Square): JSX.Element => {
+    const words = `${stateWords(state, view.delivery !== undefined)}${isSeed ? ', seed' : ''}${outbound ? ', outbound' : ''}`
     const tenths = state === 'receiving' ? ` t${Math.floor(percent / 10)}` : ''
     return (
       <span
@@ -50,6 +55,7 @@ export function NodeGrid({ view, chosen, choose }: { view: BoardView; chosen: st
       />
     )
   }
+  const findWords = view.sites ? 'Find a node or site' : 'Find a node'
   return (
     <section class={view.delivery ? '' : 'plain'} aria-label="Nodes">
       <div class="grid-head">
@@ -74,32 +80,69 @@ export function NodeGrid({ view, chosen, choose }: { view: BoardView; chosen: st
         <input
           id="find"
           type="search"
-          placeholder="Find a node"
-          aria-label="Find a node"
+          placeholder={findWords}
+          aria-label={findWords}
           onInput={({ currentTarget }) => choose({ node: findNode(view, currentTarget.value) })}
         />
       </div>
       <div
         ref={grid}
-        class={`zones ${count <= MAX_NAMED ? 'named' : count <= MAX_SMALL ? 'small' : 'tiny'}`}
+        class={count <= MAX_NAMED ? 'named' : count <= MAX_SMALL ? 'small' : 'tiny'}
         role="listbox"
-        aria-label="Nodes by zone"
+        aria-label="Nodes by zone and site"
         aria-activedescendant={chosen === undefined ? undefined : CHOSEN_ID}
         tabIndex={0}
         onClick={({ target }) => chooseSquare(target as Element)}
         onKeyDown={onKeyDown}
       >
-        {view.zones.map(({ name, summary, squares }) => (
-          <div key={name} role="group" aria-label={`${name}: ${summary}`}>
-            <h3 aria-hidden="true">
-              <bdi>{name}</bdi> <span class="quiet">{summary}</span>
-            </h3>
-            <div class="squares">{squares.map(draw)}</div>
-          </div>
-        ))}
+        <Groups view={view} draw={draw} />
       </div>
     </section>
   )
+}
+
+function Groups({ view: { zones, sites }, draw }: { view: BoardView; draw: (square: Square) => JSX.Element }): JSX.Element {
+  const drawGroup = ({ name, isSite, state, bar, summary, squares }: Zone): JSX.Element => {
+    // The bar of the only group would repeat the bar of the delivery.
+    const ownBar = zones.length > 1 ? bar : undefined
+    return (
+      <div
+        key={name}
+        class={squares.length > MAX_IN_TILE ? `${state} wide` : state}
+        role="group"
+        aria-label={`${isSite ? 'site ' : ''}${name}: ${summary}`}
+      >
+        <div class="group-head" aria-hidden="true" title={`${name}: ${summary}`}>
+          <h3>
+            <bdi>{name}</bdi> <span class="quiet">{summary}</span> {ownBar && <b>{ownBar.percent} %</b>}
+          </h3>
+          {ownBar && <Bar bar={ownBar} />}
+        </div>
+        <div class="squares">{squares.map(draw)}</div>
+      </div>
+    )
+  }
+  return (
+    <>
+      <div class="zones">{zones.filter(({ isSite }) => !isSite).map(drawGroup)}</div>
+      {sites && (
+        <>
+          <h2 class="sites-head">
+            Sites <span class="quiet">{sites}</span>
+          </h2>
+          <div class="sites">{zones.filter(({ isSite }) => isSite).map(drawGroup)}</div>
+        </>
+      )}
+    </>
+  )
+}
+
+/** When a search chooses a node at a site that is out of sight, this scrolls the box of sites alone, so the search field stays in view. */
+function revealSite(square: Element): void {
+  const box = square.closest('.sites')
+  if (box === null) return
+  const [site, frame] = [square.closest('[role=group]')!.getBoundingClientRect(), box.getBoundingClientRect()]
+  if (site.top < frame.top || site.bottom > Math.min(frame.bottom, innerHeight)) box.scrollTop += site.top - frame.top
 }
 
 /** The square that a key leads to from the chosen one; undefined for a key that does not move. */

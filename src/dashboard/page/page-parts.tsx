@@ -1,5 +1,6 @@
 /** Small elements that several panels use. */
 import type { JSX } from 'preact'
+import type { ByteBar } from '../model/byte-bar.ts'
 import type { Fact } from '../model/view-words.ts'
 import type { Choose } from './page-state.ts'
 
@@ -9,6 +10,17 @@ export function NodeButton({ name, choose }: { name: string; choose: Choose }): 
     <button class="name" onClick={() => choose({ node: name })}>
       {name}
     </button>
+  )
+}
+
+/** The filled length is the share of the bytes, and its colours are the states of the receivers that have them. */
+export function Bar({ bar: { percent, parts } }: { bar: ByteBar }): JSX.Element {
+  return (
+    <div class="bar" role="progressbar" aria-label="Bytes that have arrived" aria-valuenow={percent}>
+      {parts.map((part) => (
+        <i key={part.state} class={`is-${part.state}`} style={{ width: `${part.percent}%` }} />
+      ))}
+    </div>
   )
 }
 

@@ -7,7 +7,7 @@ import type { ShownDelivery } from '../../agent/operations/board/board-data.ts'
 import { formatBytes } from '../../core/lib/quantities.ts'
 import { numberText } from '../model/view-words.ts'
 
-/** About ten minutes. Older points go. */
+/** The chart keeps the points of about ten minutes, and drops older ones. */
 const MAX_POINTS = 600
 const HEIGHT = 130
 // oxlint-disable-next-line typescript/no-unsafe-enum-assignment -- uPlot's sides are a const enum, which has no values at run time
@@ -26,7 +26,9 @@ export function ProgressChart({ shown, at }: { shown: ShownDelivery; at: number 
     history.points = [...points.slice(1 - MAX_POINTS), [at / 1000, shown.bytesPerSec ?? null, shown.doneCount]]
     history.hasEnded = shown.endedAt !== undefined
   }
-  if (history.points.length < 2) return null
+  // While a delivery is paused or stands, nothing may move for hours. The chart would be empty then, so it is left out.
+  const hasMoved = history.points.some(([, bytesPerSec, doneCount]) => bytesPerSec !== null || doneCount !== shown.doneCount)
+  if (history.points.length < 2 || !hasMoved) return null
   return (
     <section class="chart" aria-label="Progress">
       <h2>
@@ -55,7 +57,7 @@ function Plot({ points, memberCount }: { points: readonly Point[]; memberCount: 
       made.destroy()
     }
   }, [memberCount])
-  // Before the browser paints, so that an answer costs one frame and not two.
+  // New points are drawn before the browser paints, so that an answer costs one frame and not two.
   useLayoutEffect(() => {
     plot.current?.setData([points.map((point) => point[0]), points.map((point) => point[1]), points.map((point) => point[2])])
   }, [points, memberCount])

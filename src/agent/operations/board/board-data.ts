@@ -10,7 +10,7 @@ import type { MemberStatus } from '../../cluster/membership/member.ts'
 import type { RegistryBytes } from './board-calls.ts'
 import type { ChainInfo } from '../../live/chains/chain-info.ts'
 
-/** The delivery and the node that a viewer has chosen. Without a delivery it gets the newest one that runs, or else the newest one. */
+/** The delivery and the node that a viewer has chosen. The default is the newest running delivery, or else the newest of all. */
 export interface BoardFocus {
   delivery?: string | undefined
   node?: string | undefined
@@ -35,7 +35,7 @@ export interface Board {
   nodes: Record<string, BoardNode>
   /** The deliveries that run and the last ones that have ended, by id. */
   deliveries: Record<string, DeliveryRow>
-  /** Running deliveries beyond the limit of that table. */
+  /** The number of running deliveries that do not fit into `deliveries`. */
   unlistedDeliveries: number
   shown?: ShownDelivery
   node?: ShownNode
@@ -49,10 +49,12 @@ export interface BoardNode {
   isSeed?: true
   /** The tag `zone`; empty without one. */
   zone: string
-  /** `unknown`: a delivery names it, and it is no member. */
+  /** `unknown`: a delivery names this node, but the cluster has no such member. */
   status: MemberStatus | 'unknown'
-  /** When it failed or left, where this agent saw that. */
+  /** The time at which the node failed or left. It is missing if this agent has never seen the node alive. */
   goneAt?: number
+  /** Present only on outbound members: their site, and the seed that holds their link. The board of an older agent never has it. */
+  outbound?: { site: string; seed: string }
 }
 
 export interface DeliveryRow extends Pick<DeliveryInfo, 'name' | 'state' | 'createdAt' | 'undoes' | 'orderedBy' | 'lapse'> {
@@ -68,20 +70,22 @@ export interface DeliveryRow extends Pick<DeliveryInfo, 'name' | 'state' | 'crea
 export type StateLetter = 'd' | 'f' | 's' | 'h' | 'r' | 'y' | 't' | 'w' | '-'
 
 export interface ShownDelivery extends DeliveryRow, Pick<DeliveryInfo, 'id' | 'source' | 'selector' | 'dest' | 'endedAt' | 'totalBytes'> {
+  /** Present only on a dry run, whose receivers write nothing. The board of an older agent never has it. */
+  isDryRun?: true
   /** Its coordinator. */
   driver?: string
-  /** Its notice and its warnings, and its error unless the failures of its members tell that. */
+  /** The delivery's notice and warnings. Its error is included unless `failures` already explains it. */
   notes: string[]
-  /** Of all receivers together. */
+  /** The bytes that all receivers have together. */
   haveBytes: number
   bytesPerSec?: number
-  /** Until the slowest receiver that gets bytes has all of them. */
+  /** The time that the slowest receiver still needs. Receivers that get no bytes are not counted. */
   leftMs?: number
   /** Bytes that the source gave; left out where that is not known, or the cluster had the content. */
   sourceBytes?: { bytes: number; isAtMost: boolean }
   /** A `StateLetter` for each key of `Board.nodes`, in the order of `toSorted()`. */
   states: string
-  /** How much each of them has, in the same order. */
+  /** The percentage of the content that each node has, rounded down, in the order of `states`. */
   percents: number[]
   /** The most frequent reason first. */
   failures: FailureGroup[]
@@ -92,7 +96,7 @@ export interface ShownDelivery extends DeliveryRow, Pick<DeliveryInfo, 'id' | 's
 export interface FailureGroup {
   code: string
   count: number
-  /** The first of them. The message and the advice are those of the very first. */
+  /** The first few members. The message and the advice come from the receipt of the first member. */
   names: string[]
   message: string
   advice: string
@@ -111,7 +115,7 @@ export interface ShownNode {
   version?: string
   /** `key=value` each. */
   tags: string[]
-  /** Of the shown delivery. */
+  /** The node's progress in the shown delivery. */
   haveBytes?: number
   bytesPerSec?: number
   leftMs?: number
@@ -133,7 +137,7 @@ export interface ChainRow extends Pick<ChainInfo, 'name' | 'publisher' | 'state'
   nodes: number
   readers: number
   skipped: number
-  /** Of the node that is furthest behind. */
+  /** The delay of the node that is furthest behind. */
   delayMs?: number
   /** Why a listener cannot ask the publisher. */
   trouble?: string

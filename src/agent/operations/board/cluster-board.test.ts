@@ -15,7 +15,7 @@ class Viewer {
   readonly cluster: SimulatedCluster
   readonly source: ClusterBoard
   board!: Board
-  /** Of the last answer. */
+  /** The size of the last answer. */
   bytes = 0
   #cursor: string | undefined
 
@@ -40,7 +40,7 @@ class Viewer {
   }
 }
 
-test('a second of 1,000 nodes with long names is under 20 kB, and the changes add up to the whole board', async () => {
+test('with 1,000 nodes with long names, the changes of a second are under 20 kB, and add up to the whole board', async () => {
   const nameOf = (index: number): string => `ip-10-0-${index >> 8}-${index & 255}.eu-central-1.compute.internal`
   const viewer = new Viewer({ nameOf, durationMs: 20_000, elapsedMs: 0 })
   const focus = { node: nameOf(900) }
@@ -52,7 +52,7 @@ test('a second of 1,000 nodes with long names is under 20 kB, and the changes ad
   assert.deepEqual(viewer.board, (await viewer.source.update(focus, 'of another run of the agent')).board)
 })
 
-test('an ended delivery costs a viewer a few bytes, and the list reads it once', async () => {
+test('when the only delivery has ended, an update has a few bytes, and the list does not read the delivery again', async () => {
   const viewer = new Viewer({ nodeCount: 10 })
   viewer.cluster.index = () => Promise.resolve([{ id: 'geoip.mmdb', isRunning: false, orderStamp: 1, stamp: 1 }])
   await viewer.look()
@@ -64,7 +64,7 @@ test('an ended delivery costs a viewer a few bytes, and the list reads it once',
   assert.ok(viewer.bytes < 100, `${viewer.bytes} bytes`)
 })
 
-test('many viewers share the reads, and nothing is read or scheduled without one', async () => {
+test('when many viewers ask at once they share the reads, and when none asks nothing is read', async () => {
   const { source, cluster, clock } = new Viewer({ nodeCount: 10 })
   await source.update({}, undefined)
   const reads = { ...cluster.reads }
@@ -125,7 +125,7 @@ test('the time left is that of the slowest node that gets bytes', async () => {
   assert.ok(leftMs > 66_000 && leftMs <= 68_000, `${leftMs} ms`)
 })
 
-test('a read that hangs holds up no answer, and one that fails leaves the last figures with its reason', async () => {
+test('when a read hangs the viewer is still answered, and when a read fails the board keeps its figures and tells why', async () => {
   const viewer = new Viewer({ nodeCount: 10 })
   viewer.cluster.chains = () => new Promise(() => undefined)
   const look = async (): Promise<Board> => {
@@ -142,7 +142,7 @@ test('a read that hangs holds up no answer, and one that fails leaves the last f
   assert.equal(Object.keys(deliveries).length, 3)
 })
 
-test('an unknown delivery and an unknown node are said to be so, and the query of a URL is not shown', async () => {
+test('when a delivery or a node is unknown the board says so, and when a source is a URL its query is hidden', async () => {
   const viewer = new Viewer({ nodeCount: 10 })
   const { problems, shown, node } = await viewer.look({ delivery: 'none', node: 'nobody' })
   assert.deepEqual([problems, shown, node?.address], [['No node knows a delivery with the id none.'], undefined, undefined])
@@ -160,4 +160,15 @@ test('the bytes of mirrors and caches are asked of a few nodes at a time, until 
   assert.equal(viewer.cluster.reads.registry, 40)
   assert.equal(viewer.board.registry.engineBytes, 40 * viewer.board.registry.registryBytes)
   assert.deepEqual([viewer.board.registry.cacheBytes, viewer.board.registry.cacheSavedBytes], [400 * 2 ** 20, 300 * 2 ** 20])
+})
+
+test('an outbound member is listed with its site and its seed, and an ordinary member without them', async () => {
+  const { nodes } = await new Viewer({ nodeCount: 2, siteOf: (index) => [undefined, 'lyon'][index] }).look()
+  assert.deepEqual([nodes['web1']?.outbound, nodes['web2']?.outbound], [undefined, { site: 'lyon', seed: 'web1' }])
+})
+
+test('when the shown delivery is a dry run, the board says so', async () => {
+  const viewer = new Viewer({ nodeCount: 2 })
+  viewer.cluster.ended.push({ ...viewer.cluster.ended[0]!, id: 'dry', isDryRun: true })
+  assert.equal((await viewer.look({ delivery: 'dry' })).shown?.isDryRun, true)
 })

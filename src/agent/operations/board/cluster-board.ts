@@ -19,11 +19,11 @@ import { defaultDelivery, RecentDeliveries, rowOf, type DeliveryList } from './r
 import { RegistryTally } from './registry-tally.ts'
 import { shownDelivery } from './shown-delivery.ts'
 
-/** Viewers whose last board is kept. One that was pushed out gets the whole board again. */
+/** The last board is kept for this many viewers. Beyond that, the least recent viewer gets the whole board again. */
 const MAX_VIEWERS = 64
-/** Deliveries, and nodes, that are watched at the same time. The one that was asked for longest ago goes first. */
+/** This many deliveries, and as many nodes, are watched at once. Beyond that, the least recently requested is dropped. */
 const MAX_WATCHED = 16
-/** A request waits so long for reads. Then it is answered with the last results. */
+/** When reads of the cluster take longer than this, a request is answered with their previous results. */
 const PATIENCE_MS = 400
 /** A little less than the second between two requests of a viewer. */
 const LIVE_AGE_MS = 800
@@ -117,7 +117,7 @@ export class ClusterBoard {
     const paced = delivery?.value
     const nodes = this.#nodes(paced)
     const rows = new Map(this.#list.value?.rows)
-    // The shown delivery is read more often than the list, and may be too old for it.
+    // The list may lack the shown delivery or have an older row for it, so the row comes from the delivery's own read.
     if (paced !== undefined) rows.set(paced.info.id, rowOf(paced.info))
     const isUnknown = delivery?.isLoading === false && delivery.problem === undefined && paced === undefined
     const unread = { 'The list of deliveries': this.#list, 'The shown delivery': delivery, 'Streams and topics': this.#chains }
@@ -144,13 +144,14 @@ export class ClusterBoard {
     const nodes = new Map<string, BoardNode>()
     for (const member of sources.members()) {
       const goneAt = isLive(member) ? -Infinity : sources.clock.now() - sources.goneForMs(member.name)
-      // In whole seconds, because the two clocks behind it differ a little from request to request.
+      // `goneAt` comes from two clocks, and varies a little between requests. Rounding it to seconds keeps it out of the changes.
       const gone = Number.isFinite(goneAt) ? { goneAt: Math.round(goneAt / 1000) * 1000 } : {}
       nodes.set(member.name, {
         zone: member.tags['zone'] ?? '',
         status: member.status,
         ...gone,
         ...(member.isSeed ? { isSeed: true } : {}),
+        ...(member.outbound === undefined ? {} : { outbound: { site: member.outbound.site, seed: member.outbound.seed } }),
       })
     }
     for (const { name } of paced?.info.members ?? []) if (!nodes.has(name)) nodes.set(name, { zone: '', status: 'unknown' })

@@ -8,7 +8,7 @@ import type { Batches, BoardNode, FailureGroup, ShownDelivery, StateLetter } fro
 import { haveBytesOf, type PacedDelivery } from './delivery-paces.ts'
 import { rowOf } from './recent-deliveries.ts'
 
-/** Names in a group of failures. The squares show the rest. */
+/** A group of failures names at most this many members. The others can be found by their squares. */
 const MAX_NAMES = 12
 const MAX_NOTES = 5
 const LETTERS = { waiting: 'w', receiving: 'r', ready: 'y', switching: 't', ended: 'f' } as const
@@ -32,6 +32,7 @@ export function shownDelivery({ info, pace, members: paces }: PacedDelivery, nod
     ...{ id, source: loggable(info.source), selector, dest, ...pace },
     ...(endedAt === undefined ? {} : { endedAt }),
     ...(totalBytes === undefined ? {} : { totalBytes }),
+    ...(info.isDryRun === true ? { isDryRun: true } : {}),
     ...(driver === undefined ? {} : { driver }),
     ...(sourceBytes === undefined ? {} : { sourceBytes }),
     ...(rollout === undefined ? {} : { batches: batchesOf(rollout, info, nodes) }),
@@ -107,8 +108,8 @@ function hasFailed({ receipt }: DeliveryMember): boolean {
 
 function sourceBytesOf({ source, sentBytes, totalBytes, driver, undoes }: DeliveryInfo): ShownDelivery['sourceBytes'] {
   if (undoes !== undefined) return undefined
-  // One node reads a URL for all. It reads nothing if the cluster has that version already.
+  // When the source is a URL, one node reads it for all, unless the cluster has that version already. So its size is an upper bound.
   if (source.includes('://')) return totalBytes === undefined ? undefined : { bytes: totalBytes, isAtMost: true }
-  // A standby counts the bytes that it has sent itself, and not those of the machine with the file.
+  // After a failover, `sentBytes` counts the bytes of the new coordinator and not of the machine with the file, so no figure is given.
   return source.startsWith('/') && driver === undefined ? { bytes: sentBytes, isAtMost: false } : undefined
 }

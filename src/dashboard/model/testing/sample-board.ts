@@ -1,5 +1,5 @@
 /** A small board with one of everything, for the tests of the view model and of its layouts. */
-import type { Board } from '../../../agent/operations/board/board-data.ts'
+import type { Board, ShownDelivery } from '../../../agent/operations/board/board-data.ts'
 
 /** `text` is appended to every string that comes from a user or from another node. */
 export function sampleBoard(text: string = ''): Board {
@@ -42,4 +42,24 @@ export function sampleBoard(text: string = ''): Board {
     streams: { rows: { cam: { ...chain, trouble: `${web2}: no answer` } }, unlistedRows: 0 },
     topics: { rows: {}, unlistedRows: 0 },
   }
+}
+
+/**
+ * A board with a running delivery without batches, and a node `n0000`, `n0001`, … for each letter of `states`.
+ * A node for which `siteOf` gives a site is an outbound member.
+ */
+export function boardWith(
+  shown: Pick<ShownDelivery, 'states' | 'percents'> & Partial<ShownDelivery>,
+  siteOf: (index: number) => string | undefined = () => undefined,
+): Board {
+  const { node: _node, ...board } = sampleBoard()
+  const { batches: _batches, leftMs: _leftMs, ...plain } = board.shown!
+  const countOf = (letters: RegExp): number => shown.states.match(letters)?.length ?? 0
+  const counts = { memberCount: countOf(/[^-]/g), doneCount: countOf(/d/g), failedCount: countOf(/f/g) }
+  const nodes = Array.from(shown.states, (_, index) => {
+    const site = siteOf(index)
+    const link = site === undefined ? {} : { outbound: { site, seed: 'hq' } }
+    return [`n${String(index).padStart(4, '0')}`, { zone: 'eu', status: 'alive', ...link }] as const
+  })
+  return { ...board, nodes: Object.fromEntries(nodes), shown: { ...plain, ...counts, failures: [], ...shown } }
 }

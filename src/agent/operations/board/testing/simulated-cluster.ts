@@ -38,6 +38,8 @@ export interface SimulatedOptions {
   readonly durationMs: number
   readonly elapsedMs: number
   readonly nameOf?: (index: number) => string
+  /** A node for which this gives a site is an outbound member. */
+  readonly siteOf?: (index: number) => string | undefined
 }
 
 export class SimulatedCluster implements BoardSources {
@@ -51,7 +53,7 @@ export class SimulatedCluster implements BoardSources {
   readonly #durationMs: number
   readonly #createdAt: number
 
-  constructor({ clock, nodeCount, durationMs, elapsedMs, nameOf = (index) => `web${index + 1}` }: SimulatedOptions) {
+  constructor({ clock, nodeCount, durationMs, elapsedMs, siteOf, nameOf = (index) => `web${index + 1}` }: SimulatedOptions) {
     const random = new Random('simulated cluster')
     this.clock = clock
     this.agent = { name: nameOf(0), version: '0.2.0' }
@@ -62,7 +64,9 @@ export class SimulatedCluster implements BoardSources {
       const fate = fateOf(index)
       const place = { address: `10.${zone}.${index >> 8}.${index & 255}`, gossipPort: 7946, swarmPort: 7947, incarnation: 1, protocol: 0 }
       const tags = { role: 'web', zone: ZONES[zone]! }
-      const member: Member = { ...place, name: nameOf(index), status: fate === 'dies' ? 'dead' : 'alive', tags, isSeed: false }
+      const site = siteOf?.(index)
+      const link = site === undefined ? {} : { outbound: { site, seed: nameOf(0), seenAddress: '203.0.113.1' } }
+      const member: Member = { ...place, ...link, name: nameOf(index), status: fate === 'dies' ? 'dead' : 'alive', tags, isSeed: false }
       return { member, fate, doneAt: index <= nodeCount / 2 ? 0.3 + 0.15 * random.float() : 0.4 + 0.6 * (zone / 6 + random.float() / 2) }
     })
     this.ended = ['geoip.mmdb', 'shop-1.41.0'].map((name, index) => this.#endedDelivery(name, (index + 1) * 2_345_000))
