@@ -24,9 +24,9 @@ export function webApplication(given) {
 
 /**
  * This project's own dependencies, text and programs, as two tar archives in `work`. The second build has new times, three edited files and
- * a new one. If they are not installed, `notMeasured` is told and the result is undefined.
+ * a new one. If they are not installed, `notMeasured` is told and the result is undefined. `packages` chooses some of them.
  */
-export function nodeApplication(work, notMeasured) {
+export function nodeApplication(work, notMeasured, packages = ['']) {
   const source = join(root, 'node_modules')
   if (!existsSync(source)) {
     notMeasured(`there is no ${source}`)
@@ -34,7 +34,7 @@ export function nodeApplication(work, notMeasured) {
   }
   const app = join(work, 'app')
   mkdirSync(app)
-  execFileSync('cp', ['-r', source, app])
+  execFileSync('cp', ['-r', ...packages.map((name) => join(source, name)), app])
   const tars = [1, 2].map((build) => {
     if (build === 2) {
       const scripts = execFileSync('find', [app, '-name', '*.js', '-size', '+20k'], { encoding: 'utf8' }).trim().split('\n').toSorted()

@@ -1,4 +1,4 @@
-/** Feeds an agent's metrics: by the events of its parts, and by their figures at the time of a request. */
+/** Feeds an agent's metrics, both from the events of its parts and from figures that are read when the metrics are requested. */
 import type { AgentAccess } from './security/access/agent-access.ts'
 import type { BoardService } from './operations/board/board-service.ts'
 import type { DataPlane } from './transfer/data-plane/data-plane.ts'
@@ -52,6 +52,7 @@ export function cacheObserver(metrics: LazyMetrics, board: BoardService): CacheO
       board.countCacheBytes(bytes, from === 'peers' || from === 'disk')
       metrics.add('polycast_cache_bytes_total', bytes, { upstream, from })
     },
+    wasStale: () => metrics.add('polycast_cache_stale_answers_total', 1),
   }
 }
 
@@ -96,7 +97,7 @@ export async function renderMetrics(context: AgentContext, parts: MeasuredParts)
   metrics.applyLogCodes(context.logTally.codes())
   metrics.set('polycast_certificate_expiry_timestamp_seconds', (access?.expiresAt ?? 0) / 1000)
   const { diskSpace } = await import('./transfer/store/space/free-space.ts')
-  // A disk that cannot be asked must not take the other metrics with it. The store logs its own failures.
+  // If the disk space cannot be read, the other metrics must still be served. The store logs its own failures.
   const disk = await diskSpace(context.config.dataDirectory).catch(() => undefined)
   const isKnown = disk !== undefined && Number.isFinite(disk.totalBytes)
   metrics.set('polycast_disk_free_bytes', isKnown ? disk.freeBytes : 0)

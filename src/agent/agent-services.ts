@@ -14,6 +14,7 @@ import type { Decisions } from './cluster/etcd/decisions.ts'
 import { decisionsOf } from './cluster/etcd/lazy-decisions.ts'
 import type { GossipClient } from './cluster/gossip/gossip-client.ts'
 import { startImages } from './images/distribution/start-images.ts'
+import { startReplicas } from './deliveries/cache/outages/start-replicas.ts'
 import type { CacheService } from './deliveries/cache/start-cache.ts'
 import type { ImageService } from './images/distribution/start-images.ts'
 import { LiveService } from './live/loading/live-service.ts'
@@ -39,7 +40,7 @@ export interface ServiceParts {
 
 export interface AgentServices extends NodeServices {
   readonly decisions: Decisions | undefined
-  /** Opens them at the first call. */
+  /** Returns the upload service, which is opened on the first call. */
   readonly uploads: () => Promise<Uploads>
   readonly images: ImageService
   readonly cache: CacheService | undefined
@@ -48,7 +49,7 @@ export interface AgentServices extends NodeServices {
   readonly why: WhyService
 }
 
-/** They answer no member until `start`. */
+/** Opens the services. They do not answer other members until `start` is called. */
 export async function openAgentServices(context: AgentContext, parts: ServiceParts): Promise<AgentServices> {
   const { config, version } = context
   const { dataPlane, gossip, access, destRoots } = parts
@@ -66,7 +67,7 @@ export async function openAgentServices(context: AgentContext, parts: ServicePar
   if (hadUploads(config.dataDirectory)) await uploads()
   const images = await startMirror(context, services, access, board)
   context.onStop('mirror of images', () => images.close(config.shutdownTimeoutMs / 2))
-  const cache = config.cache.length > 0 ? await startHttpCache(context, services, board) : undefined
+  const cache = await startHttpCache(context, services, board)
   context.onStop('cache', () => cache?.close(config.shutdownTimeoutMs / 4))
   const live = createLive(context, dataPlane, gossip, node)
   context.onStop('topics and streams', () => live.close())
@@ -121,6 +122,7 @@ function startMirror(
     guard: access?.orders,
     dataPlane,
     supply: contents.blobs,
+    publisher: contents.publisher,
     calls,
     deliveries,
     clock: systemClock,
@@ -129,19 +131,28 @@ function startMirror(
   })
 }
 
-async function startHttpCache(context: AgentContext, { node, contents }: NodeServices, board: BoardService): Promise<CacheService> {
-  const { startCache } = await import('./deliveries/cache/start-cache.ts')
-  const { freeBytes } = await import('./transfer/store/space/free-space.ts')
+/** Starts the cache. If no upstream is configured, returns undefined, and the node only stores last answers for other members. */
+async function startHttpCache(
+  context: AgentContext,
+  { node, contents }: NodeServices,
+  board: BoardService,
+): Promise<CacheService | undefined> {
   const { config } = context
+  const { dataDirectory, staleTagsMs: staleMs } = config
+  const freeBytes = async (): Promise<number> => (await import('./transfer/store/space/free-space.ts')).freeBytes(dataDirectory)
+  const shared = { calls: node.calls, clock: systemClock, log: context.log('cache'), staleMs, freeBytes }
+  const replicas = startReplicas({ ...shared, dataDirectory })
+  if (config.cache.length === 0) return undefined
+  const { startCache } = await import('./deliveries/cache/start-cache.ts')
   return startCache({
+    ...shared,
+    replicas,
     address: config.cacheBind,
     upstreams: config.cache,
+    viaSeeds: config.cacheViaSeeds,
     source: sourceSettings(config),
     supply: contents.blobs,
     dataPlane: node.dataPlane,
-    freeBytes: () => freeBytes(config.dataDirectory),
-    clock: systemClock,
-    log: context.log('cache'),
     budget: processBudget,
     observer: cacheObserver(context.metrics, board),
   })

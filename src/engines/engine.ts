@@ -1,4 +1,4 @@
-/** The base class of container engines, for the commands that set it up and check it. */
+/** The base class of container engines, for the commands that set it up, check it and load images into it. */
 import type { ProxyVariables } from '../core/lib/mirror/registry-settings.ts'
 import type { Draft } from './draft.ts'
 import type { Handover } from './handover/engine-handover.ts'
@@ -48,6 +48,16 @@ export interface PullCommand {
   readonly caveat?: string
 }
 
+/** How to reach an engine's images. */
+export interface Access {
+  /** The client's program, with the words that always follow it: `k3s ctr`. */
+  readonly client: readonly [string, ...string[]]
+  /** The daemon's socket, if the client has to be told of it. */
+  readonly socket?: string | undefined
+  /** Set for a containerd that serves Kubernetes. The snapshotter is that of its CRI plugin, unless it is the default. */
+  readonly kubernetes?: { readonly snapshotter: string | undefined } | undefined
+}
+
 /** The facts about an engine's installation. */
 export interface Installation {
   readonly machine: Machine
@@ -88,6 +98,7 @@ export abstract class Engine<Found extends Installation = Installation> {
   /** The action that is due if the engine runs with an older configuration than the disk has; otherwise undefined. */
   abstract stale(draft: Draft): Promise<Action | undefined>
   abstract pull(draft: Draft, image: Image): Promise<PullCommand | undefined>
+  abstract access(draft: Draft): Promise<Access>
 
   /** The action that restarts or reloads a service, with or without systemd. */
   protected serviceAction(verb: 'restart' | 'reload', service: string, reason: string): Action {
@@ -96,7 +107,7 @@ export abstract class Engine<Found extends Installation = Installation> {
     return { command: verb === 'reload' && running !== undefined ? `kill -HUP ${running.pid}` : `service ${service} ${verb}`, reason }
   }
 
-  /** The environment of the running engine. If that cannot be read, the one that the files of its service give it. */
+  /** Returns the environment of the running engine or, if that cannot be read, the variables in its service files. */
   protected async variables(service: string): Promise<Readonly<Record<string, string>>> {
     const { machine, running } = this.found
     return Object.keys(running?.variables ?? {}).length > 0 ? (running?.variables ?? {}) : variablesIn(await serviceWords(machine, service))

@@ -10,7 +10,7 @@ export interface Process {
   readonly args: readonly string[]
   /** The program of the process that started it; empty if that is not known. */
   readonly parent: string
-  /** The start time, in milliseconds since 1970. */
+  /** The start time, in milliseconds since 1970. It is rounded up to the kernel's next tick. */
   readonly startedAt: number
   /** Its environment; empty if this user may not read it. */
   readonly variables: Readonly<Record<string, string>>
@@ -23,7 +23,9 @@ const TICKS_PER_SEC = 100
 export async function readProcesses(root: string): Promise<readonly Process[]> {
   const folder = `${root === '/' ? '' : root}/proc`
   // Use the uptime, because the boot time in /proc/stat has only whole seconds.
-  const bootedAt = Date.now() - Number((await textOf(`${folder}/uptime`)).split(' ')[0]) * 1000
+  const uptimeSec = Number((await textOf(`${folder}/uptime`)).split(' ')[0])
+  // The clock is read second. Otherwise a slow read would date every start too early, before the files that were written just before it.
+  const bootedAt = Date.now() - uptimeSec * 1000
   const names = (await readdir(folder).catch(() => [])).filter((name) => /^\d+$/.test(name))
   const home = await placeOf(`${folder}/${root === '/' ? 'self' : 1}`)
   const found: Process[] = []
@@ -39,7 +41,7 @@ export async function readProcesses(root: string): Promise<readonly Process[]> {
       program: basename(args[0] ?? ''),
       args,
       parent: basename((await argsOf(`${folder}/${fields[1] ?? 0}`))[0] ?? ''),
-      startedAt: bootedAt + (Number(fields[19] ?? 0) / TICKS_PER_SEC) * 1000,
+      startedAt: bootedAt + ((Number(fields[19] ?? 0) + 1) / TICKS_PER_SEC) * 1000,
       variables: variablesIn(environment),
     })
   }
@@ -65,7 +67,10 @@ async function placeOf(folder: string): Promise<Place> {
   return { depth: pids.trim().split(/\s+/).length, mounts, group: await textOf(`${folder}/cgroup`) }
 }
 
-/** A container has its own process ids or its own mounts. But systemd and snap give mounts of their own to some services as well. */
+/**
+ * Whether a process runs in a container, which shows in a PID or mount namespace of its own. For a service, a mount namespace alone does
+ * not count, because systemd and snap give one to some services as well.
+ */
 function isContained({ depth, mounts, group }: Place, home: Place): boolean {
   if (depth > home.depth) return true
   const isService = group !== home.group && /\.service$/m.test(group)
@@ -78,7 +83,7 @@ async function argsOf(folder: string): Promise<string[]> {
   return line === '' ? [] : line.split(line.includes('\0') ? '\0' : ' ')
 }
 
-/** A process that has ended meanwhile has no files any more, and some files of other users' processes may not be read. */
+/** Reads a file of /proc, or returns '' if that fails. The process may have ended meanwhile, or belong to another user. */
 function textOf(path: string): Promise<string> {
   return readFile(path, 'utf8').catch(() => '')
 }

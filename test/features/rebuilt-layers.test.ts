@@ -1,4 +1,4 @@
-/** A rebuilt layer comes as its difference to an older build, bit for bit, also if one of its inputs is damaged or removed. */
+/** A rebuilt layer is sent as its difference from an older build. It must come out bit for bit, even if an input is damaged or removed. */
 import assert from 'node:assert/strict'
 import { open, readdir, readlink, stat } from 'node:fs/promises'
 import { test } from 'node:test'
@@ -7,7 +7,7 @@ import { KIB, MIB, until, type Agent } from '../testing/cluster.ts'
 import { damage, startMirrors } from '../testing/mirror-client.ts'
 
 const DAMAGED_CHUNKS = 'polycast_store_damaged_chunks_total'
-/** Builds that are tried until one comes by its difference. */
+/** The most builds that a test tries before one has to arrive as a difference. */
 const MAX_TRIES = 5
 
 function rebuilds(agent: Agent, outcome: string): Promise<number> {
@@ -15,7 +15,7 @@ function rebuilds(agent: Agent, outcome: string): Promise<number> {
 }
 
 /**
- * The streams of the older layer that an agent has taken apart, the largest first. Their files have no names, so /proc is the way to them.
+ * The streams into which an agent has split the older layer, largest first. Their files are unlinked, so they are reached through /proc.
  */
 async function streamsOf({ pid, dataDirectory }: Agent): Promise<{ file: string; size: number }[]> {
   const streams = []
@@ -54,7 +54,7 @@ test('rebuilt layers on two agents', async (t) => {
   }
 
   await t.test('a node that comes later gets the difference', async () => {
-    // On a machine that is too busy to answer soon, the plain layer comes. Then the next build is tried.
+    // If the machine is too busy to answer in time, the whole layer is sent instead. The test then tries again with the next build.
     const shares: number[] = []
     while ((shares.at(-1) ?? 1) > 0.025) {
       assert.ok(shares.length < MAX_TRIES, `of the layers came ${shares.join(', ')}`)
@@ -67,7 +67,14 @@ test('rebuilt layers on two agents', async (t) => {
     await until('the rebuild is counted', async () => (await rebuilds(second, 'done')) > 0)
   })
 
-  await t.test('a bit of the older layer is flipped', async () => {
+  await t.test('a plain tar comes as its difference to a gzip layer', async () => {
+    const before = await rebuilds(second, 'done')
+    await app.pullTogether(app.push(undefined, true), [first, second])
+    await until('the rebuild is counted', async () => (await rebuilds(second, 'done')) > before)
+    assert.equal(await second.metric('polycast_swarm_bad_bytes_total'), 0)
+  })
+
+  await t.test('when a bit of the older layer is flipped, the pull still gets the right layer', async () => {
     await damage(second, last.layer, MIB / 2)
     last = app.push()
     await app.pullTogether(last, [first, second], () =>
@@ -75,8 +82,8 @@ test('rebuilt layers on two agents', async (t) => {
     )
   })
 
-  await t.test('a bit of the difference is flipped', async () => {
-    // Again the plain layer may come before the difference is asked for.
+  await t.test('when a bit of the difference is flipped, the pull still gets the right layer', async () => {
+    // Here too the whole layer may arrive before the difference is requested, so the test tries several builds.
     for (let tries = 0; (await first.metric(DAMAGED_CHUNKS)) === 0; tries++) {
       assert.ok(tries < MAX_TRIES, 'the damage is counted')
       const build = await prepare()
@@ -87,11 +94,12 @@ test('rebuilt layers on two agents', async (t) => {
     assert.equal(await rebuilds(second, 'stalled'), 0, 'the client did not wait for a timeout')
   })
 
-  await t.test('a bit of a stream is flipped', async () => {
+  await t.test('when a bit of an unpacked stream is flipped, the pull still gets the right layer', async () => {
     const noticed = async (): Promise<number> =>
       (await second.metric('polycast_swarm_bad_bytes_total')) + (await rebuilds(second, 'damaged'))
     const before = await noticed()
-    // The first files go to the end. Their streams are then written at once, but read only when the registry has sent the rest.
+    // The new build moves the first files to the end of the layer. Their streams are then written at once, but read only when the registry
+    // has sent the rest.
     last = app.push((files) => [...files.slice(20), ...files.slice(0, 20)])
     await app.pullTogether(last, [first, second], async () => {
       await until('the older layer is taken apart', async () => ((await streamsOf(second))[0]?.size ?? 0) > 200 * KIB)
@@ -100,7 +108,7 @@ test('rebuilt layers on two agents', async (t) => {
     await until('the damage is counted', async () => (await noticed()) > before)
   })
 
-  await t.test('the older layer is removed while it is being used', async () => {
+  await t.test('when the older layer is removed during a rebuild, the pull still gets the right layer', async () => {
     const older = await second.contents()
     await app.pullTogether(app.push(), [first, second], async () => {
       for (const { id } of older) await second.api('DELETE', `/v1/contents/${id}?force=true`)

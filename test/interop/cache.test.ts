@@ -15,7 +15,7 @@ import { SecuredCluster } from '../testing/secured-directory.ts'
 import { startShell } from '../testing/shell.ts'
 import { cacheOf, needsClients, newUser } from './testing/cache-clients.ts'
 import { FileServer, type FileFault } from './testing/file-server.ts'
-import { publishDeb, publishNpmPackage, publishWheel } from './testing/sample-packages.ts'
+import { publishCondaPackage, publishDeb, publishNpmPackage, publishWheel } from './testing/sample-packages.ts'
 
 const FILE_BYTES = 2 * MIB
 /** hf writes pieces of 10 MiB, and after a cut it asks only for the rest. */
@@ -33,7 +33,8 @@ interface Site {
   readonly run: (t: TestContext, agent: Agent, script: string, before?: string) => Promise<Run>
 }
 
-async function openSite(all: TestContext): Promise<Site> {
+/** With `isViaSeeds`, the member `a` cannot reach the upstreams itself. */
+async function openSite(all: TestContext, isViaSeeds = false): Promise<Site> {
   const cluster = await Cluster.open(all)
   const hub = await MockHub.start()
   all.after(() => hub.close())
@@ -44,8 +45,13 @@ async function openSite(all: TestContext): Promise<Site> {
   flags.push('--source-retry-pause', '10ms')
   const secured = new SecuredCluster(cluster)
   await Promise.all([secured.directory('s', 'seed'), secured.directory('a'), secured.directory('b')])
-  // An address that no upstream has keeps the upstreams out of no_proxy.
-  const agents = await cluster.startAll(['s', 'a', 'b'], () => ({ flags: [...flags, '--cache-bind', `${nextAddress()}:0`] }))
+  const ownFlags: Record<string, string[]> = isViaSeeds
+    ? { s: ['--cache-via-seeds', '*'], a: ['--cache-via-seeds', '*', '--http-proxy', proxy.origin] }
+    : {}
+  // The cache binds to an address that no upstream uses, so that no_proxy does not cover the upstreams.
+  const agents = await cluster.startAll(['s', 'a', 'b'], (name) => ({
+    flags: [...flags, ...(ownFlags[name] ?? []), '--cache-bind', `${nextAddress()}:0`],
+  }))
   const run: Site['run'] = async (t, agent, script, before = ':') => {
     const home = path.join(cluster.directory, randomUUID())
     await mkdir(home)
@@ -56,7 +62,7 @@ async function openSite(all: TestContext): Promise<Site> {
   return { agents: agents as [Agent, Agent, Agent], hub, servers: { pypi, wheels, npm, debian, files, proxy }, run }
 }
 
-/** The script has succeeded, and has written exactly these bytes. */
+/** Asserts that the script has succeeded, and has written exactly these bytes. */
 async function assertGot({ code, stdout, stderr, home }: Run, files: Readonly<Record<string, string | Buffer>>): Promise<void> {
   assert.equal(code, 0, stderr + stdout)
   for (const [file, bytes] of Object.entries(files)) assert.equal(await hashOf(path.join(home, file)), sha256(Buffer.from(bytes)), file)
@@ -67,7 +73,10 @@ function assertFailed({ code, stdout, stderr }: Run, complaint: RegExp): void {
   assert.match(stderr + stdout, complaint)
 }
 
-/** Each node that asks may read the file's first bytes, to learn its version. */
+/**
+ * Asserts that the upstream has sent a file only once. There is a margin, because each node that asks may read the file's first bytes to
+ * learn its version.
+ */
 function assertLeftOnce(sentBytes: number | undefined, fileBytes: number): void {
   assert.ok(
     sentBytes !== undefined && sentBytes >= fileBytes && sentBytes < 1.5 * fileBytes,
@@ -75,7 +84,7 @@ function assertLeftOnce(sentBytes: number | undefined, fileBytes: number): void 
   )
 }
 
-/** A fault for the first so many requests. */
+/** Applies a fault to the first `times` requests only. */
 function atFirst<Fault>(times: number, fault: Fault): () => Fault | undefined {
   return () => (times-- > 0 ? fault : undefined)
 }
@@ -109,6 +118,58 @@ test('real clients of the cache', async (all) => {
   await withFaults(all, site)
   await withKilledReader(all, site)
 })
+
+test(
+  'a member that cannot reach the upstreams installs through the seed, and another member installs while they are all down',
+  needsClients('hf', 'pip', 'uv', 'npm', 'apt-get', 'micromamba'),
+  async (t) => {
+    const site = await openSite(t, true)
+    const { agents, hub, servers, run } = site
+    const [, a, b] = agents
+    const [large, small] = [sampleBytes('outage', FILE_BYTES), Buffer.from('small')]
+    for (const [name, data] of Object.entries({ large, small })) {
+      publishWheel(servers.pypi, servers.wheels, name, data)
+      await publishNpmPackage(servers.npm, name, data)
+    }
+    const deb = publishDeb(servers.debian, '/debian', 'large', large)
+    await publishCondaPackage(servers.files, '/channel', 'small', small)
+    const model = { 'weights.bin': large, 'config.json': '{}' }
+    hub.commit('team/model', model)
+    hub.repository('team/gated', { access: 'gated', readers: [TOKEN] })
+    const gated = { 'gated.bin': sampleBytes('gated', FILE_BYTES) }
+    hub.commit('team/gated', gated)
+    const getGated = (agent: Agent, token: string): Promise<Run> => run(t, agent, `HF_TOKEN=${token} hf download team/gated --local-dir .`)
+    const installed = { 'large/data.bin': large, 'small/data.bin': small }
+    const installAll = async (agent: Agent, pip: string): Promise<void> => {
+      const channel = `${await cacheOf(agent)}/files/channel`
+      const apt = 'apt update; apt install --download-only large'
+      await Promise.all([
+        run(t, agent, `${pip} install --target . large small`).then((ended) => assertGot(ended, installed)),
+        run(t, agent, 'echo {} > package.json; npm install --no-audit large small; mv node_modules/* .').then((ended) =>
+          assertGot(ended, installed),
+        ),
+        run(t, agent, 'hf download team/model --local-dir .').then((ended) => assertGot(ended, model)),
+        aptAt(site, t, agent, [`${servers.debian.origin}/debian`], apt).then((ended) =>
+          assertGot(ended, { 'debs/large_1.0_all.deb': large }),
+        ),
+        run(t, agent, `micromamba create -y --no-rc --override-channels -c ${channel} -p ./env small`).then((ended) =>
+          assertGot(ended, { 'env/small/data.bin': small }),
+        ),
+      ])
+    }
+    await installAll(a, 'pip')
+    assertLeftOnce(servers.debian.sentBytes(deb), FILE_BYTES)
+    assert.deepEqual(servers.proxy.requests, [])
+    await assertGot(await getGated(b, TOKEN), gated)
+
+    for (const server of Object.values(servers)) server.outageStatus = 503
+    hub.fault = () => ({ status: 503 })
+    await installAll(b, 'uv pip')
+    await assertGot(await getGated(b, TOKEN), gated)
+    assertFailed(await run(t, b, `curl -fsS ${await cacheOf(b)}/hf/team/gated/resolve/main/gated.bin`), /503/)
+    assert.ok((await b.metric('polycast_cache_stale_answers_total')) > 0)
+  },
+)
 
 async function withHub(all: TestContext, { agents: [, a, b], hub, servers, run }: Site): Promise<void> {
   await all.test('hf download and snapshot_download read a model once, page by page and without Xet', needsClients('hf'), async (t) => {
@@ -253,7 +314,7 @@ async function withPackages(all: TestContext, site: Site): Promise<void> {
     await until('the board has the sum of all nodes', async () => {
       return (JSON.parse((await s.cli('top', '--json')).stdout) as Board).registry.cacheSavedBytes === savedBytes
     })
-    assert.match((await s.cli('top')).stdout, /No image was pulled[^]*Saved by the cache +[\d.]+ MiB \(/)
+    assert.match((await s.cli('top')).stdout, /^(?![^]*Saved at registries)[^]*Saved by the cache +[\d.]+ MiB \(/)
   })
 }
 

@@ -11,6 +11,7 @@ import type { SendOrder } from '#src/agent/deliveries/orders/order-requests.js'
 import { PROTOCOL } from '#src/agent/cluster/membership/protocol.js'
 import type { ErrorBody } from '#src/agent/base/errors.js'
 import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
+import { SampleArchive, sampleImage } from '#src/agent/images/archives/testing/sample-archives.js'
 import { MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
 import { MIN_LANE_CONTENT_BYTES } from '#src/agent/transfer/data-plane/lanes/content-lanes.js'
@@ -86,7 +87,7 @@ test('old and new agents deliver to each other, and share events, state and depa
   }
 
   await t.test(
-    "a directory of that version is backed up, restored and opened whole by today's agent, and the way back is open",
+    "an old data directory is backed up, restored and opened intact by today's agent, and a downgrade stays possible",
     async () => {
       await upgradeByBackup(cluster, old1!, new1!, main)
     },
@@ -169,11 +170,23 @@ test('images, streams and topics go in both directions with agents of version 0.
   assert.equal(deliveries.filter(({ isImage }) => isImage).length, 2)
   assert.equal((await agents[0]!.cli('deliveries', 'ls')).code, 0)
 
+  await t.test('when an image is sent to an old member, it is reported as outdated and writes no file instead', async () => {
+    const archive = new SampleArchive()
+    const file = await cluster.file('app.tar', await archive.put('manifest.json', [archive.dockerImage(sampleImage(['a']), ['app'])]).tar())
+    const { delivery: sent } = await agents[1]!.api<{ delivery: DeliveryInfo }>('POST', '/v1/deliveries?reply=end', {
+      source: file,
+      selector: 'all',
+      here: true,
+      asImage: {},
+    })
+    assert.deepEqual([receiptOf(sent, 'old').error?.code, receiptOf(sent, 'new').status], ['member-outdated', 'done'])
+    assert.deepEqual(readdirSync(agents[0]!.received('')), [])
+  })
   await t.test('a live stream is listed for HLS, and recorded byte for byte', async (streams) => {
     await Promise.all([carryStream(streams, agents[0]!, agents[1]!), carryStream(streams, agents[1]!, agents[0]!)])
   })
 
-  await t.test('a topic gives its messages, its retained value, and a durable name its position', async () => {
+  await t.test('a topic delivers its messages and retained value, and a durable subscriber keeps its position', async () => {
     for (const [from, to] of [agents, agents.toReversed()] as [Agent, Agent][]) {
       const topic = `jobs/${from.name}`
       const read = async (...flags: string[]): Promise<string> => (await to.cli('sub', topic, ...flags)).stdout
@@ -218,7 +231,7 @@ for (const commit of [SECOND_BUILD, VERSION_0_3])
     upgradeInPlace(t, programOf(commit)),
   )
 
-test('rules of a prefix hold beside agents of version 0.2', { skip: skipWithout(VERSION_0_2) || skipWithoutMinio }, async (t) => {
+test('the exclusion rules of an S3 prefix hold beside 0.2 agents', { skip: skipWithout(VERSION_0_2) || skipWithoutMinio }, async (t) => {
   const cluster = await Cluster.open(t)
   const main = programOf(VERSION_0_2)
   const [minio, agents] = await Promise.all([
@@ -272,7 +285,7 @@ test('rules of a prefix hold beside agents of version 0.2', { skip: skipWithout(
       assert.deepEqual(result, ['member-outdated', ['own.log']])
   })
 
-  await t.test('an old sender gets no content whose rules it would drop', async () => {
+  await t.test('an old sender is not given a content with exclusion rules, because it would drop them', async () => {
     assert.equal((await old.cli('tags', '--delete', 'role')).code, 0)
     assert.equal((await sender.cli('seed', 'add', 'sender')).code, 0)
     await until('the old agent knows the new seed', async () =>

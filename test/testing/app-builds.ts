@@ -18,7 +18,7 @@ export interface Build {
   readonly blob: string
 }
 
-/** The end of a layer that the registry holds back in `pullTogether`. */
+/** How many bytes at the end of a layer the registry holds back in `pullTogether`. */
 const HELD_BYTES = 64 * KIB
 
 /** The files of an application, of about 16 kB each. In each build one of them is rewritten, and all have new times. */
@@ -42,15 +42,16 @@ export class AppBuilds {
     this.#registry = registry
   }
 
-  /** Pushes the next build, compressed as one stream as by `docker push`. */
-  push(arrange: (files: TarFile[]) => TarFile[] = (files) => files): Build {
+  /** Pushes the next build, compressed as one stream as by `docker push`, unless it is to be plain. */
+  push(arrange: (files: TarFile[]) => TarFile[] = (files) => files, isPlain: boolean = false): Build {
     const count = ++this.#count
-    const layer = gzipSync(tarOf(arrange(this.#filesOf(count))))
+    const tar = tarOf(arrange(this.#filesOf(count)))
+    const layer = isPlain ? Buffer.from(tar) : gzipSync(tar)
     const tag = `v${count}`
     return { tag, digest: this.#registry.push('team/app', tag, [layer]).digest, layer, blob: `/v2/team/app/blobs/${digestOf(layer)}` }
   }
 
-  /** Pulls a build and compares its layer. Agents with an even number never hear of a tag: they ask by digest. */
+  /** Pulls a build and compares its layer. Agents whose names end in an even number pull by digest instead of by tag. */
   async pull(agent: Agent, { tag, digest, layer, blob }: Build): Promise<void> {
     const registry = `?ns=${this.#registry.host}`
     await get(agent, `/v2/team/app/manifests/${/[02468]$/.test(agent.name) ? digest : tag}${registry}`)

@@ -23,8 +23,8 @@ export const AGENT_GROUND: readonly string[] = ['src/core', 'src/outputs', 'src/
 /** The folders of `src/agent` from the ground up, each with the names of its rooms. A folder imports only folders before it. */
 export const WINGS: Readonly<Record<string, { readonly about: string; readonly rooms: string }>> = {
   base: {
-    about: 'shared parts: errors, threads, the log and metrics, network interfaces, HTTP serving, certificates',
-    rooms: 'threads monitoring network serving certificates',
+    about: 'shared parts: errors, threads, the log and metrics, network interfaces, HTTP serving, certificates, tar',
+    rooms: 'threads monitoring network serving certificates tar',
   },
   transfer: { about: 'reads, stores and moves bytes', rooms: 'sources store layers multicast data-plane' },
   cluster: {
@@ -36,11 +36,11 @@ export const WINGS: Readonly<Record<string, { readonly about: string; readonly r
     about: 'brings contents to members: fetching, orders, receipts, releases, the catalog and the HTTP cache',
     rooms: 'contents releases orders catalog cache',
   },
-  images: { about: 'container images', rooms: 'distribution' },
+  images: { about: 'container images', rooms: 'archives distribution' },
   live: { about: 'topics and streams', rooms: 'chains topics streams loading' },
   operations: {
     about: 'configuring, starting, observing and backing up an agent',
-    rooms: 'config doctor board why startup archives backup setup support',
+    rooms: 'config doctor board why startup backup setup support',
   },
   api: { about: 'the HTTP API', rooms: 'http' },
 }
@@ -147,7 +147,8 @@ export const ROOMS: readonly Room[] = [
   },
   {
     folder: 'src/engines',
-    about: '`polycast image setup` and `check`: tells containerd, docker, podman, CRI-O and k3s of the mirror, and can undo that',
+    about:
+      '`polycast image setup` and `check`: tells containerd, docker, podman, CRI-O and k3s of the mirror, and can undo that. `images/` loads images into an engine, and saves them from one',
     mayImport: ['src/core', 'src/outputs'],
   },
   agentRoom(
@@ -162,6 +163,7 @@ export const ROOMS: readonly Room[] = [
     'certificates',
     "a secured cluster's authority, certificates and revocations, and the protocol of joining (docs/specs/15-trust.md)",
   ),
+  agentRoom('tar', 'writes and reads tar and tar.gz as a stream'),
   agentRoom(
     'sources',
     'reads files, http(s), FTP (`ftp/`), S3 (`s3/`) and hubs (`hub/`), large ones side by side (`ranges/`), through proxies too (`proxies/`); `kinds/` has a row for each scheme',
@@ -245,8 +247,8 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom(
     'cache',
-    'the HTTP cache for models and packages: passes indexes on, and brings large files as blobs (docs/specs/20-cache.md)',
-    'serving sources data-plane node contents',
+    'the HTTP cache for models and packages: passes indexes on, and brings large files as blobs; `outages/`: last answers; `seeds/`: asking through a seed (docs/specs/20-cache.md)',
+    'serving membership sources data-plane calls node contents',
   ),
   agentRoom(
     'config',
@@ -254,9 +256,14 @@ export const ROOMS: readonly Room[] = [
     'membership certificates sources multicast gossip data-plane etcd contents cache releases',
   ),
   agentRoom(
+    'archives',
+    'reads the archives and layouts that engines and build tools write, and writes archives that engines load',
+    'tar src/agent/images/distribution/oci-manifest.ts',
+  ),
+  agentRoom(
     'distribution',
-    "the mirror for container engines: registries' answers, rights, preheating (`preheat/`) (docs/specs/12-images.md)",
-    'serving membership sources data-plane calls node access contents orders config',
+    "the mirror for container engines: registries' answers, rights, preheating (`preheat/`), images without a registry (`sending/`) (docs/specs/12-images.md)",
+    'serving membership sources data-plane calls node access contents orders config archives src/engines',
   ),
   agentRoom(
     'chains',
@@ -286,11 +293,10 @@ export const ROOMS: readonly Room[] = [
     "the steps of a start: the data directory's owner, own tags, files with secrets, the service manager",
     'monitoring membership store orders config',
   ),
-  agentRoom('archives', 'writes and reads tar.gz as a stream'),
   agentRoom(
     'backup',
     '`polycast backup` and `restore`, which work on a data directory without its agent (docs/operating/cluster.md#back-up)',
-    'certificates store data-plane records orders catalog trust chains startup archives',
+    'certificates store data-plane records orders catalog trust chains startup tar',
   ),
   agentRoom(
     'http',
@@ -352,7 +358,7 @@ export const ROOMS: readonly Room[] = [
 
 /** `uses` names the rooms of the agent that it may import, with spaces between them. */
 function agentRoom(name: string, about: string, uses = ''): Room {
-  const others = uses.split(' ').flatMap((other) => (other === '' ? [] : folderOf(other)))
+  const others = uses.split(' ').flatMap((other) => (other === '' ? [] : other.includes('/') ? other : folderOf(other)))
   const folder = folderOf(name)
   return { folder, about, mayImport: [...AGENT_GROUND.filter((ground) => ground !== folder), ...others] }
 }

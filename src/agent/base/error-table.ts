@@ -182,6 +182,20 @@ export const ERRORS = {
     advice: 'Push it again with a current docker, podman or skopeo. Until then the engines pull it from its registry, if they can.',
     status: 422,
   },
+  'image-archive-invalid': {
+    message: 'The archive of the image cannot be used: {reason}.',
+    advice: 'Write it again with docker save, podman save or ctr images export, and check that the command and each copy ended well.',
+    details: ['program'],
+    variants: {
+      compressed: { advice: 'Unpack it on the way: {program} -dc FILE | polycast image send - --to SELECTOR' },
+      'no-image': {
+        advice:
+          'Send the result of docker save or podman save, or an OCI layout. The result of docker export is only a file system: docker import makes an image of it.',
+      },
+      outside: { advice: 'Put the file itself in the place of the link, or write the archive again with docker save or podman save.' },
+    },
+    status: 422,
+  },
   'image-not-here': {
     message: 'The image {name} cannot be pinned: {reason}.',
     advice: 'Pull it first, with: polycast image pull {name} --to SELECTOR',
@@ -190,6 +204,17 @@ export const ERRORS = {
   'image-pinned': {
     message: 'The image {name} is pinned, so it is not removed.',
     advice: 'Unpin it with: polycast image unpin {name} — or remove it anyway with --force.',
+    variants: {
+      sent: {
+        message: 'The image {name} was sent, and no registry could give it again, so it stays pinned.',
+        advice: 'Remove it with: polycast image rm {name}',
+      },
+    },
+    status: 409,
+  },
+  'image-limit': {
+    message: 'This node keeps {limit} sent or pinned images, and has no room for more.',
+    advice: 'List them with polycast image ls, and remove old ones with: polycast image rm NAME --to SELECTOR',
     status: 409,
   },
   'member-without-image-changes': {
@@ -893,7 +918,7 @@ export const ERRORS = {
     advice: 'To add machines, run polycast token create. To create another cluster, stop the agent and move that directory away.',
     status: 409,
   },
-  // Only agents of 0.3.0 fail with this one. Others start, and log `still-secured`.
+  // Only agents of version 0.3.0 fail with this error. Other versions start, and log `still-secured`.
   'directory-secured': {
     message:
       'The data directory {path} belongs to a secured cluster, but the options insecure and gossip-key-file are those of an unsecured one.',
@@ -1119,7 +1144,8 @@ export const ERRORS = {
   },
   'delivery-partial': {
     message: '{failed} of {members} members do not have it: {names}.',
-    advice: 'Each receipt says why. Fix the cause and send again: finished members download nothing. polycast undo rolls a release back.',
+    advice:
+      'Each receipt says why, and polycast explain CODE says what to do. Fix the cause and send again: finished members download nothing. If it was a release, polycast undo rolls it back.',
     status: 502,
     exitCode: 3,
     isRetryable: true,
@@ -1214,6 +1240,33 @@ export const ERRORS = {
   'engine-not-found': {
     message: 'There is no {engine} {looked}.',
     advice: 'Install it first. If it is installed but was not found, name it with --runtime and its configuration file with --config.',
+    variants: { images: { advice: 'Install docker, podman, containerd or k3s there, with its command-line client.' } },
+    status: 404,
+  },
+  'engine-unusable': {
+    message: 'The engine {engine} cannot be used: {reason}.',
+    advice: 'Start the engine, or restart it if it hangs. Then run the command again.',
+    variants: {
+      forbidden: {
+        advice:
+          "Give this user access to the engine's socket (for docker: the group docker), or run as root. A running agent needs a restart to get a new group.",
+      },
+      'no-client': { advice: "Install the engine's command-line client, or add its folder to the PATH." },
+      rootless: {
+        advice:
+          "Run as root or as the user who runs the containers, or set CONTAINER_HOST to the socket of that user's podman, such as unix:///run/podman/podman.sock.",
+      },
+    },
+    status: 503,
+  },
+  'engine-failed': {
+    message: 'The engine {engine} has failed to {action}: {reason}.',
+    advice: "Look at the engine's log and at the free space of its disk, then run the command again.",
+    status: 502,
+  },
+  'engine-lacks-image': {
+    message: 'No engine of this machine has the image {name}: {reason}.',
+    advice: 'Check the name with docker images or podman images. Each user has a podman store of their own, and so has root.',
     status: 404,
   },
   'mirror-port-taken': {

@@ -665,6 +665,18 @@ export const LOG_CODES = {
     advice: 'Fix the cause in the field reason. A full disk and a small quota are the usual ones.',
     page: 'docs/operating/models-and-packages.md#troubleshooting',
   },
+  'cache-stale': {
+    level: 'warn',
+    meaning: 'An upstream of the cache is silent, busy or broken, so a client got its last answer. The same cause is logged once a minute.',
+    advice: 'Bring the upstream back. The option stale-tags limits the age of such answers.',
+    page: 'docs/operating/models-and-packages.md#when-an-upstream-is-down',
+  },
+  'cache-answer-not-kept': {
+    level: 'warn',
+    meaning: 'An index or a small file could not be written to the disk, so this node cannot give it while its upstream is down.',
+    advice: 'Fix the cause in the field reason. A full disk is the usual one.',
+    page: 'docs/operating/models-and-packages.md#when-an-upstream-is-down',
+  },
   'blob-not-removed': {
     level: 'warn',
     meaning: 'A layer that failed its digest check could not be removed, and still takes space in the store.',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { DeliveryInfo, Receipt } from '../../agent/deliveries/orders/delivery-info.ts'
-import { receiptLines, stateText, warningLines } from './delivery-view.ts'
+import { receiptLines, stateText, summary, warningLines } from './delivery-view.ts'
 
 test('each entry that a delivery skipped gets a line, without control characters', () => {
   const delivery = { warnings: ['/srv/a\u001b[2J was left out: it is a pipe.', '3 more were left out.'] } as unknown as DeliveryInfo
@@ -12,6 +12,13 @@ test('each entry that a delivery skipped gets a line, without control characters
 test('an order that was given up as forgotten is not shown as cancelled by somebody', () => {
   const shown = (code: string): string => stateText({ state: 'cancelled', error: { code } } as DeliveryInfo)
   assert.deepEqual([shown('delivery-forgotten'), shown('cancelled')], ['forgotten', 'cancelled'])
+})
+
+test('when no member has the content, the summary does not read like a finished transfer', () => {
+  const delivery = { name: 'app', totalBytes: 5, sentBytes: 0, createdAt: 0, endedAt: 20 }
+  const shown = (status: string): string => summary({ ...delivery, members: [{ receipt: { status } }] } as unknown as DeliveryInfo, false)
+  assert.equal(shown('done'), '1 of 1 member has app: 5 B in 20 ms\n')
+  assert.equal(shown('failed'), '0 of 1 member has app: 5 B, ended in 20 ms\n')
 })
 
 const receiptLine = receiptLines(false)

@@ -6,8 +6,8 @@ import { compressedText, count, formatBytes, formatDuration, formatRate, formatT
 import { bar, percent } from '../terminal/live-lines.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 import { YieldingView } from '../terminal/yielding-view.ts'
+import { MemberPace } from './member-pace.ts'
 import { pathLines, previewSummary } from './preview-view.ts'
-import { TransferPace } from '../../core/lib/transfer-pace.ts'
 
 const STATE_WORDS: Partial<Record<DeliveryMember['state'], string>> = {
   waiting: 'not reached yet',
@@ -19,7 +19,7 @@ const STATE_WORDS: Partial<Record<DeliveryMember['state'], string>> = {
 export class DeliveryView {
   readonly #context: Context
   readonly #members = new Map<string, DeliveryMember>()
-  readonly #paces = new Map<string, TransferPace>()
+  readonly #paces = new Map<string, MemberPace>()
   readonly #yielding: YieldingView
   #receiptLine: (receipt: Receipt) => string
   /** The last lines about batches and notices, so that each is printed once. */
@@ -95,29 +95,19 @@ export class DeliveryView {
 
   #tellNews({ rollout, notice, yielding }: Pick<DeliveryInfo, 'rollout' | 'notice' | 'yielding'>): void {
     this.#yielding.take(yielding)
-    // Batches pass faster than they could be reported. The receipts show them.
+    // Only a pause by the operator gets a line. Batches pass too fast to be reported, and the receipts show them anyway.
     const paused = rollout?.pausedBy === 'operator' ? `polycast: ${rolloutLine(rollout)}` : ''
-    // A slow delivery may stand still again and again for the same cause.
+    // A slow delivery may stall repeatedly for the same cause, so the last notice is remembered and not printed again.
     const said = noticeLine(notice) || this.#noticeLine
     this.#context.note((paused === this.#rolloutLine ? '' : paused) + (said === this.#noticeLine ? '' : said))
     this.#rolloutLine = paused
     this.#noticeLine = said
   }
 
-  #paceOf(name: string): TransferPace {
-    const known = this.#paces.get(name) ?? new TransferPace()
+  #paceOf(name: string): MemberPace {
+    const known = this.#paces.get(name) ?? new MemberPace()
     this.#paces.set(name, known)
     return known
-  }
-
-  /** `, 24 MiB/s, 12 s left` */
-  #paceText(name: string): string {
-    const now = performance.now()
-    const pace = this.#paceOf(name)
-    const rate = pace.rate(now)
-    const leftMs = pace.leftMs(this.#totalBytes, now)
-    if (rate === undefined) return ''
-    return `, ${formatBytes(rate)}/s${leftMs === undefined ? '' : `, ${formatDuration(Math.ceil(leftMs / 1000) * 1000)} left`}`
   }
 
   /** The lines of the members without a receipt. Those furthest behind come first, because the user waits for them. */
@@ -129,7 +119,8 @@ export class DeliveryView {
     const lines = open
       .toSorted((a, b) => a.haveBytes - b.haveBytes || (a.name < b.name ? -1 : 1))
       .map((member) => {
-        const what = STATE_WORDS[member.state] ?? `${formatBytes(member.haveBytes)}${this.#paceText(member.name)}`
+        const what =
+          STATE_WORDS[member.state] ?? `${formatBytes(member.haveBytes)}${this.#paceOf(member.name).text(total, performance.now())}`
         return `  ${printable(member.name).padEnd(width)}  ${bar(member.haveBytes, total)} ${percent(member.haveBytes, total)}  ${what}`
       })
     return [
@@ -143,7 +134,9 @@ export class DeliveryView {
 /** How many failures with the same code are explained in full. Later ones show only the code. */
 const MAX_EXPLAINED = 3
 
-/** Makes a line of each receipt. Over ssh all are explained, since no later command can show them. */
+/**
+ * Returns a function that formats a receipt as a line. Over ssh, every failure is explained in full, because no later command can show it.
+ */
 export function receiptLines(
   isVerbose: boolean,
   { undoes }: Pick<DeliveryInfo, 'undoes'> = {},
@@ -195,7 +188,7 @@ function leftLines({ files }: Receipt): string {
   return head + pathLines('left', { paths: paths.slice(0, MAX_LEFT_SHOWN), count: all })
 }
 
-/** The output of its hooks, indented. */
+/** Formats the output of a receipt's hooks as indented lines. */
 function hookLines({ beforeHook, hook, rollbackHook }: Receipt): string {
   const outputs = [beforeHook?.output ?? '', hook?.output ?? '', rollbackHook?.problem === undefined ? '' : rollbackHook.output]
   return outputs
@@ -221,8 +214,9 @@ function receiptLine(receipt: Receipt, isExplained: boolean): string {
     const rate = receivedBytes > 0 ? `, ${formatRate(receivedBytes, durationMs)}` : ''
     const reused = reusedBytes > 0 ? ', the rest was there' : ''
     const path = receipt.path === undefined ? '' : `  ${printable(receipt.path)}`
+    const loaded = receipt.engine === undefined ? '' : `  loaded into ${printable(receipt.engine)}`
     const moved = `${formatBytes(receivedBytes)} received${compressedText(receipt)}${reused}${rate}`
-    return `${member}: done  ${formatBytes(totalBytes)} in ${formatDuration(durationMs)} (${moved})${path}${filesText(receipt)}${releaseText(receipt)}\n`
+    return `${member}: done  ${formatBytes(totalBytes)} in ${formatDuration(durationMs)} (${moved})${path}${loaded}${filesText(receipt)}${releaseText(receipt)}\n`
   }
   const { error } = receipt
   const reason = error === undefined ? '' : `  ${error.code}${isExplained ? `: ${printable(error.message)}` : ''}`
@@ -266,7 +260,7 @@ function standingLines({ id, state, validUntil, lapse }: DeliveryInfo): string {
   return `members that join later get it too, until its signature ends on ${formatTime(validUntil)}; send it again before then, or end it: ${cancel}\n`
 }
 
-/** The bytes that have crossed all links together, if compression has made them fewer. */
+/** If compression has saved bytes, returns a line with the total that crossed all links. */
 function wireLine({ members }: DeliveryInfo): string {
   let [plain, wire] = [0, 0]
   for (const { receipt } of members) {
@@ -298,5 +292,7 @@ export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
     const target = delivery.returnsTo === undefined ? '' : `; the release is ${printable(`${delivery.returnsTo} (${delivery.name})`)}`
     return `${printable(delivery.undoes)} is rolled back on ${done} of ${count(members.length, 'member')}${time}${target}\n${notes}${ids}`
   }
-  return `${here}${wire}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${formatBytes(totalBytes)}${time}${sent}\n${notes}${ids}`
+  // When no member has the content, "8 MiB in 1 s" would read like a finished transfer.
+  const size = formatBytes(totalBytes) + (done === 0 && endedAt !== undefined ? ', ended' : '')
+  return `${here}${wire}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${size}${time}${sent}\n${notes}${ids}`
 }

@@ -1,4 +1,4 @@
-/** `polycast support`: one archive with all that somebody needs to look into a fault, and without secrets. */
+/** `polycast support`: writes one archive with everything needed to investigate a fault, and without secrets. */
 import { lstat } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { pipeline } from 'node:stream/promises'
@@ -26,7 +26,7 @@ const PRIVACY =
   'Left out: keys, tokens, passwords, the environment, the users and queries of URLs, and the commands and output of hooks and handlers.\n' +
   'It does name machines, addresses, tags, paths and URLs. Look through it before you pass it on.\n'
 
-/** Runs the command. Missing parts are no failure. */
+/** Runs the command. It succeeds even if some parts cannot be collected. */
 export async function support(given: string | undefined, options: SupportOptions): Promise<number> {
   const timeoutMs = Math.ceil(await milliseconds('--timeout', options.timeout ?? '20s'))
   if (timeoutMs === 0 || timeoutMs > MAX_TIMEOUT_MS) throw await failure('usage', { reason: '--timeout must be above 0 and at most 1h.' })
@@ -36,7 +36,7 @@ export async function support(given: string | undefined, options: SupportOptions
   const path = file === '-' ? undefined : await absolutePath(file, 'support')
   if (path !== undefined) await mustBeNew(path)
   const parts = await collect(options, timeoutMs)
-  const { fileOf, packArchive } = await import('../../agent/operations/archives/tar-gzip.ts')
+  const { fileOf, packArchive } = await import('../../agent/base/tar/tar-gzip.ts')
   const listing = listingOf(parts)
   const files = [{ name: 'README.txt', text: listing }, ...parts].flatMap((one) =>
     'text' in one ? fileOf(`${folder}/${one.name}`, one.text) : [],

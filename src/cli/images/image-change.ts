@@ -15,7 +15,7 @@ const WORDS: Readonly<Record<ImageAction, { done: string; absent: string; bytes:
   unpin: { done: 'unpinned', absent: 'not pinned', bytes: '>SIZE' },
 }
 
-/** The command for an action. It gives its exit code. */
+/** Returns the command for an action. The command resolves with its exit code. */
 export function changeImage(action: ImageAction): (context: Context, image: string, options: ChangeOptions) => Promise<number> {
   return async (context, image, { to, force }) => {
     const body = { action, image, selector: to, force }
@@ -23,6 +23,7 @@ export function changeImage(action: ImageAction): (context: Context, image: stri
     const { members } = change
     const errors = members.flatMap(({ error }) => error ?? [])
     if (to === undefined && errors[0] !== undefined) throw new Failure(errors[0])
+    if (!context.isJson) for (const warning of change.warnings ?? []) context.note(`polycast: ${printable(warning)}\n`)
     if (action !== 'pin' && members.every(({ status }) => status === 'absent')) {
       const where = `${action === 'unpin' ? 'pinned ' : ''}${to === undefined ? 'on this node' : `on the members of ${shortSelector(to)}`}`
       throw await failure('image-not-found', { name: change.image, where })

@@ -30,6 +30,7 @@ export async function showImage(context: Context, reference: string): Promise<vo
     ['here', hereText(image)],
     ['came from', originsText(image.from)],
     ['pulled', formatTime(image.pulledAt)],
+    ...(image.sentBy ? [['sent', `by ${image.sentBy.origin}, in the delivery ${image.sentBy.delivery}`] as const] : []),
   ])
   const blobs = image.blobs.map((blob) => [blob.digest, formatBytes(blob.totalBytes), blob.isHere ? 'here' : '', blob.mediaType])
   context.report(image, () => `${facts}\n${formatTable(['BLOB', '>SIZE', 'HERE', 'KIND'], blobs)}`)
@@ -52,9 +53,9 @@ export async function explainImage(context: Context, reference: string): Promise
   context.report({ ...image, blobs }, () => `${printable(image.name)}\n${table}${limitText(blobs)}`)
 }
 
-function hereText({ haveBytes, totalBytes, isPinned }: ImageInfo): string {
+function hereText({ haveBytes, totalBytes, isPinned, sentBy }: ImageInfo): string {
   const share = haveBytes >= totalBytes ? 'all' : haveBytes === 0 ? 'nothing' : `${Math.floor((100 * haveBytes) / totalBytes)} %`
-  return isPinned ? `${share}, pinned` : share
+  return sentBy ? `${share}, sent` : isPinned ? `${share}, pinned` : share
 }
 
 const PLACES: Readonly<Record<keyof ImageOrigins, string>> = {
@@ -64,7 +65,7 @@ const PLACES: Readonly<Record<keyof ImageOrigins, string>> = {
   disk: 'own disk',
 }
 
-/** `other nodes 51.2 MiB, registry 1.0 KiB`; the place alone where there is one. */
+/** Formats where the bytes came from, such as `other nodes 51.2 MiB, registry 1.0 KiB`. A single place is shown without a size. */
 function originsText(origins: ImageOrigins): string {
   const found = (Object.keys(PLACES) as (keyof ImageOrigins)[]).filter((place) => origins[place] > 0)
   const [only] = found

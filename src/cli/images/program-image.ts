@@ -1,16 +1,29 @@
 /** The commands about container images: names, flags, help. */
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { ImageAction } from '../../agent/images/distribution/image-info.ts'
-import { collect, SELECTOR_HELP, verbose, apiCommand, oneSelector, priorityFlag } from '../arguments/shared-flags.ts'
+import { BATCH_HELP, MAX_FAILED_HELP } from '../deliveries/program-deliveries.ts'
+import { addSshFlags, hookTimeoutFlag } from '../ssh/program-ssh.ts'
+import type { ImageSendOptions } from './image-send.ts'
+import {
+  collect,
+  examples,
+  REQUIRE_ALL_HELP,
+  SELECTOR_HELP,
+  verbose,
+  apiCommand,
+  oneSelector,
+  priorityFlag,
+} from '../arguments/shared-flags.ts'
 import { standalone, withAgent } from '../arguments/actions.ts'
 
 const ENGINES = 'which engine: auto (all that are here), containerd, docker, podman, crio, k3s (RKE2 too)'
 
 /** `polycast image …`. */
 export function addImages(program: Command): void {
-  const image = program.command('image').description('pull container images through the cluster')
+  const image = program.command('image').description('pull and send container images through the cluster')
   addSetup(image)
   addPulls(image)
+  addSend(image)
   addChanges(image)
 }
 
@@ -55,7 +68,7 @@ function addPulls(image: Command): void {
       '\nThis machine is included if the selector matches it. Exit code: 0 all have it, 3 some or none, 1 the registry failed. Ctrl-C cancels the pull.',
     )
     .action(withAgent(async () => (await import('./image-pull.ts')).pullImage, 'handle'))
-  apiCommand(image, 'ls', 'list the images that were pulled through this node').action(
+  apiCommand(image, 'ls', 'list the images that were pulled through this node, or sent to it').action(
     withAgent(async () => (await import('./image-ls.ts')).listImages),
   )
   apiCommand(image, 'show <image>', 'show an image, by its name or digest').action(
@@ -64,6 +77,52 @@ function addPulls(image: Command): void {
   apiCommand(image, 'why <image>', 'tell where the bytes of an image, or of one layer by its digest, came from, and how fast').action(
     withAgent(async () => (await import('./image-ls.ts')).explainImage),
   )
+}
+
+function addSend(image: Command): void {
+  const engineFlag = (flag: string, help: string): Option =>
+    new Option(`${flag} <engine>`, help).choices(['docker', 'podman', 'containerd', 'k3s'])
+  const command = verbose(
+    apiCommand(image, 'send <source>', "deliver an archive, an OCI layout or an image of this machine's engine, with no registry"),
+  )
+    .addHelpText(
+      'before',
+      examples(
+        'polycast image send app:1.4 --to role=web',
+        'polycast image send app:1.4 --ssh hosts.txt',
+        'docker save app db | polycast image send - --to all --load',
+        'polycast image send build/oci --as registry.example.com/team/app:1.4 --to all --standing',
+      ),
+    )
+    .optionsGroup('Receivers:')
+    .option('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`, oneSelector)
+    .option('--require-all', REQUIRE_ALL_HELP)
+    .option('--standing', 'also deliver to members that join later, until it is cancelled, replaced or removed')
+    .optionsGroup('The image:')
+    .option('--as <name>', 'send the image under this name instead of its own')
+    .option('--load', "also put it into each machine's engine, which then needs no image setup; with --ssh, the default")
+    .addOption(engineFlag('--engine', 'load it into this engine; by default the one that each machine runs'))
+    .addOption(engineFlag('--from', 'the source is an image of this engine; by default the first that has it'))
+    .optionsGroup('The delivery:')
+    .option('--timeout <time>', 'give up after 90s, 5m, 1h')
+    .addOption(priorityFlag())
+    .option('--id <id>', 'your own id for the delivery; repeating it joins that delivery')
+    .option('--detach', 'print the id of the delivery and leave it running')
+    .option('--upload', 'upload the archive to the agent; the default where the agent cannot read it')
+    .option('--then <hook>', "run this hook from each member's configuration once it has the image; with --ssh, a command")
+    .option('--batch <sizes>', BATCH_HELP)
+    .option('--max-failed <count>', MAX_FAILED_HELP)
+    .addHelpText(
+      'after',
+      '\nThe source is a file or directory, - for standard input, or else the name of an image. This machine is included if the selector matches it.' +
+        '\nExit code: 0 all have it, 3 some or none, 1 the source failed. Ctrl-C cancels the delivery.',
+    )
+    .action(async (source: string, flags: ImageSendOptions) => {
+      if (flags.to === undefined && flags.ssh === undefined)
+        command.error("error: required option '--to <selector>' not specified; for hosts without an agent, give --ssh")
+      process.exitCode = await (await import('./image-send.ts')).sendImage(source, flags)
+    })
+  addSshFlags(command, ['to', 'standing', 'detach', 'upload', 'api', 'tokenFile'], hookTimeoutFlag())
 }
 
 /** `rm`, `pin`, `unpin`. */

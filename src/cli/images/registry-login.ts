@@ -2,7 +2,7 @@
  * Finds the login that docker or podman has saved for a registry (containers-auth.json(5), docker's config.json).
  * It is in the file itself, or with a credential helper, which is a separate program.
  *
- * A usual file or a helper that fails gives only a warning, because a public image needs no login.
+ * When a default file cannot be read or a helper fails, there is only a warning, because a public image needs no login.
  */
 import { spawn } from 'node:child_process'
 import { readdir, readFile } from 'node:fs/promises'
@@ -40,7 +40,7 @@ export async function savedLogin(repository: string, file: string | undefined, w
   return undefined
 }
 
-/** In the order in which podman looks. */
+/** Returns the default login files, in the order in which podman searches them. */
 export function usualFiles(environment: NodeJS.ProcessEnv): string[] {
   const { REGISTRY_AUTH_FILE: named, XDG_RUNTIME_DIR: runtime, XDG_CONFIG_HOME: config, DOCKER_CONFIG: docker } = environment
   const isSet = (path: string | undefined): path is string => path !== undefined && path !== ''
@@ -53,13 +53,16 @@ export function usualFiles(environment: NodeJS.ProcessEnv): string[] {
   ]
 }
 
-/** The repository and its parents, the most particular first. The last one is the registry. */
+/** The repository and its parents, the most specific first. The last one is the registry. */
 export function keysOf(repository: string): string[] {
   const parts = repository.split('/')
   return parts.map((_, index) => parts.slice(0, parts.length - index).join('/'))
 }
 
-/** The repository or registry that a key of a file stands for. The path of a URL is that of the API, and is left out. */
+/**
+ * Returns the repository or registry that a key in a login file stands for. If the key is a URL, its path belongs to the registry's API and
+ * is left out.
+ */
 function meaningOf(key: string): string {
   const bare = key.replace(/^https?:\/\//i, '')
   const [host = '', ...path] = bare.replace(/(?:\/v[12])?\/*$/, '').split('/')
@@ -74,7 +77,7 @@ function meaningOf(key: string): string {
 
 async function loginIn({ auths, credHelpers, credsStore }: Fields, repository: string, warn: Warn): Promise<Login | undefined> {
   const keys = keysOf(repository.replace(/^([^/]+):443\//, '$1/'))
-  /** The entries for the repository, the most particular first. An exact key comes before another spelling. */
+  /** The entries for the repository, the most specific first. An exact key comes before another spelling. */
   const entriesOf = (table: unknown): [string, unknown][] =>
     keys.flatMap((key) =>
       Object.entries(asRecord(table))
@@ -102,11 +105,11 @@ function loginOf(entry: unknown): Login | undefined {
   if (identitytoken !== undefined) return { user: IDENTITY_TOKEN_USER, password: identitytoken }
   const text = auth === undefined ? `${username ?? ''}:${password}` : Buffer.from(auth, 'base64').toString('utf8')
   const colon = text.indexOf(':')
-  // Docker pads old ones with zeros.
+  // Docker pads old passwords with NUL bytes.
   return colon <= 0 ? undefined : { user: text.slice(0, colon), password: text.slice(colon + 1).replace(/\0+$/, '') }
 }
 
-/** A returned string says why the file is of no use. */
+/** Reads a login file. If the file cannot be used, returns the reason as a string. */
 async function readAuthFile(path: string, isNamed: boolean): Promise<Fields | string> {
   let text: string
   try {
@@ -147,7 +150,7 @@ async function askHelper(name: unknown, key: string, warn: Warn): Promise<Login 
   const child = spawn(program, ['get'], { stdio: ['pipe', 'pipe', 'ignore'], signal: AbortSignal.timeout(HELPER_MS) })
   const pieces: Buffer[] = []
   child.stdout.on('data', (piece: Buffer) => pieces.push(piece))
-  child.stdin.on('error', () => undefined) // it may end without reading
+  child.stdin.on('error', () => undefined) // The helper may exit without reading its input.
   child.stdin.end(key)
   const reason = await new Promise<string | undefined>((resolve) => {
     child.on('error', (error) => resolve(error.name === 'AbortError' ? `it took more than ${HELPER_MS / 1000} s` : error.message))

@@ -60,43 +60,46 @@ export interface SendOptions extends CommonOptions, SourceFlags {
   readonly batch?: string
   readonly maxFailed?: string
   readonly standing?: boolean
+  /** Set by `image send`. */
+  readonly asImage?: SendOrder['asImage']
 }
 
-/** Runs the command; gives its exit code. */
+/** Runs the command and returns its exit code. */
 export async function send(source: string, options: SendOptions): Promise<number> {
   const context = await Context.open(options)
-  try {
-    const given = await sendOrderOf(source, { ...options, to: await selectorOf(context, options.to) }, context.api)
-    await keepKeys(given, options, context)
-    if (options.watch === true && options.dryRun === true)
-      throw await failure('usage', { reason: '--dry-run cannot be combined with --watch.' })
-    if (options.watch === true && options.requireAll === true)
-      throw await failure('usage', { reason: '--require-all cannot be combined with --watch, which serves each member when it is back.' })
-    if (options.watch !== true && options.pause !== undefined) throw await failure('usage', { reason: '--pause needs --watch.' })
-    await warnOfIdleFlags(context, given)
-    const isListedHere = options.agentPath !== true && options.watch !== true
-    if (isListedHere) await refuseEmptyRelease(given)
-    const prepare = async (): Promise<SendOrder> => {
-      const ready = await uploadIfMeant(context, given, options)
-      return isListedHere ? confirmIfEmpty(context, ready, given.source) : ready
-    }
-    const body = await prepare().catch((error: unknown) => {
-      if (!context.interrupted.aborted || hasCode(error, 'upload-timeout')) throw error
-    })
-    if (body === undefined) return INTERRUPTED
-    if (options.watch === true) return await (await import('./watch/watch.ts')).watch(context, body, options, follow)
-    if (options.detach === true) return await detach(context, body)
-    const { newId } = await import('../../agent/deliveries/orders/ids.ts')
-    // The command picks the id itself, so that it can cancel the delivery before the source has answered.
-    const id = body.id ?? newId('send', Date.now())
-    return await follow(context, id, { ...body, id })
-  } finally {
-    context.close()
+  return sendWith(context, source, options).finally(() => context.close())
+}
+
+/** As `send`, in a context that the caller closes. */
+export async function sendWith(context: Context, source: string, options: SendOptions): Promise<number> {
+  const given = await sendOrderOf(source, { ...options, to: await selectorOf(context, options.to) }, context.api)
+  await keepKeys(given, options, context)
+  if (options.watch === true && options.dryRun === true)
+    throw await failure('usage', { reason: '--dry-run cannot be combined with --watch.' })
+  if (options.watch === true && options.requireAll === true)
+    throw await failure('usage', { reason: '--require-all cannot be combined with --watch, which serves each member when it is back.' })
+  if (options.watch !== true && options.pause !== undefined) throw await failure('usage', { reason: '--pause needs --watch.' })
+  await warnOfIdleFlags(context, given)
+  const isListedHere = options.agentPath !== true && options.watch !== true && options.asImage === undefined
+  if (isListedHere) await refuseEmptyRelease(given)
+  const prepare = async (): Promise<SendOrder> => {
+    const ready = await uploadIfMeant(context, given, options)
+    return isListedHere ? confirmIfEmpty(context, ready, given.source) : ready
   }
+  const body = await prepare().catch((error: unknown) => {
+    if (!context.interrupted.aborted || hasCode(error, 'upload-timeout')) throw error
+  })
+  if (body === undefined) return INTERRUPTED
+  if (options.watch === true) return (await import('./watch/watch.ts')).watch(context, body, options, follow)
+  if (options.detach === true) return detach(context, body)
+  const { newId } = await import('../../agent/deliveries/orders/ids.ts')
+  // The command picks the id itself, so that it can cancel the delivery before the source has answered.
+  const id = body.id ?? newId('send', Date.now())
+  return follow(context, id, { ...body, id })
 }
 
 /**
- * Uploads the order's path if this machine's is meant, and the agent is not to read it. Returns the order to give.
+ * Uploads the order's source if it is a path on this machine that the agent should not read itself. Returns the order to give.
  *
  * An agent is left out of its own orders because the user's machine has the source. That does not hold for a command on another machine, so
  * its order includes the agent. Only `all` with a URL or a content still means all the others.
@@ -108,7 +111,7 @@ async function uploadIfMeant(context: Context, given: SendOrder, options: SendOp
   if (!isPath && (isForced || isAgentPath))
     throw await failure('usage', { reason: `${isForced ? '--upload' : '--agent-path'} takes a file or directory, not a URL or a content.` })
   const isRemote = !isOwnHost(new URL(context.api.url).hostname)
-  // With a given token, an address of this machine may be a tunnel.
+  // When the user gave a token, a local address may be a tunnel to an agent on another machine.
   const isOwnAgent = !context.api.hasGivenToken && !isRemote
   if (!isPath) return isRemote && given.selector !== 'all' ? { ...given, here: true } : given
   if (isOwnAgent && !isForced) return given
@@ -119,7 +122,7 @@ async function uploadIfMeant(context: Context, given: SendOrder, options: SendOp
     })
   const { upload } = await import('./upload/path-upload.ts')
   const { order: uploaded, result } = await upload(context, isRemote || isForced ? { ...given, here: true } : given)
-  // With --detach the output is one document.
+  // With --detach, the output must be a single JSON document, so the result of the upload is left out.
   if (context.isJson && options.detach !== true) context.printJson(result)
   return uploaded
 }
@@ -139,7 +142,7 @@ export async function follow(
   const orders = order !== undefined && 'image' in order ? 'image-pulls' : 'deliveries'
   const words = { hope: 'The delivery then resumes.', advice: `The delivery resumes when it is back: polycast deliveries follow ${id}` }
   const absence = Absence.ofOrder(context, words)
-  // The agent has taken the upload, so it is no mistake in its address if it is away now.
+  // An agent that has accepted the upload is known to be at this address. If it does not answer now, the command waits for it.
   if (order !== undefined && 'uploaded' in order) absence.end()
   const watching = new AbortController()
   const { signal } = watching
@@ -151,7 +154,7 @@ export async function follow(
     {
       ...(order === undefined ? {} : { give: () => give(order) }),
       watch: () => {
-        // The login for an image is only in the agent's memory.
+        // The agent keeps the registry login only in memory, so the order is given again when the agent is back.
         if (order !== undefined && 'login' in order) agents.repeatWhenBack(order)
         return agents.events()
       },
@@ -178,7 +181,7 @@ export async function follow(
     }
     await cancel().catch(async (error: unknown) => {
       if (!hasCode(error, 'delivery-not-found')) throw error
-      // An agent of version 0.1 does not know an order that it is still opening.
+      // An agent of version 0.1 does not find an order that it is still opening, so the cancel is retried once the delivery has begun.
       await begun
       await cancel()
     })
@@ -258,6 +261,7 @@ export async function sendOrderOf(source: string, options: SendOptions, api: Con
     ...(options.copyLinks === true ? { copyLinks: true } : {}),
     ...(options.allowEmpty === true ? { allowEmpty: true } : {}),
     ...(await stepFields(options)),
+    ...(options.asImage && { asImage: options.asImage }),
     ...(await sourceFields(source, options, api)),
     // A dry run leaves the id free for the delivery itself.
     ...(options.dryRun === true ? { dryRun: true } : options.id === undefined ? {} : { id: options.id }),
@@ -284,7 +288,7 @@ async function stepFields(options: SendOptions): Promise<Partial<SendOrder>> {
   }
 }
 
-/** An existing path wins, because a file's name may look like a content id. */
+/** Decides whether the source is a URL, a content or a path. An existing path wins, because a file's name may look like a content id. */
 async function sourceOf(text: string): Promise<string> {
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(text)) return text
   const path = await absolutePath(text, 'send')

@@ -15,10 +15,13 @@ import { count, formatDuration, printable } from '../terminal/formatting.ts'
 import type { SshFlags } from './program-ssh.ts'
 
 const CONNECT_TIMEOUT_MS = 20_000
-/** A value like this names a file, even a missing one. None of these endings is a top-level domain. */
+/** A value that matches this pattern is treated as a file, even if the file does not exist. None of these endings is a top-level domain. */
 const FILE_NAME = /^-$|^@|^(?!.*ssh:\/\/).*\/|\.(?:txt|csv|list|lst|ini|cfg|conf|ya?ml)$/i
 
-/** Hosts that are not ready at Ctrl-C or by `--timeout` fail. Errors: usage, path-not-found, path-not-readable. */
+/**
+ * Builds the settings from the flags. A host fails if it is not ready when Ctrl-C is pressed or `--timeout` expires.
+ * Errors: usage, path-not-found, path-not-readable.
+ */
 export async function hostSettings(context: Context, flags: SshFlags & { timeout?: string; rate?: string }): Promise<HostSettings> {
   const { fail } = await import('../../agent/base/errors.ts')
   const { ssh = [], sshCommand = 'ssh' } = flags
@@ -30,10 +33,11 @@ export async function hostSettings(context: Context, flags: SshFlags & { timeout
   const { systemClock } = await import('../../agent/base/time/clock.ts')
   const timeOut = (): void => over.abort(fail('ssh-timeout', { time: formatDuration(timeoutMs) }))
   if (timeoutMs < Infinity) onAbort(context.closed, systemClock.schedule(timeoutMs, timeOut))
+  let whileStarting: string[] = []
   return {
     targets,
     sshCommand,
-    // A dead host must leave the others some of the time.
+    // By default a login gets at most half of `--timeout`, so that a dead host does not use up the time of the others.
     connectTimeoutMs: (await milliseconds('--ssh-timeout', flags.sshTimeout)) || Math.min(CONNECT_TIMEOUT_MS, timeoutMs / 2),
     version: version(),
     relayPort: flags.relayPort ?? 0,
@@ -42,10 +46,16 @@ export async function hostSettings(context: Context, flags: SshFlags & { timeout
     isCleaning: flags.sshClean === true,
     rateBytesPerSec: flags.rate === undefined ? 0 : await bytesPerSecond('--rate', flags.rate),
     signal: over.signal,
-    note: (sentence) => context.note(`polycast: ${printable(sentence)}\n`),
+    note(sentence) {
+      context.note(`polycast: ${printable(sentence)}\n`)
+      // A note erases the status line. While hosts get the program, the next progress may be many seconds away.
+      context.live.draw(() => whileStarting)
+    },
     onProgress(counts) {
       const stages = Object.entries(counts).flatMap(([stage, hosts]) => (hosts === 0 ? [] : `${hosts} ${stage}`))
-      if (!context.isJson) context.live.draw(() => [`${count(targets.length, 'host')}: ${stages.join(', ')}`])
+      const status = context.isJson ? [] : [`${count(targets.length, 'host')}: ${stages.join(', ')}`]
+      whileStarting = counts.starting > 0 ? status : []
+      context.live.draw(() => status)
     },
   }
 }
@@ -57,7 +67,7 @@ export function fromHome(path: string): string {
 
 async function listedIn(value: string): Promise<ListedHost[]> {
   const path = value.replace(/^@/, '').replace(/^~(?=\/)/, homedir)
-  // A directory may well have the name of a host.
+  // A local directory may have the same name as a host, so a directory is not taken for a list.
   const isFile = FILE_NAME.test(value) || (await stat(path).catch(() => undefined))?.isDirectory() === false
   const name = !isFile ? '--ssh' : path === '-' ? 'standard input' : path
   const lines = await entriesInList(isFile ? await readInputFile(path) : Buffer.from(value), name)

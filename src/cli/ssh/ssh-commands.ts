@@ -22,9 +22,14 @@ import { closingNotes, SSH_ADVICE } from './ssh-notes.ts'
 type Flags = SshFlags & CommonOptions & { readonly timeout?: string }
 type Job = Pick<ClusterSettings, 'file' | 'releaseDest' | 'hooks'>
 
-export async function sendOverSsh(source: string, options: Omit<SendOptions, 'to'> & SshFlags): Promise<number> {
+/** Runs `send --ssh`. If the source takes time to prepare, `from` is a function that prepares it and returns its path. */
+export async function sendOverSsh(
+  from: string | ((context: Context) => Promise<string>),
+  options: Omit<SendOptions, 'to'> & SshFlags,
+): Promise<number> {
   return withOwnContext(options, async (context) => {
     const { hooks, names } = await hooksOf(options)
+    const source = typeof from === 'string' ? from : await from(context)
     const given = {
       ...(await sendOrderOf(source, { ...options, to: 'all', ...(options.dest && { dest: fromHome(options.dest) }) }, context.api)),
       ...names,
@@ -44,7 +49,7 @@ export async function sendOverSsh(source: string, options: Omit<SendOptions, 'to
   })
 }
 
-/** `what` is the destination, or with `--dest` the id of a release. */
+/** Runs `undo --ssh`. `what` is the destination, or the id of a release if `--dest` is given. */
 export function undoOverSsh(what: string, options: UndoOptions & Flags & { readonly dest?: string }): Promise<number> {
   return atDestination(options.dest ?? what, options, async (context, dest, cluster, timeoutMs) => {
     const { id } = await orderUndo(context, options.dest === undefined ? dest : what, { ...options, to: 'all', timeout: `${timeoutMs}ms` })
@@ -88,7 +93,7 @@ async function withOwnContext(flags: Flags, run: (context: Context) => Promise<n
     .finally(() => context.close())
 }
 
-/** `run` gets the rest of `--timeout`, or 0 for no limit. */
+/** Calls `run` with a temporary cluster of the hosts, and with the time that is left of `--timeout` (0 for no limit). */
 async function inCluster(
   context: Context,
   flags: Flags,
@@ -117,7 +122,7 @@ async function followOverSsh(context: Context, cluster: TemporaryCluster, id: st
   const code = await follow(context, id, order, (event: DeliveryEvent) => {
     if (event.event === 'done' || event.event === 'error') ended = event.delivery
   })
-  // Nobody can resume it later, so the hosts that wait for their turn are told.
+  // A delivery over ssh cannot be resumed later. If it has not ended, it is cancelled, which tells the hosts that still await their turn.
   if (ended?.endedAt === undefined) ended = await context.api.json('DELETE /v1/deliveries/{id}', { path: { id } })
   if (!context.isJson) context.note(closingNotes(ended, cluster.sites))
   if (code === 0) return code
@@ -147,7 +152,10 @@ async function hooksOf({
   }
 }
 
-/** A source or a step that is wrong fails here, before any login. Errors: usage, path-not-found, path-not-readable. */
+/**
+ * Works out the paths of the job. An invalid source or step fails here, before the command logs in to any host.
+ * Errors: usage, path-not-found, path-not-readable.
+ */
 async function placesOf(order: SendOrder): Promise<Pick<Job, 'file' | 'releaseDest'>> {
   const { source, dest: given = '', name = posix.basename(source) } = order
   const [{ rethrow }, { destOf }, { stepsOf }] = await Promise.all([
@@ -158,6 +166,6 @@ async function placesOf(order: SendOrder): Promise<Pick<Job, 'file' | 'releaseDe
   stepsOf(order)
   const found = isAbsolute(source) ? await stat(nativePath(source)).catch(rethrow('read-path', source)) : undefined
   const dest = destOf({ dest: given, name })
-  const isFileWritten = found?.isFile() === true && order.dryRun !== true
+  const isFileWritten = found?.isFile() === true && order.dryRun !== true && order.asImage === undefined
   return { releaseDest: order.release === true ? dest : undefined, file: isFileWritten ? { dest, bytes: found.size } : undefined }
 }

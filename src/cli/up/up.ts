@@ -37,7 +37,7 @@ export async function up({ json = false, ...flags }: UpWish & { readonly json?: 
   }
 }
 
-/** Ctrl-D aborts `declined`. */
+/** Asks a question at the terminal. If the user presses Ctrl-D, `declined` is aborted. */
 async function ask(question: string, signal: AbortSignal, declined: AbortController): Promise<string> {
   const line = await askLine(question, signal)
   if (line === undefined) declined.abort()
@@ -68,10 +68,13 @@ function reportOf(result: UpResult, wish: UpWish): string {
           `Make two more members seeds, by running this on ${seeds[0]}: ${sudo}polycast seed add NAME`,
         ]
       : [],
+    agent.isSeed && agent.isSecured
+      ? [`The dashboard is at ${api}/ and asks for a token. This prints one:`, command('token create --role read --name dashboard')]
+      : [],
     [
       agent.isSeed ? 'Try next:' : 'Send files from a seed, or with a token. Try next, here:',
       command('members'),
-      command(agent.isSeed ? 'send /etc/hosts --dest polycast-hello --to all --here' : 'doctor'),
+      command(agent.isSeed ? 'send /etc/hosts --name polycast-hello --to all --here' : 'doctor'),
       command('top'),
     ],
   ]

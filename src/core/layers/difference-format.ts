@@ -2,7 +2,7 @@
  * The format of a difference (docs/specs/13-layers.md §5), shared by maker and reader: its groups, their parts, and the limits. The limits
  * bound a reader's memory and time, even for a hostile difference.
  *
- *   difference  'P' 'C' 'D' 1, group*
+ *   difference  'P' 'C' ('D' | 'T') 1, group*
  *   group       (u32 plainBytes, u32 packedBytes) for each part, then the parts
  *
  * The caller compresses ("packs") the parts, because core has no compressor. A part whose two sizes are equal is not packed.
@@ -11,7 +11,10 @@ import { Reader } from '../wire/reader.ts'
 import { Writer } from '../wire/writer.ts'
 import { OLD_BYTES, STREAMS } from './kernel/layout.ts'
 
-export const MAGIC: Uint8Array = Uint8Array.of(0x50, 0x43, 0x44, 1)
+/** The magic bytes at the start of a difference: one value for a gzip layer, and one for a plain tar. */
+export const GZIP_MAGIC: Uint8Array = Uint8Array.of(0x50, 0x43, 0x44, 1)
+export const TAR_MAGIC: Uint8Array = Uint8Array.of(0x50, 0x43, 0x54, 1)
+export const MAGIC_BYTES = 4
 
 /**
  * The parts of a group. `HEADS` has the heads of its sections. The next three parts describe all copies: the number of new bytes before

@@ -2,7 +2,7 @@
 import type { ProxyVariables } from '../../core/lib/mirror/registry-settings.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
 import { Draft } from '../draft.ts'
-import { type Action, Engine, type Installation, type PullCommand, type Way, type Wish } from '../engine.ts'
+import { type Access, type Action, Engine, type Installation, type PullCommand, type Way, type Wish } from '../engine.ts'
 import { proxyIn } from '../handover/service-files.ts'
 import { hostsWithDirectories, mirrorsFor, planHosts, redirectingFile } from '../hosts-files.ts'
 import { flagValues, isAtLeast, type Machine } from '../machine.ts'
@@ -10,9 +10,9 @@ import { withoutSlash, type Image } from '../image-names.ts'
 import type { Process } from '../processes.ts'
 import { k0sOf, microk8sOf, PLAIN, TALOS, type Distribution } from './distributions.ts'
 import { addEndpoints, setConfigPath } from './registry-table.ts'
-import { readSettings, type Settings } from './settings.ts'
+import { readSettings, snapshotterIn, type Settings } from './settings.ts'
 
-/** Programs that start a containerd and configure it for themselves, and the paths of its configuration then. */
+/** Programs that start and configure a containerd of their own, and the paths in which they keep its configuration. */
 const OWNERS = new Set(['k3s', 'rke2', 'dockerd'])
 const OWNED = /\/(?:rancher|docker)\//
 
@@ -36,7 +36,8 @@ export async function findContainerd(machine: Machine, named: string | undefined
   if (distribution === undefined) return undefined
   const { config, label, program } = distribution
   const running = (processes.find((one) => one.distribution.config === config) ?? started)?.running
-  // k0s has no program before its first start. It writes the version of the file that its containerd wants.
+  // Before k0s has started once, there is no containerd program to ask for its version. The version of the configuration file that k0s
+  // writes shows whether it is containerd 2.
   const isSecond = distribution.dropIns !== undefined && /^version = [3-9]/m.test((await machine.read(config))?.toString('utf8') ?? '')
   const version = (await machine.version(program)) ?? (isSecond ? [2] : undefined)
   return new Containerd('containerd', label, { machine, config, running, version, distribution })
@@ -57,7 +58,8 @@ class Containerd extends Engine<Installation & { readonly distribution: Distribu
       needsHostTable: version !== undefined && !isAtLeast(version, 1, 7, 28),
     }
     if (settings.isCriOff) {
-      // Only nerdctl and ctr pull with it. nerdctl reads this directory by default, and ctr can be told to.
+      // With the CRI plugin off, only nerdctl and ctr pull through this containerd. nerdctl reads this directory by default, and ctr can be
+      // told to.
       const notes = await planHosts(draft, { ...reader, roots: [hosts] }, wish)
       return [`its CRI plugin is off, so the entry is for nerdctl, and for ctr with --hosts-dir ${hosts}`, ...notes]
     }
@@ -144,6 +146,15 @@ class Containerd extends Engine<Installation & { readonly distribution: Distribu
       after: [...common, 'rm', reference],
       caveat: 'ctr was told where the hosts files are; Kubernetes finds them by config_path, which only a pull with crictl tries out',
     }
+  }
+
+  async access(draft: Draft): Promise<Access> {
+    const { machine, distribution } = this.found
+    const settings = await this.#settings(draft)
+    const hasKubelet = machine.isDirectory('/var/lib/kubelet') || machine.program('kubelet') !== undefined
+    const isForKubernetes = !settings.isCriOff && (hasKubelet || distribution.program !== PLAIN.program)
+    const kubernetes = isForKubernetes ? { snapshotter: snapshotterIn(settings.layers.map(({ toml }) => toml)) } : undefined
+    return { client: distribution.client, socket: this.#socket(settings), kubernetes }
   }
 
   #settings(draft: Draft): Promise<Settings> {

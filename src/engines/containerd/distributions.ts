@@ -1,7 +1,7 @@
 /** Where each kind of installation keeps its containerd. k3s and RKE2 are not here, because they are configured by a file of their own. */
 import type { Machine } from '../machine.ts'
 
-/** The places of one containerd. */
+/** The paths and names that belong to one installation of containerd. */
 export interface Distribution {
   readonly label: string
   /** The configuration file that people edit. */
@@ -9,6 +9,8 @@ export interface Distribution {
   /** The directory of hosts files, if the configuration names none yet. */
   readonly hosts: string
   readonly program: string
+  /** The command line that runs its `ctr`. */
+  readonly client: readonly [string, ...string[]]
   readonly socket: string
   readonly service: string
   /** A directory whose files are merged into a configuration that is written anew at each start. */
@@ -22,6 +24,7 @@ export const PLAIN: Distribution = {
   config: '/etc/containerd/config.toml',
   hosts: '/etc/containerd/certs.d',
   program: 'containerd',
+  client: ['ctr'],
   socket: '/run/containerd/containerd.sock',
   service: 'containerd',
 }
@@ -39,6 +42,7 @@ export async function k0sOf(machine: Machine): Promise<Distribution> {
     config,
     hosts: '/etc/k0s/containerd.d/certs.d',
     program: '/var/lib/k0s/bin/containerd',
+    client: ['k0s', 'ctr'],
     socket: '/run/k0s/containerd.sock',
     service: isController ? 'k0scontroller' : 'k0sworker',
     ...(isManaged ? { dropIns: '/etc/k0s/containerd.d' } : {}),
@@ -54,6 +58,7 @@ export function microk8sOf(machine: Machine): Distribution {
     config: machine.isFile(template) ? template : `${data}/args/containerd.toml`,
     hosts: `${data}/args/certs.d`,
     program: '/snap/microk8s/current/bin/containerd',
+    client: ['/snap/microk8s/current/bin/ctr'],
     socket: `${common}/run/containerd.sock`,
     service: 'snap.microk8s.daemon-containerd',
     variables: { SNAP_DATA: data, SNAP_COMMON: common },

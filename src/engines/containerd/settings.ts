@@ -27,7 +27,7 @@ export interface Layer {
   readonly path: string
   readonly toml: Toml
   readonly version: number
-  /** The path of the table that counts in this file for registries. */
+  /** The key of the table from which containerd reads this file's registry settings. */
   readonly table: readonly string[]
 }
 
@@ -85,6 +85,14 @@ export async function readSettings(draft: Draft, distribution: Distribution, pro
     isCriOff: layers.some(({ toml }) => asStrings(toml.at('disabled_plugins')).some((name) => PLUGINS.includes(name))),
     misplaced: findMisplaced(layers),
   }
+}
+
+/** The snapshotter that the last of these files gives the CRI plugin; undefined if none names one. */
+export function snapshotterIn(files: readonly Toml[]): string | undefined {
+  const keys = [['cri', 'containerd'], [OLD_PLUGIN, 'containerd'], [NEW_PLUGIN]]
+  const values = files.flatMap((toml) => keys.map((key) => toml.at('plugins', ...key, 'snapshotter')))
+  // Only plain names count, because the template of MicroK8s has a variable in this setting.
+  return values.findLast((value): value is string => typeof value === 'string' && /^[\w.-]+$/.test(value))
 }
 
 /** The version of a new configuration file for this containerd, and the name of its table for registries. */

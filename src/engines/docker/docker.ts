@@ -10,7 +10,7 @@ import { BlockList, isIP } from 'node:net'
 import type { ProxyVariables } from '../../core/lib/mirror/registry-settings.ts'
 import { asRecord, asStrings } from '../../core/lib/unknown-values.ts'
 import { Draft } from '../draft.ts'
-import { type Action, Engine, type PullCommand, type Way, type Wish, type Installation } from '../engine.ts'
+import { type Access, type Action, Engine, type PullCommand, type Way, type Wish, type Installation } from '../engine.ts'
 import { proxyIn, serviceWords } from '../handover/service-files.ts'
 import { addressAt, certificatesIn, type Upstream, type Upstreams } from '../handover/upstreams.ts'
 import { directoryOf, hostsWithDirectories, MARK, mirrorsFor, planHosts, type Further } from '../hosts-files.ts'
@@ -20,13 +20,13 @@ import type { Process } from '../processes.ts'
 import { ALL, COMMON_REGISTRIES, DOCKER_HUB, isLocalHost, withoutSlash, type Image, type Mirror } from '../image-names.ts'
 import { askDaemon, type DaemonInfo } from './daemon.ts'
 
-const SOCKET = '/run/docker.sock'
+export const DOCKER_SOCKET = '/run/docker.sock'
 /** The directories of docker's own stores. If one is not empty, docker 29 keeps using it. */
 const OLD_STORES = ['overlay2', 'fuse-overlayfs', 'btrfs', 'zfs', 'vfs']
 
 export async function findDocker(machine: Machine, named: string | undefined): Promise<Engine | undefined> {
   const ownSocket = `${process.env['XDG_RUNTIME_DIR'] ?? ''}/docker.sock`
-  // A user without root also means the machine's docker, unless a rootless one is running.
+  // For a user other than root, the system's docker is used too, unless that user runs a rootless one.
   const isOwn = machine.userConfig !== undefined && machine.changedAt(ownSocket) !== undefined
   const folder = isOwn ? `${machine.userConfig}/docker` : '/etc/docker'
   const running = (await machine.processes('dockerd')).at(0)
@@ -35,7 +35,7 @@ export async function findDocker(machine: Machine, named: string | undefined): P
     named !== undefined || running !== undefined || machine.program('dockerd') !== undefined || (await machine.read(config)) !== undefined
   if (!isThere) return undefined
   const settings = new Json(config, (await new Draft(machine).text(config)) ?? '').value
-  const socket = socketOf(settings['hosts'], running) ?? (isOwn ? ownSocket : SOCKET)
+  const socket = socketOf(settings['hosts'], running) ?? (isOwn ? ownSocket : DOCKER_SOCKET)
   const info = await askDaemon(machine.at(socket))
   const version = versionIn(info?.version) ?? (await machine.version('dockerd'))
   const flags = running?.args ?? (await serviceWords(machine, 'docker'))
@@ -77,7 +77,7 @@ class Docker extends Engine<Found> {
     return notes
   }
 
-  /** A flag counts before the file, and the file before the environment. */
+  /** Docker's proxy settings. A flag overrides daemon.json, which overrides the environment. */
   async proxy(): Promise<ProxyVariables | undefined> {
     const variables = { ...(await this.variables('docker')) }
     for (const name of ['http-proxy', 'https-proxy', 'no-proxy']) {
@@ -92,7 +92,7 @@ class Docker extends Engine<Found> {
   }
 
   async registries(draft: Draft): Promise<readonly string[]> {
-    // With an insecure network, setup takes only the common registries and named ones.
+    // If a whole network is listed as insecure, setup covers only the common registries and those that the user names.
     const hasNetwork = this.#insecure(await this.#json(draft)).some((host) => host.includes('/'))
     return !hasNetwork && (await this.#readsHostsFiles()) ? hostsWithDirectories(draft, [this.found.certificates]) : []
   }
@@ -120,6 +120,12 @@ class Docker extends Engine<Found> {
   async pull(_draft: Draft, { reference }: Image): Promise<PullCommand | undefined> {
     if (this.found.machine.program('docker') === undefined) return undefined
     return { program: 'docker', args: ['--host', `unix://${this.found.socket}`, 'pull', reference] }
+  }
+
+  /** The usual socket is not passed on, so that the client finds it by itself or follows the user's docker context. */
+  async access(): Promise<Access> {
+    const { socket } = this.found
+    return { client: ['docker'], socket: socket.endsWith(DOCKER_SOCKET) ? undefined : socket }
   }
 
   /** The mirrors after ours and then Docker Hub, as docker's own store asks them. */

@@ -5,16 +5,18 @@
 import { parse } from 'yaml'
 import type { ProxyVariables } from '../../core/lib/mirror/registry-settings.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
+import { snapshotterIn } from '../containerd/settings.ts'
 import type { Draft } from '../draft.ts'
-import { type Action, Engine, type PullCommand, type Way, type Wish, type Installation } from '../engine.ts'
+import { type Access, type Action, Engine, type PullCommand, type Way, type Wish, type Installation } from '../engine.ts'
 import { upstreamsOf } from '../endpoint-upstreams.ts'
 import { proxyIn } from '../handover/service-files.ts'
 import type { Upstreams } from '../handover/upstreams.ts'
 import { flagValues, type Machine } from '../machine.ts'
 import { ALL, DOCKER_HUB, isLocalHost, LOCAL_REASON, withoutSlash, type Image, type Mirror } from '../image-names.ts'
+import { Toml } from '../toml.ts'
 import { addEndpoints, readRegistries, type Registries } from './registries-yaml.ts'
 
-const SOCKET = 'unix:///run/k3s/containerd/containerd.sock'
+export const K3S_SOCKET = '/run/k3s/containerd/containerd.sock'
 
 const NO_DEFAULT = 'disable-default-registry-endpoint'
 
@@ -49,7 +51,7 @@ async function configuredFile(machine: Machine, folder: string): Promise<string>
   try {
     settings = parse(text)
   } catch {
-    settings = undefined // k3s does not start with such a file either, and says why
+    settings = undefined // k3s does not start with invalid YAML either, and reports the error itself
   }
   const named = asRecord(settings)['private-registry']
   return typeof named === 'string' ? named : `${folder}/registries.yaml`
@@ -64,7 +66,7 @@ class K3s extends Engine<Found> {
     const isAll = wished.includes(ALL)
     // The entry `*` does not cover a registry that has its own entry or a login. A key of `configs` may also be the URL of an endpoint.
     const known = (isAll ? Object.keys({ ...endpoints, ...configs }) : []).filter((host) => !isLocalHost(host) && !host.includes('/'))
-    // A new entry would take a registry away from the user's settings for `*`.
+    // If the user has settings for `*`, giving a registry its own entry would stop those settings from applying to it.
     const hasDefaults = ALL in configs || (endpoints[ALL] ?? []).some((url) => url !== mirror.url)
     const wanted: string[] = []
     for (const host of new Set([...wished, ...known])) {
@@ -110,7 +112,15 @@ class K3s extends Engine<Found> {
   async pull(_draft: Draft, { reference }: Image): Promise<PullCommand | undefined> {
     if (this.found.machine.program(this.found.distribution) === undefined) return undefined
     if (this.found.distribution === 'k3s') return { program: 'k3s', args: ['crictl', 'pull', reference] }
-    return { program: '/var/lib/rancher/rke2/bin/crictl', args: ['--runtime-endpoint', SOCKET, 'pull', reference] }
+    return { program: '/var/lib/rancher/rke2/bin/crictl', args: ['--runtime-endpoint', `unix://${K3S_SOCKET}`, 'pull', reference] }
+  }
+
+  async access(draft: Draft): Promise<Access> {
+    const { machine, distribution } = this.found
+    const config = `/var/lib/rancher/${distribution}/agent/etc/containerd/config.toml`
+    const text = machine.isReadable(config) ? await draft.text(config) : undefined
+    const client = distribution === 'k3s' ? (['k3s', 'ctr'] as const) : (['/var/lib/rancher/rke2/bin/ctr'] as const)
+    return { client, socket: K3S_SOCKET, kubernetes: { snapshotter: snapshotterIn([new Toml(config, text ?? '')]) } }
   }
 
   #read(draft: Draft): Promise<Registries> {
@@ -120,9 +130,10 @@ class K3s extends Engine<Found> {
   #upstreams({ endpoints, configs, rewrites }: Registries, host: string, mirror: Mirror, asksRegistry: boolean): Upstreams {
     if (isLocalHost(host)) return LOCAL_REASON
     const names = rewrites[host]
-    // The mirror is asked for the new names, as the other endpoints are. The registry itself has the old ones, so only k3s can ask it.
+    // When k3s rewrites image names, it asks the mirror for the new names, as it does every endpoint. The registry itself knows only the
+    // old names, so the agent cannot ask it.
     const upstreams = upstreamsOf(host, endpoints[host] ?? [], mirror, { configs, asksRegistry: asksRegistry && names === undefined })
-    // The agent would put a name without a slash into Docker Hub's `library`.
+    // For Docker Hub, every rewritten name must have a slash, because the agent would put any other name into `library`.
     const isKept = upstreams.length > 0 && ((host !== DOCKER_HUB && host !== ALL) || names?.every((name) => name.includes('/')) === true)
     return names === undefined || isKept ? upstreams : `${this.config} rewrites its names in a way that the agent cannot follow`
   }

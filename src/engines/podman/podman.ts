@@ -2,7 +2,7 @@
 import type { ProxyVariables } from '../../core/lib/mirror/registry-settings.ts'
 import { asStrings } from '../../core/lib/unknown-values.ts'
 import type { Draft } from '../draft.ts'
-import { type Action, Engine, type PullCommand, type Way, type Wish, type Installation } from '../engine.ts'
+import { type Access, type Action, Engine, type PullCommand, type Way, type Wish, type Installation } from '../engine.ts'
 import { proxyIn } from '../handover/service-files.ts'
 import { flagValues, isAtLeast, type Machine } from '../machine.ts'
 import { COMMON_REGISTRIES, isLocalHost, type Image } from '../image-names.ts'
@@ -55,7 +55,7 @@ class LibraryEngine extends Engine<Installation & { readonly places: Places }> {
     return planMirrors(draft, this.found.places, wish)
   }
 
-  /** Podman has the variables of whoever runs it, and those of `containers.conf` where that user has none. */
+  /** Podman uses the proxy variables of the user who runs it, and falls back on those in `containers.conf`. */
   async proxy(): Promise<ProxyVariables | undefined> {
     if (this.name === 'crio') return proxyIn(await this.variables('crio'))
     const { machine } = this.found
@@ -63,7 +63,8 @@ class LibraryEngine extends Engine<Installation & { readonly places: Places }> {
     const words: string[] = []
     for (const path of [main, ...(await namesIn(machine, `${main}.d`, '.conf'))])
       words.push(...asStrings(new Toml(path, await textOf(machine, path)).at('engine', 'env')))
-    // A user's setup cannot hand a proxy over, and that user's agent has the same variables.
+    // This process's variables count only for root. Another user's setup cannot hand a proxy over, and that user's agent has the same
+    // variables anyway.
     return proxyIn({ ...variablesIn(words), ...(machine.root === '/' && machine.userConfig === undefined ? process.env : {}) })
   }
 
@@ -118,7 +119,12 @@ class LibraryEngine extends Engine<Installation & { readonly places: Places }> {
     return { program, args: [...endpoint, 'pull', reference] }
   }
 
-  /** SIGHUP would do too, but CRI-O does not tell whether it got one: `stale` would go on asking for it. */
+  /** CRI-O has no command that loads an image, but it shares its store with the podman of root. */
+  async access(): Promise<Access> {
+    return { client: ['podman'] }
+  }
+
+  /** Asks for a restart. SIGHUP would work too, but CRI-O does not show whether it got one, so `stale` would keep asking for it. */
   #restart(reason: string): Action {
     return this.serviceAction('restart', 'crio', reason)
   }

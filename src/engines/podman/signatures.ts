@@ -35,10 +35,11 @@ export class Signatures {
     const named = machine.root === '/' ? process.env['CONTAINERS_POLICY_CONF'] : undefined
     const policies = [...(named === undefined ? [] : [named]), ...[system, ...users].map((folder) => `${folder}/policy.json`)]
     const files: Rules[] = []
-    for (const path of [...policies, ...(await policiesOfCrio(machine))]) files.push({ path, scopes: demands(await textOf(machine, path)) })
+    for (const path of [...policies, ...(await policiesOfCrio(machine))])
+      files.push({ path, scopes: parsePolicyScopes(await textOf(machine, path)) })
     for (const folder of ['/etc/containers', '/usr/share/containers', ...users]) {
       for (const path of await namesIn(machine, `${folder}/registries.d`, '.yaml'))
-        files.push({ path, scopes: stores(await textOf(machine, path)) })
+        files.push({ path, scopes: parseSignatureStoreScopes(await textOf(machine, path)) })
     }
     return new Signatures(
       files,
@@ -51,10 +52,13 @@ export class Signatures {
     return this.#files.flatMap(({ scopes }) => [...scopes.keys()])
   }
 
-  /** The file by which some images with this prefix have signatures; undefined if none has. */
+  /**
+   * Returns the path of the first configuration file that requires signatures, or says where to find them, for any image under `prefix`.
+   * Returns undefined if no file does.
+   */
   fileFor(prefix: string): string | undefined {
     return this.#files.find(({ scopes }) => {
-      // A scope for the host counts before one with a wildcard, and otherwise the longest does.
+      // When several scopes match, one that names the host wins over a wildcard or the default. Among equals, the longest wins.
       const rank = (scope: string): number => (scope.startsWith('*.') || scope === '' ? 0 : 1000) + scope.length
       const [nearest] = [...scopes].filter(([scope]) => scope === '' || isWithin(prefix, scope)).toSorted(([a], [b]) => rank(b) - rank(a))
       return nearest?.[1] === true || [...scopes].some(([scope, isSigned]) => isSigned && isWithin(withoutVersion(scope), prefix))
@@ -62,26 +66,32 @@ export class Signatures {
   }
 }
 
-/** A scope may name one image, by its tag or digest. */
+/** Strips the tag or digest from a scope that names a single image. */
 function withoutVersion(scope: string): string {
   return scope.replace(/(\/[^:@]*)[:@].*$/, '$1')
 }
 
-/** The scopes of a `policy.json`. The engine pulls nothing with a malformed one, so that demands nothing. */
-function demands(text: string): Map<string, boolean> {
+/**
+ * Parses a `policy.json`, and returns for each scope whether it requires signatures. A malformed file counts as requiring none, because the
+ * engine pulls nothing with it anyway.
+ */
+function parsePolicyScopes(text: string): Map<string, boolean> {
   const policy = asRecord(parseJson(text))
   const scopes = Object.entries({ '': policy['default'], ...asRecord(asRecord(policy['transports'])['docker']) })
   const isSigned = (list: unknown): boolean => Array.isArray(list) && list.some((one) => !WITHOUT_SIGNATURES.has(asRecord(one)['type']))
   return new Map(scopes.map(([scope, list]) => [scope, isSigned(list)]))
 }
 
-/** The scopes of a file in `registries.d` that have a place to read signatures from. Its default applies to the mirror's name too. */
-function stores(text: string): Map<string, boolean> {
+/**
+ * Parses a file in `registries.d`, and returns for each scope whether it has a place to read signatures from. The file's default is left
+ * out, because it applies to the mirror's name too.
+ */
+function parseSignatureStoreScopes(text: string): Map<string, boolean> {
   let value: unknown
   try {
     value = parse(text)
   } catch {
-    value = undefined // the engine pulls nothing with such a file, and says why
+    value = undefined // the engine pulls nothing with invalid YAML, and reports the error itself
   }
   const isSigned = (one: Record<string, unknown>): boolean =>
     Boolean(one['lookaside'] ?? one['sigstore'] ?? one['use-sigstore-attachments'])

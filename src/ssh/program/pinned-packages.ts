@@ -1,10 +1,13 @@
-/** Fetches Node and the addons for Linux from the npm registry. Each must have its pinned hash. The executable is made of the same. */
+/**
+ * Fetches Node and the addons for Linux from the npm registry. Each must have its pinned hash. The executable is built from the same
+ * packages.
+ */
 import { execFile } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { unpackArchive } from '../../agent/operations/archives/tar-gzip.ts'
+import { unpackArchive } from '../../agent/base/tar/tar-gzip.ts'
 import type { Files } from './installed-app.ts'
 
 export type Processor = 'x64' | 'arm64'
@@ -16,7 +19,10 @@ export const NODE_HASHES: Readonly<Record<Processor, string>> = {
   arm64: 'b8f5804352b9aa4f85b08680b5f0f9d98b3fa1f8962ba6666b81bc9d4e1bc04d',
 }
 
-/** As in the lock file, except that the registry had no BLAKE3 of that version for arm64. The older one has the same functions. */
+/**
+ * The versions and hashes match the lock file, except for BLAKE3 on arm64, where the registry did not have that version. The older version
+ * has the same functions.
+ */
 export const PINS: Readonly<Record<string, readonly [version: string, sha512: string]>> = {
   '@napi-rs/blake-hash-linux-x64-gnu': [
     '1.3.6',
@@ -55,7 +61,10 @@ export function fetchPinned(name: string, fetching: Fetching): Promise<Files> {
   return fetchPackage(`${name}@${version}`, fetching, sha512)
 }
 
-/** The files of a package. `npm pack` has the user's registry, proxy and credentials, and runs none of the package's code. */
+/**
+ * Downloads a package and returns its files. `npm pack` is used because it honours the user's registry, proxy and credentials, and runs
+ * none of the package's code.
+ */
 export async function fetchPackage(spec: string, { scratch, wanted, signal }: Fetching, sha512?: string): Promise<Files> {
   const folder = await mkdtemp(join(scratch, 'partial.'))
   try {

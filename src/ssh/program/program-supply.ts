@@ -34,10 +34,13 @@ export interface ProgramSettings extends PartSettings {
 
 type Started = HostSession | ScriptResult
 
-/** The login's NODE_OPTIONS are meant for other programs. With `exec`, the process is a direct child of the shell. */
+/**
+ * The prefix of the command that starts Polycast. It sets the login's NODE_OPTIONS aside, because they are meant for other programs. `exec`
+ * makes the process a direct child of the shell.
+ */
 const START = `[ -z "$NODE_OPTIONS" ] || export ${SAVED_OPTIONS}="$NODE_OPTIONS"; unset NODE_OPTIONS; exec`
 
-/** The advice for a failed start, by its output. */
+/** Patterns in the output of a failed start, which select the advice to give. */
 const CAUSES = [
   ['glibc', /GLIBC_/],
   ['library', /libstdc\+\+|libgcc_s/],
@@ -50,7 +53,7 @@ export class ProgramSupply {
   readonly #build = buildId()
   readonly #sources = new ProgramSources<Peer>()
   readonly #pace: SendingPace
-  /** Its code is loaded only if a host lacks the program. */
+  /** Loaded on demand, because the module is needed only if a host lacks the program. */
   #parts: Promise<ProgramParts> | undefined
   #hasNoted = false
 
@@ -94,7 +97,7 @@ export class ProgramSupply {
     throw startFailure(host, started)
   }
 
-  /** Starts the kit from the first root that takes it. */
+  /** Installs the kit in the first root that can hold it, and starts it from there. */
   async #install(shell: TimedShell, host: HostFacts, kit: Kit): Promise<Started> {
     const reasons: string[] = []
     for (const root of host.roots) {
@@ -120,7 +123,8 @@ export class ProgramSupply {
       const unpacked = await shell.run('unpacking the program', scripts.install(version, parts))
       if (unpacked.code !== 0) return unpacked.code === EXIT.runtimeFailed ? { ...unpacked, code: 1 } : lastWords(unpacked.output)
       const { kind, name } = parts[0]!
-      // Another host with this home may point the version's link at another Node.
+      // The runtime is started by its own path, because another host that shares this home directory may point the version's link at a
+      // different Node.
       const runtime = kind === 'app' ? undefined : `${root}/${name}`
       return this.#launch(shell, host, { folder: `${root}/${version}`, isExecutable: kind === 'polycast' }, runtime)
     }
@@ -132,13 +136,14 @@ export class ProgramSupply {
       arrive?.(this.#holderOf(started, host, root, files))
     }
     if (started instanceof HostSession) return started
-    // A full disk gets its room back. A program that does not start stays, so that it need not travel again after the cure.
+    // If the root was unusable, for example because its disk is full, the files just written are removed. A program that was installed but
+    // does not start is kept, so that it need not be sent again once the host is fixed.
     const removed = typeof started === 'string' && transfer.written.length > 0 ? [...transfer.written, version] : []
     await shell.run(`cleaning ${root}`, scripts.remove(this.#settings.isCleaning ? undefined : removed))
     return started
   }
 
-  /** Starts a cached version, or else the host's own Polycast. */
+  /** Starts the `cached` version if one is given, and the host's own Polycast otherwise. */
   async #launch(shell: TimedShell, { roots }: Survey, cached?: CachedVersion, runtime?: string): Promise<Started> {
     const { version, isCleaning } = this.#settings
     const folder = cached?.folder
@@ -146,7 +151,7 @@ export class ProgramSupply {
     const program = `${START} ${cached === undefined ? 'polycast' : ofCache.map(shellWord).join(' ')}`
     const cancel = shell.limit(`the start of ${folder ?? 'its own polycast'}`)
     const started = await HostSession.start(shell.untimed, program, version).finally(cancel)
-    // Waiting would cost a round trip. The call fails only with the connection, and the next one tells of that.
+    // The call is not awaited, which saves a round trip. It fails only if the connection does, and then the next call reports that.
     if (started instanceof HostSession) started.call('program.use', { folder, cleaned: isCleaning ? roots : [] }).catch(() => undefined)
     return started
   }
@@ -159,7 +164,10 @@ export class ProgramSupply {
 
   #noteOnce(): void {
     const { note, isCleaning } = this.#settings
-    if (!this.#hasNoted) note(`Bringing the program to the hosts that lack it.${isCleaning ? '' : ' They keep it for the next time.'}`)
+    if (!this.#hasNoted)
+      note(
+        `Bringing the program to the hosts that lack it, which can take a minute or more.${isCleaning ? '' : ' They keep it for the next time.'}`,
+      )
     this.#hasNoted = true
   }
 }

@@ -1,4 +1,7 @@
-/** An upstream of the cache: a web server with validators and ranges, at an address of its own. It counts, and misbehaves on command. */
+/**
+ * An upstream of the cache: a web server with validators and ranges, at an address of its own. It records requests, and misbehaves on
+ * command.
+ */
 import { once } from 'node:events'
 import http, { type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -14,12 +17,12 @@ export interface FileRequest {
 }
 
 export interface FileFault {
-  /** The answer in place of the file. It asks the client to wait for a second. */
+  /** A status to answer with instead of the file. The response asks the client to retry after a second. */
   readonly status?: number
   /** The connection is closed when the body reaches this offset of the file. With `resumesAfter` it only waits there. */
   readonly cutAt?: number
   readonly resumesAfter?: Promise<unknown>
-  /** The headers announce so many bytes more than the file has. */
+  /** The headers announce this many more bytes than the file has. */
   readonly extraBytes?: number
 }
 
@@ -28,15 +31,17 @@ interface ServedFile {
   readonly headers: OutgoingHttpHeaders & { readonly etag: string }
 }
 
-/** A cache trusts a date only if it is well in the past. Each `put` is a second later. */
+/** The date of the first file, which is long ago because a cache trusts only dates well in the past. Each `put` is one second later. */
 const FIRST_DATE = Date.UTC(2020, 0)
 
 export class FileServer {
   readonly requests: FileRequest[] = []
-  /** By URL. Each is asked for every GET. */
+  /** The faults by URL. The function is called for every GET of its URL. */
   readonly faults: Map<string, () => FileFault | undefined> = new Map()
   /** The wait before each answer. */
   latencyMs = 0
+  /** The status of every answer, while the server is broken. */
+  outageStatus: number | undefined
   origin = ''
   readonly #files = new Map<string, ServedFile>()
   #puts = 0
@@ -70,6 +75,7 @@ export class FileServer {
     const request = { method, url, sentBytes: 0 }
     this.requests.push(request)
     if (this.latencyMs > 0) await delay(this.latencyMs)
+    if (this.outageStatus !== undefined) return void response.writeHead(this.outageStatus).end()
     const file = this.#files.get(url)
     if (file === undefined) return void response.writeHead(404).end()
     const { status, cutAt = Infinity, resumesAfter, extraBytes = 0 } = (method === 'GET' ? this.faults.get(url)?.() : undefined) ?? {}

@@ -22,21 +22,21 @@ const TAR = '/root/kind.tar'
 interface Kind {
   /** Pushes the tar, which is also in the file TAR, as the image `name`. */
   readonly push: (name: string, tar: Uint8Array) => Promise<unknown>
-  /** Whether its second build has a difference to the first. */
-  readonly isGzip: boolean
+  /** Whether the second build of this kind can be sent as a difference from the first. */
+  readonly hasDifference: boolean
 }
 
 function kindsOf(machine: MirroredHost, layout: ImageLayout): Record<string, Kind> {
   const shell = (script: string): Promise<string> => machine.run('sh', '-ec', script)
   const compressedBy = (command: string, format: 'gzip' | 'zstd'): Kind => ({
-    isGzip: format === 'gzip',
+    hasDifference: format === 'gzip',
     async push(name, tar) {
       await shell(`${command} < ${TAR} > ${TAR}.packed`)
       await layout.pushImage(name, tar, { format, bytes: await readFile(machine.host.at(`${TAR}.packed`)) })
     },
   })
   const pushedBy = (engine: string): Kind => ({
-    isGzip: true,
+    hasDifference: true,
     push: (name) => shell(`for step in "import ${TAR}" push rmi; do ${engine} $step ${REGISTRY}/${name}; done`),
   })
   return {
@@ -45,9 +45,9 @@ function kindsOf(machine: MirroredHost, layout: ImageLayout): Record<string, Kin
     gzip: compressedBy('gzip', 'gzip'),
     rsyncable: compressedBy('gzip --rsyncable', 'gzip'),
     zstd: compressedBy('zstd', 'zstd'),
-    tar: { isGzip: false, push: (name, tar) => layout.pushImage(name, tar) },
+    tar: { hasDifference: true, push: (name, tar) => layout.pushImage(name, tar) },
     estargz: {
-      isGzip: true,
+      hasDifference: true,
       async push(name, tar) {
         await layout.pushImage(`source/${name}`, tar)
         const [from, to] = [`${REGISTRY}/source/${name}`, `${REGISTRY}/${name}`]
@@ -66,7 +66,7 @@ export async function pullLayerKinds(machine: MirroredHost, layout: ImageLayout)
   await layout.pushImage('kinds/empty:v1', new Uint8Array(0))
   const kinds = Object.entries(kindsOf(machine, layout))
   for (const [kind, { push }] of kinds) {
-    // Compressed, this is more than the 1 MiB below which no difference is made.
+    // With this many files, the compressed layer exceeds 1 MiB, the minimum size for making a difference.
     const filesOf = appFiles(kind, 110)
     for (const [at, tar] of [tarOf(filesOf(1)), tarOf(filesOf(2))].entries()) {
       const name = `kinds/${kind}:v${at + 1}`
@@ -82,10 +82,10 @@ export async function pullLayerKinds(machine: MirroredHost, layout: ImageLayout)
     const { contents } = JSON.parse((await machine.ask(`http://${OTHER.api}/v1/contents`)).text) as ContentList
     return contents.filter(({ name, state }) => name.startsWith('difference to') && state === 'complete').length
   }
-  const gzipKinds = kinds.filter(([, { isGzip }]) => isGzip).length
+  const rebuiltKinds = kinds.filter(([, { hasDifference }]) => hasDifference).length
   for (const [at, names] of rounds.entries()) {
     await machine.run(process.execPath, '--input-type=module', '-e', FETCH_IMAGES, ...names)
-    if (at === 1) await until('each gzip layer has a difference', async () => (await differences()) === gzipKinds)
+    if (at === 1) await until('each layer that is not zstd has a difference', async () => (await differences()) === rebuiltKinds)
     await machine.run('podman', 'pull', ...names.map((name) => `${REGISTRY}/${name}`))
   }
 
@@ -98,7 +98,7 @@ export async function pullLayerKinds(machine: MirroredHost, layout: ImageLayout)
   )
   // On a very busy machine the plain bytes may overtake a rebuild. podman asks for eStargz in ranges, and each may start one.
   const outcomes = (names: string): Promise<number> => machine.metric(new RegExp(`^polycast_mirror_rebuilds_total.*"(?:${names})"`))
-  await until('each gzip layer was rebuilt', async () => (await outcomes('done|overtaken')) >= gzipKinds)
+  await until('each of them was rebuilt', async () => (await outcomes('done|overtaken')) >= rebuiltKinds)
   assert.equal(await outcomes('damaged|stalled|failed'), 0)
   assert.ok((await machine.metric(/^polycast_mirror_bytes_total.*"difference"/)) > 0)
   assert.equal(await machine.metric(/^polycast_swarm_bad_bytes_total/), 0, 'no rebuilt chunk was wrong')

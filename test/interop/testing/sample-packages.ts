@@ -1,8 +1,8 @@
-/** Publishes packages for pip, npm and apt on a `FileServer`. Each holds one file of given bytes. Each function returns the file's URL. */
+/** Publishes packages for pip, npm, apt and conda on a `FileServer`. Each holds one file of given bytes. Each function returns its URL. */
 import { createHash } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
 import { crc32 } from 'node:zlib'
-import { fileOf, packArchive } from '#src/agent/operations/archives/tar-gzip.js'
+import { fileOf, packArchive } from '#src/agent/base/tar/tar-gzip.js'
 import { sha256 } from '../../testing/cluster.ts'
 import type { FileServer } from './file-server.ts'
 
@@ -46,6 +46,19 @@ export function publishDeb(server: FileServer, base: string, name: string, data:
   server.put(`${base}/Packages`, list)
   server.put(`${base}/Release`, `Date: ${new Date().toUTCString()}\nSHA256:\n ${sha256(list)} ${list.length} Packages\n`)
   return `${base}/${file}`
+}
+
+/** Makes `base` a channel of one package, which installs `NAME/data.bin`. micromamba recognises the compression by the bytes. */
+export async function publishCondaPackage(server: FileServer, base: string, name: string, data: Buffer): Promise<string> {
+  const index = { name, version: '1.0', build: '0', build_number: 0, depends: [], noarch: 'generic', subdir: 'noarch' }
+  const paths = { paths_version: 1, paths: [{ _path: `${name}/data.bin`, path_type: 'hardlink', size_in_bytes: data.length }] }
+  const info = Object.entries({ index, paths }).map(([file, value]) => fileOf(`info/${file}.json`, JSON.stringify(value)))
+  const archive = await buffer(packArchive([...info, fileOf(`${name}/data.bin`, data)]))
+  const file = `${name}-1.0-0.tar.bz2`
+  const packages = { [file]: { ...index, size: archive.length, sha256: sha256(archive) } }
+  server.put(`${base}/noarch/${file}`, archive)
+  server.put(`${base}/noarch/repodata.json`, JSON.stringify({ info: { subdir: 'noarch' }, packages }), 'application/json')
+  return `${base}/noarch/${file}`
 }
 
 /** A zip archive without compression (APPNOTE.TXT §4.3). */

@@ -57,7 +57,7 @@ describe('destinations', () => {
   const mix = { a: 'v2', b: 'v1' }
   fires(
     'whole',
-    'a release is a mix, which only a plain directory may be while it changes',
+    'a release mixes two versions, which only a plain directory may do while it changes',
     { orders: trees, sightings: [seen('meanwhile', 110.5, mix, { isRelease: true })] },
     { sightings: [seen('meanwhile', 110.5, mix)] },
   )
@@ -74,7 +74,7 @@ describe('destinations', () => {
   })
   fires(
     'last',
-    'members end with different ones of two simultaneous orders',
+    'after two simultaneous orders, members end with different versions',
     { orders: together, ...ends('v1', 'v2') },
     ends('v1', 'v1'),
     ends('v2', 'v2'),
@@ -154,19 +154,19 @@ describe('excuses', () => {
   fires('fails', 'no fault excuses a time-out', { ...failed('delivery-timeout'), ...all }, failed('delivery-timeout', { isHurried: true }))
   fires(
     'fails',
-    'a cancel needs a caller',
+    'an order ends as cancelled although nobody cancelled it',
     { ...failed('cancelled'), ...during('restart', 's1') },
     failed('cancelled', { cancelledAt: 100_500 }),
   )
   fires(
     'fails',
-    'only a newer order supersedes',
+    'an order is superseded although no newer one exists',
     { orders: [v1, failing(v2, 'delivery-superseded')] },
     { orders: [failing({ ...v1, to: 111_000 }, 'delivery-superseded'), v2] },
   )
   fires(
     'fails',
-    'a quota is full only of contents',
+    'a quota is exceeded although the contents fit in it',
     failed('quota-exceeded'),
     failed('quota-exceeded', { source: { ...v1.source, bytes: QUOTA_BYTES } }),
   )
@@ -188,6 +188,7 @@ describe('excuses', () => {
     { orders: [failing(done('v1', 100, 141, { hasTimeout: true }), 'member-unreachable')], faults: [fault('kill', 'm', 100, 140)] },
     { orders: [failing(done('v1', 100, 141), 'member-unreachable')] },
     { faults: [fault('kill', 'm', 60, 140)] },
+    { faults: [partition(['m', 's1'], 100, 140), fault('absent', 's2', 0, 115)] },
   )
   const { acceptedAt: _acceptedAt, ...given } = v1
   const refused = { ...given, receipts: {}, result: { error: { code: 'selector-empty', message: 'selector-empty' } } }
@@ -197,12 +198,12 @@ describe('excuses', () => {
     { orders: [refused], faults: [partition(['m', 's1'], 95, 105)] },
     { faults: [partition(['m', 's1'], 95, 105), fault('kill', 's2', 95, 105)] },
   )
-  fires('fails', 'a killed member has not left', { ...failed('member-left'), ...during('kill', 'm') }, during('restart', 'm'))
+  fires('fails', 'a killed member is reported as having left', { ...failed('member-left'), ...during('kill', 'm') }, during('restart', 'm'))
   fires('fails', 'delivered files vanish by themselves', failed('delivered-files-missing', { isStanding: true }), {
     edits: [{ at: 0, place: PLACE, member: 'm', path: '' }],
   })
   const spoiled = { ...v1.source, spoiled: { from: 100_500, to: 100_600 } }
-  fires('fails', 'an intact source has changed', failed('path-changed'), failed('path-changed', { source: spoiled }))
+  fires('fails', 'an intact source is reported as changed', failed('path-changed'), failed('path-changed', { source: spoiled }))
   fires('fails', 'a source that was copied has changed', failed('path-changed', { source: spoiled, isCopied: true }))
   const [copied] = failed('path-changed', { source: spoiled, isCopied: true }).orders!
   const editedBeside = (version: string): Entries => ({
@@ -284,7 +285,7 @@ describe('downloads', () => {
   const outage = { faults: [fault('outage', UPSTREAM, 99, 102)] }
   fires('bytes', 'a client gets wrong bytes', { ...download({ hash: 'other' }), ...outage }, download({ hash: 'v2' }))
   fires('bytes', 'the mirror gives an old tag while the registry is up', download({ hash: 'v1' }), outage)
-  fires('bytes', 'the cache gives an old file', { ...download({ hash: 'v1' }, { way: 'cache' }), ...outage })
+  fires('bytes', 'the cache gives an old file while its upstream is up', download({ hash: 'v1' }, { way: 'cache' }), outage)
   const elsewhere = { faults: [fault('kill', 's1', 99, 102), fault('full-disk', 'm', 99, 102)] }
   fires(
     'fails',
@@ -307,14 +308,14 @@ describe('messages', () => {
   const published = [message(1), message(2)]
   fires(
     'message',
-    'one is lost',
+    'a message is lost',
     { published, heard: [message(2)] },
     { heard: published },
     { heard: [{ type: 'missed', ...origin, from: 1, to: 1, reason: 'gone' }, message(2)] },
   )
   fires(
     'message',
-    'one comes again',
+    'a message arrives twice',
     { published, heard: [...published, message(2)] },
     { heard: [...published, { type: 'start' }, message(2)] },
   )

@@ -10,13 +10,16 @@ export function checkDownloads(history: History): Violation[] {
     if ('error' in result)
       return mayFail(history, download) ? [] : [{ check: 'fails', subject, what: `the ${way} of ${member} fails: ${result.error}` }]
     const isEarlier = download.earlier.includes(result.hash)
-    // While a registry is down, the mirror gives the last known image of a tag.
-    if (result.hash === download.wanted || (isEarlier && way === 'mirror' && hasOutage(history, download))) return []
+    // While an upstream is down, the mirror and the cache give its last answer.
+    if (result.hash === download.wanted || (isEarlier && hasOutage(history, download))) return []
     return [{ check: 'bytes', subject, what: `the ${way} of ${member} gives ${isEarlier ? 'an earlier version' : 'bytes of no version'}` }]
   })
 }
 
-/** The faults of other members are no cause, and neither is a full disk: the agent then passes the upstream's bytes on by itself. */
+/**
+ * A download may fail only if its own member or the upstream was down. Faults of other members are no excuse. Neither is a full disk,
+ * because the agent then passes the upstream's bytes straight through.
+ */
 function mayFail(history: History, download: Download): boolean {
   const isGone = faultsAmong(history, [download.member]).some((fault) => isDown(fault) && overlaps(fault, download))
   return isGone || hasOutage(history, download)

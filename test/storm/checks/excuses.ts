@@ -18,17 +18,23 @@ export interface Failed {
 /** Names the cause, if the history has one. */
 type Rule = (failed: Failed) => string | undefined
 
-/** The storm's own code for an undo whose agent was lost before it answered. It is not given again, since that would go back further. */
+/**
+ * The storm's own code for an undo whose agent was lost before it answered. The undo is not retried, because a second one would go back a
+ * further release.
+ */
 export const NO_ANSWER = 'no-answer'
 
-/** A member that gossip still calls alive is given up after this silence at the earliest. */
+/** The shortest silence after which a delivery may give up on a member that gossip still lists as alive. */
 const SILENCE_MS = 15_000
 /** After this silence gossip has declared a member dead, even on a busy machine. */
 const DEAD_AFTER_MS = 35_000
 /** No new order waits for a member that has been dead for this long. */
 const GRACE_MS = 30_000
 
-/** A content is in use for some seconds after its order, and a store needs some room beside its contents. */
+/**
+ * The share of a quota from which a store may count as full. A content stays in use for some seconds after its order, and a store needs
+ * some room besides its contents.
+ */
 const QUOTA_SHARE = 0.8
 
 const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
@@ -50,7 +56,7 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'source-short': [outage],
   'delivered-files-missing': [removedByOwner],
   'content-not-found': [noHolder, spoiledForStandby, failedRenewal],
-  // A get says this instead if its node has a part of the content.
+  // A get fails with this code instead of content-not-found if its node already has part of the content.
   'transfer-stalled': [noHolder, failedRenewal],
   'member-unreachable': [silentMember],
   'member-left': [stoppedMember],
@@ -68,7 +74,10 @@ function cancel({ order, span }: Failed): string | undefined {
   return (order.cancelledAt ?? Infinity) <= span.to! ? 'a cancel' : undefined
 }
 
-/** A seed that is cut off may not know the release that it is to undo, or not know its end and fail to cancel it. */
+/**
+ * An undo may fail while the seeds are partitioned. A seed that is cut off may not know the release at all, or may think that it is still
+ * running and fail to cancel it.
+ */
 function separatedSeeds({ history, order, span }: Failed): string | undefined {
   if (order.kind !== 'undo') return undefined
   return nameOf(faultsAmong(history, seedsOf(history)).find((fault) => fault.kind === 'partition' && overlaps(effectOf(fault), span)))
@@ -90,7 +99,7 @@ function overtakenOnSharedDisk(failed: Failed): string | undefined {
   return isShared && faultsAmong(history, [member]).some((fault) => isDown(fault) && overlaps(fault, span)) ? newerOrder(failed) : undefined
 }
 
-/** A member refuses an id that it has from another node. The check `once` asks why two nodes have run it. */
+/** A member refuses an order if it already has the same id from another node. The check `once` judges whether two nodes may have run it. */
 function secondOrigin({ history, order }: Failed): string | undefined {
   const origins = history.orders.filter(({ id }) => id === order.id).flatMap(({ result }) => result?.origin ?? [])
   return new Set(origins).size > 1 ? 'one id at two origins' : undefined
@@ -103,13 +112,19 @@ function fullQuota({ history, member, span }: Failed): string | undefined {
   return bytes > QUOTA_SHARE * quotaBytes ? 'more contents than the quota holds' : undefined
 }
 
-/** A member writes the content, a coordinator the order, and any seed may store a URL's bytes for all. */
+/**
+ * A full disk excuses a failure if it is on a node that has to write. The member writes the content, a coordinator writes the order, and
+ * any seed may store a URL's bytes for the others.
+ */
 function fullDisk({ history, order, member, span }: Failed): string | undefined {
   const writers = [member, ...coordinatorsOf(history, order), ...(order.source.kind === 'url' ? seedsOf(history) : [])]
   return nameOf(faultsAmong(history, writers).find((fault) => fault.kind === 'full-disk' && overlaps(fault, span)))
 }
 
-/** An agent that has copied a source needs it no more. But it keeps that copy in its own delivered file, which the owner may edit. */
+/**
+ * A changed source excuses a failure, unless the agent had already copied it. But the agent keeps that copy in its own delivered file, so
+ * the excuse applies again if the owner has edited that file.
+ */
 function spoiledSource({ history, order, span }: Failed): string | undefined {
   const { spoiled } = order.source
   if (spoiled === undefined || !overlaps(spoiled, span)) return undefined
@@ -117,14 +132,14 @@ function spoiledSource({ history, order, span }: Failed): string | undefined {
   return hasCopy ? undefined : 'a changed source'
 }
 
-/** A standby cannot look at the origin's path, so it knows only that the content is gone. */
+/** When a standby has taken over, it cannot see that the source at the origin has changed. It knows only that the content is gone. */
 function spoiledForStandby(failed: Failed): string | undefined {
   const { history, order } = failed
   const mayBeTakenOver = faultsAmong(history, coordinatorsOf(history, order)).some((fault) => overlaps(effectOf(fault), order))
   return mayBeTakenOver ? spoiledSource(failed) : undefined
 }
 
-/** A member checks the files of its standing orders after each start. */
+/** A member checks the files of its standing orders after each start, so it may report a file that the owner has edited or deleted. */
 function removedByOwner({ history, order, member }: Failed): string | undefined {
   const isEdited = history.edits.some((edit) => edit.member === member && edit.place === order.place)
   return order.isStanding === true && isEdited ? "the machine's owner" : undefined
@@ -143,8 +158,8 @@ function outage({ history, order, span }: Failed): string | undefined {
 }
 
 /**
- * Each node that has had a content may have dropped it, or be out of reach. The origin of an open order drops nothing, but the delivered
- * file may be its only copy of a source that cannot be read again.
+ * A missing content is excused if every node that had it may have dropped it, or is out of reach. The origin of an open order drops
+ * nothing, but the delivered file may be its only copy of a source that cannot be read again.
  */
 function noHolder({ history, order, member, span }: Failed): string | undefined {
   const isGone = (order.kind === 'upload' || order.source.spoiled !== undefined) && isEditedAtOrigin(history, order, span)
@@ -163,7 +178,10 @@ function noHolder({ history, order, member, span }: Failed): string | undefined 
   return isReplaced || holders.every(mayLack) ? 'the loss of each copy' : undefined
 }
 
-/** The store has each content once, so the file may also be that of the node's other order with the same bytes. */
+/**
+ * Whether the owner has edited the origin's delivered copy of the content. The store keeps each content once, so that copy may also be at
+ * the destination of another order with the same bytes.
+ */
 function isEditedAtOrigin({ edits, orders }: History, order: Order, span: Span): boolean {
   const version = order.source.versions[0]?.name
   const isTwin = ({ at, source }: Order): boolean => at === order.at && version !== undefined && source.versions[0]?.name === version
@@ -172,11 +190,15 @@ function isEditedAtOrigin({ edits, orders }: History, order: Order, span: Span):
 }
 
 /**
- * Several short faults in a row may add up to the silence. A timeout makes an order without batches wait for a member that
- * dies, unless that was long dead when the order came. An outbound member has to get over a lost seed and a router that forgets.
+ * An unreachable member is excused if faults have silenced it for long enough. Several short faults in a row may add up to that. But an
+ * order with a timeout and no batches waits for a member that dies, unless the member was long dead when the order came. For an outbound
+ * member, a lost seed or a router that forgets its connections is no excuse.
  */
 function silentMember({ history, order, member, span }: Failed): string | undefined {
   const isSilencing = (fault: Fault): boolean => fault.kind === 'partition' || (fault.at === member && isDown(fault))
+  // A member that joins during a partition reaches both sides. Gossip then keeps the others alive, and no order waits for their return.
+  const isBridged = ({ kind, from, to = Infinity }: Fault): boolean =>
+    kind === 'partition' && history.faults.some((one) => one.kind === 'absent' && from < (one.to ?? Infinity) && (one.to ?? Infinity) < to)
   const isAwaited = ({ from, to = Infinity }: Fault): boolean =>
     order.hasTimeout === true &&
     order.isRolling !== true &&
@@ -184,7 +206,7 @@ function silentMember({ history, order, member, span }: Failed): string | undefi
     from + GRACE_MS > (order.acceptedAt ?? span.to!)
   const faults = faultsBetween(history, [member, ...coordinatorsOf(history, order)]).filter(isSilencing)
   const silence = { from: span.to! - SILENCE_MS, to: span.to! }
-  return nameOf(faults.find((fault) => overlaps(effectOf(fault), silence) && !isAwaited(fault)))
+  return nameOf(faults.find((fault) => overlaps(effectOf(fault), silence) && (isBridged(fault) || !isAwaited(fault))))
 }
 
 /** A node refuses a new order while it can reach no other member. */
@@ -202,7 +224,7 @@ function stoppedMember({ history, member, span }: Failed): string | undefined {
   return nameOf(faultsAmong(history, [member]).find((fault) => fault.kind === 'restart' && overlaps(effectOf(fault), span)))
 }
 
-/** A command waits for an agent that has accepted its delivery. */
+/** An agent that is down excuses a delivery only if it had not accepted the order yet. After that, the command waits for it to return. */
 function agentDown({ history, order, span }: Failed): string | undefined {
   if (order.acceptedAt !== undefined && order.kind !== 'get') return undefined
   return nameOf(faultsAmong(history, [order.at]).find((fault) => isDown(fault) && overlaps(fault, span)))

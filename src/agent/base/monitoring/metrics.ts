@@ -309,6 +309,9 @@ export const METRICS = {
     labels: ['upstream', 'from'],
     help: "Bytes given to clients of the cache, by where they came from: passed on without the cluster, read from the upstream for the cluster, from other nodes (peers), or from this node's disk. The last two are the bytes saved.",
   },
+  polycast_cache_stale_answers_total: {
+    help: 'Requests to the cache that got the last answer of their upstream, because it was silent, busy or broken.',
+  },
   polycast_registry_requests_total: {
     labels: ['code'],
     values: 'answers',

@@ -22,6 +22,15 @@ const FEATURES = {
   'outbound-members': 2,
   /** It heeds the priority of an order, and answers `content.yielding`. Older agents take such an order as any other. */
   priorities: 3,
+  /** It applies differences to layers that are plain tars. */
+  'tar-differences': 4,
+  /** It takes a delivery of images, and loads them into its engine. */
+  images: 4,
+  load: 4,
+  /** It answers `cache.tell`, `cache.last` and `cache.body`. */
+  'last-answers': 4,
+  /** If its option `cache-via-seeds` is set, it asks the cache's upstreams on behalf of other members. */
+  'cache-via-seeds': 4,
 } as const
 
 /** An ability that older agents lack. */

@@ -7,11 +7,15 @@ export type AnswerHeaders = Record<string, string | string[]>
 
 const OF_CONNECTION = ['connection', 'keep-alive', 'proxy-connection', 'te', 'trailer', 'transfer-encoding', 'upgrade']
 const NOT_ASKED = new Set([...OF_CONNECTION, 'host', 'expect', 'content-length', 'proxy-authorization'])
-/** All upstreams share the cache's origin, so no upstream may set anything for an origin. */
+/**
+ * Response headers that are not passed to the client. All upstreams share the cache's origin, so none of them may set anything that applies
+ * to a whole origin.
+ */
 const NOT_ANSWERED = new Set([...OF_CONNECTION, 'set-cookie', 'alt-svc', 'strict-transport-security', 'proxy-authenticate'])
 const CONDITIONS = ['if-match', 'if-none-match', 'if-modified-since', 'if-unmodified-since']
 const OF_RANGE = ['range', 'if-range']
-/** Any other header may be a credential, and stays with the upstream's own origin. */
+const OF_BODY = ['content-type', 'content-encoding']
+/** Request headers that may be sent to any server. Any other header may be a credential, so it goes only to the upstream's origin. */
 const HARMLESS = new Set([...CONDITIONS, ...OF_RANGE, 'accept', 'accept-encoding', 'user-agent', 'cache-control', 'pragma', 'cdn-loop'])
 
 /** The headers of a client's request, for the upstream. */
@@ -26,9 +30,14 @@ export function answeredHeaders(headers: IncomingHttpHeaders): AnswerHeaders {
   return Object.fromEntries(entries.filter(([name, value]) => isValid(name, String(value))))
 }
 
-/** The headers that may go to another origin than the upstream's. */
+/** Keeps only the headers that may be sent to an origin other than the upstream's. */
 export function harmless(headers: RequestHeaders): RequestHeaders {
   return Object.fromEntries(Object.entries(headers).filter(([name]) => HARMLESS.has(name)))
+}
+
+/** The headers that a seed sends in a member's place. */
+export function forSeeds(headers: RequestHeaders): RequestHeaders {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => HARMLESS.has(name) || OF_BODY.includes(name)))
 }
 
 /** The headers of a request for the whole file as it is stored, whatever the client has already. */
@@ -56,8 +65,22 @@ export function isCredential(name: string): boolean {
   return /auth|token|key|cookie|secret|passw|session|-api$/.test(name) && !name.startsWith('npm-')
 }
 
+/** Whether a cache with many clients may store an answer (RFC 9111 §3 and §4.1). */
+export function mayBeStored(headers: IncomingHttpHeaders): boolean {
+  const directives = namesIn(headers['cache-control'])
+  return !directives.includes('no-store') && !directives.includes('private') && !namesIn(headers.vary).includes('*')
+}
+
+/** A request's values for the headers that its answer varies by, apart from credentials. */
+export function variantOf(asked: RequestHeaders, vary: string | readonly string[] | undefined): (string | undefined)[][] {
+  return namesIn(vary)
+    .filter((name) => !isCredential(name))
+    .toSorted()
+    .map((name) => [name, asked[name]])
+}
+
 /** The names in a list such as Cache-Control or Vary, in lower case and without their arguments. */
-export function namesIn(header: string | string[] | undefined): string[] {
+export function namesIn(header: string | readonly string[] | undefined): string[] {
   const names = String(header ?? '')
     .replaceAll(/"[^"]*"/g, '')
     .split(',')

@@ -6,11 +6,10 @@ import { connect } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { fail } from '../../base/errors.ts'
-import { gate } from '../../base/testing/test-time.ts'
 import type { HttpSourceOptions } from '../../transfer/sources/http-source.ts'
 import { answer, inTurn, raw, serve, type Handler } from '../../transfer/sources/testing/unruly-server.ts'
 import { MAX_SMALL_BYTES } from './file-naming.ts'
-import { MAX_NEAR_BYTES } from './large-files.ts'
+import { MAX_NEAR_BYTES } from '../contents/blobs/far-range.ts'
 import { cacheFor, serverFor, type Got } from './testing/cache-bed.ts'
 
 const LARGE = randomBytes(3 * MAX_SMALL_BYTES)
@@ -32,7 +31,7 @@ function assertGot({ status, isWhole, body }: Got, bytes: Buffer, wanted = 200):
   assert.ok(body.equals(bytes))
 }
 
-test('a small file takes one request and stays out of the cluster, also an empty one', async (t) => {
+test('a small or empty file takes one request and does not go through the cluster', async (t) => {
   const bed = await bedOf(t, inTurn(serve({ bytes: SMALL, etag: '"1"' }), serve({ bytes: Buffer.alloc(0) })))
   const got = await bed.get()
   assertGot(got, SMALL)
@@ -53,13 +52,13 @@ test('a large file is read once, and each later request only checks its version'
   assert.equal((await bed.get({ 'if-none-match': '"1"' })).status, 304)
 })
 
-test('a server without ranges, and one with only a date, is shared too', async (t) => {
+test('a file is shared even if its server supports no ranges and gives only a date', async (t) => {
   const bed = await bedOf(t, serve({ bytes: LARGE, knowsRange: false, lastModified: new Date(0) }))
   for (let time = 0; time < 2; time++) assertGot(await bed.get(), LARGE)
   assert.equal(bed.given['disk'], LARGE.length)
 })
 
-test('a file that changes under its name is never served stale, also if it changes between the check and the reading', async (t) => {
+test('a file that changes is never served stale, even if it changes between the version check and the download', async (t) => {
   const [one, two] = [serve(FILE), serve({ ...FILE, bytes: OTHER, etag: '"2"' })]
   const bed = await bedOf(t, inTurn(one, one, two))
   assertGot(await bed.get(), LARGE)
@@ -70,7 +69,7 @@ test('a file that changes under its name is never served stale, also if it chang
   assert.deepEqual([got.headers.etag, racing.supply.blobs.size], ['"2"', 0])
 })
 
-test('a file that is replaced by one of the same length and date is told by its first bytes', async (t) => {
+test('when a file is replaced by one of the same length and date, its first bytes reveal the change', async (t) => {
   let bytes = LARGE
   const bed = await bedOf(t, (...given) => serve({ ...FILE, bytes })(...given))
   assertGot(await bed.get(), LARGE)
@@ -79,19 +78,20 @@ test('a file that is replaced by one of the same length and date is told by its 
   assert.equal(bed.given['disk'], OTHER.length)
 })
 
-test('a file that was changed in this very second is read only afterwards, because its ETag may stay the same', async (t) => {
+test('a file that changed within the current second is read after that second, since it could change under the same ETag', async (t) => {
   const now = new Date(0)
   let bytes = LARGE
   const bed = await bedOf(t, (...given) => serve({ ...FILE, bytes, lastModified: now, headers: { date: now.toUTCString() } })(...given))
   const waits: number[] = []
   t.mock.method(bed.clock, 'schedule', (delayMs: number, callback: () => void) => {
-    waits.push(delayMs)
-    bytes = OTHER
-    if (waits.length === 1) setImmediate(callback)
+    if (delayMs === 1000 && waits.push(delayMs) === 1) {
+      bytes = OTHER
+      setImmediate(callback)
+    }
     return () => undefined
   })
   assertGot(await bed.get(), OTHER)
-  assert.equal(waits[0], 1000)
+  assert.deepEqual(waits, [1000])
 })
 
 test('answers that must not or cannot be shared are passed on whole', async (t) => {
@@ -141,7 +141,7 @@ test('a public file is shared between credentials, but only with those that the 
   assert.deepEqual([bed.given['disk'], refused.status, refused.headers['www-authenticate']], [LARGE.length, 401, 'Basic'])
 })
 
-test('a download resumes from the cluster, but not in another version; a short range is passed on', async (t) => {
+test('a download resumes from the cluster unless the version differs, and a short range is passed on', async (t) => {
   const bed = await bedOf(t, serve(FILE))
   assertGot(await bed.get({ range: 'bytes=10-19' }), LARGE.subarray(10, 20), 206)
   assert.deepEqual(bed.supply.orders, [])
@@ -153,7 +153,7 @@ test('a download resumes from the cluster, but not in another version; a short r
   assertGot(await small.get({ range: 'bytes=500-' }), SMALL.subarray(500), 206)
 })
 
-test('a range far into a file starts no reading, and comes from the cluster only if it is there at once', async (t) => {
+test('a range far into a file starts no download for the cluster, and comes from it only if it is available at once', async (t) => {
   const bed = await bedOf(t, serve(FILE))
   const start = MAX_NEAR_BYTES + 1
   const assertRange = async (): Promise<void> => assertGot(await bed.get({ range: `bytes=${start}-` }), LARGE.subarray(start), 206)
@@ -216,7 +216,7 @@ test('an answer that is cut, or lies about its length, never arrives as a whole 
   }
 })
 
-test('an upstream that is busy, silent or down gives its own answer or the cause', async (t) => {
+test("when an upstream is busy, silent or down, the client gets the upstream's answer or the cause of the failure", async (t) => {
   const busy = await (await bedOf(t, answer(429, { 'retry-after': '7' }))).get()
   assert.deepEqual([busy.status, busy.headers['retry-after']], [429, '7'])
   const silent = await (await bedOf(t, () => undefined, { idleTimeoutMs: 50 })).get()
@@ -226,7 +226,7 @@ test('an upstream that is busy, silent or down gives its own answer or the cause
   assert.match(String(down.headers['x-error-message']), /^The source http:\/\/127.0.0.1:1\/f\?\? could not be fetched: .*ECONNREFUSED/)
 })
 
-test('a connection that the upstream closes just then is replaced', async (t) => {
+test('when the upstream closes the connection as a request goes out, the request is retried on a new one', async (t) => {
   const bed = await bedOf(
     t,
     inTurn((request) => request.socket.destroy(), serve({ bytes: SMALL })),
@@ -234,7 +234,7 @@ test('a connection that the upstream closes just then is replaced', async (t) =>
   assertGot(await bed.get(), SMALL)
 })
 
-test('a move within the upstream goes to the client; other redirects are followed without credentials', async (t) => {
+test('a redirect within the upstream goes to the client; other redirects are followed without credentials', async (t) => {
   const cdn = await serverFor(t)
   cdn.on('/x', serve(FILE))
   const bed = await bedOf(
@@ -258,7 +258,7 @@ test('the address filter applies to upstreams and their redirects', async (t) =>
   assert.match(String(body), /its address 127.0.0.2/)
 })
 
-test('it is a proxy for the hosts of its upstreams, and for nothing else', async (t) => {
+test('the cache acts as a proxy for the hosts of its upstreams, and for no other host', async (t) => {
   const [bed, other] = [await bedOf(t, serve(FILE)), await serverFor(t)]
   bed.server.on('/moved', answer(301, { location: '/base/f.bin' }))
   assertGot(await bed.ask(bed.server.url('/base/f.bin').href), LARGE)
@@ -291,11 +291,21 @@ test('a request that comes back to its agent is refused', async (t) => {
   assert.match(String(body), /came back/)
 })
 
-test('requests that are sent without waiting are answered in their order', async (t) => {
-  const [opened, open] = gate()
+test('a download resumes at a server with weak ETags, and at one without ranges', async (t) => {
+  const [start, lastModified] = [MAX_NEAR_BYTES + 1, new Date(0)]
+  const range = { range: `bytes=${start}-` }
+  assertGot(await (await bedOf(t, serve({ ...FILE, etag: 'W/"1"', lastModified }))).get(range), LARGE.subarray(start), 206)
+  assertGot(await (await bedOf(t, serve({ bytes: LARGE, knowsRange: false, lastModified }))).get(range), LARGE)
+})
+
+test('pipelined requests go to the upstream one at a time, and are answered in order', async (t) => {
   const bed = await bedOf(t, serve(FILE))
-  bed.server.on('/base/slow', (_request, response) => void opened.then(() => response.end('first')))
-  bed.server.on('/base/last', (_request, response) => response.end('last', open))
+  const givenBefore: number[] = []
+  bed.server.on('/base/slow', (_request, response) => response.end('first'))
+  bed.server.on('/base/last', (_request, response) => {
+    givenBefore.push(Object.values(bed.given).reduce((sum, bytes) => sum + bytes, 0))
+    response.end('last')
+  })
   const socket = connect(Number(new URL(bed.origin).port), '127.0.0.1')
   await once(socket, 'connect')
   const request = (name: string, more = ''): string => `GET /u/${name} HTTP/1.1\r\nhost: localhost\r\n${more}\r\n`
@@ -303,4 +313,5 @@ test('requests that are sent without waiting are answered in their order', async
   const all = await buffer(socket)
   assert.ok(all.indexOf('\r\n\r\nfirst') > 0 && all.indexOf('\r\n\r\nfirst') < all.indexOf(LARGE))
   assert.equal(String(all.subarray(-8)), '\r\n\r\nlast')
+  assert.deepEqual(givenBefore, ['first'.length + LARGE.length])
 })

@@ -3,7 +3,7 @@
  *
  * Every request goes to its upstream with the client's own credentials, so nothing is served that is stale or forbidden. A request for a
  * file asks only for the first bytes. A small file is whole then, and costs no second request. For a large one the answer gives the version
- * and the length, and the bytes come through the cluster.
+ * and the length, and the bytes come through the cluster. Only while an upstream is down does its last answer stand in for it.
  */
 import { setMaxListeners } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -14,27 +14,39 @@ import { parseRanges } from '../../base/serving/range-header.ts'
 import { readBody } from '../../base/serving/request-body.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import type { Budget } from '../../base/memory/memory-budget.ts'
-import { Reservation } from '../../base/memory/reservation.ts'
 import { onAbort } from '../../base/waiting.ts'
-import { askedHeaders, forFirstBytes, isWholeRange, namesIn, without } from './cache-headers.ts'
+import type { Calls } from '../../cluster/calls/member-calls.ts'
+import { registryHeadTimeoutMs } from '../../transfer/sources/http-source.ts'
+import { isPassing, isTlsOrProxyFault } from '../../transfer/sources/network-failure.ts'
+import { askedHeaders, forFirstBytes, forSeeds, isWholeRange, namesIn, without } from './cache-headers.ts'
 import { readTarget, refused, type CacheTarget } from './cache-target.ts'
-import type { CacheOrigin, Exchange } from './exchange.ts'
+import { withMemory, type CacheOrigin, type Exchange } from './exchange.ts'
 import { FileNaming, MAX_SMALL_BYTES } from './file-naming.ts'
 import { HubAnswers } from './hub-answers.ts'
-import { isHubQuery, isXetRoute } from './hub.ts'
+import { isHubLogin } from './hub.ts'
 import { forIndex, Indexes, isIndex, wantsIndex } from './indexes.ts'
-import { LargeFiles, sourceHeaders, type LargeFilesParts } from './large-files.ts'
+import { LargeFiles, sendHeadOf, sourceHeaders, type LargeFile, type LargeFilesParts, type Staleness } from './large-files.ts'
+import type { AnswerReplicas } from './outages/answer-replicas.ts'
+import { StandIns } from './outages/stand-ins.ts'
 import { headFor, passOn, sendWhole } from './passed-answer.ts'
-import { UpstreamClient, type Question, type UpstreamAnswer } from './upstream-client.ts'
+import { requireDownload } from './request-checks.ts'
+import { SeedClient } from './seeds/seed-client.ts'
+import { SeedService } from './seeds/seed-service.ts'
+import { UpstreamClient, withAnswer, type Question, type UpstreamAnswer } from './upstream-client.ts'
 import type { Upstream } from './upstream.ts'
 
 /** The events that feed the metrics. */
 export interface CacheObserver {
   answered(upstream: string, status: number): void
   gave(upstream: string, from: CacheOrigin, bytes: number): void
+  wasStale(): void
 }
 
-export interface CacheOptions extends LargeFilesParts {
+export interface CacheOptions extends Omit<LargeFilesParts, 'seeds'> {
+  readonly calls: Calls
+  readonly replicas: AnswerReplicas
+  /** The option `stale-tags`. */
+  readonly staleMs: number
   readonly upstreams: readonly Upstream[]
   readonly observer: CacheObserver
   readonly budget: Budget
@@ -42,10 +54,12 @@ export interface CacheOptions extends LargeFilesParts {
   readonly isLoopback: boolean
 }
 
-/** Ranges up to this length are passed on. Clients read the header of a model or the index of a wheel by them, and want no more. */
+/**
+ * Ranges up to this length are passed on to the upstream. Clients use them to read the header of a model or the index of a wheel, and do
+ * not want the rest of the file.
+ */
 const MAX_PASSED_RANGE_BYTES = 1024 * 1024
 const MAX_QUERY_BYTES = 16 * 1024 * 1024
-const NPM_AUDIT = /\/-\/npm\/v1\/security\/(?:advisories\/bulk|audits(?:\/quick)?)$/
 /** The statuses by which servers answer a range, or refuse it. */
 const OF_RANGES = [206, 400, 416, 501]
 /** Replaces the advice of a source's errors, which is about the flags of polycast get. */
@@ -54,6 +68,10 @@ const GATEWAY_ADVICE = "Try again. If it fails again, fetch the upstream's URL w
 export class Cache {
   readonly #options: CacheOptions
   readonly #client: UpstreamClient
+  readonly #seeds: SeedClient
+  readonly #service: SeedService
+  readonly #standIns: StandIns
+  readonly #staleAnswers: FailureLog
   readonly #indexes: Indexes
   readonly #naming = new FileNaming()
   readonly #files: LargeFiles
@@ -62,11 +80,18 @@ export class Cache {
   readonly #closings = new WeakMap<Socket, AbortSignal>()
 
   constructor(options: CacheOptions) {
-    const { source, clock, log } = options
+    const { calls, replicas, staleMs, clock, log } = options
+    const source = { ...options.source, headTimeoutMs: registryHeadTimeoutMs(options.source) }
     this.#options = options
     this.#client = new UpstreamClient(source, clock)
-    this.#indexes = new Indexes(this.#client)
-    this.#files = new LargeFiles(options)
+    this.#seeds = new SeedClient(calls)
+    this.#indexes = new Indexes({ ask: (...asked) => this.#ask(...asked) })
+    this.#files = new LargeFiles({ ...options, source, seeds: this.#seeds })
+    this.#service = new SeedService({ ...options, client: this.#client, indexes: this.#indexes, files: this.#files })
+    this.#standIns = new StandIns(replicas, this.#naming, staleMs)
+    this.#staleAnswers = new FailureLog(clock, (upstream, fields) =>
+      log.warn({ logCode: 'cache-stale', upstream, ...fields }, 'an upstream does not answer: its last answer is given'),
+    )
     this.#hub = new HubAnswers(this.#files, clock)
     this.#failures = new FailureLog(clock, (upstream, fields) =>
       log.warn({ logCode: 'cache-request-failed', upstream, ...fields }, 'a request to the cache failed'),
@@ -75,7 +100,7 @@ export class Cache {
 
   /** Answers a request, also when it fails. Never rejects. */
   async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { observer } = this.#options
+    const { observer, budget } = this.#options
     const left = this.#closingOf(request.socket)
     const release = this.#client.hold()
     let upstream = 'none'
@@ -84,15 +109,15 @@ export class Cache {
       const target = this.#targetOf(request)
       upstream = target.upstream.name
       const loop = [request.headers['cdn-loop'] ?? [], this.#client.mark].flat().join(', ')
-      const headers = { ...askedHeaders(request.headers), 'cdn-loop': loop }
+      const own = { ...askedHeaders(request.headers), 'cdn-loop': loop }
+      const headers = this.#seeds.isNeeded(target) ? forSeeds(own) : own
       const gave: Exchange['gave'] = (from, bytes) => observer.gave(upstream, from, bytes)
       // An upstream's page must not run as a page of this machine.
       response.setHeader('content-security-policy', 'sandbox')
-      const asked = { request, response, target, headers, left, turn: turnOf(response, left), gave }
-      const { index } = target
-      if (index !== undefined) await this.#withMemory(asked, (exchange) => this.#indexes.requireLink(exchange, index))
+      const asked = { request, response, target, headers, left, gave }
+      await turnOf(response, left)
       const body = request.method === 'POST' ? await readQuery(request) : undefined
-      await this.#withMemory(asked, (exchange) => this.#answer(exchange, body))
+      await withMemory(budget, asked, (exchange) => this.#answerOrStandIn(exchange, body))
       if (!response.writableEnded) status = 499
     } catch (raw) {
       const error = asPolycastError(raw)
@@ -106,6 +131,7 @@ export class Cache {
   }
 
   close(): void {
+    this.#service.close()
     this.#client.close()
   }
 
@@ -117,35 +143,51 @@ export class Cache {
       throw fail('request-refused', { reason: 'it comes from a web page, or its Host header is not a loopback address' })
     const target = readTarget(upstreams, { target: url, host, ownPort: socket.localPort })
     if (loop.includes(this.#client.mark)) throw refused(target.url, "the agent's own request came back to it; check its proxy variables")
-    const isQuery = method === 'POST' && target.index === undefined && (isHubQuery(target.url) || NPM_AUDIT.test(target.url.pathname))
-    if (method !== 'GET' && method !== 'HEAD' && !isQuery) throw refused(target.url, `${method} is no download`)
-    if (isXetRoute(target.url)) throw refused(target.url, 'Xet would take the download past the cluster; set HF_HUB_DISABLE_XET=1')
+    requireDownload(method, target)
+    if (method === 'POST' && isHubLogin(target.url) && this.#seeds.isNeeded(target))
+      throw refused(target.url, 'only seeds may reach this upstream, and no credential is passed to them')
     return target
   }
 
-  async #withMemory(asked: Omit<Exchange, 'memory'>, attempt: (exchange: Exchange) => Promise<void>): Promise<void> {
-    const memory = new Reservation(this.#options.budget)
-    await memory.run(() => attempt({ ...asked, memory }), asked.left).finally(() => memory.release())
+  #ask(target: CacheTarget, question: Question, signal: AbortSignal): Promise<UpstreamAnswer> {
+    return (this.#seeds.isNeeded(target) ? this.#seeds : this.#client).ask(target, question, signal)
   }
 
-  async #answer(exchange: Exchange, body: Buffer | undefined): Promise<void> {
+  async #answerOrStandIn(exchange: Exchange, body: Buffer | undefined): Promise<void> {
+    const { target, response, memory } = exchange
+    const mayGiveUp = async (): Promise<boolean> => (await this.#standIns.find(exchange)) !== undefined
+    try {
+      if (target.index !== undefined) await this.#indexes.requireLink(exchange, target.index, mayGiveUp).finally(() => memory.needOnly(0))
+      await this.#answer(exchange, { body, mayGiveUp })
+    } catch (error) {
+      // During an outage the last answer is served without checking again that an index links to the file. A file has a last answer only if
+      // a member has already found that link.
+      const isOutage = isPolycastError(error, 'source-failed') && !isTlsOrProxyFault(error) && !response.headersSent
+      if (!isOutage || !(await this.#standIn(exchange, error.message))) throw error
+    }
+  }
+
+  async #answer(exchange: Exchange, asked: Pick<Question, 'body' | 'mayGiveUp'>): Promise<void> {
     const { request, target, headers, left } = exchange
     const method = request.method as Question['method']
     const isIndexWanted = wantsIndex(exchange)
-    const plain: Question = { method, headers: isIndexWanted ? forIndex(headers) : headers, body }
+    const plain: Question = { method, headers: isIndexWanted ? forIndex(headers) : headers, ...asked }
     const mayShare = method !== 'POST' && !namesIn(headers['cache-control']).includes('no-store') && !isShortRange(headers['range'])
     const remembered = mayShare ? this.#hub.take(exchange) : undefined
-    if (remembered !== undefined) return this.#hub.serve(exchange, remembered)
+    if (remembered !== undefined) return this.#serveFile(exchange, remembered)
     const isProbe = mayShare && method === 'GET' && !isIndexWanted
     const first = {
       ...plain,
       endsAtHubFile: mayShare && target.index === undefined,
       ...(isProbe && { headers: forFirstBytes(headers, MAX_SMALL_BYTES) }),
     }
-    const got = await this.#client.ask(target, first, left)
+    const got = await this.#ask(target, first, left)
     const { answer } = got
     const hubFile = mayShare ? this.#hub.fileOf(exchange, got) : undefined
-    if (hubFile !== undefined) return this.#hub.serve(exchange, hubFile)
+    if (hubFile !== undefined) {
+      await this.#standIns.keepFile(exchange, got, hubFile)
+      return this.#serveFile(exchange, hubFile)
+    }
     const gotIndex = isIndex(exchange, answer)
     const mayBeLarge = mayShare && method === 'GET' && !gotIndex
     const named = mayBeLarge ? await this.#naming.name(target.url, sourceHeaders(exchange), answer) : undefined
@@ -153,23 +195,80 @@ export class Cache {
     const isPart = answer.status === 206 && (isProbe || gotIndex)
     const isWhole = isPart && isWholeRange(answer.headers) && headers['range'] === undefined
     const isOfUse = isWhole || !(isPart || (isProbe && OF_RANGES.includes(answer.status)))
-    if (named === undefined && isOfUse) return this.#pass(exchange, got, isWhole)
+    if (named === undefined && isOfUse) return this.#passOrStandIn(exchange, isWhole ? asWhole(got) : got)
     answer.discard()
     try {
-      if (named !== undefined) return await this.#files.serve(exchange, { ...named, headers: headFor(target, got).headers })
+      if (named !== undefined) {
+        const file = { ...named, headers: headFor(target, got).headers }
+        await this.#standIns.keepFile(exchange, got, file)
+        return await this.#serveFile(exchange, file)
+      }
     } catch (error) {
-      // The file has changed since the first request, or the servers of a mirror give it different ETags.
-      if (!isPolycastError(error, 'source-changed') || exchange.response.headersSent) throw error
+      // The cache's requests fail if the file has changed, or if its server cannot resume a given version. The client's own request may
+      // still work, so it is passed on unless the response has begun.
+      if (exchange.response.headersSent || left.aborted) throw error
+      this.#files.notePassed(exchange, asPolycastError(error))
     }
     const again = gotIndex ? forIndex(without(headers, ['range', 'if-range'])) : plain.headers
-    return this.#pass(exchange, await this.#client.ask(target, { ...plain, headers: again }, left), false)
+    return this.#passOrStandIn(exchange, await this.#ask(target, { ...plain, headers: again }, left))
   }
 
-  /** Passes an answer on. With `isWhole` it is a range that the client has not asked for, and holds the whole file. */
-  async #pass(exchange: Exchange, got: UpstreamAnswer, isWhole: boolean): Promise<void> {
+  /** Answers with a large file, by its digest for the hub and by its version otherwise. */
+  async #serveFile(exchange: Exchange, file: LargeFile): Promise<void> {
+    const serve = async (): Promise<void> => {
+      if (file.version === undefined) return this.#hub.serve(exchange, file)
+      return exchange.request.method === 'HEAD' ? sendHeadOf(exchange, file) : this.#files.serve(exchange, file)
+    }
+    return file.stale === undefined ? serve() : this.#asStale(exchange, file.stale, serve)
+  }
+
+  async #passOrStandIn(exchange: Exchange, got: UpstreamAnswer): Promise<void> {
+    const { status } = got.answer
+    try {
+      if (isPassing(status) && (await this.#standIn(exchange, `it answers with HTTP ${status}`))) return
+      await this.#pass(exchange, await this.#standIns.keeping(exchange, got))
+    } finally {
+      got.answer.discard()
+    }
+  }
+
+  /** Answers with the upstream's last answer. Returns false if there is none, or if the cluster has lost its bytes. */
+  async #standIn(exchange: Exchange, reason: string): Promise<boolean> {
+    const last = await this.#standIns.find(exchange)
+    if (last === undefined) return false
+    const { got, file, ageMs } = last
+    const stale = { ageMs, reason }
+    const gave: Exchange['gave'] = (_, bytes) => exchange.gave('disk', bytes)
+    try {
+      if (file !== undefined) await this.#serveFile(exchange, { ...file, headers: headFor(exchange.target, got).headers, stale })
+      else await this.#asStale(exchange, stale, () => this.#pass({ ...exchange, gave }, got))
+      return true
+    } catch (error) {
+      // An `overloaded` error is rethrown, so that the request waits for memory and starts again.
+      if (exchange.response.headersSent || exchange.left.aborted || isPolycastError(error, 'overloaded')) throw error
+      this.#options.log.debug({ reason: asPolycastError(error).message }, 'a last answer cannot be given')
+      return false
+    }
+  }
+
+  /** Tells the client, the log and the metrics that `serve` gives a last answer. */
+  async #asStale({ target, response }: Exchange, { ageMs, reason }: Staleness, serve: () => Promise<void>): Promise<void> {
+    const { name } = target.upstream
+    const text = `the upstream ${name} does not answer: this is its answer of ${Math.round(ageMs / 60_000)} min ago`
+    response.setHeader('warning', `299 - "${text}"`).setHeader('age', Math.floor(ageMs / 1000))
+    try {
+      await serve()
+    } finally {
+      if (response.headersSent) {
+        this.#staleAnswers.note(name, { path: target.url.pathname, code: 'source-failed', reason })
+        this.#options.observer.wasStale()
+      } else for (const header of ['warning', 'age']) response.removeHeader(header)
+    }
+  }
+
+  async #pass(exchange: Exchange, got: UpstreamAnswer): Promise<void> {
     const { request, target } = exchange
-    const given = headFor(target, got)
-    const head = isWhole ? { status: 200, headers: without(given.headers, ['content-range']) } : given
+    const head = headFor(target, got)
     if (got.next !== undefined) return sendWhole(exchange, head)
     if (head.status !== 200 || !isIndex(exchange, got.answer)) return passOn(exchange, head, got)
     const headers = without(head.headers, ['content-length', 'content-encoding', 'content-md5', 'content-digest', 'accept-ranges'])
@@ -177,7 +276,7 @@ export class Cache {
     await this.#indexes.send(exchange, { status: 200, headers }, got.answer)
   }
 
-  /** A signal that aborts when a connection closes. An answer that waits for its turn has no event for that. */
+  /** A signal that aborts when a connection closes. A pipelined response that is waiting for its turn gets no close event itself. */
   #closingOf(socket: Socket): AbortSignal {
     const known = this.#closings.get(socket)
     if (known !== undefined) return known
@@ -191,13 +290,17 @@ export class Cache {
   }
 
   #log({ url = '' }: IncomingMessage, upstream: string, error: PolycastError): void {
-    // A query may hold a signature.
+    // The query string is left out of the log, because it may hold a signature.
     const fields = { path: url.split('?')[0], code: error.code, reason: error.message }
     if (error.code === 'internal') this.#options.log.error({ logCode: 'polycast-fault', ...fields }, 'a request to the cache failed')
     else this.#failures.note(upstream, fields)
   }
 }
 
+/**
+ * Resolves when the earlier answers on the connection are over, or the client has left. apt sends requests without waiting for them, and
+ * a mirror that limits connections would refuse them if they went out side by side.
+ */
 function turnOf(response: ServerResponse, left: AbortSignal): Promise<void> {
   if (response.socket !== null) return Promise.resolve()
   return new Promise((resolve) => {
@@ -212,6 +315,11 @@ function turnOf(response: ServerResponse, left: AbortSignal): Promise<void> {
   })
 }
 
+/** When the cache asked for a range on its own and got the whole file, this turns the 206 into the 200 that the client expects. */
+function asWhole(got: UpstreamAnswer): UpstreamAnswer {
+  return withAnswer(got, { status: 200, headers: without(got.answer.headers, ['content-range']) })
+}
+
 function isShortRange(header: string | undefined): boolean {
   const ranges = parseRanges(header, Number.MAX_SAFE_INTEGER)
   return ranges !== undefined && ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0) <= MAX_PASSED_RANGE_BYTES
@@ -223,14 +331,15 @@ async function readQuery(request: IncomingMessage): Promise<Buffer> {
   return body
 }
 
-/** The upstream's own refusals are passed on as answers. Any other failure of the upstream is one of a gateway. */
+/** The HTTP status for an error. A failure of the upstream is a 502. Its own refusals never get here: they are passed on as answers. */
 function statusOf({ code, status }: PolycastError): number {
   return code === 'digest-mismatch' || (code.startsWith('source-') && code !== 'source-refused') ? 502 : status
 }
 
 function sendError(response: ServerResponse, error: PolycastError): void {
   if (response.headersSent) {
-    // Only a cut signals an error now. In HTTP/1.0 a body may end with its connection, so it takes a reset.
+    // Once the headers are sent, the only way to signal an error is to cut the connection. In HTTP/1.0 a normal close can mark the end of
+    // the body, so the connection is reset.
     if (response.req.httpVersion === '1.0') response.socket?.resetAndDestroy()
     return void response.destroy()
   }

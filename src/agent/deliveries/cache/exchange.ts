@@ -1,24 +1,40 @@
 /** One request to the cache with its response. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Reservation } from '../../base/memory/reservation.ts'
+import type { Budget } from '../../base/memory/memory-budget.ts'
+import { Reservation } from '../../base/memory/reservation.ts'
 import type { RequestHeaders } from './cache-headers.ts'
 import type { CacheTarget } from './cache-target.ts'
 
 /** Where the bytes of an answer came from: passed on without the cluster, read for the cluster, other nodes, or this node's disk. */
 export type CacheOrigin = 'passed' | 'upstream' | 'peers' | 'disk'
 
-export interface Exchange {
-  readonly request: IncomingMessage
-  readonly response: ServerResponse
+/** A request that is to go to an upstream, for a client of this node or of another member. */
+export interface Asking {
   readonly target: CacheTarget
   /** The client's headers, as they go to the upstream. */
   readonly headers: RequestHeaders
   /** Aborts when the client has left. */
   readonly left: AbortSignal
-  /** Resolves when the earlier answers on the connection are over, or the client has left. apt sends requests without waiting for them. */
-  readonly turn: Promise<void>
-  /** For an index. If it refuses, the upstream is asked again once the memory is there. */
+}
+
+export interface WithMemory {
+  /** The memory reserved for holding an index. If the reservation is refused, the upstream is asked again once memory is available. */
   readonly memory: Reservation
+}
+
+export interface Exchange extends Asking, WithMemory {
+  readonly request: IncomingMessage
+  readonly response: ServerResponse
   /** Counts bytes of the body. */
   readonly gave: (from: CacheOrigin, bytes: number) => void
+}
+
+/** Runs `attempt` with a reservation from the budget, and again after each wait for memory. */
+export async function withMemory<T extends Asking>(
+  budget: Budget,
+  asking: T,
+  attempt: (held: T & WithMemory) => Promise<void>,
+): Promise<void> {
+  const memory = new Reservation(budget)
+  await memory.run(() => attempt({ ...asking, memory }), asking.left).finally(() => memory.release())
 }

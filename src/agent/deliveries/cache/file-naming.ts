@@ -11,11 +11,10 @@ import { remember } from '../../base/remember.ts'
 import { versionName } from '../contents/digest.ts'
 import { unsignedUrl } from '../contents/source-key.ts'
 import { identify, rangeOf, versionText } from '../../transfer/sources/http-identity.ts'
-import type { HttpAnswer } from '../../transfer/sources/http-request.ts'
 import { readUpTo } from '../../transfer/sources/read-up-to.ts'
 import type { Validator } from '../../transfer/sources/source.ts'
-import { credentialsOf, isCredential, namesIn, type RequestHeaders } from './cache-headers.ts'
-import { bodyOf } from './upstream-client.ts'
+import { credentialsOf, isCredential, mayBeStored, namesIn, variantOf, type RequestHeaders } from './cache-headers.ts'
+import { bodyOf, type Answer } from './upstream-client.ts'
 
 /** The bytes of a large file, as the cluster knows them. */
 export interface NamedFile {
@@ -23,7 +22,10 @@ export interface NamedFile {
   readonly digest: string
   readonly version?: Validator
   readonly totalBytes: number
-  /** It has changed within this second. nginx makes its ETag of the date, so another change in that second would keep the version. */
+  /**
+   * Whether the file changed within the current second. nginx derives its ETag from the date, so another change in that second would keep
+   * the same version.
+   */
   readonly isRecent?: boolean
 }
 
@@ -41,7 +43,7 @@ export class FileNaming {
    * Names the file of an answer to a request with these headers, and uses up the answer's body. Undefined, with the body untouched, if the
    * file is small, or must not or cannot be shared. Errors: source-failed, cancelled.
    */
-  async name(url: URL, asked: RequestHeaders, answer: HttpAnswer): Promise<NamedFile | undefined> {
+  async name(url: URL, asked: RequestHeaders, answer: Answer): Promise<NamedFile | undefined> {
     const { status, headers } = answer
     const identity = identify(status, headers)
     const { etag, lastModified, coding, totalBytes = 0 } = identity
@@ -50,21 +52,18 @@ export class FileNaming {
     const varied = namesIn(headers.vary)
     if ((status !== 200 && status !== 206) || !(totalBytes > MAX_SMALL_BYTES) || version === undefined || coding !== undefined)
       return undefined
-    if (directives.includes('no-store') || directives.includes('private') || varied.includes('*')) return undefined
+    if (!mayBeStored(headers)) return undefined
     if (status === 206 && !holdsFirstBytes(headers)) return undefined
     const first = hash('sha256', (await readUpTo(bodyOf(answer), MAX_SMALL_BYTES)).subarray(0, MAX_SMALL_BYTES))
     const isForAll = FOR_ALL.some((one) => directives.includes(one)) && !varied.some(isCredential)
-    const owner = await this.#hashOf(isForAll ? '' : credentialsOf(asked), url.origin)
-    const variant = varied
-      .filter((name) => !isCredential(name))
-      .toSorted()
-      .map((name) => [name, asked[name]])
+    const owner = await this.hashOf(isForAll ? '' : credentialsOf(asked), url.origin)
+    const variant = variantOf(asked, headers.vary)
     const facts = [unsignedUrl(url.href), answer.url.pathname, etag, lastModified, totalBytes, first, variant, owner]
     return { digest: versionName(facts), version, totalBytes, isRecent: lastModified !== undefined && lastModified === headers.date }
   }
 
-  /** Other nodes learn the name, so it must not help to guess a password. */
-  async #hashOf(credentials: string, salt: string): Promise<string> {
+  /** Hashes credentials for use in a file's name. Other nodes learn the name, so it must not help them to guess a password. */
+  async hashOf(credentials: string, salt: string): Promise<string> {
     if (credentials === '') return ''
     const key = hash('sha256', `${salt} ${credentials}`)
     const hashing = this.#hashes.get(key) ?? slowHash(credentials, salt)
@@ -73,7 +72,7 @@ export class FileNaming {
   }
 }
 
-function holdsFirstBytes(headers: HttpAnswer['headers']): boolean {
+function holdsFirstBytes(headers: Answer['headers']): boolean {
   const range = rangeOf(headers)
   return range?.first === 0 && range.last + 1 >= MAX_SMALL_BYTES
 }

@@ -23,7 +23,7 @@ async function bedOf(t: TestContext, options?: RepositoryOptions) {
   return { hub, commit, routes, atCommit: `/hf/o/m/resolve/${commit}/dir/w.bin`, ...(await cacheFor(t, { hf: hub.endpoint })) }
 }
 
-test('HEAD leads to the commit, names the file without Xet, and costs the hub one request with the GET', async (t) => {
+test('a HEAD redirects to the commit and describes the file without Xet; HEAD and GET together cost one hub request', async (t) => {
   const bed = await bedOf(t)
   const moved = await bed.ask(AT_MAIN, HEAD)
   assert.deepEqual([moved.status, moved.headers.location], [307, bed.atCommit])
@@ -82,7 +82,7 @@ test('a file of a delivered directory is served from there, whole and in ranges'
   assert.deepEqual([bed.supply.orders, bed.given['disk']! >= WEIGHTS.length, bed.given['upstream']], [[], true, undefined])
 })
 
-test('no byte is served of a delivered file that has the key of the wanted one, and other bytes', async (t) => {
+test('when a delivered file has the same key as the requested file but different bytes, none of it is served', async (t) => {
   const bed = await bedOf(t)
   const secret = randomBytes(WEIGHTS.length)
   for (const { offset, end } of keyRanges(`sha256:${DIGEST}`, WEIGHTS.length)) WEIGHTS.copy(secret, offset, offset, end)
@@ -91,7 +91,7 @@ test('no byte is served of a delivered file that has the key of the wanted one, 
   assert.deepEqual(bed.given, { upstream: WEIGHTS.length })
 })
 
-test('the pages of a list stay at the cache, and nothing leads to Xet', async (t) => {
+test('the links between the pages of a list point to the cache, and nothing points to Xet', async (t) => {
   const bed = await bedOf(t)
   bed.hub.pageEntries = 1
   const pages: string[] = []
@@ -112,7 +112,7 @@ test('the pages of a list stay at the cache, and nothing leads to Xet', async (t
   assert.equal(bed.hub.xetCalls, 0)
 })
 
-test("the next page stays at the cache also if the upstream is a mirror that names the hub's own address", async (t) => {
+test("when the upstream is a mirror that links to the hub's own address, the next page still points to the cache", async (t) => {
   const bed = await bedOf(t)
   bed.hub.fault = () => ({
     status: 200,
@@ -125,14 +125,16 @@ test("the next page stays at the cache also if the upstream is a mirror that nam
   assert.match(String(repeated.headers['link']), /^<https:\/\/hub.invalid\//, 'a mirror that ignores the cursor is left')
 })
 
-test('the login reaches the hub, and a repository that it hides counts as not found', async (t) => {
+test('the login and the query of a bucket reach the hub, and a repository that it hides counts as not found', async (t) => {
   const server = await serverFor(t)
   for (const route of ['device', 'token']) server.on(`/oauth/${route}`, answer(200))
+  server.on('/api/buckets/o/b/paths-info', answer(200))
   server.on('/api/models/o/m', answer(401))
   server.on('/api/models/o/n', answer(401, { 'x-error-message': 'Invalid credentials in Authorization header' }))
   const cache = await cacheFor(t, { hf: server.url('/') })
   const post = async (path: string): Promise<number> => (await cache.ask(path, { method: 'POST', body: Buffer.from('a=b') })).status
   assert.deepEqual([await post('/hf/oauth/device'), await post('/hf/oauth/token'), await post('/hf/api/repos/create')], [200, 200, 403])
+  assert.deepEqual([await post('/hf/api/buckets/o/b/paths-info'), await post('/hf/api/buckets/o/b/batch')], [200, 403])
   const codeOf = async (name: string): Promise<unknown> => (await cache.ask(`/hf/api/models/o/${name}`)).headers['x-error-code']
   assert.deepEqual([await codeOf('m'), await codeOf('n')], ['RepoNotFound', undefined])
 })

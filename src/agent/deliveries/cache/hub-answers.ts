@@ -11,7 +11,7 @@ import { answeredHeaders, credentialsOf } from './cache-headers.ts'
 import { pathFor } from './cache-target.ts'
 import type { Exchange } from './exchange.ts'
 import { atCommit, fileHeaders, hubFileOf } from './hub.ts'
-import { headersOf, type LargeFile, type LargeFiles } from './large-files.ts'
+import { sendHeadOf, type LargeFile, type LargeFiles } from './large-files.ts'
 import { redirectTo, sendWhole } from './passed-answer.ts'
 import type { UpstreamAnswer } from './upstream-client.ts'
 
@@ -37,7 +37,7 @@ export class HubAnswers {
     return { ...file, headers: answeredHeaders(fileHeaders(answer.headers)) }
   }
 
-  /** The file that the hub has just granted for this request. It is given only once. */
+  /** Returns the file that the hub has just granted for this request, if any. Each grant can be taken only once. */
   take(exchange: Exchange): LargeFile | undefined {
     if (this.#kept.size === 0) return undefined
     const key = keyOf(exchange, exchange.request.method, exchange.target.url)
@@ -56,7 +56,7 @@ export class HubAnswers {
     const key = isMoved ? keyOf(exchange, 'HEAD', pinned) : keyOf(exchange, 'GET', target.url)
     remember(this.#kept, key, { file, until: this.#clock.now() + KEEP_MS }, MAX_KEPT)
     if (isMoved) sendWhole(exchange, { status: 307, headers: { ...file.headers, ...redirectTo(target, pinned) } })
-    else sendWhole(exchange, { status: 200, headers: { ...headersOf(file), 'content-length': String(file.totalBytes) } })
+    else sendHeadOf(exchange, file)
   }
 }
 

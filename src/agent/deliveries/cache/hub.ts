@@ -17,7 +17,7 @@ export interface HubFile {
 
 const API = String.raw`/api/(?:models|datasets|spaces|kernels)/(?:[^/]+/){1,2}`
 const LISTING = new RegExp(`${API}(?:tree|paths-info)/`)
-const PATHS_INFO = new RegExp(`${API}paths-info/`)
+const PATHS_INFO = new RegExp(`${API}paths-info/|/api/buckets/[^/]+/[^/]+/paths-info$`)
 const XET_TOKEN = new RegExp(`${API}xet-(?:read|write)-token/`)
 const LOGIN = /\/oauth\/(?:device|token)$/
 const OF_REPOSITORY = /\/api\/(?:models|datasets|spaces|kernels)\/.|.\/resolve\/./
@@ -31,7 +31,7 @@ export function hubFileOf(status: number, headers: IncomingHttpHeaders): HubFile
   return { digest: `sha256:${hex}`, totalBytes: Number(size) }
 }
 
-/** The headers by which the hub describes a file. Clients need them on the last answer, where a CDN has none. */
+/** The headers with which the hub describes a file. Clients need them on the final answer, but a CDN does not send them. */
 export function fileHeaders(headers: IncomingHttpHeaders): AnswerHeaders {
   const { 'x-repo-commit': commit, 'x-linked-etag': etag, 'x-linked-size': size } = headers
   return {
@@ -55,9 +55,14 @@ export function isHubListing({ pathname }: URL): boolean {
   return LISTING.test(pathname)
 }
 
-/** Whether a URL takes a POST that uploads nothing: a query, the login, or the renewal of a token. */
+/** Whether a URL takes a query by POST. */
 export function isHubQuery({ pathname }: URL): boolean {
-  return PATHS_INFO.test(pathname) || LOGIN.test(pathname)
+  return PATHS_INFO.test(pathname)
+}
+
+/** Whether a URL takes the login, or the renewal of a token. */
+export function isHubLogin({ pathname }: URL): boolean {
+  return LOGIN.test(pathname)
 }
 
 /**

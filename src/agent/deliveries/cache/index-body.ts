@@ -7,14 +7,13 @@ import { spareMemoryBytes } from '../../base/process-limits.ts'
 import { systemClock } from '../../base/time/clock.ts'
 import { within } from '../../base/waiting.ts'
 import { discard } from '../../transfer/data-plane/buffers/discard.ts'
-import type { HttpAnswer } from '../../transfer/sources/http-request.ts'
 import { showUrl } from '../../transfer/sources/location.ts'
 import { writeBytes } from '../contents/write-bytes.ts'
 import type { Exchange } from './exchange.ts'
 import { sendWhole, type AnswerHead } from './passed-answer.ts'
-import { bodyOf } from './upstream-client.ts'
+import { bodyOf, type Answer } from './upstream-client.ts'
 
-/** The largest indexes of npm have about a third of this, unpacked. */
+/** The size limit of an index. The largest indexes of npm are about a third of this size when unpacked. */
 const MAX_INDEX_BYTES = 128 * 1024 * 1024
 /** The first buffer for a body of unknown length. */
 const FIRST_BYTES = 64 * 1024
@@ -30,10 +29,10 @@ export function maxIndexBytes(): number {
 }
 
 /** Reads an index and unpacks it. Errors: source-failed, cancelled, and the refusal of `memory`. */
-export async function readIndex(answer: HttpAnswer, memory: Reservation): Promise<Buffer> {
+export async function readIndex(answer: Answer, memory: Reservation): Promise<Buffer> {
   const unreadable = (reason: string, cause?: unknown): Error => fail('source-failed', { url: showUrl(answer.url), reason }, cause)
   const maxBytes = maxIndexBytes()
-  /** `otherBytes` are held beside it. */
+  /** Collects pieces into one buffer. `otherBytes` is the memory that is held at the same time, outside that buffer. */
   const gather = async (pieces: AsyncIterable<Uint8Array>, likelyBytes: number, otherBytes: number): Promise<Buffer> => {
     let [buffer, length] = [Buffer.allocUnsafeSlow(0), 0]
     try {
@@ -65,7 +64,7 @@ export async function readIndex(answer: HttpAnswer, memory: Reservation): Promis
   })
 }
 
-/** Frees the result of `readIndex` at once. The collector would come too late for the next holder of the memory. */
+/** Frees the result of `readIndex` at once. Garbage collection would come too late for the next request that reserves the memory. */
 export function freeIndex({ buffer }: Buffer): void {
   discard(new Uint8Array(buffer))
 }

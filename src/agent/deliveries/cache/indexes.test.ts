@@ -55,7 +55,7 @@ test("the links of pip's page lead back to the cache, and work at a node that ha
   )
 })
 
-test("pip's and npm's documents get new links in their own places only, and are never stale", async (t) => {
+test("in pip's and npm's documents only the link fields are rewritten, and the documents are never stale", async (t) => {
   const server = await serverFor(t)
   const tarball = server.url('/@s/a/-/a-1.tgz').href
   const document = (version: string) => ({
@@ -78,7 +78,7 @@ test("pip's and npm's documents get new links in their own places only, and are 
   assert.ok(String((await cache.ask('/r/simple/b/')).body).includes(`"url":"${cache.origin}/r/simple/b/b-1.whl"`))
 })
 
-test('an index is changed also for a client that names no type, but a file that is asked for by its name is not', async (t) => {
+test('an index is rewritten even if the client names no media type, but a file requested by its name is not', async (t) => {
   const server = await serverFor(t)
   const document = JSON.stringify({ dist: { tarball: server.url('/a.tgz').href }, readme: 'x'.repeat(400_000) })
   for (const path of ['/a', '/a.json']) server.on(path, text(document, 'application/json', { etag: '"1"' }))
@@ -88,6 +88,21 @@ test('an index is changed also for a client that names no type, but a file that 
     assert.equal(String((await cache.ask('/r/a.json', { headers: { accept } })).body), document)
   const ofPackage = await cache.ask('/r/a.json', { headers: { accept: 'application/json', 'user-agent': 'npm/11.0.0 node/v22' } })
   assert.ok(String(ofPackage.body).includes(cache.origin))
+})
+
+test('a file of JSON keeps its bytes and its coding and is shared, while a package with a dot in its name is an index', async (t) => {
+  const server = await serverFor(t)
+  const document = JSON.stringify({ dist: { tarball: 'a.tgz' }, readme: 'x'.repeat(400_000) })
+  server.on('/data.json.gz', text(gzipSync(document), 'application/json', { 'content-encoding': 'gzip' }))
+  for (const path of ['/map.geojson', '/socket.io', '/a/1.0.0']) server.on(path, text(document, 'application/geo+json', { etag: '"1"' }))
+  const cache = await cacheFor(t, { r: server.url('/') })
+  for (const asked of [{}, JSON_INDEX]) {
+    assert.deepEqual((await cache.ask('/r/data.json.gz', asked)).body, gzipSync(document))
+    assert.ok(String((await cache.ask('/r/map.geojson', asked)).body) === document)
+    assert.ok(String((await cache.ask('/r/a/1.0.0', asked)).body).includes(cache.origin))
+  }
+  assert.equal(cache.given['disk'], document.length)
+  assert.ok(String((await cache.ask('/r/socket.io', JSON_INDEX)).body).includes(cache.origin))
 })
 
 test('an index that is cut or damaged gives an error', async (t) => {
@@ -106,7 +121,7 @@ test("npm's audit is passed on with its body", async (t) => {
   assert.deepEqual(got.body, body)
 })
 
-test('fuzz: any text is a page or a document, and stays as it is where no link is replaced', () => {
+test('fuzz: any text is accepted as a page or a document, and stays unchanged if no link is replaced', () => {
   const parts = fc.constantFrom('<a ', '<base ', 'href=', '"', "'", '>', ' ', 'x.whl', '/', 'http://h', '&#99999;', '&amp;', '\u00ff', '%')
   fc.assert(
     fc.property(
@@ -139,7 +154,7 @@ test('fuzz: any text is a page or a document, and stays as it is where no link i
   )
 })
 
-test('fuzz: a document gets new links in the very places that its parsed form has', () => {
+test('fuzz: the links of a document are replaced in exactly the places where its parsed form has them', () => {
   const other = fc.jsonValue({ maxDepth: 2 })
   const link = fc.constantFrom('a.tgz', 'b "\\ü.whl')
   const object = (fields: Record<string, fc.Arbitrary<unknown>>) =>

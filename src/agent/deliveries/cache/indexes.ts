@@ -1,5 +1,5 @@
 /**
- * Passes the indexes of pip and npm and the hub's lists on, changed so that their clients come back to the cache. No index is stored.
+ * Passes the indexes of pip and npm and the hub's lists on, changed so that their clients come back to the cache.
  *
  * A file on another server is served only if an index of the upstream links to it. The links of recent indexes are remembered; for any
  * other link its index is read again.
@@ -8,21 +8,22 @@ import { parseJson } from '../../../core/lib/unknown-values.ts'
 import { fail } from '../../base/errors.ts'
 import { affordable } from '../../base/process-limits.ts'
 import { remember } from '../../base/remember.ts'
-import type { HttpAnswer } from '../../transfer/sources/http-request.ts'
 import { decodePercent, mediaTypeFrom, showUrl } from '../../transfer/sources/location.ts'
+import { isPassing } from '../../transfer/sources/network-failure.ts'
 import { forWholeFile, namesIn, type RequestHeaders } from './cache-headers.ts'
 import { linkPathFor, pathFor, refused, type CacheTarget } from './cache-target.ts'
-import type { Exchange } from './exchange.ts'
+import type { Asking, Exchange, WithMemory } from './exchange.ts'
 import { isHubListing, removeXetHashes } from './hub.ts'
 import { freeIndex, maxIndexBytes, readIndex, sendIndex } from './index-body.ts'
 import { relinkDocument, relinkPage, type Relink } from './index-links.ts'
 import type { AnswerHead } from './passed-answer.ts'
-import type { UpstreamClient } from './upstream-client.ts'
+import type { Answer, Question, UpstreamClient } from './upstream-client.ts'
 
 const MAX_LINKS = affordable(50_000)
-/** A list of the hub is parsed, which takes this many times its length. */
+/** A file list of the hub has to be parsed, which takes this many times its length in memory. */
 const PARSED_TIMES = 6
 const PACKAGE_MANAGER = /\b(?:pip|uv|npm|pnpm|yarn|bun|poetry|pdm)\//i
+const OF_DATA = /json|^(?:html?|gz|br|zst)$/i
 const ANY_INDEX = 'application/vnd.npm.install-v1+json, application/vnd.pypi.simple.v1+json, application/json;q=0.9, text/html;q=0.8'
 
 /** Whether a request is probably for an index. Package managers name its type, and ask for files with a wildcard. */
@@ -36,45 +37,48 @@ export function forIndex(headers: RequestHeaders): RequestHeaders {
   return { ...headers, 'accept-encoding': takesGzip ? 'gzip' : 'identity' }
 }
 
-/** Whether an answer may have links to replace. The clients of a proxy come back without that. */
-export function isIndex({ target: { url, index, isProxied }, headers }: Exchange, answer: HttpAnswer): boolean {
+/**
+ * Whether a request is for an index whose links may need replacing. A client that uses the cache as a proxy comes back to it anyway, so its
+ * links stay as they are.
+ */
+export function isIndex({ target: { url, index, isProxied }, headers }: Exchange, answer: Answer): boolean {
   const isText = /[/+](?:html|json)$/.test(mediaTypeFrom(answer.headers['content-type']))
   if (!isText || (answer.status !== 200 && answer.status !== 206) || index !== undefined) return false
   if (isHubListing(url)) return true
   if (isProxied || answer.headers['x-repo-commit'] !== undefined || Number(answer.headers['content-length']) > maxIndexBytes()) return false
-  // A file that is downloaded by its name stays as it is. But packages and pages of links may have such names too.
+  // A file that is downloaded by its name stays as it is. But the names of packages may have an extension too: socket.io, or even a.json.
+  const extension = /\.([a-z]\w*)$/i.exec(url.pathname)?.[1]
+  if (extension === undefined) return true
   const isForPackages = /vnd\.(?:npm|pypi)/.test(headers['accept'] ?? '') || PACKAGE_MANAGER.test(headers['user-agent'] ?? '')
-  return (isForPackages && namesIndexType(headers)) || !/\.(?:html?|json)$/i.test(url.pathname)
+  return OF_DATA.test(extension) ? isForPackages && namesIndexType(headers) : isForPackages || namesIndexType(headers)
 }
 
 export class Indexes {
-  readonly #client: UpstreamClient
+  readonly #client: Pick<UpstreamClient, 'ask'>
   readonly #links = new Map<string, true>()
 
-  constructor(client: UpstreamClient) {
+  constructor(client: Pick<UpstreamClient, 'ask'>) {
     this.#client = client
   }
 
   /** Sends an index to the client, unpacked and with its links replaced. Errors: those of `readIndex`. */
-  send(exchange: Exchange, head: AnswerHead, answer: HttpAnswer): Promise<void> {
+  send(exchange: Exchange, head: AnswerHead, answer: Answer): Promise<void> {
     return this.#with(exchange, exchange.target, answer, (pieces) => sendIndex(exchange, head, pieces))
   }
 
   /** Resolves if the target's index links to it. Errors: cache-refused, source-…, and those of `readIndex`. */
-  async requireLink(exchange: Exchange, indexUrl: URL): Promise<void> {
+  async requireLink(exchange: Asking & WithMemory, indexUrl: URL, mayGiveUp: Question['mayGiveUp']): Promise<void> {
     const { target, headers, left } = exchange
     const wanted = linkName(target, target.url)
     let isLinked = this.#links.has(wanted)
     if (isLinked) return
     const index = { upstream: target.upstream, clientOrigin: target.clientOrigin, isProxied: false, url: indexUrl }
     const asked = { ...forWholeFile(headers), accept: ANY_INDEX, 'accept-encoding': 'gzip' }
-    const { answer } = await this.#client.ask(index, { method: 'GET', headers: asked, followsAll: true }, left)
+    const { answer } = await this.#client.ask(index, { method: 'GET', headers: asked, followsAll: true, mayGiveUp }, left)
     if (answer.status !== 200) {
       answer.discard()
       const reason = `its index ${showUrl(indexUrl)} answers with HTTP ${answer.status}`
-      throw answer.status >= 500 || answer.status === 429
-        ? fail('source-failed', { url: showUrl(target.url), reason })
-        : refused(target.url, reason)
+      throw isPassing(answer.status) ? fail('source-failed', { url: showUrl(target.url), reason }) : refused(target.url, reason)
     }
     const onLink = (link: string): void => void (isLinked ||= link === wanted)
     await this.#with(
@@ -91,9 +95,9 @@ export class Indexes {
 
   /** Holds an index while `use` goes through its pieces. The links are replaced, and remembered, as it does so. */
   async #with(
-    { memory, turn }: Exchange,
+    { memory }: WithMemory,
     target: CacheTarget,
-    answer: HttpAnswer,
+    answer: Answer,
     use: (pieces: Iterable<Uint8Array>) => Promise<void>,
     onLink?: (link: string) => void,
   ): Promise<void> {
@@ -106,8 +110,6 @@ export class Indexes {
       onLink?.(link)
       return target.clientOrigin + linkPathFor(target, url)
     }
-    // An earlier answer on this connection may need the memory that this one would hold.
-    await turn
     const bytes = await readIndex(answer, memory)
     try {
       if (mediaTypeFrom(answer.headers['content-type']).endsWith('html')) return await use(relinkPage(bytes, answer.url, relink))
@@ -125,7 +127,10 @@ function namesIndexType(headers: RequestHeaders): boolean {
   return /html|json/i.test(headers['accept'] ?? '')
 }
 
-/** Clients encode a link anew, and ask for a wheel's metadata beside it (PEP 658). A query may be a signature that changes each time. */
+/**
+ * The name under which a link is remembered. It ignores percent-encoding, because clients re-encode links, and a `.metadata` suffix, with
+ * which they ask for a wheel's metadata (PEP 658). It also ignores the query, which may be a signature that changes each time.
+ */
 function linkName({ upstream }: CacheTarget, { origin, pathname }: URL): string {
   return `${upstream.name} ${origin}${decodePercent(pathname).replace(/\.metadata$/, '')}`
 }

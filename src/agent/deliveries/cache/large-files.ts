@@ -6,15 +6,18 @@
  * A client may get bytes before their digest is verified, and the hub's client checks only the length. So the digest of such a body is
  * checked here too, before its last piece goes out.
  */
+import { hash } from 'node:crypto'
 import { FailureLog } from '../../base/serving/failure-log.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { remember } from '../../base/remember.ts'
-import { pause, within } from '../../base/waiting.ts'
+import { pause, unlessAborted, within } from '../../base/waiting.ts'
 import type { Node } from '../../cluster/node/node.ts'
+import { keyOfBytes } from '../contents/blobs/blob-key.ts'
 import type { ArrivingBlob, BlobOrder, BlobSource, BlobSupply } from '../contents/blobs/blob-supply.ts'
+import { FAR_RANGE_MS, MAX_NEAR_BYTES } from '../contents/blobs/far-range.ts'
 import { readDirectly } from '../contents/blobs/passing-blob.ts'
 import type { ReadableBlob } from '../contents/blobs/resuming-blob.ts'
-import { planAnswer, serveBlob } from '../contents/blobs/serve-blob.ts'
+import { planAnswer, serveBlob, type BlobAnswer } from '../contents/blobs/serve-blob.ts'
 import { readBlobKey } from '../contents/blobs/source-blob-key.ts'
 import { unsignedUrl } from '../contents/source-key.ts'
 import type { DataPlane } from '../../transfer/data-plane/data-plane.ts'
@@ -25,8 +28,10 @@ import type { Source } from '../../transfer/sources/source.ts'
 import { credentialsOf, forWholeFile, without, type AnswerHeaders } from './cache-headers.ts'
 import { ClientRoom } from './client-room.ts'
 import { DeliveredFiles } from './delivered-files.ts'
-import type { Exchange } from './exchange.ts'
+import type { Asking, Exchange } from './exchange.ts'
 import type { NamedFile } from './file-naming.ts'
+import { sendWhole } from './passed-answer.ts'
+import type { SeedClient } from './seeds/seed-client.ts'
 import { headersAt } from './upstream-client.ts'
 
 export interface LargeFilesParts extends Pick<Node, 'clock' | 'log'> {
@@ -36,29 +41,41 @@ export interface LargeFilesParts extends Pick<Node, 'clock' | 'log'> {
   readonly source: HttpSourceOptions
   /** The room on the disk of the store. */
   readonly freeBytes: () => Promise<number>
+  readonly seeds: SeedClient
+}
+
+/** The age of an upstream's last answer, and the reason why it gives no new one. */
+export interface Staleness {
+  readonly ageMs: number
+  readonly reason: string
 }
 
 /** A file that the upstream has granted to a client. */
 export interface LargeFile extends NamedFile {
   /** The upstream's headers for it. */
   readonly headers: AnswerHeaders
+  /** Set while the upstream is down. Only the cluster can give the bytes then. */
+  readonly stale?: Staleness
 }
 
+type WantedFile = Omit<LargeFile, 'headers'>
+
 const MAX_SPOILT = 1024
-/** A recent file is read only after this time, ms. From then on every change gives it another date. */
+const MAX_KEYS = 4096
+/** A file that has just changed is read only after this delay, ms. From then on, any further change gives it a different date. */
 const SETTLE_MS = 1000
-/** A file is read from its beginning, so a range that begins later than this starts no reading. */
-export const MAX_NEAR_BYTES: number = 512 * 1024
-/** The wait for the first byte of such a range, ms. The hub's client gives up after 10 s. */
-const FAR_RANGE_MS = 1000
 
 export class LargeFiles {
   readonly #parts: LargeFilesParts
   readonly #fallbacks: FailureLog
   readonly #room: ClientRoom
   readonly #delivered: DeliveredFiles
-  /** Files of which clients got wrong bytes. A client would resume after them, so it gets the whole file instead of a range. */
+  /**
+   * Files for which clients got wrong bytes. A client that resumes would keep those bytes, so it gets the whole file instead of a range.
+   */
   readonly #spoilt = new Map<string, true>()
+  /** The keys that upstreams have given, by blob and credentials. They open private blobs during an outage. */
+  readonly #keys = new Map<string, string>()
 
   constructor(parts: LargeFilesParts) {
     this.#parts = parts
@@ -77,31 +94,31 @@ export class LargeFiles {
     if (planned === undefined) return void response.writeHead(416, { 'content-range': `bytes */${totalBytes}`, 'content-length': 0 }).end()
     const plan = planned.parts.length > 1 ? planned : { ...planned, headers: without(planned.headers, ['content-type']) }
     if (file.isRecent === true) await pause(this.#parts.clock, SETTLE_MS, left)
-    await exchange.turn
     const name = showUrl(target.url)
     const start = plan.parts[0]?.first ?? 0
     const wantedBytes = plan.parts.reduce((sum, { first, last }) => sum + last - first + 1, 0)
     const isHeld = (await this.#parts.supply.held(digest)) !== undefined
-    const direct = readDirectly(this.#sourceOf(exchange), file)
-    const readKey = (): Promise<string> => readBlobKey(this.#sourceOf(exchange), digest, totalBytes, left)
+    const direct = this.directly(exchange, file)
+    const readKey = (): Promise<string> => this.#keyOf(exchange, file, left)
     const delivered = isHeld || file.version !== undefined ? undefined : await this.#delivered.open(file, readKey, direct)
     const download = await this.#room.begin(digest, wantedBytes, isHeld || delivered !== undefined)
-    if (!download.mayStore)
-      this.#passes(exchange, { code: 'no-space', message: "the disk has no room for both the agent's copy and the client's" })
-    let isPassed = false
-    const bypass = (): Promise<ReadableBlob> => {
-      isPassed = true
-      return Promise.resolve(direct)
-    }
-    const open = start > MAX_NEAR_BYTES ? () => this.#openIfArrived(exchange, file, start) : () => this.#openInCluster(exchange, file)
-    const onBytes = (from: ArrivingBlob['from'], bytes: number): void => {
+    const mayStore = download.mayStore || file.stale !== undefined
+    if (!mayStore)
+      this.notePassed(exchange, { code: 'no-space', message: "the disk has no room for both the agent's copy and the client's" })
+    const bypass = (): Promise<ReadableBlob> => Promise.resolve(direct)
+    const open =
+      start > MAX_NEAR_BYTES && file.stale === undefined
+        ? () => this.#openIfBegun(exchange, file)
+        : () => this.#openInCluster(exchange, file)
+    const onBytes: BlobAnswer['onBytes'] = ({ from, isPassing }, bytes) => {
       download.gave(bytes)
-      gave(isPassed ? 'passed' : from === 'registry' ? 'upstream' : from === 'disk' ? 'disk' : 'peers', bytes)
+      gave(isPassing === true ? 'passed' : from === 'registry' ? 'upstream' : from === 'disk' ? 'disk' : 'peers', bytes)
     }
     try {
-      const first = delivered ?? (download.mayStore ? await open() : undefined) ?? (await bypass())
+      const { clock, log } = this.#parts
+      const first = delivered ?? (mayStore ? await open() : undefined) ?? direct
       const isToCheck = file.version === undefined && first.isVerified !== true
-      const answer = { name, bypass, onBytes, log: this.#parts.log, plan, headers: headersOf(file), digest: isToCheck ? digest : undefined }
+      const answer = { name, bypass, onBytes, clock, log, plan, headers: headersOf(file), digest: isToCheck ? digest : undefined }
       await serveBlob(response, first, answer, left)
     } catch (error) {
       if (isPolycastError(error, 'digest-mismatch')) remember(this.#spoilt, digest, true, MAX_SPOILT)
@@ -111,32 +128,75 @@ export class LargeFiles {
     }
   }
 
+  /** Reads a file for the cluster, and resolves once other members can get it. Errors: source-…, digest-mismatch, cancelled. */
+  async fetch(asking: Asking, file: NamedFile): Promise<void> {
+    const blob = await this.#bring(asking, file)
+    // An error is ignored here, because the members that fetch the blob get it themselves.
+    void unlessAborted(blob.whole, asking.left)
+      .catch(() => undefined)
+      .finally(() => blob.release())
+  }
+
+  /** Opens the file for reading from the upstream, bypassing the cluster. */
+  directly(asking: Asking, file: WantedFile): ReadableBlob {
+    const { seeds } = this.#parts
+    const direct = readDirectly(this.#sourceOf(asking), file)
+    const { stale } = file
+    if (stale !== undefined) return { ...direct, read: () => throwDown(asking, stale) }
+    return seeds.isNeeded(asking.target) ? { ...direct, read: (...range) => seeds.read(asking, file, ...range) } : direct
+  }
+
   /** Undefined if the cluster cannot bring the file. Errors: digest-mismatch, source-changed, cancelled. */
   async #openInCluster(exchange: Exchange, file: LargeFile): Promise<ArrivingBlob | undefined> {
     try {
-      return await this.#open(exchange, file, { url: exchange.target.url.href, headers: sourceHeaders(exchange) }, exchange.left)
+      return await this.#bring(exchange, file)
     } catch (raw) {
       const error = asPolycastError(raw)
-      if (exchange.left.aborted || error.code === 'digest-mismatch' || error.code === 'source-changed') throw raw
-      this.#passes(exchange, error)
+      if (exchange.left.aborted || file.stale !== undefined || error.code === 'digest-mismatch' || error.code === 'source-changed')
+        throw raw
+      this.notePassed(exchange, error)
       return undefined
     }
   }
 
-  /** Undefined unless the cluster brings the byte at `offset` at once. */
-  async #openIfArrived(exchange: Exchange, file: LargeFile, offset: number): Promise<ArrivingBlob | undefined> {
+  /** Opens the file only if the cluster has it or is already reading it. A range far into a file must not start a download of all of it. */
+  async #openIfBegun(exchange: Exchange, file: LargeFile): Promise<ArrivingBlob | undefined> {
     const late = new AbortController()
     const signal = AbortSignal.any([exchange.left, late.signal])
     const opening = this.#open(exchange, file, undefined, signal)
-    const arriving = opening.then((blob) => readUpTo(blob.read(offset, offset + 1, signal)))
     // A failure only means that the upstream has to be asked.
-    if (await within(this.#parts.clock, FAR_RANGE_MS, arriving).catch(() => undefined)) return opening
+    if (await within(this.#parts.clock, FAR_RANGE_MS, opening).catch(() => undefined)) return opening
     late.abort()
     opening.then((blob) => blob.release()).catch(() => undefined)
     return undefined
   }
 
-  async #open(exchange: Exchange, file: LargeFile, source: BlobSource | undefined, signal: AbortSignal): Promise<ArrivingBlob> {
+  async #bring(asking: Asking, file: WantedFile): Promise<ArrivingBlob> {
+    const { seeds } = this.#parts
+    const { target, left } = asking
+    if (file.stale !== undefined) return this.#open(asking, file, undefined, left)
+    if (!seeds.isNeeded(target)) return this.#open(asking, file, { url: target.url.href, headers: sourceHeaders(asking) }, left)
+    return this.#open(asking, file, undefined, left).catch(async (error: unknown) => {
+      if (!isPolycastError(error, 'content-not-found')) throw error
+      await seeds.fetch(asking, file, left)
+      return this.#open(asking, file, undefined, left)
+    })
+  }
+
+  async #keyOf(asking: Asking, file: WantedFile, signal: AbortSignal): Promise<string> {
+    const { digest, totalBytes, stale } = file
+    const name = hash('sha256', JSON.stringify([digest, asking.target.url.origin, credentialsOf(sourceHeaders(asking))]))
+    if (stale !== undefined) return this.#keys.get(name) ?? throwDown(asking, stale)
+    const read = async (offset: number, length: number): Promise<Uint8Array> =>
+      (await readUpTo(this.directly(asking, file).read(offset, offset + length, signal))).subarray(0, length)
+    const key = await (this.#parts.seeds.isNeeded(asking.target)
+      ? keyOfBytes(read, digest, totalBytes)
+      : readBlobKey(this.#sourceOf(asking), digest, totalBytes, signal))
+    remember(this.#keys, name, key, MAX_KEYS)
+    return key
+  }
+
+  async #open(exchange: Asking, file: WantedFile, source: BlobSource | undefined, signal: AbortSignal): Promise<ArrivingBlob> {
     const { digest, version, totalBytes } = file
     const { url } = exchange.target
     const order: BlobOrder = {
@@ -146,7 +206,7 @@ export class LargeFiles {
       size: totalBytes,
       ...(source && { source }),
       isPublic: credentialsOf(sourceHeaders(exchange)) === '' && unsignedUrl(url.href) === url.href,
-      key: (reading) => readBlobKey(this.#sourceOf(exchange), digest, totalBytes, reading),
+      key: (reading) => this.#keyOf(exchange, file, reading),
     }
     const blob = await this.#parts.supply.open(order, signal)
     if ((blob.totalBytes ?? totalBytes) === totalBytes) return blob
@@ -154,22 +214,32 @@ export class LargeFiles {
     throw fail('source-failed', { url: showUrl(url), reason: `it announces ${totalBytes} bytes for a file of ${blob.totalBytes}` })
   }
 
-  #passes({ target }: Exchange, { code, message: reason }: Pick<PolycastError, 'code' | 'message'>): void {
+  /** Logs that a file bypasses the cluster. */
+  notePassed({ target }: Exchange, { code, message: reason }: Pick<PolycastError, 'code' | 'message'>): void {
     this.#fallbacks.note(target.upstream.name, { path: target.url.pathname, code, reason })
   }
 
-  #sourceOf(exchange: Exchange): Source {
+  #sourceOf(exchange: Asking): Source {
     return createHttpSource(exchange.target.url, { ...this.#parts.source, headers: sourceHeaders(exchange) })
   }
 }
 
+/** Answers a HEAD for the file. */
+export function sendHeadOf(exchange: Exchange, file: LargeFile): void {
+  sendWhole(exchange, { status: 200, headers: { ...headersOf(file), 'content-length': String(file.totalBytes) } })
+}
+
 /** The headers of a 200 for the file, without its length. */
-export function headersOf({ headers }: LargeFile): AnswerHeaders {
+function headersOf({ headers }: LargeFile): AnswerHeaders {
   const kept = without(headers, ['content-length', 'content-range', 'content-encoding', 'content-md5', 'content-digest', 'location'])
   return { 'content-type': 'application/octet-stream', ...kept, 'accept-ranges': 'bytes' }
 }
 
 /** The client's headers for reading the whole file. */
-export function sourceHeaders({ target, headers }: Exchange): Readonly<Record<string, string>> {
+export function sourceHeaders({ target, headers }: Asking): Readonly<Record<string, string>> {
   return forWholeFile(headersAt(target.url, target, headers))
+}
+
+function throwDown({ target }: Asking, { reason }: Staleness): never {
+  throw fail('source-failed', { url: showUrl(target.url), reason })
 }

@@ -49,7 +49,6 @@ export async function passOn(exchange: Exchange, { status, headers }: AnswerHead
       last.push(piece)
       continue
     }
-    await exchange.turn
     if (!response.headersSent) response.writeHead(status, headers)
     if (!(await writeBytes(response, piece))) return
     gave('passed', piece.length)
@@ -66,7 +65,8 @@ function linksFor(target: CacheTarget, header: string, base: URL): string[] {
     const relation = /;\s*rel\s*=\s*"?([^";]*)/i.exec(parameters!)?.[1] ?? ''
     const url = URL.parse(reference!, base.href)
     if (url === null || isOfXet(relation)) return []
-    // Mirrors of the hub often leave the hub's own address in the link to the next page. One that ignores the cursor links to this page.
+    // Mirrors of the hub often leave the hub's own address in the link to the next page, so the link's query is applied to the upstream's
+    // URL. A mirror that ignores the cursor links to the current page again, which does not count as a next page.
     const isNextPage = relation === 'next' && target.index === undefined && url.search !== target.url.search
     const path = pathFor(target, url) ?? (isNextPage ? pathFor(target, new URL(url.search, target.url)) : undefined)
     return [path === undefined ? whole : `<${target.clientOrigin}${path}>${parameters}`]

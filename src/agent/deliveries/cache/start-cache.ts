@@ -8,10 +8,13 @@ import { asPolycastError } from '../../base/errors.ts'
 import type { Cache, CacheOptions } from './cache.ts'
 import { parseUpstream } from './upstream.ts'
 
-export interface StartCacheOptions extends Omit<CacheOptions, 'upstreams' | 'isLoopback'> {
-  /** The validated values of the options cache-bind and cache. */
+export interface StartCacheOptions extends Omit<CacheOptions, 'upstreams' | 'isLoopback' | 'replicas'> {
+  /** The validated values of the options cache-bind, cache and cache-via-seeds. */
   readonly address: string
   readonly upstreams: readonly string[]
+  readonly viaSeeds: readonly string[]
+  /** The result of `startReplicas`. */
+  readonly replicas: () => Promise<CacheOptions['replicas']>
 }
 
 export interface CacheService {
@@ -23,6 +26,8 @@ export interface CacheService {
   close(graceMs: number): Promise<void>
 }
 
+/** The names of the calls in seeds/via-seeds-calls.ts. */
+const CALL_NAMES = ['cache.ask', 'cache.read', 'cache.more', 'cache.fetch']
 const MAX_CONNECTIONS = 1024
 /** The tokens of some registries exceed Node's default of 16 KiB. */
 const MAX_HEAD_BYTES = 64 * 1024
@@ -34,13 +39,18 @@ const KEEP_ALIVE_MS = 125_000
 export async function startCache(options: StartCacheOptions): Promise<CacheService> {
   const { log } = options
   const { host, port } = parseListenAddress(options.address)!
-  const upstreams = options.upstreams.map(parseUpstream).filter((upstream) => typeof upstream !== 'string')
+  const upstreams = options.upstreams
+    .map(parseUpstream)
+    .filter((upstream) => typeof upstream !== 'string')
+    .map((upstream) => ({ ...upstream, isViaSeeds: options.viaSeeds.some((name) => name === '*' || name === upstream.name) }))
   let loading: Promise<Cache> | undefined
+  const load = (): Promise<Cache> =>
+    (loading ??= Promise.all([import('./cache.ts'), options.replicas()]).then(
+      ([{ Cache }, replicas]) => new Cache({ ...options, upstreams, replicas, isLoopback: isLoopback(host) || host === 'localhost' }),
+    ))
+  options.calls.handleOnceLoaded(CALL_NAMES, load)
   const server = createServer({ maxHeaderSize: MAX_HEAD_BYTES, keepAliveTimeout: KEEP_ALIVE_MS }, (request, response) => {
-    loading ??= import('./cache.ts').then(
-      ({ Cache }) => new Cache({ ...options, upstreams, isLoopback: isLoopback(host) || host === 'localhost' }),
-    )
-    loading.then(
+    load().then(
       (cache) => cache.handle(request, response),
       (error: unknown) => {
         log.error({ logCode: 'polycast-fault', reason: asPolycastError(error).message }, 'the cache cannot be loaded')

@@ -6,11 +6,13 @@ import { randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { fail } from '../../base/errors.ts'
 import type { Clock } from '../../base/time/clock.ts'
+import { onAbort, within } from '../../base/waiting.ts'
 import type { Connections } from '../../transfer/sources/connections.ts'
 import { getOnce, locationOf, redirected, type HttpAnswer } from '../../transfer/sources/http-request.ts'
-import { clientFor, openConnections, type HttpSourceOptions } from '../../transfer/sources/http-source.ts'
+import { clientFor, connectionOptions, openConnections, withDefaults, type HttpSourceOptions } from '../../transfer/sources/http-source.ts'
 import { showUrl } from '../../transfer/sources/location.ts'
 import { TransientError } from '../../transfer/sources/network-failure.ts'
+import { Outages } from '../../transfer/sources/outages.ts'
 import { harmless, type RequestHeaders } from './cache-headers.ts'
 import { pathFor, type CacheTarget } from './cache-target.ts'
 import { hubFileOf } from './hub.ts'
@@ -23,11 +25,16 @@ export interface Question {
   readonly endsAtHubFile?: boolean
   /** Also follow the redirects that a client could follow through the cache. */
   readonly followsAll?: boolean
+  /** Called if the server appears to be down. If it returns false the request keeps waiting, since the server may only be very slow. */
+  readonly mayGiveUp: () => Promise<boolean>
 }
 
-/** The last answer to a question. Its body must be read or discarded. */
+/** An answer of an upstream, also one that comes from a seed or from the disk. */
+export type Answer = Pick<HttpAnswer, 'url' | 'status' | 'headers' | 'body' | 'discard'>
+
+/** The final answer to a request, after any redirects that were followed. Its body must be read or discarded. */
 export interface UpstreamAnswer {
-  readonly answer: HttpAnswer
+  readonly answer: Answer
   /** The headers of the first answer that names a commit of the hub, which may have been a redirect. */
   readonly hubHeaders: IncomingHttpHeaders
   /** The target of a redirect that the client is to follow itself. */
@@ -41,14 +48,16 @@ export class UpstreamClient {
   /** Marks this agent's requests, so that it notices one that comes back to it (RFC 8586). */
   readonly mark: string = `polycast-${randomBytes(8).toString('hex')}`
   readonly #source: HttpSourceOptions
-  readonly #clock: Pick<Clock, 'schedule'>
+  readonly #clock: Clock
+  readonly #outages: Outages
   #connections: Connections | undefined
   #users = 0
   #cancelClosing: (() => void) | undefined
 
-  constructor(source: HttpSourceOptions, clock: Pick<Clock, 'schedule'>) {
+  constructor(source: HttpSourceOptions, clock: Clock) {
     this.#source = source
     this.#clock = clock
+    this.#outages = new Outages(clock, '/')
   }
 
   /** Keeps the connections open until the returned function is called. */
@@ -56,14 +65,17 @@ export class UpstreamClient {
     this.#users++
     this.#cancelClosing?.()
     return () => {
-      if (--this.#users === 0 && this.#connections !== undefined) this.#cancelClosing = this.#clock.schedule(IDLE_MS, () => this.close())
+      if (--this.#users === 0 && this.#connections !== undefined)
+        this.#cancelClosing = this.#clock.schedule(IDLE_MS, () => this.#disconnect())
     }
   }
 
   /** Call this while `hold` lasts. Errors: source-failed, source-refused, cancelled. */
   async ask(target: CacheTarget, question: Question, signal: AbortSignal): Promise<UpstreamAnswer> {
     const connections = (this.#connections ??= openConnections(this.#source))
-    const client = clientFor(target.url, { ...this.#source, connections }, signal)
+    const failed = new AbortController()
+    const unlisten = onAbort(signal, () => failed.abort(signal.reason))
+    const client = clientFor(target.url, { ...this.#source, connections }, failed.signal)
     const { method, body } = question
     const length = body === undefined ? {} : { 'content-length': String(body.length) }
     const askAt = (url: URL): Promise<HttpAnswer> =>
@@ -71,30 +83,60 @@ export class UpstreamClient {
     let hubHeaders: IncomingHttpHeaders = {}
     try {
       for (let url = target.url, redirects = 0; redirects <= client.maxRedirects; redirects++) {
-        const answer = await askAt(url).catch((error: unknown) => (wasClosed(error) ? askAt(url) : Promise.reject(error as Error)))
+        const send = (): Promise<HttpAnswer> =>
+          askAt(url).catch((error: unknown) => (wasClosed(error) ? askAt(url) : Promise.reject(error as Error)))
+        const answer = await this.#unlessDown(url, send, question)
         if (hubHeaders['x-repo-commit'] === undefined) hubHeaders = answer.headers
         const location = locationOf(answer)
         const isHubFile = hubFileOf(answer.status, answer.headers) !== undefined
         if (location === undefined || (isHubFile && question.endsAtHubFile === true)) return { answer, hubHeaders }
         answer.discard()
         url = redirected(client, url, location)
-        // The client has to know of a move within the upstream, because it resolves relative links.
+        // A redirect within the upstream goes to the client, which needs the new URL to resolve relative links.
         const isMove = redirects === 0 && !isHubFile && target.index === undefined && pathFor(target, url) !== undefined
         if (isMove && question.followsAll !== true) return { answer, hubHeaders, next: url }
       }
       throw new TransientError(`it redirects more than ${client.maxRedirects} times`)
     } catch (error) {
+      failed.abort()
       throw asSourceFailure(target.url, error)
     } finally {
+      unlisten()
       client.close()
     }
   }
 
   close(): void {
+    this.#outages.close()
+    this.#disconnect()
+  }
+
+  async #unlessDown(url: URL, send: () => Promise<HttpAnswer>, { mayGiveUp }: Question): Promise<HttpAnswer> {
+    let sent: Promise<HttpAnswer> | undefined
+    const once = (): Promise<HttpAnswer> => (sent ??= send())
+    try {
+      return await this.#outages.watch(url, connectionOptions(this.#source), once)
+    } catch (error) {
+      if (error !== this.#outages.failureOf(url) || (await mayGiveUp())) throw error
+      const answer = await within(this.#clock, withDefaults(this.#source).idleTimeoutMs, once())
+      if (answer === undefined) throw error
+      return answer
+    }
+  }
+
+  #disconnect(): void {
     this.#cancelClosing?.()
     this.#connections?.close()
     this.#connections = undefined
   }
+}
+
+/** The same answer with some parts replaced. */
+export function withAnswer(got: UpstreamAnswer, changed: Partial<Answer>): UpstreamAnswer {
+  const { answer } = got
+  const { url, status, headers } = answer
+  const body: Answer['body'] = (overlong) => answer.body(overlong)
+  return { ...got, answer: { url, status, headers, body, discard: () => answer.discard(), ...changed } }
 }
 
 /** The client's headers for a URL. Its credentials go to the upstream's own origin only. */
@@ -103,7 +145,7 @@ export function headersAt(url: URL, { upstream }: CacheTarget, headers: RequestH
 }
 
 /** The body of an answer. Errors: source-failed, cancelled. */
-export async function* bodyOf(answer: HttpAnswer): AsyncGenerator<Uint8Array, void> {
+export async function* bodyOf(answer: Answer): AsyncGenerator<Uint8Array, void> {
   try {
     yield* answer.body(() => new TransientError('it sent more bytes than it had announced'))
   } catch (error) {

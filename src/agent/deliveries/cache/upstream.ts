@@ -5,6 +5,8 @@ export interface Upstream {
   readonly name: string
   /** Its path ends with a slash. */
   readonly url: URL
+  /** Only seeds may reach it. */
+  readonly isViaSeeds?: boolean
 }
 
 /** Parses NAME=URL. Returns the reason if it is invalid. */

@@ -10,7 +10,7 @@ import type { ContentInfo } from '../../transfer/store/content-info.ts'
 import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import type { Opened } from './content-locator.ts'
-import { ProviderFollower } from './provider-follower.ts'
+import { ProviderFollower, type Provider } from './provider-follower.ts'
 import { findProvider, type ProviderParts } from './providers.ts'
 import type { Publication, Sealed } from './content-publisher.ts'
 import type { SourceName } from './source-name.ts'
@@ -49,14 +49,14 @@ export interface AcquireOptions {
   readonly onProgress: (progress: TransferProgress, swarmId: string) => void
 }
 
-/** Readings of a URL that may end with a refusal or a cancel before the fetch fails. */
+/** How many readings of a URL may be refused or cancelled before the fetch fails. */
 const MAX_BROKEN = 3
 /** A publication of this node reports no progress, so the store is polled at this interval. */
 const OWN_PROGRESS_MS = 250
-/** The first look comes sooner, because a client begins its copy of the content at the first progress. */
+/** The first poll comes sooner, because a client starts copying the content at the first progress report. */
 const FIRST_PROGRESS_MS = 25
 
-interface Parts extends ProviderParts, Pick<Node, 'dataPlane' | 'clock' | 'log'> {
+interface Parts extends ProviderParts, Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log'> {
   readonly urlResolver: UrlResolver
   readonly transfers: Transfers
 }
@@ -109,7 +109,8 @@ export class ContentFetcher {
     let broken = 0
     let letGo = (): void => undefined
     return follower.follow(signal, {
-      // A reading that others share may wait long for its source's first answer. It ends by itself if nobody wants it then.
+      // A reading that is shared with others may wait long for its source's first answer, so a cancel does not wait for it. The reading
+      // ends by itself if nobody wants it by then.
       find: () => orCancelled(findProvider(this.#parts, source, { freshness, avoid, signal }), signal),
       take: async (opened, attempt) => {
         const { publication, source: url, warnings = [] } = opened
@@ -144,21 +145,23 @@ export class ContentFetcher {
 
   /** Fetches through the swarm. Ends early if the provider reports that the source failed, and with `isWatched` also if it is lost. */
   async #fetch(follower: ProviderFollower, opened: Opened, options: AcquireOptions, isWatched: boolean): Promise<Acquired> {
-    const { publisher, urlResolver, locator } = this.#parts
-    const { ticket, known, provider } = opened
+    const { publisher, urlResolver, locator, transfers } = this.#parts
+    const { ticket, known } = opened
     const here = known && (await publisher.complete(known.contentId))
     if (here !== undefined) return fromStore(here)
     if (opened.isPrivate === true) await urlResolver.keepPrivate(ticket.swarmId)
     const ended = new AbortController()
     const signal = AbortSignal.any([ended.signal, options.signal])
-    const hold = follower.join(ticket, {}, (progress) => options.onProgress(progress, ticket.swarmId))
+    const onProgress = (progress: TransferProgress): void => options.onProgress(progress, ticket.swarmId)
+    const hold = follower.hold((listener) => transfers.join(ticket, listener), signal, onProgress)
     const sealed = locator.sealed(opened, signal)
-    const lost = async (): Promise<never> => {
-      await locator.lost(opened, sealed, signal)
-      throw fail('member-unreachable', { address: provider?.name ?? '', reason: 'it was lost while it gave the content' })
+    const lost = async (provider: Provider): Promise<never> => {
+      await follower.untilLost(provider, signal)
+      throw fail('member-unreachable', { address: provider.name, reason: 'it was lost while it gave the content' })
     }
     try {
-      const watched = isWatched ? Promise.all([sealed, lost()]) : sealed
+      const provider = isWatched ? locator.providerOf(opened, sealed) : undefined
+      const watched = provider === undefined ? sealed : Promise.all([sealed, lost(provider)])
       const result = await orCancelled(Promise.race([hold.done, watched.then(() => hold.done)]), options.signal)
       if (known !== undefined && result.contentId !== known.contentId)
         throw fail('content-damaged', { id: known.contentId, reason: `the member that has it gave ${result.contentId} instead` })
@@ -196,7 +199,7 @@ export class ContentFetcher {
     }
   }
 
-  /** The returned function lets the content go early. */
+  /** Keeps the content in the store until `keptUntil` aborts. The returned function releases it earlier. */
   #keep(id: string, { keptUntil }: AcquireOptions): () => void {
     if (keptUntil === undefined) return () => undefined
     const letGo = this.#parts.publisher.want(id)

@@ -7,7 +7,7 @@
  * For a content id all members are asked in parallel, seeds first, and the first that has it is taken. An owner that lacks the current
  * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
  */
-import { pause, within } from '../../base/waiting.ts'
+import { within } from '../../base/waiting.ts'
 import { isConnectionRefused } from '../../base/errno.ts'
 import type { Caller, Ticket } from '../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
@@ -22,7 +22,8 @@ import type { OpenParams, OpenResult, SealedResult } from './content-messages.ts
 import type { Publication, ContentPublisher, Sealed } from './content-publisher.ts'
 import { Coordinators, isNodeFault } from './read-once/coordinators.ts'
 import { firstAnswer, SharedSearches } from './read-once/member-search.ts'
-import { callReader, untilDead } from './read-once/reader-watch.ts'
+import { callReader } from './read-once/reader-watch.ts'
+import type { Provider } from './provider-follower.ts'
 import type { Listings } from './listings.ts'
 import { keyOf, loggable } from './source-name.ts'
 import type { UrlSource } from './source-name.ts'
@@ -62,7 +63,7 @@ const OPEN_URL_TIMEOUT_MS = 3_600_000
 const OPEN_ID_TIMEOUT_MS = 5_000
 /** After so many members have failed to give a URL's content to one order, the source is read again. */
 const MAX_FAILED_HOLDERS = 4
-/** Gossip's verdict takes about two seconds. A probe notices the end of an agent sooner. */
+/** How often a provider is probed. Gossip takes about two seconds to declare a member dead, and a probe notices it sooner. */
 const PROBE_EVERY_MS = 250
 const PROBE_TIMEOUT_MS = 5_000
 /** `content.sealed` answers after this time at the latest. */
@@ -150,7 +151,7 @@ export class ContentLocator {
         const answer = await calls.call(member, CONTENT_OPEN, params, { timeoutMs: OPEN_ID_TIMEOUT_MS, signal })
         if (answer === null || !(answer.ticket.swarmId.startsWith(id) || answer.contentId?.startsWith(id) === true)) return undefined
         if (options.isWhole === true && answer.contentId === undefined) return undefined
-        // Receivers verify by the ticket alone, so it must be the content's own.
+        // Receivers verify a content by its ticket alone, so a ticket that is handed on must name exactly the requested content.
         return options.isForSource === true && answer.ticket.swarmId !== id ? undefined : openedAt(member, answer)
       } catch (error) {
         if (isPolycastError(error, 'content-ambiguous')) ambiguous = error
@@ -192,29 +193,25 @@ export class ContentLocator {
   }
 
   /**
-   * Resolves when a provider is lost, so that the next one can be asked long before a transfer stalls. It is lost if gossip declares it
-   * dead, or if it cannot tell how its reading ends (`sealed` is the result of that method). After the reading it is probed while
-   * `isProbed` holds, and is lost if its port refuses connections. Never settles once the signal has aborted.
+   * Wraps the provider of an opened content for a follower. Returns undefined if the provider is this node. While it reads the source, it
+   * counts as lost if it cannot tell how the reading ends (`sealed` is the result of the method of that name). Afterwards it is probed
+   * while `isProbed` holds, and counts as lost if its port refuses the connection.
    */
-  lost(opened: Opened, sealed: Promise<Sealed | undefined>, signal: AbortSignal, isProbed = (): boolean => false): Promise<void> {
-    const { calls, clock } = this.#parts
-    const { provider, ticket } = opened
-    const isLost = async (callee: Callee): Promise<boolean> => {
-      if ((await sealed) === undefined) return true
-      for (await pause(clock, PROBE_EVERY_MS, signal); !signal.aborted && isProbed(); await pause(clock, PROBE_EVERY_MS, signal)) {
-        const probe = calls.call(callee, CONTENT_SEALED, { swarmId: ticket.swarmId }, { timeoutMs: PROBE_TIMEOUT_MS, signal })
-        if (await probe.then(() => false, isConnectionRefused)) return true
+  providerOf(opened: Opened, sealed: Promise<Sealed | undefined>, isProbed = (): boolean => false): Provider | undefined {
+    const { provider, ticket, known } = opened
+    if (provider === undefined) return undefined
+    let isReading = known === undefined
+    const ask: Provider['ask'] = async (signal) => {
+      if (isReading) {
+        isReading = false
+        // If the source fails, the transfer ends with that error.
+        return sealed.then((end) => (end === undefined ? 'lost' : 'whole')).catch(() => undefined)
       }
-      return false
+      if (!isProbed()) return undefined
+      const probe = this.#parts.calls.call(provider, CONTENT_SEALED, { swarmId: ticket.swarmId }, { timeoutMs: PROBE_TIMEOUT_MS, signal })
+      return (await probe.then(() => false, isConnectionRefused)) ? 'lost' : 'whole'
     }
-    return new Promise((resolve) => {
-      if (provider === undefined) return
-      void untilDead(calls, provider.name, signal).then(resolve)
-      // If the source fails, the transfer ends with that error.
-      isLost(provider)
-        .then((isGone) => isGone && !signal.aborted && resolve())
-        .catch(() => undefined)
-    })
+    return { name: provider.name, state: isReading ? 'reading' : 'whole', stillMs: { reading: 0, whole: PROBE_EVERY_MS }, ask }
   }
 
   /** Opens a URL at another node. Undefined if that owner is too old for it. */
@@ -233,7 +230,10 @@ export class ContentLocator {
     return { ...openedAt({ name: holder }, answer), warnings, rules }
   }
 
-  /** The holder that the last search found is asked first, so that not every order asks all members. */
+  /**
+   * Returns a search for a holder that is not in `avoid`. The holder that the last search found is asked first, so that not every order
+   * asks all members.
+   */
   #holderBeside(avoid: ReadonlySet<string>): FindHolder {
     const { calls } = this.#parts
     return async (id) => {
@@ -249,7 +249,8 @@ export class ContentLocator {
   async #askOwner(owner: Callee, source: UrlSource, options: UrlOptions): Promise<OpenResult | null> {
     const { url, headers, key } = source
     this.#parts.calls.expect([owner.name])
-    // The order's age has to include the start of the thread, or the owner would ask the source once more.
+    // Wait for the data plane's thread before computing the order's age. If the age left out the thread's start, the owner would ask the
+    // source once more.
     await this.#parts.publisher.awake()
     const params: OpenParams = {
       url,
@@ -310,7 +311,8 @@ export class ContentLocator {
       this.#holderBeside(new Set(avoid)),
     )
     const { holder, warnings = [], rules = [] } = content
-    // Its receivers would remove their files of the paths that are left out. After this refusal the caller reads the prefix itself.
+    // An older caller knows nothing of rules, so its receivers would remove their own files at the paths that the rules leave out. After
+    // this refusal the caller reads the prefix itself.
     if (rules.length > 0 && !takesRules) throw unsupported(`it has rules, and ${caller} is of an older version`)
     return {
       ...answerOf(content),

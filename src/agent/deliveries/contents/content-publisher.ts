@@ -34,7 +34,7 @@ export interface Publication extends LeftOut {
   readonly known?: Sealed
   /** The version that a URL's source has begun to give. */
   readonly version?: string
-  /** Resolves if the reading goes on under another version than that. */
+  /** Resolves if the reading continues with a version other than `version`. */
   readonly otherVersion?: Promise<void>
   readonly sealed: Promise<Sealed>
 }
@@ -43,10 +43,10 @@ export interface Publication extends LeftOut {
 export interface PathOptions {
   /** The content's name; by default its base name. */
   readonly name?: string | undefined
-  /** How the receivers will place it: a directory may have to tell more for that. */
+  /** How the receivers will place the content. Some placings need more information about a directory. */
   readonly placing?: Placing | undefined
   readonly choice?: SourceChoice | undefined
-  /** The source may be gone once it was read. */
+  /** Set if the source may disappear once it has been read, so that the store needs its own copy. */
   readonly isKept?: boolean | undefined
   readonly isFresh?: boolean | undefined
   /** Set where the path may have changed since it was ordered. */
@@ -80,7 +80,7 @@ const MAX_ENDS = 1024
 /** Starts and tracks the publications of a node. */
 export class ContentPublisher {
   readonly #parts: Parts
-  /** Lets go of an uploaded content that waits for its order, by its id. */
+  /** For each uploaded content that is waiting for its order, by id: the function that releases it. */
   readonly #awaiting = new Map<string, () => void>()
   readonly #bySwarm = new Map<string, Publication>()
   readonly #ends = new Map<string, Sealed | PolycastError>()
@@ -131,7 +131,7 @@ export class ContentPublisher {
     const directory = before === undefined && !isRead ? this.#parts.known.knownPath(path) : undefined
     const input = { path, hasTimes: placing?.times === true, choice, ...(isKept ? { isKept } : {}), ...(isFresh ? { isFresh } : {}) }
     const changed = await this.#publishSteady(input, name, directory?.stamp, options)
-    // This looks at every file of the last version, so it is asked only for a directory that is unchanged.
+    // `complete` checks every file of the last version, so it is called only if the directory is unchanged.
     const last = changed === undefined ? await this.complete(directory!.contentId) : undefined
     if (last !== undefined) return this.ofContent({ ...last, name })
     const publication = changed ?? (await this.#publishSteady(input, name, undefined, options))!
@@ -149,8 +149,8 @@ export class ContentPublisher {
   }
 
   /** Publishes a temporary file. The content is copied into the store, and the path is not remembered. Errors: path-…. */
-  passing(path: string, name: string): Promise<Publication> {
-    return this.#publish({ path, isKept: true }, { name })
+  passing(path: string, name: string, isForImages = false): Promise<Publication> {
+    return this.#publish({ path, isKept: true }, { name, ...(isForImages && { isForImages }) })
   }
 
   /**
@@ -168,7 +168,7 @@ export class ContentPublisher {
     this.#awaiting.set(contentId, () => ends.forEach((end) => end()))
   }
 
-  /** The order for a content keeps it from now on, or was refused. */
+  /** Releases an uploaded content once its order has arrived. From now on the order keeps the content, unless it was refused. */
   ordered(contentId: string): void {
     this.#awaiting.get(contentId)?.()
     this.#awaiting.delete(contentId)
@@ -234,7 +234,10 @@ export class ContentPublisher {
     return { receivers: this.#parts.calls.live().length, ...options }
   }
 
-  /** Tries again while a path is changing. A short one is read before any node hears of it, so its first reading may fail here too. */
+  /**
+   * Publishes a path, and tries again while it is changing. A small source is read before any node hears of it, so its first reading may
+   * fail here too.
+   */
   async #publishSteady(
     input: PathInput,
     name: string,

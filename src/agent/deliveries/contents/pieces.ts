@@ -4,6 +4,12 @@ import type { DataPlane } from '../../transfer/data-plane/data-plane.ts'
 import { discardRead } from '../../transfer/data-plane/buffers/discard.ts'
 
 const PIECE_BYTES = 1024 * 1024
+/**
+ * The initial length of a read that has to wait for its bytes. The length doubles while pieces take less than `WAIT_MS`, and halves
+ * otherwise.
+ */
+const MIN_WAITING_BYTES = 64 * 1024
+const WAIT_MS = 500
 /** No further read begins while this much is read ahead. */
 const MAX_AHEAD_BYTES = affordable(8 * 1024 * 1024)
 /** A reader that has caught up with an arriving content asks for the ends of pieces again after this many bytes. */
@@ -19,7 +25,7 @@ export type FindEnds = (offset: number) => Promise<number[]>
  * The bytes from one offset up to another, or to the end of the content. The next piece is read while the last one is used.
  *
  * With `findEnds`, the pieces of bytes that are here end where chunks do, so no chunk is verified twice. Several of them are read at once
- * if the user is quicker than one read.
+ * if the user is quicker than one read. Pieces of bytes that come slowly are short, so that a client does not take the wait for a stall.
  */
 export async function* piecesOf(read: ReadPiece, from: number, to: number, findEnds?: FindEnds): AsyncGenerator<Uint8Array, undefined> {
   const asked: { readonly length: number; readonly piece: Promise<Uint8Array>; isRead: boolean }[] = []
@@ -27,6 +33,8 @@ export async function* piecesOf(read: ReadPiece, from: number, to: number, findE
   let askedTo = from
   let findsAt = to - from > PIECE_BYTES ? from : Infinity
   let aheadBytes = 0
+  const isPaced = findEnds !== undefined && to - from > PIECE_BYTES
+  let waitingBytes = isPaced ? MIN_WAITING_BYTES : PIECE_BYTES
   const ask = async (at: number): Promise<void> => {
     while (askedTo < to && (askedTo === at || askedTo - at < aheadBytes)) {
       if (findEnds !== undefined && ends.length === 0 && askedTo >= findsAt) {
@@ -35,7 +43,7 @@ export async function* piecesOf(read: ReadPiece, from: number, to: number, findE
       }
       // Only one read waits for bytes that are still to come.
       if (ends.length === 0 && askedTo > at) return
-      const length = Math.min(ends.shift() ?? askedTo + PIECE_BYTES, to) - askedTo
+      const length = Math.min(ends.shift() ?? askedTo + waitingBytes, to) - askedTo
       const one = { length, piece: read(askedTo, length), isRead: false }
       // An error is thrown when the piece is awaited, unless the reader has left by then.
       one.piece.then(() => (one.isRead = true)).catch(() => undefined)
@@ -46,7 +54,10 @@ export async function* piecesOf(read: ReadPiece, from: number, to: number, findE
   await ask(from)
   for (let at = from, next = asked.shift(); next !== undefined; next = asked.shift()) {
     if (!next.isRead && at > from) aheadBytes = Math.min(MAX_AHEAD_BYTES, aheadBytes + PIECE_BYTES)
+    const awaitedAt = performance.now()
     const piece = await next.piece
+    const factor = isPaced && performance.now() - awaitedAt > WAIT_MS ? 1 / 2 : 2
+    waitingBytes = Math.min(PIECE_BYTES, Math.max(MIN_WAITING_BYTES, factor * waitingBytes))
     const isLast = piece.length < next.length
     at += piece.length
     if (!isLast) await ask(at)

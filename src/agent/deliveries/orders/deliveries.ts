@@ -49,7 +49,7 @@ export interface DeliveriesOptions {
   destRoots?: readonly string[]
   /** The commands that releases may ask for; by default there are none. */
   hooks?: Hooks
-  /** Loads the parts of image pulls that know about images. */
+  /** Loads the parts of pulls and sends that know about images. */
   images: () => Promise<ImageKind>
   /** The address of this node's HTTP API. A command whose own agent dies can continue here. */
   apiPlace?: () => ApiPlace
@@ -159,7 +159,16 @@ export class Deliveries {
       lapsed: () => this.cluster.lapsed(),
       inUseHere: (params) => this.inbounds.releaseInUse(params),
     })
-    this.orders = new Orders({ ...common, publisher, outbounds, destinations: this.destinations, dataDirectory, timeoutMs, isUncompressed })
+    this.orders = new Orders({
+      ...common,
+      publisher,
+      outbounds,
+      destinations: this.destinations,
+      dataDirectory,
+      timeoutMs,
+      isUncompressed,
+      images: options.images,
+    })
   }
 
   /** Registers the calls of deliveries. The node answers them only after `resume`. */

@@ -43,6 +43,7 @@ export const deliveryInfo = z.object({
   yielding: optional(yieldingMembers),
   isDryRun: optional(z.boolean().describe("nothing is written; sizes are those of the source's fingerprints")),
   isImage: optional(z.boolean().describe('an image pull; `source` is the image with its digest, and `dest` is empty')),
+  images: optional(z.array(text).readonly().describe('the full names of the images that it sends; `dest` is empty')),
   isRelease: optional(z.boolean()),
   hook: optional(text.describe('the command that each member runs')),
   undoes: optional(text.describe('the delivery that this one takes back')),

@@ -1,6 +1,7 @@
 /**
- * An image pull as a kind of delivery. It is offered, recorded, copied and cancelled like any other, but it has no ticket and no
- * destination: each receiver fetches the image's blobs into its store. images/preheat implements the parts that know about images.
+ * The two kinds of delivery that bring images. A pull is offered, recorded, copied and cancelled like any other, but it has no ticket and
+ * no destination: each receiver fetches the image's blobs into its store. A send is a plain order whose content describes its images.
+ * The room images/distribution implements the parts that know about images.
  */
 import { z } from 'zod'
 import type { Priority } from '../../../core/lib/priority.ts'
@@ -9,6 +10,8 @@ import type { Receipt } from './delivery-info.ts'
 import type { Callee } from '../../cluster/calls/member-calls.ts'
 import type { CallOptions, TransferProgress } from '../../transfer/data-plane/data-plane.ts'
 import type { CancelParams, CancelResult, OfferParams, ReceiptParams, ReceiverStateResult } from './delivery-messages.ts'
+import type { SourceName } from '../contents/source-name.ts'
+import type { SentImage, Steps } from './rolling/steps.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
 const text = z.string().max(4096)
@@ -45,8 +48,53 @@ export interface ReceivedPull {
   readonly coordinator: () => Callee
   /** Aborts when the pull ends here, or the agent stops. */
   readonly signal: AbortSignal
-  /** Takes the bytes so far, for the receipt. */
-  readonly count: (counts: Pick<TransferProgress, 'haveBytes' | 'totalBytes' | 'receivedBytes' | 'reusedBytes'>) => void
+  readonly count: ByteCounter
+}
+
+/** Takes the bytes so far, for the receipt. */
+export type ByteCounter = (counts: Pick<TransferProgress, 'haveBytes' | 'totalBytes' | 'receivedBytes' | 'reusedBytes'>) => void
+
+/** An archive or a layout of images. `name` replaces the names of its only image. */
+export interface ImageArchive {
+  readonly source: SourceName
+  readonly name?: string | undefined
+}
+
+/** The images of an archive, ready to be delivered. */
+export interface PackedImages {
+  /** The content that describes them. */
+  readonly contentId: string
+  readonly images: readonly SentImage[]
+  /** The most bytes that one receiver takes. */
+  readonly bytes: number
+}
+
+/** The order that has sent an image. Of two orders for one name, the higher rank wins. */
+export interface ImageSender {
+  readonly id: string
+  readonly from: string
+  readonly rank: number
+}
+
+/** A delivery of images at one of its receivers. */
+export interface ReceivedImages extends Pick<ReceivedPull, 'priority' | 'signal' | 'count'>, Pick<PackedImages, 'contentId' | 'images'> {
+  readonly load: Steps['load']
+  readonly given: ImageSender
+}
+
+/** Images whose blobs are here. */
+export interface FetchedImages extends Pick<Receipt, 'otherPlatform'> {
+  /** Gives the images their names. Returns the engine that has loaded them, if loading was ordered. */
+  readonly install: () => Promise<string | undefined>
+}
+
+/** The blobs of each of these calls are not evicted until its signal aborts. */
+export interface ImageSends {
+  /** Puts the images into this node's store. Errors: usage, path-…, image-archive-…, image-name-invalid, no-space, cancelled. */
+  pack(archive: ImageArchive, signal: AbortSignal): Promise<PackedImages>
+  /** Keeps the blobs that this node has, for a delivery that it resumes or takes over. */
+  keep(contentId: string, signal: AbortSignal): Promise<void>
+  fetch(order: ReceivedImages): Promise<FetchedImages>
 }
 
 /** A pull has calls of its own in place of `delivery.offer`, `delivery.cancel` and `delivery.receipt`, because version 0.2 knows those. */
@@ -56,4 +104,5 @@ export interface ImageKind {
   receipt(to: Callee, params: ReceiptParams, options: CallOptions): Promise<unknown>
   /** Fetches the image into this node's store. */
   fetch(pull: ReceivedPull): Promise<Pick<Receipt, 'otherPlatform'>>
+  readonly sends: ImageSends
 }

@@ -57,7 +57,7 @@ async function secured(t: TestContext): Promise<Bed> {
   return bed
 }
 
-test('the standby of a lost owner asks only whether the source has changed, for gets and for sends', async (t) => {
+test("when a URL's owner is lost, the next owner only asks whether the source has changed, for gets and for sends", async (t) => {
   const bed = await Bed.open(t, NODES)
   const source = bed.cluster.source(URL_A, randomBytes(4 * KIB))
   await get(bed, 'n1')
@@ -107,7 +107,7 @@ test('without seeds each version is read once, whichever member asks; a source w
   assert.equal(source.fetches, 4)
 })
 
-test('owner lost and source down: the last content is given and the result says so, unless the order refuses it', async (t) => {
+test('when the owner is lost and the source is down, the last content is given with a notice, unless the order refuses it', async (t) => {
   const bed = await Bed.open(t, NODES)
   const source = bed.cluster.source(URL_A, randomBytes(KIB))
   await get(bed, 'n1')
@@ -129,7 +129,7 @@ test('owner lost and source down: the last content is given and the result says 
   }
 })
 
-test('a member that names a content and does not give it is passed over', async (t) => {
+test('a member that claims to have a content but does not provide it is skipped', async (t) => {
   const bed = await Bed.open(t, ['seed1', 'n1', 'n2'])
   const source = bed.cluster.source(URL_A, randomBytes(KIB))
   await get(bed, 'n1')
@@ -152,7 +152,7 @@ test('an owner that dies in the middle of its reading fails no order', async (t)
   assert.equal((await getting.done).contentId, idOf(source.bytes))
 })
 
-test('a source with headers costs no second body for the same headers, and nothing for anybody while it is down', async (t) => {
+test('a source with headers is not downloaded again for the same headers, and is served to nobody while it is down', async (t) => {
   const bed = await secured(t)
   const source = bed.cluster.source(URL_A, randomBytes(KIB))
   const headers = { authorization: 'Bearer s3cr3t' }
@@ -172,7 +172,7 @@ test('a source with headers costs no second body for the same headers, and nothi
   assert.doesNotMatch(await readFile(join(bed.directory, STANDBY, 'records'), 'utf8'), /s3cr3t|127\.0\.0\.1:9/)
 })
 
-test('a signed URL costs no second body once the source has taken its signature, and its bare URL gives nothing', async (t) => {
+test('a signed URL is not downloaded again if the source accepts the signature, and the unsigned URL gives nothing', async (t) => {
   const bed = await secured(t)
   const bytes = randomBytes(KIB)
   const signed = (number: number): string => `${URL_A}?X-Amz-Signature=${number}`
@@ -205,3 +205,17 @@ test('an owner that dies after its reading is replaced before gossip knows, and 
   await passUntil(bed.clock, () => source.fetches === 2)
   assert.equal(delivery.info().state, 'running')
 })
+
+for (const kind of ['delivery', 'get'])
+  test(`a ${kind} stays with an owner whose source pauses, however often its transfer stalls`, async (t) => {
+    const bed = await Bed.open(t, NODES)
+    const [resumed, resume] = gate()
+    const source = bed.cluster.source(URL_A, randomBytes(8 * KIB), resumed)
+    const stalls = t.mock.method(bed.cluster.failures, 'get', () => fail('transfer-stalled', { id: 'of the test', missing: 1 }))
+    const work = kind === 'get' ? bed.of('n1').get({ source: URL_A }) : await bed.of('n1').send({ source: URL_A, selector: 'name=n2' })
+    await passUntil(bed.clock, () => stalls.mock.callCount() > 15 || work.info().state !== 'running')
+    stalls.mock.restore()
+    resume()
+    await passUntil(bed.clock, () => work.info().state !== 'running')
+    assert.deepEqual([work.info().state, source.fetches], ['done', 1])
+  })

@@ -44,16 +44,16 @@ export const receipt = z.object({
   member,
   /** `left`: it left the cluster before it had everything; `unreachable`: it died or never answered. */
   status: z.enum(['done', 'failed', 'left', 'unreachable']),
-  /** Why it isn't done. */
+  /** The reason why the status is not `done`. */
   error: optional(errorBody),
   contentId: optional(unlisted(hex)),
   path: optional(path.describe('where the member wrote it')),
   totalBytes: byteCount,
-  /** Bytes that came to it over the network. */
+  /** The bytes that the member received over the network. */
   receivedBytes: byteCount,
   wireBytes: optional(bytes.describe('the size of receivedBytes on the links; left out if nothing was compressed')),
   multicastBytes: optional(bytes.describe('of receivedBytes: by multicast')),
-  /** Bytes that it had already, in other contents. */
+  /** The bytes that the member already had in other contents. */
   reusedBytes: byteCount,
   /** Earlier versions leave it out. */
   files: optional(placedFiles),
@@ -68,9 +68,8 @@ export const receipt = z.object({
   beforeHook: optional(hookResult),
   differingFiles: optional(count.describe('for a release or an undo: the files of the release that are missing or changed in its folder')),
   switchedBy: optional(member.describe('another member that shares the destination, and has changed the link current')),
-  otherPlatform: optional(
-    unlisted(z.string().max(200)).describe("for an image pull: the only platform of the image, if it is not the member's"),
-  ),
+  otherPlatform: optional(unlisted(z.string().max(200)).describe("for an image: its only platform, if that is not the member's")),
+  engine: optional(unlisted(z.string().max(64)).describe('for a delivery of images: the engine that has loaded them')),
   /** From the order's arrival at the member to its receipt. */
   durationMs: milliseconds,
   at: unlisted(time).describe('milliseconds since 1970'),

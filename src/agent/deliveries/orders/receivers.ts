@@ -32,8 +32,8 @@ export function partialError(order: ReceivedOrder): PolycastError | undefined {
 }
 
 /** The size of the content, as far as it is known. */
-export function shownTotal({ totalBytes, expectedBytes, ended }: ShownOrder): { totalBytes?: number } {
-  const bytes = totalBytes ?? (ended === undefined ? expectedBytes : undefined)
+export function shownTotal({ totalBytes, expectedBytes, ended, archive }: ShownOrder): { totalBytes?: number } {
+  const bytes = archive !== undefined ? expectedBytes : (totalBytes ?? (ended === undefined ? expectedBytes : undefined))
   return bytes === undefined ? {} : { totalBytes: bytes }
 }
 
@@ -49,6 +49,7 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
     ...absenceWarning(order, order.departed, 'Not included, because they have left the cluster'),
     ...revokedWarning(order),
     ...platformWarning(order),
+    ...localNameWarning(order),
     ...priorityWarning(order),
     ...(order.unshared ?? []).map(unsharedWarning),
   ]
@@ -60,19 +61,21 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
     ...(lead === undefined || lead.driver === lead.origin ? {} : { driver: lead.driver }),
     ...(isDryRun ? { isDryRun } : {}),
     ...(order.image === undefined ? {} : { isImage: true }),
+    ...(steps.images && { images: steps.images.map(({ name }) => name) }),
     ...(steps.isRelease === true && !isDryRun ? { isRelease: true } : {}),
     ...(steps.hook === undefined ? {} : { hook: steps.hook }),
     ...(steps.undoes === undefined ? {} : { undoes: steps.undoes }),
     ...(order.returnsTo === undefined ? {} : { returnsTo: order.returnsTo }),
     ...shownRollout(order),
     ...(order.standing === undefined ? {} : { isStanding: true }),
-    source: source.kind === 'path' ? source.path : source.kind === 'url' ? source.url : source.id,
+    source: order.archive?.source ?? (source.kind === 'path' ? source.path : source.kind === 'url' ? source.url : source.id),
     name: order.name,
     ...(order.contentId === undefined || isDryRun ? {} : { contentId: order.contentId }),
     ...shownTotal(order),
     selector: order.selector,
     dest: order.dest,
-    sentBytes: order.ended?.sentBytes ?? sentBytes,
+    // The layers of images have swarms of their own, which are not counted.
+    sentBytes: order.archive === undefined ? (order.ended?.sentBytes ?? sentBytes) : 0,
     createdAt: order.createdAt,
     ...(order.ended === undefined ? {} : { endedAt: order.ended.at }),
     timeoutMs: order.timeoutMs,
@@ -93,7 +96,7 @@ function unsharedWarning(path: string): string {
   return `The release before had --shared ${path}, and this one does not: files written there are removed with the release.`
 }
 
-/** A member that was named, or came back in time, has a receipt and needs no warning. */
+/** The warning about absent members. A member that was named, or came back in time, has a receipt and is left out of it. */
 function absenceWarning({ members }: ShownOrder, absent: readonly string[] | undefined, words: string): string[] {
   if (absent === undefined) return []
   const names = absent.slice(0, MAX_DEPARTED).filter((name) => !Object.hasOwn(members, name))
@@ -126,6 +129,13 @@ function platformWarning({ name, members }: ShownOrder): string[] {
   ]
 }
 
+/** Warns of an image named `localhost/…`, as podman names its own builds. Engines ask no mirror for those names. */
+function localNameWarning({ steps }: ShownOrder): string[] {
+  const image = steps?.images?.find(({ name }) => name.startsWith('localhost/'))
+  if (image === undefined || steps?.load !== undefined) return []
+  return [`Engines ask no mirror for ${image.name}. Send it with --as and another name, or with --load.`]
+}
+
 export function shownRollout({ rollout, ended }: ShownOrder): { rollout?: RolloutInfo } {
   if (rollout === undefined) return {}
   const { batches, maxFailed, begun, pausedBy } = rollout
@@ -155,8 +165,8 @@ function outcomeOf(order: ShownOrder): Pick<DeliveryInfo, 'state'> & { error?: D
 }
 
 /**
- * The event with which following ends; undefined while it goes on. A command does not wait for a delivery that its failures have paused.
- * It waits for each present member of a standing order, which may be one that has failed and is being tried again.
+ * The last event that a follower gets, or undefined while there is more to follow. A command stops waiting when failures have paused the
+ * delivery. For a standing order it waits for every present member, including one that has failed and is being tried again.
  */
 export function lastEventOf(delivery: DeliveryInfo): DeliveryEvent | undefined {
   const { state, error } = delivery

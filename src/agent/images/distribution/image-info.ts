@@ -32,4 +32,5 @@ export const imageChange = answer('ImageChange', 'The receipts for an order to r
   action,
   image: text.describe('the full name'),
   members: z.array(imageReceipt),
+  warnings: optional(z.array(text).describe('about standing orders that go on sending a removed image')),
 })

@@ -31,6 +31,9 @@ const shape = {
   haveBytes: bytes.describe("the part of these that is in this node's store"),
   pulledAt: time,
   isPinned: z.boolean().describe('it is not evicted, and is served through an outage of any length'),
+  sentBy: optional(
+    z.object({ delivery: text, origin: text }).describe("it came by `image send`, and hides the registry's image of its name"),
+  ),
   from: origins,
 }
 

@@ -14,6 +14,9 @@ import { sourceSettings } from '../../operations/config/worker-settings.ts'
 import { BlobOrders } from './resolving/blob-orders.ts'
 import { ImageAccess } from './resolving/image-access.ts'
 import { ImageChanges } from './keeping/image-changes.ts'
+import { StoredImages } from './keeping/stored-images.ts'
+import { ImagePacking, type PackingParts } from './sending/image-packing.ts'
+import { SentReception } from './sending/sent-reception.ts'
 import { ImageBook } from './metadata/image-book.ts'
 import { ImageViews } from './metadata/image-views.ts'
 import type { SharedQueries } from './resolving/shared-queries.ts'
@@ -49,6 +52,7 @@ export interface ImagesOptions extends Pick<Node, 'dataPlane' | 'calls' | 'clock
   readonly operator: () => SettingsSource | undefined
   /** Brings blobs to this node. */
   readonly supply: BlobSupply
+  readonly publisher: PackingParts['publisher']
   readonly deliveries: Deliveries
   readonly observer: ImagesObserver
   /** The addresses at which the mirror listens. */
@@ -63,7 +67,7 @@ export class Images {
   readonly changes: ImageChanges
   readonly coordination: PullCoordination
   readonly reception: PullReception
-  /** Pulls as the deliveries need them. */
+  /** Pulls and sends as the deliveries need them. */
   readonly kind: ImageKind
   readonly shared: SharedQueries
   readonly relaying: RelayService
@@ -78,6 +82,7 @@ export class Images {
     const supply: BlobSupply = {
       open: (order, signal) => options.supply.open({ older: olderBuilds(order), onRebuild, ...order }, signal),
       held: (digest) => options.supply.held(digest),
+      put: (blob, signal) => options.supply.put(blob, signal),
     }
     const settings = sourceSettings(config)
     const source = { ...settings, headTimeoutMs: registryHeadTimeoutMs(settings) }
@@ -110,17 +115,25 @@ export class Images {
     const parts = {
       ...given,
       access,
+      isOpen,
+      stored: new StoredImages(given),
       pulls: new PullNotes(book, clock),
       orders: new BlobOrders({ ...given, access, connections: this.#connections }),
     }
     const coordination = (this.coordination = new PullCoordination(parts))
     const reception = (this.reception = new PullReception(parts))
     this.pulls = new ImagePulls({ ...parts, coordination })
+    const packing = new ImagePacking(parts, join(config.dataDirectory, 'images', 'archives'))
     this.kind = {
       offer: (to, offer, how) => coordination.offer(to, offer, how),
       cancel: (to, params, how) => calls.call(to, IMAGES_LEAVE, params, how),
       receipt: (to, { id, attempt, receipt }, how) => calls.call(to, IMAGES_STANDING, { id, attempt, standing: endedWith(receipt) }, how),
       fetch: (pull) => reception.fetch(pull),
+      sends: {
+        pack: (archive, signal) => packing.pack(archive, signal),
+        keep: (contentId, signal) => packing.keep(contentId, signal),
+        fetch: (order) => SentReception.fetch(parts, order),
+      },
     }
     this.changes = new ImageChanges(parts)
     this.views = new ImageViews({ ...parts, known: book.known })

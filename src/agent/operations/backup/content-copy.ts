@@ -8,8 +8,8 @@
 import { closeSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Bitfield } from '../../../core/lib/bitfield.ts'
-import { fileOf } from '../archives/tar-gzip.ts'
-import type { ArchivedFile } from '../archives/tar-gzip.ts'
+import { fileOf } from '../../base/tar/tar-gzip.ts'
+import type { ArchivedFile } from '../../base/tar/tar-gzip.ts'
 import { fromErrno } from '../../base/errno.ts'
 import { blake3 } from '../../transfer/data-plane/blake3.ts'
 import { verifySignature } from '../../transfer/data-plane/content-heads.ts'
@@ -67,7 +67,7 @@ export function* copyContent(directory: string, id: string): Generator<ArchivedF
   }
 }
 
-/** Empty if the file does not exist. */
+/** Reads a whole file. Returns an empty buffer if the file does not exist. */
 function readWhole(path: string): Buffer {
   const file = holdFile(path)
   if (file === undefined) return Buffer.alloc(0)

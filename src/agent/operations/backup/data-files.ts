@@ -7,16 +7,16 @@ export interface DataFileRow {
   /** Relative paths, which may contain the words of `PLACEHOLDERS`. */
   readonly paths: readonly string[]
   readonly holds: string
-  /** It holds a key or a token. */
+  /** The file holds a key or a token. */
   readonly isSecret?: true
   /**
-   * How a backup takes it. The `state` files must fit together, so they are taken at one instant. Each `single` file stands alone, and
-   * its path is a folder and a placeholder. The `store` files are made anew for the chosen contents.
+   * How a backup takes the file. The `state` files must fit together, so they are taken at one instant. Each `single` file stands alone,
+   * and its path is a folder and a placeholder. The `store` files are made anew for the chosen contents.
    */
   readonly backup?: 'state' | 'single' | 'store'
-  /** It may be in the target of a restore, and stays there. */
+  /** The file may already exist in the target directory of a restore, which leaves it in place. */
   readonly isKeptByRestore?: true
-  /** Whether it may be deleted while the agent is stopped, and at what cost. */
+  /** Whether the file may be deleted while the agent is stopped, and at what cost. */
   readonly deletion: string
 }
 
@@ -50,7 +50,7 @@ export const DATA_FILES: readonly DataFileRow[] = [
     deletion: 'yes: the agent then needs `join`, and has only its configured tags' },
   { paths: ['gossip/snapshot-outbound'], holds: 'the known outbound members', deletion: 'yes: each is listed again at its next link' },
   { paths: ['gossip/retired'], holds: 'the mark of `polycast leave`', deletion: 'yes: the machine rejoins at its next start' },
-  { paths: ['catalog'], holds: 'orders, receipts, names of contents', backup: 'state', deletion: 'no: running deliveries would be lost' },
+  { paths: ['catalog'], holds: 'the ledger: orders, receipts, names of contents', backup: 'state', deletion: 'no: running deliveries would be lost' },
   { paths: ['records'], holds: "this node's replicas of the records, with the hashes of tokens", backup: 'state',
     deletion: 'only if other replicas have them' },
   { paths: ['placed/DEST'], holds: 'the files that deliveries have written to a destination', backup: 'single',
@@ -69,8 +69,10 @@ export const DATA_FILES: readonly DataFileRow[] = [
   { ...STORE, paths: ['payloads/…'], holds: 'large payloads of events on their way into the store' },
   { paths: ['sent/…'], holds: 'the state of directories that were sent', deletion: 'yes: the next `send` of each reads all files' },
   { paths: ['images/…'], holds: 'manifests, tags and pins of images; temporary files of layers',
-    deletion: 'yes: registries are asked again, and images have to be pinned again' },
+    deletion: 'yes: registries are asked again, and images have to be pinned or sent again' },
   { paths: ['blobs'], holds: 'which nodes have layers of images', deletion: 'yes: some are read from their registry again' },
+  { paths: ['answers/…'], holds: "the last answers of the cache's upstreams, also those that needed credentials", isSecret: true,
+    deletion: 'yes: they are missing if an upstream goes down' },
   { paths: ['s3-prefixes/…'], holds: "the positions of an S3 prefix's objects", deletion: 'yes: the next version is read whole' },
   { paths: ['uploads/…'], holds: 'marks of unfinished uploads', deletion: 'yes: their chunks stay until they are evicted' },
   { paths: ['brought/…'], holds: 'which contents each limited token has brought',

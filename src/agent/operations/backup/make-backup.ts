@@ -2,8 +2,8 @@
 import { closeSync, existsSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { fileOf, packArchive } from '../archives/tar-gzip.ts'
-import type { ArchivedFile } from '../archives/tar-gzip.ts'
+import { fileOf, packArchive } from '../../base/tar/tar-gzip.ts'
+import type { ArchivedFile } from '../../base/tar/tar-gzip.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
 import { RecordLog } from '../../base/files/record-log.ts'
@@ -37,11 +37,11 @@ export interface BackupSummary {
   contentBytes: number
   /** The number of contents of the store that were not chosen. */
   leftOut: number
-  /** Contents that the store holds for complete, and whose bytes were changed, damaged or removed. */
+  /** Contents that the store considers complete, but whose bytes were changed, damaged or removed. */
   incomplete: { id: string; name: string; missingBytes: number }[]
 }
 
-/** The bytes of a backup. They throw data-dir-unusable or restore-unfinished, and `onEnd` is called before the last of them. */
+/** Yields the bytes of a backup, and calls `onEnd` before the last of them. Errors: data-dir-unusable, restore-unfinished. */
 export async function* makeBackup(order: BackupOrder, onEnd: (summary: BackupSummary) => void): AsyncGenerator<Buffer> {
   refuseUnfinishedRestore(order.directory)
   yield* packArchive(filesOf(order, onEnd))

@@ -1,6 +1,6 @@
 /** Reads a backup, and refuses everything that `polycast backup` does not write. */
-import { unpackArchive } from '../archives/tar-gzip.ts'
-import type { ArchivedFile, FoundEntry } from '../archives/tar-gzip.ts'
+import { unpackArchive } from '../../base/tar/tar-gzip.ts'
+import type { ArchivedFile, FoundEntry } from '../../base/tar/tar-gzip.ts'
 import { explainError } from '../../base/errno.ts'
 import { isRecord } from '../../../core/lib/unknown-values.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
@@ -60,7 +60,7 @@ async function headOf({ name, bytes, body }: FoundEntry, file: string): Promise<
   const pieces: Uint8Array[] = []
   for await (const piece of body) pieces.push(piece)
   const value: unknown = JSON.parse(Buffer.concat(pieces).toString())
-  // A later format may have another head, so the two numbers are looked at first.
+  // The head of a later format may have a different shape, so its two format numbers are checked before it is parsed.
   if (isRecord(value) && (Number(value['format']) > BACKUP_FORMAT || Number(value['storeFormat']) > STORE_VERSION))
     throw fail('backup-newer', { file, version: String(value['version']).slice(0, 100) })
   const head = backupHead.safeParse(value).data

@@ -10,7 +10,7 @@ import { lchown, mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from 
 import { dirname, join } from 'node:path'
 import { withoutZeros } from '../../../outputs/disk/holes.ts'
 import { syncDirectory } from '../../../outputs/disk/directory.ts'
-import type { ArchivedFile } from '../archives/tar-gzip.ts'
+import type { ArchivedFile } from '../../base/tar/tar-gzip.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
 import { isFromOtherMachine, markAsCopy } from '../startup/copied-directory.ts'
@@ -37,13 +37,13 @@ export interface Restored extends BackupHead, Dropped {
 }
 
 const MOVING = 'moving'
-/** The last name of the folder `restoring`, just before it is removed. */
+/** The folder `restoring` is renamed to this just before it is removed. */
 const ENDED = 'restoring.ended'
 const MAX_NAMED_ENTRIES = 5
 
 /**
- * After a failure the directory is as it was. Errors: those of `readBackup` and `catchUp`, restore-not-empty, data-dir-locked,
- * data-dir-unusable, no-space.
+ * Restores a backup. If that fails, the directory is left as it was.
+ * Errors: those of `readBackup` and `catchUp`, restore-not-empty, data-dir-locked, data-dir-unusable, no-space.
  */
 export async function restoreBackup(order: RestoreOrder): Promise<Restored> {
   const { directory } = order
@@ -54,7 +54,7 @@ export async function restoreBackup(order: RestoreOrder): Promise<Restored> {
       return await restoreLocked(order)
     } catch (error) {
       if (!hadReserve) await rm(join(directory, 'reserve'), { force: true }).catch(() => undefined)
-      // The first failure is the one to tell.
+      // A failure of the cleanup is ignored, so that the original error is reported.
       if (isNew) await rmdir(directory).catch(() => undefined)
       throw error
     }
@@ -78,14 +78,14 @@ async function restoreLocked(order: RestoreOrder): Promise<Restored> {
       const head = await readBackup(source, (file) => unpackFile(staging, file, order))
       const dropped = await dropOutdated(staging, head.createdAt)
       const caughtUp = await catchUp(staging, order)
-      // A restore is meant to replace the original, so polycast up need not ask about that.
+      // A backup from another machine is meant to replace that machine. It is marked as a known copy, so that `polycast up` need not ask.
       if (await isFromOtherMachine(staging)) await markAsCopy(staging)
       await handOver(staging, directory)
       if (isLost) throw fail('data-dir-lost', { path: directory })
       await moveUp(staging, directory)
       return { ...head, ...dropped, ...(caughtUp && { caughtUp }) }
     } catch (error) {
-      // If this fails too, the folder stays and keeps agents away.
+      // If the cleanup fails too, the folder `restoring` stays, and keeps agents from starting.
       await clearRemains(directory).catch(() => undefined)
       throw error
     }
@@ -162,7 +162,8 @@ async function moveUp(staging: string, directory: string): Promise<void> {
   await syncDirectory(directory)
   for (const name of names) await rename(join(staging, name), join(directory, name))
   await syncDirectory(directory)
-  // One rename ends the restore. Removing the list first would leave a folder that keeps agents away, and entries that nobody knows.
+  // A single rename ends the restore. If the list `moving` were removed first, a crash could leave a folder that keeps agents from
+  // starting, and no record of which entries were moved.
   const ended = join(directory, ENDED)
   await rm(ended, { recursive: true, force: true })
   await rename(staging, ended)

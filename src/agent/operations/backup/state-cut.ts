@@ -8,13 +8,13 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { ArchivedFile } from '../archives/tar-gzip.ts'
+import type { ArchivedFile } from '../../base/tar/tar-gzip.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
 import { readFully } from '../../transfer/store/disk/files.ts'
 import { backedUpPaths } from './data-files.ts'
 
-/** An open file, with the length that counts. */
+/** An open file, with the length that it had when it was opened. */
 export interface HeldFile {
   readonly fd: number
   readonly stats: fs.Stats
@@ -68,7 +68,8 @@ export function holdFile(path: string): HeldFile | undefined {
 export function archivedFile(directory: string, name: string, { fd, stats: { size } }: HeldFile): ArchivedFile {
   async function* body(): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < size; at += PIECE_BYTES) {
-      // A log takes back a write that a full disk has refused. Zeros fill its place, and its reader takes them for a torn end.
+      // A log may shrink meanwhile, because it undoes a write that failed on a full disk. The missing bytes become zeros here, which the
+      // log's reader treats as a torn end.
       const piece = Buffer.alloc(Math.min(PIECE_BYTES, size - at))
       await readFully(fd, piece, at).catch((error: unknown) => {
         throw fromErrno(error, { doing: 'data-dir', path: join(directory, name) })

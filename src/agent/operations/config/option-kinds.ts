@@ -135,6 +135,8 @@ function readerOf(row: OptionRow, start: PathStart): Read<unknown> {
       return handlers
     case 'hook-list':
       return named('hook', parseHook, commands)
+    case 'upstream-names':
+      return list(then(text, (given) => given.toLowerCase()))
     case 'upstream-list':
       return named('upstream', parseUpstream, (given, parse) => list(parsed(parse))(given))
   }
@@ -193,7 +195,7 @@ function origin(given: string): string | Refusal {
   return url?.origin ?? new Refusal('it takes an origin such as https://example.com, without a path, or *')
 }
 
-/** Why a text is no IP address. */
+/** Explains why a text is not an IP address. */
 function addressProblem(given: string): string {
   const [address = ''] = given.split('/')
   if (given.includes('/') && isIP(address) !== 0) return 'it takes the address alone, without the length of the network behind it'
@@ -250,7 +252,7 @@ function named(noun: string, parse: (given: string) => { name: string } | string
   }
 }
 
-/** A list from a list, or from a text with commas (the environment). */
+/** Reads a list, which may also be given as a comma-separated text, as in the environment. */
 function list<Item>(item: Read<Item>): Read<Item[]> {
   return (given) => items(typeof given === 'string' ? given.split(',').filter((part) => part.trim() !== '') : given, item, 1000)
 }
@@ -266,7 +268,7 @@ function items<Item>(given: unknown, read: Read<Item>, maxItems: number): Item[]
   return taken.length > maxItems ? new Refusal(`it takes at most ${maxItems} entries`) : taken
 }
 
-/** A map from a map, from a list of KEY=VALUE (flags) or from a text with commas between them (the environment). */
+/** Reads tags from a map, from a list of KEY=VALUE (flags), or from a comma-separated text (the environment). */
 function tags(given: unknown): Record<string, string> | Refusal {
   const entries: [string, string][] = []
   if (typeof given === 'string' || Array.isArray(given)) {

@@ -12,7 +12,7 @@ export interface KindValues {
   readonly integer: number
   readonly port: number
   readonly bytes: number
-  /** Bytes, or up to 1 a share of the disk. */
+  /** A number of bytes. A value of at most 1 is a share of the disk instead. */
   readonly space: number
   readonly rate: number
   readonly 'timed-rate': TimedRate
@@ -35,10 +35,12 @@ export interface KindValues {
   readonly 'path-list': readonly string[]
   readonly tags: Readonly<Record<string, string>>
   readonly 'handler-list': readonly string[]
-  /** Each NAME=COMMAND. */
+  /** Each entry has the form NAME=COMMAND. */
   readonly 'hook-list': readonly string[]
-  /** NAME=URL each. */
+  /** Each entry has the form NAME=URL. */
   readonly 'upstream-list': readonly string[]
+  /** Names of upstreams in lower case, or `*`. */
+  readonly 'upstream-names': readonly string[]
 }
 
 /** How an option is written and checked. */
@@ -51,7 +53,7 @@ export interface ComputedDefault {
 
 /** One option: everything that flags, validation, `--print-config` and the reference need to know of it. */
 export interface OptionRow {
-  /** The heading that it stands under. `options.ts` adds it to the row. */
+  /** The heading under which the option is listed. `options.ts` adds it to the row. */
   readonly group: string
   /** The key in the file. The flag `--KEY` (unless `flag` is set) and the variable `POLYCAST_KEY` are derived from it. */
   readonly key: string

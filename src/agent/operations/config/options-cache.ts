@@ -11,6 +11,14 @@ export const CACHE_OPTIONS = {
     summary: 'an upstream whose downloads go through the cluster: pypi=https://pypi.org; may be repeated',
     doc: 'The servers that clients may download from through this agent, each with a name. http://127.0.0.1:5002/NAME/ then stands for the URL, and the same port is an http_proxy for its host. Large files leave the upstream once for the whole cluster, and count against the quota of images. The file takes a list, or a map of names to URLs. Without an upstream there is no such port. docs/operating/models-and-packages.md has details.',
   },
+  cacheViaSeeds: {
+    key: 'cache-via-seeds',
+    kind: 'upstream-names',
+    default: [],
+    placeholder: 'NAME',
+    summary: 'an upstream of the cache that only seeds may reach, or * for all; may be repeated',
+    doc: 'A member asks these upstreams through a seed, and needs no way out of its own. Set it on seeds and members alike, with the same URLs in the option cache. No credential is passed to a seed, so members get only public files from these upstreams.',
+  },
   cacheBind: {
     key: 'cache-bind',
     kind: 'address',

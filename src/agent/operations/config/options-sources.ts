@@ -99,7 +99,7 @@ export const SOURCE_OPTIONS = {
     min: 1,
     max: 8_000_000,
     summary: 'maximum number of files in a directory that is sent from this machine',
-    doc: 'The maximum number of files and links in a directory that is sent from this machine, and of its subdirectories. Excluded ones do not count. The limit stops a send of the wrong directory before it fills the memory of every member: the sender and each receiver need about 500 bytes for each file, and refuse a directory for which they lack that. A receiver needs up to 4 KB for each file that it replaces or removes, and for every file with --replace, in a dry run, in a repair and after a crash. That is not checked, so lower the limit where machines have little memory.',
+    doc: 'The maximum number of files and links in a directory that is sent from this machine, and of its subdirectories. Excluded ones do not count. The limit stops a send of the wrong directory before it fills the memory of every member: the sender and each receiver need about 500 bytes for each file, and refuse a directory for which they lack that. A receiver needs up to 4 KB for each file that it replaces or removes, and for every file with --replace, in a dry run, in a repair and after a crash. Only the memory for changes to an earlier delivery is checked, so lower the limit where machines have little memory.',
   },
   sourceConnections: {
     key: 'source-connections',

@@ -41,7 +41,7 @@ function refusal(sources: Partial<ConfigSources> & { yaml?: string }, code: Erro
   return caught
 }
 
-test('every row is whole: unique names, a default that its own schema takes, bounds that fit', () => {
+test('every option has unique names, a default that passes its own validation, and consistent bounds', () => {
   const rows = OPTION_NAMES.map((name) => optionRow(name))
   for (const names of [rows.map((row) => row.key), rows.map(flagName), rows.map(environmentName)])
     assert.equal(new Set(names).size, names.length)
@@ -51,13 +51,13 @@ test('every row is whole: unique names, a default that its own schema takes, bou
     assert.match(row.doc, /^[^a-z].*\.$|^[a-z]/s, row.key)
     const value = row.default
     if (typeof value === 'object') continue
-    // Numbers stand in the table in their base unit.
+    // The table holds numbers in their base unit.
     const text = row.kind === 'duration' && value !== 0 ? `${value}ms` : row.kind === 'space' ? formatValue(row, value) : String(value)
     assert.ok(!(readValue(row, { baseDirectory: '/', homeDirectory: '/' }, text) instanceof Refusal), row.key)
   }
 })
 
-test('the catalog is embedded or in etcd, and a password in its address is refused unseen', () => {
+test('the catalog is embedded or in etcd, and a password in its address is refused without being printed', () => {
   assert.equal(resolve({ flags: { catalog: 'Embedded' } }).config.catalog, 'embedded')
   assert.equal(resolve({ yaml: 'catalog: etcd://e1,e2/a' }).config.catalog, 'etcd://e1,e2/a')
   refusal({ flags: { catalog: 'etcd://me:se/cret@e1' } }, 'config-invalid', /^(?!.*cret).*catalog-user-file/)
@@ -65,7 +65,7 @@ test('the catalog is embedded or in etcd, and a password in its address is refus
   refusal({ flags: { catalog: 'etcds://e1', 'catalog-cert-file': 'own.pem' } }, 'config-invalid', /go together/)
 })
 
-test('without any source the defaults hold, computed ones from the machine', () => {
+test('when nothing is configured, the defaults apply, and computed defaults come from the machine', () => {
   const { config, origins } = resolve()
   assert.equal(config.name, 'build-7')
   assert.equal(config.dataDirectory, '/home/ann/.local/state/polycast')
@@ -80,7 +80,7 @@ test('without any source the defaults hold, computed ones from the machine', () 
   assert.equal(resolve({ host: { ...HOST, hostName: 'Ann’s laptop' } }).config.name, 'Ann-s-laptop')
 })
 
-test('a flag wins over the environment, that over the file, that over the default', () => {
+test('flags override the environment, which overrides the file, which overrides the defaults', () => {
   const yaml = 'name: from-file\ngossip-port: 1001\nswarm-port: 1002\n'
   const environment = { POLYCAST_NAME: 'from-environment', POLYCAST_GOSSIP_PORT: '2001', PATH: '/bin' }
   const { config, origins } = resolve({ yaml, environment, flags: { name: 'from-flag' } })
@@ -135,7 +135,7 @@ dest-roots:
   }
 })
 
-test('flags that were not given stay out, and a --no- flag overrides', () => {
+test('flags that were not given are absent, and a --no- flag overrides the file', () => {
   const command = new Command()
   addOptionFlags(command)
   command.parse(['--no-seed'], { from: 'user' })
@@ -144,7 +144,7 @@ test('flags that were not given stay out, and a --no- flag overrides', () => {
   assert.equal(resolve({ yaml: 'seed: true', flags }).config.isSeed, false)
 })
 
-test('an unknown key is refused, with its place and the nearest known one', () => {
+test('an unknown key is refused with its location and the closest known key', () => {
   assert.match(
     refusal({ yaml: 'name: a\nqouta: 1GiB\n' }, 'config-unknown', /qouta.*\/etc\/polycast\/agent\.yaml:2/).advice,
     /Did you mean quota\?/,
@@ -158,7 +158,7 @@ test('an unknown key is refused, with its place and the nearest known one', () =
   refusal({ yaml: '__proto__: 1' }, 'config-unknown', /__proto__/)
 })
 
-test('variables of the CLI and the links that Kubernetes sets for a service are no options', () => {
+test('variables of the CLI and Kubernetes service links are not read as options', () => {
   const environment = {
     POLYCAST_API: 'http://127.0.0.1:1',
     POLYCAST_CONFIG: '/x',
@@ -173,7 +173,7 @@ test('variables of the CLI and the links that Kubernetes sets for a service are 
   assert.equal(resolve({ environment }).config.gossipPort, 7946)
 })
 
-test('a share of the disk is read as one, and shown as one', () => {
+test('a size that is given as a percentage of the disk is parsed and printed as a percentage', () => {
   const { config } = resolve({ yaml: 'quota: 12.5 %\nkeep-free: 2GiB\n' })
   assert.deepEqual([config.quotaBytes, config.keepFreeBytes], [0.125, 2 * 1024 ** 3])
   assert.equal(formatValue(optionRow('quotaBytes'), config.quotaBytes), '12.5%')
@@ -219,7 +219,7 @@ test('a bad value is refused with the option, the value, the place and what it t
   for (const [yaml, message] of cases) refusal({ yaml }, 'config-invalid', message)
 })
 
-test('as many tags as fit into a file are refused as a few too many are', { timeout: 60_000 }, () => {
+test('a file with 40,000 tags gets the usual error for too many tags', { timeout: 60_000 }, () => {
   const yaml = `tags:\n${Array.from({ length: 40_000 }, (_, k) => `  k${k}: v`).join('\n')}`
   refusal({ yaml }, 'config-invalid', /all tags together take \d+ bytes, and 512 is the most/)
 })
@@ -243,7 +243,7 @@ test('a file that is not a map of options is refused with its place', () => {
   assert.equal(resolve({ yaml: '# nothing yet\n' }).config.name, 'build-7')
 })
 
-test('all options are in one document; empty ones around it do no harm', () => {
+test('a second YAML document is refused, unless it is empty', () => {
   refusal({ yaml: 'name: a\n---\nquota: 1GiB\n' }, 'config-unreadable', /line 3: a second document begins \(---\)/)
   refusal({ yaml: 'name: a\n---\nquota: [\n' }, 'config-unreadable', /line [34]: /)
   for (const yaml of ['---\nname: a\n...\n', '# by hand\n---\n---\nname: a\n', 'name: a\n---\n']) {
@@ -251,14 +251,14 @@ test('all options are in one document; empty ones around it do no harm', () => {
   }
 })
 
-test('an alias stands for what its anchor has', () => {
+test('a YAML alias resolves to the value of its anchor', () => {
   const { config } = resolve({ yaml: 'name: &n web\ncluster: *n\ntags: &t { zone: *n }\njoin: [*n]\n' })
   assert.deepEqual([config.cluster, config.tags, config.join], ['web', { zone: 'web' }, ['web']])
   refusal({ yaml: 'name: *missing' }, 'config-unreadable', /line 1: .*missing/)
   refusal({ yaml: `name: &n a\njoin: [${'*n, '.repeat(200)}*n]` }, 'config-unreadable', /line 2: .*alias/)
 })
 
-test('null and ~ are no value, and texts where they are quoted', () => {
+test('null and ~ mean no value, unless they are quoted', () => {
   for (const none of ['null', '~', 'NULL']) {
     refusal({ yaml: `name: ${none}` }, 'config-invalid', /name cannot be "".*isn't empty/)
     assert.equal(resolve({ yaml: `gossip-key-file: ${none}` }).config.encryptKeyFile, '')
@@ -280,14 +280,14 @@ test('an address beyond loopback needs insecure, for bind and for advertise', ()
   assert.equal(resolve({ flags: { bind: '::', insecure: 'true' } }).config.advertise, 'fd00::7')
 })
 
-test('in a secured cluster the API may listen anywhere, and what asks for no token stays on loopback', () => {
+test('in a secured cluster the API may listen anywhere, but the mirror, which needs no token, stays on loopback', () => {
   const host = { ...HOST, isSecured: (directory: string) => directory === '/d' }
   const { config } = resolve({ host, flags: { data: '/d', 'http-bind': '0.0.0.0' } })
   assert.deepEqual([config.httpBind, config.mirror], ['0.0.0.0', '127.0.0.1:5001'])
   refusal({ host, flags: { data: '/e', 'http-bind': '0.0.0.0' } }, 'config-invalid', /until the cluster is secured/)
 })
 
-test('the option seed and the tag role=seed are one', () => {
+test('the option seed and the tag role=seed imply each other', () => {
   const bySeed = resolve({ flags: { seed: 'true', tag: ['zone=eu'] } }).config
   assert.deepEqual([bySeed.isSeed, bySeed.tags], [true, { zone: 'eu', role: 'seed' }])
   assert.equal(resolve({ flags: { tag: ['role=seed'] } }).config.isSeed, true)
@@ -313,7 +313,7 @@ test('the printed configuration says where each value comes from and can be used
   assert.deepEqual(resolve({ yaml: printed }).config, resolved.config)
 })
 
-test('hooks: from flags, lines, a list or a map; each is checked', () => {
+test('hooks can be given as flags, lines, a list or a map, and each is validated', () => {
   const hooks = ['restart-app=A=1 /opt/restart, now', 'check=/opt/check']
   assert.deepEqual(resolve({ flags: { hook: hooks } }).config.hooks, hooks)
   assert.deepEqual(resolve({ environment: { POLYCAST_HOOKS: hooks.join('\r\n\r\n') } }).config.hooks, hooks)
@@ -329,7 +329,7 @@ test('hooks: from flags, lines, a list or a map; each is checked', () => {
   assert.deepEqual(resolve({ environment: { POLYCAST_PATH: '/srv/app', POLYCAST_ACTION: 'deliver' } }).config, resolve({}).config)
 })
 
-test('upstreams of the cache: from flags, commas or a map; each is checked, and the port stays on loopback', () => {
+test('cache upstreams can be given as flags, with commas or as a map, are validated, and are served on loopback', () => {
   const cache = ['pypi=https://index.example', 'debian=http://mirror.example/debian']
   assert.deepEqual(resolve({}).config.cache, [])
   assert.deepEqual(resolve({ flags: { cache } }).config.cache, cache)
@@ -341,10 +341,12 @@ test('upstreams of the cache: from flags, commas or a map; each is checked, and 
   refusal({ flags: { cache: ['a=index.example'] } }, 'config-invalid', /begins with https:/)
   refusal({ flags: { cache: ['a=http://x', 'A=http://y'] } }, 'config-invalid', /the upstream a is given twice/)
   refusal({ flags: { cache: ['a=https://me:secret@x'] } }, 'config-invalid', /"…@x".*no user or password/)
+  assert.deepEqual(resolve({ flags: { cache, 'cache-via-seeds': ['PyPI', '*'] } }).config.cacheViaSeeds, ['pypi', '*'])
+  refusal({ flags: { cache, 'cache-via-seeds': ['npm'] } }, 'config-invalid', /no upstream named npm/)
   refusal({ flags: { 'cache-bind': '0.0.0.0:5002' } }, 'config-invalid', /the option insecure allows that/)
 })
 
-test('event handlers: from flags, a list or lines; each is checked', () => {
+test('event handlers can be given as flags, a list or lines, and each is validated', () => {
   const handlers = ['member-join,user:deploy=/opt/a, b', '/opt/all']
   assert.deepEqual(resolve({ flags: { 'event-handler': handlers } }).config.eventHandlers, handlers)
   assert.deepEqual(resolve({ environment: { POLYCAST_EVENT_HANDLERS: handlers.join('\n') } }).config.eventHandlers, handlers)
@@ -363,13 +365,13 @@ test('a source of higher priority can clear an option that may be empty', () => 
   refusal({ flags: { 'serf-rpc': '7373' } }, 'config-invalid', /it takes HOST:PORT/)
 })
 
-test('variables that an event handler is given are no options', () => {
+test('the variables that are passed to an event handler are not read as options', () => {
   const environment = { POLYCAST_EVENT: 'user', POLYCAST_TAG_ROLE: 'web', POLYCAST_USER_LTIME: '7' }
   assert.deepEqual(resolve({ environment }).config, resolve().config)
   refusal({ environment: { POLYCAST_TAGS_ROLE: 'web' } }, 'config-unknown', /POLYCAST_TAGS_ROLE/)
 })
 
-test('the user and password of a proxy are taken, and neither printed nor told in an error', () => {
+test('the user and password of a proxy are accepted, but never printed or shown in an error', () => {
   const resolved = resolve({ flags: { 'http-proxy': 'http://ann:s3cr3t@proxy.corp:3128', 'no-proxy': '.corp, 10.0.0.0/8' } })
   assert.equal(resolved.config.httpProxy, 'http://ann:s3cr3t@proxy.corp:3128')
   assert.equal(resolved.config.noProxy, '.corp, 10.0.0.0/8')
@@ -379,7 +381,7 @@ test('the user and password of a proxy are taken, and neither printed nor told i
   }
 })
 
-test('keys and words are taken as people type them', () => {
+test('keys and values tolerate other letter case, underscores, non-breaking spaces and ~', () => {
   const { config } = resolve({ yaml: 'Name:\u00A0web1\nDEST_ROOT: ~/www\nlog-level: INFO\ndata: ~/polycast\njoin-retry-max: 90\n' })
   assert.deepEqual([config.name, config.destRoots, config.logLevel], ['web1', ['/home/ann/www'], 'info'])
   assert.deepEqual([config.dataDirectory, config.joinRetryMaxMs], ['/home/ann/polycast', 90_000])
@@ -387,7 +389,7 @@ test('keys and words are taken as people type them', () => {
   refusal({ yaml: 'dest-roots: [/srv]\ndest-root: /opt' }, 'config-unreadable', /line 2: dest-root is there already, at .*:1/)
 })
 
-test('a node of a secured cluster needs no option on any network; the one that issues certificates is a seed', () => {
+test('a secured node needs no options to listen on the network, and is a seed if it issues certificates', () => {
   const host: HostFacts = { ...HOST, isSecured: () => true, certifiedName: () => 'web7' }
   const { config } = resolve({ host })
   assert.deepEqual([config.bind, config.advertise, config.httpBind, config.name], ['0.0.0.0', '10.0.0.7', '127.0.0.1', 'web7'])
@@ -397,13 +399,13 @@ test('a node of a secured cluster needs no option on any network; the one that i
   assert.equal(resolve({ host: { ...host, isIssuing: () => true }, flags: { seed: 'false' } }).config.isSeed, false)
 })
 
-test('multicast is used where it is faster, unless the operator asks for it or for a rate control of its own', () => {
+test('multicast-use defaults to auto, or to always if the operator asks for multicast or one of its rate controls', () => {
   const useWith = (yaml: string): string => resolve({ yaml: `bind: 10.0.0.7\ninsecure: true\n${yaml}` }).config.multicastUse
   const files = ['', 'multicast: true', 'multicast-mode: scavenger', 'multicast-mode: fixed', 'multicast: true\nmulticast-use: auto']
   assert.deepEqual(files.map(useWith), ['auto', 'always', 'always', 'always', 'auto'])
 })
 
-test('threads follow the cores, up to 8 and as far as the memory holds their lanes', () => {
+test('by default there is a thread for each core, up to 8, and fewer if their lanes would not fit in memory', () => {
   const threadsWith = (cores: number, mebibytes: number): number =>
     resolve({ host: { ...HOST, cores, memoryBytes: mebibytes * 2 ** 20 } }).config.threads
   assert.deepEqual([threadsWith(2, 4096), threadsWith(64, 704), threadsWith(64, 512), threadsWith(64, 128)], [2, 8, 5, 1])

@@ -34,15 +34,15 @@ export interface HostFacts {
   readonly interfaceAddresses: readonly string[]
   /** The cores that the process may use; by default one. */
   readonly cores?: number
-  /** The memory that it may use; by default enough. */
+  /** The memory that the process may use; by default unlimited. */
   readonly memoryBytes?: number
   /** Whether the node of a data directory has a certificate, and so is in a secured cluster; by default none is. */
   readonly isSecured?: (dataDirectory: string) => boolean
-  /** Whether it also issues certificates for others. */
+  /** Whether the node of a data directory issues certificates for other nodes. */
   readonly isIssuing?: (dataDirectory: string) => boolean
-  /** The name in that certificate. */
+  /** The name in the certificate of a data directory's node. */
   readonly certifiedName?: (dataDirectory: string) => string | undefined
-  /** Whether the configuration may name it otherwise, because the command can get a new certificate. */
+  /** Whether the configured name may differ from the certified name, because the command can get a new certificate. */
   readonly mayRename?: boolean
 }
 
@@ -50,7 +50,7 @@ export interface HostFacts {
 export interface ConfigSources {
   readonly file?: { readonly path: string; readonly entries: readonly FileEntry[] }
   readonly environment: Readonly<Record<string, string | undefined>>
-  /** By flag name without dashes, as `readFlags` gives them. */
+  /** The values of the flags, by name without the leading dashes, as `readOptionFlags` returns them. */
   readonly flags: Readonly<Record<string, RawValue>>
   readonly host: HostFacts
 }
@@ -173,9 +173,15 @@ function fixedDefault(name: OptionName): unknown {
   return typeof value === 'object' && 'computed' in value ? undefined : value
 }
 
-/** So many threads are meant for 25 Gbit/s. More would take memory and connections, and on most networks bring nothing. */
+/**
+ * The cap on the default number of threads, which is sized for 25 Gbit/s. More threads would cost memory and connections, and gain nothing
+ * on most networks.
+ */
 const MAX_DEFAULT_THREADS = 8
-/** A lane of an origin takes about this much memory, and the rest of a busy agent that much. */
+/**
+ * When a node is the origin of a transfer, each lane (a thread that carries the bytes) takes about `LANE_BYTES` of memory. The rest of a
+ * busy agent takes about `AGENT_BYTES`. By default, a node uses only as many threads as fit into its memory beside that.
+ */
 const LANE_BYTES = 64 * 1024 ** 2
 const AGENT_BYTES = 192 * 1024 ** 2
 
@@ -206,7 +212,7 @@ function computeDefaults(values: Map<OptionName, unknown>, host: HostFacts): voi
   setDefault('multicastUse', () => (values.get('multicast') === true || values.get('multicastMode') !== 'fair' ? 'always' : 'auto'))
   setDefault('multicast', () => !isLoopback(bind))
   setDefault('httpBind', () => (isLoopback(bind) ? bind : '127.0.0.1'))
-  // Beyond loopback the API asks for tokens, and the mirror and the cache do not.
+  // When the API listens beyond loopback, it asks for tokens. The mirror and the cache do not, so by default they stay on loopback.
   const httpBind = values.get('httpBind') as string
   const localHost = isLoopback(httpBind) ? httpBind : '127.0.0.1'
   setDefault('mirror', () => formatAddress(localHost, MIRROR_PORT))
@@ -243,6 +249,9 @@ function checkTogether(config: AgentConfig, where: (name: OptionName) => string,
   const cacheHost = parseListenAddress(config.cacheBind)?.host ?? 'localhost'
   if (!config.isInsecure && !isLoopback(cacheHost) && cacheHost !== 'localhost')
     throw refuse('cacheBind', 'anyone on the network could reach the upstreams through this machine; the option insecure allows that')
+  const isUpstream = (name: string): boolean => config.cache.some((one) => one.split('=')[0]!.trim().toLowerCase() === name)
+  const unknown = config.cacheViaSeeds.find((name) => name !== '*' && !isUpstream(name))
+  if (unknown !== undefined) throw refuse('cacheViaSeeds', `the option cache has no upstream named ${unknown}`)
   const preheatHost = parseListenAddress(config.preheatBind)?.host ?? 'localhost'
   if (!config.isInsecure && config.preheatKeyFile === '' && !isLoopback(preheatHost) && preheatHost !== 'localhost')
     throw refuse('preheatBind', 'everybody who reaches it could order images; set preheat-key-file to a file with a token')
@@ -261,7 +270,7 @@ function checkTogether(config: AgentConfig, where: (name: OptionName) => string,
   }
 }
 
-/** Members accept a connection only from the node that its certificate names. */
+/** Refuses a name that differs from the name in the node's certificate, because the other members would reject its connections. */
 function checkName(config: AgentConfig, where: (name: OptionName) => string, { certifiedName, mayRename }: HostFacts): void {
   const certified = certifiedName?.(config.dataDirectory)
   if (certified === undefined || certified === config.name || mayRename === true) return

@@ -26,6 +26,7 @@ const POLICIES: Readonly<Record<Kind, 'shown' | 'listed' | 'host' | 'commands' |
   'host-list': 'shown',
   'name-list': 'shown',
   'pattern-list': 'shown',
+  'upstream-names': 'shown',
   'origin-list': 'shown',
   'path-list': 'shown',
   tags: 'tags',
@@ -45,7 +46,7 @@ export function safeConfig(resolved: ResolvedConfig): string {
   return printConfig({ ...resolved, config: Object.fromEntries(values) as AgentConfig })
 }
 
-/** Tags with their values, except those whose name speaks of a secret. */
+/** Returns the tags, and hides the value of each tag whose name suggests a secret. */
 export function safeTags(tags: Readonly<Record<string, string>>): Record<string, string> {
   const isSecret = (name: string): boolean => /token|secret|passw|credential|key/i.test(name)
   return Object.fromEntries(Object.entries(tags).map(([name, value]) => [name, isSecret(name) ? LEFT_OUT : safeText(value)]))

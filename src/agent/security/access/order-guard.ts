@@ -30,7 +30,7 @@ export interface OrderGuardOptions {
 export interface OrderValidity {
   /** The end of a signature that nobody renews, ms since 1970. */
   validUntil?: number
-  /** Why they refuse it by now, as part of a sentence. */
+  /** The reason why machines now refuse the order, as part of a sentence. */
   lapse?: string
 }
 
@@ -55,6 +55,7 @@ const ORDER_ELSEWHERE =
   'Create such a token on a seed: polycast token create --role deliver. The option orders-from of a machine decides whether it accepts orders from members that are not seeds.'
 const WIDER_TOKEN =
   'Name other members or another destination, or take a token that allows this: a seed makes it by polycast token create --role deliver.'
+const WITHOUT_DESTINATIONS = 'Use a token without --dest. A seed makes one: polycast token create --role deliver --to SELECTOR'
 const OTHER_RIGHTS =
   'Leave that out, or use another token. A limited token sets only the users and groups of its --owner, and never set-uid or set-gid.'
 
@@ -119,7 +120,9 @@ export class OrderGuard {
   }
 
   /** Refuses an order before its source is read, if any receiver would refuse the token. Errors: order-refused, token-limited. */
-  checkSigner({ identity }: OrderSigner, receivers: readonly Member[], placing: Placing | undefined): void {
+  checkSigner({ identity }: OrderSigner, receivers: readonly Member[], placing: Placing | undefined, isImage = false): void {
+    if (isImage && identity.destinations !== undefined)
+      throw fail('token-limited', { name: identity.name, limit: 'may deliver files, and no images', hint: WITHOUT_DESTINATIONS })
     for (const member of receivers) checkLimits(identity, member, undefined)
     const limit = forbiddenRights(identity, placing)
     if (limit !== undefined) throw fail('token-limited', { name: identity.name, limit, hint: OTHER_RIGHTS })
@@ -142,14 +145,14 @@ export class OrderGuard {
       )
     if (identity.role === 'node' || identity.role === 'seed') this.#checkMember(identity, words.origin, self)
     else checkLimits(identity, self, words.placing)
-    if (words.kind === 'image' && identity.destinations !== undefined)
+    if ((words.kind === 'image' || 'images' in (words.steps ?? {})) && identity.destinations !== undefined)
       throw refusal(self, `${identity.name} may deliver files, and no images`, WIDER_TOKEN)
     return identity.destinations
   }
 
   /**
-   * Judges an order for others: whether its signer was allowed to give it to all these members. Their options and roots are unknown here,
-   * so this node's `orders-from` counts, and `isWithin` says whether the order stays below a destination of a token.
+   * Checks on behalf of other members whether an order's signer was allowed to give it to all these members. Their options and roots are
+   * unknown here, so this node's `orders-from` counts, and `isWithin` says whether the order stays below a destination of a token.
    */
   wasAllowed(words: OrderWords, signature: OrderSignature, members: readonly Member[], isWithin: (place: string) => boolean): boolean {
     const certificate = signerOf(words, signature)
@@ -174,8 +177,9 @@ export class OrderGuard {
   }
 
   /**
-   * Refuses to end an order for a newer one, whose words and signature these are, unless that signer could cancel it itself. After a
-   * restart or a failover this node signs the cancel in the signer's place, and must not lend it its own rights. Errors: order-refused.
+   * When a newer order would replace `order`, refuses unless the newer order's signer could cancel `order` itself. `words` and `signature`
+   * belong to the newer order. After a restart or a failover this node signs the cancel in the signer's place, and must not lend it its own
+   * rights. Errors: order-refused.
    */
   checkReplacing(words: OrderWords, signature: OrderSignature, self: Member, order: SteeredOrder): void {
     this.#checkSteering(this.#signer(words, signature, self), words.origin, self, order)

@@ -1,18 +1,13 @@
 /** Rebuilds a newer layer from an older one and their difference, while both still arrive (docs/specs/13-layers.md §5). */
 import { brotliDecompressSync } from 'node:zlib'
-import { decodeGroupHeader, GROUP_HEADER_BYTES, MAGIC } from '../../../core/layers/difference-format.ts'
+import { decodeGroupHeader, GROUP_HEADER_BYTES, MAGIC_BYTES } from '../../../core/layers/difference-format.ts'
 import { DifferenceReader } from '../../../core/layers/difference-reader.ts'
 import { LayerKernel } from '../../../core/layers/layer-kernel.ts'
 import { equalBytes } from '../../../core/lib/bytes.ts'
 import { fail, type PolycastError } from '../../base/errors.ts'
 import { ByteReader } from './byte-reader.ts'
+import { GZIP_FORM, TAR_FORM, type LayerPiece } from './difference-forms.ts'
 import { OlderLayer, type Scratch } from './older-layer.ts'
-
-/** Bytes of the newer layer's blob. They are right only if the older layer and the difference are, so the caller must verify them. */
-export interface LayerPiece {
-  readonly offset: number
-  readonly bytes: Uint8Array
-}
 
 /**
  * Yields the pieces of the newer layer in order. A piece is left out if the older layer's bytes do not fit; the next one still has its
@@ -26,11 +21,14 @@ export async function* applyDifference(
   difference: AsyncIterable<Uint8Array>,
   { blobBytes, scratch }: { readonly blobBytes: number; readonly scratch: Scratch },
 ): AsyncGenerator<LayerPiece, void, undefined> {
-  const old = new OlderLayer(older, scratch, new LayerKernel())
+  let old: OlderLayer | undefined
   const bytes = new ByteReader(difference)
   try {
-    if (!equalBytes(await take(bytes, MAGIC.length), MAGIC)) throw damaged('it does not begin as one')
-    const reader = new DifferenceReader(old, blobBytes, new LayerKernel())
+    const beginning = await take(bytes, MAGIC_BYTES)
+    const form = [GZIP_FORM, TAR_FORM].find(({ magic }) => equalBytes(magic, beginning))
+    if (form === undefined) throw damaged('it does not begin as one')
+    old = new OlderLayer(form.olderGzip(older), scratch, new LayerKernel())
+    const reader = new DifferenceReader(old, form.gzipBytes(blobBytes), new LayerKernel())
     while (!reader.isOver) {
       if (!(await bytes.hasMore())) throw fail('difference-impossible', { reason: 'the node that was computing it gave up' })
       reader.begin(await takeGroup(bytes))
@@ -41,11 +39,11 @@ export async function* applyDifference(
         await old.reach(needs)
         const section = reader.join()
         if (section === 'damaged') throw damaged('a section of it is invalid')
-        if (section.bytes !== undefined) yield { offset: section.offset, bytes: new Uint8Array(section.bytes) }
+        if (section.bytes !== undefined) yield form.pieceOf(section.bytes, section.offset)
       }
     }
   } finally {
-    await old.close()
+    await old?.close()
     await bytes.close()
   }
 }

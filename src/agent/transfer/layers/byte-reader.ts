@@ -1,3 +1,5 @@
+import { concatBytes, copyBytes } from '../../../core/lib/bytes.ts'
+
 /** Reads exact numbers of bytes from an input that comes in pieces of any length. */
 export class ByteReader {
   readonly #pieces: AsyncIterator<Uint8Array>
@@ -18,6 +20,27 @@ export class ByteReader {
       this.#rest = this.#rest.subarray(part.length)
     }
     return taken
+  }
+
+  /** The next `count` bytes, or fewer at the input's end. They are not consumed. */
+  async peek(count: number): Promise<Uint8Array> {
+    while (this.#rest.length < count) {
+      // The input may reuse a piece's memory for the next one.
+      const kept = (this.#rest = copyBytes(this.#rest))
+      const { value, done } = await this.#pieces.next()
+      if (done === true) break
+      this.#rest = concatBytes([kept, value])
+    }
+    return this.#rest.subarray(0, count)
+  }
+
+  /** Yields all further bytes, in the input's own pieces. */
+  async *rest(): AsyncGenerator<Uint8Array, void, undefined> {
+    while (await this.hasMore()) {
+      const piece = this.#rest
+      this.#rest = piece.subarray(piece.length)
+      yield piece
+    }
   }
 
   /** Waits for the next byte. False if the input ends first. */

@@ -64,7 +64,7 @@ function applied(
 
 const isRight = ({ offset, bytes }: LayerPiece): boolean => newer.compare(bytes, 0, bytes.length, offset, offset + bytes.length) === 0
 
-test('a rebuilt layer is put together from the last one and a small difference, in order', async () => {
+test('a rebuilt layer is put together in order from the previous build and a small difference', async () => {
   const difference = await usualDifference()
   assert.ok(difference.length < newer.length / 100, `${difference.length} of ${newer.length} bytes`)
   const pieces = await all(applied(difference))
@@ -73,16 +73,23 @@ test('a rebuilt layer is put together from the last one and a small difference, 
   assert.deepEqual(await readdir(join(directory, 'layers')), [])
 })
 
-test('layers that cannot be taken apart, and those with nothing in common, are told', async () => {
+test('a plain tar is put together from the gzip of the previous build', async () => {
+  const plain = tarOf(rebuilt(new Random(2), files))
+  const difference = piecesOf(await made(older, plain, plain.length / 100))
+  const pieces = await all(differences.apply(piecesOf(older), difference, { blobBytes: plain.length, signal: never }))
+  assert.ok(Buffer.concat(pieces.map(({ bytes }) => bytes)).equals(plain))
+})
+
+test('making a difference fails if a layer cannot be taken apart, or the layers have nothing in common', async () => {
   const zstd = Buffer.concat([Buffer.from([0x28, 0xb5, 0x2f, 0xfd]), Buffer.alloc(1000)])
-  await assert.rejects(made(older, tarOf(files)), { code: 'difference-impossible', message: /the newer one is no gzip/ })
+  await assert.rejects(made(older, zstd), { code: 'difference-impossible', message: /the newer one is no gzip/ })
   await assert.rejects(made(zstd), { code: 'difference-impossible', message: /the older one is no gzip/ })
   await assert.rejects(made(older, newer.subarray(0, 100_000)), { code: 'difference-impossible', message: /newer one has damaged gzip/ })
   const other = gzipSync(tarOf(someFiles(new Random(3), 100, 30_000)))
   await assert.rejects(made(older, other, other.length / 2), { code: 'difference-impossible', message: /takes more than/ })
 })
 
-test('another older layer than the right one gives bytes as far as both are the same', async () => {
+test('with the wrong older layer, the rebuilt bytes are right as far as it matches the right layer', async () => {
   const difference = await usualDifference()
   const otherFiles = files.map((file, i) => (i === 200 ? { ...file, bytes: file.bytes.map((byte) => byte ^ 1) } : file))
   const pieces = await all(applied(difference, gzipSync(tarOf(otherFiles))))
@@ -92,7 +99,7 @@ test('another older layer than the right one gives bytes as far as both are the 
   assert.equal((await all(applied(difference, gzipSync('short')))).filter(isRight).length, 0)
 })
 
-test('a difference that is cut off, damaged or none is refused; what came before is good', async () => {
+test('a truncated, damaged or bogus difference is refused, and the pieces before the fault are right', async () => {
   const difference = await usualDifference()
   const cut = applied(difference.subarray(0, difference.length - 10))
   await assert.rejects(
@@ -149,7 +156,7 @@ test('a caller that aborts does not wait, and outside errors are passed on uncha
   assert.deepEqual(Buffer.concat((await all(applied(difference))).map(({ bytes }) => bytes)), newer)
 })
 
-test('more layers at a time than there is memory for are refused at once', async () => {
+test('when more layers are rebuilt at a time than memory allows, the extra job is refused at once', async () => {
   const difference = await usualDifference()
   const running = [1, 2, 3, 4].map(() => applied(difference))
   for (const pieces of running) await pieces.next()
@@ -158,7 +165,7 @@ test('more layers at a time than there is memory for are refused at once', async
   assert.ok((await applied(difference).next()).value)
 })
 
-test('a folder that cannot be, and a disk without room, are named', async () => {
+test('when the scratch folder cannot be created or its disk is full, the error says so', async () => {
   await writeFile(join(directory, 'file'), '')
   for (const [scratch, code] of [
     [{ directory: join(directory, 'file/layers'), keepFreeBytes: 0 }, 'data-dir-unusable'],
@@ -170,7 +177,7 @@ test('a folder that cannot be, and a disk without room, are named', async () => 
   }
 })
 
-test('jobs end with the threads', async () => {
+test('closing the threads ends their running jobs', async () => {
   const other = new LayerDifferences({ directory: join(directory, 'closed'), keepFreeBytes: 0 })
   const controller = new AbortController()
   const waiting = all(other.make(stalled(older, controller.signal), piecesOf(newer), { maxBytes: Infinity, signal: never }))

@@ -1,9 +1,10 @@
 /**
  * Makes and applies differences between two builds of an image's layer, for the mirror. A node that has the last build receives only a few
- * percent of the new layer. It rebuilds the layer bit for bit, whatever program compressed it (docs/specs/13-layers.md).
+ * percent of the new layer. It rebuilds the layer bit for bit, be it a plain tar or any program's gzip (docs/specs/13-layers.md).
  *
  * Blobs are streamed in order, and are never in memory as a whole. An input learns from its iterator's `return` that no more of it is
  * needed. The older blob is taken apart in a folder on the disk, where it needs up to one and a half times its own size while the job runs.
+ * For a plain newer layer it needs its unpacked size.
  *
  * A job does not wait for memory. The transfer that it serves holds some already, and can do without a difference.
  */
@@ -11,13 +12,13 @@ import { fail } from '../../base/errors.ts'
 import { processBudget, type Budget } from '../../base/memory/memory-budget.ts'
 import { Reservation } from '../../base/memory/reservation.ts'
 import { memoryBytes } from '../../base/process-limits.ts'
-import type { LayerPiece } from './apply-difference.ts'
+import type { LayerPiece } from './difference-forms.ts'
 import { LayerThread } from './layer-thread.ts'
 import type { Scratch } from './older-layer.ts'
 
-export type { LayerPiece } from './apply-difference.ts'
+export type { LayerPiece } from './difference-forms.ts'
 
-/** Layers that are rebuilt at a time: as many as `image pull` brings at once. */
+/** The most layers that are rebuilt at a time. It matches the number that `image pull` fetches at once. */
 const MAX_APPLIED = 4
 /** The memory of one job. */
 const APPLYING_BYTES = 24 * 2 ** 20
@@ -43,8 +44,8 @@ export class LayerDifferences {
 
   /**
    * Yields the difference from one blob to another, in pieces that can be sent on as they come. One difference is made at a time; others
-   * wait. Throws `difference-impossible` if a blob is no gzip, or the difference would exceed `maxBytes`. It throws `overloaded` if the
-   * memory is not free. The newer blob then travels whole.
+   * wait. Throws `difference-impossible` if the blobs cannot be compared, or the difference would exceed `maxBytes`. It throws
+   * `overloaded` if the memory is not free. The newer blob then travels whole.
    */
   async *make(
     older: AsyncIterable<Uint8Array>,

@@ -1,8 +1,9 @@
 /** The jobs of a thread for differences between layers. A job reads its inputs as they come, and makes pieces only as they are wanted. */
 import { onAbort } from '../../base/waiting.ts'
 import { handOver } from '../../base/threads/thread-port.ts'
-import { applyDifference, type LayerPiece } from './apply-difference.ts'
+import { applyDifference } from './apply-difference.ts'
 import { RingReader } from './byte-ring.ts'
+import type { LayerPiece } from './difference-forms.ts'
 import { makeDifference } from './make-difference.ts'
 import type { Scratch } from './older-layer.ts'
 

@@ -14,11 +14,12 @@ test('a layer is like its last build, whatever its compressor and the order of i
   assert.ok(likeness(newer, await sampleLayer(gzipSync(tarOf(someFiles(new Random(3), 40, 20_000))))) < 0.05)
 })
 
-test('the beginning of a layer has a part of its sample, and bytes that are no gzip have none', async () => {
+test('the beginning of a layer has a part of its sample, and bytes that are neither a tar nor gzip have none', async () => {
   const [half, whole] = await Promise.all([sampleLayer(layer.subarray(0, layer.length >> 1)), sampleLayer(layer)])
   assert.ok(half.length > 0 && half.length < whole.length)
   assert.equal(likeness(half, whole), 1)
-  assert.equal(likeness(await sampleLayer(tarOf(files)), whole), 0)
+  assert.deepEqual(await sampleLayer(tarOf(files)), whole)
+  assert.equal((await sampleLayer(tarOf(files).subarray(1))).length, 0)
 })
 
 test('only the first 16 MiB of a layer are unpacked', async () => {

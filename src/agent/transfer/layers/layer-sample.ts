@@ -6,6 +6,7 @@
  */
 import { pipeline } from 'node:stream/promises'
 import { constants, createGunzip } from 'node:zlib'
+import { isTar } from '../../../core/layers/stored-tar.ts'
 import { Random } from '../../../core/lib/random.ts'
 
 /** Sorted, distinct hashes. */
@@ -13,7 +14,7 @@ export type LayerSample = Uint32Array
 
 /** One run in 2^11 is taken. */
 const RARENESS = 11
-/** No more is unpacked, however well the layer is compressed. */
+/** At most this much of a layer is unpacked, however well it is compressed. */
 const MAX_PLAIN_BYTES = 16 * 1024 * 1024
 /** The most hashes of a sample: twice as many as are expected. */
 const MAX_HASHES = (2 * MAX_PLAIN_BYTES) >> RARENESS
@@ -23,10 +24,10 @@ const random = new Random(1)
 /** The table of a gear hash, which depends on the last 32 bytes. */
 const GEAR = Int32Array.from({ length: 256 }, () => random.below(2 ** 32))
 
-/** Samples the beginning of a blob. Bytes that are no gzip add nothing, so the sample may be empty. */
+/** Samples the beginning of a blob. Bytes that are neither a tar nor gzip add nothing, so the sample may be empty. */
 export async function sampleLayer(beginning: Uint8Array): Promise<LayerSample> {
   const hashes = new Set<number>()
-  const take = async (pieces: AsyncIterable<Buffer>): Promise<void> => {
+  const take = async (pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> => {
     let hash = 0
     let plainBytes = 0
     for await (const piece of pieces) {
@@ -35,9 +36,12 @@ export async function sampleLayer(beginning: Uint8Array): Promise<LayerSample> {
       if (plainBytes >= MAX_PLAIN_BYTES) return
     }
   }
-  const gunzip = createGunzip({ finishFlush: constants.Z_SYNC_FLUSH, chunkSize: PIECE_BYTES })
-  // The hashes from before damaged bytes, or from before the limit, are a sample too.
-  await pipeline([beginning], gunzip, take).catch(() => undefined)
+  if (isTar(beginning)) await take([beginning.subarray(0, MAX_PLAIN_BYTES)])
+  else {
+    const gunzip = createGunzip({ finishFlush: constants.Z_SYNC_FLUSH, chunkSize: PIECE_BYTES })
+    // If unpacking stops at damaged bytes or at the limit, the hashes collected so far are still a valid sample.
+    await pipeline([beginning], gunzip, take).catch(() => undefined)
+  }
   return Uint32Array.from(hashes).sort()
 }
 

@@ -5,7 +5,7 @@
 import { Worker } from 'node:worker_threads'
 import { onAbort } from '../../base/waiting.ts'
 import { OnDemandThread } from '../../base/threads/on-demand-thread.ts'
-import type { LayerPiece } from './apply-difference.ts'
+import type { LayerPiece } from './difference-forms.ts'
 import { newRing, RingWriter } from './byte-ring.ts'
 import type { Scratch } from './older-layer.ts'
 import type { LayerJob, LayerJobs } from './layer-jobs.ts'

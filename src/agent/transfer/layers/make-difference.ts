@@ -1,10 +1,13 @@
 /** Makes the difference between two layers, in groups that can be sent as they come (docs/specs/13-layers.md §5). */
 import { brotliCompressSync, constants } from 'node:zlib'
 import { DifferenceMaker } from '../../../core/layers/difference-maker.ts'
-import { encodeGroupHeader, MAGIC } from '../../../core/layers/difference-format.ts'
+import { encodeGroupHeader, MAGIC_BYTES } from '../../../core/layers/difference-format.ts'
 import { LayerKernel } from '../../../core/layers/layer-kernel.ts'
+import { isTar, TAR_HEADER_BYTES } from '../../../core/layers/stored-tar.ts'
 import { formatBytes } from '../../../core/lib/quantities.ts'
 import { fail } from '../../base/errors.ts'
+import { ByteReader } from './byte-reader.ts'
+import { GZIP_FORM, TAR_FORM, type DifferenceForm } from './difference-forms.ts'
 import { layerSections } from './layer-sections.ts'
 import { OlderLayer, type Scratch } from './older-layer.ts'
 
@@ -17,6 +20,11 @@ const GROUP_SECTIONS = 4
  */
 const QUALITY = 6
 
+interface Making {
+  readonly maxBytes: number
+  readonly scratch: Scratch
+}
+
 /**
  * Reads the beginning of the newer layer, then all of the older one, then the rest of the newer one as it arrives. Throws
  * `difference-impossible` if one of them cannot be taken apart, or if the difference exceeds `maxBytes`.
@@ -24,7 +32,22 @@ const QUALITY = 6
 export async function* makeDifference(
   older: AsyncIterable<Uint8Array>,
   newer: AsyncIterable<Uint8Array>,
-  { maxBytes, scratch }: { readonly maxBytes: number; readonly scratch: Scratch },
+  making: Making,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const input = new ByteReader(newer)
+  try {
+    const form = isTar(await input.peek(TAR_HEADER_BYTES)) ? TAR_FORM : GZIP_FORM
+    yield* betweenGzips(form.olderGzip(older), form.newerGzip(input.rest()), form, making)
+  } finally {
+    await input.close()
+  }
+}
+
+async function* betweenGzips(
+  older: AsyncIterable<Uint8Array>,
+  newer: AsyncIterable<Uint8Array>,
+  { magic, isLimitUnpacked }: DifferenceForm,
+  { maxBytes, scratch }: Making,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const kernel = new LayerKernel()
   const old = new OlderLayer(older, scratch, kernel)
@@ -35,15 +58,16 @@ export async function* makeDifference(
     await old.takeAll()
     const maker = new DifferenceMaker(old, kernel)
     let count = 0
-    let bytes = MAGIC.length
-    yield new Uint8Array(MAGIC)
+    let bytes = MAGIC_BYTES
+    yield new Uint8Array(magic)
     for (; next.done !== true; next = await sections.next()) {
       maker.add(next.value)
       count++
       if (maker.bytes < GROUP_BYTES && count < GROUP_SECTIONS && !next.value.isLast) continue
+      const unpackedBytes = maker.bytes
       const group = packed(maker.take())
       count = 0
-      bytes += group.length
+      bytes += isLimitUnpacked ? unpackedBytes : group.length
       if (bytes > maxBytes) throw fail('difference-impossible', { reason: `it takes more than ${formatBytes(maxBytes)}` })
       yield group
     }

@@ -3,9 +3,11 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { sectionsOf } from '../../../core/layers/testing/layer-fixture.ts'
+import { tarOf } from '../../../core/layers/testing/tar-fixture.ts'
 import { applyDifference } from './apply-difference.ts'
 import { makeDifference } from './make-difference.ts'
 
@@ -43,4 +45,17 @@ test('§5: a difference', async () => {
   } finally {
     rmSync(directory, { recursive: true })
   }
+})
+
+test('§7: a difference to a plain tar', async (t) => {
+  const scratch = { directory: mkdtempSync(join(tmpdir(), 'polycast-layers-')), keepFreeBytes: 0 }
+  t.after(() => rmSync(scratch.directory, { recursive: true }))
+  const difference = /^ {4}(?<hex>50435401[0-9a-f]+)$/m.exec(spec)!.groups!['hex']!
+  const older = tarOf([{ name: 'a', bytes: gunzipSync(OLDER), time: 0 }])
+  const newer = tarOf([{ name: 'a', bytes: Buffer.from(NEWER), time: 1 }])
+  assert.equal((await buffer(makeDifference(once(older), once(newer), { maxBytes: 1000, scratch }))).toString('hex'), difference)
+  const pieces = []
+  for await (const piece of applyDifference(once(older), once(Buffer.from(difference, 'hex')), { blobBytes: 2048, scratch }))
+    pieces.push(piece)
+  assert.deepEqual(pieces, [{ offset: 0, bytes: newer }])
 })

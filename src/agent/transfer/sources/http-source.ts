@@ -17,7 +17,7 @@ import { onAbort } from '../../base/waiting.ts'
 import { fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { allowAllButMetadata, type AllowAddress } from './address-filter.ts'
 import { trustedAuthorities } from './authorities.ts'
-import { Connections, refusalOf } from './connections.ts'
+import { Connections, refusalOf, type ConnectionOptions } from './connections.ts'
 import { get, targetOf, type HttpAnswer, type HttpClient } from './http-request.ts'
 import {
   conditionOf,
@@ -46,11 +46,11 @@ import type { OpenOptions, PartOptions, Source, SourceStream } from './source.ts
 export interface HttpSourceOptions extends Partial<RetrySettings> {
   /** Sent to the URL's own origin only. */
   readonly headers?: Readonly<Record<string, string>>
-  /** Which addresses may be connected to; without it all but link-local ones and metadata services. */
+  /** Decides which addresses may be connected to. By default all are allowed, except link-local addresses and metadata services. */
   readonly allowAddress?: AllowAddress
   /** Certificates in PEM of authorities that are trusted beside those of Node and of this machine. */
   readonly authorities?: readonly string[]
-  /** A file with more of them. */
+  /** A file with further trusted authorities. */
   readonly caFile?: string
   readonly tls?: SourceTls | undefined
   /** The proxies that lead to sources. Default: none. */
@@ -129,9 +129,14 @@ export function registryHeadTimeoutMs({ idleTimeoutMs = DEFAULTS.idleTimeoutMs }
 
 /** Opens a pool of connections for many fetches. The caller must close it, even after it has aborted a running fetch. */
 export function openConnections(options: HttpSourceOptions): Connections {
+  return new Connections(connectionOptions(options))
+}
+
+/** Derives the options for making connections from a source's options. */
+export function connectionOptions(options: HttpSourceOptions): ConnectionOptions {
   const settings = withDefaults(options)
   const { authorities: given, caFile } = settings
-  return new Connections({ ...settings, trust: (tls) => trustedAuthorities({ given, caFile, tls, environment: process.env }) })
+  return { ...settings, trust: (tls) => trustedAuthorities({ given, caFile, tls, environment: process.env }) }
 }
 
 /** A client for single requests. Its connections live until it is closed or the signal aborts. */
@@ -217,7 +222,7 @@ class HttpFetch {
     if (this.#position > 0 && !isNamed && !this.#isProven) throw this.#rangeUnsupported()
     const first = await this.#retrying.result(() => this.#nextPart())
     const { headers } = first.answer
-    // A server that ignores conditions sends the whole content. Its validators tell as much, so the body is not read.
+    // A server that ignores conditions sends the whole content. If its validators show the held version, the body is not read.
     if (this.#isHeld(first.answer)) return undefined
     const validator = (): string | undefined => versionText(this.#identity!)
     return {
@@ -315,8 +320,8 @@ class HttpFetch {
   }
 
   /**
-   * Google's and Cloudflare's stores unpack an object that is stored with gzip, unless the client accepts gzip. Requests do not say so at
-   * once, because a server in front of a store could then pack an object that is stored plain. Such a server weakens the ETag.
+   * Google's and Cloudflare's stores unpack an object that is stored with gzip, unless the client accepts gzip. The first request does not
+   * accept it, because a server in front of a store could then pack an object that is stored plain. A server that does so weakens the ETag.
    */
   async #get(headers: Readonly<Record<string, string>>): Promise<HttpAnswer> {
     const plain = await get(this.#client, headers)

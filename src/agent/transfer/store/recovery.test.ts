@@ -22,7 +22,7 @@ import { openStore, type Store, type StoreEvent } from './store.ts'
 
 const OPTIONS = { hash, verify: verifySignature }
 const PARALLEL = 4
-/** A file is cut off at every byte; of a long one, one byte in so many is damaged. */
+/** Each file is truncated at every length. In a long file, bits are flipped in only one of this many bytes. */
 const FLIP_STRIDE = 5
 const SHORT_BYTES = 64
 
@@ -127,7 +127,7 @@ function damagesOf(bed: Bed, file: string): Damage[] {
   const all: Damage[] = []
   for (let length = 0; length < whole.length; length++)
     all.push({ what: `${file} cut at ${length}`, file, bytes: whole.subarray(0, length) })
-  // In a short file every bit; in a long one a bit of every so many bytes.
+  // In a short file every bit is flipped in turn, and in a long file one bit in every `FLIP_STRIDE` bytes.
   const stride = whole.length < SHORT_BYTES ? 1 : 8 * FLIP_STRIDE + 1
   for (let bit = 0; bit < whole.length * 8; bit += stride) {
     const bytes = Buffer.from(whole)
@@ -138,8 +138,8 @@ function damagesOf(bed: Bed, file: string): Damage[] {
 }
 
 /**
- * Damages a file of records in every way. The store sees such a file only through `decodeRecords`. So of the damages that decode alike,
- * it gets the first and the last: the shortest torn tail, and the longest or a flipped bit.
+ * Damages a file of records in every way. The store sees the file only through `decodeRecords`, and many damages decode to the same result.
+ * Only the first and the last of each such group are tested: the shortest torn tail, and the longest one or a flipped bit.
  */
 function damageRecords(context: TestContext, bed: Bed, file: string, completed: readonly Sample[]): Promise<void> {
   const alike = new Map<string, Damage[]>()
@@ -176,7 +176,7 @@ function fileOf(sample: Sample, name: string): string {
   return join('contents', Buffer.from(sample.manifest.swarmId).toString('hex'), name)
 }
 
-test('untouched, a bed comes back as it was', async (context) => {
+test('an undamaged data directory opens as it was left', async (context) => {
   for (const end of ['crash', 'close'] as const) {
     const bed = await makeBed(context, end)
     const { store, events } = await openSample(context, bed.directory)
@@ -197,38 +197,38 @@ test('untouched, a bed comes back as it was', async (context) => {
 })
 
 for (const end of ['crash', 'close'] as const) {
-  test(`damage of the journal anywhere, after a ${end}`, async (context) => {
+  test(`after a ${end}, the store survives damage anywhere in its journal`, async (context) => {
     const bed = await makeBed(context, end)
     await damageRecords(context, bed, 'journal', [bed.partial])
   })
 }
 
-test("damage anywhere of a complete content's manifest", async (context) => {
+test("the store survives damage anywhere in a complete content's manifest", async (context) => {
   const bed = await makeBed(context, 'crash')
   await damageRecords(context, bed, fileOf(bed.complete, 'manifest'), [bed.complete])
 })
 
-test("damage anywhere of a growing content's manifest", async (context) => {
+test("the store survives damage anywhere in a growing content's manifest", async (context) => {
   const bed = await makeBed(context, 'close')
   await damageRecords(context, bed, fileOf(bed.growing, 'manifest'), [])
 })
 
 for (const end of ['crash', 'close'] as const) {
-  test(`damage anywhere of a partial content's side files, after a ${end}`, async (context) => {
+  test(`after a ${end}, the store survives damage anywhere in a partial content's side files`, async (context) => {
     const bed = await makeBed(context, end)
     await damageRecords(context, bed, fileOf(bed.partial, 'have'), [bed.partial])
     await damageRecords(context, bed, fileOf(bed.partial, 'manifest'), [bed.partial])
   })
 }
 
-test(sampled('damage anywhere of the bytes, complete or partial, however the store was closed'), async (context) => {
+test(sampled('the store survives damage anywhere in complete or partial data, however it was closed'), async (context) => {
   const crashed = await makeBed(context, 'crash')
   await damageBytes(context, crashed, crashed.partial)
   const closed = await makeBed(context, 'close')
   await damageBytes(context, closed, closed.complete)
 })
 
-test('files that vanished, one at a time', async (context) => {
+test('the store survives the loss of any one of its files', async (context) => {
   for (const end of ['crash', 'close'] as const) {
     const bed = await makeBed(context, end)
     const files = [
@@ -267,7 +267,7 @@ test('a content whose journal was lost is found, verified and complete again, wi
   )
 })
 
-test('a crash between the last chunk and the journal is made good at the start', async (context) => {
+test('when a crash comes between the last chunk and its journal record, the next start completes the content', async (context) => {
   const bed = await makeBed(context, 'crash')
   const journal = fs.readFileSync(join(bed.directory, 'journal'))
   const { store } = await openSample(context, bed.directory)
@@ -286,7 +286,7 @@ test('a crash between the last chunk and the journal is made good at the start',
   )
 })
 
-test('a manifest that lost its end is known as far as it is good, its bytes kept, and completed from others', async (context) => {
+test('when a manifest loses its end, its valid part and the bytes are kept, and the rest can be added again', async (context) => {
   const directory = fastDirectory(context)
   const sample = makeSample(randomBytes('two pages', 600_000), 256)
   const { store } = await openSample(context, directory)
@@ -311,7 +311,7 @@ test('a manifest that lost its end is known as far as it is good, its bytes kept
   assert.equal(again.store.contents()[0]?.state, 'complete')
 })
 
-test('a content whose seal a crash has lost is not found by its content id, and can be fetched by it', async (context) => {
+test("when a crash loses a content's seal, its content id no longer finds it, but can be used to fetch it", async (context) => {
   const directory = fastDirectory(context)
   const author = makeAuthor(256)
   const { store } = await openSample(context, directory)
@@ -334,7 +334,7 @@ test('a content whose seal a crash has lost is not found by its content id, and 
   assert.equal(fetched.manifest.addPage(0, author.manifest.page(0)!), 1)
 })
 
-test('chunks that a crash left without their entries are not believed when these come again', async (context) => {
+test('when a crash loses the entries of claimed chunks, the claims are not trusted once the entries return', async (context) => {
   const directory = fastDirectory(context)
   const author = makeAuthor(256)
   const bytes = randomBytes('growing', 400)
@@ -352,7 +352,7 @@ test('chunks that a crash left without their entries are not believed when these
   }
   const journal = fs.readFileSync(join(directory, 'journal'))
   await store.close()
-  // As a loss of power leaves it: the claims reached the disk, the last entries and bytes did not.
+  // This mimics a power loss in which the claims reached the disk, but the last entries and bytes did not.
   fs.writeFileSync(join(directory, 'journal'), journal)
   fs.writeFileSync(manifestPath, savedAt!)
   fs.truncateSync(content.path, 200)

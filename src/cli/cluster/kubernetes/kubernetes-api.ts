@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { request } from 'node:https'
 import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
 import { json, text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
 
@@ -12,9 +13,11 @@ const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
 const WATCH_SECONDS = 300
 const ANSWER_MS = 10_000
 const PAGE = 200
+/** The pause before the next watch. It doubles while failures follow each other, because each of them costs the server a list. */
 const RETRY_MS = 2000
+const MAX_RETRY_MS = 30_000
 
-/** The fields that are read of nodes and pods. */
+/** The fields of nodes and pods that Polycast reads. */
 export interface KubernetesObject {
   readonly metadata: { readonly name: string; readonly resourceVersion: string; readonly creationTimestamp: string }
   readonly spec: { readonly taints?: readonly { readonly key: string }[]; readonly nodeName?: string }
@@ -25,45 +28,67 @@ export interface Watcher {
   /** Called for each object that is there, and then for each change. */
   changed(object: KubernetesObject): void
   deleted(object: KubernetesObject): void
-  /** Called before all objects are listed, as when the watch has lost its place. */
-  reset(): void
+  /** Called after each complete list. An object that is missing from the list is gone, even though `deleted` was not called. */
+  listed(names: ReadonlySet<string>): void
+  /** Called when a list or a watch fails. Changes may be missed from now until the next list. */
   failed(error: unknown): void
 }
 
-/** Lists a collection, and then follows it until the signal. After a failure it goes on where it was. `path` ends with `?` or `&`. */
-export async function watch(path: string, watcher: Watcher, signal: AbortSignal): Promise<void> {
+/** The functions that send a request to the server and pause between two watches. Tests replace them. */
+export interface Reach {
+  ask(method: string, path: string, signal: AbortSignal, limitMs: number): Promise<Readable>
+  pause(ms: number, signal: AbortSignal): Promise<void>
+}
+
+// An abort only ends the pause.
+const IN_POD: Reach = { ask, pause: (ms, signal) => delay(ms, undefined, { signal }).catch(() => undefined) }
+
+/** Lists a collection, and then follows it until the signal. After any failure it lists again. `path` ends with `?` or `&`. */
+export async function watch(path: string, watcher: Watcher, signal: AbortSignal, reach: Reach = IN_POD): Promise<void> {
   let version: string | undefined
-  while (!signal.aborted) {
+  for (let pauseMs = RETRY_MS; !signal.aborted;) {
+    const [begunAt, over] = [Date.now(), new AbortController()]
     try {
-      version ??= await list(path, watcher, signal)
+      version ??= await list(path, watcher, signal, reach)
       const query = `watch=true&allowWatchBookmarks=true&timeoutSeconds=${WATCH_SECONDS}&resourceVersion=${version}`
-      const input = await ask('GET', path + query, signal, 1000 * WATCH_SECONDS + ANSWER_MS)
+      const input = await reach.ask('GET', path + query, AbortSignal.any([signal, over.signal]), 1000 * WATCH_SECONDS + ANSWER_MS)
       for await (const line of createInterface({ input })) {
         const { type, object } = JSON.parse(line) as { type: string; object: KubernetesObject & { message?: string } }
-        version = type === 'ERROR' ? undefined : object.metadata.resourceVersion
-        if (type === 'ERROR') watcher.failed(object.message)
-        else if (type === 'DELETED') watcher.deleted(object)
+        if (type === 'ERROR') throw new Error(object.message)
+        version = object.metadata.resourceVersion
+        if (type === 'DELETED') watcher.deleted(object)
         else if (type !== 'BOOKMARK') watcher.changed(object)
       }
     } catch (error) {
+      // The version may have expired, which a server reports by an event or by the status 410.
+      version = undefined
       if (!signal.aborted) watcher.failed(error)
+    } finally {
+      over.abort()
     }
-    await delay(RETRY_MS, undefined, { signal }).catch(() => undefined)
+    if (version !== undefined || Date.now() - begunAt > MAX_RETRY_MS) pauseMs = RETRY_MS
+    await reach.pause(pauseMs, signal)
+    pauseMs = Math.min(MAX_RETRY_MS, 2 * pauseMs)
   }
 }
 
-/** Gives the version from which the changes follow. */
-async function list(path: string, watcher: Watcher, signal: AbortSignal): Promise<string> {
-  watcher.reset()
+/** Lists a collection page by page, and returns the resource version from which to watch it. */
+async function list(path: string, watcher: Watcher, signal: AbortSignal, reach: Reach): Promise<string> {
+  const names = new Set<string>()
   for (let next = ''; ;) {
-    const page = await ask('GET', `${path}limit=${PAGE}&continue=${encodeURIComponent(next)}`, signal, ANSWER_MS)
+    const page = await reach.ask('GET', `${path}limit=${PAGE}&continue=${encodeURIComponent(next)}`, signal, ANSWER_MS)
     const { items, metadata } = (await json(page)) as {
       items: KubernetesObject[]
       metadata: { resourceVersion: string; continue?: string }
     }
-    for (const item of items) watcher.changed(item)
+    for (const item of items) {
+      names.add(item.metadata.name)
+      watcher.changed(item)
+    }
     next = metadata.continue ?? ''
-    if (next === '') return metadata.resourceVersion
+    if (next !== '') continue
+    watcher.listed(names)
+    return metadata.resourceVersion
   }
 }
 
@@ -77,7 +102,7 @@ export async function ownNamespace(): Promise<string> {
 }
 
 async function ask(method: string, path: string, signal: AbortSignal, limitMs: number, body?: string): Promise<IncomingMessage> {
-  // kubelet replaces the token every hour.
+  // The token is read for each request, because kubelet replaces it every hour.
   const [token, ca] = await Promise.all([readFile(`${ACCOUNT}/token`, 'utf8'), readFile(`${ACCOUNT}/ca.crt`)])
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = process.env
   const headers = { authorization: `Bearer ${token.trim()}`, 'content-type': 'application/json-patch+json' }

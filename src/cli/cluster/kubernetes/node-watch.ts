@@ -1,17 +1,20 @@
 /**
- * `polycast kubernetes untaint` and `forget-deleted`, which the chart runs. Each keeps a table from the API's events, and works on it
- * once a second. A step that fails stays in the table, and is tried again.
+ * `polycast kubernetes untaint` and `forget-deleted`, which the chart runs. Each keeps a table from the API's lists and events, and
+ * works on it once a second. A step that fails stays in the table, and is tried again.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { milliseconds } from '../../arguments/duration.ts'
 import type { Context } from '../../client/context.ts'
 import { asFailure, failure } from '../../client/failure.ts'
 import { printable } from '../../terminal/formatting.ts'
+import { DeletedNodes } from './deleted-nodes.ts'
 import { ownNamespace, patch, watch, type KubernetesObject, type Watcher } from './kubernetes-api.ts'
 
 const TURN_MS = 1000
 /** An agent that still runs this long after its node was deleted is left alone. */
 const FORGETTING_MS = 600_000
+/** The members are compared with the nodes after each list, and then this often: a seed that has just started may not know all members. */
+const COMPARE_MS = 30_000
 
 /** Removes a taint from each node once the agent's pod on it is ready, or the node has reached the time limit. Runs until it is stopped. */
 export async function untaint(key: string, options: { readonly pods: string; readonly timeout: string }): Promise<number> {
@@ -21,11 +24,11 @@ export async function untaint(key: string, options: { readonly pods: string; rea
   const { signal } = stop
   for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => stop.abort())
   const tainted = new Map<string, { readonly index: number; readonly dueAt: number }>()
-  /** By pod: the node on which it is ready. */
+  /** Maps each ready pod to the node that it runs on. */
   const ready = new Map<string, string | undefined>()
   const nodes = watcherOf(tainted, ({ metadata: { name, creationTimestamp }, spec: { taints = [] } }) => {
     const index = taints.findIndex((taint) => taint.key === key)
-    // The server's clock may be ahead.
+    // The server's clock may be ahead of this machine's, so a creation time in the future counts as now.
     const dueAt = tainted.get(name)?.dueAt ?? Math.min(Date.parse(creationTimestamp), Date.now()) + limitMs
     return index < 0 ? undefined : { index, dueAt }
   })
@@ -54,27 +57,40 @@ export async function untaint(key: string, options: { readonly pods: string; rea
 export async function forgetDeleted(context: Context): Promise<void> {
   await mustBeInPod()
   const { interrupted: signal } = context
-  const deletedAt = new Map<string, number>()
+  const deleted = new DeletedNodes()
+  /** The time of the next comparison with the members. It is Infinity while the nodes may be out of date. */
+  let compareAt = Infinity
   const nodes: Watcher = {
-    changed: ({ metadata }) => deletedAt.delete(metadata.name),
-    deleted: ({ metadata }) => deletedAt.set(metadata.name, Date.now()),
-    reset: () => undefined,
-    failed: complain,
+    changed: ({ metadata }) => deleted.present(metadata.name),
+    deleted: ({ metadata }) => deleted.deleted(metadata.name, Date.now()),
+    listed(names) {
+      deleted.listed(names, Date.now())
+      compareAt = 0
+    },
+    failed(error) {
+      compareAt = Infinity
+      complain(error)
+    },
   }
   const turn = async (): Promise<void> => {
-    for (const [name, at] of deletedAt) {
+    if (Date.now() >= compareAt) {
+      compareAt = Date.now() + COMPARE_MS
+      const list = await context.api.json('GET /v1/members').catch(complain)
+      if (list !== undefined && compareAt !== Infinity) deleted.compare(list.members, Date.now())
+    }
+    for (const [name, at] of deleted.due) {
       const forgetting = context.api.json('POST /v1/members/{name}/forget', { path: { name }, body: {} })
       const refusal = await forgetting.then(() => undefined, asFailure)
       if (refusal === undefined) say(`${name} was deleted, and is marked as having left`)
       else if (Date.now() > at + FORGETTING_MS) complain(refusal.body.message)
       else if (refusal.body.code !== 'member-not-found') continue
-      deletedAt.delete(name)
+      deleted.due.delete(name)
     }
   }
   await Promise.all([watch('/api/v1/nodes?', nodes, signal), inTurns(turn, signal)])
 }
 
-/** Keeps a value for each object that has one. */
+/** Returns a watcher that keeps `table` up to date with `valueOf` of each object. Objects without a value are left out. */
 function watcherOf<Value>(table: Map<string, Value>, valueOf: (object: KubernetesObject) => Value | undefined): Watcher {
   return {
     changed(object) {
@@ -83,7 +99,9 @@ function watcherOf<Value>(table: Map<string, Value>, valueOf: (object: Kubernete
       else table.set(object.metadata.name, value)
     },
     deleted: ({ metadata }) => table.delete(metadata.name),
-    reset: () => table.clear(),
+    listed(names) {
+      for (const name of table.keys()) if (!names.has(name)) table.delete(name)
+    },
     failed: complain,
   }
 }

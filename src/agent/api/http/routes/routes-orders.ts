@@ -83,6 +83,8 @@ export const ORDER_ROUTES = [
       'rules-unusable',
       'link-not-copied',
       'source-empty',
+      'image-archive-invalid',
+      'image-name-invalid',
     ],
     async handle(request) {
       request.body.source = await allowedSource(request)
@@ -358,7 +360,8 @@ async function allowedSource(request: RouteRequest<ReplyQuery, SendOrder>): Prom
   const source = await new Names(parts.catalog).resolve(body.source, () => earlierSource(request))
   if (!isContentId(source)) return source
   return ownContent(request, source).catch(async (error: unknown) => {
-    // A repeated order only follows its delivery, also at another node or after its name has moved.
+    // An order that repeats an earlier one only follows the existing delivery, so it is allowed. This holds even at another node, or after
+    // the source's name has moved to another content.
     if ((await parts.deliveries.orders.findSame({ ...body, source })) !== undefined) return source
     if (parts.deliveries.find(body.id ?? '') !== undefined) return source
     throw error
@@ -368,11 +371,14 @@ async function allowedSource(request: RouteRequest<ReplyQuery, SendOrder>): Prom
 /** The source of the delivery that has this order's id, at whichever node it was ordered. */
 async function earlierSource({ parts: { deliveries }, body: { id } }: RouteRequest<ReplyQuery, SendOrder>): Promise<string | undefined> {
   if (id === undefined) return undefined
-  // Where no replica answers, the order counts as new, as in `findSame`.
+  // If no replica answers, the order counts as new, as in `findSame`.
   return (deliveries.find(id)?.info() ?? (await deliveries.cluster.find(id).catch(() => undefined)))?.source
 }
 
-/** Whether a caller may send paths of this machine. Otherwise any caller that may deliver could get every file that this agent can read. */
+/**
+ * Whether a caller may send paths of this machine. Without this check, any caller that may deliver could get every file that this agent can
+ * read.
+ */
 export function mayReadPaths({ role, isRemote }: RouteRequest['caller']): boolean {
   return role === 'admin' || isRemote !== true
 }
@@ -386,8 +392,8 @@ export function withoutOwnKeys(order: SendOrder, { role, isRemote }: Pick<RouteR
 }
 
 /**
- * Waits until the source of a delivery may be deleted. If the client leaves earlier and gave no id, cancels the delivery: nobody knows its
- * id.
+ * Waits until the source of a delivery may be deleted. If the client disconnects before then and gave no id, the delivery is cancelled,
+ * because nobody knows its id.
  */
 async function untilRead({ body, closed }: RouteRequest<ReplyQuery, SendOrder>, delivery: Delivery): Promise<void> {
   const unlisten = onAbort(closed, () => {

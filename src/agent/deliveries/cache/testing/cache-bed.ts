@@ -1,11 +1,18 @@
 /** A cache on a free port for tests, with real upstream servers and a fake in place of the cluster. */
+import { mkdtemp, rm } from 'node:fs/promises'
 import http, { type IncomingHttpHeaders } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { MemoryBudget } from '../../../base/memory/memory-budget.ts'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { until } from '../../../base/testing/test-time.ts'
+import { Calls } from '../../../cluster/calls/member-calls.ts'
+import { FakeCluster } from '../../contents/testing/fake-cluster.ts'
 import { FakeSupply } from '../../contents/testing/fake-supply.ts'
 import type { HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import { UnrulyServer } from '../../../transfer/sources/testing/unruly-server.ts'
+import { startReplicas } from '../outages/start-replicas.ts'
 import { startCache } from '../start-cache.ts'
 
 /** An answer of the cache. */
@@ -25,18 +32,52 @@ export interface Asked {
 
 export interface CacheBed {
   readonly origin: string
+  /** The folder of its last answers. */
+  readonly answers: string
+  readonly calls: Calls
   readonly supply: FakeSupply
   /** The node's other contents, by id. */
   readonly contents: Map<string, { bytes: Uint8Array; mediaType: string }>
   readonly clock: ManualClock
-  readonly disk: { freeBytes: number }
-  /** It has 16 MiB. */
+  readonly disk: { freeBytes: number; freeForAnswers: number }
+  /** The cache's memory budget, 16 MiB. */
   readonly budget: MemoryBudget
   /** The bytes that clients got, by their origin. */
   readonly given: Record<string, number>
   readonly logCodes: string[]
+  /** Ends the node as kill -9 would, and tells the other members. */
+  crash(): void
+  /** Resolves when the replicas have heard of all its answers. */
+  told(): Promise<void>
   /** Sends the target as it is, and follows no redirect. A URL of the cache itself is sent as its path. */
   ask(target: string, asked?: Asked): Promise<Got>
+}
+
+/** The members whose caches call each other. They have one clock, and the blobs of each count as held by all. */
+export interface CacheCluster {
+  readonly nodes: FakeCluster
+  readonly clock: ManualClock
+  readonly supplies: FakeSupply[]
+}
+
+export interface MemberOptions {
+  readonly cluster?: CacheCluster
+  /** A name that begins with "seed" makes a seed. */
+  readonly name?: string
+  readonly staleMs?: number
+  readonly viaSeeds?: readonly string[]
+}
+
+export const STALE_MS = 3_600_000
+
+export async function clusterFor(t: TestContext): Promise<CacheCluster> {
+  const directory = await mkdtemp(join(tmpdir(), 'polycast-cache-'))
+  const nodes = new FakeCluster(directory)
+  t.after(() => {
+    nodes.end()
+    return rm(directory, { recursive: true, force: true, maxRetries: 5 })
+  })
+  return { nodes, clock: new ManualClock(1_700_000_000_000), supplies: [] }
 }
 
 export async function serverFor(t: TestContext): Promise<UnrulyServer> {
@@ -45,15 +86,31 @@ export async function serverFor(t: TestContext): Promise<UnrulyServer> {
   return server
 }
 
-export async function cacheFor(t: TestContext, upstreams: Record<string, string | URL>, source: HttpSourceOptions = {}): Promise<CacheBed> {
-  const [supply, clock, logCodes] = [new FakeSupply(), new ManualClock(), [] as string[]]
+export async function cacheFor(
+  t: TestContext,
+  upstreams: Record<string, string | URL>,
+  source: HttpSourceOptions = {},
+  { cluster, name = 'a', staleMs = STALE_MS, viaSeeds = [] }: MemberOptions = {},
+): Promise<CacheBed> {
+  const { nodes, clock, supplies } = cluster ?? (await clusterFor(t))
+  const node = await nodes.start(name, name.startsWith('seed') ? { role: 'seed' } : {})
+  const calls = new Calls(node, node.membership, () => clock.now())
+  const [supply, logCodes] = [new FakeSupply(), [] as string[]]
+  supply.others = supplies
+  supplies.push(supply)
   const given: Record<string, number> = {}
-  const disk = { freeBytes: Infinity }
+  const disk = { freeBytes: Infinity, freeForAnswers: Infinity }
   const budget = new MemoryBudget(() => 16 * 2 ** 20)
   const contents: CacheBed['contents'] = new Map()
   const facts = { state: 'complete', name: '', chunkCount: 1, pinned: false, createdAt: 0, usedAt: 0, path: '' } as const
   const keep = (fields: object): void => void ('logCode' in fields && logCodes.push(String(fields.logCode)))
+  const log = { debug: keep, info: keep, warn: keep, error: keep }
+  const shared = { calls, clock, log, staleMs, freeBytes: async () => disk.freeBytes }
+  const replicas = startReplicas({ ...shared, dataDirectory: node.disk.directory, freeBytes: async () => disk.freeForAnswers })
   const cache = await startCache({
+    ...shared,
+    replicas,
+    viaSeeds,
     address: '127.0.0.1:0',
     upstreams: Object.entries(upstreams).map(([name, url]) => `${name}=${String(url)}`),
     source: { retries: 1, retryPauseMs: 1, ...source },
@@ -64,15 +121,29 @@ export async function cacheFor(t: TestContext, upstreams: Record<string, string 
         [...contents].map(([id, { bytes, mediaType }]) => ({ ...facts, id, mediaType, totalBytes: bytes.length, haveBytes: bytes.length })),
       read: async (id, offset, length) => Uint8Array.from(contents.get(id)!.bytes.subarray(offset, offset + length)),
     },
-    freeBytes: async () => disk.freeBytes,
-    clock,
-    log: { debug: keep, info: keep, warn: keep, error: keep },
-    observer: { answered: () => undefined, gave: (_upstream, from, bytes) => void (given[from] = (given[from] ?? 0) + bytes) },
+    observer: {
+      answered: () => undefined,
+      wasStale: () => undefined,
+      gave: (_upstream, from, bytes) => void (given[from] = (given[from] ?? 0) + bytes),
+    },
   })
   t.after(() => cache.close(0))
+  calls.answer()
+  nodes.announce(node)
   const origin = `http://${cache.address}`
   return {
     origin,
+    answers: join(node.disk.directory, 'answers'),
+    calls,
+    crash: () => {
+      nodes.crash(node)
+      nodes.setStatus(name, 'dead')
+    },
+    told: async () => {
+      const loaded = await replicas()
+      await until(() => !loaded.isTelling)
+      await loaded.store.idle()
+    },
     supply,
     contents,
     clock,

@@ -4,7 +4,7 @@ import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import { gate, pass, passUntil } from '../../../base/testing/test-time.ts'
 import { BlobArrival, type ArrivalParts } from './blob-arrival.ts'
 
-test('a blob that an abandoned transfer completes takes no hold at the next provider', async () => {
+test('when an abandoned transfer completes the blob, no hold is taken for the next provider', async () => {
   const clock = new ManualClock()
   const [transferred, complete] = gate()
   let holds = 0
@@ -17,12 +17,12 @@ test('a blob that an abandoned transfer completes takes no hold at the next prov
   const blobCalls = {
     ask: () => Promise.resolve({ state: 'come', ticket: { swarmId: 'bb', trackers: [] }, giver: `n${++asked}`, totalBytes: 2 ** 21 }),
     difference: (provider: string) => (provider === 'n1' ? Promise.resolve({ state: 'none' }) : new Promise(() => undefined)),
-    status: () => Promise.resolve(undefined),
-    coordinators: { isOutdated: () => false },
+    providerOf: () => ({ state: 'reading', stillMs: { reading: 1000 }, ask: () => Promise.resolve('lost') }),
   }
   const parts = {
     clock,
     blobCalls,
+    calls: { onChange: () => () => undefined },
     log: { debug: () => undefined },
     joined: Promise.resolve(),
     closing: new AbortController().signal,

@@ -18,7 +18,6 @@ import type { BlobCalls } from './blob-calls.ts'
 import { LockedOut, notShown, type BlobLocks } from './blob-locks.ts'
 import type { AskParams, AskResult, BlobOffer } from './blob-messages.ts'
 import { BlobPriority } from './blob-priority.ts'
-import { untilProviderLost } from './blob-provider-watch.ts'
 import { KnownElsewhere } from './blob-readings.ts'
 import type { BlobReading, BlobReadings, ReadOrder, SourcedOrder } from './blob-readings.ts'
 import type { BlobRegister } from './blob-register.ts'
@@ -30,7 +29,7 @@ import { Rebuilding, type RebuildingParts, type WantedBlob } from './differences
 import { isOfTheSource } from './resuming-blob.ts'
 import type { TransferResult, Transfers } from '../transfers.ts'
 
-export interface ArrivalParts extends Pick<Node, 'dataPlane' | 'clock' | 'log' | 'joined' | 'closing' | 'defaultPriority'> {
+export interface ArrivalParts extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log' | 'joined' | 'closing' | 'defaultPriority'> {
   readonly waiters: ChangeWaiters
   readonly blobCalls: BlobCalls
   readonly register: BlobRegister
@@ -60,9 +59,9 @@ type Report = Pick<AskParams, 'lost' | 'failed' | 'instead'>
 /** A member's offer, a running reading of this node, or the order by which a reading is to begin. */
 type Way = BlobOffer | { readonly state: 'read'; readonly running: BlobReading } | ({ readonly state: 'begin' } & ReadOrder)
 
-/** Attempts to reach a provider that the coordinators can reach. After that this node reads the registry itself. */
+/** How often this node tries a provider that it cannot reach although the coordinators can. After that it reads the registry itself. */
 const MAX_LOST = 3
-/** Readings of this node that may break off before their source is given up. */
+/** How many of this node's readings may break off before their source is given up. */
 const MAX_BROKEN = 3
 
 export class BlobArrival implements BlobBytes {
@@ -72,6 +71,7 @@ export class BlobArrival implements BlobBytes {
   totalBytes: number | undefined
   isWhole = false
   isVerified = false
+  receivedBytes: number | undefined
   readonly #parts: ArrivalParts
   readonly #ended = new AbortController()
   readonly #orders = new Set<BlobOrder>()
@@ -89,7 +89,7 @@ export class BlobArrival implements BlobBytes {
   #onRebuild: WantedBlob['onOutcome'] = () => undefined
   readonly #follower: ProviderFollower
   readonly #priority: BlobPriority
-  /** Goes to the coordinator with the next question. */
+  /** The report that is sent to the coordinator with the next question. */
   #report: Report = {}
   #users = 0
   #handedBytes = 0
@@ -155,7 +155,7 @@ export class BlobArrival implements BlobBytes {
     return this.#carrier?.id ?? ''
   }
 
-  /** It stays `difference` after the end of a rebuild, because a client is often slower than the rebuild. */
+  /** Where the bytes come from. This stays `difference` after a rebuild has ended, because a client is often slower than the rebuild. */
   get from(): ArrivingBlob['from'] {
     const from = this.#carrier?.from ?? 'peers'
     return from === 'peers' && (this.#rebuilding?.isRunning === true || this.#rebuilding?.isDone === true) ? 'difference' : from
@@ -253,8 +253,9 @@ export class BlobArrival implements BlobBytes {
   }
 
   /** Fetches the blob from other nodes. */
-  async #fetch({ ticket: told, giver, contentId, totalBytes }: BlobOffer, signal: AbortSignal): Promise<Sealed> {
-    const { blobCalls, register, locks } = this.#parts
+  async #fetch(offer: BlobOffer, signal: AbortSignal): Promise<Sealed> {
+    const { ticket: told, giver, contentId, totalBytes } = offer
+    const { blobCalls, register, locks, transfers } = this.#parts
     const { ticket, key } = (await locks?.unlock(told, this.#orders, signal)) ?? { ticket: told }
     this.totalBytes ??= totalBytes
     const isWhole = (this.isVerified = contentId !== undefined)
@@ -271,22 +272,27 @@ export class BlobArrival implements BlobBytes {
       return this.#sealed(here)
     }
     const endPriority = this.#priority.applyTo(ticket.swarmId)
-    const hold = this.#follower.join(ticket, { isForImages: true })
+    const hold = this.#follower.hold((listener) => {
+      const joined = transfers.join(ticket, listener, { isForImages: true })
+      this.#comeBy(ticket.swarmId, 'peers')
+      return joined
+    }, signal)
     const former = this.#holds.splice(0)
     this.#holds.push(() => hold.release(), endPriority)
     register.notePart(this.digest, ticket.swarmId)
-    this.#comeBy(ticket.swarmId, 'peers')
     for (const release of former) release()
     void rebuilding?.run(ticket.swarmId, this.#priority)
     const done = hold.done.then((result) => {
       // A blob that is still being read comes at the registry's pace, which says nothing about the links between nodes.
       if (isWhole) this.#notePace(result, this.#parts.clock.now() - begunAt)
+      this.receivedBytes = result.receivedBytes + (rebuilding?.receivedBytes ?? 0)
       locks?.sealed(ticket.swarmId, result.contentId)
       return this.#sealed(result)
     })
     done.then(this.#settle, () => undefined) // The race below reports the error.
-    const isRebuilding = (): boolean => this.#rebuilding?.isRunning === true
-    const lost = untilProviderLost(blobCalls, this.#follower, { digest: this.digest, provider: giver, isWhole, isRebuilding }, signal)
+    // While a rebuild runs, no bytes are expected from the provider. Switching to another provider would not help the rebuild.
+    const isExpected = (): boolean => !isWhole && this.#rebuilding?.isRunning !== true
+    const lost = this.#follower.untilLost({ ...blobCalls.providerOf(this.digest, offer), isExpected }, signal)
     return orCancelled(Promise.race([done, lost.then(() => Promise.reject(notFound(this.digest)))]), signal)
   }
 
@@ -301,7 +307,9 @@ export class BlobArrival implements BlobBytes {
       this.#onRebuild('slower')
       return undefined
     }
-    return (this.#rebuilding = new Rebuilding(rebuilding, { digest, totalBytes, older, ...from, onOutcome: this.#onRebuild }, signal))
+    const isPreload = [...this.#orders].every(({ preload }) => preload !== undefined)
+    const wanted = { digest, totalBytes, older, ...from, isPreload, onOutcome: this.#onRebuild }
+    return (this.#rebuilding = new Rebuilding(rebuilding, wanted, signal))
   }
 
   #notePace({ totalBytes, receivedBytes, reusedBytes }: TransferResult, ms: number): void {
@@ -361,8 +369,6 @@ export class BlobArrival implements BlobBytes {
     if (isFault(failed, 'disk') || failed.code === 'digest-mismatch') throw failed
     if (way.state === 'read') return {}
     if (way.state === 'come') {
-      // A stall while the provider still reads may only mean a slow registry, so the provider is not reported as lost.
-      if (failed.code === 'transfer-stalled' && way.contentId === undefined) return {}
       const { swarmId } = way.ticket
       this.#lost = { swarmId, times: this.#lost.swarmId === swarmId ? this.#lost.times + 1 : 1 }
       return { lost: { swarmId, giver: way.giver } }

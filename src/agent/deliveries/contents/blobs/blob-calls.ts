@@ -6,15 +6,17 @@
 import { asPolycastError } from '../../../base/errors.ts'
 import type { Member } from '../../../cluster/membership/membership.ts'
 import type { Node } from '../../../cluster/node/node.ts'
+import type { Provider } from '../provider-follower.ts'
 import { Coordinators } from '../read-once/coordinators.ts'
 import { callReader } from '../read-once/reader-watch.ts'
 import type { BlobLocks } from './blob-locks.ts'
-import { ASK_WAIT_MS, BLOB_ASK, BLOB_BEGIN, BLOB_DIFFERENCE, BLOB_STANDING, splitOlder } from './blob-messages.ts'
+import { ASK_WAIT_MS, BLOB_ASK, BLOB_BEGIN, BLOB_DIFFERENCE, BLOB_STANDING, splitOlder, STATUS_WAIT_MS } from './blob-messages.ts'
 import type {
   AskParams,
   AskResult,
   BeginParams,
   BlobLocation,
+  BlobOffer,
   DifferenceParams,
   DifferenceResult,
   BlobStatus,
@@ -22,9 +24,9 @@ import type {
 } from './blob-messages.ts'
 import { canServeAll } from '../../../cluster/membership/member.ts'
 
-/** The coordinators of a digest that are told of its reader, so that one can replace another. */
+/** How many of a digest's coordinators are told which node reads it, so that one of them can replace another. */
 const TOLD_COORDINATORS = 3
-/** Members that may fail to answer before a node acts as if it were alone. */
+/** How many members may fail to answer before a node acts as if it were alone. */
 const MAX_SILENT = 8
 /** The time allowed for an answer, on top of the time that the callee may hold it back, ms. */
 const ANSWER_MS = 8_000
@@ -32,6 +34,8 @@ const ANSWER_MS = 8_000
 const BEGIN_MS = 4_000
 /** The longest wait for a difference to begin, ms. The provider may first have to read an older blob of gigabytes. */
 const DIFFERENCE_MS = 60_000
+/** After this time without progress, a provider is asked whether it still gives the blob, ms. */
+const STILL_MS = 1_000
 /** For this time after its start, a node may not have heard the versions of other members yet, ms. */
 const LEARNING_MS = 30_000
 
@@ -97,6 +101,19 @@ export class BlobCalls {
   /** Asks a reader for its status of a blob. Undefined if the reader is lost or does not know the call. Never rejects. */
   status(name: string, params: StatusParams, signal: AbortSignal): Promise<BlobStatus | undefined> {
     return callReader(this.#parts, name, signal, () => this.#status(name, params, signal, params.waitMs + ANSWER_MS)).catch(() => undefined)
+  }
+
+  /** Wraps the member that an offer names as a `Provider`, so that a `ProviderFollower` can watch it. */
+  providerOf(digest: string, { giver: name, contentId }: BlobOffer): Provider {
+    const state = contentId === undefined ? 'reading' : 'whole'
+    const ask: Provider['ask'] = async (signal) => {
+      const status = await this.status(name, { digest, known: state, waitMs: STATUS_WAIT_MS }, signal)
+      if (this.coordinators.isOutdated(name)) return undefined
+      // A provider with the whole content may not know it by this digest, so any answer counts.
+      if (status !== undefined && state === 'whole') return state
+      return status?.state === 'reading' || status?.state === 'whole' ? status.state : 'lost'
+    }
+    return { name, state, stillMs: { reading: STILL_MS, whole: STILL_MS }, ask }
   }
 
   /** Asks any member once for its present status of a blob. Undefined if it does not answer. */

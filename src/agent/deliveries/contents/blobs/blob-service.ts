@@ -1,7 +1,7 @@
 /** Loads the parts for blobs at their first use, by an engine or by another node. Many agents are never asked for an image. */
 import { join } from 'node:path'
 import type { LayerDifferences } from '../../../transfer/layers/layer-differences.ts'
-import type { ArrivingBlob, BlobOrder, BlobSupply } from './blob-supply.ts'
+import type { ArrivingBlob, BlobOrder, BlobSupply, LocalBlob } from './blob-supply.ts'
 import type { Blobs, BlobsParts } from './blobs.ts'
 
 /** The names of the calls in blob-messages.ts. */
@@ -33,6 +33,10 @@ export class BlobService implements BlobSupply {
 
   async held(digest: string): Promise<string | undefined> {
     return (await this.#blobs()).held(digest)
+  }
+
+  async put(blob: LocalBlob, signal: AbortSignal): Promise<void> {
+    return (await this.#blobs()).put(blob, signal)
   }
 
   /** As `Blobs.contentsOf`. */

@@ -27,7 +27,7 @@ export interface BlobSource extends BlobPlace {
 
 /** The terms of an order that brings a blob before any client needs it. */
 export interface Preload {
-  /** Without one, this node's option applies. */
+  /** Defaults to this node's option. */
   readonly priority?: Priority | undefined
 }
 
@@ -37,9 +37,9 @@ export interface BlobOrder {
   readonly digest: string
   /** The blob is this version of its source, and has no known digest. Reading any other version fails with `source-changed`. */
   readonly version?: Validator | undefined
-  /** It is a file of the cache for models and packages, and not a blob of a registry. */
+  /** Whether the blob is a file of the cache for models and packages, rather than a blob of a registry. */
   readonly isForCache?: boolean
-  /** Without it a client waits for the blob, which then goes before preloads. */
+  /** Set for a preload. If it is not set, a client is waiting for the blob, which then takes priority over preloads. */
   readonly preload?: Preload | undefined
   /** The length in bytes, if a manifest gave it. */
   readonly size?: number | undefined
@@ -65,6 +65,8 @@ export interface ArrivingBlob {
   readonly totalBytes: number | undefined
   /** The origin of its bytes. */
   readonly from: 'disk' | 'peers' | 'registry' | 'difference'
+  /** Once it has come from other nodes: the bytes of the blob and of its difference that they have sent. */
+  readonly receivedBytes?: number | undefined
   /** The bytes come from a copy that is whole, so its digest was verified before any of them is given. */
   readonly isVerified?: boolean | undefined
   /** Yields verified bytes in order, from one offset up to another. Waits for missing bytes, and tells the swarm which are wanted next. */
@@ -75,10 +77,20 @@ export interface ArrivingBlob {
   release(): void
 }
 
+/** A blob in a temporary file of this machine. The caller has verified its digest. */
+export interface LocalBlob {
+  readonly digest: string
+  readonly path: string
+  /** See blob-key.ts. */
+  readonly key: string
+}
+
 /** Brings blobs to this node. */
 export interface BlobSupply {
   /** Resolves as soon as the first bytes can be read, or are known to be coming. */
   open(order: BlobOrder, signal: AbortSignal): Promise<ArrivingBlob>
   /** The content id of a blob that is whole and verified on this node. */
   held(digest: string): Promise<string | undefined>
+  /** Copies a blob into the store, where other members find it. It is not evicted until the signal aborts. Errors: no-space, cancelled. */
+  put(blob: LocalBlob, signal: AbortSignal): Promise<void>
 }

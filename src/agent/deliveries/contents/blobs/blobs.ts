@@ -20,11 +20,11 @@ import { BlobPaces } from './differences/blob-paces.ts'
 import { priorityOf } from './blob-priority.ts'
 import { BlobReadings } from './blob-readings.ts'
 import type { BlobRegister } from './blob-register.ts'
-import type { ArrivingBlob, BlobOrder, BlobSupply } from './blob-supply.ts'
+import type { ArrivingBlob, BlobOrder, BlobSupply, LocalBlob } from './blob-supply.ts'
 import { parseDigest } from '../digest.ts'
 import type { LayerDifferences } from '../../../transfer/layers/layer-differences.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import { pause, within } from '../../../base/waiting.ts'
+import { onAbort, pause, within } from '../../../base/waiting.ts'
 import type { KnownContents } from '../known-contents.ts'
 import { OpenedBlob } from './opened-blob.ts'
 import type { BlobBytes, BlobHold } from './opened-blob.ts'
@@ -32,7 +32,7 @@ import type { ContentLocator } from '../content-locator.ts'
 import type { ContentPublisher, Sealed } from '../content-publisher.ts'
 import type { Transfers } from '../transfers.ts'
 import { BlobHolders } from './blob-holders.ts'
-import { removeParts } from './blob-cleanup.ts'
+import { keepWhole, removeParts } from './blob-cleanup.ts'
 
 export interface BlobsParts extends Pick<
   Node,
@@ -49,7 +49,7 @@ export interface BlobsParts extends Pick<
   readonly layers: LayerDifferences
 }
 
-/** Blobs on their way here at the same time. */
+/** How many blobs may be arriving at this node at the same time. */
 const MAX_ARRIVALS = 1_024
 /**
  * The parts of a blob that never became whole are kept between once and twice this long, ms. A client whose pull failed usually retries,
@@ -58,12 +58,13 @@ const MAX_ARRIVALS = 1_024
 const KEEP_PARTS_MS = 5 * 60_000
 /** The states of a reader before it has a ticket, in their order. */
 const BEFORE_READING: readonly BlobStatus['state'][] = ['wanted', 'chosen', 'opening']
-/** At the end, blobs that clients have got may take this long to reach the store, ms. */
+/** At shutdown, blobs that clients have already got may take this long to reach the store, ms. */
 const LAST_WRITES_MS = 2_000
 
 /** The blobs of a node. */
 export class Blobs implements BlobSupply {
   readonly #parts: ArrivalParts
+  readonly #selfName: string
   readonly #arrivals = new Map<string, BlobArrival>()
   /** The partial blobs that were not wanted since the last sweep. */
   #idle = new Set<string>()
@@ -71,6 +72,7 @@ export class Blobs implements BlobSupply {
   /** Registers the handlers of the calls about blobs. */
   constructor(given: BlobsParts) {
     const { calls, clock, isSecured, closing } = given
+    this.#selfName = calls.selfName
     const held = (digest: string): Promise<BlobHere | undefined> => this.#held(digest)
     const reading = (digest: string): BlobHere | undefined => readings.here(digest)
     const contentOf = async (digest: string): Promise<string | undefined> => (reading(digest) ?? (await held(digest)))?.contentId
@@ -84,7 +86,8 @@ export class Blobs implements BlobSupply {
     this.#parts = { ...parts, readings, reads, rebuilding: { ...parts, paces: new BlobPaces() } }
     calls.handle(BLOB_DIFFERENCE, async (sent, from) => {
       const params = joinOlder(sent)
-      return differences.serve((await locks?.permitted(params, from.name)) ?? params)
+      const permitted = (await locks?.permitted(params, from.name)) ?? params
+      return differences.serve(permitted, calls.supports(from.name, 'tar-differences'))
     })
     calls.handle(BLOB_STANDING, (params) => this.#serveStatus(params))
     new BlobCoordinator({ ...parts, holders: new BlobHolders(parts) }).serve()
@@ -112,6 +115,21 @@ export class Blobs implements BlobSupply {
     const { text } = parseDigest(digest)
     await this.#parts.readings.stored(text)
     return (await this.#held(text))?.contentId
+  }
+
+  async put({ digest, path, key }: LocalBlob, signal: AbortSignal): Promise<void> {
+    const { dataPlane, publisher, locks, blobCalls } = this.#parts
+    let whole: Sealed | undefined = await this.#held(digest)
+    if (whole === undefined) {
+      const { ticket, sealed } = await publisher.passing(path, digest, true)
+      whole = await sealed.finally(publisher.want(ticket.swarmId))
+      locks?.reads(digest, whole.contentId, key)
+      await keepWhole(this.#parts, digest, whole.contentId)
+    }
+    const { contentId, totalBytes } = whole
+    onAbort(signal, dataPlane.beginDelivery(contentId, 0))
+    // The coordinator is told that this node has the blob. A search asks only the well-connected members, and might miss this node.
+    await blobCalls.ask({ digest, mayRead: false, instead: { at: 'whole', contentId, totalBytes, holder: this.#selfName } }, signal)
   }
 
   /** The ids of this node's contents of a blob: the whole one, and those that are still partial. */
@@ -185,7 +203,7 @@ export class Blobs implements BlobSupply {
       const wait = waiters.listen(digest, leftMs)
       try {
         const status = await this.#statusOf(digest)
-        // A coordinator that waits for the ticket would only ask again, so it is not woken for the steps before.
+        // A coordinator that is waiting for the ticket is not woken for the states that come before it, because it would only ask again.
         if (BEFORE_READING.indexOf(status.state) > BEFORE_READING.indexOf(last) && BEFORE_READING.includes(last)) last = status.state
         if (status.state !== last || leftMs <= 0) return status
         await wait.changed
@@ -199,7 +217,7 @@ export class Blobs implements BlobSupply {
     const { readings, locks, publisher } = this.#parts
     const reading = readings.find(digest)
     if (reading !== undefined) {
-      // The next state is `whole`, as soon as a ticket would be of use.
+      // A short blob that is being stored still reports `opening`. By the time a ticket would be of use, its state is `whole`.
       if (reading.isStoring) return { state: 'opening' }
       const ticket = reading.ticket === undefined || locks === undefined ? reading.ticket : await locks.lock(digest, reading.ticket)
       if (ticket === undefined) return { state: reading.isOpening ? 'opening' : 'chosen' }

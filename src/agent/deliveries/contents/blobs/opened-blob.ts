@@ -64,6 +64,10 @@ export class OpenedBlob implements ArrivingBlob {
     return this.#hold.bytes.from
   }
 
+  get receivedBytes(): number | undefined {
+    return this.#hold.bytes.receivedBytes
+  }
+
   get isVerified(): boolean | undefined {
     return this.#hold.bytes.isVerified
   }

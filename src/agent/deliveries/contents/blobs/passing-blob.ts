@@ -3,12 +3,12 @@ import type { BlobOrder } from './blob-supply.ts'
 import type { ReadableBlob } from './resuming-blob.ts'
 import { fail, type PolycastError } from '../../../base/errors.ts'
 import { DigestCheck } from '../../../transfer/data-plane/publishing/digest-check.ts'
-import type { Source } from '../../../transfer/sources/source.ts'
+import type { PartOptions, Source, SourceStream } from '../../../transfer/sources/source.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 
 /**
- * Resolves once the registry has answered. A range that reaches the end is read from the beginning, so that its digest is checked.
- * For `broken` see `BlobSource.locate`. Errors: source-…, content-not-found if the order names no source.
+ * Opens a blob at its source, and resolves once its length is known. For a range that reaches the blob's end, `read` downloads from byte 0
+ * so that it can check the digest. For `broken` see `BlobSource.locate`. Errors: source-…, content-not-found if the order names no source.
  */
 export async function openPassingBlob(
   { digest, size, source: ordered }: BlobOrder,
@@ -21,31 +21,31 @@ export async function openPassingBlob(
   const source = createHttpSource(new URL(url), { ...options, headers, tls })
   const left = new AbortController()
   const either = AbortSignal.any([signal, left.signal])
-  const first = await source.open({ signal: either })
-  const totalBytes = first.totalBytes ?? size
-  // An empty answer has no last piece to hold back, so the digest alone would not catch it.
-  if (size !== undefined && totalBytes !== size) {
+  const open = async (reading: AbortSignal, range?: Omit<PartOptions, 'signal'>): Promise<SourceStream> => {
+    const signal = AbortSignal.any([either, reading])
+    const stream = await (range === undefined ? source.open({ signal }) : source.openPart({ signal, ...range }))
+    // An empty answer has no last piece to hold back, so the digest alone would not catch it.
+    if (size === undefined || (stream.totalBytes ?? size) === size) return stream
     left.abort()
-    throw fail('source-failed', { url, reason: `it has ${totalBytes} bytes there instead of ${size}` })
+    throw fail('source-failed', { url, reason: `it has ${stream.totalBytes} bytes there instead of ${size}` })
   }
-  let isFirstRead = false
-  return {
-    from: 'registry',
-    totalBytes,
-    async *read(from, to, reading) {
-      const ending = AbortSignal.any([either, reading])
-      // A range in the middle cannot be checked against the blob's digest. Clients that ask for such ranges have their own digests for
-      // them.
-      if (totalBytes !== undefined && to < totalBytes) {
-        yield* (await source.openPart({ signal: ending, offset: from, end: to })).chunks
-        return
-      }
-      const stream = isFirstRead ? await source.open({ signal: ending }) : first
-      isFirstRead = true
-      yield* after(checked(stream.chunks, 'a blob of its registry', digest, totalBytes), from)
-    },
-    release: () => left.abort(),
+  const unused = new AbortController()
+  // A stream that resumes may need only a range, so it asks for nothing before it has to.
+  let first = broken === undefined || size === undefined ? await open(unused.signal) : undefined
+  const totalBytes = first?.totalBytes ?? size
+  // A range cannot be checked against the blob's digest. Clients that ask for ranges have their own digests for them.
+  async function* readPart(offset: number, end: number, reading: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    first = undefined
+    unused.abort()
+    yield* (await open(reading, { offset, end })).chunks
   }
+  async function* read(from: number, to: number, reading: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    if (totalBytes !== undefined && to < totalBytes) return yield* readPart(from, to, reading)
+    const stream = first ?? (await open(reading))
+    first = undefined
+    yield* after(checked(stream.chunks, 'a blob of its registry', digest, totalBytes), from)
+  }
+  return { from: 'registry', isPassing: true, totalBytes, read, readPart, release: () => left.abort() }
 }
 
 /** Reads only the ranges that are asked for, and checks no digest. */
@@ -66,7 +66,7 @@ export function readDirectly(
       if (at >= to) return
     }
   }
-  return { from: 'registry', totalBytes, read, release: () => undefined }
+  return { from: 'registry', isPassing: true, totalBytes, read, release: () => undefined }
 }
 
 /** Yields a whole blob, and its last piece only if the digest is right. Errors: digest-mismatch. */
@@ -90,11 +90,12 @@ export async function* checked(
   if (held !== undefined) yield held
 }
 
+/** Skips the bytes before `offset`. Skipped pieces are yielded empty, which shows the reader that the source is still sending. */
 async function* after(pieces: AsyncIterable<Uint8Array>, offset: number): AsyncGenerator<Uint8Array> {
   let at = 0
   for await (const piece of pieces) {
     const wanted = piece.subarray(Math.max(0, offset - at))
     at += piece.length
-    if (wanted.length > 0) yield wanted
+    yield wanted
   }
 }

@@ -2,11 +2,12 @@
  * Chooses the read coordinator of a key: the first candidate in rendezvous order that answers. Nodes that see the same members choose the
  * same one without any message. If no candidate answers, the caller reads the source itself.
  */
-import { isPolycastError } from '../../../base/errors.ts'
+import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
 import { rendezvousOrder } from '../../../base/rendezvous.ts'
 import { OutdatedMembers } from '../../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
+import { ofProxy } from '../../../transfer/sources/network-failure.ts'
 
 /** The read coordinators of one kind of source. */
 export class Coordinators {
@@ -56,6 +57,30 @@ export class Coordinators {
   isOutdated(name: string): boolean {
     return this.#outdated.has(name) && this.#calls.agentVersion(name) === undefined
   }
+}
+
+/** Has a seed ask a server that only seeds may reach, trying them in the order for a key. `failure` makes the error if none does. */
+export async function askSeeds<T>(
+  calls: Calls,
+  key: string,
+  ask: (seed: string) => Promise<T>,
+  failure: (reason: string) => Error,
+): Promise<T> {
+  let reason = 'none is alive'
+  let isOutage = true
+  for (const { name } of rendezvousOrder(calls.seeds(), key)) {
+    try {
+      return await ask(name)
+    } catch (error) {
+      if (!isNodeFault(error)) throw error
+      reason = `${name} says: ${asPolycastError(error).message}`
+      if (isPolycastError(error, 'bad-request')) isOutage = false
+    }
+  }
+  const error = failure(`only seeds may reach it, and ${reason}`)
+  // The seeds act as this node's proxy. A seed that refuses has different settings or is too old, so its refusal is reported as a fault of
+  // the proxy and not as an outage.
+  throw isOutage ? error : ofProxy(error)
 }
 
 /** Whether the called node, and not the source, is at fault, so that another node may do better. */

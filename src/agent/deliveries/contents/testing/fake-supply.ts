@@ -1,7 +1,8 @@
 /** A supply of blobs for tests: it reads them from their source at once, and fails as it is told to. */
 import { hash } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
 import { onAbort } from '../../../base/waiting.ts'
-import type { ArrivingBlob, BlobOrder, BlobSupply } from '../blobs/blob-supply.ts'
+import type { ArrivingBlob, BlobOrder, BlobSupply, LocalBlob } from '../blobs/blob-supply.ts'
 import { fail, type PolycastError } from '../../../base/errors.ts'
 import { parseValidator } from '../../../transfer/sources/http-identity.ts'
 
@@ -47,6 +48,10 @@ export class FakeSupply implements BlobSupply {
 
   async held(digest: string): Promise<string | undefined> {
     return this.blobs.has(digest) ? digest.slice(7) : undefined
+  }
+
+  async put({ digest, path }: LocalBlob): Promise<void> {
+    this.blobs.set(digest, await readFile(path))
   }
 
   async *#pieces(bytes: Buffer, from: number, to: number): AsyncGenerator<Uint8Array> {

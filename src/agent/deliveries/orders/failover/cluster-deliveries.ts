@@ -28,7 +28,7 @@ export class ClusterDeliveries {
   readonly leadership: LeadershipDriver
   readonly #parts: Parts
   readonly #lookup: Lookup
-  /** The answers of `node.api` by member. One holds until that member changes, as it does when its agent restarts. */
+  /** The cached answers of `node.api`, by member. An answer is valid until its member changes, as it does when its agent restarts. */
   readonly #apiPlaces = new Map<string, ApiPlace>()
 
   constructor(parts: Parts) {
@@ -71,7 +71,8 @@ export class ClusterDeliveries {
     const info = this.#here(id) ?? (await this.#lookup.show(id))
     const own = this.#parts.ledger.orders.get(id)
     const isUndecided = own !== undefined && own.ended === undefined && isOwn(own, this.#parts.calls.selfName)
-    // The origin has yet to take the standby's end, or the order back. Its caller must not hear of a failure that is then undone.
+    // When a standby has ended a delivery, its origin may still take the order back and try again. Until the origin has decided, it shows
+    // its own state, so that the caller does not hear of a failure that is then undone.
     return isUndecided && info !== undefined && mayBeTakenBack(info) ? (this.#here(id) ?? infoOf(own)) : info
   }
 
@@ -102,12 +103,22 @@ export class ClusterDeliveries {
     )
   }
 
-  /** The standing orders that bring something to the same place on the same members. */
-  async standingLike({ id, selector, dest, name }: OrderRecord): Promise<string[]> {
-    // No replica answers; the order says that it has no copy.
-    const running = await this.#lookup.list({ isRunningOnly: true }).catch(() => [])
-    const isSame = (one: DeliveryInfo): boolean => one.selector === selector && wantedPath(one) === wantedPath({ dest, name })
-    return running.filter((one) => one.isStanding === true && one.id !== id && isSame(one)).map((one) => one.id)
+  /** The standing orders that bring something to the same place on the same members, or only images that this order brings too. */
+  async standingLike({ id, selector, dest, name, steps }: OrderRecord): Promise<string[]> {
+    // If no replica answers, no standing orders are found. The new order itself then reports that it has no copy.
+    const standing = await this.standing().catch(() => [])
+    const images = steps?.images?.map((image) => image.name)
+    const isSame = (one: DeliveryInfo): boolean =>
+      one.selector === selector &&
+      (images || one.images
+        ? one.images?.every((image) => images?.includes(image)) === true
+        : wantedPath(one) === wantedPath({ dest, name }))
+    return standing.filter((one) => one.id !== id && isSame(one)).map((one) => one.id)
+  }
+
+  /** Errors: member-unreachable. */
+  async standing(): Promise<DeliveryInfo[]> {
+    return (await this.#lookup.list({ isRunningOnly: true })).filter(({ isStanding }) => isStanding)
   }
 
   /** The standing orders that later members do not get. Errors: member-unreachable. */
@@ -116,7 +127,7 @@ export class ClusterDeliveries {
     return running.flatMap(({ id, name, selector, dest, lapse }) => (lapse === undefined ? [] : { id, name, selector, dest, lapse }))
   }
 
-  /** Ends the standing orders that an order replaces. Gives a sentence about those that go on. Never rejects. */
+  /** Ends the standing orders that an order replaces. Returns a warning about any that could not be ended. Never rejects. */
   async endReplaced(order: OrderRecord, signer?: OrderSigner): Promise<string | undefined> {
     const { replaces = [] } = order
     const ends = await Promise.allSettled(replaces.map((id) => this.leadership.endReplaced(id, order, signer)))

@@ -42,7 +42,8 @@ const source: z.ZodType<RecordedSource> = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('path'), path: text }),
   z
     .object({ kind: z.literal('url'), url: text, hasHeaders: z.boolean(), key: optional(text), hub: optional(hub) })
-    // The store and the keys of S3 are those of the node that was asked. A standby must not use its own in their place.
+    // An S3 source depends on the store and keys of the node that took the order, and a standby must not use its own instead. So the copy
+    // is marked as a source that needs headers.
     .transform((source) => (kindOf(source.url).usesAgentKeys ? { ...source, hasHeaders: true } : source)),
   z.object({ kind: z.literal('id'), id: text }),
 ])
@@ -58,7 +59,7 @@ export const shownOrder = z.object({
   timeoutMs: time,
   /** The limit on each machine's sending rate; undefined for no limit. */
   rateBytesPerSec: optional(time),
-  /** Without one, each machine's option applies. */
+  /** If absent, each machine's own option applies. */
   priority: optional(priority),
   /** Some of the members whose agents were too old for priorities at the time of the order. */
   ignoringPriority: optional(z.array(nodeName)),
@@ -83,7 +84,7 @@ export const shownOrder = z.object({
   requiresAll: yes,
   contentId: optional(hex),
   totalBytes: optional(bytes),
-  /** The file's size at the time of the order. It is shown until the file has been read. */
+  /** The file's size at the time of the order. It is shown until the file has been read. For images it is their size. */
   expectedBytes: optional(bytes),
   lead,
   createDirectories: z.boolean().default(false),
@@ -105,6 +106,8 @@ export const shownOrder = z.object({
   hasStoodWell: yes,
   /** Set if the order is an image pull. */
   image: optional(orderedImage),
+  /** For a delivery of images: the source and the new name as they were ordered. `source` is the content that describes the images. */
+  archive: optional(z.object({ source: text, name: optional(text) })),
   rollout: optional(rollout),
   /** Set if the order also serves members that come later. `through` means that all initial members have a receipt. */
   standing: optional(z.enum(['beginning', 'through'])),
@@ -135,6 +138,6 @@ export const copiedOrder = shownOrder.extend({
   signed: optional(orderSignature),
   /** Members that were not told of the end, and so may still carry the order out. */
   untold: optional(z.array(nodeName)),
-  /** Older standing orders. They serve latecomers until this one is through, and end then. */
+  /** The older standing orders that this one replaces. They serve latecomers until this one is through, and end then. */
   replaces: optional(z.array(deliveryId)),
 })

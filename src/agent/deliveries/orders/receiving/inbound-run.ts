@@ -8,6 +8,7 @@ import { orForMemory } from '../../../base/memory/memory-budget.ts'
 import type { Receipt } from '../delivery-info.ts'
 import type { InboundRecord } from '../ledger/ledger-records.ts'
 import { wantedPath } from './destination.ts'
+import { imagesKind } from './kinds/images-kind.ts'
 import { plainKind } from './kinds/plain-kind.ts'
 import { releaseKind } from './kinds/release-kind.ts'
 import { undoKind } from './kinds/undo-kind.ts'
@@ -26,7 +27,7 @@ export class InboundRun {
   #step: Promise<unknown> = Promise.resolve()
   #final: FinalStep | undefined
   #outcome: Outcome = {}
-  /** It is in the receipt however the order ends. */
+  /** The result of the hook `before`. It goes into the receipt however the order ends. */
   #beforeHook: Receipt['beforeHook']
   #isPlaced = false
 
@@ -36,7 +37,7 @@ export class InboundRun {
     this.#content = new OrderContent(parts, record, this.#abort.signal, isResumed)
     this.#kind = kindOf(this.#content)
     const { ticket, rateBytesPerSec = 0, isUncompressed, priority = parts.defaultPriority() } = record
-    // This comes first. After a restart most of the content may be here already, and the store must not evict it.
+    // Tell the store of the delivery first. After a restart most of the content may be here already, and must not be evicted.
     this.#endDelivery = parts.dataPlane.beginDelivery(ticket.swarmId, rateBytesPerSec, isUncompressed, priority)
   }
 
@@ -55,6 +56,8 @@ export class InboundRun {
     if (stage === 'queued') return `the delivery ${behind}, which writes to the same destination`
     if (image !== undefined) return 'the layers of the image, from the registry or from other members'
     if (this.#content.isFetching) return this.#parts.dataPlane.waitOf(ticket.swarmId)
+    if (steps.images !== undefined)
+      return stage === 'place' ? 'its engine to load the image, or its hook' : 'the layers of the image, from other members'
     const { writingMember } = this.#content
     if (writingMember !== undefined) return `${writingMember}, which shares the destination and is writing to it`
     // A release and an undo run their hook as a part of the switch.
@@ -131,7 +134,7 @@ export class InboundRun {
     const error = failure === undefined ? undefined : errorOf(failure, { have: haveBytes, total: totalBytes ?? 'unknown' })
     if (!this.#isPlaced) await this.#kind.abandon?.()
     this.#endDelivery()
-    // An order that ends well without its final step has found its content in place.
+    // If an order succeeds without running its final step, its content was already in place.
     const { place, contentId } = this.#final ?? {}
     const found = this.#isPlaced || place === undefined || contentId === undefined ? {} : { contentId, path: place.path }
     const now = time.now()
@@ -167,7 +170,7 @@ export class InboundRun {
   }
 }
 
-/** Words a failure of the machine or of another node. `known` has the params that only the agent knows. */
+/** Turns a failure of the state machine or of another node into an error. `known` has the params that only the agent knows. */
 export function errorOf(failure: Failure, known: Failure['params'] = {}): PolycastError {
   return isPolycastError(failure) ? failure : deserialiseError({ ...failure, params: { ...known, ...failure.params } })
 }
@@ -175,6 +178,7 @@ export function errorOf(failure: Failure, known: Failure['params'] = {}): Polyca
 function kindOf(content: OrderContent): OrderKind {
   const { image, placing, steps } = content.record
   if (image !== undefined) return pullKind(content, image)
+  if (steps?.images !== undefined) return imagesKind(content, steps.images)
   // Few nodes ever get a dry run, so its module is loaded at the first use.
   if (placing?.dryRun === true) return { fetch: async () => (await import('./kinds/dry-run-kind.ts')).fetchAndPreview(content) }
   if (steps?.undoes !== undefined) return undoKind(content)

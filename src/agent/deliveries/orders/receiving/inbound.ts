@@ -44,6 +44,7 @@ import { wordsOf } from '../order-words.ts'
 import type { Ranks } from '../ranks.ts'
 import { deliveredRecords, lossOf } from './audit.ts'
 import { isInside, resolveWithin } from './destination.ts'
+import { placeOfImages } from './kinds/images-kind.ts'
 import { checkPlace } from './place-checks.ts'
 import { errorOf, InboundRun } from './inbound-run.ts'
 import type { ReceivingParts } from './order-kind.ts'
@@ -126,7 +127,7 @@ export class Inbounds {
     return this.#driver.machine.unfinished
   }
 
-  /** A refusal is logged, so that a node's own log and metrics show that it takes no deliveries. */
+  /** Answers an offer. A refusal is logged, so that a node's own log and metrics show that it takes no deliveries. */
   async offer(
     { id, lead, attempt, anewFrom, order, remainingMs, retryOf, ...terms }: OfferParams & Pick<InboundTerms, 'image'>,
     from: Caller,
@@ -146,7 +147,10 @@ export class Inbounds {
     }
   }
 
-  /** An older coordinator cannot be told that it leaves members out, so the log of its receivers says it. */
+  /**
+   * An older coordinator does not see outbound members, and leaves them out of its deliveries. It cannot be told so, which is why its
+   * receivers log a warning.
+   */
   #warnIfBlind(delivery: string, from: string): void {
     const { calls, log } = this.#parts
     if (calls.supports(from, 'outbound-members') || calls.member(from) === undefined) return
@@ -170,7 +174,7 @@ export class Inbounds {
     return place !== undefined && (await holdsReleases(place.path)) ? (await releases()).inUse(place) : {}
   }
 
-  /** Stops without ending anything: the next start goes on. */
+  /** Stops all work without ending any delivery. They resume at the next start. */
   async close(): Promise<void> {
     this.#unwatch()
     this.#driver.handle({ type: 'close' })
@@ -184,7 +188,7 @@ export class Inbounds {
       const { path } = await resolveWithin(destRoots, { ...wanted, createDirectories: false }, undefined)
       await unlessAborted(dataPlane.lookAhead(path, id), this.#closing.signal)
     } catch {
-      // The offer meets the same error, and is refused with it.
+      // The error is ignored here, because the offer runs into the same one and is refused with it.
     }
   }
 
@@ -289,13 +293,16 @@ export class Inbounds {
     this.#working.add(tracked)
   }
 
-  /** Refuses an order without the right to it, or with an impossible destination, before anything is fetched. */
+  /** Refuses an order that is not authorised, or whose destination is impossible, before anything is fetched. */
   async #check({ id, terms: { isTree, orderTime, ...terms } }: Offer<InboundTerms>, origin: string): Promise<InboundTerms> {
     const { calls, guard, destRoots } = this.#parts
     const within = guard?.check(wordsOf({ id, ...terms }, origin), terms.signed, calls.self)
     if (terms.rank !== undefined && orderTime !== undefined && this.#ranks.observe(Math.max(terms.rank, orderTime))) terms.isRanked = true
     // A dry run makes these checks later, without creating directories. An image has no destination.
-    if (terms.placing?.dryRun !== true && terms.image === undefined) {
+    if (terms.steps?.images !== undefined) {
+      if (terms.steps.hook !== undefined) this.#parts.hooks.check(terms.steps.hook)
+      terms.path = placeOfImages(terms.steps.images)
+    } else if (terms.placing?.dryRun !== true && terms.image === undefined) {
       const place = await resolveWithin(destRoots, { ...terms, isTree }, within).catch((error: unknown) => {
         const isEarly = this.#driver.machine.running.some((other) => isInside(destRoots, terms, other))
         if (!isEarly || !isPolycastError(error, 'dest-missing-directory')) throw error

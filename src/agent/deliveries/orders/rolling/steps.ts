@@ -8,12 +8,20 @@ import type { Inferred } from '../../../base/inferred.ts'
 
 const MAX_BATCHES = 100
 const MAX_SHARED = 256
+/** The most image names in one delivery. Each offer and each copy of the order lists them all. */
+export const MAX_SENT_IMAGES = 256
 
 const optional = z.exactOptional
 const text = z.string()
 const yes = optional(z.literal(true))
 /** The name of a hook, or the id of a delivery. */
 const name = text.min(1).max(128)
+
+/** An image by its full name, with the digest of its manifest or index. */
+export type SentImage = Inferred<typeof sentImage>
+const sentImage = z.object({ name: text.max(1024), digest: text.max(200) })
+
+const engine = z.enum(['docker', 'podman', 'containerd', 'k3s'])
 
 /** The steps as a client requests them. These are fields of its order. */
 export type StepWishes = Inferred<z.ZodObject<typeof stepWishes>>
@@ -34,14 +42,25 @@ export const stepWishes = {
   force: optional(z.boolean().describe('write a plain delivery even to a destination that holds releases')),
   batch: optional(text.max(1024).describe('sizes of the batches in which members switch, such as 1,10%,100%; the last one repeats')),
   maxFailed: optional(text.max(16).describe('with more failed members than this number or share, no further batch begins; 0 by default')),
+  asImage: optional(
+    z
+      .strictObject({
+        name: optional(text.min(1).max(1024).describe('replaces the names of the only image')),
+        load: optional(
+          z.enum(['also', 'only']).describe('each member loads them into its engine; with `only` its mirror does not serve them'),
+        ),
+        engine: optional(engine.describe('the engine to load them into; by default the one that each member has')),
+      })
+      .describe("the source is an archive or a layout of container images, which the members' mirrors serve by their names"),
+  ),
 }
 
-/** Receivers are told these, and in a secured cluster they are signed. */
+/** The steps as receivers get them. In a secured cluster they are signed. */
 export type Steps = Inferred<typeof steps>
 export const steps = z.object({
   /** The destination holds a folder for each release, and the link `current`. */
   isRelease: yes,
-  /** Releases that stay there. */
+  /** How many releases are kept at the destination. */
   keep: optional(z.int().min(1).max(1000)),
   /** The name of a command in the receiver's own configuration. */
   hook: optional(name),
@@ -55,11 +74,16 @@ export const steps = z.object({
   isBatched: yes,
   /** The release that is taken back, by the id of its delivery. */
   undoes: optional(name),
+  /** The content describes these images, and is not written anywhere. */
+  images: optional(z.array(sentImage).min(1).max(MAX_SENT_IMAGES).readonly()),
+  /** The images go into the receiver's engine. With `isOnly` its mirror does not serve them. */
+  load: optional(z.object({ engine: optional(engine), isOnly: yes })),
 })
 
 /** Errors: usage. */
 export function stepsOf(wishes: StepWishes, undoes?: string): { steps?: Steps; rollout?: Rollout } {
-  const { release, keep, hook, before, shared = [], force, batch, maxFailed } = wishes
+  const { release, keep, hook, before, shared = [], force, batch, maxFailed, asImage: { load, engine: wanted } = {} } = wishes
+  if (wanted !== undefined && load === undefined) throw fail('usage', { reason: '--engine needs --load.' })
   if ((before !== undefined || shared.length > 0) && release !== true)
     throw fail('usage', { reason: '--before and --shared are for a release: add --release.' })
   if (maxFailed !== undefined && batch === undefined)
@@ -74,6 +98,7 @@ export function stepsOf(wishes: StepWishes, undoes?: string): { steps?: Steps; r
     ...(force === true && release !== true ? { isForced: true } : {}),
     ...(batch === undefined ? {} : { isBatched: true }),
     ...(undoes === undefined ? {} : { undoes }),
+    ...(load && { load: { ...(wanted && { engine: wanted }), ...(load === 'only' && { isOnly: true }) } }),
   }
   if (Object.keys(steps).length === 0) return {}
   return batch === undefined ? { steps } : { steps, rollout: newRollout(batch, maxFailed) }

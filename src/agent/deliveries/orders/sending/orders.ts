@@ -37,6 +37,7 @@ import { loggable, parseSendSource, withoutHeaders } from '../../contents/source
 import type { SourceName } from '../../contents/source-name.ts'
 import { choiceOf, isSameChoice, isSameHubChoice, sparing } from './order-choice.ts'
 import { expectedName } from './order-opening.ts'
+import { checkImageOrder, packImages } from './image-orders.ts'
 import { priorityFields } from './order-priority.ts'
 import { NO_SUPPLY, type Supply } from './ticket-supplier.ts'
 import type { Outbounds } from './outbounds.ts'
@@ -46,7 +47,10 @@ import { NO_TICKET } from '../delivery-messages.ts'
 import { absentOf, isRevoked } from './absent-members.ts'
 import { pinnedName } from '../image-kind.ts'
 
-interface Parts extends Pick<OutboundParts, 'ledger' | 'calls' | 'clock' | 'time' | 'guard' | 'dataPlane' | 'ticketSupplier' | 'closing'> {
+interface Parts extends Pick<
+  OutboundParts,
+  'ledger' | 'calls' | 'clock' | 'time' | 'guard' | 'dataPlane' | 'ticketSupplier' | 'closing' | 'images'
+> {
   readonly publisher: Pick<ContentPublisher, 'ordered'>
   readonly ranks: Ranks
   readonly outbounds: Outbounds
@@ -82,7 +86,7 @@ const OPENING_MS = { url: 1_500, path: 10_000, id: 10_000 }
 export class Orders {
   readonly #parts: Parts
   readonly #outbounds: Outbounds
-  /** Orders that are not recorded yet, by id: the same id again joins. */
+  /** The orders that are not recorded yet, by id. A repeated order with the same id joins the first one. */
   readonly #opening = new Map<string, Opening>()
   #lastGivenAt: number
 
@@ -112,7 +116,7 @@ export class Orders {
       this.#opening.delete(id)
       this.#parts.publisher.ordered(order.source)
     })
-    // An order that was refused leaves its source alone.
+    // If the order is refused, stop reading its source.
     delivery.catch(() => abort.abort())
     this.#opening.set(id, { delivery, order, createdAt: this.#parts.clock.now(), abort, signer })
     return delivery
@@ -182,7 +186,7 @@ export class Orders {
     return this.#outbounds.begin(record, { source, supply: NO_SUPPLY, abort: new AbortController(), signer, isSame })
   }
 
-  /** Gives up an order that is not recorded: nobody has heard of it yet. Undefined where there is none. */
+  /** Gives up an order that is not recorded yet, which no other node has heard of. Returns undefined if there is no such order. */
   giveUp(id: string): DeliveryInfo | undefined {
     const opening = this.#opening.get(id)
     if (opening === undefined || this.#outbounds.find(id) !== undefined) return undefined
@@ -211,7 +215,7 @@ export class Orders {
   contentsSentBy(identity: OrderSigner['identity']): string[] {
     const { ledger, calls } = this.#parts
     return [...ledger.orders.values()].flatMap((order) => {
-      // An inherited order is only another node's word about its content.
+      // Inherited orders do not count, because their content id is only another node's claim.
       if (order.orderedBy !== identity.name || order.source.kind === 'id' || !isOwn(order, calls.selfName)) return []
       const signer = identityIn(order.signed)
       return signer !== undefined && holderOf(signer) === holderOf(identity) ? (order.contentId ?? []) : []
@@ -233,13 +237,16 @@ export class Orders {
     const { self } = calls
     const { selector, names, timeoutMs } = this.#receiversOf(order, isStanding, signer)
     this.#parts.calls.expect(names)
-    const source = parseSendSource(order.source, order.headers, order.sourceKey, order.s3, order.hub)
-    const target = { name: order.name ?? expectedName(source), selector: order.selector, dest: order.dest ?? '' }
-    // The rank is that of this moment, however long the source takes to open.
+    const ordered = parseSendSource(order.source, order.headers, order.sourceKey, order.s3, order.hub)
+    if (guard !== undefined && ordered.kind === 'path') await refuseSecrets(dataDirectory, ordered.path)
+    const packed = order.asImage && (await orCancelled(packImages(this.#parts, ordered, order, abort.signal), abort.signal))
+    if (packed !== undefined) steps.steps = { ...steps.steps, images: packed.images }
+    const source = packed?.source ?? ordered
+    const target = { name: packed?.name ?? order.name ?? expectedName(source), selector: order.selector, dest: order.dest ?? '' }
+    // The order is ranked now, so that its rank does not depend on how long the source takes to open.
     const ranked = isDryRun ? undefined : this.#rank({ ...target, ...steps }, names)
-    if (guard !== undefined && source.kind === 'path') await refuseSecrets(dataDirectory, source.path)
     const shape = await this.#shapeOf(source)
-    if (source.kind === 'id' && order.uploaded !== undefined) shape.attributes = order.uploaded
+    if (source.kind === 'id' && order.uploaded !== undefined && packed === undefined) shape.attributes = order.uploaded
     checkPlacing(order.placing, shape.isTree)
     checkMaxDelete(order)
     const choice = await choiceOf(order, source, shape.isTree, guard === undefined ? undefined : dataDirectory)
@@ -253,6 +260,7 @@ export class Orders {
       ...target,
       createDirectories: order.createDirectories === true,
       ...shape,
+      ...packed?.fields,
       ...(placing === undefined ? {} : { placing }),
       ...(choice === undefined ? {} : { choice }),
       timeoutMs,
@@ -261,7 +269,7 @@ export class Orders {
       ...((order.compress === false || this.#parts.isUncompressed) && { isUncompressed: true }),
       createdAt,
       givenAt,
-      opening: { isFresh, mayBeStale, isNamed: order.name !== undefined },
+      opening: { isFresh, mayBeStale, isNamed: (packed ?? order.name) !== undefined },
       ticket: NO_TICKET,
       isTracker: false,
       ...(order.here === true ? { here: true } : {}),
@@ -289,7 +297,10 @@ export class Orders {
     })
   }
 
-  /** Silent replicas can hold up the recording of an order for longer than this node reads a source that nobody wants. */
+  /**
+   * Keeps the content wanted while the order is being recorded. Silent replicas can delay the recording so long that this node would
+   * otherwise stop reading the source.
+   */
   async #wanting(opening: Promise<Supply>, record: () => Promise<Delivery>): Promise<Delivery> {
     const wanted = opening.then(
       ({ isTracker, ticket }) => (isTracker ? this.#parts.dataPlane.watchSwarm(ticket.swarmId, () => undefined) : undefined),
@@ -334,7 +345,7 @@ export class Orders {
         !matching.some(({ status, isStopped }) => status === 'dead' || isStopped) && isReceiver(selector, self, self.name, true)
       throw noLiveMember(selector, matching, isOnlyHere && mayReach(signer?.identity ?? {}, self) ? 'only-here' : undefined)
     }
-    if (signer !== undefined) guard?.checkSigner(signer, live, order.placing)
+    if (signer !== undefined) guard?.checkSigner(signer, live, order.placing, order.asImage !== undefined)
     const names = new Set([...[...live, ...down].map((member) => member.name), ...awaited])
     return { selector, names, timeoutMs }
   }
@@ -368,15 +379,25 @@ export class Orders {
     const other = `the id ${id} belongs to another delivery, of ${loggable(info.source)} to ${info.selector}`
     const laxity = order.requireAll === true && info.requiresAll !== true ? ', without --require-all' : ''
     if (!isSameTarget(info, order)) throw fail('bad-request', { reason: other + laxity })
-    const { placing: recorded = {}, choice, name, createDirectories, rateBytesPerSec = 0, steps } = this.#parts.ledger.orders.get(id) ?? {}
+    const {
+      placing: recorded = {},
+      choice,
+      name,
+      createDirectories,
+      rateBytesPerSec = 0,
+      steps,
+      archive,
+    } = this.#parts.ledger.orders.get(id) ?? {}
     if ((order.rateBytesPerSec ?? 0) !== rateBytesPerSec) throw fail('bad-request', { reason: `${other}, at another rate` })
     if (order.priority !== undefined && order.priority !== (info.priority ?? 'normal'))
       throw fail('bad-request', { reason: `${other}, with another priority` })
     const { spare: _spare, dryRun: _dryRun, ...placing } = recorded
     if (!isSameChoice(order, choice) || !isSameHubChoice(order.hub, this.#parts.ledger.orders.get(id)?.source))
       throw fail('bad-request', { reason: `${other}, with other excluded files` })
-    const isSame = (order.name ?? name) === name && (order.createDirectories === true) === createDirectories
-    if (isSame && isDeepStrictEqual([placing, steps], [order.placing ?? {}, courseOf(order).steps])) return delivery
+    const isSameName = archive === undefined ? (order.name ?? name) === name : order.asImage?.name === archive.name
+    const isSame = isSameName && (order.createDirectories === true) === createDirectories
+    const { images: _images, ...wished } = steps ?? {}
+    if (isSame && isDeepStrictEqual([placing, wished], [order.placing ?? {}, courseOf(order).steps ?? {}])) return delivery
     throw fail('bad-request', { reason: `${other}, with other options for the destination` })
   }
 }
@@ -391,8 +412,9 @@ function isSameTarget(info: DeliveryInfo, order: SendOrder): boolean {
   const source = sourceText({ source: withoutHeaders(parseSendSource(order.source)) })
   const { rollout, isStanding } = courseOf(order)
   const isDryRun = order.dryRun === true
-  // The result of a delivery that has left stopped members out says nothing about all of them.
+  // An order that requires all members cannot reuse the result of a delivery that left stopped members out.
   if (order.requireAll === true && info.requiresAll !== true) return false
+  if ((order.asImage === undefined) !== (info.images === undefined)) return false
   const asked = [source, order.selector, order.dest ?? '', isDryRun, order.release === true && !isDryRun, order.hook, isStanding]
   const given = [
     // Other nodes of a secured cluster show a URL without its query.
@@ -409,6 +431,7 @@ function isSameTarget(info: DeliveryInfo, order: SendOrder): boolean {
 
 /** The steps of an order, and whether it stands. A dry run has no batches, and ends with its last receipt. Errors: usage. */
 function courseOf(order: SendOrder): ReturnType<typeof stepsOf> & { isStanding: boolean } {
+  checkImageOrder(order)
   const steps = stepsOf(order)
   if (order.dryRun !== true) return { ...steps, isStanding: order.standing === true }
   const { batch: _batch, maxFailed: _maxFailed, ...atOnce } = order

@@ -31,7 +31,7 @@ import type { SupplyLineParts } from './supply-line.ts'
 
 export interface OutboundParts extends ReceiverCallParts, SupplyLineParts {
   readonly leadership: Pick<LeadershipDriver, 'flush' | 'decide' | 'doubt'>
-  /** Ends the standing orders that this one replaces; gives a sentence about those that go on. */
+  /** Ends the standing orders that this one replaces. Returns a warning about any that could not be ended. */
   readonly endReplaced: (order: OrderRecord) => Promise<string | undefined>
   /** For orders without a timeout: how long a member may be dead or unknown before its receipt says unreachable. */
   readonly graceMs: number
@@ -60,7 +60,7 @@ export interface DeliveryObserver {
 type Request = (answer: Answer) => void
 
 export class Outbound {
-  /** Resolves when it has ended, in whatever state, or no longer runs here. Never rejects. */
+  /** Resolves when the delivery has ended, in whatever state, or no longer runs here. Never rejects. */
   readonly ended: Promise<void>
   /** Resolves when its recalls are over, too. */
   readonly finished: Promise<void>
@@ -79,9 +79,9 @@ export class Outbound {
   /** Follows the delivery at its new coordinator, after this node has stepped down. */
   #watched: WatchedDelivery | undefined
   #hasCaughtUp = false
-  /** A standing order as it was when it began to stand. Its failed members may be tried again before its followers are told. */
+  /** A snapshot of a standing order from when it became `standing`. Its failed members may be retried before its followers are told. */
   #stood: DeliveryInfo | undefined
-  /** It stands, and has ended the orders that it replaces. */
+  /** Whether the order has become `standing` and has ended the orders that it replaces. */
   #isAtRest = false
   #unwatch: (() => void) | undefined
   #resolveEnded: () => void = () => undefined
@@ -156,6 +156,7 @@ export class Outbound {
     const { multicast } = this.#parts
     if (supply instanceof Promise) void this.#supply.useLater(supply)
     else if (supply !== undefined) this.#supply.use(supply)
+    else this.#keepImages()
     this.#watchMembers()
     this.#standstill.moved()
     this.handle({ type: 'start' })
@@ -175,30 +176,30 @@ export class Outbound {
     this.#record({ t: 'order-sealed', id: this.id, totalBytes })
   }
 
-  /** No further batch begins. Errors: usage. */
+  /** Pauses a rolling delivery, so that no further batch begins. Errors: usage. */
   async pause(): Promise<void> {
     if ((await this.ask({ type: 'pause' })).state === 'refused')
       throw fail('usage', { reason: `The delivery ${this.id} has no batches, so it cannot be paused. You can cancel it.` })
   }
 
-  /** The next batch may begin. A delivery that is not paused goes on as it does. */
+  /** Lets the next batch begin. This has no effect on a delivery that is not paused. */
   async resume(): Promise<void> {
     await this.ask({ type: 'resume' })
   }
 
-  /** Ends it: receivers without a receipt are told to give up. */
+  /** Cancels the delivery. Receivers without a receipt are told to give up. */
   cancel(reason: string): void {
     this.handle({ type: 'cancel', reason })
   }
 
-  /** Ends it with an error for all members that have no receipt. */
+  /** Ends the delivery with an error for all members that have no receipt. */
   giveUp(error: PolycastError): Promise<void> {
     this.#endReading(error)
     this.handle({ type: 'fail', error: serialiseError(error) })
     return this.ended
   }
 
-  /** Stops without ending, because another node leads it. Its followers go on with `watched`. */
+  /** Stops coordinating the delivery without ending it, because another node has taken over. Its followers move on to `watched`. */
   stepDown(watched: WatchedDelivery): void {
     this.handle({ type: 'step-down' })
     if (this.#coordinator.phase !== 'closed') return
@@ -206,7 +207,7 @@ export class Outbound {
     this.#followers.handOver((listener) => watched.followOn(listener))
   }
 
-  /** Stops without ending: the next start of the agent goes on. */
+  /** Stops the delivery without ending it. It resumes at the next start of the agent. */
   interrupt(): void {
     if (this.order.ended === undefined) this.#endReading(fail('shutting-down', {}))
     this.handle({ type: 'close' })
@@ -261,7 +262,13 @@ export class Outbound {
           this.#standstill.moved()
           this.#yields.poke()
         }
-        const shown = { id, sentBytes: this.#supply.sentBytes, ...shownTotal(order), ...shownRollout(order), ...this.#shownNotice }
+        const shown = {
+          id,
+          sentBytes: order.archive ? 0 : this.#supply.sentBytes,
+          ...shownTotal(order),
+          ...shownRollout(order),
+          ...this.#shownNotice,
+        }
         return this.#followers.tell(progressOf({ ...shown, ...this.#yields.shown }, output.members))
       }
       case 'receipt':
@@ -336,11 +343,26 @@ export class Outbound {
       isAwaited: () => this.#coordinator.isContentAwaited,
       lost: () => this.handle({ type: 'provider-lost' }),
       renewed: () => this.handle({ type: 'supply' }),
-      progress: (members) => this.handle({ type: 'progress', members }),
+      // The receivers of images tell their own progress.
+      progress: (members) => this.handle({ type: 'progress', members: order.archive ? [] : members }),
     })
   }
 
-  /** The member may know a later time than all that were asked for the rank. The order then wins if it is given again. */
+  #keepImages(): void {
+    const { archive, contentId, ended } = this.order
+    if (archive === undefined || contentId === undefined || ended !== undefined) return
+    this.#parts
+      .images()
+      .then(({ sends }) => sends.keep(contentId, this.#abort.signal))
+      .catch((error: unknown) =>
+        this.#parts.log.debug({ delivery: this.id, reason: asPolycastError(error).message }, 'layers may be evicted'),
+      )
+  }
+
+  /**
+   * Called when a member reports the order as superseded. Its order clock may be ahead of all those that were consulted for the rank. This
+   * node catches up with it, so that the order wins if it is given again.
+   */
   #catchUpWith(member: string): void {
     if (!this.#hasCaughtUp) void this.#parts.ranks.exchange(member)
     this.#hasCaughtUp = true
@@ -377,7 +399,7 @@ export class Outbound {
     if (this.#isAtRest && !this.#followers.isEmpty && this.order.ended === undefined) this.#tellLast(this.info())
   }
 
-  /** The event with which following ends, if that is known. Late receipts may still change the outcome of a delivery that is stopping. */
+  /** The last event that followers get, if it is known yet. Late receipts may still change the outcome of a delivery that is stopping. */
   #lastEvent(delivery: DeliveryInfo): DeliveryEvent | undefined {
     const { phase } = this.#coordinator
     if (phase === 'closed') return { event: 'error', error: serialiseError(fail('shutting-down', {})), delivery }
@@ -392,11 +414,11 @@ export class Outbound {
   }
 
   #transferState(): ReturnType<WatchedTransfer['state']> {
-    const { ticket, image } = this.order
+    const { ticket, image, archive } = this.order
     const receiving = [...this.#coordinator.openMembers].filter(({ state }) => state === 'receiving')
     if (receiving.length === 0) return undefined
     const receivers = receiving.toSorted((a, b) => a.haveBytes - b.haveBytes).map(({ name }) => name)
-    return { ...(image === undefined && { swarmId: ticket.swarmId }), tracker: ticket.trackers[0], receivers }
+    return { ...((image ?? archive) === undefined && { swarmId: ticket.swarmId }), tracker: ticket.trackers[0], receivers }
   }
 
   async #explain(): Promise<string | undefined> {

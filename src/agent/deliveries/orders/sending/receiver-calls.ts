@@ -23,7 +23,7 @@ export interface ReceiverCallParts extends Pick<Node, 'calls' | 'time' | 'log' |
   readonly ranks: Ranks
   readonly callTimeoutMs: number
   readonly images: () => Promise<ImageKind>
-  /** In a secured cluster. */
+  /** Set in a secured cluster. */
   readonly guard?: OrderGuard | undefined
 }
 
@@ -38,9 +38,9 @@ interface CallingDelivery {
 
 /** How long a receiver waits for its invitation before it takes chunks from peers. The multicast thread may have to start first. */
 const MULTICAST_WAIT_MS = 300
-/** How often receivers tell their progress where no tracker here does. */
+/** How often receivers report their progress when this node has no tracker that sees it. */
 const RECEIVER_PROGRESS_MS = 1_000
-/** More receivers get no notice, because so many calls would delay the listing and the offers. */
+/** An order with more receivers than this sends no notices, because so many calls would delay the listing and the offers. */
 const MAX_NOTICES = 256
 const NOTICE_TIMEOUT_MS = 2_000
 
@@ -51,7 +51,7 @@ export function giveNotice({ calls, guard }: Pick<ReceiverCallParts, 'calls' | '
   const isUpdate = steps?.isRelease !== true && placing?.replace !== true && placing?.dryRun !== true
   if (source.kind !== 'path' || isTree !== true || !isUpdate || members.length > MAX_NOTICES) return
   const options = { timeoutMs: NOTICE_TIMEOUT_MS, signal, ...(guard && { allowedTags: selectedTagsOf(order) }) }
-  // A member that misses the notice looks when the content has come.
+  // A failed notice is ignored. That member looks at its files once the content has arrived.
   for (const member of members) calls.call({ name: member }, DELIVERY_NOTICE, { id, name, dest }, options).catch(() => undefined)
 }
 
@@ -67,7 +67,8 @@ export async function callReceiver(parts: ReceiverCallParts, delivery: CallingDe
         await supply.written
         const offer = { ...about, ...offerOf(parts, order, supply.current as Supply, delivery.isToBeInvited(call.member)) }
         if (call.retryOf !== undefined) offer.retryOf = call.retryOf
-        // The member was selected by the tags that it announces. An offer holds the ticket, so its certificate has the last word.
+        // The member was selected by the tags that it announces. An offer contains the ticket, so it is sent only if the member's
+        // certificate allows those tags.
         const options = { timeoutMs, signal, ...(parts.guard && { allowedTags: selectedTagsOf(order) }) }
         if (image !== undefined) return await (await images()).offer(callee, { ...offer, image }, options)
         const isOutdated = calls.isLive(call.member) && !featuresOf(order).every((feature) => calls.supports(call.member, feature))
@@ -131,7 +132,7 @@ function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTrack
     ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
     ...(order.priority && { priority: order.priority }),
     ...(order.isUncompressed === true && { isUncompressed: true }),
-    progressMs: isTracker ? 0 : RECEIVER_PROGRESS_MS,
+    progressMs: isTracker && order.steps?.images === undefined ? 0 : RECEIVER_PROGRESS_MS,
     ...(signed === undefined ? {} : { signed }),
   }
 }

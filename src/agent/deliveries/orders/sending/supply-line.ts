@@ -5,12 +5,11 @@ import { pause } from '../../../base/waiting.ts'
 import type { SwarmPeerProgress } from '../../../transfer/data-plane/data-plane.ts'
 import { asPolycastError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
-import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import type { Member } from '../../../cluster/membership/member.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Sealed } from '../../contents/content-publisher.ts'
+import { ProviderFollower } from '../../contents/provider-follower.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import type { OpenSource } from './order-opening.ts'
 import type { TicketSupplier, Supply } from './ticket-supplier.ts'
@@ -20,7 +19,7 @@ export interface SupplyLineParts extends Pick<Node, 'dataPlane' | 'calls' | 'clo
   readonly ledger: Ledger
   readonly ticketSupplier: TicketSupplier
   readonly rates: SupplyRates
-  /** Opens the source of an order that was recorded before that answered. */
+  /** Opens the source of an order that was recorded before its source answered. */
   readonly openSource: OpenSource
 }
 
@@ -57,15 +56,13 @@ export class SupplyLine {
   readonly #parts: SupplyLineParts
   readonly #delivery: SuppliedDelivery
   #current: Supply | undefined
-  /** The last supply whose provider is known to be lost. */
-  #lost: Supply | undefined
+  /** Follows the provider of the current supply. */
+  #follower: ProviderFollower | undefined
   #error: PolycastError | undefined
   #renewal: Promise<void> | undefined
   #renewalError: PolycastError | undefined
   #written: Promise<void> = Promise.resolve()
   #readings = 1
-  /** The member that was last found at the tracker's address. */
-  #tracker = ''
   /** Renewals are counted from this attempt on. */
   #firstAttempt: number
   #unwatch: (() => void) | undefined
@@ -108,7 +105,7 @@ export class SupplyLine {
     return this.#error === undefined && image === undefined && attempt - this.#firstAttempt < MAX_ATTEMPTS
   }
 
-  /** A standing order has served a member. It may go on for years, so only renewals in a row count. */
+  /** Resets the count of renewals when a standing order has served a member. It may run for years, so only renewals in a row count. */
   served(): void {
     this.#firstAttempt = this.#delivery.order.attempt
     this.#renewalError = undefined
@@ -126,7 +123,7 @@ export class SupplyLine {
     if (this.#current?.isTracker !== false || !this.isRenewable) return
     // Most members of an undo fetch nothing. One that lacks the content says so, and the ticket is renewed then.
     if (order.steps?.undoes !== undefined && (order.standing !== 'through' || order.returnsTo === undefined)) return
-    if (this.#isTrackerThere(this.#current) && this.#lost !== this.#current && order.orphanedAttempt !== order.attempt) return
+    if (!this.#follower!.isLost(this.#current.ticket) && order.orphanedAttempt !== order.attempt) return
     try {
       await this.#renewOnce(0)
       if (!signal.aborted) this.#delivery.renewed()
@@ -168,7 +165,7 @@ export class SupplyLine {
         delivery.progress(peers)
       })
     }
-    void supply.untilLost?.(() => this.#current === supply && delivery.isAwaited()).then(() => this.#lose(supply))
+    this.#follow(supply)
     supply.sealed.then(
       (sealed) => {
         if (sealed !== undefined && !delivery.signal.aborted) delivery.sealed(sealed)
@@ -205,10 +202,13 @@ export class SupplyLine {
   /** Finds a ticket for receivers that stalled; many that stall at once share one renewal. Rejects when nobody has the content. */
   async renew(): Promise<void> {
     const { order, signal } = this.#delivery
-    const { swarmId } = this.#current?.ticket ?? {}
-    await this.#renewOnce(retryDelayMs(RENEW_BACKOFF, order.attempt - this.#firstAttempt + 1))
-    // The other receivers are in a swarm that has no future, and may not have noticed that.
-    if (!signal.aborted && this.#current?.ticket.swarmId !== swarmId) this.#delivery.renewed()
+    const current = this.#current
+    if (current === undefined || this.#follower?.isProviderReading !== true) return this.#seekAnother()
+    // The provider is still reading, so its source has only paused. The same ticket is offered again, which does not count as a renewal.
+    await pause(this.#parts.clock, RENEW_BACKOFF.firstMs, signal)
+    if (signal.aborted || this.#current !== current) return
+    this.#firstAttempt++
+    await this.#replace(current, order.attempt + 1)
   }
 
   /** Ends the reports of the tracker. The rate stays, because members fetch until they are told of the end. */
@@ -224,21 +224,29 @@ export class SupplyLine {
     this.#endRate = undefined
   }
 
-  #lose(supply: Supply): void {
-    this.#lost = supply
-    if (this.#current !== supply) return
-    this.#parts.log.info({ delivery: this.#delivery.order.id }, 'the provider of a delivery is gone; looking for another')
-    this.#delivery.lost()
+  #follow(supply: Supply): void {
+    const delivery = this.#delivery
+    this.#follower = new ProviderFollower(this.#parts)
+    const provider = supply.provider?.(() => this.#current === supply && delivery.isAwaited())
+    if (provider === undefined) return
+    void this.#follower.untilLost(provider, delivery.signal).then(() => {
+      if (this.#current !== supply) return
+      this.#parts.log.info({ delivery: delivery.order.id }, 'the provider of a delivery is gone; looking for another')
+      delivery.lost()
+    })
   }
 
-  /** Reads the source again: once after a refusal, and more often after a cancel or a path's change, once its new version is finished. */
+  /**
+   * Reads a source again after it has failed. A refusal is retried once. A cancel or a changed path is retried more often, and a path only
+   * once its new version is completely written.
+   */
   async #sourceFailed(error: PolycastError): Promise<void> {
     const { order, signal } = this.#delivery
     let failed = error
     while (++this.#readings <= maxReadingsAfter(failed)) {
       this.#parts.log.info({ delivery: order.id, reason: failed.message }, 'reading the source of a delivery again')
       try {
-        await this.renew()
+        await this.#seekAnother()
         if (!signal.aborted) this.#delivery.renewed()
         return
       } catch (again) {
@@ -257,14 +265,12 @@ export class SupplyLine {
     this.#countedBytes = sentBytes
   }
 
-  /** This runs at each receipt, so the result of the search among all members is cached. */
-  #isTrackerThere({ ticket }: Supply): boolean {
-    const { calls } = this.#parts
-    const isAt = (member: Member | undefined): boolean =>
-      member !== undefined && isLive(member) && calls.addressOf(member) === ticket.trackers[0]
-    if (isAt(calls.member(this.#tracker))) return true
-    this.#tracker = calls.others().find(isAt)?.name ?? ''
-    return this.#tracker !== ''
+  async #seekAnother(): Promise<void> {
+    const { order, signal } = this.#delivery
+    const { swarmId } = this.#current?.ticket ?? {}
+    await this.#renewOnce(retryDelayMs(RENEW_BACKOFF, order.attempt - this.#firstAttempt + 1))
+    // If the swarm has changed, the other receivers need the new ticket too. They may not have noticed that the old swarm is dead.
+    if (!signal.aborted && this.#current?.ticket.swarmId !== swarmId) this.#delivery.renewed()
   }
 
   #renewOnce(delayMs: number): Promise<void> {

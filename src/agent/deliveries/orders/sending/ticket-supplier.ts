@@ -8,6 +8,7 @@ import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
+import type { Provider } from '../../contents/provider-follower.ts'
 import { findProvider, type ProviderOptions, type ProviderParts } from '../../contents/providers.ts'
 import type { ReadingAgain, Sealed } from '../../contents/content-publisher.ts'
 import { loggable } from '../../contents/source-name.ts'
@@ -18,7 +19,7 @@ import type { OpenedTerms, OrderRecord } from '../ledger/ledger-records.ts'
 /** A ticket, and what is known of its content. */
 export interface Supply {
   readonly ticket: Ticket
-  /** This node gives out the neighbours and so sees the progress. */
+  /** Whether this node is the swarm's tracker, and so sees the progress. */
   readonly isTracker: boolean
   /** The source was read again, and may have had another content by then than the one that was offered before. */
   readonly isAnew?: true
@@ -30,8 +31,8 @@ export interface Supply {
   readonly terms?: OpenedTerms
   /** Resolves with undefined if no reachable node knows the content's id; the receipts will then tell it. Rejects if the source fails. */
   readonly sealed: Promise<Sealed | undefined>
-  /** Watches the member that gives a URL's content. See `ContentLocator.lost`. */
-  readonly untilLost?: (isProbed: () => boolean) => Promise<void>
+  /** The member that gives a URL's content. See `ContentLocator.providerOf`. */
+  readonly provider?: (isProbed: () => boolean) => Provider | undefined
 }
 
 /** The supply of an order that has nothing to fetch. */
@@ -59,7 +60,7 @@ export class TicketSupplier {
     sealed.catch(() => undefined) // The source may fail before the supply is used, and some supplies never are.
     const supply = { ticket, warnings, rules, isTracker: publication !== undefined, sealed }
     if (supply.isTracker || source.kind !== 'url') return supply
-    return { ...supply, untilLost: (isProbed) => locator.lost(opened, sealed, signal, isProbed) }
+    return { ...supply, provider: (isProbed) => locator.providerOf(opened, sealed, isProbed) }
   }
 
   /**
@@ -72,7 +73,8 @@ export class TicketSupplier {
     const here = await publisher.complete(order.contentId ?? order.ticket.swarmId)
     if (here === undefined) return this.#openElsewhere(order, signal, source)
     const own = publisher.ofContent({ ...here, name: order.ticket.name })
-    // The receivers know the swarm by the id that they were given. That id is gone if only a twin has the content now.
+    // The receivers know the swarm by the id in their ticket, so that id is kept if possible. It is gone if the bytes are now here only as
+    // another content.
     const isKnown = (await publisher.complete(order.ticket.swarmId)) !== undefined
     return { ticket: isKnown ? publisher.ticket(order.ticket) : own.ticket, isTracker: true, sealed: own.sealed }
   }
@@ -90,8 +92,8 @@ export class TicketSupplier {
   }
 
   /**
-   * A supply for receivers whose transfer stalled: this node's own while it has the content, else that of the next owner. `source` is given
-   * if its headers are still known. Errors: as `open`.
+   * Finds a supply for receivers whose transfer stalled. This node supplies the content while it has it, and otherwise the next owner does.
+   * `source` is given if its headers are still known. Errors: as `open`.
    */
   async renew(order: OrderRecord, current: Supply, source: SourceName | undefined, signal: AbortSignal): Promise<Supply> {
     const { calls, publisher } = this.#parts
@@ -113,12 +115,12 @@ export class TicketSupplier {
     const { contentId, name, placing, choice, priority } = order
     const options = { ...how, name, placing, choice, priority }
     const isStandby = !isOwn(order, this.#parts.calls.selfName)
-    // The holders know a standby neither as a receiver nor as the origin.
+    // The holders know a standby neither as a receiver nor as the origin, so it has to ask with `isForSource`.
     const byId = { ...options, isForSource: (isStandby || order.returnsTo !== undefined) && contentId !== undefined }
     if (source.kind === 'id') return this.open({ kind: 'id', id: contentId ?? source.id }, byId)
     // A tracker elsewhere may have died after the end of its reading, and before it told this node.
     const id = contentId ?? (order.isTracker ? undefined : order.ticket.swarmId)
-    // The same path on a standby's machine is another file.
+    // A standby cannot read a path source, because the same path on its machine is a different file.
     const isOutOfReach = source.kind === 'path' && isStandby
     if (id !== undefined || isOutOfReach) {
       try {

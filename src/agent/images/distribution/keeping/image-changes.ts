@@ -1,13 +1,14 @@
 /**
  * Has the members of a selector remove, pin or unpin an image: `images.change`, both sides (docs/specs/12-images.md §5).
  *
- * Unlike a pull it is no delivery. Each member is asked once, and the receipts say which ones have to be asked again.
+ * Unlike a pull, a change is not a delivery. Each member is asked once, and the receipts say which ones have to be asked again.
  */
 import { z } from 'zod'
 import { asPolycastError, fail, serialiseError } from '../../../base/errors.ts'
 import { bytes } from '../../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Node } from '../../../cluster/node/node.ts'
+import type { Deliveries } from '../../../deliveries/orders/deliveries.ts'
 import { orderSignature } from '../../../deliveries/orders/delivery-messages.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
@@ -15,10 +16,12 @@ import type { OrderWords } from '../../../security/access/signed-order.ts'
 import { IMAGE_ACTIONS, type ImageChange, type ImageChangeOrder, type ImageReceipt } from '../image-info.ts'
 import { membersOf } from '../preheat/image-pulls.ts'
 import { formatImage, parseImage, type ImageName } from '../reference.ts'
-import { StoredImages, type Changed, type StoredImagesParts } from './stored-images.ts'
+import type { Changed, StoredImages } from './stored-images.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 
-interface Parts extends StoredImagesParts, Pick<Node, 'calls'> {
+interface Parts extends Pick<Node, 'calls'> {
+  readonly stored: StoredImages
+  readonly deliveries: Pick<Deliveries, 'cluster'>
   readonly guard?: OrderGuard | undefined
   /** The registry for image names that have none. */
   readonly defaultHost: string
@@ -42,11 +45,9 @@ export const IMAGES_CHANGE = nodeCall('images.change', changeParams, z.object({ 
 
 export class ImageChanges {
   readonly #parts: Parts
-  readonly #stored: StoredImages
 
   constructor(parts: Parts) {
     this.#parts = parts
-    this.#stored = new StoredImages(parts)
   }
 
   /** Resolves with a receipt for each member. Errors: image-name-invalid, selector-invalid, selector-empty. */
@@ -56,23 +57,41 @@ export class ImageChanges {
     const names = selector === undefined ? [calls.selfName] : membersOf(calls, selector)
     const order = { action, image, force }
     const signed = guard?.sign(wordsOf(order, calls.selfName), { selector: selector ?? `name=${calls.selfName}`, here: true }, signer)
+    const warnings = action === 'remove' ? await this.#endStanding(image, selector, signer) : []
     const members: ImageReceipt[] = []
     const queue = names.values()
     const take = async (): Promise<void> => {
       for (const name of queue) members.push(await this.#ask(name, { ...order, ...(signed && { signed }) }))
     }
     await Promise.all(Array.from({ length: MAX_AT_ONCE }, take))
-    return { action, image, members: members.sort((a, b) => (a.name < b.name ? -1 : 1)) }
+    return { action, image, members: members.sort((a, b) => (a.name < b.name ? -1 : 1)), ...(warnings.length > 0 && { warnings }) }
   }
 
   /** Answers `images.change`. Errors: order-refused, those of `StoredImages.change`. */
   async obey(params: ChangeParams, origin: string): Promise<Changed> {
     const { calls, guard } = this.#parts
     const words = wordsOf(params, origin)
-    // The first check holds the order to its selector. The second lets only seeds and admins give it, and only just now.
+    // The first check enforces the order's selector. The second requires that a seed or an admin has signed it, and only just now.
     guard?.check(words, params.signed, calls.self)
     guard?.checkCommand(words, params.signed, calls.self, { origin: '', signed: undefined })
-    return this.#stored.change(params.action, this.#parse(params.image), params.force)
+    return this.#parts.stored.change(params.action, this.#parse(params.image), params.force)
+  }
+
+  /**
+   * Ends the standing orders that bring only this image, and only to these members. Returns a warning for each order that still sends it.
+   */
+  async #endStanding(image: string, selector: string | undefined, signer: OrderSigner | undefined): Promise<string[]> {
+    const { cluster } = this.#parts.deliveries
+    const warnings: string[] = []
+    // Without an answer from the replicas, the members can still remove the image.
+    for (const { id, images = [], selector: to } of await cluster.standing().catch(() => [])) {
+      if (!images.includes(image)) continue
+      const isCovered = images.length === 1 && (selector === 'all' || selector === to)
+      // If the cancel fails, the warning below reports that the order still stands.
+      if (isCovered && (await cluster.command(id, 'cancel', signer).catch(() => undefined)) !== undefined) continue
+      warnings.push(`A standing order still sends it to new members of ${to}. To end that: polycast deliveries cancel ${id}`)
+    }
+    return warnings
   }
 
   async #ask(name: string, params: ChangeParams): Promise<ImageReceipt> {

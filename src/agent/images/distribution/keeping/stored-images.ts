@@ -1,5 +1,6 @@
 /**
- * Removes, pins and unpins images on this node. Images share blobs, so a blob is removed or unpinned only with the last image that has it.
+ * Removes, pins and unpins images on this node, and names those that were sent. Images share blobs, so a blob is removed or unpinned only
+ * with the last image that has it.
  *
  * Each change can be repeated after a crash. A pin is recorded after its blobs are pinned, and a removal after its blobs are gone.
  */
@@ -9,7 +10,7 @@ import type { Node } from '../../../cluster/node/node.ts'
 import type { BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import type { ImageAction, ImageReceipt } from '../image-info.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
-import type { ImageDigests, ImageRecord, KnownManifest, Pin, PulledName } from '../metadata/image-knowledge.ts'
+import type { ImageDigests, ImageRecord, KnownManifest, Pin, PulledName, Sending } from '../metadata/image-knowledge.ts'
 import { isMeant, isSame } from '../metadata/image-views.ts'
 import { inlineBytes, type Descriptor } from '../oci-manifest.ts'
 import { formatImage, isDigest, type ImageName } from '../reference.ts'
@@ -21,6 +22,15 @@ export interface StoredImagesParts extends Pick<Node, 'dataPlane' | 'clock' | 'l
 
 /** The result of a change on one node. No digests mean that there was nothing to change. */
 export type Changed = Pick<ImageReceipt, 'digests' | 'bytes'>
+
+/** A sent image whose blobs are here. */
+export interface SentPin extends PulledName {
+  readonly sent: Sending
+  /** The manifests of all its platforms, and those of this machine's. */
+  readonly all: readonly KnownManifest[]
+  readonly taken: readonly KnownManifest[]
+  readonly blobs: readonly Descriptor[]
+}
 
 const MAX_PINS = 1024
 
@@ -42,32 +52,87 @@ export class StoredImages {
     })
   }
 
+  /**
+   * Pins sent images under their names, after `before` has succeeded. Nothing happens if a newer order has given one of the names to
+   * another image. Errors: delivery-superseded, image-limit, data-dir-unusable, no-space, those of `before`.
+   */
+  name(images: readonly SentPin[], before: () => Promise<void>): Promise<void> {
+    const { book, clock } = this.#parts
+    return this.#changes.run('', async () => {
+      const newer = images.filter((image) => this.#isNewer(image))
+      this.#mustHaveRoom(newer)
+      await before()
+      for (const { repository, tag, digest, sent, all, taken, blobs } of newer) {
+        const digests = { manifests: all.map((one) => one.digest), blobs: blobs.map((one) => one.digest) }
+        const records = all.flatMap((one) => book.known.recordsOf(one, taken.includes(one) ? repository : undefined))
+        const at = clock.now()
+        await this.#keep({ t: 'pin', repository, tag, digest, at, sent, ...digests }, blobs, records)
+        book.note({ t: 'pull', repository, tag, digest, at })
+      }
+    })
+  }
+
+  /** False if a newer order has sent the same image. Errors: delivery-superseded, if it has sent another. */
+  #isNewer(image: SentPin): boolean {
+    const former = this.#pinOfName(image)
+    if (former?.sent === undefined || former.sent.rank <= image.sent.rank) return true
+    if (former.digest === image.digest) return false
+    const { id: newer, from, rank } = former.sent
+    throw fail('delivery-superseded', { path: nameOf(image), newer, from, time: new Date(rank).toISOString() })
+  }
+
+  #pinOfName(image: PulledName): Pin | undefined {
+    return this.#parts.book.known.pins().find((one) => nameOf(one) === nameOf(image))
+  }
+
+  #mustHaveRoom(images: readonly PulledName[]): void {
+    const added = images.filter((image) => this.#pinOfName(image) === undefined).length
+    if (this.#parts.book.known.pins().length + added > MAX_PINS) throw fail('image-limit', { limit: MAX_PINS })
+  }
+
   async #pin(image: ImageName): Promise<Changed> {
-    const { book, clock, dataPlane, supply } = this.#parts
+    const { book, clock } = this.#parts
     const { known } = book
     const name = formatImage(image)
-    const pull = [...known.pins(), ...known.pulls()].findLast((one) => isMeant(image, one))
+    const sent = known.pins().find((one) => one.sent !== undefined && isMeant(image, one))
+    const pull = sent ?? [...known.pins(), ...known.pulls()].findLast((one) => isMeant(image, one))
     if (pull === undefined) throw fail('image-not-here', { name, reason: 'it was not pulled through this node' })
-    if (known.pins().length >= MAX_PINS) throw fail('overloaded', { reason: `${MAX_PINS} images are pinned here already` })
     const { repository, digest } = pull
     const { manifests, blobs } = await this.#wholeParts(pull, name)
     const digests = { manifests: manifests.map((one) => one.digest), blobs: blobs.map((one) => one.digest) }
     const pin: Pin = { t: 'pin', repository, tag: image.tag, digest, at: clock.now(), ...digests }
-    const former = known.pins().find((one) => one.repository === repository && (one.tag ?? one.digest) === (pin.tag ?? digest))
+    if (sent === undefined) {
+      if (known.pins().length >= MAX_PINS) throw fail('overloaded', { reason: `${MAX_PINS} images are pinned here already` })
+      await this.#keep(
+        pin,
+        blobs,
+        manifests.flatMap((manifest) => known.recordsOf(manifest, repository)),
+      )
+    }
+    return { digests: [digest], bytes: blobs.reduce((sum, { size }) => sum + size, 0) }
+  }
+
+  /**
+   * Replaces the pin of a name. The records of its manifests are written again after the pin, because a replay of the log may have evicted
+   * the earlier ones by the time it reaches the pin.
+   */
+  async #keep(pin: Pin, blobs: readonly Descriptor[], manifests: readonly ImageRecord[]): Promise<void> {
+    const { book, dataPlane, supply } = this.#parts
+    const former = this.#pinOfName(pin)
     try {
       for (const blob of blobs) {
         const contentId = await supply.held(blob.digest)
         if (contentId !== undefined) await dataPlane.pin(contentId)
-        else if (inlineBytes(blob) === undefined) throw fail('image-not-here', { name, reason: 'a layer of it was just evicted' })
+        else if (inlineBytes(blob) === undefined)
+          throw fail('image-not-here', { name: nameOf(pin), reason: 'a layer of it was just evicted' })
       }
-      await book.noteDurably([pin, ...manifests.flatMap((manifest) => this.#recordsOf(repository, manifest))])
+      await book.noteDurably([pin, ...manifests])
     } catch (error) {
-      book.note(former ?? { t: 'unpin', repository, tag: pin.tag, digest })
+      book.note(former ?? { t: 'unpin', repository: pin.repository, tag: pin.tag, digest: pin.digest })
       await this.#release(pin.blobs)
       throw error
     }
     await this.#release(former?.blobs ?? [])
-    return { digests: [digest], bytes: blobs.reduce((sum, { size }) => sum + size, 0) }
   }
 
   /** The indexes of an image, and the platforms of which all blobs are here. Errors: image-not-here. */
@@ -90,20 +155,16 @@ export class StoredImages {
     }
   }
 
-  /** The records of a manifest follow its pin once more, because a replay may have evicted the manifest by then. */
-  #recordsOf(repository: string, { digest, mediaType, bytes }: KnownManifest): ImageRecord[] {
-    const open: ImageRecord[] = this.#parts.book.known.isOpen(digest) ? [{ t: 'open', digest }] : []
-    return [{ t: 'manifest', digest, mediaType, base64: bytes.toString('base64') }, { t: 'in', repository, digest }, ...open]
-  }
-
-  async #unpin(image: ImageName): Promise<Changed> {
+  async #unpin(image: ImageName, isRemoved = false): Promise<Changed> {
     const { book } = this.#parts
-    const pins = book.known.pins().filter((pin) => isMeant(image, pin))
+    const meant = book.known.pins().filter((pin) => isMeant(image, pin))
+    const pins = meant.filter(({ sent }) => isRemoved || sent === undefined)
+    if (pins.length === 0 && meant.length > 0) throw fail('image-pinned', { name: formatImage(image), variant: 'sent' })
     await book.noteDurably(pins.map(({ repository, tag, digest }) => ({ t: 'unpin', repository, tag, digest })))
     return { digests: digestsOf(pins), bytes: await this.#release(pins.flatMap(({ blobs }) => blobs)) }
   }
 
-  /** Unpins the blobs that no pin lists, and gives their bytes. */
+  /** Unpins the blobs that no pin lists, and returns their total size. */
   async #release(blobs: readonly string[]): Promise<number> {
     const { book, dataPlane, supply } = this.#parts
     const pinned = new Set(book.known.pins().flatMap((pin) => pin.blobs))
@@ -120,13 +181,14 @@ export class StoredImages {
   async #remove(image: ImageName, isForced: boolean): Promise<Changed> {
     const { book } = this.#parts
     const { known } = book
-    if (!isForced && known.pins().some((pin) => isMeant(image, pin))) throw fail('image-pinned', { name: formatImage(image) })
+    if (!isForced && known.pins().some((pin) => pin.sent === undefined && isMeant(image, pin)))
+      throw fail('image-pinned', { name: formatImage(image) })
     const listed = [...known.pins(), ...known.pulls()]
     const meant = listed.filter((one) => isMeant(image, one))
     const others = listed.filter((one) => !meant.includes(one)).map((one) => this.#digestsOf(one))
     const kept = new Set(others.flatMap(({ manifests, blobs }) => [...manifests, ...blobs]))
     const unlisted = this.#unlisted(image).filter((one) => !meant.some((pull) => isSame(pull, one)))
-    await this.#unpin(image)
+    await this.#unpin(image, true)
     const records: ImageRecord[] = []
     let bytes = 0
     for (const { repository, tag, digest } of [...meant, ...unlisted]) {
@@ -157,7 +219,7 @@ export class StoredImages {
     }
   }
 
-  /** Gives the bytes that are freed. A content that was also delivered as a file stays. */
+  /** Removes a blob, and returns the number of bytes freed. A content that was also delivered as a file stays. */
   async #removeBlob(digest: string, isForced: boolean): Promise<number> {
     const { dataPlane, supply } = this.#parts
     const contentId = await supply.held(digest)
@@ -167,11 +229,15 @@ export class StoredImages {
       if (content.pinned && isForced) await dataPlane.unpin(content.id)
       await dataPlane.remove(content.id)
     } catch (error) {
-      // An eviction may have been faster.
+      // The store may have evicted the content in the meantime.
       if (!isPolycastError(error, 'content-not-found')) throw error
     }
     return content.haveBytes
   }
+}
+
+function nameOf({ repository, tag, digest }: PulledName): string {
+  return tag === undefined ? `${repository}@${digest}` : `${repository}:${tag}`
 }
 
 function digestsOf(images: readonly PulledName[]): string[] {

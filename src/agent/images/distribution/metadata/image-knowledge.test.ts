@@ -53,8 +53,21 @@ test('the last build for the same platform comes before the newer layers of othe
     assert.equal(known.olderBuilds(digestOf(`${architecture} 2`))[0], digestOf(`${architecture} 1`))
 })
 
-test('a layer that was put before others does not hide them, and one of another size is no build of it', () => {
+test('an inserted layer does not hide the older builds of later layers, and a layer of a very different size is no match', () => {
   const known = knowing({ base: 900, app1: 500 }, { base: 900, tools: 20, app2: 510 })
   assert.deepEqual(known.olderBuilds(digestOf('app2')), [digestOf('app1')])
   assert.deepEqual(known.olderBuilds(digestOf('tools')), [])
+})
+
+test('a plain tar layer may be the next build of a much smaller gzipped layer', () => {
+  const known = knowing()
+  for (const [name, size, ending] of [
+    ['pulled', 100, 'tar+gzip'],
+    ['short', 100, 'tar'],
+    ['saved', 600, 'tar'],
+  ] as const) {
+    const layer = { digest: digestOf(name), size, mediaType: `application/vnd.oci.image.layer.v1.${ending}` }
+    addManifest(known, { config: { digest: digestOf(`config of ${name}`), size: 100, mediaType: '' }, layers: [layer] })
+  }
+  assert.deepEqual(known.olderBuilds(digestOf('saved')), [digestOf('pulled')])
 })

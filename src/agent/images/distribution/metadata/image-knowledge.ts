@@ -4,6 +4,7 @@
  *
  * Each list has a limit, and evicts its least recently used entry first. Pins, and the manifests that they list, stay.
  */
+import type { ImageSender } from '../../../deliveries/orders/image-kind.ts'
 import { remember } from '../../../base/remember.ts'
 import { readManifest, type Descriptor, type OciManifest } from '../oci-manifest.ts'
 import { AccessKnowledge, type AccessRecord } from './access-knowledge.ts'
@@ -46,8 +47,8 @@ export type ImageRecord =
       readonly isPublic?: true
     } & Target)
   | { readonly t: 'pull'; readonly repository: string; readonly tag?: string | undefined; readonly digest: string; readonly at: number }
-  /** Neither the manifests nor the blobs of this pull are evicted. */
-  | ({ readonly t: 'pin'; readonly at: number } & PulledName & ImageDigests)
+  /** Neither the manifests nor the blobs of this pull are evicted. With `sent` the image came by `image send`, and no registry has it. */
+  | ({ readonly t: 'pin'; readonly at: number; readonly sent?: Sending } & PulledName & ImageDigests)
   | ({ readonly t: 'unpin' } & PulledName)
   /** The image was removed, with the manifests and blobs that no other image has. */
   | ({ readonly t: 'removed' } & PulledName & ImageDigests)
@@ -58,6 +59,11 @@ export interface PulledName {
   readonly repository: string
   readonly tag?: string | undefined
   readonly digest: string
+}
+
+/** The order of a sent image, and the keys of the blobs of all its platforms, by digest. */
+export interface Sending extends ImageSender {
+  readonly keys: Readonly<Record<string, string>>
 }
 
 export interface ImageDigests {
@@ -96,6 +102,8 @@ const MAX_OLDER_BUILDS = 32
 const MAX_GROWTH = 4
 /** Most builds change the size of a layer by less than this factor. */
 const USUAL_GROWTH = 1.1
+/** A tar of programs and text is about this many times as long as its gzip. */
+const GZIP_RATIO = 3
 
 export class ImageKnowledge {
   readonly access: AccessKnowledge = new AccessKnowledge()
@@ -260,11 +268,30 @@ export class ImageKnowledge {
     return [...this.#pins.values()]
   }
 
-  /** The pin of a repository that has this tag, manifest or blob; without a reference, any of its pins. */
+  /** The sent image of a repository that has this tag, manifest or blob. */
+  sentOf(repository: string, reference: string): (Pin & { readonly sent: Sending }) | undefined {
+    for (const pin of this.#pins.values()) {
+      const { sent, tag, manifests } = pin
+      if (sent === undefined || pin.repository !== repository) continue
+      if (tag === reference || manifests.includes(reference) || Object.hasOwn(sent.keys, reference)) return { ...pin, sent }
+    }
+    return undefined
+  }
+
+  /** The records that bring a manifest back, as one that was given in `repository` if that is named. */
+  recordsOf({ digest, mediaType, bytes }: KnownManifest, repository?: string): ImageRecord[] {
+    return [
+      { t: 'manifest', digest, mediaType, base64: bytes.toString('base64') },
+      ...(repository === undefined ? [] : [{ t: 'in', repository, digest } as const]),
+      ...(this.isOpen(digest) ? [{ t: 'open', digest } as const] : []),
+    ]
+  }
+
+  /** The pinned pull of a repository that has this tag, manifest or blob; without a reference, any of them. */
   pinOf(scope: string, reference?: string): Pin | undefined {
     const has = ({ tag, manifests, blobs }: Pin): boolean =>
       reference === undefined || tag === reference || manifests.includes(reference) || blobs.includes(reference)
-    return this.pins().find((pin) => pin.repository === repositoryOfScope(scope) && has(pin))
+    return this.pins().find((pin) => pin.repository === repositoryOfScope(scope) && pin.sent === undefined && has(pin))
   }
 
   /** The manifest that a tag stood for when it was pinned. */
@@ -341,6 +368,8 @@ function keyOf({ repository, tag, digest }: PulledName): string {
   return `${repository}:${tag ?? digest}`
 }
 
-function isAlike(one: Descriptor, other: Descriptor, growth: number): boolean {
-  return one.size <= growth * other.size && other.size <= growth * one.size
+function isAlike(older: Descriptor, newer: Descriptor, growth: number): boolean {
+  const isUnpacked = newer.mediaType.endsWith('.tar') && older.mediaType.endsWith('gzip')
+  const size = isUnpacked ? GZIP_RATIO * older.size : older.size
+  return size <= growth * newer.size && newer.size <= growth * size
 }

@@ -80,6 +80,7 @@ export class ImageViews {
       const figures = this.#parts.known.blob(blob)
       blobs.push({ digest: blob, mediaType, totalBytes, isHere, ...(figures === undefined ? {} : { given: givenOf(figures, totalBytes) }) })
     }
+    const pin = this.#parts.known.pins().find((one) => isSame(one, pull))
     return {
       name: `${full}${tag === undefined ? `@${digest}` : `:${tag}`}`,
       registry: host,
@@ -91,7 +92,8 @@ export class ImageViews {
       totalBytes: sum(blobs.map(({ totalBytes }) => totalBytes)),
       haveBytes: sum(blobs.filter(({ isHere }) => isHere).map(({ totalBytes }) => totalBytes)),
       pulledAt: at,
-      isPinned: this.#parts.known.pins().some((pin) => isSame(pin, pull)),
+      isPinned: pin !== undefined,
+      ...(pin?.sent && { sentBy: { delivery: pin.sent.id, origin: pin.sent.from } }),
       from: originsOf(blobs.map(({ given }) => given?.from ?? {})),
       blobs,
     }

@@ -1,6 +1,6 @@
 /**
  * Opens one blob for a client of the mirror. If this node cannot store the blob, or the cluster cannot bring it, the bytes come straight
- * from the registry, past the store. So a client that got a manifest also gets its blobs.
+ * from the registry, bypassing the store. So a client that got a manifest also gets its blobs.
  */
 import { isFault } from '../../../../core/delivery/fault.ts'
 import { pause } from '../../../base/waiting.ts'
@@ -17,7 +17,7 @@ import { formatImage } from '../reference.ts'
 export interface BlobStreamParts extends Pick<Node, 'clock' | 'log'> {
   readonly access: ImageAccess
   readonly orders: BlobOrders
-  /** The settings for reading blobs past the store. */
+  /** The settings for reading blobs straight from a registry. */
   readonly source: HttpSourceOptions
 }
 
@@ -25,8 +25,8 @@ interface BlobStreamOptions extends BlobStreamParts {
   readonly request: BlobRequest
 }
 
-/** A blob that has a supplier, and the way to another one. */
-type BlobStream = Pick<ResumingOptions, 'name' | 'bypass'> & { readonly first: ReadableBlob }
+/** An opened blob, with the function that reopens it at the registry if it fails. */
+export type BlobStream = Pick<ResumingOptions, 'name' | 'bypass'> & { readonly first: ReadableBlob }
 
 /** After this time without a first byte, the registry is asked whether it gives the blob at all, ms. */
 const PATIENCE_MS = 30_000
@@ -55,7 +55,7 @@ async function openPatiently(options: BlobStreamOptions, signal: AbortSignal): P
   for (;;) {
     await pause(options.clock, PATIENCE_MS, settled.signal)
     if (settled.signal.aborted) return opening
-    // A slow registry is as slow for this question, so the blob must not wait for its answer.
+    // A slow registry is just as slow to answer this check, so a blob that opens meanwhile must not wait for the answer.
     const response = await Promise.race([options.access.registryOnBlob(repository, digest, credential), over])
     if (response === undefined || settled.signal.aborted || !isPassing(response)) continue
     given.abort()

@@ -10,9 +10,10 @@ import { planAnswer, serveBlob } from '../../../deliveries/contents/blobs/serve-
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { within } from '../../../base/waiting.ts'
 import { checkCaller } from '../../../base/serving/guard.ts'
-import { openBlobStream, type BlobStreamParts } from './blob-stream.ts'
+import { openBlobStream, type BlobStream, type BlobStreamParts } from './blob-stream.ts'
+import { sentAnswer, type SentAnswer, type SentImageParts } from './sent-images.ts'
 import { FailureLog } from '../../../base/serving/failure-log.ts'
-import type { Resolved } from '../resolving/image-access.ts'
+import type { Refusal, Resolved } from '../resolving/image-access.ts'
 import type { BlobOrigin, Target } from '../metadata/image-knowledge.ts'
 import type { RegistryResponse } from '../registry/registry-response.ts'
 import { toldError, toldRefusal, type MirrorError, type RequestKind } from './mirror-errors.ts'
@@ -36,7 +37,7 @@ export interface MirrorObserver {
   refused(): void
 }
 
-export interface MirrorOptions extends BlobStreamParts, Omit<RequestTarget, 'target' | 'hasHost'> {
+export interface MirrorOptions extends BlobStreamParts, SentImageParts, Omit<RequestTarget, 'target' | 'hasHost'> {
   readonly registry: Registries
   readonly routes: Routes
   readonly pulls: PullNotes
@@ -59,10 +60,11 @@ interface Exchange {
 
 type Asked<Kind extends MirrorRequest['kind']> = Extract<MirrorRequest, { kind: Kind }>
 
-/** Lists of tags grow long. */
+/** The size limit of a list. It is high because lists of tags grow long. */
 const MAX_LIST_BYTES = 32 * 1024 * 1024
 /** A client waits this long for the agent's first connection to a registry, ms. */
 const FIRST_CONNECTION_MS = 2000
+const INDEX_TYPE = 'application/vnd.oci.image.index.v1+json'
 const PASSED_HEADERS = ['content-type', 'oci-filters-applied', 'warning', 'retry-after', 'www-authenticate']
 
 export class Mirror {
@@ -97,12 +99,13 @@ export class Mirror {
       const namespace = URL.parse(target, 'http://mirror.invalid')?.searchParams.get('ns') ?? ''
       if ('repository' in asked && registryHost(namespace) === asked.repository.host) response.setHeader('oci-namespace', namespace)
       kind = asked.kind
-      const routed = this.#routed(asked, request)
-      if (routed.kind !== 'ping') {
+      const sent = sentAnswer(this.#options, asked, request)
+      const routed = sent === undefined ? this.#routed(asked, request) : asked
+      if (routed.kind !== 'ping' && sent === undefined) {
         const { repository } = routed
         exchange = { ...exchange, repository, credential: this.#options.access.loginsOf(repository).credentialOf(credential) }
       }
-      await this.#answer(routed, exchange)
+      await (sent === undefined ? this.#answer(routed, exchange) : this.#answerSent(sent, exchange))
     } catch (raw) {
       const error = asPolycastError(raw)
       if (!left.signal.aborted) {
@@ -152,6 +155,14 @@ export class Mirror {
     }
   }
 
+  #answerSent(sent: SentAnswer, exchange: Exchange): Promise<void> | void {
+    const { isHead, left } = exchange
+    if (sent.kind === 'blob') return this.#giveBlob(sent, () => sent.open(left), exchange)
+    if (sent.kind === 'manifest') return send(exchange, manifestHeaders(sent.manifest), isHead ? undefined : sent.manifest.bytes)
+    const noReferrers = Buffer.from(JSON.stringify({ schemaVersion: 2, mediaType: INDEX_TYPE, manifests: [] }))
+    send(exchange, { 'content-type': INDEX_TYPE }, isHead ? undefined : noReferrers)
+  }
+
   async #manifest({ repository, reference }: Asked<'manifest'>, exchange: Exchange): Promise<void> {
     const { access, pulls } = this.#options
     const { credential, isHead } = exchange
@@ -179,24 +190,34 @@ export class Mirror {
   }
 
   async #blob({ repository, digest }: Asked<'blob'>, exchange: Exchange): Promise<void> {
-    const { access, pulls, observer, log } = this.#options
-    const { request, credential, isHead, left } = exchange
+    const { access } = this.#options
+    const { credential, isHead, left } = exchange
     const permitted = await this.#unlessUnreachable(repository, digest, access.blob(repository, digest, credential))
     if ('refusal' in permitted) return this.#refuse(permitted.refusal, 'blob', exchange)
+    const size = permitted.size ?? (isHead ? (await access.registryOnBlob(repository, digest, credential)).size : undefined)
+    const request = { repository, digest, size, credential }
+    return this.#giveBlob(request, () => openBlobStream({ ...this.#options, request }, left), exchange)
+  }
+
+  async #giveBlob(
+    { digest, size }: { digest: string; size: number | undefined },
+    open: () => Promise<BlobStream | Refusal>,
+    exchange: Exchange,
+  ): Promise<void> {
+    const { pulls, observer, clock, log } = this.#options
+    const { request, isHead, left } = exchange
     const headers = { 'docker-content-digest': digest, etag: `"${digest}"`, 'accept-ranges': 'bytes' }
-    let size = permitted.size
     if (isHead) {
-      size ??= (await access.registryOnBlob(repository, digest, credential)).size
       const length = size === undefined ? {} : { 'content-length': size }
       return send(exchange, { ...headers, 'content-type': 'application/octet-stream', ...length })
     }
     const begunAt = performance.now()
     const given: Partial<Record<BlobOrigin, number>> = {}
-    const onBytes = (from: BlobOrigin, bytes: number): void => {
+    const onBytes = ({ from }: { readonly from: BlobOrigin }, bytes: number): void => {
       given[from] = (given[from] ?? 0) + bytes
       observer.gave(from, bytes)
     }
-    const stream = await openBlobStream({ ...this.#options, request: { repository, digest, size, credential } }, left)
+    const stream = await open()
     if ('refusal' in stream) return this.#refuse(stream.refusal, 'blob', exchange)
     const totalBytes = stream.first.totalBytes ?? size
     const plan = planAnswer(request.headers, headers, totalBytes)
@@ -205,7 +226,7 @@ export class Mirror {
       const body = toldRefusal({ status: 416, reason: `the blob has ${totalBytes} bytes, and none in the range asked for` }, 'blob')
       return sendError(exchange, { ...body, headers: { 'content-range': `bytes */${totalBytes}` } })
     }
-    const firstMs = await serveBlob(exchange.response, stream.first, { ...stream, plan, headers, onBytes, log }, left)
+    const firstMs = await serveBlob(exchange.response, stream.first, { ...stream, plan, headers, onBytes, clock, log }, left)
     if (left.aborted) return
     const took = { firstMs: firstMs - begunAt, ms: performance.now() - begunAt }
     pulls.gaveBlob(digest, { ...took, from: given })
@@ -238,12 +259,13 @@ export class Mirror {
     else if (status === 403) this.#failures.note(exchange.repository?.host, { path, code: 'image-forbidden', reason })
     else this.#options.log.debug({ path, status, reason }, 'a registry refused a request for an image')
     const told = toldRefusal(this.#challengeInOutage(response, exchange) ?? response, kind)
-    // The limit is that of the agent's own requests. An engine retries a 429 for half a minute, but after a 502 it uses its login at once.
+    // When the agent's own anonymous requests hit the registry's rate limit, the client gets a 502. An engine would retry a 429 for half a
+    // minute, but after a 502 it uses its own login at once.
     const isAgentLimited = told.status === 429 && kind === 'manifest' && exchange.credential === undefined
     sendError(exchange, isAgentLimited ? { ...told, status: 502, headers: {} } : told)
   }
 
-  /** Clients show a password only when they are challenged. While the registry cannot do that, the mirror does it in its place. */
+  /** Clients send a password only when they are challenged. While the registry is down, the mirror sends the challenge in its place. */
   #challengeInOutage(response: RegistryResponse, { repository, credential }: Exchange): RegistryResponse | undefined {
     const { access, isLoopback } = this.#options
     if (repository === undefined || !isOutage(response) || loginOf(credential) !== undefined) return undefined
@@ -254,8 +276,9 @@ export class Mirror {
   }
 
   /**
-   * Waits for the registry's word on a manifest or blob. If this agent has never reached that registry and cannot connect to it soon, the
-   * client is sent on its own way, unless the cluster has an answer to fall back on. Errors: registry-failed.
+   * Waits for the registry's answer about a manifest or blob. If this agent has never reached that registry and cannot connect to it soon,
+   * the request fails so that the client tries the registry itself, unless the cluster has an answer to fall back on. Errors:
+   * registry-failed.
    */
   async #unlessUnreachable<T>(repository: Repository, reference: string, asking: Promise<T>): Promise<T> {
     const { registry, access, clock } = this.#options

@@ -2,8 +2,6 @@
  * Brings one image into this node's store, by the order of some node. A public image is read from the registry, by one node for all. For a
  * private image, the origin of the order supplies the parts that no other node has, so its credential never leaves it.
  * An origin with a login does the same for the parts of a public image that the registry refuses, as at its limit for anonymous pulls.
- *
- * The blobs stay in use until all have arrived, so that none is evicted to make room for the next.
  */
 import { buffer } from 'node:stream/consumers'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
@@ -21,7 +19,7 @@ import { blobsOfImage } from './image-parts.ts'
 import { isOnlyInline, openListed } from './listed-blob.ts'
 import { unlessMissing } from './missing-parts.ts'
 import { ownPlatform, runsOn } from './platforms.ts'
-import { wholeBlob } from './whole-blob.ts'
+import { BlobGathering } from './blob-gathering.ts'
 import type { ReceivedPull } from '../../../deliveries/orders/image-kind.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 
@@ -32,19 +30,19 @@ export interface ImageDownloadParts extends Pick<Node, 'dataPlane' | 'clock' | '
   readonly supply: BlobSupply
 }
 
-/** Blobs of one image that come at the same time. */
-const MAX_AT_ONCE = 4
 /** The pause before a missing manifest or blob is asked for again, ms. */
 const ASK_AGAIN_MS = 1000
 /** A part is waited for until the coordinator has been silent for this long, ms. */
 const FORGOTTEN_MS = 600_000
-/** The failures of a public image's parts that the origin may avoid: by its way to the registry, its login, or its other upstreams. */
+/**
+ * The errors for a part of a public image with which the origin may help. It may reach the registry, have a login, or have other upstreams.
+ */
 const UNREACHABLE = ['registry-failed', 'source-failed']
 const FORBIDDEN = ['image-forbidden', 'source-forbidden']
 const MISSING = ['image-not-found', 'source-not-found']
 
 export class ImageDownload {
-  /** The number of offers that it has taken. */
+  /** The number of offers that this download has received. */
   offers: number = 0
   /** The only platform of an image without an index, if it is not this machine's and the order names none. */
   otherPlatform: string | undefined
@@ -55,9 +53,7 @@ export class ImageDownload {
   readonly #lacks: Set<string> = new Set()
   /** The keys of blobs that the coordinator has given, by digest. */
   readonly #keys: Map<string, string> = new Map()
-  readonly #arriving: Map<string, ArrivingBlob> = new Map()
-  readonly #held: ArrivingBlob[] = []
-  readonly #counts = { haveBytes: 0, totalBytes: 0, receivedBytes: 0, reusedBytes: 0 }
+  readonly #gathering: BlobGathering
   /** The blobs that the coordinator has found only within their manifests. */
   #onlyInline: readonly string[] = []
   #hasLogin = false
@@ -68,11 +64,12 @@ export class ImageDownload {
   /** Aborted when the coordinator gives something, to end the pause before the next try. */
   #given = new AbortController()
 
-  /** `onLack` is called when it starts to lack something. */
+  /** `onLack` is called when the download finds that it lacks a manifest or blob. */
   constructor(parts: ImageDownloadParts, pull: ReceivedPull, onLack: () => void) {
     this.#parts = parts
     this.#pull = pull
     this.#onLack = onLack
+    this.#gathering = new BlobGathering(parts, pull.count, this.#abort.signal)
   }
 
   /** Accepts the manifests and keys of an offer. */
@@ -91,19 +88,11 @@ export class ImageDownload {
   }
 
   async standing(): Promise<Standing> {
-    const { dataPlane } = this.#parts
-    const counts = this.#counts
-    const coming = await Promise.all(
-      [...this.#arriving.values()].map(async ({ contentId }) => (await dataPlane.content(contentId))?.haveBytes ?? 0),
-    )
-    // The reported progress never exceeds the total and never goes back.
-    const sum = coming.reduce((total, bytes) => total + bytes, counts.receivedBytes + counts.reusedBytes)
-    counts.haveBytes = Math.max(counts.haveBytes, Math.min(sum, counts.totalBytes))
-    this.#pull.count(counts)
-    return { haveBytes: counts.haveBytes, totalBytes: counts.totalBytes, lacks: [...this.#lacks].slice(0, MAX_LACKS) }
+    const haveBytes = await this.#gathering.measure()
+    return { haveBytes, totalBytes: this.#gathering.totalBytes, lacks: [...this.#lacks].slice(0, MAX_LACKS) }
   }
 
-  /** Blobs that have arrived are kept, also if it fails. */
+  /** Downloads the image. Blobs that have arrived are kept even if the download fails. */
   async run(): Promise<void> {
     const { access, pulls, log } = this.#parts
     const { repository, digest, tag, isPublic, mediaType, size, ageMs } = this.#pull.image
@@ -113,11 +102,10 @@ export class ImageDownload {
       access.learnReference(repository, tag ?? digest, { digest, mediaType, size }, { isPublic, ageMs, route: this.#originRoute ?? '' })
       await this.#bring(image)
       pulls.gave(repository, tag ?? digest, digest)
-      log.info({ image, digest, bytes: this.#counts.totalBytes }, 'an image is here, as was ordered')
+      log.info({ image, digest, bytes: this.#gathering.totalBytes }, 'an image is here, as was ordered')
     } finally {
       unlisten()
       this.#abort.abort()
-      for (const blob of this.#held) blob.release()
     }
   }
 
@@ -132,35 +120,29 @@ export class ImageDownload {
       manifests.push(entry.digest)
       return (await this.#manifest(entry, entry)).content
     })
-    this.#counts.totalBytes = blobs.reduce((sum, blob) => sum + blob.size, 0)
-    this.#pull.count(this.#counts)
+    this.#gathering.expect(blobs)
     const config = top.content.manifests.length === 0 ? blobs[0] : undefined
-    const queue = blobs.filter((blob) => blob !== config).values()
-    const take = async (): Promise<void> => {
-      for (const blob of queue) await this.#blob(blob)
-    }
-    try {
-      const checking = config && this.#platformIn(config).then((platform) => this.#checkPlatform(image, platform))
-      // No layer is brought for an image that may yet be refused.
-      if (platforms.length > 0) await checking
-      await Promise.all([checking, ...Array.from({ length: MAX_AT_ONCE }, take)])
-      const brought = [...manifests, ...blobs.map((blob) => blob.digest)]
-      if (!isPublic && this.#login !== undefined) this.#parts.access.loginsOf(repository).learn(this.#login, brought)
-    } finally {
-      // If one blob fails, stop bringing the others.
-      this.#abort.abort()
-    }
+    const checking = config && this.#platformIn(config).then((platform) => this.#checkPlatform(image, platform))
+    // If the order names platforms, the image may still be refused, so no layer is fetched before that check has passed.
+    if (platforms.length > 0) await checking
+    const others = blobs.filter((blob) => blob !== config)
+    await Promise.all([checking, this.#gathering.bringAll(others, (blob) => (finish) => this.#findWay(blob, finish))])
+    const brought = [...manifests, ...blobs.map((blob) => blob.digest)]
+    if (!isPublic && this.#login !== undefined) this.#parts.access.loginsOf(repository).learn(this.#login, brought)
   }
 
   /** Brings the config of an image without an index. Undefined if it names no platform, as that of an artifact. */
   async #platformIn(config: Descriptor): Promise<string | undefined> {
-    const blob = await this.#blob(config)
+    const blob = await this.#gathering.bring(config, (finish) => this.#findWay(config, finish))
     if (config.size > MAX_CONFIG_BYTES) return undefined
     const bytes = inlineBytes(config) ?? (blob && (await buffer(blob.read(0, config.size, this.#abort.signal))))
     return bytes && platformText(parseJson(bytes.toString()))
   }
 
-  /** Engines pull an image without an index for any machine, with a warning. So only a platform that the order names is insisted on. */
+  /**
+   * Engines pull an image without an index on any machine, and only warn of a wrong platform. So the image is refused only if it does not
+   * match a platform that the order names.
+   */
   #checkPlatform(name: string, platform: string | undefined): void {
     if (platform === undefined) return
     const { platforms } = this.#pull.image
@@ -199,35 +181,6 @@ export class ImageDownload {
       const avoidable = [...UNREACHABLE, ...(this.#hasLogin || isOtherRoute ? FORBIDDEN : []), ...(isOtherRoute ? MISSING : [])]
       if (this.#isHelped && isPolycastError(error) && avoidable.includes(error.code)) return undefined
       throw error
-    }
-  }
-
-  async #blob(listed: Descriptor): Promise<ArrivingBlob | undefined> {
-    const { digest, size } = listed
-    const { signal } = this.#abort
-    const begunAt = performance.now()
-    let firstMs = 0
-    let from: ArrivingBlob['from'] | undefined
-    const finish = (opened: ArrivingBlob): Promise<ArrivingBlob> => {
-      this.#arriving.set(digest, opened)
-      if (from === undefined) firstMs = performance.now() - begunAt
-      from ??= opened.from
-      return wholeBlob(opened, signal)
-    }
-    try {
-      const blob = await this.#findWay(listed, finish)
-      // A rebuild begins only after the blob was opened.
-      if (blob?.from === 'difference') from = blob.from
-      if (signal.aborted) blob?.release()
-      else if (blob !== undefined) this.#held.push(blob)
-      this.#counts[from === 'disk' ? 'reusedBytes' : 'receivedBytes'] += size
-      this.#pull.count(this.#counts)
-      if (from !== undefined && from !== 'disk') {
-        this.#parts.pulls.gaveBlob(digest, { from: { [from]: size }, firstMs, ms: performance.now() - begunAt })
-      }
-      return signal.aborted ? undefined : blob
-    } finally {
-      this.#arriving.delete(digest)
     }
   }
 

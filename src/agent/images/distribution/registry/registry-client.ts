@@ -15,10 +15,10 @@ import { onAbort } from '../../../base/waiting.ts'
 import { Connections, type ConnectionOptions } from '../../../transfer/sources/connections.ts'
 import { get, post, type HttpAnswer } from '../../../transfer/sources/http-request.ts'
 import { TransientError } from '../../../transfer/sources/network-failure.ts'
+import { Outages } from '../../../transfer/sources/outages.ts'
 import type { BlobPlace } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import type { Repository } from '../reference.ts'
 import type { Endpoint } from '../settings/registry-route.ts'
-import { Outages } from './outages.ts'
 import { RegistryTokens } from './registry-tokens.ts'
 import type { Credential } from './credential.ts'
 
@@ -81,7 +81,7 @@ export class RegistryClient {
     this.#options = options
     this.#root = new URL(options.endpoint.root)
     this.#connections = new Connections(options)
-    this.#outages = new Outages(options.clock)
+    this.#outages = new Outages(options.clock, '/v2/')
     this.#tokens = new RegistryTokens((...request) => this.#fetchToken(...request), options.clock)
   }
 
@@ -110,7 +110,7 @@ export class RegistryClient {
   async ask(question: RegistryQuestion, credential: Credential): Promise<RegistryAnswer> {
     const { repository, path } = question
     const home = this.#redirected.get(repository.name)
-    // A client's token is then for the other registry.
+    // If the repository redirects to another registry, a client's token is meant for that one, and is not sent here.
     const shown = home !== undefined && typeof credential === 'string' ? undefined : credential
     const answer = await this.#askAt(this.#urlOf(repository, path), question, shown)
     const { origin, host } = answer.url
@@ -118,7 +118,7 @@ export class RegistryClient {
     const isHome = path.startsWith('manifests/') || origin === home
     remember(this.#redirected, repository.name, isHome ? origin : home, MAX_REDIRECTED)
     const moved = { ...question, repository: { host, name: repository.name } }
-    // A store that only gets the requests for blobs is no registry, and learns no secret.
+    // A host to which only blob requests are redirected is a storage server and not a registry, so it gets no credential.
     return isHome ? this.#askAt(answer.url, moved, credential) : withoutChallenge(await this.#askAt(answer.url, moved, undefined))
   }
 
@@ -217,7 +217,7 @@ export class RegistryClient {
   }
 }
 
-/** An answer that invites no client to show its secret. */
+/** Removes the challenge from an answer, so that no client responds to it with its secret. */
 export function withoutChallenge(answer: RegistryAnswer): RegistryAnswer {
   const { 'www-authenticate': _, ...headers } = answer.headers
   return { ...answer, headers }
@@ -226,7 +226,7 @@ export function withoutChallenge(answer: RegistryAnswer): RegistryAnswer {
 interface SentRequest extends Omit<RegistryQuestion, 'repository' | 'path'> {
   readonly url: URL
   readonly authorization: string | undefined
-  /** Is posted, whatever `method` says. */
+  /** If set, this form is sent by POST, whatever `method` says. */
   readonly form?: URLSearchParams | undefined
   /** Named in errors. */
   readonly host: string

@@ -1,10 +1,9 @@
 /** A member's side of `via: seeds`: a seed asks the registry in its place. No credential is passed to the seed. */
-import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
-import { rendezvousOrder } from '../../../base/rendezvous.ts'
+import { fail } from '../../../base/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { NodeCall } from '../../../cluster/calls/node-call.ts'
 import { ofProxy } from '../../../transfer/sources/network-failure.ts'
-import { isNodeFault } from '../../../deliveries/contents/read-once/coordinators.ts'
+import { askSeeds } from '../../../deliveries/contents/read-once/coordinators.ts'
 import { formatImage, type Repository } from '../reference.ts'
 import type { Route } from '../settings/registry-route.ts'
 import type { RegistryAnswer, RegistryQuestion } from './registry-client.ts'
@@ -40,21 +39,9 @@ export class SeedRelay {
   }
 
   /** Tries the seeds in the order that the key gives. */
-  async #call<P extends RoutedParams, R>(call: NodeCall<P, R>, params: P, key: string, signal?: AbortSignal): Promise<R> {
-    let reason = 'none is alive'
-    let isOutage = true
-    for (const { name } of rendezvousOrder(this.#calls.seeds(), key)) {
-      try {
-        return await this.#calls.call({ name }, call, params, { timeoutMs: TIMEOUT_MS, ...(signal && { signal }) })
-      } catch (error) {
-        if (!isNodeFault(error)) throw error
-        reason = `${name} says: ${asPolycastError(error).message}`
-        if (isPolycastError(error, 'bad-request')) isOutage = false
-      }
-    }
-    const error = fail('registry-failed', { host: params.repository.host, reason: `only seeds may reach it, and ${reason}` })
-    // Seeds are this node's proxy. One that refuses has other settings or is too old, which is no outage.
-    throw isOutage ? error : ofProxy(error)
+  #call<P extends RoutedParams, R>(call: NodeCall<P, R>, params: P, key: string, signal?: AbortSignal): Promise<R> {
+    const ask = (name: string): Promise<R> => this.#calls.call({ name }, call, params, { timeoutMs: TIMEOUT_MS, ...(signal && { signal }) })
+    return askSeeds(this.#calls, key, ask, (reason) => fail('registry-failed', { host: params.repository.host, reason }))
   }
 }
 

@@ -6,13 +6,12 @@
  * credential. Members of a cluster trust each other about the target of a tag.
  */
 import { z } from 'zod'
-import { within } from '../../../base/waiting.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { Coordinators } from '../../../deliveries/contents/read-once/coordinators.ts'
+import { lastAnswersOf, queryCandidates } from '../../../deliveries/contents/read-once/last-answers.ts'
 import { registryResponse, type RegistryResponse } from '../registry/registry-response.ts'
 import { QueryCoordinator, type Turn } from './query-coordinator.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
-import type { Member } from '../../../cluster/membership/member.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 
@@ -28,9 +27,6 @@ export interface QueryCache {
 const CALL_OPTIONS = { timeoutMs: 25_000 }
 /** Coordinators that may fail to answer before a node asks the registry itself. */
 const MAX_SILENT = 2
-/** The coordinators that are asked for a last answer, and how long they are waited for, ms. */
-const MAX_ASKED_FOR_LAST = 3
-const LAST_TIMEOUT_MS = 1000
 /** The reason in the answer that a coordinator gives when a lease expires. */
 const LEASE_EXPIRED = 'it has not answered another node for 10 s'
 
@@ -57,8 +53,7 @@ export class SharedQueries {
     this.#calls = calls
     this.#clock = clock
     this.#cache = cache
-    const candidates = (): Member[] => (calls.seeds().length > 0 ? calls.seeds() : [calls.self, ...calls.live()])
-    this.#coordinators = new Coordinators(calls, candidates, MAX_SILENT)
+    this.#coordinators = new Coordinators(calls, () => queryCandidates(calls), MAX_SILENT)
     const fallback = (key: string): RegistryResponse | undefined => {
       const response = cache.remember(key, { status: 0, reason: LEASE_EXPIRED })
       return response.last === undefined ? undefined : response
@@ -81,7 +76,7 @@ export class SharedQueries {
       return { name, ...(await taken) }
     })
     if (turn === undefined) return askRegistry()
-    // An expired lease may only mean a slow registry, and then its last answer must not count.
+    // An expired lease may only mean that the registry is slow. So this node asks the registry itself, and does not use the last answer.
     if ('answer' in turn) return turn.answer.reason === LEASE_EXPIRED ? askRegistry() : turn.answer
     const lease = { key, errand: turn.errand }
     const answer = await askRegistry().catch((error: unknown) => {
@@ -99,11 +94,13 @@ export class SharedQueries {
     this.#isClosed = true
   }
 
-  /** The newest last answer to a query that its first coordinators know. They are told of a silent registry under no lease. */
+  /**
+   * The newest last answer to a query that its first coordinators know. To get it, this node reports a silent registry to them without
+   * holding a lease.
+   */
   async last(key: string): Promise<RegistryResponse['last']> {
-    const ask = ({ name }: Member) => within(this.#clock, LAST_TIMEOUT_MS, this.#tell(name, { key, errand: 0, answer: { status: 0 } }))
-    const told = await Promise.all(this.#coordinators.of(key).slice(0, MAX_ASKED_FOR_LAST).map(ask))
-    return told.flatMap((response) => response?.last ?? []).toSorted((a, b) => a.ageMs - b.ageMs)[0]
+    const ask = async (name: string) => (await this.#tell(name, { key, errand: 0, answer: { status: 0 } }))?.last
+    return (await lastAnswersOf(this.#clock, this.#coordinators.of(key), ask))[0]
   }
 
   /** Answers `images.ask`. Errors: overloaded. */

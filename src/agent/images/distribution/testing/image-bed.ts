@@ -86,6 +86,7 @@ export class ImageNode {
       guard,
       dataPlane: node,
       supply,
+      publisher: deliveries.contents.publisher,
       calls: deliveries.calls,
       deliveries,
       clock,

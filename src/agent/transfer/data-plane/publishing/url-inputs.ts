@@ -8,6 +8,7 @@ import type { Priority } from '../../../../core/lib/priority.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { createSource, registryHeadTimeoutMs, withDefaults, type HttpSourceOptions } from '../../sources/http-source.ts'
+import { parseValidator } from '../../sources/http-identity.ts'
 import { DEFAULT_MEDIA_TYPE, showUrl } from '../../sources/location.ts'
 import type { Listing } from '../../sources/kinds/listed-source.ts'
 import { MIN_RANGED_BYTES, type DownloadPlan, type RemoteObject } from '../../sources/ranges/download-plan.ts'
@@ -32,7 +33,7 @@ import type { NodeParts } from '../node-parts.ts'
 
 export interface UrlInputsHost extends SourceLimitHost, Pick<NodeParts, 'counts' | 'store' | 'log'> {
   readonly settings: WorkerOptions['source']
-  /** The session that brings a content here, where one does. */
+  /** Returns the session that is fetching a content, if there is one. */
   readonly bringing: (stored: StoredContent) => Session | undefined
 }
 
@@ -44,16 +45,16 @@ export interface UrlOrder {
   readonly priority: () => Priority
   /** Called before the first byte that has another validator than the first answer, such as one from a mirror. */
   readonly onOtherVersion: () => void
-  /** Is told what keeps the reading from more connections. */
+  /** Records what keeps the reading from using more connections. */
   readonly meter: SourceMeter
   readonly signal: AbortSignal
 }
 
 /** How long to wait for a chunk from peers before the source is asked for it. */
 const PEERS_MS = 500
-/** A prefix whose objects are shorter on average is one stream, which has more requests under way than a download. */
+/** If a prefix's objects are shorter than this on average, it is read as one stream, which has more requests under way than a download. */
 const MIN_RANGED_OBJECT_BYTES = 1024 * 1024
-/** The chunks of a download, which nobody reads. */
+/** An empty stand-in for the `chunks` of a download, which are never read. */
 const NO_CHUNKS: AsyncIterable<Uint8Array> = { async *[Symbol.asyncIterator]() {} }
 
 export class UrlInputs {
@@ -69,7 +70,7 @@ export class UrlInputs {
     this.#shared.close()
   }
 
-  /** Undefined where the source still has the version that is held. */
+  /** Opens a URL. Returns undefined if the source still has the version `order.held`. */
   open(input: UrlInput, order: UrlOrder): Promise<OpenedInput | undefined> {
     this.#host.counts['source.fetches']++
     return new UrlOpening(this.#host, input, order).open(this.#shared)
@@ -78,6 +79,11 @@ export class UrlInputs {
 
 /** A registry that takes longer to begin a blob is not asked for ranges, since each of them may take as long again, ms. */
 const SLOW_HEAD_MS = 5000
+/**
+ * A file that has changed within this time, in ms, may soon be replaced again, as the lists of a package mirror are.
+ * If that happens, an open answer continues with the old file, but a later range request would fail the client's download.
+ */
+const NEW_FILE_MS = 10 * 60_000
 
 /** The opening of one URL. */
 class UrlOpening {
@@ -163,7 +169,7 @@ class UrlOpening {
     return { stream: { ...opened, ...download, treeBytes: 0 }, location, version: () => last.validator }
   }
 
-  /** The source still has the version of the parts. Its stream begins where the held bytes end. */
+  /** Resumes an unfinished reading of a source that still has the parts' version. The source is read from where the held bytes end. */
   #resume(source: VersionedSource, validator: string, parts: readonly HeldPart[]): OpenedInput {
     const { totalBytes, name, mediaType } = parts[0]!.stored.info()
     const { signal, meter } = this.#order
@@ -270,9 +276,14 @@ class UrlOpening {
     return isGiven
   }
 
-  /** With a single connection there is to be a single request, as for a credential that expires. */
+  /**
+   * The latest time at which a further request may be made, as when a credential expires.
+   * With only one connection, or for a new file of the cache, there must be no further request, so this returns -Infinity.
+   */
   #lastRequestAt(): number {
-    return this.#host.settings.maxConnections === 1 ? -Infinity : lastRequestAt(this.#input.url, this.#input.headers ?? {})
+    const { url, headers = {}, isForCache, version = '' } = this.#input
+    const isNew = isForCache === true && Math.abs(Date.now() - Date.parse(parseValidator(version)?.lastModified ?? '')) < NEW_FILE_MS
+    return this.#host.settings.maxConnections === 1 || isNew ? -Infinity : lastRequestAt(url, headers)
   }
 
   #downloadOfObject(location: string, version: RangeVersion, stream: RemoteObject['stream'], parts: readonly HeldPart[]): DownloadedBytes {
@@ -313,7 +324,7 @@ class UrlOpening {
     }
   }
 
-  /** Those of the input's parts that are here, with the fullest one first. */
+  /** The input's parts that are in the store, the fullest first. */
   async #heldParts(): Promise<HeldPart[]> {
     const parts: HeldPart[] = []
     for (const id of this.#input.parts ?? []) {
@@ -347,7 +358,7 @@ class UrlOpening {
 
 type DownloadedBytes = Required<Pick<IngestStream, 'chunks' | 'download'>>
 
-/** The chunks of a stream. A stream that broke off may go on under another validator. */
+/** Yields the chunks of a stream, and calls `onOtherVersion` if the stream broke off and resumed under another validator. */
 async function* watched(stream: SourceStream, onOtherVersion: () => void): AsyncGenerator<Uint8Array> {
   let { validator } = stream
   for await (const chunk of stream.chunks) {

@@ -15,13 +15,13 @@ function run(control: RangeControl, from: number, to: number, rateOf: (connectio
   return seen
 }
 
-test('connections double up to the limit while each brings its own rate', () => {
+test('the number of connections doubles up to the limit, as long as each new one adds its full rate', () => {
   assert.deepEqual([...new Set(run(new RangeControl(24, 0), 0, 2000, (count) => 10_000 * count))], [4, 8, 16, 24])
   assert.equal(new RangeControl(2, 0).connections, 2)
   assert.equal(new RangeControl(16, 0, 8).connections, 8)
 })
 
-test('a step that brings nothing is taken back, and is tried less and less often', () => {
+test('when more connections do not raise the rate, they are dropped again, and tried less and less often', () => {
   const seen = run(new RangeControl(64, 0), 0, 120_000, (count) => 10_000 * Math.min(count, 8))
   assert.equal(Math.max(...seen), 16)
   assert.ok(seen.filter((count) => count === 8).length > 0.95 * seen.length)
@@ -37,7 +37,40 @@ test('the limit of connections counts as reached only if the step to it raised t
   }
 })
 
-test('refusals leave the connections that work, and growth waits for Retry-After', () => {
+test('on a thin link only the first range runs, even if the link becomes thin later', () => {
+  for (const fastMs of [0, 10_000]) {
+    const control = new RangeControl(16, 0)
+    run(control, 0, fastMs, (count) => 10_000 * count)
+    const seen = run(control, fastMs, fastMs + 300_000, () => 250).slice(6000 / STEP_MS)
+    assert.equal(Math.max(...seen), 2)
+    assert.ok(seen.filter((count) => count === 1).length > 0.85 * seen.length)
+  }
+})
+
+test('a server that gives each connection a low rate gets all connections, after one try of the first range alone', () => {
+  const seen = run(new RangeControl(16, 0), 0, 60_000, (count) => 100 * count)
+  assert.deepEqual(
+    seen.filter((count, at) => count !== seen[at - 1]),
+    [4, 1, 16],
+  )
+})
+
+test('when slow connections deliver in bursts, the first range is not tried alone again', () => {
+  const control = new RangeControl(16, 0)
+  run(control, 0, 10_000, (count) => 200 * count)
+  for (let at = 10_000; at < 60_000; at += 5000) {
+    const seen = [...run(control, at, at + 1000, (count) => 600 * count), ...run(control, at + 1000, at + 5000, (count) => 100 * count)]
+    assert.deepEqual([...new Set(seen)], [16])
+  }
+})
+
+test('a pause of the source is not taken for a thin link', () => {
+  const control = new RangeControl(16, 0)
+  run(control, 0, 2000, (count) => 1000 * count)
+  assert.deepEqual([...new Set(run(control, 60_000, 70_000, (count) => 1000 * count))], [16])
+})
+
+test('after refusals only the working connections stay, and none is added before Retry-After', () => {
   const control = new RangeControl(16, 0)
   const rateOf = (count: number): number => 10_000 * count
   run(control, 0, 2000, rateOf)
@@ -66,7 +99,7 @@ test('a range lasts half a second, longer where answers are late, and is shorter
   near(settled(1_000_000, 1).rangeBytes(Infinity, 4_000_000), 500_000)
 })
 
-test('a slow head is cut, the next one only after twice the time, and one that is nearly done never', () => {
+test('a slow first range is cut off, the next only after twice the time, and never when it is nearly done', () => {
   const control = new RangeControl(16, 0)
   const slow = { begunAt: 0, bytes: 1000, leftBytes: MIB }
   assert.equal(control.cutsHead(slow, 5000), false, 'nothing is known of other connections')

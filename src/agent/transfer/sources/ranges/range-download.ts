@@ -25,7 +25,7 @@ export interface DownloadOptions {
   readonly limit: { readonly bytesPerSec: number; waitMs(): number; take(bytes: number): void; taken(bytes: number): Promise<void> }
   /** Bytes have come from the source. */
   readonly onReceived: (bytes: number) => void
-  /** Told `RangeControl.isAtLimit` whenever bytes of a range have come. */
+  /** Called with `RangeControl.isAtLimit` whenever bytes of a range have arrived. */
   readonly onLimit?: (isReached: boolean) => void
   /** The rest of an object comes as one stream, because its ranges do not work. */
   readonly onStream?: () => void
@@ -35,10 +35,10 @@ export interface DownloadOptions {
 interface Range extends Gap {
   readonly lane: number
   readonly begunAt: number
-  /** No more than one connection was allowed when it began. */
+  /** Whether only one connection was allowed when the range began. */
   readonly isAlone: boolean
   readonly abort: AbortController
-  /** They are in the file. */
+  /** How many of the range's bytes are in the file. */
   bytes: number
 }
 
@@ -70,7 +70,9 @@ class RangeDownload {
   #planned = 0
   #isPlanning = true
   #prefix = 0
-  /** The prefix does not pass a running stream, which may yet show that it is of another version. */
+  /**
+   * The position of the running stream. The prefix does not advance past it, because the stream may yet turn out to be of another version.
+   */
   #streamedTo = Infinity
   #receivedBytes = 0
   #pausedUntil = 0
@@ -235,10 +237,16 @@ class RangeDownload {
     limit.take(bytes)
     onReceived(bytes)
     const { connections } = this.#control
-    if (!this.#isLastRound) this.#control.received(bytes, performance.now())
+    if (!this.#isLastRound) this.#control.received(bytes, performance.now(), this.#running.size)
     this.#options.onLimit?.(this.#control.isAtLimit)
     if (this.#control.connections > connections) this.#wake()
+    else if (this.#control.connections < connections && this.#control.isTryingAlone) this.#leaveFirstAlone()
     this.#advance()
+  }
+
+  /** Ends all ranges but the first. Their bytes stay, and their rests go back to the queue. */
+  #leaveFirstAlone(): void {
+    for (const { abort } of [...this.#running].toSorted((a, b) => a.position - b.position).slice(1)) abort.abort()
   }
 
   #ended(range: Range, result: RangeResult): void {
@@ -260,13 +268,14 @@ class RangeDownload {
         this.#movedTo.delete(object)
         return this.#retry(range, new TransientError(result.message, result), now)
       case 'unusable':
-        // Some servers answer a connection too many with 403 or a page of their own.
+        // Some servers answer with 403 or a page of their own when there are too many connections.
+        // So ranges are given up only if this one ran alone.
         if (range.isAlone) return void this.#unranged.add(object)
         if (this.#running.size === 0) this.#pausedUntil = now + this.#options.retrying.retryPauseMs
         return this.#control.refused(this.#running.size, now)
       case 'aborted':
         // A server with few workers accepts a connection and lets it wait.
-        if (result.bytes === 0) this.#control.refused(this.#running.size, now)
+        if (result.bytes === 0 && !this.#control.isTryingAlone) this.#control.refused(this.#running.size, now)
     }
   }
 

@@ -5,6 +5,7 @@
  * Each difference is a content of its own. It can be fetched while it is being made, even while the newer blob is still arriving. One that
  * grows too long ends early, and the next question about the blob gets another older build or none.
  */
+import { isTar, TAR_HEADER_BYTES } from '../../../../../core/layers/stored-tar.ts'
 import type { PublishedContent, Ticket } from '../../../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, isPolycastError } from '../../../../base/errors.ts'
 import { canAffordDifferences, type LayerDifferences } from '../../../../transfer/layers/layer-differences.ts'
@@ -58,9 +59,9 @@ export const MIN_BLOB_BYTES: number = 1024 * 1024
 const MAX_SHARE = 0.4
 /** The size limit of a difference when the blob's length is unknown, bytes. */
 const MAX_BYTES = 256 * 1024 * 1024
-/** An older blob is like a newer one if its sample has this share of the newer one's. */
+/** An older blob counts as similar if its sample contains at least this share of the newer blob's sample. */
 const MIN_LIKENESS = 0.25
-/** Shares this close to the best say nothing about the rest of the blobs. The asker's order decides among them. */
+/** When older blobs score within this margin of the best, the samples cannot tell which is better, so the asker's order decides. */
 const LIKENESS_NOISE = 0.03
 /** Pairs of blobs that are remembered. */
 const MAX_MADE = 512
@@ -80,13 +81,19 @@ export class BlobDifferences {
     void this.serve({ ...params, mayWait: true }).catch(() => undefined) // a node that asks later gets the error
   }
 
-  /** The difference from the older blob that is here and most like the newer one. */
-  async serve(params: DifferenceParams): Promise<DifferenceResult> {
+  /**
+   * The difference from the older blob that is here and most like the newer one.
+   *
+   * @param canApplyToTars false for an asker of an earlier version, which gets a plain tar whole
+   */
+  async serve(params: DifferenceParams, canApplyToTars: boolean = true): Promise<DifferenceResult> {
     const { digest, older, mayWait = false } = params
-    const { held, reading } = this.#parts
+    const { dataPlane, closing, held, reading } = this.#parts
     const newer = reading(digest) ?? (await held(digest))
     if (newer === undefined || (newer.totalBytes ?? Infinity) < MIN_BLOB_BYTES || !canAffordDifferences()) return { state: 'none' }
     const candidates = await this.#candidates(digest, older)
+    if (candidates.length === 0) return { state: 'none' }
+    if (!canApplyToTars && isTar(await dataPlane.read(newer.contentId, 0, TAR_HEADER_BYTES, closing))) return { state: 'none' }
     if (!mayWait && candidates.length > 1 && !this.#likeness.isKnown({ ...newer, digest }, candidates)) {
       this.prepare(params)
       return { state: 'making' }
@@ -180,7 +187,8 @@ export class BlobDifferences {
       return published
     } catch (error) {
       end()
-      // A publication that fails before its first read has not ended the pieces, and the thread would wait for their reader.
+      // If publishing fails before its first read, `pieces` is still open. It is closed here, or the thread would keep waiting for a
+      // reader.
       await pieces.return()
       // This error is not remembered: a disk that is full now may have room later.
       throw error

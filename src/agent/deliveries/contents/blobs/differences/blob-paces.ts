@@ -27,6 +27,11 @@ export class BlobPaces {
     this.#plain = this.#plain === undefined ? pace : this.#plain + (pace - this.#plain) * NEWEST_SHARE
   }
 
+  /** How long so many plain bytes are expected to take; undefined before the first measurement. */
+  plainMs(bytes: number): number | undefined {
+    return this.#plain === undefined ? undefined : bytes / this.#plain
+  }
+
   /** Notes a blob that was rebuilt. */
   noteRebuilt(digest: string, bytes: number, ms: number): void {
     if (bytes >= MIN_BYTES) this.#remember(digest, bytes / Math.max(1, ms))

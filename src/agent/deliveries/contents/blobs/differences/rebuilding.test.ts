@@ -7,14 +7,16 @@ import { ManualClock } from '../../../../base/testing/manual-clock.ts'
 import { gate, pass, until } from '../../../../base/testing/test-time.ts'
 import type { DifferenceParams } from '../blob-messages.ts'
 import type { RebuildOutcome } from '../blob-supply.ts'
+import { BlobPaces } from './blob-paces.ts'
 import { Rebuilding, type RebuildingParts } from './rebuilding.ts'
 import { Transfers } from '../../transfers.ts'
 
 /** Asks a provider that says that it makes the difference, and never begins. */
-function askSlowProvider(isWhole: boolean): { clock: ManualClock; isWaiting: () => boolean } {
+function askSlowProvider(isWhole: boolean, preloadPaces?: BlobPaces): { clock: ManualClock; isWaiting: () => boolean } {
   const clock = new ManualClock()
   const parts = {
     clock,
+    paces: preloadPaces,
     held: () => Promise.resolve({ contentId: 'aa', totalBytes: 2 ** 21 }),
     blobCalls: {
       difference: (_provider: string, { mayWait }: DifferenceParams) =>
@@ -22,12 +24,13 @@ function askSlowProvider(isWhole: boolean): { clock: ManualClock; isWaiting: () 
     },
   } as unknown as RebuildingParts
   const blob = { digest: 'new', totalBytes: 2 ** 21, older: ['old'], provider: 'n1', isWhole, onOutcome: () => undefined }
+  const isPreload = preloadPaces !== undefined
   let isWaiting = true
-  void new Rebuilding(parts, blob, new AbortController().signal).begun.then(() => (isWaiting = false))
+  void new Rebuilding(parts, { ...blob, isPreload }, new AbortController().signal).begun.then(() => (isWaiting = false))
   return { clock, isWaiting: () => isWaiting }
 }
 
-test('a busy provider that still reads the blob is waited for, but not for ever', async () => {
+test('while a busy provider is still reading the blob, the node waits for its difference, but not for ever', async () => {
   const { clock, isWaiting } = askSlowProvider(false)
   await pass(clock, 15_000)
   assert.equal(isWaiting(), true)
@@ -35,10 +38,25 @@ test('a busy provider that still reads the blob is waited for, but not for ever'
   assert.equal(isWaiting(), false)
 })
 
-test('a blob that its provider has whole is asked for while the difference is being made', async () => {
+test('when the provider has the whole blob, the node requests it while the difference is still being made', async () => {
   const { clock, isWaiting } = askSlowProvider(true)
   await pass(clock, 0)
   assert.equal(isWaiting(), false)
+})
+
+test('a preload waits for the difference, but no longer than the whole blob would take', async () => {
+  const measured = new BlobPaces()
+  measured.notePlain(2 ** 23, 20_000)
+  for (const [paces, ms] of [
+    [new BlobPaces(), 20_000],
+    [measured, 5000],
+  ] as const) {
+    const { clock, isWaiting } = askSlowProvider(true, paces)
+    await pass(clock, ms - 100)
+    assert.equal(isWaiting(), true)
+    await pass(clock, 200)
+    assert.equal(isWaiting(), false)
+  }
 })
 
 /** Rebuilds a blob of two pieces for 20 s. Returns the reported outcomes, and whether other nodes are asked for the rest. */

@@ -38,6 +38,8 @@ export interface WantedBlob {
   readonly provider: string
   /** True if the provider has the whole blob; false while it still reads the registry. */
   readonly isWhole: boolean
+  /** True if no client waits for the blob. */
+  readonly isPreload?: boolean
   readonly onOutcome: (outcome: RebuildOutcome) => void
 }
 
@@ -74,6 +76,8 @@ export class Rebuilding {
   hasBegun = false
   /** Whether the rebuild went through to the end of the blob. */
   isDone = false
+  /** The bytes of the difference that have come. */
+  receivedBytes = 0
   readonly #parts: RebuildingParts
   readonly #blob: WantedBlob
   readonly #signal: AbortSignal
@@ -86,7 +90,7 @@ export class Rebuilding {
     this.#signal = signal
     const answered = new AbortController()
     this.#found = this.#first(answered).finally(() => answered.abort())
-    this.begun = pause(parts.clock, blob.isWhole ? AT_ONCE_MS : STILL_MS, AbortSignal.any([signal, answered.signal]))
+    this.begun = pause(parts.clock, this.#patienceMs(), AbortSignal.any([signal, answered.signal]))
   }
 
   /** Supplies rebuilt bytes to the blob's swarm, so that peers are not asked for them. Resolves when the rebuild ends; never rejects. */
@@ -100,7 +104,7 @@ export class Rebuilding {
       // The provider has given the difference up, and may have a better one. Peers send plain bytes meanwhile. A third try would cost
       // more than it could save, because each difference starts at the blob's first byte.
       const next = await this.#find(await this.#bases())
-      // If the provider stands by its difference, this node's older build could not be taken apart.
+      // If the provider offers the same difference again, the fault is here: this node's older build could not be taken apart.
       if (next?.older === found.older) outcome = 'failed'
       else if (next !== undefined) outcome = await this.#run(swarmId, next, priority)
     }
@@ -108,12 +112,24 @@ export class Rebuilding {
     this.#blob.onOutcome(outcome)
   }
 
+  /**
+   * How long to wait for a difference before the blob itself is requested. All receivers of an order ask before the difference is made, and
+   * would each fetch a part of the blob meanwhile. So a preload waits for the difference to begin, but no longer than the whole blob is
+   * expected to take.
+   */
+  #patienceMs(): number {
+    const { isWhole, isPreload = false, totalBytes = 0 } = this.#blob
+    if (!isWhole) return STILL_MS
+    if (!isPreload) return AT_ONCE_MS
+    return Math.min(STILL_MS, this.#parts.paces.plainMs(totalBytes) ?? STILL_MS)
+  }
+
   async #first(answered: AbortController): Promise<Found | undefined> {
-    const { totalBytes = 0, isWhole, onOutcome } = this.#blob
+    const { totalBytes = 0, isWhole, isPreload = false, onOutcome } = this.#blob
     if (totalBytes < MIN_BLOB_BYTES || !canAffordDifferences()) return undefined
     const bases = await this.#bases()
     if (bases.size === 0) return undefined
-    const found = await this.#find(bases, isWhole ? answered : undefined)
+    const found = await this.#find(bases, isWhole && !isPreload ? answered : undefined)
     if (found === undefined) onOutcome(this.#signal.aborted ? 'overtaken' : 'no-difference')
     return found
   }
@@ -149,8 +165,9 @@ export class Rebuilding {
     const signal = AbortSignal.any([this.#signal, ended.signal])
     const letGo = dataPlane.beginDelivery(olderId, 0)
     const endPriority = priority?.applyTo(difference.swarmId)
-    const fetching = transfers.join(difference, () => undefined, { isForImages: true })
-    fetching.done.catch((error: unknown) => ended.abort(error))
+    const count = ({ receivedBytes }: { receivedBytes: number }): void => void (this.receivedBytes = receivedBytes)
+    const fetching = transfers.join(difference, count, { isForImages: true })
+    fetching.done.then(count, (error: unknown) => ended.abort(error))
     const supply = dataPlane.supply(swarmId)
     const older = borrowedPieces(dataPlane, olderId, signal)
     // A few kilobytes of a difference may describe most of the blob, so short pieces are passed on at once.

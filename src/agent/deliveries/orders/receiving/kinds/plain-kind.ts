@@ -34,7 +34,7 @@ export function plainKind(content: OrderContent): OrderKind {
 }
 
 /** Errors: shutting-down. */
-async function runHook({ parts, record }: OrderContent, path: string, contentId: string): Promise<Outcome> {
+export async function runHook({ parts, record }: OrderContent, path: string, contentId: string): Promise<Outcome> {
   const hook = await parts.hooks.run(record.steps?.hook ?? '', { deliveryId: record.id, action: 'deliver', path, dest: path, contentId })
   if (hook.problem === undefined) return { hook }
   const outcome = `the new content stays at ${path}, because only a release can be switched back`

@@ -1,20 +1,21 @@
 /**
- * Tells a registry that is down from one that is slow, and remembers the former, so that only the first request waits for it.
+ * Tells a server that is down from one that is slow, and remembers the former, so that only the first request waits for it.
  *
- * A request that is not answered soon starts a probe: `GET /v2/` on a new connection, which every registry answers without any work. If
+ * A request that is not answered soon starts a probe: a `GET` on a new connection, for a path that takes the server no work. If
  * the probe gets an answer of any status, the server is slow and the request goes on waiting. If not, the server is down: waiting requests
  * fail, and so do later ones, until another probe gets an answer.
  *
- * A failure that shows at once, such as a refused connection, is not remembered. Trying costs nothing then, and finds the return sooner.
+ * An immediate failure, such as a refused connection, is not remembered.
+ * Trying again then costs nothing, and notices sooner when the server is back.
  */
 import { setMaxListeners } from 'node:events'
-import { remember } from '../../../base/remember.ts'
-import type { Clock } from '../../../base/time/clock.ts'
-import { pause, unlessAborted, within } from '../../../base/waiting.ts'
-import { Connections, type ConnectionOptions } from '../../../transfer/sources/connections.ts'
-import { getOnce } from '../../../transfer/sources/http-request.ts'
+import { remember } from '../../base/remember.ts'
+import type { Clock } from '../../base/time/clock.ts'
+import { pause, unlessAborted, within } from '../../base/waiting.ts'
+import { Connections, type ConnectionOptions } from './connections.ts'
+import { getOnce } from './http-request.ts'
 
-/** The state of one server: a registry, a mirror of it, or a token server. */
+/** The state of one server: a registry, a mirror of it, a token server, or an upstream of the cache. */
 interface Server {
   readonly origin: string
   readonly options: ConnectionOptions
@@ -48,17 +49,19 @@ const IDLE_MS = 60_000
 const FORGET_MS = 86_400_000
 /** The most probes of one server at a time. A name lookup cannot be cancelled, so they would pile up while DNS is silent. */
 const MAX_PROBES = 3
-/** The least recently used server is forgotten first. */
+/** The most servers that are remembered. The least recently used server is forgotten first. */
 const MAX_SERVERS = 1024
 
 export class Outages {
   readonly #clock: Clock
+  readonly #probePath: string
   readonly #servers: Map<string, Server> = new Map()
   readonly #probing: Set<Connections> = new Set()
   #isClosed = false
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, probePath: string) {
     this.#clock = clock
+    this.#probePath = probePath
   }
 
   /**
@@ -125,7 +128,7 @@ export class Outages {
     }
   }
 
-  /** Never rejects. */
+  /** Probes a server, unless too many probes are running or the last one is too recent. Never rejects. */
   async #probe(server: Server): Promise<void> {
     const now = this.#clock.now()
     if (this.#isClosed || server.probes >= MAX_PROBES || Math.abs(now - server.probedAt) < SPACING_MS) return
@@ -149,7 +152,7 @@ export class Outages {
 
   async #ping(server: Server): Promise<void> {
     const { origin, options } = server
-    const url = new URL('/v2/', origin)
+    const url = new URL(this.#probePath, origin)
     const connections = new Connections(options)
     this.#probing.add(connections)
     const close = (): void => connections.close()
@@ -199,7 +202,7 @@ export class Outages {
 
 function newOutage(): AbortController {
   const down = new AbortController()
-  // Every waiting request listens to it.
+  // Every waiting request listens to this signal, so Node's limit on listeners is lifted.
   setMaxListeners(0, down.signal)
   return down
 }

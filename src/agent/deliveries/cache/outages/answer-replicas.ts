@@ -1,0 +1,141 @@
+/**
+ * Copies last answers between members (docs/specs/20-cache.md §5). A member that has got an answer tells its *replicas*, the first two
+ * coordinators of its key, and they fetch it unless they have it. So it outlives that member, and others know whom to ask in an outage.
+ *
+ * No private answer is told or given. Members of a cluster trust each other about the rest, as they do about the target of a tag.
+ */
+import { z } from 'zod'
+import { asPolycastError, fail } from '../../../base/errors.ts'
+import { Queues } from '../../../base/queues.ts'
+import { remember } from '../../../base/remember.ts'
+import { rendezvousOrder } from '../../../base/rendezvous.ts'
+import { bytes, hex, time } from '../../../cluster/calls/call-fields.ts'
+import { nodeCall } from '../../../cluster/calls/node-call.ts'
+import { canServeAll, type Member } from '../../../cluster/membership/member.ts'
+import type { Node } from '../../../cluster/node/node.ts'
+import { readUpTo } from '../../../transfer/sources/read-up-to.ts'
+import { checked } from '../../contents/blobs/passing-blob.ts'
+import { lastAnswersOf, queryCandidates } from '../../contents/read-once/last-answers.ts'
+import { piece, PIECE_BYTES } from '../written-head.ts'
+import { AnswerStore, keptAnswer, type AgedAnswer, type AnswerStoreParts } from './answer-store.ts'
+
+export type ReplicasParts = AnswerStoreParts & Pick<Node, 'calls'>
+
+const REPLICAS = 2
+const MAX_TOLD_AT_ONCE = 64
+/** When more keys than this are waiting to be announced to one replica, the oldest are dropped. */
+const MAX_UNTOLD = 4096
+/** The timeout is long because a replica replies only after it has fetched the announced answers. */
+const TELL_OPTIONS = { timeoutMs: 120_000 }
+const FETCH_OPTIONS = { timeoutMs: 20_000 }
+
+const versioned = z.object({ key: hex, version: hex })
+const CACHE_TELL = nodeCall('cache.tell', z.object({ answers: z.array(versioned.extend({ ageMs: time })).max(MAX_TOLD_AT_ONCE) }), z.null())
+const CACHE_LAST = nodeCall('cache.last', z.object({ key: hex }), keptAnswer.extend({ ageMs: time }).nullable())
+const CACHE_BODY = nodeCall('cache.body', versioned.extend({ offset: bytes }), z.object({ base64: piece.min(1) }))
+
+export class AnswerReplicas {
+  readonly store: AnswerStore
+  readonly #parts: ReplicasParts
+  /** The keys that are waiting to be announced, by the replica's name. A replica has an entry while a call to it runs. */
+  readonly #untold = new Map<string, Map<string, true>>()
+  readonly #copies = new Queues()
+
+  /** Registers the handlers of the calls. */
+  constructor(parts: ReplicasParts) {
+    const { calls, clock, staleMs } = parts
+    this.#parts = parts
+    this.store = new AnswerStore(parts)
+    calls.handle(CACHE_LAST, async ({ key }) => {
+      const answer = await this.store.find(key)
+      return answer?.isPrivate === false ? answer : null
+    })
+    calls.handle(CACHE_BODY, async ({ key, version, offset }) => {
+      if ((await this.store.stampOf(key))?.isPrivate !== false)
+        throw fail('content-not-found', { id: key, where: 'among the last answers of upstreams' })
+      return { base64: (await readUpTo(this.store.read(key, version, offset, offset + PIECE_BYTES))).toString('base64') }
+    })
+    calls.handle(CACHE_TELL, async ({ answers }, from) => {
+      const now = clock.now()
+      for (const { key, version, ageMs } of staleMs > 0 ? answers : []) await this.#copy(from.name, key, version, now - ageMs)
+      return null
+    })
+  }
+
+  /** Whether a replica has yet to hear of an answer. */
+  get isTelling(): boolean {
+    return this.#untold.size > 0
+  }
+
+  /** Tells the key's replicas, in the background, that this node has an answer for it. */
+  tell(key: string): void {
+    for (const { name } of this.#coordinatorsOf(key).slice(0, REPLICAS)) {
+      if (name === this.#parts.calls.selfName) continue
+      const untold = this.#untold.get(name) ?? new Map<string, true>()
+      remember(untold, key, true, MAX_UNTOLD)
+      if (!this.#untold.has(name)) void this.#tellAll(name, untold)
+    }
+  }
+
+  /** Brings the newest answer that the replicas have to this node, unless it is too old. Never rejects. */
+  async fetch(key: string): Promise<void> {
+    const { calls, clock, staleMs } = this.#parts
+    const others = this.#coordinatorsOf(key).filter(({ name }) => name !== calls.selfName)
+    const found = await lastAnswersOf(clock, others, async (name) => {
+      const last = await this.#lastAt(name, key).catch((error: unknown) => this.#note(name, error))
+      return last && { ...last, name, givenAt: clock.now() - last.ageMs }
+    })
+    for (const { name, version, ageMs, givenAt } of found) if (ageMs <= staleMs) await this.#copy(name, key, version, givenAt)
+  }
+
+  async #tellAll(name: string, untold: Map<string, true>): Promise<void> {
+    this.#untold.set(name, untold)
+    while (untold.size > 0) {
+      const answers = []
+      for (const key of [...untold.keys()].slice(0, MAX_TOLD_AT_ONCE)) {
+        untold.delete(key)
+        const stamp = await this.store.stampOf(key)
+        if (stamp?.isPrivate === false)
+          answers.push({ key, version: stamp.version, ageMs: Math.max(0, this.#parts.clock.now() - stamp.givenAt) })
+      }
+      await this.#parts.calls.call({ name }, CACHE_TELL, { answers }, TELL_OPTIONS).catch((error: unknown) => this.#note(name, error))
+    }
+    this.#untold.delete(name)
+  }
+
+  /** Fetches a member's answer, unless this node has that version or a newer one. Never rejects. */
+  async #copy(name: string, key: string, version: string, givenAt: number): Promise<void> {
+    const copy = async (): Promise<void> => {
+      const last = (await this.store.renew(key, version, givenAt)) ? undefined : await this.#lastAt(name, key)
+      if (last === undefined) return
+      const { head, file, variant, bodyHash, bodyBytes } = last
+      const pieces = checked(this.#bodyAt(name, key, last), 'a last answer', `sha256:${bodyHash}`, bodyBytes)
+      await this.store.keep(key, { head, file, variant, isPrivate: false }, pieces, last.ageMs)
+    }
+    await this.#copies.run(key, copy).catch((error: unknown) => this.#note(name, error))
+  }
+
+  async #lastAt(name: string, key: string): Promise<AgedAnswer | undefined> {
+    return (await this.#parts.calls.call({ name }, CACHE_LAST, { key }, FETCH_OPTIONS)) ?? undefined
+  }
+
+  async *#bodyAt(name: string, key: string, { version, bodyBytes }: AgedAnswer): AsyncGenerator<Uint8Array, void> {
+    for (let offset = 0; offset < bodyBytes;) {
+      const { base64 } = await this.#parts.calls.call({ name }, CACHE_BODY, { key, version, offset }, FETCH_OPTIONS)
+      const part = Buffer.from(base64, 'base64')
+      offset += part.length
+      yield part
+    }
+  }
+
+  #coordinatorsOf(key: string): Member[] {
+    const { calls } = this.#parts
+    const able = queryCandidates(calls).filter((member) => canServeAll(member) && calls.supports(member.name, 'last-answers'))
+    return rendezvousOrder(able, key)
+  }
+
+  /** A failed call is only logged, because the other replica or the next request makes up for it. */
+  #note(member: string, error: unknown): undefined {
+    this.#parts.log.debug({ member, reason: asPolycastError(error).message }, 'a last answer could not be copied')
+  }
+}

@@ -1,0 +1,222 @@
+/**
+ * Decides which answers of upstreams are kept, and which of them may stand in for an upstream that is down (docs/specs/20-cache.md §5).
+ *
+ * It departs from RFC 9111 in two ways. `no-cache` and `must-revalidate` do not count, because most indexes have one of them and the
+ * operator has chosen `stale-tags`. And the hub's description of a large file is kept despite `no-store`, which is meant for its signed
+ * redirect.
+ */
+import { hash } from 'node:crypto'
+import { parseRange } from '../../../base/serving/range-header.ts'
+import { unsignedUrl } from '../../contents/source-key.ts'
+import { readHead, writeHead, type WrittenHead } from '../written-head.ts'
+import { credentialsOf, isCredential, mayBeStored, namesIn, variantOf, without, type RequestHeaders } from '../cache-headers.ts'
+import { pathFor } from '../cache-target.ts'
+import type { Exchange } from '../exchange.ts'
+import type { FileNaming, NamedFile } from '../file-naming.ts'
+import { atCommit } from '../hub.ts'
+import { isIndex } from '../indexes.ts'
+import type { LargeFile } from '../large-files.ts'
+import { headersAt, withAnswer, type UpstreamAnswer } from '../upstream-client.ts'
+import type { AnswerReplicas } from './answer-replicas.ts'
+import { MAX_BODY_BYTES, type AgedAnswer, type AnswerFacts } from './answer-store.ts'
+
+/** A last answer, in the form in which the upstream would give it to this request. */
+export interface StandIn {
+  readonly got: UpstreamAnswer
+  /** For a large file, the blob that holds the body. */
+  readonly file: NamedFile | undefined
+  readonly ageMs: number
+}
+
+/** The place of a request's last answer. */
+interface Slot {
+  readonly key: string
+  readonly isPrivate: boolean
+}
+
+type Found = AgedAnswer & Slot
+
+/**
+ * The statuses of the answers that are kept. Refusals are among them, because a refusal invalidates the answer before it, and makes clients
+ * go on to another URL or to a login.
+ */
+const KEPT_STATUSES = [200, 401, 403, 404, 410]
+/** The most media types of a request that are looked up one by one. Each lookup costs a call to the replicas. */
+const MAX_TYPES = 8
+
+export class StandIns {
+  readonly #replicas: AnswerReplicas
+  readonly #naming: FileNaming
+  readonly #staleMs: number
+
+  constructor(replicas: AnswerReplicas, naming: FileNaming, staleMs: number) {
+    this.#replicas = replicas
+    this.#naming = naming
+    this.#staleMs = staleMs
+  }
+
+  /** Returns the same answer, which is kept once its body has been read to the end. */
+  async keeping(exchange: Exchange, got: UpstreamAnswer): Promise<UpstreamAnswer> {
+    const { answer, next } = got
+    const isKept = KEPT_STATUSES.includes(answer.status) || next !== undefined
+    if (!this.#applies(exchange) || !(isKept || answer.status === 304)) return got
+    const slot = await this.#slotOf(exchange, exchange.request.method!)
+    const isTooLong = exchange.request.method === 'GET' && Number(answer.headers['content-length']) > MAX_BODY_BYTES
+    if (!mayBeStored(answer.headers) || isTooLong) await this.#keep(slot, {})
+    else if (answer.status === 304) await this.#renew(exchange, slot)
+    else if (next !== undefined) await this.#keep(slot, factsOf(exchange, got))
+    else return withAnswer(got, { body: (overlong) => this.#keepingBody(slot, factsOf(exchange, got), answer.body(overlong)) })
+    return got
+  }
+
+  /** Keeps the name of the blob that an answer stands for. It serves both `GET` and `HEAD`. */
+  async keepFile(exchange: Exchange, got: UpstreamAnswer, { digest, version, totalBytes, headers }: LargeFile): Promise<void> {
+    if (!this.#applies(exchange)) return
+    const { url } = exchange.target
+    const facts = factsOf(exchange, got)
+    if (version !== undefined) return this.#keep(await this.#slotOf(exchange, 'GET'), { ...facts, file: { digest, version, totalBytes } })
+    const ofHub = { head: { ...facts.head, status: 200, headers }, variant: variantHash(exchange, headers), file: { digest, totalBytes } }
+    // The hub's client next requests the file at its commit. That request does not reach the upstream, so the answer is kept for both URLs.
+    for (const at of [url, atCommit(url, headers)]) if (at !== undefined) await this.#keep(await this.#slotOf(exchange, 'GET', at), ofHub)
+  }
+
+  /** The last answer to a request, from this node or its replicas. */
+  async find(exchange: Exchange): Promise<StandIn | undefined> {
+    if (!this.#applies(exchange)) return undefined
+    const own = await this.#newest(exchange)
+    if (own !== undefined || ownerOf(exchange) === '') return own && this.#replay(exchange, own)
+    // A client with credentials may be given an answer that anonymous clients got. An anonymous refusal is not used, because this client
+    // might have been let in.
+    const forAll = await this.#newest({ ...exchange, headers: withoutCredentials(exchange.headers) })
+    const { status = 404, headers = {} } = forAll?.head ?? {}
+    return status >= 400 || namesIn(headers['vary']).some(isCredential) ? undefined : this.#replay(exchange, forAll!)
+  }
+
+  #applies({ request, headers }: Exchange): boolean {
+    return this.#staleMs > 0 && request.method !== 'POST' && !namesIn(headers['cache-control']).includes('no-store')
+  }
+
+  async #slotOf(exchange: Exchange, method: string, url: URL = exchange.target.url): Promise<Slot> {
+    const owner = await this.#naming.hashOf(ownerOf(exchange), url.origin)
+    const isSigned = unsignedUrl(url.href) !== url.href || [...url.searchParams.keys()].some((name) => isCredential(name.toLowerCase()))
+    const key = hash('sha256', JSON.stringify(['polycast answer 1', method, url.href, typesOf(exchange), owner]))
+    return { key, isPrivate: owner !== '' || isSigned }
+  }
+
+  async #keep(slot: Slot, facts: Omit<AnswerFacts, 'isPrivate'>): Promise<void> {
+    await this.#replicas.store.keep(slot.key, { ...facts, isPrivate: slot.isPrivate })
+    this.#tell(slot)
+  }
+
+  async *#keepingBody(
+    slot: Slot,
+    facts: Omit<AnswerFacts, 'isPrivate'>,
+    body: AsyncIterable<Uint8Array>,
+  ): AsyncGenerator<Uint8Array, void> {
+    yield* this.#replicas.store.keeping(slot.key, { ...facts, isPrivate: slot.isPrivate }, body)
+    this.#tell(slot)
+  }
+
+  /** Renews the kept answer after a 304, by which the upstream has confirmed that the client's version is current. */
+  async #renew({ headers }: Exchange, slot: Slot): Promise<void> {
+    const { store } = this.#replicas
+    const kept = await store.find(slot.key)
+    if (kept?.head === undefined || !hasVersion(headers, kept.head)) return
+    await store.renew(slot.key, kept.version)
+    this.#tell(slot)
+  }
+
+  #tell({ key, isPrivate }: Slot): void {
+    if (!isPrivate) this.#replicas.tell(key)
+  }
+
+  /**
+   * Finds the newest answer to the same request. If there is none, an answer for one of the request's media types will do. That way `npm
+   * ci` gets the index that `npm install` fetched.
+   */
+  async #newest(exchange: Exchange): Promise<Found | undefined> {
+    const same = await this.#newestOf(exchange)
+    const types = typesOf(exchange)
+    if (same !== undefined || types.length === 1 || types.length > MAX_TYPES) return same
+    const found = await Promise.all(types.map((accept) => this.#newestOf({ ...exchange, headers: { ...exchange.headers, accept } })))
+    return found.find((one) => one !== undefined)
+  }
+
+  async #newestOf(exchange: Exchange): Promise<Found | undefined> {
+    const find = async (method: string): Promise<Found[]> => {
+      const slot = await this.#slotOf(exchange, method)
+      if (!slot.isPrivate) await this.#replicas.fetch(slot.key)
+      const kept = await this.#replicas.store.find(slot.key)
+      return kept !== undefined && kept.ageMs <= this.#staleMs ? [{ ...kept, ...slot }] : []
+    }
+    const found = await Promise.all([...new Set([exchange.request.method!, 'GET'])].map(find))
+    return found.flat().toSorted((a, b) => a.ageMs - b.ageMs)[0]
+  }
+
+  #replay(exchange: Exchange, found: Found): StandIn | undefined {
+    const { key, version, head, file, variant, bodyBytes, ageMs } = found
+    const { request, target, headers: asked } = exchange
+    if (head === undefined || variant !== variantHash(exchange, head.headers)) return undefined
+    if (head.next !== undefined && pathFor(target, new URL(head.next)) === undefined) return undefined
+    const { store } = this.#replicas
+    const headers = without(head.headers, ['age', 'warning'])
+    const standIn = (changed: Partial<WrittenHead>, body: () => AsyncGenerator<Uint8Array, void> = noBody): StandIn => ({
+      got: readHead({ ...head, headers, ...changed }, body),
+      file: changed.status === 304 ? undefined : file,
+      ageMs,
+    })
+    if ((head.status === 200 || file !== undefined) && (hasVersion(asked, head) || hasLaterVersion(asked, head)))
+      return standIn({ status: 304, headers: without(headers, ['content-length', 'content-range']) })
+    if (file !== undefined || request.method === 'HEAD') return standIn({})
+    const whole = standIn({}, () => store.readWhole(key, found))
+    if (head.status !== 200 || isIndex(exchange, whole.got.answer)) return whole
+    const coding = namesIn(headers['content-encoding'])
+    if (!coding.every((name) => name === 'identity' || namesIn(asked['accept-encoding']).includes(name))) return undefined
+    const isSame = [undefined, headers['etag'], headers['last-modified']].includes(asked['if-range'])
+    const range = parseRange(isSame ? asked['range'] : undefined, bodyBytes)
+    if (range.kind !== 'part') return whole
+    const { first, last } = range
+    const ofRange = { 'content-range': `bytes ${first}-${last}/${bodyBytes}`, 'content-length': String(last - first + 1) }
+    return standIn({ status: 206, headers: { ...headers, ...ofRange } }, () => store.read(key, version, first, last + 1))
+  }
+}
+
+async function* noBody(): AsyncGenerator<Uint8Array, void> {}
+
+/** The media types that a request accepts. Their weights are dropped, because pip and uv accept the same types with different weights. */
+function typesOf({ headers }: Exchange): string[] {
+  return (headers['accept'] ?? '*/*').split(',').map((type) => type.split(';')[0]!.trim().toLowerCase())
+}
+
+function ownerOf({ target, headers }: Exchange): string {
+  return credentialsOf(headersAt(target.url, target, headers))
+}
+
+function withoutCredentials(headers: RequestHeaders): RequestHeaders {
+  return without(headers, Object.keys(headers).filter(isCredential))
+}
+
+function factsOf(exchange: Exchange, got: UpstreamAnswer): { head: WrittenHead; variant: string } {
+  const head = writeHead(got)
+  return { head, variant: variantHash(exchange, head.headers) }
+}
+
+/**
+ * Hashes the request headers that an answer varies by. It omits `Accept`, which is part of the key, and `Accept-Encoding`, which is checked
+ * separately.
+ */
+function variantHash({ headers }: Exchange, { vary }: WrittenHead['headers']): string {
+  return hash('sha256', JSON.stringify(variantOf(without(headers, ['accept', 'accept-encoding']), vary)))
+}
+
+/** Whether the client's conditions name the version of an answer (RFC 9110 §13.1.2 and §13.1.3). */
+function hasVersion({ 'if-none-match': tags, 'if-modified-since': date }: RequestHeaders, { headers }: WrittenHead): boolean {
+  const opaque = (tag: unknown): string => String(tag).trim().replace(/^W\//, '')
+  if (tags !== undefined) return headers['etag'] !== undefined && tags.split(',').map(opaque).includes(opaque(headers['etag']))
+  return Date.parse(date ?? '') === Date.parse(String(headers['last-modified']))
+}
+
+/** Whether the client already has a later version than the kept answer. It must not be given the older one then. */
+function hasLaterVersion({ 'if-modified-since': date = '' }: RequestHeaders, { headers }: WrittenHead): boolean {
+  return Date.parse(date) > Date.parse(String(headers['last-modified']))
+}

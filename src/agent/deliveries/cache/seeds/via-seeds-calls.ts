@@ -1,0 +1,50 @@
+/** The calls by which a member has a seed ask an upstream that only seeds may reach (docs/specs/20-cache.md §6). */
+import { z } from 'zod'
+import type { Inferred } from '../../../base/inferred.ts'
+import { bytes, hex } from '../../../cluster/calls/call-fields.ts'
+import { nodeCall } from '../../../cluster/calls/node-call.ts'
+import { httpUrl, namedFile, piece, writtenHead } from '../written-head.ts'
+
+/** A client's request, without its credentials. */
+export type RelayedRequest = Inferred<typeof relayedRequest>
+const relayedRequest = z.object({
+  /** The URL of the upstream. */
+  upstream: httpUrl,
+  url: httpUrl,
+  /** For a file elsewhere: the index that links to it. */
+  index: httpUrl.optional(),
+  isProxied: z.boolean(),
+  headers: z.record(z.string().regex(/^[a-z-]+$/), z.string().regex(/^[\t -~\x80-\xff]*$/)),
+})
+
+/** The next bytes of a body. */
+export type BodyPart = Inferred<typeof bodyPart>
+const bodyPart = z.object({
+  base64: piece,
+  /** The handle for the rest; undefined at the end. */
+  rest: hex.optional(),
+})
+
+export type AskParams = Inferred<typeof askParams>
+const askParams = relayedRequest.extend({
+  method: z.enum(['GET', 'HEAD', 'POST']),
+  base64: piece.optional(),
+  endsAtHubFile: z.boolean(),
+  followsAll: z.boolean(),
+})
+
+export type AskResult = Inferred<typeof askResult>
+const askResult = z.union([
+  bodyPart.extend({ head: writtenHead }),
+  /** The reason why the seed's own TLS or proxy failed. This does not count as an outage of the upstream. */
+  z.object({ ownFault: z.string().max(4096) }),
+])
+
+const fileParams = relayedRequest.extend({ file: namedFile })
+
+export const CACHE_ASK = nodeCall('cache.ask', askParams, askResult)
+/** Reads a range of a large file from the upstream, bypassing the cluster. */
+export const CACHE_READ = nodeCall('cache.read', fileParams.extend({ from: bytes, to: bytes }), bodyPart)
+export const CACHE_MORE = nodeCall('cache.more', z.object({ rest: hex, isWanted: z.boolean() }), bodyPart)
+/** Reads a large file for the cluster. The seed answers once the cluster can give it. */
+export const CACHE_FETCH = nodeCall('cache.fetch', fileParams, z.null())

@@ -1,0 +1,43 @@
+/** Turns an order to send the images of an archive into one for the content that describes them. */
+import { fail } from '../../../base/errors.ts'
+import { withoutHeaders, type SourceName } from '../../contents/source-name.ts'
+import { sourceText } from '../getting/get-run.ts'
+import type { ImageKind } from '../image-kind.ts'
+import type { OrderRecord } from '../ledger/ledger-records.ts'
+import type { SendOrder } from '../order-requests.ts'
+import type { SentImage } from '../rolling/steps.ts'
+
+interface PackedOrder {
+  readonly source: SourceName
+  readonly name: string
+  readonly images: readonly SentImage[]
+  readonly fields: Pick<OrderRecord, 'archive' | 'expectedBytes'>
+}
+
+/** The fields that an order for images must not have. They apply to files, or to a content that has a single swarm. */
+const NOT_FOR_IMAGES = ['dest', 'placing', 'release', 'dryRun', 'rateBytesPerSec', 'compress'] as const
+
+/** Errors: usage. */
+export function checkImageOrder(order: SendOrder): void {
+  const wrong = order.asImage && NOT_FOR_IMAGES.find((field) => order[field] !== undefined)
+  if (wrong !== undefined) throw fail('usage', { reason: `An order for images cannot have the field ${wrong}.` })
+}
+
+/** Errors: usage, those of `ImageSends.pack`. */
+export async function packImages(
+  parts: { readonly images: () => Promise<ImageKind> },
+  source: SourceName,
+  { asImage: { name, load } = {} }: SendOrder,
+  signal: AbortSignal,
+): Promise<PackedOrder> {
+  const { contentId, images, bytes } = await (await parts.images()).sends.pack({ source, name }, signal)
+  const untagged = load && images.find((image) => image.name.includes('@'))
+  if (untagged !== undefined)
+    throw fail('usage', { reason: `An engine loads an image under a tag, and ${untagged.name} has none. Give it one with --as NAME:TAG.` })
+  return {
+    source: { kind: 'id', id: contentId },
+    name: images.length === 1 ? images[0]!.name : `${images[0]!.name} and ${images.length - 1} more`,
+    images,
+    fields: { archive: { source: sourceText({ source: withoutHeaders(source) }), ...(name && { name }) }, expectedBytes: bytes },
+  }
+}

@@ -1,0 +1,49 @@
+/** Finds the answers of the mirror that come from an image that was sent here. No registry is asked for these (spec 12 §12). */
+import type { IncomingMessage } from 'node:http'
+import { isLoopback } from '../../../base/addresses.ts'
+import { fail } from '../../../base/errors.ts'
+import type { BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
+import type { ImageBook } from '../metadata/image-book.ts'
+import type { KnownManifest } from '../metadata/image-knowledge.ts'
+import { formatImage } from '../reference.ts'
+import type { BlobStream } from './blob-stream.ts'
+import type { MirrorRequest } from './mirror-request.ts'
+
+export interface SentImageParts {
+  readonly book: ImageBook
+  readonly supply: BlobSupply
+  readonly isSecured: boolean
+  /** Whether the option mirror-open names a registry. */
+  readonly isOpen: (host: string) => boolean
+}
+
+export type SentAnswer =
+  | { readonly kind: 'manifest'; readonly manifest: KnownManifest }
+  | { readonly kind: 'blob'; readonly digest: string; readonly size: number; readonly open: (signal: AbortSignal) => Promise<BlobStream> }
+  | { readonly kind: 'referrers' }
+
+/** Undefined if the request is for the registry. In a secured cluster only the clients of this machine see a sent image. */
+export function sentAnswer(parts: SentImageParts, asked: MirrorRequest, { socket }: IncomingMessage): SentAnswer | undefined {
+  if (asked.kind === 'ping' || asked.kind === 'tags') return undefined
+  const { known } = parts.book
+  const { host, name } = asked.repository
+  const reference = asked.kind === 'manifest' ? asked.reference : asked.kind === 'blob' ? asked.digest : asked.path.split('/')[1]!
+  const pin = known.sentOf(`${host}/${name}`, reference)
+  const { remoteAddress = '', localAddress } = socket
+  const mayRead = !parts.isSecured || isLoopback(remoteAddress) || remoteAddress === localAddress || parts.isOpen(host)
+  if (pin === undefined || !mayRead) return undefined
+  if (asked.kind === 'referrers') return { kind: 'referrers' }
+  if (asked.kind === 'manifest') {
+    const manifest = known.manifest(reference === pin.tag ? pin.digest : reference)
+    return manifest && { kind: 'manifest', manifest }
+  }
+  const blob = pin.manifests.flatMap((one) => known.manifest(one)?.content.blobs ?? []).find(({ digest }) => digest === reference)
+  if (blob === undefined) return undefined
+  const { digest, size } = blob
+  const open = async (signal: AbortSignal): Promise<BlobStream> => ({
+    first: await parts.supply.open({ digest, size, key: async () => pin.sent.keys[digest] ?? '' }, signal),
+    name: formatImage({ host, name, digest }),
+    bypass: () => Promise.reject(fail('content-not-found', { id: digest, where: 'in the cluster any more; send its image again' })),
+  })
+  return { kind: 'blob', digest, size, open }
+}

@@ -1,0 +1,33 @@
+/** Decides the names under which the images of an archive are sent. */
+import { fail } from '../../../base/errors.ts'
+import { MAX_SENT_IMAGES, type SentImage } from '../../../deliveries/orders/rolling/steps.ts'
+import type { ImageSet } from '../../archives/image-set.ts'
+import { formatImage, parseImage } from '../reference.ts'
+
+/** One entry for each name, in its full form. `renamed` replaces the names of the only image. Errors: usage, image-name-invalid. */
+export function namesOf(images: ImageSet['images'], renamed: string | undefined): SentImage[] {
+  const digests = [...new Set(images.map(({ digest }) => digest))]
+  if (renamed !== undefined && digests.length > 1) {
+    const listed = images.flatMap(({ names }) => names).slice(0, 5)
+    throw fail('usage', { reason: `--as names one image, but the source has ${digests.length}: ${listed.join(', ') || 'all unnamed'}.` })
+  }
+  const named = new Map<string, string>()
+  for (const { names, digest } of images)
+    for (const name of renamed === undefined ? names : [renamed]) named.set(fullName(name, digest), digest)
+  const unnamed = digests.find((digest) => !images.some((one) => one.digest === digest && (renamed ?? one.names[0]) !== undefined))
+  if (unnamed !== undefined) {
+    const advice = digests.length === 1 ? 'Give it one with --as NAME.' : 'Save the images by their names, and not by their ids.'
+    throw fail('usage', { reason: `The image ${unnamed.slice(0, 19)} has no name in the source. ${advice}` })
+  }
+  if (named.size > MAX_SENT_IMAGES)
+    throw fail('usage', { reason: `The source has ${named.size} names, and one delivery takes up to ${MAX_SENT_IMAGES}. Split it.` })
+  return Array.from(named, ([name, digest]) => ({ name, digest }))
+}
+
+/** A name without a tag means `latest`, as in docker. One with only a digest gets the digest under which the image is sent. */
+function fullName(text: string, digest: string): string {
+  const image = parseImage(text)
+  if (typeof image === 'string') throw fail('image-name-invalid', { name: text.slice(0, 300), reason: image })
+  const { host, name, tag = image.digest === undefined ? 'latest' : undefined } = image
+  return formatImage({ host, name, ...(tag === undefined ? { digest } : { tag }) })
+}

@@ -1,0 +1,98 @@
+/** `polycast image send`: sends images from an archive or from this machine's engine to members or hosts. It needs no registry. */
+import { createReadStream, createWriteStream, existsSync, rmSync } from 'node:fs'
+import { mkdtemp, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { pipeline } from 'node:stream/promises'
+import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
+import { absolutePath } from '../arguments/exact-paths.ts'
+import { Context } from '../client/context.ts'
+import { failure, hasCode, INTERRUPTED } from '../client/failure.ts'
+import { sendWith, type SendOptions } from '../send/send.ts'
+import type { SshFlags } from '../ssh/program-ssh.ts'
+import { wordedForEngines } from './engine-failure.ts'
+
+type Wishes = NonNullable<SendOrder['asImage']>
+type Engine = NonNullable<Wishes['engine']>
+
+/** The flags of `polycast image send`. */
+export interface ImageSendOptions extends Omit<SendOptions, 'to'>, SshFlags {
+  readonly to?: string
+  readonly as?: string
+  readonly load?: boolean
+  readonly engine?: Engine
+  readonly from?: Engine
+}
+
+/** A source that matches this pattern is treated as a file, even if the file does not exist. */
+const FILE_NAME = /^[./~]|\.(?:tar|tgz|gz|zst|xz|bz2|oci)$/i
+
+/** Matches an image that is named by its id or digest instead of a tag. */
+const ID_OR_DIGEST = /^(?:sha256:)?[0-9a-f]{6,64}$|@/
+
+/** Runs the command and returns its exit code. */
+export async function sendImage(source: string, { to, as, load, engine, from, ...flags }: ImageSendOptions): Promise<number> {
+  const kind = from === undefined ? await kindOf(source) : 'engine'
+  // An image from an engine keeps the name that the user typed. podman calls its own builds localhost/NAME, and other engines would not
+  // find them under NAME.
+  const name = as ?? (kind === 'engine' && !ID_OR_DIGEST.test(source) ? source : undefined)
+  const { parseImage } = await import('../../agent/images/distribution/reference.ts')
+  const renamed = name === undefined ? undefined : parseImage(name)
+  if (typeof renamed === 'string') throw await failure('image-name-invalid', { name: name!, reason: renamed })
+  if (renamed?.digest !== undefined) throw await failure('usage', { reason: '--as takes a name with a tag, and no digest.' })
+  if (source === '-' && flags.ssh?.includes('-') === true)
+    throw await failure('usage', { reason: 'The image and the list of hosts cannot both come from standard input.' })
+  // A host without an agent has no mirror, so its engine is the only place for the image.
+  const loading: Wishes['load'] = to === undefined ? 'only' : load === true || engine !== undefined ? 'also' : undefined
+  const asImage: Wishes = { ...(name !== undefined && { name }), ...(loading && { load: loading }), ...(engine && { engine }) }
+  const archiveOf = (context: Context): Promise<string> =>
+    kind === 'path' ? absolutePath(source, 'send') : spool(context, source, kind, from)
+  if (to === undefined) return (await import('../ssh/ssh-commands.ts')).sendOverSsh(archiveOf, { ...flags, asImage })
+  const context = await Context.open(flags)
+  try {
+    const path = await archiveOf(context)
+    const options = { ...flags, to, asImage, here: true }
+    // An order that is repeated with the same id must have the same source. A temporary file has a new path each time, so it is uploaded.
+    const isUploaded = flags.upload === true || (flags.id !== undefined && kind !== 'path')
+    return await sendWith(context, path, { ...options, upload: isUploaded }).catch((error: unknown) => {
+      // Engines write archives that only their user can read, and an agent that runs as a service has another user.
+      if (isUploaded || !hasCode(error, 'path-not-readable', 'path-not-found') || !existsSync(path)) throw error
+      return sendWith(context, path, { ...options, upload: true })
+    })
+  } catch (error) {
+    if (context.interrupted.aborted && !hasCode(error, 'upload-timeout')) return INTERRUPTED
+    throw error
+  } finally {
+    context.close()
+  }
+}
+
+async function kindOf(source: string): Promise<'path' | 'pipe' | 'engine'> {
+  if (source === '-') return 'pipe'
+  const found = await stat(source).catch(() => undefined)
+  if (found !== undefined && !found.isDirectory()) return found.isFile() ? 'path' : 'pipe'
+  // The folder that an image is built from often has the image's name, so an existing folder is not necessarily the source.
+  const isLayout = ['index.json', 'manifest.json'].some((name) => existsSync(join(source, name)))
+  return isLayout || FILE_NAME.test(source) ? 'path' : 'engine'
+}
+
+/** Writes the archive to a temporary file, which is removed when the command ends. Returns its path. */
+async function spool(context: Context, source: string, kind: 'pipe' | 'engine', from: Engine | undefined): Promise<string> {
+  if (source === '-' && process.stdin.isTTY)
+    throw await failure('usage', { reason: 'Standard input is a terminal. Pipe an archive into it, as with: docker save IMAGE |' })
+  const { rethrow } = await import('../../agent/base/errno.ts')
+  // /var/tmp is preferred, because /tmp is often in memory.
+  const base = process.env['TMPDIR'] || (existsSync('/var/tmp') ? '/var/tmp' : '/tmp')
+  const folder = await mkdtemp(join(base, 'polycast-image-')).catch(rethrow('write-dest', base))
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
+  const file = join(folder, 'image.tar')
+  const signal = context.interrupted
+  if (kind === 'pipe') {
+    const bytes = source === '-' ? process.stdin : createReadStream(source)
+    await pipeline(bytes, createWriteStream(file), { signal }).catch(rethrow('write-dest', file))
+  } else {
+    const { saveFromEngine } = await import('../../engines/images/save-image.ts')
+    if (!context.isJson) context.live.draw(() => ['saving the image from its engine'])
+    await wordedForEngines(() => saveFromEngine(source, file, { engine: from, signal })).finally(() => context.live.clear())
+  }
+  return file
+}
