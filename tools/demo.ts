@@ -3,37 +3,57 @@
  * of them: `npm run demo [-- PATH|URL]`.
  *
  * It orders the delivery with `polycast send`, as a person would. On loopback only the shared processor limits a node, which says little
- * about a network. So each agent's uplink is limited by its option `upload-rate` (`--rate`).
- * After a generated file, a second one goes to one node without that limit, which shows the rate of the lanes.
+ * about a network. So each node's uplink is limited (`--rate`): by the kernel where the machine allows that, and otherwise by the sender.
+ * After a generated file, a larger one goes to one node without that limit, which shows the rate of the lanes. Last, the seed does the
+ * first job again by one plain copy to each node, under the same limit.
  * However it ends, its processes are ended by their ids and its folder is removed.
  */
 import { spawn, type ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { parseArgs } from 'node:util'
 import type { DeliveryEvent, DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
+import { parseRate } from '#src/agent/operations/config/units.js'
 import { ApiClient } from '#src/cli/client/api-client.js'
+import { formatLinkRate } from '#src/core/lib/quantities.js'
 import { Agents, mostLanes, POLYCAST, stopChild, withoutPolycast, type Agent } from './demo/agents.ts'
-import { generateSource, prepareSource, sha256, type DemoSource } from './demo/source.ts'
-import { DemoView, lanesLine, report, unlimitedLine } from './demo/view.ts'
+import { copyToEach, type PlainResult } from './demo/plain-copies.ts'
+import { addressOf, IN_NEW_NAMESPACE, PrivateLan } from './demo/private-lan.ts'
+import { compare, generateSource, isUrl, prepareSource, type DemoSource } from './demo/source.ts'
+import { comparison, DemoView, lanesLine, report, unlimitedLine } from './demo/view.ts'
+
+/**
+ * Nine agents share this machine's cores. The generated file gets slow links, so that the links are the limit on a small machine too.
+ * A user's file may be much larger, and its plain copies would take too long on them.
+ */
+const DEFAULT_RATE = { generated: '50mbit', given: '500mbit' }
 
 const USAGE = `Usage: npm run demo [-- [--rate RATE] [PATH|URL]]
 
-Starts one seed and 8 agents on this machine and delivers PATH or URL to them, or a generated file of 256 MiB.
-  --rate RATE  what each node may send per second, such as 100mbit or 50MiB; 0 is no limit (default 500mbit)
+Starts one seed and 8 agents on this machine and delivers PATH or URL to them, or a generated file of 32 MiB.
+Then sends one plain copy to each, and compares the times.
+  --rate RATE  what each node may send per second, such as 100mbit or 50MiB; 0 is no limit
+               (default ${DEFAULT_RATE.generated}, and ${DEFAULT_RATE.given} with a PATH or URL)
 `
 
 const AGENTS = 8
-const JOIN_LIMIT_MS = 20_000
+const JOIN_LIMIT_MS = 120_000
 const JOIN_POLL_MS = 50
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+/** This variable is set when the demonstration has started itself again in a network namespace. */
+const IN_NAMESPACE = 'POLYCAST_DEMO_IN_NAMESPACE'
 
-/** Where there are addresses beside 127.0.0.1 each node gets one of its own; elsewhere ports tell them apart. */
-const hostOf = (index: number): string => (process.platform === 'linux' ? `127.0.80.${index + 1}` : '127.0.0.1')
+/** How the uplinks are limited: by the kernel in `lan`, or by each sender to `senderBytesPerSec`, where 0 is no limit. */
+interface Links {
+  readonly lan?: PrivateLan
+  readonly senderBytesPerSec: number
+}
 
 class Demo {
-  readonly #rate: string
+  readonly #links: Links
   readonly #given: string | undefined
   readonly #stop: AbortController = new AbortController()
   #agents: Agents | undefined
@@ -41,8 +61,8 @@ class Demo {
   #view: DemoView | undefined
   #folder: string | undefined
 
-  constructor(rate: string, given: string | undefined) {
-    this.#rate = rate
+  constructor(links: Links, given: string | undefined) {
+    this.#links = links
     this.#given = given
   }
 
@@ -69,39 +89,70 @@ class Demo {
     this.#folder = await mkdtemp(path.join(tmpdir(), 'polycast-demo-'))
     const source = await prepareSource(this.#given, this.#folder, AGENTS + 1)
     const { seed, nodes } = await this.#startAgents(this.#folder)
-    const limit = this.#rate === '0' ? 'no limit on what a node sends' : `each sends at most ${this.#rate}`
-    say(`${AGENTS + 1} agents run, one of them the seed; ${limit}`)
+    say(`${AGENTS + 1} agents run, one of them the seed`)
     say(`the seed delivers ${source.text}\n`)
     this.#view = new DemoView(source.bytes)
     const sending = this.#send(seed, source, 'all', this.#view)
-    const [delivery, [ofSeed = 0, ...ofNodes]] = await Promise.all([sending, mostLanes([seed, ...nodes], sending)])
+    const [delivery, lanes] = await Promise.all([sending, this.#given === undefined ? undefined : mostLanes([seed, ...nodes], sending)])
     process.stdout.write(`\n${report(delivery)}`)
     if (delivery.state !== 'done') return 3
-    say(lanesLine(ofSeed, ofNodes))
-    const copies = [{ source, delivery }]
+    if (lanes !== undefined) say(lanesLine(lanes))
+    let comparedCount = await compare(source, copiesOf(delivery))
     if (this.#given === undefined) {
       const second = await generateSource(this.#folder, 'second.bin')
-      copies.push({ source: second, delivery: await this.#sendUnlimited(seed, second, nodes[0]!) })
+      comparedCount += await compare(second, copiesOf(await this.#sendUnlimited(seed, second, nodes[0]!)))
     }
-    if (source.isFile) await this.#compare(copies)
+    const plain = await this.#sendPlainly(delivery, nodes, this.#view)
+    comparedCount += await compare(source, plain.copies)
+    if (source.isFile) say(`compared         ${comparedCount} files, each has the SHA-256 of its original`)
+    process.stdout.write(`\n${comparison(delivery, plain)}`)
     return 0
   }
 
   /** Lifts the seed's limit, and delivers to one node. */
-  async #sendUnlimited(seed: Agent, source: DemoSource, { name }: Agent): Promise<DeliveryInfo> {
+  async #sendUnlimited(seed: Agent, source: DemoSource, node: Agent): Promise<DeliveryInfo> {
     await (await ApiClient.at(seed.http)).json('PUT /v1/rates', { body: { upload: '0' } })
-    const delivery = await this.#send(seed, source, `name=${name}`)
-    if (delivery.state !== 'done') throw new Error(`the delivery to ${name} did not succeed.\n${report(delivery)}`)
+    const send = (): Promise<DeliveryInfo> => this.#send(seed, source, `name=${node.name}`)
+    const sending = this.#links.lan?.withoutLimit(send) ?? send()
+    const [delivery, lanes] = await Promise.all([sending, mostLanes([seed, node], sending)])
+    if (delivery.state !== 'done') throw new Error(`the delivery to ${node.name} did not succeed.\n${report(delivery)}`)
     say(unlimitedLine(delivery))
+    say(lanesLine(lanes))
     return delivery
   }
 
+  /**
+   * Repeats a delivery by one plain copy to each node. One delivered copy serves as the source, so that a URL is not downloaded again.
+   * The others are removed to make room.
+   */
+  async #sendPlainly(delivery: DeliveryInfo, nodes: readonly Agent[], view: DemoView): Promise<PlainResult & { copies: string[] }> {
+    say('\nthe same job without Polycast: the seed sends one copy to each node, all at once')
+    const [source = '', ...others] = copiesOf(delivery)
+    for (const copy of others) await rm(copy, { recursive: true })
+    const { lan, senderBytesPerSec } = this.#links
+    const receivers = nodes.map(({ name, pid }) => ({
+      launcher: lan?.launcherBeside(pid) ?? [],
+      dest: path.join(this.#folder!, `${name}.copy`),
+    }))
+    const result = await copyToEach({
+      source,
+      receivers,
+      host: addressOf(0),
+      bytesPerSec: senderBytesPerSec,
+      signal: this.#stop.signal,
+      onProgress: (sentBytes) => view.showPlainCopies(sentBytes),
+    })
+    view.clear()
+    return { ...result, copies: receivers.map(({ dest }) => dest) }
+  }
+
   async #startAgents(folder: string): Promise<{ seed: Agent; nodes: Agent[] }> {
-    const flags = ['--upload-rate', this.#rate]
+    const { lan, senderBytesPerSec } = this.#links
+    const flags = ['--upload-rate', String(senderBytesPerSec)]
     this.#agents = new Agents({ folder, flags, onDeath: (error) => this.interrupt(error) })
-    const seed = await this.#agents.start('seed', hostOf(0), ['--seed'])
+    const seed = await this.#agents.start('seed', addressOf(0), ['--seed'])
     const starting = Array.from({ length: AGENTS }, (_, index) =>
-      this.#agents!.start(`node${index + 1}`, hostOf(index + 1), ['--join', seed.gossip]),
+      this.#agents!.start(`node${index + 1}`, addressOf(index + 1), ['--join', seed.gossip], lan?.launcher(index + 1)),
     )
     const nodes = await Promise.all(starting)
     const api = await ApiClient.at(seed.http)
@@ -136,26 +187,18 @@ class Demo {
     throw new Error(`polycast send ended without saying how the delivery did. ${complaint}`)
   }
 
-  /** Compares the nodes' files with the original, without any help from Polycast. */
-  async #compare(copies: readonly { source: DemoSource; delivery: DeliveryInfo }[]): Promise<void> {
-    let count = 0
-    for (const { source, delivery } of copies) {
-      const wanted = await sha256(source.location)
-      for (const { name, receipt } of delivery.members) {
-        if (receipt?.path === undefined) throw new Error(`the receipt of ${name} does not say where the file is.`)
-        const found = await sha256(receipt.path)
-        if (found !== wanted) throw new Error(`${receipt.path} has the SHA-256 ${found}, the original ${wanted}.`)
-        count++
-      }
-    }
-    say(`compared         ${count} files, each has the SHA-256 of its original`)
-  }
-
   async #cleanUp(): Promise<void> {
     if (this.#sending !== undefined) await stopChild(this.#sending)
     await this.#agents?.stop()
     if (this.#folder !== undefined) await rm(this.#folder, { recursive: true, force: true })
   }
+}
+
+function copiesOf(delivery: DeliveryInfo): string[] {
+  return delivery.members.map(({ name, receipt }) => {
+    if (receipt?.path === undefined) throw new Error(`the receipt of ${name} does not say where the file is.`)
+    return receipt.path
+  })
 }
 
 function say(text: string): void {
@@ -165,16 +208,48 @@ function say(text: string): void {
 class Interrupted extends Error {
   readonly exitCode: number
 
-  constructor(signal: 'SIGINT' | 'SIGTERM' | 'SIGHUP') {
+  constructor(signal: (typeof SIGNALS)[number]) {
     super(`interrupted by ${signal}; the agents are ended and their folder is removed.`)
     this.exitCode = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 }[signal]
   }
 }
 
+/** Runs the demonstration on the most realistic links that this machine allows; gives the exit code. */
+async function runOnLinks(bytesPerSec: number, given: string | undefined): Promise<number> {
+  const run = (links: Links, description: string): Promise<number> => {
+    say(description)
+    const demo = new Demo(links, given)
+    for (const signal of SIGNALS) process.on(signal, () => demo.interrupt(new Interrupted(signal)))
+    return demo.run()
+  }
+  if (bytesPerSec === 0) return run({ senderBytesPerSec: 0 }, 'there is no limit on what a node sends')
+  const [lan, rate] = [new PrivateLan(bytesPerSec), formatLinkRate(bytesPerSec)]
+  if (process.env[IN_NAMESPACE] !== undefined) {
+    lan.up()
+    return run({ lan, senderBytesPerSec: 0 }, `the kernel limits each node's uplink to ${rate}`)
+  }
+  const obstacle = given !== undefined && isUrl(given) ? "a URL needs this machine's own network" : lan.whyImpossible()
+  if (obstacle === undefined) return restartInNamespace()
+  return run(
+    { senderBytesPerSec: bytesPerSec },
+    `each sender limits itself to ${rate}, since the kernel cannot limit the links: ${obstacle}`,
+  )
+}
+
+async function restartInNamespace(): Promise<number> {
+  const [command = '', ...args] = [...IN_NEW_NAMESPACE, ...process.argv]
+  const child = spawn(command, args, { env: { ...process.env, [IN_NAMESPACE]: '1' }, stdio: 'inherit' })
+  for (const signal of SIGNALS) process.on(signal, () => child.kill(signal))
+  await once(child, 'close')
+  return child.exitCode ?? 1
+}
+
 async function main(): Promise<number> {
-  let parsed
+  let parsed, bytesPerSec
   try {
-    parsed = parseArgs({ allowPositionals: true, options: { rate: { type: 'string', default: '500mbit' }, help: { type: 'boolean' } } })
+    parsed = parseArgs({ allowPositionals: true, options: { rate: { type: 'string' }, help: { type: 'boolean' } } })
+    bytesPerSec = parseRate(parsed.values.rate ?? DEFAULT_RATE[parsed.positionals.length === 0 ? 'generated' : 'given'])
+    if (typeof bytesPerSec === 'string') throw new Error(`--rate ${parsed.values.rate}: ${bytesPerSec}.`)
     if (parsed.positionals.length > 1) throw new Error('one PATH or URL is enough.')
   } catch (error) {
     process.stderr.write(`polycast demo: ${(error as Error).message}\n${USAGE}`)
@@ -184,10 +259,8 @@ async function main(): Promise<number> {
     process.stdout.write(USAGE)
     return 0
   }
-  const demo = new Demo(parsed.values.rate, parsed.positionals[0])
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => demo.interrupt(new Interrupted(signal)))
   try {
-    return await demo.run()
+    return await runOnLinks(bytesPerSec, parsed.positionals[0])
   } catch (error) {
     process.stderr.write(`\npolycast demo: ${(error as Error).message}\n`)
     return error instanceof Interrupted ? error.exitCode : 1

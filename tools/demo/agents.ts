@@ -31,7 +31,7 @@ export interface AgentsOptions {
 
 /** The heap limit of an agent, so that a leak ends the agent and not the machine. */
 const HEAP_MIB = 160
-const READY_LIMIT_MS = 20_000
+const READY_LIMIT_MS = 120_000
 const STOP_LIMIT_MS = 5000
 /** A lane outlasts its content by more than this, so none is missed. */
 const LANES_EVERY_MS = 8000
@@ -46,12 +46,13 @@ export class Agents {
     this.#options = options
   }
 
-  /** Starts an agent and waits until it is ready. Rejects with its output if it fails. */
-  start(name: string, host: string, flags: readonly string[]): Promise<Agent> {
+  /** Starts an agent, behind the command prefix `launcher`, and waits until it is ready. Rejects with its output if it fails. */
+  start(name: string, host: string, flags: readonly string[], launcher: readonly string[] = []): Promise<Agent> {
     const ports = ['--gossip-port', '0', '--swarm-port', '0', '--http-port', '0']
     const data = path.join(this.#options.folder, name)
     const args = [`--max-old-space-size=${HEAP_MIB}`, POLYCAST, 'agent', '--name', name, '--bind', host, '--data', data, ...ports]
-    const child = spawn(process.execPath, [...args, '--log-level', 'warn', '--log-format', 'text', ...this.#options.flags, ...flags], {
+    const [command, ...prefix] = [...launcher, process.execPath]
+    const child = spawn(command, [...prefix, ...args, '--log-level', 'warn', '--log-format', 'text', ...this.#options.flags, ...flags], {
       env: withoutPolycast(process.env),
       stdio: ['ignore', 'pipe', 'pipe'],
     })

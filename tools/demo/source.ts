@@ -17,18 +17,20 @@ export interface DemoSource {
   readonly text: string
 }
 
-const GENERATED_BYTES = 256 * 1024 * 1024
+const FIRST_BYTES = 32 * 1024 * 1024
+/** A file of this size is large enough for lanes. */
+const LARGE_BYTES = 256 * 1024 * 1024
 const PIECE_BYTES = 4 * 1024 * 1024
 const MIB = 1024 * 1024
 
 /** Takes the user's source, or makes a file in `folder`. Rejects if there is no such path, or no room for the copies. */
 export async function prepareSource(given: string | undefined, folder: string, nodes: number): Promise<DemoSource> {
   if (given === undefined) {
-    // The second delivery takes two more copies.
-    await requireRoom(folder, GENERATED_BYTES * (nodes + 3))
-    return generateSource(folder, 'demo.bin')
+    // The second delivery takes two copies of a large file.
+    await requireRoom(folder, FIRST_BYTES * (nodes + 1) + 2 * LARGE_BYTES)
+    return generateSource(folder, 'demo.bin', FIRST_BYTES)
   }
-  if (/^[a-z][a-z0-9+.-]*:\/\//i.test(given)) {
+  if (isUrl(given)) {
     return { location: given, name: path.posix.basename(new URL(given).pathname) || 'demo', isFile: false, bytes: undefined, text: given }
   }
   // npm changes to the project's folder; INIT_CWD is where it was called.
@@ -41,15 +43,29 @@ export async function prepareSource(given: string | undefined, folder: string, n
   return { location: file, name: path.basename(file), isFile: stats.isFile(), bytes, text: file }
 }
 
-/** Makes a file of random bytes in `folder`. */
-export async function generateSource(folder: string, name: string): Promise<DemoSource> {
-  const location = path.join(folder, name)
-  await generate(location, GENERATED_BYTES)
-  return { location, name, isFile: true, bytes: GENERATED_BYTES, text: `a file of ${GENERATED_BYTES / MIB} MiB, random bytes` }
+export function isUrl(given: string): boolean {
+  return /^[a-z][a-z0-9+.-]*:\/\//i.test(given)
 }
 
-/** The SHA-256 of a file, in hex. */
-export async function sha256(file: string): Promise<string> {
+/** Makes a file of random bytes in `folder`. */
+export async function generateSource(folder: string, name: string, bytes: number = LARGE_BYTES): Promise<DemoSource> {
+  const location = path.join(folder, name)
+  await generate(location, bytes)
+  return { location, name, isFile: true, bytes, text: `a file of ${bytes / MIB} MiB, random bytes` }
+}
+
+/** If the source is a file, compares its copies with it, without any help from Polycast. Returns how many were compared. */
+export async function compare(source: DemoSource, copies: readonly string[]): Promise<number> {
+  if (!source.isFile) return 0
+  const wanted = await sha256(source.location)
+  for (const copy of copies) {
+    const found = await sha256(copy)
+    if (found !== wanted) throw new Error(`${copy} has the SHA-256 ${found}, the original ${wanted}.`)
+  }
+  return copies.length
+}
+
+async function sha256(file: string): Promise<string> {
   const hash = createHash('sha256')
   for await (const piece of createReadStream(file, { highWaterMark: MIB })) hash.update(piece as Buffer)
   return hash.digest('hex')

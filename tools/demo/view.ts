@@ -2,6 +2,7 @@
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import { formatBytes, formatDuration, formatRate, formatTable, printable } from '#src/cli/terminal/formatting.js'
 import { bar, LiveLines, percent } from '#src/cli/terminal/live-lines.js'
+import type { PlainResult } from './plain-copies.ts'
 
 /** Between two lines of progress where there is no terminal. */
 const PLAIN_EVERY_MS = 2000
@@ -45,6 +46,14 @@ export class DemoView {
     else this.#plainLine()
   }
 
+  /** On a terminal, shows how far the plain copies to all nodes are. */
+  showPlainCopies(sentBytes: number): void {
+    const allBytes = (this.#totalBytes ?? 0) * this.#members.size
+    this.#live.draw(() => [
+      `  ${bar(sentBytes, allBytes, 30)} ${percent(sentBytes, allBytes)}  the seed has sent ${formatBytes(sentBytes)}`,
+    ])
+  }
+
   /** Takes the redrawn lines away. */
   clear(): void {
     this.#live.clear()
@@ -74,21 +83,31 @@ export class DemoView {
   }
 }
 
-/** Receipts, times, and the bytes that the source sent, beside those that it would have sent without relaying. */
+/** The receipts as a table. */
 export function report(delivery: DeliveryInfo): string {
   const receipts = delivery.members.flatMap(({ receipt }) => receipt ?? []).toSorted((a, b) => (a.member < b.member ? -1 : 1))
   const rows = receipts.map((receipt) => [receipt.member, outcome(receipt), ...figures(receipt, delivery)])
-  const table = formatTable(['node', 'receipt', '>received', '>time', '>rate'], rows)
-  return `${table}\n${comparison(delivery, receipts)}`
+  return `${formatTable(['node', 'receipt', '>received', '>time', '>rate'], rows)}\n`
+}
+
+/** The time and the seed's upload of a finished delivery, beside those of the plain copies. */
+export function comparison(delivery: DeliveryInfo, plain: PlainResult): string {
+  const { totalBytes = 0, createdAt, members } = delivery
+  const row = (way: string, ms: number, sentBytes: number): string[] => {
+    return [way, formatDuration(ms), formatBytes(sentBytes), totalBytes === 0 ? '' : (sentBytes / totalBytes).toFixed(2)]
+  }
+  const lastAt = Math.max(...members.map(({ receipt }) => receipt!.at))
+  const rows = [row('Polycast', lastAt - createdAt, delivery.sentBytes), row('one copy to each', plain.ms, plain.sentBytes)]
+  return formatTable(['measured', '>all had it in', '>the seed sent', '>copies'], rows)
 }
 
 /** The lanes of the seed, and of each other node. */
-export function lanesLine(ofSeed: number, ofNodes: readonly number[]): string {
+export function lanesLine([ofSeed = 0, ...ofNodes]: readonly number[]): string {
   const [least, most] = [Math.min(...ofNodes), Math.max(...ofNodes)]
   if (ofSeed + most === 0)
     return 'lanes            none: they are for contents of 128 MiB and more, at 200 Mbit/s and more, with cores to spare'
   const each = least === most ? most : `${least} to ${most}`
-  return `lanes            ${ofSeed} on the seed, ${each} on each node: threads that carry the bytes side by side`
+  return `lanes            ${ofSeed} on the seed, ${each} on each receiver: threads that carry the bytes side by side`
 }
 
 /** The time and the rate of a delivery to one node. */
@@ -105,18 +124,4 @@ function figures(receipt: Receipt, { createdAt }: DeliveryInfo): string[] {
   const ms = receipt.at - createdAt
   const received = formatBytes(receipt.receivedBytes)
   return receipt.status === 'done' ? [received, formatDuration(ms), formatRate(receipt.totalBytes, ms)] : [received, '', '']
-}
-
-function comparison(delivery: DeliveryInfo, receipts: readonly Receipt[]): string {
-  const { totalBytes = 0, sentBytes, createdAt } = delivery
-  const times = receipts.filter(({ status }) => status === 'done').map(({ at }) => at - createdAt)
-  const [first, last, count] = [Math.min(...times), Math.max(...times), times.length]
-  const factor = totalBytes === 0 ? '' : `, ${(sentBytes / totalBytes).toFixed(2)} times the content`
-  const sent = `the source sent  ${formatBytes(sentBytes)}${factor}\n`
-  if (count === 0) return sent
-  return [
-    sent,
-    `all had it in    ${formatDuration(last)}, from the order to the last receipt\n`,
-    `one by one       ${formatDuration(first * count)}, computed: ${count} copies at the rate of the first, ${formatRate(totalBytes, first)}\n`,
-  ].join('')
 }
