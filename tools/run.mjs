@@ -29,7 +29,7 @@ const COMMANDS = {
   docs: { help: 'write anew what is generated: the pages of docs/reference, the table of rooms, the kernels', run: docs },
   screenshots: { help: "make the dashboard's pictures in docs/images anew", run: screenshots },
   bench: { help: 'the questions in bench/; `-- QUESTION [arguments]` measures one', run: bench },
-  package: { help: 'tarball, executables, debs and images into packages/; `-- --help` tells how to choose', run: packages },
+  package: { help: 'all kinds of packages, into packages/; `-- --help` tells how to choose', run: packages },
 }
 
 /**
@@ -94,14 +94,14 @@ async function build() {
   return { status: await compile([]), ms: performance.now() - startedAt }
 }
 
-/** @param {readonly string[]} projects all, if there are none @returns {Promise<number>} exit code */
-async function compile(projects) {
-  return tool('typescript/bin/tsc', ['-b', ...projects]) || (await bundleProgram(ROOT)) || (await buildPage(ROOT))
+/** @param {readonly string[]} args projects and flags for `tsc -b`; none for all projects @returns {Promise<number>} exit code */
+async function compile(args) {
+  return tool('typescript/bin/tsc', ['-b', ...args]) || (await bundleProgram(ROOT)) || (await buildPage(ROOT))
 }
 
-/** Builds, and goes on only when that worked. */
-async function requireBuild() {
-  if ((await build()).status === 0) return
+/** Builds, and ends the process if that fails. @param {readonly string[]} args as for `compile` */
+async function requireBuild(args = []) {
+  if ((await compile(args)) === 0) return
   complain('the build failed (see above).')
   process.exit(1)
 }
@@ -169,25 +169,39 @@ async function bench(args) {
 
 /** @param {readonly string[]} args */
 async function packages(args) {
-  await requireBuild()
+  // This is a new user's first command, so it leaves out test/ and the check of types. The next full build makes up for both.
+  await requireBuild(['tools', '--noCheck'])
   return run(process.execPath, [path.join(ROOT, 'dist/tools/package.js'), ...args])
 }
 
 /**
  * npm runs this after it has installed the dependencies, in a clone and for a project that depends on the repository's URL.
- * It builds the program only, not its tests and tools.
+ * It builds the program only, not test/ and tools/, and checks no types.
  * @returns {Promise<number>} exit code
  */
 async function prepare() {
-  // npm sets the first variable while it builds a git dependency. Left to go on, it would report success and install no command.
-  if (process.env['_PACOTE_NO_PREPARE_'] !== undefined && process.env.npm_config_global === 'true') {
-    complain('npm cannot install a branch globally. Name a release tag (URL#vVERSION), or install the tarball of `npm run package -- npm`.')
+  // While npm builds a git dependency, this variable ends with its URL. If the installation is global, npm links to a temporary clone,
+  // deletes that clone and reports success (npm/cli#8440). So the installation is stopped here.
+  const url = process.env['_PACOTE_NO_PREPARE_']?.split('\n').at(-1)
+  if (url !== undefined && (process.env.npm_config_global === 'true' || process.env.npm_config_location === 'global')) {
+    complain(adviceForGlobalInstall(url))
     return 1
   }
-  if (existsSync(path.join(ROOT, 'node_modules/typescript'))) return compile(['src/cli'])
+  if (existsSync(path.join(ROOT, 'node_modules/typescript'))) return compile(['src/cli', '--noCheck'])
   if (existsSync(path.join(ROOT, 'dist/bundle/polycast.cjs'))) return 0
   complain('this clone is not built, and has no compiler. Run `npm run build` in it first.')
   return 1
+}
+
+/** @param {string} url of the repository, with the commit */
+function adviceForGlobalInstall(url) {
+  const { version } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
+  const withoutCredentials = url.replace(/(?<=https?:\/\/)[^/]*@/, '')
+  return [
+    'npm cannot build from git and install globally in one step, and may have removed an earlier polycast command. Run these two:',
+    `  npm pack '${withoutCredentials.replaceAll("'", '%27')}'`,
+    `  npm install -g ./polycast-${version}.tgz`,
+  ].join('\n')
 }
 
 async function main() {

@@ -29,7 +29,7 @@ metadata:
   name: join
   namespace: polycast
 spec:
-  # A new cluster has no agent that is ready before they have found each other.
+  # In a new cluster, agents become ready only after they have found each other, so the service must also lead to unready ones.
   publishNotReadyAddresses: true
   selector:
     app: polycast

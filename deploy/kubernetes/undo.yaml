@@ -31,7 +31,7 @@ spec:
             - name: node
               mountPath: /host
       containers:
-        # A DaemonSet's pods have to go on.
+        # Kubernetes restarts a DaemonSet's pod when it ends, so this container keeps it running.
         - name: done
           image: polycast:0.4.0
           command: [sleep, infinity]

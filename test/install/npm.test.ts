@@ -31,7 +31,8 @@ const staged = path.join(scratch, 'staged')
 await stagePackage(ROOT, staged)
 const wholeTarball = await packTarball(staged, mkdtempSync(path.join(scratch, 'whole-')))
 
-// An installation's time goes to its thousands of files. So most get a small package: the bundled command, and the addons that it loads.
+// Installing the whole package is slow, because it has thousands of files. So most tests install a small package, with only the
+// bundled command and the addons that it loads.
 const dependencies = only(manifest.dependencies, (name) => name.startsWith('@napi-rs/'))
 const isOfCommand = (file: string): boolean => !/^(?:dist\/(?!bundle|dashboard)|docs\/(?!reference\/polycast\.1))/.test(file)
 const small = (version: string): Promise<string> => copyWith(staged, path.join(scratch, version), { version, dependencies }, isOfCommand)
@@ -41,13 +42,14 @@ const releases = await commitAll(mkdtempSync(path.join(scratch, 'releases-')))
 const tags: string[] = []
 for (const folder of [smallFirst, smallNext]) tags.push(`git+file://${releases}#${await tagRelease(folder, releases, scratch)}`)
 
-/** A repository with the scripts of this clone and no dependencies. npm would fetch them all before it runs a script. */
+/** A repository with this clone's scripts and a stand-in for the built command. It has no dependencies, which npm would fetch first. */
 const onlyScripts = path.join(scratch, 'only-scripts')
 cpSync(path.join(ROOT, 'tools'), path.join(onlyScripts, 'tools'), { recursive: true })
 await putFile(
   path.join(onlyScripts, 'package.json'),
   JSON.stringify({ ...manifest, dependencies: {}, devDependencies: {}, optionalDependencies: {} }),
 )
+await putFile(path.join(onlyScripts, 'dist/bundle/polycast.cjs'), '#!/bin/sh\necho installed\n', 0o755)
 await commitAll(onlyScripts)
 
 function only(packages: object, isKept: (name: string) => boolean): object {
@@ -82,7 +84,7 @@ async function repositoryOfSources(): Promise<string> {
 
 type Npm = (cwd: string, ...args: string[]) => Promise<string>
 
-/** That version of npm, which is kept in .work/. */
+/** Returns a function that runs the given version of npm. That npm is installed into .work/ at its first use. */
 async function npmOf(version: string): Promise<Npm> {
   const prefix = path.join(ROOT, '.work', `npm-${version}`)
   const main = path.join(prefix, 'node_modules/npm/bin/npm-cli.js')
@@ -151,10 +153,14 @@ for (const [index, version] of NPM_VERSIONS.entries()) {
       assert.ok(existsSync(path.join(prefix, file)), file)
   })
 
-  test(`npm ${version} is told to use a tag where it would install a branch globally, and leave no command`, async () => {
-    const prefix = mkdtempSync(path.join(scratch, 'prefix-'))
-    const installing = (await npmOf(version))(scratch, 'install', '--global', '--prefix', prefix, `git+file://${onlyScripts}`)
-    await assert.rejects(installing, /npm cannot install a branch globally\. Name a release tag/)
+  test(`when npm ${version} is asked to install a branch globally, the refusal names two commands that do install it`, async () => {
+    const [npm, prefix] = [await npmOf(version), mkdtempSync(path.join(scratch, 'prefix-'))]
+    const globally = index === 0 ? '--global' : '--location=global'
+    const refusal = await npm(prefix, 'install', globally, '--prefix', prefix, `git+file://${onlyScripts}`).catch(String)
+    const [, url, tarball] = /npm pack '(.*)'\n.*npm install -g (.*)/.exec(refusal) ?? assert.fail(refusal)
+    await npm(prefix, 'pack', url!)
+    await npm(prefix, 'install', '-g', tarball!, '--prefix', prefix)
+    assert.equal(await runProgram(path.join(prefix, 'bin/polycast'), []), 'installed\n')
   })
 }
 
@@ -181,4 +187,6 @@ test('a release tag has all files of the package, moves no branch, and is never 
   assert.deepEqual((await git('ls-tree', '-r', '--name-only', tag)).trimEnd().split('\n').toSorted(), await filesBelow(staged))
   assert.equal(await git('log', '--format=%s'), 'sources\n')
   await assert.rejects(tagRelease(staged, repository, indexFolder), /already exists/)
+  await git('tag', '--force', tag, 'HEAD')
+  assert.equal(await tagRelease(staged, repository, indexFolder), `npm-${tag}`, 'the tag of the sources stays')
 })

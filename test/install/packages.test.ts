@@ -23,6 +23,7 @@ import { copyWith, NEXT_VERSION, ROOT, VERSION } from './testing/versions.ts'
 
 const ON_LINUX = { skip: process.platform !== 'linux' && 'NOT RUN: executables are built on Linux' }
 const ON_DEBIAN = needs('mmdebstrap', 'dpkg-deb', 'ip', 'unshare', 'nsenter', 'curl')
+const WITH_RPM = { skip: ON_DEBIAN.skip || needs('rpmbuild').skip }
 
 const built = new BuiltPackages()
 after(() => built.remove())
@@ -75,9 +76,9 @@ test('the executable loads every module and dependency, in workers too, and read
   assert.equal(await runProgram(file, [], { env: { NODE_OPTIONS: '--require ./of-another-program.js' } }), hashes.join(''))
 })
 
-test('over ssh, the executable brings itself or only its app, and --ssh-program brings it too', ON_LINUX, async (t) => {
+test('over ssh, a host without Node gets the executable, also by --ssh-program, and one with Node only the app', ON_LINUX, async (t) => {
   const [hosts, { file }] = [new BareHosts(t), await built.executable(VERSION)]
-  // Hosts without gzip save the time of the compression.
+  // These hosts have no gzip, so the test spends no time on compressing the executable.
   await hosts.deliver(file, [hosts.add('bare', { tools: ['sha256sum'] }), hosts.add('node', { tools: ['node'] })])
   await hosts.deliver(MAIN, [hosts.add('given', { tools: ['sha256sum'] })], '--ssh-program', file)
   assert.deepEqual(
@@ -261,6 +262,39 @@ test('the deb on an empty Debian, under its systemd', ON_DEBIAN, async (t) => {
   await sender.assertKept('first')
 })
 
+test('when rpm installs, upgrades and removes the package, the service follows and the configuration stays', WITH_RPM, async (t) => {
+  const [first, next] = [await built.rpm(VERSION), await built.rpm(NEXT_VERSION)].map((file) => `/mnt/${path.basename(file)}`)
+  const machine = await EmptyDebian.boot(t, built.out)
+  if (machine === undefined) return
+  const state = (): Promise<string> => machine.must('echo $(systemctl is-enabled polycast) $(systemctl is-active polycast)')
+  const configuration = '/etc/polycast/agent.yaml'
+  // On Debian, the database of rpm does not know the installed libraries. A script that fails is only a warning to rpm.
+  const rpm = async (args: string): Promise<void> =>
+    assert.doesNotMatch(await machine.must(`rpm --nodeps ${args} 2>&1`), /failed|not start/)
+
+  await rpm(`--install ${first}`)
+  assert.equal(await state(), 'enabled active\n')
+  await machine.must(`cmp /usr/bin/polycast /mnt/polycast-${VERSION}; echo 'name: edited' >> ${configuration}`)
+  assert.equal(await machine.must('stat -c "%U %a" /usr/bin/polycast /var/lib/polycast'), 'root 755\npolycast 755\n')
+
+  await rpm(`--upgrade ${next}`)
+  assert.equal(await state(), 'enabled active\n')
+  await machine.must(`cmp /proc/$(systemctl show --value -p MainPID polycast)/exe /mnt/polycast-${NEXT_VERSION}`)
+  await machine.must('polycast send /etc/passwd --to name=edited --here')
+
+  await machine.must(`mkdir /etc/docker; echo '{}' > /etc/docker/daemon.json; polycast image setup; grep -q 501 /etc/docker/daemon.json`)
+  await rpm('--erase polycast')
+  assert.equal(await machine.must('cat /etc/docker/daemon.json; systemctl show --value -p ActiveState polycast'), '{}\ninactive\n')
+  assert.equal(await machine.must('find /usr /etc/systemd -name "*polycast*"; cmp /etc/passwd /var/lib/polycast/files/passwd'), '')
+
+  await rpm(`--install ${first}`)
+  assert.equal(await state(), 'enabled active\n')
+  assert.match(readFileSync(machine.at(configuration), 'utf8'), /^name: edited$/m)
+  await machine.must('systemctl disable --now polycast')
+  await rpm(`--upgrade ${next}`)
+  assert.equal(await state(), 'disabled inactive\n', 'an upgrade starts no service that an operator has stopped')
+})
+
 async function releasesAsInTheManual(t: TestContext, machine: EmptyDebian, sender: Agent): Promise<void> {
   const example = new ReleaseExample(machine, sender, (await Cluster.open(t)).directory)
   await example.follow('Restarting a service from a hook')
@@ -422,7 +456,7 @@ const OTHER =
 test('the executable for the other processor takes a delivery in an emulator', needs('mmdebstrap', OTHER.qemu), async (t) => {
   const cluster = await Cluster.open(t)
   const { architecture, qemu } = OTHER
-  await runProgram(process.execPath, [
+  const said = await runProgram(process.execPath, [
     path.join(ROOT, 'dist/tools/package.js'),
     'executable',
     '--arch',
@@ -430,12 +464,13 @@ test('the executable for the other processor takes a delivery in an emulator', n
     '--out',
     cluster.directory,
   ])
-  await runProgram('sha256sum', ['--check', 'SHA256SUMS'], { cwd: cluster.directory })
+  assert.match(said, /is from the npm package node-linux-\w+, checked against the pinned hash: .*SHASUMS256.txt cannot be fetched/)
+  assert.match(await runProgram('sha256sum', ['--check', 'SHA256SUMS'], { cwd: cluster.directory }), /^install.sh: OK\npolycast-/)
   const libraries = await imageBase(ROOT, architecture, true)
   const source = await cluster.start('s')
   const member = await cluster.start('m', {
     main: path.join(cluster.directory, `polycast-${VERSION}-linux-${architecture}`),
-    // The first argument is this Node.
+    // The cluster passes the path of Node as the first argument. The executable needs no Node, so the launcher drops it.
     launcher: ['sh', '-c', `shift; exec ${qemu} -L "$0" "$@"`, libraries],
     join: [source],
   })

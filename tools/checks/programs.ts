@@ -10,7 +10,10 @@ export interface Programs {
   readonly debian: Packages
   /** Debian packages that bring a service, or depend on one. */
   readonly services: Packages
-  /** From conda-forge into .work/, for programs that Debian lacks. A second version has its number behind the command's name. */
+  /**
+   * Programs that Debian lacks, installed from conda-forge into .work/. Where tests need a second version of a program, its key ends
+   * with the version's number: `helm3`.
+   */
   readonly conda: Packages
 }
 
@@ -33,9 +36,9 @@ export const INTEROP_PROGRAMS: Programs = {
 }
 
 export const INSTALL_PROGRAMS: Programs = {
-  debian: { ...NAMESPACES, mmdebstrap: 'mmdebstrap', 'qemu-aarch64': 'qemu-user' },
+  debian: { ...NAMESPACES, mmdebstrap: 'mmdebstrap', 'qemu-aarch64': 'qemu-user', rpmbuild: 'rpm', shellcheck: 'shellcheck', wget: 'wget' },
   services: { ...ENGINE_HOST, etcd: SERVERS.etcd },
-  conda: { helm: 'kubernetes-helm', 'kube-apiserver': 'kubernetes-server' },
+  conda: { helm: 'kubernetes-helm', 'kube-apiserver': 'kubernetes-server', actionlint: 'actionlint' },
 }
 
 export const KUBERNETES_PROGRAMS: Programs = {
@@ -66,7 +69,7 @@ export const TESTBED_PROGRAMS: Programs = {
     tinyproxy: 'tinyproxy-bin',
     sudo: 'sudo',
   },
-  services: { ...AVAHI, serf: 'serf', ffmpeg: 'ffmpeg', '/usr/sbin/sshd': 'openssh-server' },
+  services: { ...AVAHI, serf: 'serf', ffmpeg: 'ffmpeg', podman: 'podman', '/usr/sbin/sshd': 'openssh-server' },
   conda: {},
 }
 
@@ -78,7 +81,8 @@ let hasLists: Promise<boolean> | undefined
 /** Installs the programs that are missing, as far as this machine allows. */
 export async function installPrograms(root: string, needs: readonly Programs[]): Promise<void> {
   const all = (kind: keyof Programs): [string, string][] => needs.flatMap((programs) => Object.entries(programs[kind]))
-  // Tests should leave no daemon behind. Containers forbid the start of services by policy-rc.d.
+  // Debian starts a service when it installs one, and tests should leave no daemon behind. So services are installed only where
+  // policy-rc.d forbids their start, as it does in containers.
   const wanted = [...all('debian'), ...(existsSync('/usr/sbin/policy-rc.d') ? all('services') : [])]
   const missing = [...new Set(wanted.flatMap(([command, names]) => (isCommand(command) ? [] : names.split(' '))))]
   if (missing.length > 0 && process.getuid?.() === 0 && isCommand('apt-get')) {

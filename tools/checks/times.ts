@@ -29,6 +29,7 @@ const ESTIMATES: Readonly<Record<string, number>> = {
   'test/interop/released-agents': 125,
   'test/interop/mirror-engines': 80,
   'test/interop/s3': 80,
+  'test/interop/image-archives': 25,
   'test/smoke/deliver': 70,
   'test/smoke/topics': 60,
   'test/smoke/images': 55,
@@ -39,7 +40,7 @@ const ESTIMATES: Readonly<Record<string, number>> = {
   'test/smoke/last-order': 20,
   'test/smoke/access': 15,
 }
-/** For any other file. A room of many files then begins before a room of few. */
+/** The estimate for a file without a recorded or listed time. It is above 0, so a room of many files begins before a room of few. */
 const UNKNOWN_MS = 1000
 
 /** @returns a function that tells how long a file will probably take, in milliseconds. */

@@ -2,10 +2,10 @@
  * The files under the executable in the container image: Debian's C and C++ libraries, and BusyBox as the shell of hooks and event
  * handlers. mmdebstrap fetches and unpacks them without running any, so it works for both processors and needs no root.
  */
-import { existsSync } from 'node:fs'
-import { chmod, mkdir, readdir, rename, rm, symlink } from 'node:fs/promises'
+import { chmod, mkdir, readdir, rm, symlink } from 'node:fs/promises'
 import path from 'node:path'
 import { putFile } from './file-tree.ts'
+import { keptFolder } from './kept-folder.ts'
 import { runProgram } from './run-program.ts'
 import { ARCHITECTURES, type Architecture } from './runtime.ts'
 
@@ -21,13 +21,17 @@ const UNUSED = ['var/cache', 'var/lib/apt', 'var/log', 'etc/apt', 'etc/hostname'
 const RECORD_PACKAGES = `cd "$1" && mkdir -p var/lib/dpkg/status.d && for deb in var/cache/apt/archives/*.deb; do
   dpkg-deb --field "$deb" > "var/lib/dpkg/status.d/$(dpkg-deb --field "$deb" Package)"; done`
 
-/** Returns a folder in .work/ with those files. With `mayReuse` an earlier one will do, although Debian may have fixed a library since. */
+/**
+ * Returns a folder in .work/ with the image's libraries and shell. With `mayReuse`, the folder of an earlier build is returned, although
+ * Debian may have fixed a library since.
+ */
 export async function imageBase(root: string, architecture: Architecture, mayReuse: boolean): Promise<string> {
   const base = path.join(root, '.work', `image-base-${DEBIAN_SUITE}-${architecture}`)
-  if (mayReuse && existsSync(base)) return base
-  const draft = `${base}.draft`
-  for (const folder of [base, draft]) await rm(folder, { recursive: true, force: true })
-  await mkdir(path.dirname(base), { recursive: true })
+  if (!mayReuse) await rm(base, { recursive: true, force: true })
+  return keptFolder(base, (draft) => makeBase(draft, architecture))
+}
+
+async function makeBase(draft: string, architecture: Architecture): Promise<void> {
   await runProgram('mmdebstrap', [
     ...['--mode=chrootless', '--variant=extract', `--architectures=${ARCHITECTURES[architecture]}`, `--include=${PACKAGES.join()}`],
     ...['--skip=check/qemu,check/chrootless', `--extract-hook=${RECORD_PACKAGES}`, DEBIAN_SUITE, draft],
@@ -39,11 +43,9 @@ export async function imageBase(root: string, architecture: Architecture, mayReu
   await putFile(at('etc/passwd'), 'root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/nonexistent:/bin/false\n')
   await putFile(at('etc/group'), 'root:x:0:\nnogroup:x:65534:\n')
   await putFile(at('etc/nsswitch.conf'), 'passwd: files\ngroup: files\nhosts: files dns\n')
-  // A new volume takes the mode of the folder that it is mounted on. This one lets the agent run as any user.
+  // A new volume takes the mode of the folder that it is mounted on. Mode 1777 lets the agent run as any user.
   for (const name of ['tmp', 'var/lib/polycast']) {
     await mkdir(at(name), { recursive: true })
     await chmod(at(name), 0o1777)
   }
-  await rename(draft, base)
-  return base
 }

@@ -61,7 +61,7 @@ export async function packTarball(staged: string, out: string): Promise<string> 
 
 /**
  * Commits a staged package on top of the repository's HEAD, and tags that commit `vVERSION`. No branch, index or working file changes.
- * Returns the tag. Rejects if the tag exists.
+ * If `vVERSION` already marks the sources of a release, the tag is `npm-vVERSION`. Returns the tag. Rejects if the tag exists.
  */
 export async function tagRelease(staged: string, repository: string, scratch: string): Promise<string> {
   const { version } = await readJson<Manifest>(path.join(staged, 'package.json'))
@@ -71,6 +71,8 @@ export async function tagRelease(staged: string, repository: string, scratch: st
   await git('add', '--all', '--force')
   const message = `Polycast ${version}, built`
   const commit = await git('commit-tree', await git('write-tree'), '-p', 'HEAD', '-m', message)
-  await git('tag', '-m', message, `v${version}`, commit)
-  return `v${version}`
+  const subject = await git('tag', '--list', '--format=%(refname) %(subject)', `v${version}`)
+  const tag = subject === '' || subject.endsWith(message) ? `v${version}` : `npm-v${version}`
+  await git('tag', '-m', message, tag, commit)
+  return tag
 }

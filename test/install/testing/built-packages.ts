@@ -8,9 +8,13 @@ import { readJson } from '../../../tools/packaging/file-tree.ts'
 import { imageBase } from '../../../tools/packaging/image-base.ts'
 import { buildImage, writeArchive } from '../../../tools/packaging/image.ts'
 import { stagePackage } from '../../../tools/packaging/npm-package.ts'
+import { buildRpm } from '../../../tools/packaging/rpm.ts'
 import { runProgram } from '../../../tools/packaging/run-program.ts'
 import { ownArchitecture } from '../../../tools/packaging/runtime.ts'
 import { copyWith, ROOT, VERSION } from './versions.ts'
+
+// Tests must not depend on nodejs.org. Nothing can listen at port 0, so their builds take the pinned Node from the npm registry.
+process.env['NODEJS_ORG_MIRROR'] = 'http://127.0.0.1:0'
 
 export class BuiltPackages {
   readonly #scratch = mkdtempSync(path.join(tmpdir(), 'polycast-packages-'))
@@ -49,6 +53,10 @@ export class BuiltPackages {
 
   deb(version: string): Promise<string> {
     return this.#once(`deb-${version}`, async () => buildDeb(ROOT, await this.executable(version), this.#output))
+  }
+
+  rpm(version: string): Promise<string> {
+    return this.#once(`rpm-${version}`, async () => buildRpm(ROOT, await this.executable(version), this.#output))
   }
 
   /** The path of its archive. */

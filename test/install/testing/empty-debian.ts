@@ -6,11 +6,12 @@ import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
-import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { TestContext } from 'node:test'
 import { DEBIAN_SUITE } from '../../../tools/packaging/image-base.ts'
+import { keptFolder } from '../../../tools/packaging/kept-folder.ts'
 import { runProgram } from '../../../tools/packaging/run-program.ts'
 import { until, watchCli, type CliResult, type RunningCli } from '../../testing/cluster.ts'
 import { succeed } from './sender.ts'
@@ -19,8 +20,8 @@ import { ROOT } from './versions.ts'
 /** The machine's address, and one for an agent of the test on the same link. */
 export const ADDRESSES = { machine: '192.0.2.1', neighbour: '192.0.2.2' } as const
 
-/** The last three are for the manual's example of a release. */
-const PACKAGES = ['systemd', 'passwd', 'libstdc++6', 'sudo', 'dbus', 'polkitd', 'curl']
+/** dbus, polkitd and curl are for the manual's example of a release. */
+const PACKAGES = ['systemd', 'passwd', 'libstdc++6', 'sudo', 'dbus', 'polkitd', 'curl', 'rpm']
 
 /** `$1` is the installed system, `$2` an empty folder, and `$3` the folder that the machine sees as /mnt. */
 const BOOT = `set -e
@@ -49,14 +50,14 @@ umount -l /media
 exec env -i container=test setpriv --bounding-set=-sys_module,-sys_time,-sys_boot,-sys_rawio,-syslog /lib/systemd/systemd --unit=basic.target`
 
 export class EmptyDebian {
-  /** Its systemd, as this process numbers it. */
+  /** The process id of the machine's systemd, as seen from outside its namespaces. */
   readonly #pid: string
 
   private constructor(pid: string) {
     this.#pid = pid
   }
 
-  /** Boots one that sees `shared` as /mnt. Where that cannot be done the test is skipped, and undefined is returned. */
+  /** Boots a machine that sees `shared` as /mnt. Where that cannot be done the test is skipped, and undefined is returned. */
   static async boot(t: TestContext, shared: string): Promise<EmptyDebian | undefined> {
     const skip = (why: string): undefined => t.skip(`NOT RUN: ${why}`) as undefined
     const flags = ['--mount', '--net', '--pid', '--uts', '--ipc', '--cgroup', '--fork', '--kill-child']
@@ -92,7 +93,7 @@ export class EmptyDebian {
     return `/proc/${this.#pid}/root${file}`
   }
 
-  /** Runs programs of this machine on that machine's network. */
+  /** A command prefix that runs a program of the test's host in the network of the booted machine. */
   get launcher(): string[] {
     return ['nsenter', `--net=/proc/${this.#pid}/ns/net`]
   }
@@ -124,17 +125,12 @@ async function makeControlGroup(): Promise<string | undefined> {
   const [, mounted] = /^\S+ (\S+) cgroup2 /m.exec(readFileSync('/proc/mounts', 'utf8')) ?? []
   const [, own] = /^0::(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'utf8')) ?? []
   if (mounted === undefined || own === undefined) return undefined
-  return await mkdtemp(path.join(mounted, own, 'polycast-test-')).catch(() => undefined) // It is read-only in most containers.
+  return await mkdtemp(path.join(mounted, own, 'polycast-test-')).catch(() => undefined) // Most containers mount cgroups read-only.
 }
 
 /** Debian's essential packages and `PACKAGES`, kept in .work/. */
 async function installedSystem(): Promise<string> {
   const folder = path.join(ROOT, '.work', ['debian', DEBIAN_SUITE, ...PACKAGES].join('-'))
-  if (existsSync(folder)) return folder
-  await rm(`${folder}.draft`, { recursive: true, force: true })
-  await mkdir(path.dirname(folder), { recursive: true })
   const flags = ['--variant=essential', `--include=${PACKAGES.join()}`, '--dpkgopt=force-unsafe-io']
-  await runProgram('mmdebstrap', [...flags, DEBIAN_SUITE, `${folder}.draft`])
-  await rename(`${folder}.draft`, folder)
-  return folder
+  return keptFolder(folder, (draft) => runProgram('mmdebstrap', [...flags, DEBIAN_SUITE, draft]))
 }

@@ -1,24 +1,23 @@
 /** Checks manifests against the schemas of the Kubernetes API. */
 import assert from 'node:assert/strict'
-import { validate as DaemonSet } from 'kubernetes-models/_schemas/IoK8sApiAppsV1DaemonSet'
-import { validate as StatefulSet } from 'kubernetes-models/_schemas/IoK8sApiAppsV1StatefulSet'
-import { validate as ConfigMap } from 'kubernetes-models/_schemas/IoK8sApiCoreV1ConfigMap'
-import { validate as Namespace } from 'kubernetes-models/_schemas/IoK8sApiCoreV1Namespace'
-import { validate as ResourceQuota } from 'kubernetes-models/_schemas/IoK8sApiCoreV1ResourceQuota'
-import { validate as Secret } from 'kubernetes-models/_schemas/IoK8sApiCoreV1Secret'
-import { validate as Service } from 'kubernetes-models/_schemas/IoK8sApiCoreV1Service'
-import { validate as ServiceAccount } from 'kubernetes-models/_schemas/IoK8sApiCoreV1ServiceAccount'
-import { validate as PodDisruptionBudget } from 'kubernetes-models/_schemas/IoK8sApiPolicyV1PodDisruptionBudget'
-import { validate as Deployment } from 'kubernetes-models/_schemas/IoK8sApiAppsV1Deployment'
-import { validate as ClusterRole } from 'kubernetes-models/_schemas/IoK8sApiRbacV1ClusterRole'
-import { validate as ClusterRoleBinding } from 'kubernetes-models/_schemas/IoK8sApiRbacV1ClusterRoleBinding'
-import { validate as Role } from 'kubernetes-models/_schemas/IoK8sApiRbacV1Role'
-import { validate as RoleBinding } from 'kubernetes-models/_schemas/IoK8sApiRbacV1RoleBinding'
-import { validate as ValidatingAdmissionPolicy } from 'kubernetes-models/_schemas/IoK8sApiAdmissionregistrationV1ValidatingAdmissionPolicy'
-import { validate as ValidatingAdmissionPolicyBinding } from 'kubernetes-models/_schemas/IoK8sApiAdmissionregistrationV1ValidatingAdmissionPolicyBinding'
+import { DaemonSet } from 'kubernetes-models/apps/v1/DaemonSet'
+import { StatefulSet } from 'kubernetes-models/apps/v1/StatefulSet'
+import { ConfigMap } from 'kubernetes-models/v1/ConfigMap'
+import { Namespace } from 'kubernetes-models/v1/Namespace'
+import { ResourceQuota } from 'kubernetes-models/v1/ResourceQuota'
+import { Secret } from 'kubernetes-models/v1/Secret'
+import { Service } from 'kubernetes-models/v1/Service'
+import { ServiceAccount } from 'kubernetes-models/v1/ServiceAccount'
+import { PodDisruptionBudget } from 'kubernetes-models/policy/v1/PodDisruptionBudget'
+import { Deployment } from 'kubernetes-models/apps/v1/Deployment'
+import { ClusterRole } from 'kubernetes-models/rbac.authorization.k8s.io/v1/ClusterRole'
+import { ClusterRoleBinding } from 'kubernetes-models/rbac.authorization.k8s.io/v1/ClusterRoleBinding'
+import { Role } from 'kubernetes-models/rbac.authorization.k8s.io/v1/Role'
+import { RoleBinding } from 'kubernetes-models/rbac.authorization.k8s.io/v1/RoleBinding'
+import { ValidatingAdmissionPolicy } from 'kubernetes-models/admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy'
+import { ValidatingAdmissionPolicyBinding } from 'kubernetes-models/admissionregistration.k8s.io/v1/ValidatingAdmissionPolicyBinding'
 
-type Validate = ((data: unknown) => boolean) & { readonly errors?: unknown }
-const SCHEMAS: Readonly<Record<string, Validate>> = {
+const MODELS: Readonly<Record<string, { readonly prototype: { validate(): void } }>> = {
   DaemonSet,
   StatefulSet,
   ConfigMap,
@@ -39,9 +38,10 @@ const SCHEMAS: Readonly<Record<string, Validate>> = {
 
 /** The manifest follows the schema of its kind, and has no field that the schema lacks. */
 export function assertFollowsSchema(manifest: { readonly kind: string }): void {
-  const validate = SCHEMAS[manifest.kind]
-  assert.ok(validate !== undefined, manifest.kind)
-  const unknown = unreadFields(manifest, (watched) => assert.ok(validate(watched), JSON.stringify(validate.errors)))
+  const model = MODELS[manifest.kind]
+  assert.ok(model !== undefined, manifest.kind)
+  // A model's constructor would read and copy every field, so the manifest itself stands in for the instance.
+  const unknown = unreadFields(manifest, (watched) => model.prototype.validate.call(watched))
   assert.deepEqual(
     unknown.filter((field) => field !== '.kind' && field !== '.apiVersion'),
     [],
