@@ -1,55 +1,118 @@
 /**
- * Sends a new file to hosts that have only sshd, by Polycast, scp and rsync. Prints one JSON line for each run. See README.md.
- *
- *   node bench/ssh/run.mjs [--hosts N] [--rate RATE] [--bytes N] [--runs N] [--tools polycast,scp,rsync] [--installed]
+ * Sends a new file to hosts that have only sshd, by Polycast, scp and rsync, and by libtorrent with clients that run already.
+ * Prints one JSON line for each run. See README.md.
  */
-import { readFileSync } from 'node:fs'
-import { cpus } from 'node:os'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { SshHosts } from '../../dist/test/testbed/testing/ssh-hosts.js'
-import { round } from '../bed.mjs'
+import { addressesOfHosts, counters, machineCpu, machineShare, makeFile, median, parseBits, prefix, round, wrongCopies } from '../bed.mjs'
+import { atLeast, namesIn, optionsOrExit } from '../flags.mjs'
+import { missingPrograms } from '../peers/peer.mjs'
+import { Libtorrent } from '../peers/tcp-peers.mjs'
+import { lineChartOf } from './line-chart.mjs'
 
-const COMMANDS = {
-  polycast: 'polycast send file --ssh hosts.txt --dest /srv/file',
-  scp: 'xargs -a hosts.txt -P 64 -I HOST scp -q file HOST:/srv/file',
-  rsync: 'xargs -a hosts.txt -P 64 -I HOST rsync -I file HOST:/srv/file',
+const USAGE = `usage: npm run bench -- ssh [--hosts N,N] [--rate RATE] [--bytes N] [--runs N] [--tools polycast,scp,rsync,libtorrent]
+         [--installed] [--svg FILE] [--transcript FILE]`
+const TOOLS = {
+  polycast: { needs: [], command: 'polycast send app.tar --ssh hosts.txt' },
+  scp: { needs: ['scp'], command: 'xargs -a hosts.txt -P 64 -I HOST scp -q app.tar HOST:' },
+  rsync: { needs: ['rsync'], command: 'xargs -a hosts.txt -P 64 -I HOST rsync app.tar HOST:' },
+  libtorrent: Libtorrent,
 }
-const text = (value) => ({ type: 'string', default: value })
-const { values } = parseArgs({
-  options: {
-    ...{ hosts: text('8'), rate: text('50mbit'), bytes: text('100000000'), runs: text('1'), tools: text('polycast,scp,rsync') },
-    installed: { type: 'boolean' },
-  },
-})
-const [count, bytes] = [Number(values.hosts), Number(values.bytes)]
-const host = { sshdOptions: ['Subsystem sftp internal-sftp'], ...(values.installed && { installed: 'polycast' }) }
-const hosts = await SshHosts.up(
-  { after: (end) => process.once('exit', end) },
-  { prefix: 'benchssh', rate: values.rate, hosts: Array.from({ length: count }, () => host) },
-)
-process.once('SIGINT', () => process.exit(130))
-for (const tool of values.tools.split(',')) {
-  if (tool === 'polycast') await measure('polycast, first time', COMMANDS.polycast)
-  for (let run = 0; run < Number(values.runs); run++) await measure(tool, COMMANDS[tool])
+const FIRST_TIME = 'polycast, first time'
+const LINES = {
+  polycast: { label: 'Polycast', colour: '#0969da' },
+  [FIRST_TIME]: { label: 'Polycast, first use', colour: '#0969da', isDashed: true },
+  scp: { label: 'scp', colour: '#cf222e' },
+  rsync: { label: 'rsync', colour: '#9a6700', isDashed: true },
+  libtorrent: { label: 'libtorrent', colour: '#59636e' },
 }
+const TORRENT_LIMIT_MS = 3_600_000
+
+const options = optionsOrExit(USAGE, readOptions)
+const runs = []
+let hosts, takeDown
+process.once('exit', () => takeDown?.())
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(130))
+for (const count of options.counts) {
+  takeDown?.()
+  const host = { user: 'deploy', sshdOptions: ['Subsystem sftp internal-sftp'], ...(options.installed && { installed: 'polycast' }) }
+  const lan = { prefix, rate: options.rate, hosts: Array.from({ length: count }, () => host) }
+  hosts = await SshHosts.up({ after: (end) => (takeDown = end) }, lan)
+  for (const tool of options.tools) {
+    const { command } = TOOLS[tool]
+    if (tool === 'polycast') await byCommand(FIRST_TIME, count, command)
+    for (let run = 0; run < options.runs; run++) await (command === undefined ? byTorrent(count) : byCommand(tool, count, command))
+  }
+}
+if (options.svg !== undefined) writeFileSync(options.svg, chart())
 process.exit()
 
-async function measure(tool, command) {
-  await hosts.must(0, `head -c ${bytes} /dev/urandom >file`)
-  let operatorMB = 0
-  const looking = setInterval(() => (operatorMB = Math.max(operatorMB, operatorMemory())), 2000)
-  const [sentBefore, idleBefore, begun] = [hosts.lan.counters().h0.tx, idleMs(), performance.now()]
-  await hosts.must(0, command)
-  const ms = performance.now() - begun
-  const busy = 1 - (idleMs() - idleBefore) / ms
-  clearInterval(looking)
-  const sentMB = (hosts.lan.counters().h0.tx - sentBefore) / 1e6
-  for (let k = 1; k <= count; k++) await hosts.must(k, 'cmp /run/shared/file /srv/file')
-  console.log(JSON.stringify({ tool, seconds: round(ms / 1000, 1), sentMB: round(sentMB, 1), operatorMB, busy: round(busy, 2) }))
+function readOptions() {
+  const text = (value) => ({ type: 'string', default: value })
+  const { values } = parseArgs({
+    options: {
+      ...{ hosts: text('8'), rate: text('50mbit'), bytes: text('100000000'), runs: text('1'), tools: text('polycast,scp,rsync') },
+      ...{ installed: { type: 'boolean' }, svg: { type: 'string' }, transcript: { type: 'string' } },
+    },
+  })
+  const tools = namesIn(TOOLS, values.tools)
+  const missing = tools.flatMap((tool) => missingPrograms(TOOLS[tool]))
+  if (missing.length > 0) throw new Error(`not installed: ${missing.join(', ')}`)
+  return {
+    ...values,
+    tools,
+    counts: values.hosts.split(',').map((count) => atLeast(1, Number(count), '--hosts')),
+    bytes: atLeast(0, Number(values.bytes), '--bytes'),
+    runs: atLeast(0, Number(values.runs), '--runs'),
+  }
 }
 
-function idleMs() {
-  return cpus().reduce((sum, { times }) => sum + times.idle, 0) / cpus().length
+async function byCommand(tool, count, command) {
+  await hosts.must(0, `head -c ${options.bytes} /dev/urandom >app.tar`)
+  const { run, result: output } = await measure(() => hosts.must(0, `${command} 2>&1`))
+  // The copies are removed, so that the next tool does not spend time on comparing with them.
+  for (let k = 1; k <= count; k++) await hosts.must(k, 'cmp /run/shared/app.tar /home/deploy/app.tar; rm /home/deploy/app.tar')
+  if (tool === 'polycast' && options.transcript !== undefined) writeFileSync(options.transcript, `$ ${command}\n${output}`)
+  record({ tool, hosts: count, ...run })
+}
+
+async function byTorrent(count) {
+  const directory = mkdtempSync(join(hosts.directory, 'torrent-'))
+  const source = makeFile(join(directory, 'payload.bin'), options.bytes)
+  const receivers = Array.from({ length: count }, (_, index) => `h${index + 1}`)
+  const peer = new Libtorrent({ receivers, directory, source, addresses: addressesOfHosts(), limitMs: TORRENT_LIMIT_MS })
+  await peer.prepare()
+  const { run } = await measure(() => peer.deliver())
+  await peer.end()
+  const copies = receivers.map((host) => peer.copy(host))
+  if ((await wrongCopies(source, copies)).length > 0) throw new Error('a copy of libtorrent is missing or wrong')
+  rmSync(directory, { recursive: true })
+  record({ tool: 'libtorrent', hosts: count, ...run })
+}
+
+async function measure(work) {
+  let operatorMB = 0
+  const looking = setInterval(() => (operatorMB = Math.max(operatorMB, operatorMemory())), 2000)
+  const [sentBefore, cpuBefore, begun] = [counters().h0.tx, machineCpu(), performance.now()]
+  const result = await work()
+  const [seconds, busy] = [round((performance.now() - begun) / 1000, 1), machineShare(cpuBefore, machineCpu())]
+  clearInterval(looking)
+  return { result, run: { seconds, sentMB: round((counters().h0.tx - sentBefore) / 1e6, 1), operatorMB, busy } }
+}
+
+function record(run) {
+  runs.push(run)
+  console.log(JSON.stringify(run))
+}
+
+function chart() {
+  const runsOf = (tool, count) => runs.filter((run) => run.tool === tool && run.hosts === count)
+  const tools = [...new Set(runs.map(({ tool }) => tool))]
+  const lines = tools.map((tool) => ({ ...LINES[tool], seconds: options.counts.map((count) => median(runsOf(tool, count), 'seconds')) }))
+  const links = options.rate === 'none' ? 'unlimited links' : `links of ${parseBits(options.rate) / 1e6} Mbit/s`
+  return lineChartOf(`Time until all hosts have ${options.bytes / 1e6} MB, on ${links}; lower is better`, options.counts, lines)
 }
 
 /** The private memory of the command and its ssh processes, MB. */

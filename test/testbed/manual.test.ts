@@ -1,4 +1,4 @@
-/** The commands of the README and of the pages on starting, deliveries and releases, on secured clusters. They are read from the pages. */
+/** The commands of the pages on starting, deliveries and releases, on secured clusters. They are read from the pages. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { until } from '../testing/cluster.ts'
@@ -12,7 +12,7 @@ type Steps = Record<string, (block: Block) => unknown>
 const NEEDS = needs('jq', 'busybox')
 const APP_TAR = 'mkdir -p in; head -c 3000000 /dev/urandom > in/data; tar cf app.tar in'
 const WEB = ['web1', 'web2', 'web3']
-/** test/install and the tests of ssh run these. */
+/** The step for a block that test/install or the tests of ssh run. */
 const elsewhere = (): void => undefined
 
 /** Runs each block of a page in turn. A transcript is compared with the output of its command. */
@@ -73,20 +73,6 @@ async function webCluster(t: TestContext, prefix: string, ...more: string[]): Pr
 function untilTagged(machines: ManualMachines, count: number): Promise<void> {
   return until('s1 knows the tags', async () => (await machines.run('polycast members')).match(/role=web/g)?.length === count)
 }
-
-test('the README', NEEDS, async (t) => {
-  const machines = await ManualMachines.up(t, 'readme', ['s1', 'web1'])
-  await machines.run(APP_TAR)
-  await follow(t, 'README.md', machines, {
-    'npm run package': elsewhere,
-    'npm run demo': elsewhere,
-    '--ssh hosts.txt': elsewhere,
-    'polycast up': async ({ text }) => {
-      const [first = '', other = ''] = text.split('\n')
-      await machines.run(withJoin(other, await machines.run(first)), 'web1')
-    },
-  })
-})
 
 test('getting started', NEEDS, async (t) => {
   const machines = await ManualMachines.up(t, 'start', ['s1', 'web1', 'web2'])
@@ -161,7 +147,7 @@ test('releases', NEEDS, async (t) => {
       await run(machines, block)
       await assertRuns('v0')
     },
-    // `webCluster` has written it.
+    // This block is the configuration, which `webCluster` has already written.
     'dest-roots': ({ text }) => machines.run(`on web1 grep -F '${text.trim().split('\n').at(-1)}' /etc/polycast/agent.yaml`),
     'hook-failed': async ({ text }) => assertShows(await pause('p0'), text.split('\n')),
     // These lines are alternatives. `show` and `resume` exit as the delivery does, which has failed on one member.

@@ -15,7 +15,7 @@ import { Lan } from './testing/lan.ts'
 
 const TOKEN_QUESTION = /Paste the token/
 
-/** A LAN whose hosts each have a name and a data directory. Its end also ends the agents in the background. */
+/** A LAN whose hosts each have a name and a data directory. Taking it down also stops the background agents. */
 async function openLan(t: TestContext, prefix: string, hosts: number) {
   const lan = Lan.up({ prefix, hosts })
   t.after(() => lan.down())
@@ -74,7 +74,7 @@ test('the first machine begins a cluster, and the others find it or are told whe
     assert.match(first.shown(), new RegExp(`kill ${agent?.pid}\\b`))
   })
 
-  await t.test('no token: it fails without a terminal, and Ctrl-C or Ctrl-D at the question leave nothing', async () => {
+  await t.test('without a token, up fails if there is no terminal, and Ctrl-C or Ctrl-D at the prompt leaves nothing', async () => {
     assertFails(await up(1), 2, /10\.77\.0\.1:7000 requires a token to join.*\n.*--token.*--new/)
     for (const key of ['\u0003', '\u0004']) {
       const terminal = atTerminal(1, '--join', lan.address(0))
@@ -84,7 +84,7 @@ test('the first machine begins a cluster, and the others find it or are told whe
     assert.equal(existsSync(data(1)), false)
   })
 
-  await t.test('on a terminal it asks for the token alone, and again for one that is cut off', async () => {
+  await t.test('on a terminal, up asks only for the token, and asks again if the token is truncated', async () => {
     const terminal = atTerminal(1)
     await terminal.answer(TOKEN_QUESTION, `${token.slice(0, -3)}\r`)
     await terminal.answer(/token is incomplete[^]*Paste the token/, `${token}\r`)
@@ -92,7 +92,7 @@ test('the first machine begins a cluster, and the others find it or are told whe
     assert.match(terminal.shown(), /h1 has joined the cluster, and sees 1 other member\./)
   })
 
-  await t.test('without multicast it takes the printed line, as often as it is given', async () => {
+  await t.test('without multicast, a machine joins by the printed command, and repeating it changes nothing', async () => {
     lan.drop(2, 'udp dport { 5353, 7950 }', ['input', 'output'])
     assertFails(await up(2, '--token', token), 1, /No secured cluster was found.*\n.*--join HOST/)
     const flags = line.split(' ').slice(2)
@@ -111,6 +111,12 @@ test('the first machine begins a cluster, and the others find it or are told whe
     await until('all are alive', async () => (await run(0, 'members')).stdout.match(/ alive /g)?.length === 3)
     for (const words of commands) assert.equal((await run(0, ...words)).code, 0, words.join(' '))
     for (const host of [0, 1, 2]) assert.deepEqual(readdirSync(path.join(data(host), 'files')), ['polycast-hello'])
+  })
+
+  await t.test("on a seed, up prints the dashboard's address, and a command that gives a token for it", async () => {
+    const [, words = ''] = /The dashboard is at http:\S+ .*\s+polycast (.*)/.exec(first.shown()) ?? assert.fail(first.shown())
+    const { code, stderr } = await run(0, ...words.split(' '))
+    assert.equal(code, 0, stderr)
   })
 
   const flags = line.split(' ').slice(2)
@@ -137,7 +143,7 @@ test('the first machine begins a cluster, and the others find it or are told whe
     assert.equal((await upJson(3, '--token', named)).outcome, 'joined')
   })
 
-  await t.test('a firewall in front of a running agent is found from the other side', async () => {
+  await t.test("when a firewall blocks a running agent's port, up reports that the seed cannot reach it", async () => {
     const open = lan.drop(1, 'tcp dport 7946')
     assertFails(await up(1, ...flags, '--no-outbound'), 3, /h0 cannot reach its TCP port 7946 at 10\.77\.1\.1/)
     open()
@@ -152,7 +158,7 @@ test('the first machine begins a cluster, and the others find it or are told whe
   })
 })
 
-test('it never joins or starts an open agent, and names each obstacle', async (t) => {
+test('up never joins or starts an unsecured agent, and reports each obstacle', async (t) => {
   const { lan, cluster, data, run, up, upJson, config } = await openLan(t, 'upopen', 2)
   const open = await startOn(cluster, lan, 0)
   const port = (address: string): string => address.split(':').at(-1)!
