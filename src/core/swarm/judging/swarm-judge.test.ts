@@ -225,7 +225,7 @@ test('the trees end when a burst reaches a peer faster than the content, and bur
   /** Every probe takes 1 ms, and its bytes pass at `rate` times the content's. */
   const run = (
     rate: number,
-    { canTakeMore = true, isHeldUp = true, contents = 1, options = {}, yielding = {} } = {},
+    { canTakeMore = true, isHeldUp = true, contents = 1, options = {}, origin = {} } = {},
   ): { isMesh: boolean; share: number } => {
     const tracker = trackerWith({}, options)
     const ids = join(tracker, 8)
@@ -233,7 +233,7 @@ test('the trees end when a burst reaches a peer faster than the content, and bur
     for (let step = 1; step <= 100 && !tracker.isMesh; step++) {
       let now = step * STEP_MS
       const haveBytes = step * STEP_BYTES
-      const load = { haveBytes: contentBytes, isHeldUp, sentBytes: haveBytes, uplinkBytes: contents * haveBytes, ...yielding }
+      const load = { haveBytes: contentBytes, isHeldUp, sentBytes: haveBytes, uplinkBytes: contents * haveBytes, ...origin }
       for (const id of ids) announce(tracker, id, now, { haveBytes }, load)
       for (let probe; (probe = tracker.nextProbe(now)) !== undefined; sentBytes += probe.bytes) {
         assert.ok(!rootsOf(tracker).includes(probe.to))
@@ -246,8 +246,11 @@ test('the trees end when a burst reaches a peer faster than the content, and bur
   const equal = run(1)
   assert.ok(!equal.isMesh && equal.share > 0.004 && equal.share < 0.0075, `bursts of ${equal.share} of the content`)
   assert.ok(run(3).isMesh)
-  assert.deepEqual(run(3, { yielding: { isYielding: true } }), { isMesh: false, share: 0 }, 'the origin leaves its link to other traffic')
-  assert.ok(run(3, { yielding: { isYielding: true, isYieldingOnlyToQueues: true } }).isMesh, 'the origin yields to queues at slow children')
+  assert.deepEqual(run(3, { origin: { isYielding: true } }), { isMesh: false, share: 0 }, 'the origin leaves its link to other traffic')
+  assert.ok(run(3, { origin: { isYielding: true, isYieldingOnlyToQueues: true } }).isMesh, 'the origin yields to queues at slow children')
+  const limitedTo = (times: number) => ({ origin: { limitBytesPerSec: (times * 1000 * STEP_BYTES) / STEP_MS } })
+  assert.ok(run(3, limitedTo(2)).isMesh, 'slow children keep the origin far below its configured limit')
+  assert.deepEqual(run(3, limitedTo(1.1)), { isMesh: false, share: 0 }, 'the origin sends at about its configured limit')
   assert.ok(!run(3, { contents: 3 }).isMesh, 'other contents fill the link')
   assert.deepEqual(run(3, { isHeldUp: false }), { isMesh: false, share: 0 }, 'the source is the limit')
   assert.deepEqual(run(3, { canTakeMore: false }), { isMesh: false, share: 0 }, 'a peer with a limit on its rate')

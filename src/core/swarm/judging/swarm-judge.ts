@@ -56,7 +56,7 @@ export class SwarmJudge {
   readonly #farSubnets: Set<string> = new Set()
   /** The peers that are a long path away from the origin. */
   readonly #distant: Set<ForestNode> = new Set()
-  /** True while the origin has runs that wait for its links. */
+  /** True while the origin has runs that wait, and no configured limit can be the cause. */
   #isHeldUp = false
   /** When the origin last held the content back. */
   #yielded: Mark | undefined
@@ -96,7 +96,7 @@ export class SwarmJudge {
   }
 
   noteOrigin(load: OriginLoad, now: number): void {
-    this.#isHeldUp = load.isHeldUp
+    this.#isHeldUp = load.isHeldUp && (load.limitBytesPerSec ?? Infinity) === Infinity
     if (load.isYielding === true) this.#yielded = this.#lag.mark(now)
     if (load.isYielding === true && load.isYieldingOnlyToQueues !== true) this.#throttled = this.#yielded
     this.#lag.note(load, now)
@@ -224,7 +224,7 @@ export class SwarmJudge {
     const isBehind = this.#headStarts.isBehind(node, this.#lag.sentBytes, this.#lag.periodMs, now)
     if (!this.#mayEndTrees(now) || this.#isRecent(this.#yielded, now)) return false
     if (isBehind && !this.#host.isDueToSites(node)) return true
-    return this.#farSubnets.size >= MANY_FAR_SUBNETS && (this.#hasLongPaths ? this.#isHeldUp : this.#probes.isHeldUp)
+    return this.#farSubnets.size >= MANY_FAR_SUBNETS && (this.#probes.isHeldUp || (this.#hasLongPaths && this.#isHeldUp))
   }
 
   get #hasLongPaths(): boolean {

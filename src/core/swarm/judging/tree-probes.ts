@@ -30,7 +30,7 @@ export class TreeProbes {
   readonly #forest: StripeForest
   /** The starts of the first period and of the current one, counted from when runs began to wait for the links. */
   #marks: { readonly at: number; readonly bytes: number }[] = []
-  /** The origin's rate in bytes per ms; 0 until two periods have passed. */
+  /** The origin's rate in bytes per ms; 0 until runs have waited for the links for two periods. */
   #rate = 0
   #budgetBytes = 0
   #spentBytes = 0
@@ -53,11 +53,13 @@ export class TreeProbes {
     return this.#rate > 0
   }
 
-  note({ isHeldUp, haveBytes, sentBytes, uplinkBytes }: OriginLoad, now: number): void {
+  note({ isHeldUp, haveBytes, sentBytes, uplinkBytes, limitBytesPerSec = Infinity }: OriginLoad, now: number): void {
     this.#budgetBytes = BUDGET_SHARE * (haveBytes + Math.min(haveBytes, sentBytes) / 2)
     const marks = isHeldUp ? this.#marks : []
     if (now - (marks.at(-1)?.at ?? -Infinity) < PERIOD_MS) return
-    this.#rate = marks.length < 2 ? 0 : Math.max(...marks.map(({ at, bytes }) => (uplinkBytes - bytes) / (now - at)))
+    const rate = marks.length < 2 ? 0 : Math.max(...marks.map(({ at, bytes }) => (uplinkBytes - bytes) / (now - at)))
+    // Near its configured limit, the origin waits for that limit and not for its links. Bursts bypass the limit, so none are sent then.
+    this.#rate = 1000 * ROOM_TIMES * rate < limitBytesPerSec ? rate : 0
     this.#marks = isHeldUp ? [...marks.slice(0, 1), { at: now, bytes: uplinkBytes }] : []
   }
 

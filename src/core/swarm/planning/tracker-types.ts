@@ -30,10 +30,10 @@ export interface OriginLoad {
   /** How late the origin's timers run, smoothed. */
   readonly cpuWaitMs: number
   readonly haveBytes: number
-  /**
-   * Runs wait for the links, and not for the source. This must be false while the rate is limited, because a probe would bypass the limit.
-   */
+  /** Runs wait to be sent, so the source is not the limit. */
   readonly isHeldUp: boolean
+  /** The lowest configured limit on sending the content; absent or Infinity for none. */
+  readonly limitBytesPerSec?: number
   /** The origin holds the content back for other traffic. Its peers may be doing so too, and are then only slow for the moment. */
   readonly isYielding?: boolean
   /**

@@ -263,7 +263,8 @@ export class SessionPeers {
     const origin = {
       cpuWaitMs,
       haveBytes,
-      isHeldUp: (isHeldUp || readAhead.isWaiting) && uploadBytesPerSec === Infinity,
+      isHeldUp: isHeldUp || readAhead.isWaiting,
+      limitBytesPerSec: uploadBytesPerSec,
       isYielding: yielding !== undefined,
       isYieldingOnlyToQueues: session.priority === 'normal' && yielding?.to === 'traffic' && yielding.bytesPerSec === 0,
       sentBytes,
