@@ -125,11 +125,12 @@ for (const [situation, slowNames] of [
   test(`agents of all releases go on when ${situation}`, { skip: skipWithout(VERSION_0_1) }, async (t) => {
     const cluster = await Cluster.open(t)
     const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3]
-    // Two equally slow children of the origin would set the pace of all, because an origin with a limit sends no probes.
+    // The rates differ, because released agents answer no probes: two equally slow children of the origin would set the pace of all.
+    // They are so low that the released agents outrun them on a busy machine too, and that neither finishes before its limit is lifted.
     const rates: Record<string, string[]> = {
       origin: ['--upload-rate', '4MiB'],
-      slow: ['--download-rate', '128KiB'],
-      'less-slow': ['--download-rate', '768KiB'],
+      slow: ['--download-rate', '32KiB'],
+      'less-slow': ['--download-rate', '128KiB'],
     }
     const [origin, ...old] = (await cluster.startAll(['origin', ...slowNames, ...released], (name) =>
       released.includes(name) ? { main: programOf(name) } : { flags: [...rates[name]!, '--no-multicast'] },

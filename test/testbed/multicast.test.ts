@@ -6,9 +6,9 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { isSessionGroup } from '#src/agent/transfer/multicast/session/groups.js'
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
-import { Cluster, eventsOf, hashOf, MIB, sampleBytes, sampleText, sha256, until, type Agent } from '../testing/cluster.ts'
+import { Cluster, eventsOf, hashOf, MIB, sampleBytes, sampleText, sha256, until, type Agent, type LogLine } from '../testing/cluster.ts'
 import { agentsOn } from './testing/host-agents.ts'
-import { limitUpload, partialBytes } from './testing/host-api.ts'
+import { limitUpload, metricsOf, partialBytes } from './testing/host-api.ts'
 import { Lan } from './testing/lan.ts'
 import { ALWAYS_MULTICAST, beginCrawling, CRAWL, reaches } from './testing/multicast-agents.ts'
 import { Sending } from './testing/sending.ts'
@@ -148,16 +148,30 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     const limit = (rate: string) => Promise.all(senders.map((sender) => limitUpload(sender, rate)))
     const groupsAt = (host: number): number =>
       new Set(lan.udpSockets(host).flatMap(({ address }) => (isSessionGroup(address) ? address : []))).size
-    // A receiver that joins late gets the earlier chunks by the swarm. So the senders crawl until all are in both sessions.
+    const sentBytes = async (sender: Agent): Promise<number> => (await metricsOf(sender)).get('polycast_multicast_sent_bytes_total')!
+    const expulsions = (sender: Agent): LogLine[] => sender.logged('a receiver was expelled')
+    const earlier = senders.map((sender) => expulsions(sender).length)
+    const sentBefore = await Promise.all(senders.map(sentBytes))
+    // A receiver that joins late gets the earlier chunks by the swarm. So the senders crawl until all are in both sessions, and only the
+    // bytes from then on count.
     await limit(CRAWL)
-    const bytes = sampleBytes('other sender', 8 * MIB)
-    const sending = await Sending.begin(cluster, h4, 'other.bin', bytes)
-    const { receipts } = await send('both.bin', sampleBytes('both', 8 * MIB), [], async () => {
-      await until('all have joined', () => agents.every((agent, host) => groupsAt(host) >= (senders.includes(agent) ? 1 : 2)))
-      await limit('0')
-    })
-    const others = await sending.receipts(agents.slice(0, -1))
-    for (const receipt of [...receipts.values(), ...others.values()]) assertMostly(receipt, bytes)
+    const sendings = await Promise.all(senders.map((sender) => Sending.begin(cluster, sender, `from-${sender.name}.bin`, 8 * MIB)))
+    await until('all have joined', () => agents.every((agent, host) => groupsAt(host) >= (senders.includes(agent) ? 1 : 2)))
+    const sentEarly = await Promise.all(senders.map(async (sender, at) => (await sentBytes(sender)) - sentBefore[at]!))
+    await limit('0')
+    for (const [at, sender] of senders.entries()) {
+      const sending = sendings[at]!
+      const receipts = await sending.receipts(agents.filter((agent) => agent !== sender))
+      // Both sessions begin at the rate of a whole link, so the ports overflow. The receiver that loses the most may be expelled for that.
+      const expelled = new Set(
+        expulsions(sender)
+          .slice(earlier[at])
+          .map(({ member }) => member),
+      )
+      assert.ok(expelled.size <= 1, JSON.stringify(expulsions(sender)))
+      for (const receipt of receipts.values())
+        if (!expelled.has(receipt.member)) assertMostly(receipt, sending.bytes.subarray(sentEarly[at]))
+    }
   })
 
   await t.test('a content that several nodes get at the same time', async () => {
