@@ -171,9 +171,15 @@ const progressParams = z.object({ id: deliveryId, haveBytes: bytes })
 
 export const MAX_WAIT_LENGTH = 1000
 
-/** The result of `delivery.wait`. `waitsFor` completes the sentence "It waits for …", and is absent if the receiver makes progress. */
+/**
+ * The result of `delivery.wait`. `waitsFor` completes the sentence "It waits for …", and is absent if the receiver makes progress.
+ * `haveBytes` is given while the receiver fetches the content.
+ */
 export type WaitResult = Inferred<typeof waitResult>
-const waitResult = z.object({ waitsFor: z.exactOptional(z.string().min(1).max(MAX_WAIT_LENGTH)) })
+const waitResult = z.object({
+  waitsFor: z.exactOptional(z.string().min(1).max(MAX_WAIT_LENGTH)),
+  haveBytes: z.exactOptional(z.number().min(0)),
+})
 
 /** `delivery.cancel`: the called node is to give a delivery up. */
 export type CancelParams = Inferred<typeof cancelParams>

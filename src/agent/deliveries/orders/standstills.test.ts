@@ -39,6 +39,24 @@ test('a delivery names the cause of each member, asks only a few, and drops the 
   assert.deepEqual([delivery.info().state, delivery.info().notice], ['done', undefined])
 })
 
+test('when a slow member gets bytes but its tracker has not heard of them yet, the delivery is not said to stand still', async (t) => {
+  const bed = await Bed.open(t, ['s', 'n1'])
+  const pieces = Array.from({ length: 8 }, () => gate())
+  bed.cluster.pieceGate = (_, piece) => pieces[piece]![0]
+  bed.node('s').watchSwarm = () => () => undefined
+  bed.node('s').waitsFor = 'its upload rate limit'
+  const delivery = await bed.of('s').send({ source: await bed.file('f', randomBytes(8 * KIB)), selector: 'all', dest: 'f' })
+  await until(() => delivery.info().members[0]!.state === 'receiving')
+  for (const [, open] of pieces.slice(0, -1)) {
+    open()
+    await pass(bed.clock, 4000)
+  }
+  assert.ok(!bed.logged.some((line) => line.includes('makes no progress')))
+  await noticed(bed, delivery, 'No progress. s: waiting for its upload rate limit.')
+  pieces.at(-1)![1]()
+  await bed.awaited(delivery.ended)
+})
+
 test('a delivery names the members that are down, and those that have not answered its offer', async (t) => {
   const bed = await Bed.open(t, ['s', 'n1', 'n2'])
   for (const name of ['n1', 'n2']) bed.crash(name)

@@ -6,7 +6,7 @@ import { ManualClock } from '../../base/testing/manual-clock.ts'
 import type { DeliveryMember, Receipt } from '../../deliveries/orders/delivery-info.ts'
 import type { Board, BoardFocus } from './board-data.ts'
 import { ClusterBoard } from './cluster-board.ts'
-import { STALLED_MS } from './delivery-paces.ts'
+import { STALLED_MS } from '../../../core/lib/transfer-pace.ts'
 import { SimulatedCluster, type SimulatedOptions } from './testing/simulated-cluster.ts'
 
 /** A simulated cluster, and a viewer that looks at it once a second. */

@@ -1,9 +1,6 @@
 /** Watches the progress of one delivery from read to read: how fast each member is, and which ones have stalled. */
-import { TransferPace } from '../../../core/lib/transfer-pace.ts'
+import { STALLED_MS, TransferPace } from '../../../core/lib/transfer-pace.ts'
 import type { DeliveryInfo, DeliveryMember } from '../../deliveries/orders/delivery-info.ts'
-
-/** A receiving member counts as stalled when it has got nothing for so long. */
-export const STALLED_MS = 15_000
 
 export interface Pace {
   bytesPerSec?: number

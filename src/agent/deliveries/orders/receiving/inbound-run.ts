@@ -6,6 +6,7 @@ import { deserialiseError, fail, isPolycastError, serialiseError } from '../../.
 import type { PolycastError } from '../../../base/errors.ts'
 import { orForMemory } from '../../../base/memory/memory-budget.ts'
 import type { Receipt } from '../delivery-info.ts'
+import { MAX_WAIT_LENGTH, type WaitResult } from '../delivery-messages.ts'
 import type { InboundRecord } from '../ledger/ledger-records.ts'
 import { wantedPath } from './destination.ts'
 import { imagesKind } from './kinds/images-kind.ts'
@@ -47,10 +48,17 @@ export class InboundRun {
     return taken
   }
 
-  /** Completes the sentence "It waits for …". Only the order's coordinator is told. Undefined while its transfer moves. */
-  async waitOf(stage: RunStage, behind: string | undefined, asker: string): Promise<string | undefined> {
+  /** Answers `delivery.wait`. Only the order's coordinator is told anything. */
+  async waitOf(stage: RunStage, behind: string | undefined, asker: string): Promise<WaitResult> {
+    if (asker !== coordinatorOf(this.#record).name) return {}
+    const waitsFor = (await this.#waitsFor(stage, behind, asker))?.slice(0, MAX_WAIT_LENGTH)
+    const { isFetching, progress } = this.#content
+    return { ...(waitsFor && { waitsFor }), ...(isFetching && { haveBytes: progress.haveBytes }) }
+  }
+
+  /** Completes the sentence "It waits for …". Undefined while the order's transfer moves. */
+  async #waitsFor(stage: RunStage, behind: string | undefined, asker: string): Promise<string | undefined> {
     const { ticket, steps = {}, image, path } = this.#record
-    if (asker !== coordinatorOf(this.#record).name) return undefined
     if (stage === 'turn') return 'a turn in a batch'
     if (stage === 'confirmation') return `${asker} to confirm the order`
     if (stage === 'queued') return `the delivery ${behind}, which writes to the same destination`

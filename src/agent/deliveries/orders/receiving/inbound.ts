@@ -27,7 +27,6 @@ import {
   DELIVERY_READY,
   DELIVERY_RECEIPT,
   DELIVERY_WAIT,
-  MAX_WAIT_LENGTH,
   RELEASE_IN_USE,
 } from '../delivery-messages.ts'
 import type {
@@ -194,8 +193,7 @@ export class Inbounds {
 
   async #waitOf(id: string, from: Caller): Promise<WaitResult> {
     const at = this.#driver.machine.stageOf(id)
-    const waitsFor = at && (await this.#runs.get(at.run)?.waitOf(at.stage, at.behind, from.name))
-    return waitsFor === undefined ? {} : { waitsFor: waitsFor.slice(0, MAX_WAIT_LENGTH) }
+    return (at && (await this.#runs.get(at.run)?.waitOf(at.stage, at.behind, from.name))) ?? {}
   }
 
   #request<Result>(inputOf: (request: number) => Input): Promise<Result> {

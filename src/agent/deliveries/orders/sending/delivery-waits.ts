@@ -21,8 +21,15 @@ export function openingNotice(): string {
   return `Waiting for the source to answer${orForMemory()}.`
 }
 
-/** `open` are the members without a receipt. Never rejects. */
-export async function explainDelivery(parts: Parts, order: OrderRecord, open: readonly MemberProgress[]): Promise<string | undefined> {
+/**
+ * `open` are the members without a receipt. `toldBytes` has the bytes that members gave in earlier answers, and is updated. Never rejects.
+ */
+export async function explainDelivery(
+  parts: Parts,
+  order: OrderRecord,
+  open: readonly MemberProgress[],
+  toldBytes: Map<string, number>,
+): Promise<string | undefined> {
   const { dataPlane, calls } = parts
   const waits = new Map<string, string[]>()
   const note = (name: string, wait: string): void => void (waits.get(wait)?.push(name) ?? waits.set(wait, [name]))
@@ -34,12 +41,20 @@ export async function explainDelivery(parts: Parts, order: OrderRecord, open: re
     else if (one.state !== 'ready') working.push(one)
     else if (order.rollout?.pausedBy === undefined) note(one.name, 'waiting for a turn in a batch')
   }
-  // A cause on this node holds all members up, so they need not be asked.
   const own = await dataPlane.waitOf(order.ticket.swarmId)
-  const asked = own === undefined ? working.toSorted(byUrgency).slice(0, MAX_ASKED) : []
+  const asked = working.toSorted(byUrgency).slice(0, MAX_ASKED)
   const answers = await Promise.all(asked.map(({ name }) => ask(parts, order.id, name)))
+  let hasMoved = false
+  for (const [at, { name, haveBytes: reportedBytes }] of asked.entries()) {
+    const { wait, haveBytes = 0 } = answers[at]!
+    hasMoved ||= haveBytes > Math.max(reportedBytes, toldBytes.get(name) ?? 0)
+    toldBytes.set(name, haveBytes)
+    // A cause on this node holds all members up, so theirs are left out.
+    if (own === undefined && wait !== undefined) note(name, wait)
+  }
+  // On slow links the members report their progress only every 15 s, so the delivery may be moving although no report has come.
+  if (hasMoved) return undefined
   if (own !== undefined) note(calls.selfName, `waiting for ${own}`)
-  for (const [at, answer] of answers.entries()) if (answer !== undefined) note(asked[at]!.name, answer)
   if (waits.size === 0) return undefined
   const unasked = own === undefined && working.length > MAX_ASKED ? ` ${working.length - MAX_ASKED} more were not asked.` : ''
   const sentences = Array.from(waits, ([wait, names]) => `${someNames(names.toSorted())}: ${wait}.`)
@@ -51,11 +66,16 @@ function byUrgency(a: MemberProgress, b: MemberProgress): number {
   return Number(b.state === 'switching') - Number(a.state === 'switching') || a.haveBytes - b.haveBytes
 }
 
-/** Undefined if the member is making progress. */
-async function ask({ calls, clock }: Parts, id: string, name: string): Promise<string | undefined> {
-  if (!calls.supports(name, 'delivery-waits')) return 'the agent is too old to say why'
+/** `wait` is undefined if the member is making progress. */
+async function ask(
+  { calls, clock }: Parts,
+  id: string,
+  name: string,
+): Promise<{ wait: string | undefined; haveBytes?: number | undefined }> {
+  if (!calls.supports(name, 'delivery-waits')) return { wait: 'the agent is too old to say why' }
   // The wait has a second timeout here, because the call's own runs in the data plane's thread, which may be what hangs.
   const calling = calls.call({ name }, DELIVERY_WAIT, { id }, { timeoutMs: ASK_MS }).catch(() => undefined)
   const answer = await within(clock, ASK_MS, calling)
-  return answer === undefined ? 'not answering' : answer.waitsFor && `waiting for ${answer.waitsFor}`
+  if (answer === undefined) return { wait: 'not answering' }
+  return { wait: answer.waitsFor && `waiting for ${answer.waitsFor}`, haveBytes: answer.haveBytes }
 }

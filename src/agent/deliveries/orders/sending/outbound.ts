@@ -74,6 +74,8 @@ export class Outbound {
   readonly #coordinator: Coordinator<Request>
   readonly #driver: MachineDriver<CoordinatorInput<Request>, CoordinatorOutput<Request>>
   readonly #standstill: Standstill
+  /** The bytes that members had when they were last asked what they wait for. */
+  readonly #toldBytes: Map<string, number> = new Map()
   readonly #yields: YieldWatch
   readonly #followers = new Followers()
   /** Follows the delivery at its new coordinator, after this node has stepped down. */
@@ -431,7 +433,7 @@ export class Outbound {
     if (this.order.opening !== undefined) return openingNotice()
     if (this.#supply.isSought) return 'Waiting for the source, or for a member that has the content.'
     this.#yields.poke()
-    return explainDelivery(this.#parts, this.order, open)
+    return explainDelivery(this.#parts, this.order, open, this.#toldBytes)
   }
 
   #record(record: LedgerRecord): void {
