@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { SendingPace } from '../../ssh/program/sending-pace.ts'
 import { Context } from '../client/context.ts'
 import { fromHome, hostSettings } from './host-settings.ts'
 
@@ -29,6 +30,20 @@ test('a list gives the same hosts however it was saved or typed', async (t) => {
 test('a missing list is not taken for a host, and an empty one is refused', async () => {
   for (const value of ['no-such-hosts.txt', './no-such-hosts']) await assert.rejects(namesOf(value), { code: 'path-not-found' })
   for (const value of ['', ',', '/dev/null']) await assert.rejects(namesOf(value), /has no hosts/)
+})
+
+test('while hosts wait for the program, the status line counts the bytes that were sent for it', async (t) => {
+  const context = await Context.overSsh({}, {})
+  t.after(() => context.close())
+  let status: readonly string[] = []
+  t.mock.method(context.live, 'draw', (lines: () => readonly string[]) => (status = lines()))
+  const { onProgress, onProgramSent } = await hostSettings(context, { ssh: ['web1,web2'] })
+  onProgress({ connecting: 0, starting: 2, ready: 0, failed: 0 })
+  assert.deepEqual(status, ['2 hosts: 2 starting'])
+  for await (const piece of new SendingPace(0, onProgramSent).pieces([Buffer.alloc(2 ** 20)])) assert.ok(piece.length > 0)
+  assert.deepEqual(status, ['2 hosts: 2 starting; 1.0 MiB of the program sent from here'])
+  onProgress({ connecting: 0, starting: 0, ready: 2, failed: 0 })
+  assert.deepEqual(status, ['2 hosts: 2 ready'])
 })
 
 test('a tilde and a dot mean the home directory on the host', () => {

@@ -11,7 +11,7 @@ import { entriesInList } from '../arguments/saved-list.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { version } from '../package-version.ts'
-import { count, formatDuration, printable } from '../terminal/formatting.ts'
+import { count, formatBytes, formatDuration, printable } from '../terminal/formatting.ts'
 import type { SshFlags } from './program-ssh.ts'
 
 const CONNECT_TIMEOUT_MS = 20_000
@@ -33,7 +33,11 @@ export async function hostSettings(context: Context, flags: SshFlags & { timeout
   const { systemClock } = await import('../../agent/base/time/clock.ts')
   const timeOut = (): void => over.abort(fail('ssh-timeout', { time: formatDuration(timeoutMs) }))
   if (timeoutMs < Infinity) onAbort(context.closed, systemClock.schedule(timeoutMs, timeOut))
-  let whileStarting: string[] = []
+  let [stages, isStarting, programBytes] = ['', false, 0]
+  const drawStatus = (): void => {
+    const program = isStarting && programBytes > 0 ? `; ${formatBytes(programBytes)} of the program sent from here` : ''
+    context.live.draw(() => (context.isJson ? [] : [`${count(targets.length, 'host')}: ${stages}${program}`]))
+  }
   return {
     targets,
     sshCommand,
@@ -49,13 +53,18 @@ export async function hostSettings(context: Context, flags: SshFlags & { timeout
     note(sentence) {
       context.note(`polycast: ${printable(sentence)}\n`)
       // A note erases the status line. While hosts get the program, the next progress may be many seconds away.
-      context.live.draw(() => whileStarting)
+      if (isStarting) drawStatus()
     },
     onProgress(counts) {
-      const stages = Object.entries(counts).flatMap(([stage, hosts]) => (hosts === 0 ? [] : `${hosts} ${stage}`))
-      const status = context.isJson ? [] : [`${count(targets.length, 'host')}: ${stages.join(', ')}`]
-      whileStarting = counts.starting > 0 ? status : []
-      context.live.draw(() => status)
+      stages = Object.entries(counts)
+        .flatMap(([stage, hosts]) => (hosts === 0 ? [] : `${hosts} ${stage}`))
+        .join(', ')
+      isStarting = counts.starting > 0
+      drawStatus()
+    },
+    onProgramSent(bytes) {
+      programBytes += bytes
+      drawStatus()
     },
   }
 }

@@ -30,6 +30,8 @@ export interface ProgramSettings extends PartSettings {
   readonly isCleaning: boolean
   /** The most that one machine may send; 0 is no limit. */
   readonly rateBytesPerSec: number
+  /** Called for each piece of the program that this machine sends through ssh. */
+  readonly onProgramSent?: (bytes: number) => void
 }
 
 type Started = HostSession | ScriptResult
@@ -61,7 +63,7 @@ export class ProgramSupply {
   constructor(settings: ProgramSettings, clock?: Clock) {
     this.#settings = settings
     this.#clock = clock
-    this.#pace = new SendingPace(settings.rateBytesPerSec)
+    this.#pace = new SendingPace(settings.rateBytesPerSec, settings.onProgramSent)
   }
 
   /** Errors: host-unfit, ssh-lost. */

@@ -8,9 +8,11 @@ const MIN_PIECES_PER_SEC = 10
 
 export class SendingPace {
   readonly #limit: RateLimit
+  readonly #onSent: ((bytes: number) => void) | undefined
 
-  /** A rate of 0 is no limit. */
-  constructor(rateBytesPerSec: number) {
+  /** A rate of 0 is no limit. `onSent` is called with the length of each piece. */
+  constructor(rateBytesPerSec: number, onSent?: (bytes: number) => void) {
+    this.#onSent = onSent
     this.#limit = new RateLimit(rateBytesPerSec, () => performance.now())
   }
 
@@ -22,6 +24,7 @@ export class SendingPace {
         const piece = bytes.subarray(at, at + pieceBytes)
         await this.#limit.taken(piece.length)
         yield piece
+        this.#onSent?.(piece.length)
       }
   }
 }
