@@ -3,7 +3,6 @@ import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { request } from 'node:https'
-import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { json, text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -47,12 +46,12 @@ const IN_POD: Reach = { ask, pause: (ms, signal) => delay(ms, undefined, { signa
 export async function watch(path: string, watcher: Watcher, signal: AbortSignal, reach: Reach = IN_POD): Promise<void> {
   let version: string | undefined
   for (let pauseMs = RETRY_MS; !signal.aborted;) {
-    const [begunAt, over] = [Date.now(), new AbortController()]
+    const begunAt = Date.now()
     try {
       version ??= await list(path, watcher, signal, reach)
       const query = `watch=true&allowWatchBookmarks=true&timeoutSeconds=${WATCH_SECONDS}&resourceVersion=${version}`
-      const input = await reach.ask('GET', path + query, AbortSignal.any([signal, over.signal]), 1000 * WATCH_SECONDS + ANSWER_MS)
-      for await (const line of createInterface({ input })) {
+      const input = await reach.ask('GET', path + query, signal, 1000 * WATCH_SECONDS + ANSWER_MS)
+      for await (const line of linesOf(input)) {
         const { type, object } = JSON.parse(line) as { type: string; object: KubernetesObject & { message?: string } }
         if (type === 'ERROR') throw new Error(object.message)
         version = object.metadata.resourceVersion
@@ -63,12 +62,23 @@ export async function watch(path: string, watcher: Watcher, signal: AbortSignal,
       // The version may have expired, which a server reports by an event or by the status 410.
       version = undefined
       if (!signal.aborted) watcher.failed(error)
-    } finally {
-      over.abort()
     }
     if (version !== undefined || Date.now() - begunAt > MAX_RETRY_MS) pauseMs = RETRY_MS
     await reach.pause(pauseMs, signal)
     pauseMs = Math.min(MAX_RETRY_MS, 2 * pauseMs)
+  }
+}
+
+/**
+ * Yields the complete lines of a response, and closes the response if the caller stops early. `readline` would leave it open, and report
+ * its later failure as an error event that nobody handles.
+ */
+async function* linesOf(response: Readable): AsyncGenerator<string> {
+  let rest = ''
+  for await (const piece of response.setEncoding('utf8') as AsyncIterable<string>) {
+    const lines = (rest + piece).split('\n')
+    rest = lines.pop()!
+    yield* lines
   }
 }
 
