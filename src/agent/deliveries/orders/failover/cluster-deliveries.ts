@@ -1,4 +1,5 @@
 /** The deliveries of the whole cluster, as any node shows and steers them. It joins the parts of this folder. */
+import { rankOf } from '../../../../core/delivery/order.ts'
 import type { Command } from '../../../../core/delivery/leadership/leadership-types.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { isAbsent, isHelpedByTicket } from '../../../../core/delivery/receipt.ts'
@@ -103,17 +104,21 @@ export class ClusterDeliveries {
     )
   }
 
-  /** The standing orders that bring something to the same place on the same members, or only images that this order brings too. */
-  async standingLike({ id, selector, dest, name, steps }: OrderRecord): Promise<string[]> {
+  /**
+   * The older standing orders that bring something to the same place on the same members, or only images that this order brings too.
+   * A newer order may have been recorded first, if its source was quicker to open.
+   */
+  async standingLike(order: OrderRecord): Promise<string[]> {
     // If no replica answers, no standing orders are found. The new order itself then reports that it has no copy.
-    const standing = await this.standing().catch(() => [])
-    const images = steps?.images?.map((image) => image.name)
-    const isSame = (one: DeliveryInfo): boolean =>
-      one.selector === selector &&
-      (images || one.images
-        ? one.images?.every((image) => images?.includes(image)) === true
-        : wantedPath(one) === wantedPath({ dest, name }))
-    return standing.filter((one) => one.id !== id && isSame(one)).map((one) => one.id)
+    const running = await this.#lookup.orders({ isRunningOnly: true }).catch(() => [])
+    const images = order.steps?.images?.map((image) => image.name)
+    const isSame = (one: ShownOrder): boolean =>
+      one.selector === order.selector &&
+      (images || one.steps?.images
+        ? one.steps?.images?.every(({ name }) => images?.includes(name)) === true
+        : wantedPath(one) === wantedPath(order))
+    const isNewer = (one: ShownOrder): boolean => (rankOf(one)?.rank ?? 0) > (rankOf(order)?.rank ?? Infinity)
+    return running.filter((one) => one.id !== order.id && one.standing !== undefined && isSame(one) && !isNewer(one)).map((one) => one.id)
   }
 
   /** Errors: member-unreachable. */

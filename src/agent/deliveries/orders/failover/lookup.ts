@@ -21,6 +21,10 @@ interface Parts extends Pick<Node, 'calls' | 'records' | 'closing'> {
   readonly listing: Listing
 }
 
+interface ListOptions {
+  readonly isRunningOnly?: boolean
+}
+
 /** The newest copy of a delivery, and the nodes that have one: the best first. */
 export interface Found extends Listed {
   readonly holders: readonly string[]
@@ -38,19 +42,18 @@ export class Lookup {
   }
 
   /** The running deliveries of the cluster, and the last ones that have ended. Errors: member-unreachable, where no replica answers. */
-  async list(options: { isRunningOnly?: boolean } = {}): Promise<DeliveryInfo[]> {
-    const found = latest(await this.#index(undefined)).filter(({ isRunning }) => isRunning || options.isRunningOnly !== true)
-    return (await this.#read(found)).map(infoOfShown)
+  async list(options: ListOptions = {}): Promise<DeliveryInfo[]> {
+    return (await this.#read(await this.index(options))).map(infoOfShown)
   }
 
   /** The orders of `list`, with their receipts. Errors: as `list`. */
-  async orders(): Promise<ShownOrder[]> {
-    return (await this.#read(await this.index())).map(orderOfShown)
+  async orders(options: ListOptions = {}): Promise<ShownOrder[]> {
+    return (await this.#read(await this.index(options))).map(orderOfShown)
   }
 
   /** The deliveries of `list`, without reading them. Errors: as `list`. */
-  async index(): Promise<Found[]> {
-    return latest(await this.#index(undefined))
+  async index({ isRunningOnly = false }: ListOptions = {}): Promise<Found[]> {
+    return latest(await this.#index(undefined)).filter(({ isRunning }) => isRunning || !isRunningOnly)
   }
 
   /** Errors: as `list`. */

@@ -9,9 +9,8 @@ import type { SentImage } from '../rolling/steps.ts'
 
 interface PackedOrder {
   readonly source: SourceName
-  readonly name: string
   readonly images: readonly SentImage[]
-  readonly fields: Pick<OrderRecord, 'archive' | 'expectedBytes'>
+  readonly fields: Pick<OrderRecord, 'name' | 'archive' | 'expectedBytes'>
 }
 
 /** The fields that an order for images must not have. They apply to files, or to a content that has a single swarm. */
@@ -36,8 +35,11 @@ export async function packImages(
     throw fail('usage', { reason: `An engine loads an image under a tag, and ${untagged.name} has none. Give it one with --as NAME:TAG.` })
   return {
     source: { kind: 'id', id: contentId },
-    name: images.length === 1 ? images[0]!.name : `${images[0]!.name} and ${images.length - 1} more`,
     images,
-    fields: { archive: { source: sourceText({ source: withoutHeaders(source) }), ...(name && { name }) }, expectedBytes: bytes },
+    fields: {
+      name: images.length === 1 ? images[0]!.name : `${images[0]!.name} and ${images.length - 1} more`,
+      archive: { source: sourceText({ source: withoutHeaders(source) }), ...(name && { name }) },
+      expectedBytes: bytes,
+    },
   }
 }

@@ -238,13 +238,13 @@ export class Orders {
     const { selector, names, timeoutMs } = this.#receiversOf(order, isStanding, signer)
     this.#parts.calls.expect(names)
     const ordered = parseSendSource(order.source, order.headers, order.sourceKey, order.s3, order.hub)
+    const target = { name: order.name ?? expectedName(ordered), selector: order.selector, dest: order.dest ?? '' }
+    // The order is ranked now, so that its rank does not depend on how long the source takes to unpack or to open.
+    const ranked = isDryRun ? undefined : this.#rank({ ...target, ...steps }, names)
     if (guard !== undefined && ordered.kind === 'path') await refuseSecrets(dataDirectory, ordered.path)
     const packed = order.asImage && (await orCancelled(packImages(this.#parts, ordered, order, abort.signal), abort.signal))
     if (packed !== undefined) steps.steps = { ...steps.steps, images: packed.images }
     const source = packed?.source ?? ordered
-    const target = { name: packed?.name ?? order.name ?? expectedName(source), selector: order.selector, dest: order.dest ?? '' }
-    // The order is ranked now, so that its rank does not depend on how long the source takes to open.
-    const ranked = isDryRun ? undefined : this.#rank({ ...target, ...steps }, names)
     const shape = await this.#shapeOf(source)
     if (source.kind === 'id' && order.uploaded !== undefined && packed === undefined) shape.attributes = order.uploaded
     checkPlacing(order.placing, shape.isTree)

@@ -1,0 +1,87 @@
+/** Sent images on the fake cluster: which order gives a name its image, and how sends, pins and removals affect each other. */
+import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import test from 'node:test'
+import { gate, passUntil } from '../../../base/testing/test-time.ts'
+import type { SendOrder } from '../../../deliveries/orders/order-requests.ts'
+import type { Outbound } from '../../../deliveries/orders/sending/outbound.ts'
+import type { Delivery } from '../../../deliveries/orders/sending/outbounds.ts'
+import { SampleArchive, sampleImage } from '../../archives/testing/sample-archives.ts'
+import { ImageBed, type ImageNode } from '../testing/image-bed.ts'
+
+/** Starts a node whose store takes any blob, and which gets the blobs of `origin`. */
+async function start(bed: ImageBed, name: string, origin?: ImageNode): Promise<ImageNode> {
+  const started = await bed.start(name)
+  started.node.pin = () => Promise.resolve()
+  started.node.unpin = () => Promise.resolve()
+  started.supply.others = origin === undefined ? [] : [origin.supply]
+  return started
+}
+
+/** The full name of an image in the mock registry, which is the default registry of all nodes. */
+function named(bed: ImageBed, name: string): string {
+  return `${bed.registry.host}/library/${name}`
+}
+
+/** Sends a build under each of the names to all members. Each image has one layer, whose only file has the text `NAME of BUILD`. */
+async function send(from: ImageNode, build: string, names: readonly string[], more: Partial<SendOrder> = {}): Promise<Delivery> {
+  const archive = new SampleArchive()
+  const source = join(from.node.disk.directory, `${build}.tar`)
+  const items = names.map((name) => archive.dockerImage(sampleImage([`${name} of ${build}`]), [name]))
+  await writeFile(source, await archive.put('manifest.json', items).tar())
+  return from.deliveries.send({ source, selector: 'all', here: true, asImage: {}, id: build, ...more })
+}
+
+/** Waits for a member's receipt, and returns its error code or its status. */
+async function outcomeAt(bed: ImageBed, member: string, delivery: Delivery): Promise<string> {
+  const receiptOf = () => delivery.info().members.find(({ name }) => name === member)?.receipt
+  await passUntil(bed.clock, () => receiptOf() !== undefined)
+  return receiptOf()!.error?.code ?? receiptOf()!.status
+}
+
+/** Pulls an image of `library` from the mirror as docker does, and returns the build that its layer names. */
+async function served(node: ImageNode, name: string, reference: string, query = ''): Promise<string | undefined> {
+  const { body } = await node.ask(`/v2/library/${name}/manifests/${reference}${query}`)
+  const { layers } = JSON.parse(body.toString()) as { layers: { digest: string }[] }
+  return / of (\w+)/.exec((await node.ask(`/v2/library/${name}/blobs/${layers[0]!.digest}${query}`)).body.toString())?.[1]
+}
+
+/** Gives an order whose archive is unpacked only when the returned function is called. */
+async function sendSlowly(
+  from: ImageNode,
+  build: string,
+  names: readonly string[],
+  more: Partial<SendOrder> = {},
+): Promise<() => Promise<Delivery>> {
+  const [[unpacking, begin], [held, release]] = [gate(), gate()]
+  const put = from.supply.put.bind(from.supply)
+  from.supply.put = (blob) => {
+    from.supply.put = put
+    begin()
+    return held.then(() => put(blob))
+  }
+  const delivery = send(from, build, names, more)
+  await unpacking
+  return () => (release(), delivery)
+}
+
+test('when an earlier send takes longer to unpack than a later one, the later image keeps the name', async (t) => {
+  const bed = await ImageBed.open(t)
+  const n1 = await start(bed, 'n1')
+  const finish = await sendSlowly(n1, 'older', [named(bed, 'app:1')])
+  assert.equal(await outcomeAt(bed, 'n1', await send(n1, 'newer', [named(bed, 'app:1')])), 'done')
+  assert.equal(await outcomeAt(bed, 'n1', await finish()), 'delivery-superseded')
+  assert.equal(await served(n1, 'app', '1'), 'newer')
+})
+
+test('when an earlier standing send takes longer to unpack than a later one, it does not replace the later order', async (t) => {
+  const bed = await ImageBed.open(t)
+  const n1 = await start(bed, 'n1')
+  const standing = { standing: true, selector: 'name=n2' }
+  const finish = await sendSlowly(n1, 'older', [named(bed, 'app:1')], standing)
+  await send(n1, 'newer', [named(bed, 'app:1')], standing)
+  const replacedBy = (delivery: Delivery): string[] | undefined => (delivery as Outbound).order.replaces?.toSorted()
+  assert.deepEqual(replacedBy(await finish()), [])
+  assert.deepEqual(replacedBy(await send(n1, 'newest', [named(bed, 'app:1')], standing)), ['newer', 'older'])
+})
