@@ -53,32 +53,44 @@ export class StoredImages {
   }
 
   /**
-   * Pins sent images under their names, after `before` has succeeded. Nothing happens if a newer order has given one of the names to
-   * another image. Errors: delivery-superseded, image-limit, data-dir-unusable, no-space, those of `before`.
+   * Pins sent images under their names, after `load` has put them into an engine. A name that a newer order has given to another image is
+   * left out of both. Errors: delivery-superseded if no name remains, image-limit, data-dir-unusable, no-space, those of `load`.
    */
-  name(images: readonly SentPin[], before: () => Promise<void>): Promise<void> {
-    const { book, clock } = this.#parts
+  name<Image extends SentPin>(images: readonly Image[], load?: (images: readonly Image[]) => Promise<void>): Promise<void> {
     return this.#changes.run('', async () => {
-      const newer = images.filter((image) => this.#isNewer(image))
-      this.#mustHaveRoom(newer)
-      await before()
-      for (const { repository, tag, digest, sent, all, taken, blobs } of newer) {
-        const digests = { manifests: all.map((one) => one.digest), blobs: blobs.map((one) => one.digest) }
-        const records = all.flatMap((one) => book.known.recordsOf(one, taken.includes(one) ? repository : undefined))
-        const at = clock.now()
-        await this.#keep({ t: 'pin', repository, tag, digest, at, sent, ...digests }, blobs, records)
-        book.note({ t: 'pull', repository, tag, digest, at })
-      }
+      const remaining = this.#remaining(images)
+      await load?.(remaining)
+      await this.#name(remaining)
     })
   }
 
-  /** False if a newer order has sent the same image. Errors: delivery-superseded, if it has sent another. */
-  #isNewer(image: SentPin): boolean {
-    const former = this.#pinOfName(image)
-    if (former?.sent === undefined || former.sent.rank <= image.sent.rank) return true
-    if (former.digest === image.digest) return false
-    const { id: newer, from, rank } = former.sent
-    throw fail('delivery-superseded', { path: nameOf(image), newer, from, time: new Date(rank).toISOString() })
+  async #name(images: readonly SentPin[]): Promise<void> {
+    const { book, clock } = this.#parts
+    // If a newer order has sent the same image, the name keeps that order's rank.
+    for (const { repository, tag, digest, sent, all, taken, blobs } of images.filter((image) => this.#newerPin(image) === undefined)) {
+      const digests = { manifests: all.map((one) => one.digest), blobs: blobs.map((one) => one.digest) }
+      const records = all.flatMap((one) => book.known.recordsOf(one, taken.includes(one) ? repository : undefined))
+      const at = clock.now()
+      await this.#keep({ t: 'pin', repository, tag, digest, at, sent, ...digests }, blobs, records)
+      book.note({ t: 'pull', repository, tag, digest, at })
+    }
+  }
+
+  /** The images whose names no newer order has given to other images. Errors: delivery-superseded if there are none, image-limit. */
+  #remaining<Image extends SentPin>(images: readonly Image[]): Image[] {
+    const remaining = images.filter((image) => (this.#newerPin(image) ?? image).digest === image.digest)
+    if (remaining.length === 0) {
+      const { id: newer, from, rank } = this.#newerPin(images[0]!)!.sent!
+      throw fail('delivery-superseded', { path: nameOf(images[0]!), newer, from, time: new Date(rank).toISOString() })
+    }
+    this.#mustHaveRoom(remaining)
+    return remaining
+  }
+
+  /** The pin of an image's name, if a newer order has set it. */
+  #newerPin(image: SentPin): Pin | undefined {
+    const pin = this.#pinOfName(image)
+    return pin?.sent !== undefined && pin.sent.rank > image.sent.rank ? pin : undefined
   }
 
   #pinOfName(image: PulledName): Pin | undefined {

@@ -85,3 +85,21 @@ test('when an earlier standing send takes longer to unpack than a later one, it 
   assert.deepEqual(replacedBy(await finish()), [])
   assert.deepEqual(replacedBy(await send(n1, 'newest', [named(bed, 'app:1')], standing)), ['newer', 'older'])
 })
+
+test('when a newer order has taken one name of a standing bundle, a new member still gets the other images', async (t) => {
+  const bed = await ImageBed.open(t)
+  const n1 = await start(bed, 'n1')
+  const bundle = await send(n1, 'bundle', [named(bed, 'app:1'), named(bed, 'db:1')], { standing: true })
+  assert.equal(await outcomeAt(bed, 'n1', bundle), 'done')
+  const newer = await send(n1, 'newer', [named(bed, 'app:1')], { standing: true })
+  assert.equal(await outcomeAt(bed, 'n1', newer), 'done')
+  const n2 = await start(bed, 'n2', n1)
+  const [held, release] = gate()
+  const { sends } = (await n2.service.images()).kind
+  const fetch = sends.fetch.bind(sends)
+  sends.fetch = (order) => (order.given.id === 'bundle' ? held.then(() => fetch(order)) : fetch(order))
+  assert.equal(await outcomeAt(bed, 'n2', newer), 'done')
+  release()
+  assert.equal(await outcomeAt(bed, 'n2', bundle), 'done')
+  assert.deepEqual([await served(n2, 'app', '1'), await served(n2, 'db', '1')], ['newer', 'bundle'])
+})

@@ -137,15 +137,14 @@ export class SentReception {
 
   async #install(images: readonly OwnImage[]): Promise<string | undefined> {
     const { given, load } = this.#order
-    const pins = images.map(({ repository, tag, digest, taken }): SentPin => {
-      const all = manifestsBelow(this.#description, digest)
+    if (load?.isOnly) return this.#load(images, load.engine)
+    const pins = images.map((image): OwnImage & SentPin => {
+      const all = manifestsBelow(this.#description, image.digest)
       const keys = Object.fromEntries(this.#blobsOf(all).map((blob) => [blob.digest, this.#description.keys.get(blob.digest)!]))
-      return { repository, tag, digest, all, taken, blobs: this.#blobsOf(taken), sent: { ...given, keys } }
+      return { ...image, all, blobs: this.#blobsOf(image.taken), sent: { ...given, keys } }
     })
     let engine: string | undefined
-    await this.#parts.stored.name(load?.isOnly ? [] : pins, async () => {
-      if (load !== undefined) engine = await this.#load(images, load.engine)
-    })
+    await this.#parts.stored.name(pins, load && (async (remaining) => void (engine = await this.#load(remaining, load.engine))))
     return engine
   }
 
