@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { gate, until } from '../../../base/testing/test-time.ts'
 import { FakeSupply } from '../../../deliveries/contents/testing/fake-supply.ts'
 import { ImageBook } from '../metadata/image-book.ts'
 import { StoredImages, type SentPin, type StoredImagesParts } from './stored-images.ts'
@@ -37,4 +38,23 @@ test('an older order loads its images except those whose names a newer order has
   await assert.rejects(stored.name([sent('web', 'other', 2)], load), { code: 'delivery-superseded' })
   assert.deepEqual(loaded, ['web=same', 'db=old'])
   assert.deepEqual(named(), ['app=new', 'web=same', 'db=old'])
+})
+
+test('while an engine loads, other changes go on, and an order that is superseded meanwhile does not take the name', async (t) => {
+  const { stored, named } = await open(t)
+  const [[loading, begin], [held, release]] = [gate(), gate()]
+  const slow = stored.name([sent('app', 'old', 1)], () => (begin(), held))
+  await loading
+  const others = [stored.change('remove', { host: 'example.org', name: 'db', tag: '1' }, false), stored.name([sent('app', 'new', 2)])]
+  await until(() => named().length > 0)
+  await Promise.all(others)
+  release()
+  await assert.rejects(slow, { code: 'delivery-superseded' })
+  assert.deepEqual(named(), ['app=new'])
+})
+
+test('when orders load at the same time, the engine and the mirror end with the image of the newest', async (t) => {
+  const { stored, load, loaded, named } = await open(t)
+  await Promise.allSettled([1, 3, 2].map((rank) => stored.name([sent('app', `build${rank}`, rank)], load)))
+  assert.deepEqual([loaded, named()], [['app=build1', 'app=build3'], ['app=build3']])
 })

@@ -37,6 +37,8 @@ const MAX_PINS = 1024
 export class StoredImages {
   readonly #parts: StoredImagesParts
   readonly #changes = new Queues()
+  /** An engine may take minutes to load an image, so loads wait only for each other. */
+  readonly #loads = new Queues()
 
   constructor(parts: StoredImagesParts) {
     this.#parts = parts
@@ -57,10 +59,12 @@ export class StoredImages {
    * left out of both. Errors: delivery-superseded if no name remains, image-limit, data-dir-unusable, no-space, those of `load`.
    */
   name<Image extends SentPin>(images: readonly Image[], load?: (images: readonly Image[]) => Promise<void>): Promise<void> {
-    return this.#changes.run('', async () => {
+    if (load === undefined) return this.#changes.run('', () => this.#name(this.#remaining(images)))
+    // The next load waits for this one's pins too, because it compares its rank with theirs.
+    return this.#loads.run('', async () => {
       const remaining = this.#remaining(images)
-      await load?.(remaining)
-      await this.#name(remaining)
+      await load(remaining)
+      await this.name(remaining)
     })
   }
 
