@@ -2,6 +2,8 @@
  * Removes, pins and unpins images on this node, and names those that were sent. Images share blobs, so a blob is removed or unpinned only
  * with the last image that has it.
  *
+ * A name has one pin, which a send, a user or both have set. A send never ends a user's pin: it moves that pin to the image's digest.
+ *
  * Each change can be repeated after a crash. A pin is recorded after its blobs are pinned, and a removal after its blobs are gone.
  */
 import { fail, isPolycastError } from '../../../base/errors.ts'
@@ -71,11 +73,17 @@ export class StoredImages {
   async #name(images: readonly SentPin[]): Promise<void> {
     const { book, clock } = this.#parts
     // If a newer order has sent the same image, the name keeps that order's rank.
-    for (const { repository, tag, digest, sent, all, taken, blobs } of images.filter((image) => this.#newerPin(image) === undefined)) {
+    for (const image of images.filter((one) => this.#newerPin(one) === undefined)) {
+      const { repository, tag, digest, sent, all, taken, blobs } = image
       const digests = { manifests: all.map((one) => one.digest), blobs: blobs.map((one) => one.digest) }
       const records = all.flatMap((one) => book.known.recordsOf(one, taken.includes(one) ? repository : undefined))
       const at = clock.now()
-      await this.#keep({ t: 'pin', repository, tag, digest, at, sent, ...digests }, blobs, records)
+      const pins = [...this.#displacedBy(image), { t: 'pin', repository, tag, digest, at, sent, ...digests } as const]
+      await this.#keep(
+        pins.map((pin) => this.#joined(pin)),
+        blobs,
+        records,
+      )
       book.note({ t: 'pull', repository, tag, digest, at })
     }
   }
@@ -97,12 +105,26 @@ export class StoredImages {
     return pin?.sent !== undefined && pin.sent.rank > image.sent.rank ? pin : undefined
   }
 
+  /** If a user has pinned another image under this image's name, returns that pin without its tag. */
+  #displacedBy(image: PulledName): Pin[] {
+    const former = this.#pinOfName(image)
+    return former !== undefined && isUserPin(former) && former.digest !== image.digest ? [{ ...former, tag: undefined }] : []
+  }
+
+  /** Adds to a new pin the present pin of the same name and image, so that neither a send nor a user loses its claim. */
+  #joined(pin: Pin): Pin {
+    const former = this.#pinOfName(pin)
+    if (former?.digest !== pin.digest) return pin
+    const union = (list: keyof ImageDigests): string[] => [...new Set([...former[list], ...pin[list]])]
+    return { ...former, ...pin, manifests: union('manifests'), blobs: union('blobs'), isUserPin: isUserPin(former) || isUserPin(pin) }
+  }
+
   #pinOfName(image: PulledName): Pin | undefined {
     return this.#parts.book.known.pins().find((one) => nameOf(one) === nameOf(image))
   }
 
   #mustHaveRoom(images: readonly PulledName[]): void {
-    const added = images.filter((image) => this.#pinOfName(image) === undefined).length
+    const added = images.filter((image) => this.#pinOfName(image) === undefined || this.#displacedBy(image).length > 0).length
     if (this.#parts.book.known.pins().length + added > MAX_PINS) throw fail('image-limit', { limit: MAX_PINS })
   }
 
@@ -116,39 +138,41 @@ export class StoredImages {
     const { repository, digest } = pull
     const { manifests, blobs } = await this.#wholeParts(pull, name)
     const digests = { manifests: manifests.map((one) => one.digest), blobs: blobs.map((one) => one.digest) }
-    const pin: Pin = { t: 'pin', repository, tag: image.tag, digest, at: clock.now(), ...digests }
-    if (sent === undefined) {
-      if (known.pins().length >= MAX_PINS) throw fail('overloaded', { reason: `${MAX_PINS} images are pinned here already` })
-      await this.#keep(
-        pin,
-        blobs,
-        manifests.flatMap((manifest) => known.recordsOf(manifest, repository)),
-      )
-    }
+    // If a sent image hides the tag, the registry's image is pinned by its digest.
+    const tag = this.#pinOfName({ ...pull, tag: image.tag })?.sent === undefined ? image.tag : undefined
+    const pin: Pin =
+      sent === undefined ? { t: 'pin', repository, tag, digest, at: clock.now(), ...digests } : { ...sent, ...digests, isUserPin: true }
+    if (sent === undefined && known.pins().length >= MAX_PINS)
+      throw fail('overloaded', { reason: `${MAX_PINS} images are pinned here already` })
+    await this.#keep(
+      [this.#joined(pin)],
+      blobs,
+      manifests.flatMap((manifest) => known.recordsOf(manifest, repository)),
+    )
     return { digests: [digest], bytes: blobs.reduce((sum, { size }) => sum + size, 0) }
   }
 
   /**
-   * Replaces the pin of a name. The records of its manifests are written again after the pin, because a replay of the log may have evicted
-   * the earlier ones by the time it reaches the pin.
+   * Replaces the pins of some names. `blobs` and `manifests` are those of the last pin; the others are pinned already. The manifests are
+   * written again after the pins, because a replay of the log may have evicted the earlier records by the time it reaches the pins.
    */
-  async #keep(pin: Pin, blobs: readonly Descriptor[], manifests: readonly ImageRecord[]): Promise<void> {
+  async #keep(pins: readonly Pin[], blobs: readonly Descriptor[], manifests: readonly ImageRecord[]): Promise<void> {
     const { book, dataPlane, supply } = this.#parts
-    const former = this.#pinOfName(pin)
+    const formers = pins.map((pin) => this.#pinOfName(pin))
     try {
       for (const blob of blobs) {
         const contentId = await supply.held(blob.digest)
         if (contentId !== undefined) await dataPlane.pin(contentId)
         else if (inlineBytes(blob) === undefined)
-          throw fail('image-not-here', { name: nameOf(pin), reason: 'a layer of it was just evicted' })
+          throw fail('image-not-here', { name: nameOf(pins.at(-1)!), reason: 'a layer of it was just evicted' })
       }
-      await book.noteDurably([pin, ...manifests])
+      await book.noteDurably([...pins, ...manifests])
     } catch (error) {
-      book.note(former ?? { t: 'unpin', repository: pin.repository, tag: pin.tag, digest: pin.digest })
-      await this.#release(pin.blobs)
+      for (const [index, pin] of pins.entries()) book.note(formers[index] ?? unpinOf(pin))
+      await this.#release(blobs.map(({ digest }) => digest))
       throw error
     }
-    await this.#release(former?.blobs ?? [])
+    await this.#release(formers.flatMap((former) => former?.blobs ?? []))
   }
 
   /** The indexes of an image, and the platforms of which all blobs are here. Errors: image-not-here. */
@@ -174,9 +198,9 @@ export class StoredImages {
   async #unpin(image: ImageName, isRemoved = false): Promise<Changed> {
     const { book } = this.#parts
     const meant = book.known.pins().filter((pin) => isMeant(image, pin))
-    const pins = meant.filter(({ sent }) => isRemoved || sent === undefined)
+    const pins = meant.filter((pin) => isRemoved || isUserPin(pin))
     if (pins.length === 0 && meant.length > 0) throw fail('image-pinned', { name: formatImage(image), variant: 'sent' })
-    await book.noteDurably(pins.map(({ repository, tag, digest }) => ({ t: 'unpin', repository, tag, digest })))
+    await book.noteDurably(pins.map((pin) => (isRemoved || pin.sent === undefined ? unpinOf(pin) : { ...pin, isUserPin: false })))
     return { digests: digestsOf(pins), bytes: await this.#release(pins.flatMap(({ blobs }) => blobs)) }
   }
 
@@ -197,7 +221,7 @@ export class StoredImages {
   async #remove(image: ImageName, isForced: boolean): Promise<Changed> {
     const { book } = this.#parts
     const { known } = book
-    if (!isForced && known.pins().some((pin) => pin.sent === undefined && isMeant(image, pin)))
+    if (!isForced && known.pins().some((pin) => isUserPin(pin) && isMeant(image, pin)))
       throw fail('image-pinned', { name: formatImage(image) })
     const listed = [...known.pins(), ...known.pulls()]
     const meant = listed.filter((one) => isMeant(image, one))
@@ -250,6 +274,14 @@ export class StoredImages {
     }
     return content.haveBytes
   }
+}
+
+function isUserPin(pin: Pin): boolean {
+  return pin.sent === undefined || pin.isUserPin === true
+}
+
+function unpinOf({ repository, tag, digest }: PulledName): ImageRecord {
+  return { t: 'unpin', repository, tag, digest }
 }
 
 function nameOf({ repository, tag, digest }: PulledName): string {

@@ -47,8 +47,11 @@ export type ImageRecord =
       readonly isPublic?: true
     } & Target)
   | { readonly t: 'pull'; readonly repository: string; readonly tag?: string | undefined; readonly digest: string; readonly at: number }
-  /** Neither the manifests nor the blobs of this pull are evicted. With `sent` the image came by `image send`, and no registry has it. */
-  | ({ readonly t: 'pin'; readonly at: number; readonly sent?: Sending } & PulledName & ImageDigests)
+  /**
+   * Neither the manifests nor the blobs of this pull are evicted. With `sent` the image came by `image send`, and no registry has it.
+   * With `isUserPin` a user has pinned that sent image too.
+   */
+  | ({ readonly t: 'pin'; readonly at: number; readonly sent?: Sending; readonly isUserPin?: boolean } & PulledName & ImageDigests)
   | ({ readonly t: 'unpin' } & PulledName)
   /** The image was removed, with the manifests and blobs that no other image has. */
   | ({ readonly t: 'removed' } & PulledName & ImageDigests)

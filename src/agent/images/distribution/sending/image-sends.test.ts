@@ -8,15 +8,17 @@ import type { SendOrder } from '../../../deliveries/orders/order-requests.ts'
 import type { Outbound } from '../../../deliveries/orders/sending/outbound.ts'
 import type { Delivery } from '../../../deliveries/orders/sending/outbounds.ts'
 import { SampleArchive, sampleImage } from '../../archives/testing/sample-archives.ts'
+import type { ImageAction } from '../image-info.ts'
 import { ImageBed, type ImageNode } from '../testing/image-bed.ts'
 
-/** Starts a node whose store takes any blob, and which gets the blobs of `origin`. */
-async function start(bed: ImageBed, name: string, origin?: ImageNode): Promise<ImageNode> {
+/** Starts a node that gets the blobs of `origin`. Its store takes any pin, and lists the pinned contents in `pinned`. */
+async function start(bed: ImageBed, name: string, origin?: ImageNode): Promise<ImageNode & { pinned: Set<string> }> {
   const started = await bed.start(name)
-  started.node.pin = () => Promise.resolve()
-  started.node.unpin = () => Promise.resolve()
+  const pinned = new Set<string>()
+  started.node.pin = async (id) => void pinned.add(id)
+  started.node.unpin = async (id) => void pinned.delete(id)
   started.supply.others = origin === undefined ? [] : [origin.supply]
-  return started
+  return Object.assign(started, { pinned })
 }
 
 /** The full name of an image in the mock registry, which is the default registry of all nodes. */
@@ -45,6 +47,12 @@ async function served(node: ImageNode, name: string, reference: string, query = 
   const { body } = await node.ask(`/v2/library/${name}/manifests/${reference}${query}`)
   const { layers } = JSON.parse(body.toString()) as { layers: { digest: string }[] }
   return / of (\w+)/.exec((await node.ask(`/v2/library/${name}/blobs/${layers[0]!.digest}${query}`)).body.toString())?.[1]
+}
+
+/** Changes an image on one node, and returns the receipt's error code or its status. */
+async function change({ service }: ImageNode, action: ImageAction, image: string): Promise<string> {
+  const [receipt] = (await (await service.images()).changes.order({ action, image })).members
+  return receipt!.error?.code ?? receipt!.status
 }
 
 /** Gives an order whose archive is unpacked only when the returned function is called. */
@@ -102,4 +110,45 @@ test('when a newer order has taken one name of a standing bundle, a new member s
   release()
   assert.equal(await outcomeAt(bed, 'n2', bundle), 'done')
   assert.deepEqual([await served(n2, 'app', '1'), await served(n2, 'db', '1')], ['newer', 'bundle'])
+})
+
+test("when a send takes the name of a registry's image that is pinned, that image stays pinned by its digest", async (t) => {
+  const bed = await ImageBed.open(t)
+  const { digest, bytes } = bed.registry.push('library/app', '1', [Buffer.from('app of registry')])
+  const name = named(bed, 'app')
+  const n1 = await start(bed, 'n1')
+  assert.equal(await served(n1, 'app', '1'), 'registry')
+  await n1.ask(`/v2/library/app/blobs/${(JSON.parse(bytes.toString()) as { config: { digest: string } }).config.digest}`)
+  assert.equal(await change(n1, 'pin', `${name}:1`), 'done')
+  const before = [...n1.pinned]
+  assert.equal(await outcomeAt(bed, 'n1', await send(n1, 'sent', [`${name}:1`])), 'done')
+  assert.equal(await served(n1, 'app', '1'), 'sent')
+  assert.equal(await change(n1, 'remove', `${name}:1`), 'done')
+  assert.deepEqual([...n1.pinned], before)
+  await bed.registry.close()
+  bed.clock.advance(30 * 86_400_000)
+  assert.equal(await served(n1, 'app', digest), 'registry')
+  assert.equal(await change(n1, 'unpin', `${name}@${digest}`), 'done')
+  assert.equal(n1.pinned.size, 0)
+})
+
+test('a sent image that is pinned by its tag or its digest is still served by its digest after another image has taken its name', async (t) => {
+  for (const isByTag of [true, false]) {
+    const bed = await ImageBed.open(t)
+    const n1 = await start(bed, 'n1')
+    await outcomeAt(bed, 'n1', await send(n1, 'first', [named(bed, 'app:1')]))
+    const { digest } = await (await n1.service.images()).views.show(named(bed, 'app:1'))
+    const [byTag, byDigest] = [named(bed, 'app:1'), named(bed, `app@${digest}`)]
+    assert.equal(await change(n1, 'pin', isByTag ? byTag : byDigest), 'done')
+    await outcomeAt(bed, 'n1', await send(n1, 'first', [named(bed, 'app:1')], { id: 'again' }))
+    assert.equal(await change(n1, 'remove', byTag), 'image-pinned')
+    for (const build of ['second', 'third']) await outcomeAt(bed, 'n1', await send(n1, build, [named(bed, 'app:1')]))
+    // Each of the two images has a config and a layer.
+    assert.equal(n1.pinned.size, 4)
+    assert.deepEqual([await served(n1, 'app', '1'), await served(n1, 'app', digest)], ['third', 'first'])
+    assert.equal(await change(n1, 'remove', byDigest), 'image-pinned')
+    assert.equal(await change(n1, 'unpin', byDigest), 'done')
+    assert.equal(await change(n1, 'remove', byDigest), 'done')
+    assert.equal(n1.pinned.size, 2)
+  }
 })
