@@ -15,7 +15,7 @@ import type { OrderGuard } from '../../../security/access/order-guard.ts'
 import type { OrderWords } from '../../../security/access/signed-order.ts'
 import { IMAGE_ACTIONS, type ImageChange, type ImageChangeOrder, type ImageReceipt } from '../image-info.ts'
 import { membersOf } from '../preheat/image-pulls.ts'
-import { formatImage, parseImage, type ImageName } from '../reference.ts'
+import { DOCKER_HUB, formatImage, parseImage, type ImageName } from '../reference.ts'
 import type { Changed, StoredImages } from './stored-images.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 
@@ -25,6 +25,11 @@ interface Parts extends Pick<Node, 'calls'> {
   readonly guard?: OrderGuard | undefined
   /** The registry for image names that have none. */
   readonly defaultHost: string
+}
+
+/** Says that a member has taken the order's `sentAs` as the name. */
+interface Meant {
+  readonly isSentAs?: true
 }
 
 /** Members that are asked at the same time. */
@@ -38,10 +43,16 @@ const changeParams = z.object({
   action: z.enum(IMAGE_ACTIONS),
   /** The full name. */
   image: text,
+  /** The full name that `image send` makes of the same words, where that differs. It is meant if the member has such a sent image. */
+  sentAs: z.exactOptional(text),
   force: z.boolean(),
   signed: z.exactOptional(orderSignature),
 })
-export const IMAGES_CHANGE = nodeCall('images.change', changeParams, z.object({ digests: z.array(text), bytes }))
+export const IMAGES_CHANGE = nodeCall(
+  'images.change',
+  changeParams,
+  z.object({ digests: z.array(text), bytes, isSentAs: z.exactOptional(z.literal(true)) }),
+)
 
 export class ImageChanges {
   readonly #parts: Parts
@@ -53,39 +64,51 @@ export class ImageChanges {
   /** Resolves with a receipt for each member. Errors: image-name-invalid, selector-invalid, selector-empty. */
   async order({ action, image: given, selector, force = false }: ImageChangeOrder, signer?: OrderSigner): Promise<ImageChange> {
     const { calls, guard } = this.#parts
-    const image = formatImage(this.#parse(given))
+    const [image, sentAs] = [formatImage(this.#parse(given)), formatImage(this.#parse(given, DOCKER_HUB))]
     const names = selector === undefined ? [calls.selfName] : membersOf(calls, selector)
-    const order = { action, image, force }
-    const signed = guard?.sign(wordsOf(order, calls.selfName), { selector: selector ?? `name=${calls.selfName}`, here: true }, signer)
-    const warnings = action === 'remove' ? await this.#endStanding(image, selector, signer) : []
+    const sign = (order: ChangeParams): ChangeParams => {
+      const signed = guard?.sign(wordsOf(order, calls.selfName), { selector: selector ?? `name=${calls.selfName}`, here: true }, signer)
+      return { ...order, ...(signed && { signed }) }
+    }
+    const plain = sign({ action, image, force })
+    const withSent = sentAs === image ? plain : sign({ action, image, sentAs, force })
+    const warnings = action === 'remove' ? await this.#endStanding([image, sentAs], selector, signer) : []
     const members: ImageReceipt[] = []
+    let meant = image
     const queue = names.values()
     const take = async (): Promise<void> => {
-      for (const name of queue) members.push(await this.#ask(name, { ...order, ...(signed && { signed }) }))
+      for (const name of queue) {
+        // An older agent has no sent images, and could not verify a signature that covers their name.
+        const { isSentAs, ...receipt } = await this.#ask(name, calls.supports(name, 'images') ? withSent : plain)
+        if (isSentAs) meant = sentAs
+        members.push(receipt)
+      }
     }
     await Promise.all(Array.from({ length: MAX_AT_ONCE }, take))
-    return { action, image, members: members.sort((a, b) => (a.name < b.name ? -1 : 1)), ...(warnings.length > 0 && { warnings }) }
+    return { action, image: meant, members: members.sort((a, b) => (a.name < b.name ? -1 : 1)), ...(warnings.length > 0 && { warnings }) }
   }
 
   /** Answers `images.change`. Errors: order-refused, those of `StoredImages.change`. */
-  async obey(params: ChangeParams, origin: string): Promise<Changed> {
-    const { calls, guard } = this.#parts
+  async obey(params: ChangeParams, origin: string): Promise<Changed & Meant> {
+    const { calls, guard, stored } = this.#parts
     const words = wordsOf(params, origin)
     // The first check enforces the order's selector. The second requires that a seed or an admin has signed it, and only just now.
     guard?.check(words, params.signed, calls.self)
     guard?.checkCommand(words, params.signed, calls.self, { origin: '', signed: undefined })
-    return this.#parts.stored.change(params.action, this.#parse(params.image), params.force)
+    const { action, image, sentAs, force } = params
+    if (sentAs === undefined || !stored.isSent(this.#parse(sentAs))) return stored.change(action, this.#parse(image), force)
+    return { ...(await stored.change(action, this.#parse(sentAs), force)), isSentAs: true }
   }
 
   /**
    * Ends the standing orders that bring only this image, and only to these members. Returns a warning for each order that still sends it.
    */
-  async #endStanding(image: string, selector: string | undefined, signer: OrderSigner | undefined): Promise<string[]> {
+  async #endStanding(names: readonly string[], selector: string | undefined, signer: OrderSigner | undefined): Promise<string[]> {
     const { cluster } = this.#parts.deliveries
     const warnings: string[] = []
     // Without an answer from the replicas, the members can still remove the image.
     for (const { id, images = [], selector: to } of await cluster.standing().catch(() => [])) {
-      if (!images.includes(image)) continue
+      if (!images.some((image) => names.includes(image))) continue
       const isCovered = images.length === 1 && (selector === 'all' || selector === to)
       // If the cancel fails, the warning below reports that the order still stands.
       if (isCovered && (await cluster.command(id, 'cancel', signer).catch(() => undefined)) !== undefined) continue
@@ -94,7 +117,7 @@ export class ImageChanges {
     return warnings
   }
 
-  async #ask(name: string, params: ChangeParams): Promise<ImageReceipt> {
+  async #ask(name: string, params: ChangeParams): Promise<ImageReceipt & Meant> {
     const { calls } = this.#parts
     try {
       const isHere = name === calls.selfName
@@ -114,13 +137,14 @@ export class ImageChanges {
   }
 
   /** A name without a tag or a digest means `latest`, as in docker. */
-  #parse(name: string): ImageName {
-    const image = parseImage(name, this.#parts.defaultHost)
+  #parse(name: string, defaultHost = this.#parts.defaultHost): ImageName {
+    const image = parseImage(name, defaultHost)
     if (typeof image === 'string') throw fail('image-name-invalid', { name, reason: image })
     return image.digest === undefined ? { tag: 'latest', ...image } : image
   }
 }
 
-function wordsOf({ action, image, force }: ChangeParams, origin: string): OrderWords {
-  return { kind: 'command', id: image, origin, name: `image ${action}${force ? ' force' : ''}`, dest: '', createDirectories: false }
+function wordsOf({ action, image, sentAs, force }: ChangeParams, origin: string): OrderWords {
+  const id = sentAs === undefined ? image : `${image} ${sentAs}`
+  return { kind: 'command', id, origin, name: `image ${action}${force ? ' force' : ''}`, dest: '', createDirectories: false }
 }

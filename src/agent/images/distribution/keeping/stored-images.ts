@@ -56,6 +56,11 @@ export class StoredImages {
     })
   }
 
+  /** Whether a name means an image that was sent here. */
+  isSent(image: ImageName): boolean {
+    return this.#sentPin(image) !== undefined
+  }
+
   /**
    * Pins sent images under their names, after `load` has put them into an engine. A name that a newer order has given to another image is
    * left out of both. Errors: delivery-superseded if no name remains, image-limit, data-dir-unusable, no-space, those of `load`.
@@ -119,6 +124,10 @@ export class StoredImages {
     return { ...former, ...pin, manifests: union('manifests'), blobs: union('blobs'), isUserPin: isUserPin(former) || isUserPin(pin) }
   }
 
+  #sentPin(image: ImageName): Pin | undefined {
+    return this.#parts.book.known.pins().find((one) => one.sent !== undefined && isMeant(image, one))
+  }
+
   #pinOfName(image: PulledName): Pin | undefined {
     return this.#parts.book.known.pins().find((one) => nameOf(one) === nameOf(image))
   }
@@ -132,7 +141,7 @@ export class StoredImages {
     const { book, clock } = this.#parts
     const { known } = book
     const name = formatImage(image)
-    const sent = known.pins().find((one) => one.sent !== undefined && isMeant(image, one))
+    const sent = this.#sentPin(image)
     const pull = sent ?? [...known.pins(), ...known.pulls()].findLast((one) => isMeant(image, one))
     if (pull === undefined) throw fail('image-not-here', { name, reason: 'it was not pulled through this node' })
     const { repository, digest } = pull

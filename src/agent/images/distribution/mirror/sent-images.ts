@@ -5,7 +5,7 @@ import { fail } from '../../../base/errors.ts'
 import type { BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
 import type { KnownManifest } from '../metadata/image-knowledge.ts'
-import { formatImage } from '../reference.ts'
+import { DOCKER_HUB, formatImage, repositoryAt, type Repository } from '../reference.ts'
 import type { BlobStream } from './blob-stream.ts'
 import type { MirrorRequest } from './mirror-request.ts'
 
@@ -13,6 +13,8 @@ export interface SentImageParts {
   readonly book: ImageBook
   readonly supply: BlobSupply
   readonly isSecured: boolean
+  /** The registry for requests that name none. */
+  readonly defaultHost: string
   /** Whether the option mirror-open names a registry. */
   readonly isOpen: (host: string) => boolean
 }
@@ -26,9 +28,12 @@ export type SentAnswer =
 export function sentAnswer(parts: SentImageParts, asked: MirrorRequest, { socket }: IncomingMessage): SentAnswer | undefined {
   if (asked.kind === 'ping' || asked.kind === 'tags') return undefined
   const { known } = parts.book
-  const { host, name } = asked.repository
   const reference = asked.kind === 'manifest' ? asked.reference : asked.kind === 'blob' ? asked.digest : asked.path.split('/')[1]!
-  const pin = known.sentOf(`${host}/${name}`, reference)
+  const sentIn = ({ host, name }: Repository): ReturnType<typeof known.sentOf> => known.sentOf(`${host}/${name}`, reference)
+  // docker names no registry for Docker Hub, so its requests go to the default registry. Its sent images still have names of Docker Hub.
+  const isOfHub = asked.naming === 'none' && asked.repository.host === parts.defaultHost && sentIn(asked.repository) === undefined
+  const { host, name } = isOfHub ? repositoryAt(DOCKER_HUB, asked.repository.name) : asked.repository
+  const pin = sentIn({ host, name })
   const { remoteAddress = '', localAddress } = socket
   const mayRead = !parts.isSecured || isLoopback(remoteAddress) || remoteAddress === localAddress || parts.isOpen(host)
   if (pin === undefined || !mayRead) return undefined

@@ -152,3 +152,25 @@ test('a sent image that is pinned by its tag or its digest is still served by it
     assert.equal(n1.pinned.size, 2)
   }
 })
+
+test('where the default registry is not Docker Hub, a name without a registry finds the image that was sent under it', async (t) => {
+  const bed = await ImageBed.open(t)
+  bed.secure()
+  const n1 = await start(bed, 'n1')
+  const n2 = await start(bed, 'n2', n1)
+  const delivery = await send(n1, 'sent', ['app:1'], { standing: true, selector: 'name=n2' })
+  assert.equal(await outcomeAt(bed, 'n2', delivery), 'done')
+  assert.equal(await change(n2, 'remove', `${bed.registry.host}/app:1`), 'absent')
+  assert.deepEqual([await change(n2, 'pin', 'app:1'), await change(n2, 'unpin', 'app:1')], ['done', 'done'])
+  const { image, members } = await (await n1.service.images()).changes.order({ action: 'remove', image: 'app:1', selector: 'name=n2' })
+  assert.deepEqual([image, members[0]?.status, n2.pinned.size], ['docker.io/library/app:1', 'done', 0])
+  await passUntil(bed.clock, () => delivery.info().state === 'cancelled')
+})
+
+test('where the default registry is not Docker Hub, docker gets a sent image although it names no registry', async (t) => {
+  const bed = await ImageBed.open(t)
+  bed.registry.push('library/app', '1', [Buffer.from('app of registry')])
+  const n1 = await start(bed, 'n1')
+  await outcomeAt(bed, 'n1', await send(n1, 'sent', ['app:1']))
+  assert.deepEqual([await served(n1, 'app', '1'), await served(n1, 'app', '1', `?ns=${bed.registry.host}`)], ['sent', 'registry'])
+})
