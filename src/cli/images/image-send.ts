@@ -1,6 +1,6 @@
 /** `polycast image send`: sends images from an archive or from this machine's engine to members or hosts. It needs no registry. */
 import { createReadStream, createWriteStream, existsSync, rmSync } from 'node:fs'
-import { mkdtemp, stat } from 'node:fs/promises'
+import { access, constants, mkdtemp, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
@@ -51,8 +51,9 @@ export async function sendImage(source: string, { to, as, load, engine, from, ..
   try {
     const path = await archiveOf(context)
     const options = { ...flags, to, asImage, here: true }
-    // An order that is repeated with the same id must have the same source. A temporary file has a new path each time, so it is uploaded.
-    const isUploaded = flags.upload === true || (flags.id !== undefined && kind !== 'path')
+    // An order that is repeated with the same id must have the same source. An upload is named by its bytes, so its source depends
+    // neither on the path of a temporary file, nor on whether the agent can read the archive.
+    const isUploaded = flags.upload === true || (flags.id !== undefined && (await isReadable(path)))
     return await sendWith(context, path, { ...options, upload: isUploaded }).catch((error: unknown) => {
       // Engines write archives that only their user can read, and an agent that runs as a service has another user.
       if (isUploaded || !hasCode(error, 'path-not-readable', 'path-not-found') || !existsSync(path)) throw error
@@ -64,6 +65,13 @@ export async function sendImage(source: string, { to, as, load, engine, from, ..
   } finally {
     context.close()
   }
+}
+
+function isReadable(path: string): Promise<boolean> {
+  return access(path, constants.R_OK).then(
+    () => true,
+    () => false,
+  )
 }
 
 async function kindOf(source: string): Promise<'path' | 'pipe' | 'engine'> {

@@ -108,7 +108,7 @@ function addSend(image: Command): void {
     .addOption(priorityFlag())
     .option('--id <id>', 'your own id for the delivery; repeating it joins that delivery')
     .option('--detach', 'print the id of the delivery and leave it running')
-    .option('--upload', 'upload the archive to the agent; the default where the agent cannot read it')
+    .option('--upload', 'upload the archive to the agent; the default with --id, and where the agent cannot read it')
     .option('--then <hook>', "run this hook from each member's configuration once it has the image; with --ssh, a command")
     .option('--batch <sizes>', BATCH_HELP)
     .option('--max-failed <count>', MAX_FAILED_HELP)
