@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { askedHeaders, isCredential } from '#src/agent/deliveries/cache/cache-headers.js'
 import type { Board } from '#src/agent/operations/board/board-data.js'
 import { MockHub, type HubFault } from '#src/agent/transfer/sources/testing/mock-hub.js'
 import { Cluster, hashOf, KIB, MIB, nextAddress, sampleBytes, sha256, until, type Agent, type CliResult } from '../testing/cluster.ts'
@@ -84,6 +85,15 @@ function assertLeftOnce(sentBytes: number | undefined, fileBytes: number): void 
   )
 }
 
+/** Asserts that no client has sent a header that the cache mistakes for a credential. That client would share nothing. */
+function assertAnonymous({ hub, servers }: Site): void {
+  const names = [hub, ...Object.values(servers)].flatMap(({ requests }) =>
+    requests.map(({ headers }) => Object.keys(askedHeaders(headers))),
+  )
+  const mistaken = new Set(names.flat().filter((name) => isCredential(name) && name !== 'authorization'))
+  assert.deepEqual([...mistaken], [])
+}
+
 /** Applies a fault to the first `times` requests only. */
 function atFirst<Fault>(times: number, fault: Fault): () => Fault | undefined {
   return () => (times-- > 0 ? fault : undefined)
@@ -117,6 +127,7 @@ test('real clients of the cache', async (all) => {
   await withPackages(all, site)
   await withFaults(all, site)
   await withKilledReader(all, site)
+  assertAnonymous(site)
 })
 
 test(
@@ -168,6 +179,7 @@ test(
     await assertGot(await getGated(b, TOKEN), gated)
     assertFailed(await run(t, b, `curl -fsS ${await cacheOf(b)}/hf/team/gated/resolve/main/gated.bin`), /503/)
     assert.ok((await b.metric('polycast_cache_stale_answers_total')) > 0)
+    assertAnonymous(site)
   },
 )
 

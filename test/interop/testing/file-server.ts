@@ -13,6 +13,7 @@ export interface FileRequest {
   readonly method: string
   /** As it was sent: a path, or a whole URL where the server is taken for a proxy. */
   readonly url: string
+  readonly headers: IncomingMessage['headers']
   sentBytes: number
 }
 
@@ -49,8 +50,8 @@ export class FileServer {
   static async start(t: Pick<TestContext, 'after'>): Promise<FileServer> {
     const files = new FileServer()
     const server = http.createServer((request, response) => void files.#serve(request, response))
-    server.on('connect', ({ url = '' }, socket) => {
-      files.requests.push({ method: 'CONNECT', url, sentBytes: 0 })
+    server.on('connect', ({ url = '', headers }, socket) => {
+      files.requests.push({ method: 'CONNECT', url, headers, sentBytes: 0 })
       socket.on('error', () => socket.destroy()).end('HTTP/1.1 403 Forbidden\r\n\r\n')
     })
     await once(server.listen(0, nextAddress()), 'listening')
@@ -72,7 +73,7 @@ export class FileServer {
   }
 
   async #serve({ method = '', url = '', headers: asked }: IncomingMessage, response: ServerResponse): Promise<void> {
-    const request = { method, url, sentBytes: 0 }
+    const request = { method, url, headers: asked, sentBytes: 0 }
     this.requests.push(request)
     if (this.latencyMs > 0) await delay(this.latencyMs)
     if (this.outageStatus !== undefined) return void response.writeHead(this.outageStatus).end()

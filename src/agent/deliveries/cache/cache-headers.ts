@@ -17,6 +17,21 @@ const OF_RANGE = ['range', 'if-range']
 const OF_BODY = ['content-type', 'content-encoding']
 /** Request headers that may be sent to any server. Any other header may be a credential, so it goes only to the upstream's origin. */
 const HARMLESS = new Set([...CONDITIONS, ...OF_RANGE, 'accept', 'accept-encoding', 'user-agent', 'cache-control', 'pragma', 'cdn-loop'])
+/** Request headers that describe a client, its request or the request's way, and prove no right. Some change with each request. */
+const DESCRIPTIVE = new RegExp(
+  `^(?:${[
+    'content-(?:type|encoding)|accept-(?:language|charset)|want-(?:content-|repr-)?digest|priority|dnt|referer',
+    'origin|access-control-request-(?:method|headers)|sec-fetch-(?:mode|site|dest|user)|upgrade-insecure-requests',
+    // Proxies in front of the cache.
+    'via|forwarded|x-forwarded-(?:for|host|port|proto)|x-real-ip',
+    // Ids of requests and traces. The hub's client sends X-Amzn-Trace-Id.
+    'x-(?:request|correlation|amzn-trace)-id|traceparent|tracestate|baggage|sentry-trace|uber-trace-id|x-cloud-trace-context',
+    'b3|x-b3-(?:traceid|spanid|parentspanid|sampled|flags)|x-datadog-(?:trace-id|parent-id|sampling-priority|origin|tags)',
+    // The hub's client, cargo, Maven and npm.
+    'x-hf-download-counter|cargo-protocol|cache-store|expires',
+    'npm-(?:auth-type|command|in-ci|scope|session)|pacote-(?:version|req-type|pkg-id|integrity)',
+  ].join('|')})$`,
+)
 
 /** The headers of a client's request, for the upstream. */
 export function askedHeaders(headers: IncomingHttpHeaders): RequestHeaders {
@@ -54,15 +69,15 @@ export function without<Value>(headers: Readonly<Record<string, Value>>, names: 
   return Object.fromEntries(Object.entries(headers).filter(([name]) => !names.includes(name)))
 }
 
-/** The credentials among the headers, as one text; empty without any. Registries also take them in headers of their own. */
+/** The credentials among the headers, as one text; empty without any. */
 export function credentialsOf(headers: RequestHeaders): string {
   const names = Object.keys(headers).filter(isCredential).toSorted()
   return names.length === 0 ? '' : JSON.stringify(names.map((name) => [name, headers[name]]))
 }
 
+/** Servers take credentials in headers of any name, so every header counts as one unless it is known to be none. */
 export function isCredential(name: string): boolean {
-  // npm-auth-type and npm-session only describe the client.
-  return /auth|token|key|cookie|secret|passw|session|-api$/.test(name) && !name.startsWith('npm-')
+  return !HARMLESS.has(name) && !DESCRIPTIVE.test(name)
 }
 
 /** Whether a cache with many clients may store an answer (RFC 9111 §3 and §4.1). */

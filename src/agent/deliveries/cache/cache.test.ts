@@ -117,7 +117,8 @@ test('clients with other credentials or other values of Vary never share bytes, 
     ['authorization', {}],
     ['private-token', {}],
     ['cookie', {}],
-    ['x-flavour', { vary: 'X-Flavour' }],
+    ['x-jwt', {}],
+    ['accept-language', { vary: 'Accept-Language' }],
   ] as const) {
     const bed = await bedOf(t, (request, ...rest) =>
       serve({ ...FILE, headers, bytes: request.headers[name] === 'a' ? LARGE : OTHER })(request, ...rest),
@@ -127,7 +128,7 @@ test('clients with other credentials or other values of Vary never share bytes, 
     assertGot(await bed.get(), OTHER)
     assertGot(await bed.get({ [name]: 'a', 'npm-session': 'any' }), LARGE)
     assert.equal(bed.given['disk'], LARGE.length)
-    assert.equal(bed.supply.orders[0]!.isPublic, name === 'x-flavour')
+    assert.equal(bed.supply.orders[0]!.isPublic, name === 'accept-language')
   }
 })
 

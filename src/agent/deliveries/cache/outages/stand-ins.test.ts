@@ -95,12 +95,12 @@ test('last answers respect no-store, private and Vary', async (t) => {
     for (const member of [a, b]) assert.equal(seen(await member.ask('/u/f')), '503')
     for (const name of await readdir(a.answers)) assert.ok(!(await readFile(join(a.answers, name))).includes('hidden'))
   }
-  upstream.handler = text('sweet', { vary: 'X-Flavour' })
-  await learn('/u/f', { headers: { 'x-flavour': 'sweet' } })
+  upstream.handler = text('de', { vary: 'Accept-Language' })
+  await learn('/u/f', { headers: { 'accept-language': 'de' } })
   upstream.handler = answer(503)
-  assert.equal(seen(await b.ask('/u/f', { headers: { 'x-flavour': 'sweet' } })), '200 sweet (stale)')
-  assert.equal(seen(await b.ask('/u/f', { headers: { 'x-flavour': 'sour' } })), '503')
-  assert.equal(seen(await b.ask('/u/f', { headers: { 'x-flavour': 'sweet', 'cache-control': 'no-store' } })), '503')
+  assert.equal(seen(await b.ask('/u/f', { headers: { 'accept-language': 'de' } })), '200 de (stale)')
+  assert.equal(seen(await b.ask('/u/f', { headers: { 'accept-language': 'fr' } })), '503')
+  assert.equal(seen(await b.ask('/u/f', { headers: { 'accept-language': 'de', 'cache-control': 'no-store' } })), '503')
 })
 
 test('an answer that needed credentials stays on its node, and goes only to those credentials', async (t) => {
@@ -118,6 +118,24 @@ test('an answer that needed credentials stays on its node, and goes only to thos
   await learn()
   upstream.handler = answer(503)
   assert.equal(seen(await b.ask('/u/f', own)), '200 for all (stale)')
+})
+
+test('a header of any unknown name counts as a credential, and the ids of requests and traces do not', async (t) => {
+  const { upstream, a, b, learn, told } = await bedOf(t, answer(503))
+  for (const name of ['x-jwt', 'cf-access-jwt-assertion', 'x-signature', 'npm-otp']) {
+    const own = { headers: { [name]: 'own' } }
+    upstream.handler = text('secret')
+    await learn('/u/f', own)
+    upstream.handler = answer(503)
+    assert.equal(seen(await a.ask('/u/f', own)), '200 secret (stale)')
+    for (const got of [a.ask('/u/f'), a.ask('/u/f', { headers: { [name]: 'other' } }), b.ask('/u/f', own)])
+      assert.equal(seen(await got), '503', name)
+  }
+  assert.equal(told(), 0)
+  upstream.handler = text('for all')
+  await learn('/u/f', { headers: { 'npm-session': '1', 'x-request-id': '2', 'x-amzn-trace-id': '3', traceparent: '4' } })
+  upstream.handler = answer(503)
+  assert.equal(seen(await b.ask('/u/f')), '200 for all (stale)')
 })
 
 test('in an outage an index links to the cache that serves it, and its files come from the cluster, even via a lock file', async (t) => {

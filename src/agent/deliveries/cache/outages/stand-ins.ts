@@ -43,6 +43,11 @@ type Found = AgedAnswer & Slot
 const KEPT_STATUSES = [200, 401, 403, 404, 410]
 /** The most media types of a request that are looked up one by one. Each lookup costs a call to the replicas. */
 const MAX_TYPES = 8
+/**
+ * The names of query parameters that keep an answer on its node. A secret under another name still opens the answer to nobody else, because
+ * the query is part of the key.
+ */
+const SECRET_PARAMETER = /auth|token|key|cookie|secret|passw|session|credential|jwt|sig|-api$/i
 
 export class StandIns {
   readonly #replicas: AnswerReplicas
@@ -98,7 +103,7 @@ export class StandIns {
 
   async #slotOf(exchange: Exchange, method: string, url: URL = exchange.target.url): Promise<Slot> {
     const owner = await this.#naming.hashOf(ownerOf(exchange), url.origin)
-    const isSigned = unsignedUrl(url.href) !== url.href || [...url.searchParams.keys()].some((name) => isCredential(name.toLowerCase()))
+    const isSigned = unsignedUrl(url.href) !== url.href || [...url.searchParams.keys()].some((name) => SECRET_PARAMETER.test(name))
     const key = hash('sha256', JSON.stringify(['polycast answer 1', method, url.href, typesOf(exchange), owner]))
     return { key, isPrivate: owner !== '' || isSigned }
   }
