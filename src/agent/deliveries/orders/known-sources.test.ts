@@ -206,13 +206,17 @@ test('an owner that dies after its reading is replaced before gossip knows, and 
   assert.equal(delivery.info().state, 'running')
 })
 
-for (const kind of ['delivery', 'get'])
-  test(`a ${kind} stays with an owner whose source pauses, however often its transfer stalls`, async (t) => {
+for (const [kind, name] of [
+  ['delivery', 'n1'],
+  ['delivery', OWNER],
+  ['get', 'n1'],
+] as const)
+  test(`a ${kind} at ${name} stays with an owner whose source pauses, however often its transfer stalls`, async (t) => {
     const bed = await Bed.open(t, NODES)
     const [resumed, resume] = gate()
     const source = bed.cluster.source(URL_A, randomBytes(8 * KIB), resumed)
     const stalls = t.mock.method(bed.cluster.failures, 'get', () => fail('transfer-stalled', { id: 'of the test', missing: 1 }))
-    const work = kind === 'get' ? bed.of('n1').get({ source: URL_A }) : await bed.of('n1').send({ source: URL_A, selector: 'name=n2' })
+    const work = kind === 'get' ? bed.of(name).get({ source: URL_A }) : await bed.of(name).send({ source: URL_A, selector: 'name=n2' })
     await passUntil(bed.clock, () => stalls.mock.callCount() > 15 || work.info().state !== 'running')
     stalls.mock.restore()
     resume()

@@ -203,7 +203,7 @@ export class SupplyLine {
   async renew(): Promise<void> {
     const { order, signal } = this.#delivery
     const current = this.#current
-    if (current === undefined || this.#follower?.isProviderReading !== true) return this.#seekAnother()
+    if (current === undefined || !this.#isBeingRead(current)) return this.#seekAnother()
     // The provider is still reading, so its source has only paused. The same ticket is offered again, which does not count as a renewal.
     await pause(this.#parts.clock, RENEW_BACKOFF.firstMs, signal)
     if (signal.aborted || this.#current !== current) return
@@ -222,6 +222,10 @@ export class SupplyLine {
     this.unwatch()
     this.#endRate?.()
     this.#endRate = undefined
+  }
+
+  #isBeingRead(supply: Supply): boolean {
+    return supply.isTracker ? this.#parts.ticketSupplier.isReadingHere(this.#delivery.order, supply) : this.#follower!.isProviderReading
   }
 
   #follow(supply: Supply): void {

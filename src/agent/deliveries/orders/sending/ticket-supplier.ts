@@ -63,6 +63,11 @@ export class TicketSupplier {
     return { ...supply, provider: (isProbed) => locator.providerOf(opened, sealed, isProbed) }
   }
 
+  /** Whether this node itself still reads the order's URL. A path does not count, because no retries limit the pauses of a disk. */
+  isReadingHere({ source }: OrderRecord, { ticket }: Supply): boolean {
+    return source.kind === 'url' && this.#parts.publisher.running(ticket.swarmId) !== undefined
+  }
+
   /**
    * Reopens a supply after a restart of this node, with the same ticket if that still works. `source` as for `renew`, errors as for `open`.
    */
