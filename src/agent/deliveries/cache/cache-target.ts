@@ -39,11 +39,21 @@ export function readTarget(upstreams: readonly Upstream[], { target, host, ownPo
   // The parser resolves dot segments, so no path leads out of its upstream by them.
   const asked = URL.parse(isAbsolute ? target : `http://${host}${target}`)
   if (asked?.protocol !== 'http:' || (!isAbsolute && /[/\\?#@]/.test(host))) throw refused(undefined, 'it is not an http: URL')
-  // Some servers decode a path before they resolve it.
-  if (/(?:^|[/\\])\.\.(?:$|[/\\;])/.test(decodeAscii(asked.pathname))) throw refused(asked, 'its path contains a .. segment')
   // A client with a proxy variable may send even its requests for the cache as a proxy's requests.
   const isProxied = isAbsolute && !(isLoopbackHost(asked.host) && portOf(asked) === ownPort)
-  return isProxied ? proxiedTarget(upstreams, asked) : namedTarget(upstreams, asked)
+  return confined(isProxied ? proxiedTarget(upstreams, asked) : namedTarget(upstreams, asked))
+}
+
+/** Returns the target if it lies within its upstream. For a file elsewhere, its index has to. Errors: cache-refused. */
+export function confined(target: CacheTarget): CacheTarget {
+  const { url, index, isProxied } = target
+  for (const one of [url, index ?? url]) {
+    // Some servers decode a path before they resolve it.
+    if (/(?:^|[/\\])\.\.(?:$|[/\\;])/.test(decodeAscii(one.pathname))) throw refused(url, 'its path contains a .. segment')
+    if (one.username !== '' || one.password !== '') throw refused(url, 'it has a user or a password')
+  }
+  if (pathFor(target, index ?? url) === undefined || (isProxied && index !== undefined)) throw refused(url, 'it is outside its upstream')
+  return target
 }
 
 /** The path at which the target's client gets a URL. Undefined if the URL is not the upstream's. */

@@ -11,9 +11,9 @@ import { CACHE_ASK } from './via-seeds-calls.ts'
 const LARGE = randomBytes(1_300_000)
 const FILE = { bytes: LARGE, writeBytes: 65_536 }
 
-async function bedOf(t: TestContext, seedViaSeeds = ['u']) {
+async function bedOf(t: TestContext, seedViaSeeds = ['u'], base = '/') {
   const [cluster, server] = [await clusterFor(t), await serverFor(t)]
-  const upstreams = { u: server.url('/') }
+  const upstreams = { u: server.url(base) }
   const seed = await cacheFor(t, upstreams, {}, { cluster, name: 'seed', viaSeeds: seedViaSeeds })
   const member = await cacheFor(t, upstreams, { allowAddress: () => false }, { cluster, viaSeeds: ['*'] })
   return { ...cluster, server, upstreams, cluster, seed, member }
@@ -82,4 +82,24 @@ test('a seed asks only the upstreams that are reserved for it, and only for down
       code: 'cache-refused',
     })
   assert.deepEqual([other.requests, server.requests.length, unwilling.server.requests], [[], 1, []])
+})
+
+test("a seed confines a request and its index to the upstream's path, as its own cache does", async (t) => {
+  const { server, member } = await bedOf(t, ['u'], '/base/')
+  const at = (path: string): string => server.url(path).href
+  const request = { upstream: at('/base/'), isProxied: false, headers: {}, method: 'GET', endsAtHubFile: false, followsAll: false } as const
+  for (const wrong of [
+    { url: at('/other') },
+    { url: at('/base/..%2fother') },
+    { url: at('/base/..%2fother'), isProxied: true },
+    { url: at('/base/f').replace('//', '//user:password@') },
+    { url: at('/f'), index: at('/other/') },
+    { url: at('/f'), index: at('/other/'), isProxied: true },
+    { url: at('/f'), index: at('/base/..%2fother/') },
+  ])
+    await assert.rejects(member.calls.call({ name: 'seed' }, CACHE_ASK, { ...request, ...wrong }, { timeoutMs: 60_000 }), {
+      code: 'cache-refused',
+    })
+  assert.deepEqual(server.requests, [])
+  assert.equal((await member.ask(at('/other'))).status, 404, "a proxy's client may ask for any path of the host")
 })

@@ -9,7 +9,7 @@ import { locationOf } from '../../../transfer/sources/http-request.ts'
 import { isTlsOrProxyFault } from '../../../transfer/sources/network-failure.ts'
 import { writeHead } from '../written-head.ts'
 import { forSeeds } from '../cache-headers.ts'
-import { refused } from '../cache-target.ts'
+import { confined } from '../cache-target.ts'
 import { withMemory, type Asking } from '../exchange.ts'
 import type { Indexes } from '../indexes.ts'
 import type { LargeFiles } from '../large-files.ts'
@@ -99,9 +99,8 @@ export class SeedService {
     if (upstream === undefined || !calls.self.isSeed)
       throw fail('bad-request', { reason: 'this node is not a seed with the same URL in its options cache and cache-via-seeds' })
     const [url, index] = [new URL(request.url), request.index === undefined ? undefined : new URL(request.index)]
-    if ((index ?? url).origin !== upstream.url.origin) throw refused(url, 'no upstream has this host')
     // The links of an index are read here, but go to no client.
-    const target = { upstream, url, clientOrigin: upstream.url.origin, isProxied: request.isProxied, ...(index && { index }) }
+    const target = confined({ upstream, url, clientOrigin: upstream.url.origin, isProxied: request.isProxied, ...(index && { index }) })
     requireDownload(method, target)
     const asking = { target, headers: forSeeds(request.headers), left: this.#closed.signal }
     if (index !== undefined) await withMemory(budget, asking, (held) => indexes.requireLink(held, index, () => Promise.resolve(true)))
