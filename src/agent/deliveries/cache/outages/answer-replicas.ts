@@ -77,14 +77,15 @@ export class AnswerReplicas {
     }
   }
 
-  /** Brings the newest answer that the replicas have to this node, unless it is too old. Never rejects. */
-  async fetch(key: string): Promise<void> {
+  /** Brings the replicas' newest answer to this node, unless it is too old. `hasOwn` is as for `lastAnswersOf`. Never rejects. */
+  async fetch(key: string, hasOwn: boolean): Promise<void> {
     const { calls, clock, staleMs } = this.#parts
     const others = this.#coordinatorsOf(key).filter(({ name }) => name !== calls.selfName)
-    const found = await lastAnswersOf(clock, others, async (name) => {
+    const ask = async (name: string) => {
       const last = await this.#lastAt(name, key).catch((error: unknown) => this.#note(name, error))
       return last && { ...last, name, givenAt: clock.now() - last.ageMs }
-    })
+    }
+    const found = await lastAnswersOf(clock, others, ask, hasOwn)
     for (const { name, version, ageMs, givenAt } of found) if (ageMs <= staleMs) await this.#copy(name, key, version, givenAt)
   }
 

@@ -5,7 +5,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { until } from '../../../base/testing/test-time.ts'
+import { gate, until } from '../../../base/testing/test-time.ts'
 import type { HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import { MockHub } from '../../../transfer/sources/testing/mock-hub.ts'
 import { answer, serve, type Handler } from '../../../transfer/sources/testing/unruly-server.ts'
@@ -56,6 +56,24 @@ test('any member gives the last answer while the upstream is busy or broken, and
   upstream.handler = answer(503)
   clock.advance(STALE_MS)
   assert.equal(seen(await b.ask('/u/f')), '503')
+})
+
+test('a member waits for a slow replica only if it has no answer of its own', async (t) => {
+  const { upstream, nodes, a, b, clock, learn } = await bedOf(t, text('one'))
+  await learn()
+  upstream.handler = answer(503)
+  const { handlers } = [...nodes.nodes.values()].find(({ name }) => name === 'seed')!
+  const [handle, [resumed, resume]] = [handlers.get('cache.last')!, gate()]
+  handlers.set('cache.last', (...call) => resumed.then(() => handle(...call)))
+  const without = b.ask('/u/f')
+  await until(() => nodes.calls.includes('b>seed cache.last'))
+  let own: Got | undefined
+  void a.ask('/u/f', { method: 'HEAD' }).then((got) => (own = got))
+  await until(() => nodes.calls.includes('a>seed cache.last'))
+  clock.advance(5000)
+  await until(() => own !== undefined)
+  resume()
+  assert.deepEqual([seen(own!), seen(await without)], ['200  (stale)', '200 one (stale)'])
 })
 
 test('a last answer heeds conditions, ranges and HEAD, and a 304 renews it', async (t) => {

@@ -35,6 +35,8 @@ interface Slot {
 }
 
 type Found = AgedAnswer & Slot
+/** Runs before a key that is not private is looked up on this node, and may bring its answer from other members. */
+type Bring = (key: string) => Promise<void>
 
 /**
  * The statuses of the answers that are kept. Refusals are among them, because a refusal invalidates the answer before it, and makes clients
@@ -88,11 +90,16 @@ export class StandIns {
   /** The last answer to a request, from this node or its replicas. */
   async find(exchange: Exchange): Promise<StandIn | undefined> {
     if (!this.#applies(exchange)) return undefined
-    const own = await this.#newest(exchange)
+    const hasOwn = (await this.#find(exchange, () => Promise.resolve())) !== undefined
+    return this.#find(exchange, (key) => this.#replicas.fetch(key, hasOwn))
+  }
+
+  async #find(exchange: Exchange, bring: Bring): Promise<StandIn | undefined> {
+    const own = await this.#newest(exchange, bring)
     if (own !== undefined || ownerOf(exchange) === '') return own && this.#replay(exchange, own)
     // A client with credentials may be given an answer that anonymous clients got. An anonymous refusal is not used, because this client
     // might have been let in.
-    const forAll = await this.#newest({ ...exchange, headers: withoutCredentials(exchange.headers) })
+    const forAll = await this.#newest({ ...exchange, headers: withoutCredentials(exchange.headers) }, bring)
     const { status = 404, headers = {} } = forAll?.head ?? {}
     return status >= 400 || namesIn(headers['vary']).some(isCredential) ? undefined : this.#replay(exchange, forAll!)
   }
@@ -139,18 +146,18 @@ export class StandIns {
    * Finds the newest answer to the same request. If there is none, an answer for one of the request's media types will do. That way `npm
    * ci` gets the index that `npm install` fetched.
    */
-  async #newest(exchange: Exchange): Promise<Found | undefined> {
-    const same = await this.#newestOf(exchange)
+  async #newest(exchange: Exchange, bring: Bring): Promise<Found | undefined> {
+    const same = await this.#newestOf(exchange, bring)
     const types = typesOf(exchange)
     if (same !== undefined || types.length === 1 || types.length > MAX_TYPES) return same
-    const found = await Promise.all(types.map((accept) => this.#newestOf({ ...exchange, headers: { ...exchange.headers, accept } })))
+    const found = await Promise.all(types.map((accept) => this.#newestOf({ ...exchange, headers: { ...exchange.headers, accept } }, bring)))
     return found.find((one) => one !== undefined)
   }
 
-  async #newestOf(exchange: Exchange): Promise<Found | undefined> {
+  async #newestOf(exchange: Exchange, bring: Bring): Promise<Found | undefined> {
     const find = async (method: string): Promise<Found[]> => {
       const slot = await this.#slotOf(exchange, method)
-      if (!slot.isPrivate) await this.#replicas.fetch(slot.key)
+      if (!slot.isPrivate) await bring(slot.key)
       const kept = await this.#replicas.store.find(slot.key)
       return kept !== undefined && kept.ageMs <= this.#staleMs ? [{ ...kept, ...slot }] : []
     }

@@ -321,17 +321,21 @@ export class ImageAccess {
     const { reason, status } = response
     const { book, clock, staleMs } = this.#options
     const name = this.#scopeOf(repository)
-    const last = response.last ?? (await this.shared.last(`${HEAD}${name} ${reference}`))
+    const findOwn = () => {
+      const own = [this.#lastHere(name, reference), book.known.pinnedTarget(name, reference)].find(
+        (one) => one !== undefined && (clock.now() - one.at <= staleMs || book.known.pinOf(name, one.digest) !== undefined),
+      )
+      return own !== undefined && this.#mayInOutage(name, credential, own.digest) ? own : undefined
+    }
+    const last = response.last ?? (await this.shared.last(`${HEAD}${name} ${reference}`, findOwn() !== undefined))
     if (last !== undefined && last.ageMs <= staleMs) {
       const { ageMs, ...target } = last
       // Read coordinators remember only public answers, so the repository is public.
       this.#rights.prove(name, undefined, ageMs)
       this.learnReference(repository, reference, target, { isPublic: true, ageMs })
     }
-    const own = [this.#lastHere(name, reference), book.known.pinnedTarget(name, reference)].find(
-      (one) => one !== undefined && (clock.now() - one.at <= staleMs || book.known.pinOf(name, one.digest) !== undefined),
-    )
-    if (own === undefined || !this.#mayInOutage(name, credential, own.digest)) return undefined
+    const own = findOwn()
+    if (own === undefined) return undefined
     const { digest, mediaType, size, at } = own
     return { digest, mediaType, size, stale: { ageMs: Math.max(0, clock.now() - at), reason: reason ?? `HTTP ${status}` } }
   }

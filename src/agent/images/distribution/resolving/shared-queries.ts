@@ -96,11 +96,11 @@ export class SharedQueries {
 
   /**
    * The newest last answer to a query that its first coordinators know. To get it, this node reports a silent registry to them without
-   * holding a lease.
+   * holding a lease. `hasOwn` is as for `lastAnswersOf`.
    */
-  async last(key: string): Promise<RegistryResponse['last']> {
+  async last(key: string, hasOwn: boolean = false): Promise<RegistryResponse['last']> {
     const ask = async (name: string) => (await this.#tell(name, { key, errand: 0, answer: { status: 0 } }))?.last
-    return (await lastAnswersOf(this.#clock, this.#coordinators.of(key), ask))[0]
+    return (await lastAnswersOf(this.#clock, this.#coordinators.of(key), ask, hasOwn))[0]
   }
 
   /** Answers `images.ask`. Errors: overloaded. */
