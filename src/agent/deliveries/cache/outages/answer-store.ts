@@ -173,6 +173,13 @@ export class AnswerStore {
     return this.#turns.run(key, () => this.#renew(key, version, givenAt))
   }
 
+  /** Removes the answers that are too old or beyond the limits, and the leftovers of earlier processes. Never rejects. */
+  async sweep(): Promise<void> {
+    const { clock, limits = LIMITS } = this.#parts
+    this.#unswept = { bytes: 0, files: 0, since: clock.now() }
+    await this.#succeeds(this.#turns.run('sweep', () => this.#sweep(limits)))
+  }
+
   /** Resolves when no file is being replaced or removed. */
   async idle(): Promise<void> {
     await this.#turns.ended()
@@ -242,8 +249,7 @@ export class AnswerStore {
     unswept.bytes += writtenBytes
     unswept.files++
     if (unswept.bytes < limits.bytes / 10 && unswept.files < limits.files / 10 && clock.now() - unswept.since < SWEEP_MS) return
-    this.#unswept = { bytes: 0, files: 0, since: clock.now() }
-    void this.#succeeds(this.#turns.run('sweep', () => this.#sweep(limits)))
+    void this.sweep()
   }
 
   async #sweep(limits: typeof LIMITS): Promise<void> {
@@ -258,7 +264,7 @@ export class AnswerStore {
     let sum = 0
     for (const [rank, { name, size, mtimeMs }] of files.toSorted((a, b) => b.mtimeMs - a.mtimeMs || 0).entries()) {
       const isTooMuch = (sum += size) > limits.bytes || rank >= limits.files
-      if (isTooMuch || clock.now() - mtimeMs > staleMs + RENEWABLE_MS) await this.#remove(name)
+      if (isTooMuch || staleMs === 0 || clock.now() - mtimeMs > staleMs + RENEWABLE_MS) await this.#remove(name)
     }
   }
 
