@@ -4,6 +4,7 @@
  *
  * No private answer is told or given. Members of a cluster trust each other about the rest, as they do about the target of a tag.
  */
+import { hash } from 'node:crypto'
 import { z } from 'zod'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { Queues } from '../../../base/queues.ts'
@@ -17,7 +18,7 @@ import { readUpTo } from '../../../transfer/sources/read-up-to.ts'
 import { checked } from '../../contents/blobs/passing-blob.ts'
 import { lastAnswersOf, queryCandidates } from '../../contents/read-once/last-answers.ts'
 import { piece, PIECE_BYTES } from '../written-head.ts'
-import { AnswerStore, keptAnswer, type AgedAnswer, type AnswerStoreParts } from './answer-store.ts'
+import { AnswerStore, isBulky, keptAnswer, type AgedAnswer, type AnswerStoreParts } from './answer-store.ts'
 
 export type ReplicasParts = AnswerStoreParts & Pick<Node, 'calls'>
 
@@ -48,7 +49,7 @@ export class AnswerReplicas {
     this.store = new AnswerStore(parts)
     calls.handle(CACHE_LAST, async ({ key }) => {
       const answer = await this.store.find(key)
-      return answer?.isPrivate === false ? answer : null
+      return answer?.isPrivate === false ? forOthers(answer) : null
     })
     calls.handle(CACHE_BODY, async ({ key, version, offset }) => {
       if ((await this.store.stampOf(key))?.isPrivate !== false)
@@ -86,7 +87,9 @@ export class AnswerReplicas {
       return last && { ...last, name, givenAt: clock.now() - last.ageMs }
     }
     const found = await lastAnswersOf(clock, others, ask, hasOwn)
-    for (const { name, version, ageMs, givenAt } of found) if (ageMs <= staleMs) await this.#copy(name, key, version, givenAt)
+    // A mark that stands for this node's own bulky answer renews that answer, and must not replace it.
+    for (const { name, version, withheld, ageMs, givenAt } of found)
+      if (ageMs <= staleMs) await this.#copy(name, key, withheld ?? version, givenAt)
   }
 
   async #tellAll(name: string, untold: Map<string, true>): Promise<void> {
@@ -109,9 +112,9 @@ export class AnswerReplicas {
     const copy = async (): Promise<void> => {
       const last = (await this.store.renew(key, version, givenAt)) ? undefined : await this.#lastAt(name, key)
       if (last === undefined) return
-      const { head, file, variant, bodyHash, bodyBytes } = last
+      const { head, file, variant, isIndex, withheld, bodyHash, bodyBytes } = last
       const pieces = checked(this.#bodyAt(name, key, last), 'a last answer', `sha256:${bodyHash}`, bodyBytes)
-      await this.store.keep(key, { head, file, variant, isPrivate: false }, pieces, last.ageMs)
+      await this.store.keep(key, { head, file, variant, isIndex, withheld, isPrivate: false }, pieces, last.ageMs)
     }
     await this.#copies.run(key, copy).catch((error: unknown) => this.#note(name, error))
   }
@@ -139,4 +142,10 @@ export class AnswerReplicas {
   #note(member: string, error: unknown): undefined {
     this.#parts.log.debug({ member, reason: asPolycastError(error).message }, 'a last answer could not be copied')
   }
+}
+
+/** In place of a bulky answer other members get a mark without head or body, which hides their older answers. */
+function forOthers(answer: AgedAnswer): AgedAnswer {
+  const { version, ageMs } = answer
+  return isBulky(answer) ? { withheld: version, isPrivate: false, bodyBytes: 0, bodyHash: hash('sha256', ''), version, ageMs } : answer
 }

@@ -44,6 +44,15 @@ test('a sweep removes the oldest answers beyond the limits, expired answers, and
   assert.equal(await names(), 'k')
 })
 
+test('a sweep removes large files before older indexes and small files', async (t) => {
+  const { store, keep, names } = await bedOf(t, { bytes: 1_000_000, files: 5 })
+  const large = 'x'.repeat(400_000)
+  await store.keep('index', { isPrivate: false, isIndex: true }, piecesOf(large))
+  await keep('small', 'small')
+  for (const key of 'abc') await keep(key, large)
+  assert.equal(await names(), 'c index small')
+})
+
 test('neither an older answer nor one that is cut replaces the last one', async (t) => {
   const { keep, bodyOf, names } = await bedOf(t)
   await keep('a', 'last')

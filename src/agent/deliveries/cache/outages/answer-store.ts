@@ -22,6 +22,7 @@ import { FailureLog } from '../../../base/serving/failure-log.ts'
 import { bytes, hex } from '../../../cluster/calls/call-fields.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { checked } from '../../contents/blobs/passing-blob.ts'
+import { MAX_SMALL_BYTES } from '../file-naming.ts'
 import { namedFile, PIECE_BYTES, writtenHead } from '../written-head.ts'
 import { AnswerDraft } from './answer-draft.ts'
 
@@ -36,6 +37,9 @@ export const keptAnswer = z.object({
   file: namedFile.optional(),
   /** A hash of the request's values for the headers in `Vary`. */
   variant: hex.optional(),
+  isIndex: z.boolean().optional(),
+  /** Set if this only stands for a bulky answer on another node: the version of that answer. */
+  withheld: hex.optional(),
   /** Whether the answer needed credentials. A private answer never leaves this node. */
   isPrivate: z.boolean(),
   bodyBytes: bytes.max(MAX_BODY_BYTES),
@@ -54,6 +58,7 @@ export interface AgedAnswer extends KeptAnswer {
 /** The version of a kept answer, and the time at which the upstream last gave it. */
 export interface Stamp extends Pick<KeptAnswer, 'version' | 'isPrivate'> {
   readonly givenAt: number
+  readonly isBulky: boolean
 }
 
 export interface AnswerStoreParts extends Pick<Node, 'clock' | 'log' | 'dataDirectory'> {
@@ -65,7 +70,7 @@ export interface AnswerStoreParts extends Pick<Node, 'clock' | 'log' | 'dataDire
   readonly limits?: typeof LIMITS
 }
 
-/** When the store exceeds these limits, the oldest answers are removed. A sweep runs each time a tenth of a limit has been written. */
+/** Beyond these limits bulky answers are removed, and then the oldest. A sweep runs each time a tenth of a limit has been written. */
 const LIMITS = { bytes: 1024 ** 3, files: 50_000 }
 /** When more answers than this are waiting to be written, clients wait for the disk too. */
 const MAX_UNWRITTEN = 32
@@ -76,6 +81,11 @@ const RENEWABLE_MS = 7 * 86_400_000
 const SWEEP_MS = 3_600_000
 const MAX_JSON_BYTES = 256 * 1024
 const TELLING_HEADERS = 'etag last-modified content-type content-length content-encoding link x-repo-commit x-error-code'.split(' ')
+
+/** Whether an answer is a large file that could not become a blob. Its body stays on its node, and is removed before all others. */
+export function isBulky({ isIndex, bodyBytes }: KeptAnswer): boolean {
+  return isIndex !== true && bodyBytes > MAX_SMALL_BYTES
+}
 
 export class AnswerStore {
   readonly #parts: AnswerStoreParts
@@ -210,7 +220,7 @@ export class AnswerStore {
     const path = this.#pathOf(key)
     if (draft === undefined || json.length > MAX_JSON_BYTES || !(await this.#succeeds(draft.finish(end, givenAt, path))))
       return void (await this.#succeeds(this.#remove(key)))
-    remember(this.#stamps, key, { version: answer.version, isPrivate: answer.isPrivate, givenAt }, MAX_STAMPS)
+    remember(this.#stamps, key, stampFor(answer, givenAt), MAX_STAMPS)
     this.#count(answer.bodyBytes + end.length)
   }
 
@@ -225,8 +235,7 @@ export class AnswerStore {
     const answer = file && (await this.#answerIn(file))
     await file?.close().catch(() => undefined)
     if (answer === undefined) return void this.#stamps.delete(key)
-    const { version, isPrivate, ageMs } = answer
-    remember(this.#stamps, key, { version, isPrivate, givenAt: this.#parts.clock.now() - ageMs }, MAX_STAMPS)
+    remember(this.#stamps, key, stampFor(answer, this.#parts.clock.now() - answer.ageMs), MAX_STAMPS)
     return answer
   }
 
@@ -254,15 +263,17 @@ export class AnswerStore {
 
   async #sweep(limits: typeof LIMITS): Promise<void> {
     const { clock, staleMs } = this.#parts
-    const files: { name: string; size: number; mtimeMs: number }[] = []
+    const files: { name: string; size: number; mtimeMs: number; isLast: boolean }[] = []
     for (const name of await readdir(this.#directory)) {
       if (name.includes(this.#mark)) continue
       // A file may be removed meanwhile.
       const { size = 0, mtimeMs = -Infinity } = (await stat(this.#pathOf(name)).catch(() => undefined)) ?? {}
-      files.push({ name, size, mtimeMs: name.includes('.') ? -Infinity : mtimeMs })
+      const isLast = name.includes('.') || (size > MAX_SMALL_BYTES && (await this.stampOf(name))?.isBulky !== false)
+      files.push({ name, size, isLast, mtimeMs: name.includes('.') ? -Infinity : mtimeMs })
     }
     let sum = 0
-    for (const [rank, { name, size, mtimeMs }] of files.toSorted((a, b) => b.mtimeMs - a.mtimeMs || 0).entries()) {
+    const ranked = files.toSorted((a, b) => Number(a.isLast) - Number(b.isLast) || b.mtimeMs - a.mtimeMs || 0)
+    for (const [rank, { name, size, mtimeMs }] of ranked.entries()) {
       const isTooMuch = (sum += size) > limits.bytes || rank >= limits.files
       if (isTooMuch || staleMs === 0 || clock.now() - mtimeMs > staleMs + RENEWABLE_MS) await this.#remove(name)
     }
@@ -289,10 +300,14 @@ export class AnswerStore {
   }
 }
 
+function stampFor(answer: KeptAnswer, givenAt: number): Stamp {
+  return { version: answer.version, isPrivate: answer.isPrivate, isBulky: isBulky(answer), givenAt }
+}
+
 function withVersion(answer: Omit<KeptAnswer, 'version'>): KeptAnswer {
-  const { head, file, variant, isPrivate, bodyHash } = answer
+  const { head, file, variant, isIndex, withheld, isPrivate, bodyHash } = answer
   const told = head && [head.status, head.next, head.hubHeaders, TELLING_HEADERS.map((name) => head.headers[name])]
-  return { ...answer, version: hash('sha256', JSON.stringify([told, file?.digest, variant, isPrivate, bodyHash])) }
+  return { ...answer, version: hash('sha256', JSON.stringify([told, file?.digest, variant, isIndex, withheld, isPrivate, bodyHash])) }
 }
 
 async function readAt(file: FileHandle, offset: number, length: number): Promise<Buffer> {

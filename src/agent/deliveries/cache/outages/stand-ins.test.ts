@@ -178,6 +178,26 @@ test('in an outage an index links to the cache that serves it, and its files com
   assert.deepEqual([lost.status, lost.headers.warning], [502, undefined])
 })
 
+test('a large file that is no blob stays on the nodes that read it, and hides the older answer elsewhere', async (t) => {
+  const small = LARGE.subarray(0, MAX_SMALL_BYTES)
+  const { upstream, nodes, seed, a, b, clock, learn } = await bedOf(t, serve({ bytes: small }))
+  await learn()
+  upstream.handler = answer(503)
+  assert.ok((await b.ask('/u/f')).body.equals(small))
+  nodes.calls.length = 0
+  upstream.handler = serve({ bytes: LARGE })
+  await learn()
+  upstream.handler = answer(503)
+  for (const member of [seed, b]) assert.equal(seen(await member.ask('/u/f')), '503')
+  upstream.handler = serve({ bytes: LARGE })
+  clock.advance(1000)
+  await b.ask('/u/f')
+  await b.told()
+  upstream.handler = answer(503)
+  for (const member of [a, b]) assert.ok((await member.ask('/u/f')).body.equals(LARGE))
+  assert.ok(!nodes.calls.some((call) => call.endsWith('cache.body')))
+})
+
 test("the hub's files are given at their branch and at their commit", async (t) => {
   const [cluster, hub] = [await clusterFor(t), await MockHub.start()]
   t.after(() => hub.close())

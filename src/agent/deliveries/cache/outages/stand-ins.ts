@@ -72,7 +72,10 @@ export class StandIns {
     if (!mayBeStored(answer.headers) || isTooLong) await this.#keep(slot, {})
     else if (answer.status === 304) await this.#renew(exchange, slot)
     else if (next !== undefined) await this.#keep(slot, factsOf(exchange, got))
-    else return withAnswer(got, { body: (overlong) => this.#keepingBody(slot, factsOf(exchange, got), answer.body(overlong)) })
+    else {
+      const facts = { ...factsOf(exchange, got), isIndex: isIndex(exchange, answer) }
+      return withAnswer(got, { body: (overlong) => this.#keepingBody(slot, facts, answer.body(overlong)) })
+    }
     return got
   }
 
