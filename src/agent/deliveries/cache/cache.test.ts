@@ -235,6 +235,18 @@ test('when the upstream closes the connection as a request goes out, the request
   assertGot(await bed.get(), SMALL)
 })
 
+test("when a server breaks on the cache's range, before or after its head, the client's own request is passed on", async (t) => {
+  for (const bytes of [SMALL, LARGE]) {
+    const range = `bytes 0-${Math.min(bytes.length, MAX_SMALL_BYTES) - 1}/${bytes.length}`
+    const head = `HTTP/1.1 206 Part\r\netag: "1"\r\ncontent-range: ${range}\r\ncontent-length: ${bytes.length}\r\n\r\n`
+    for (const broken of [(request) => request.socket.destroy(), raw(head)] satisfies Handler[]) {
+      const whole = serve({ ...FILE, bytes })
+      const bed = await bedOf(t, (request, ...rest) => (request.headers.range === undefined ? whole : broken)(request, ...rest))
+      assertGot(await bed.get(), bytes)
+    }
+  }
+})
+
 test('a redirect within the upstream goes to the client; other redirects are followed without credentials', async (t) => {
   const cdn = await serverFor(t)
   cdn.on('/x', serve(FILE))

@@ -10,7 +10,6 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { FailureLog } from '../../base/serving/failure-log.ts'
 import { isLoopbackHost } from '../../base/serving/guard.ts'
-import { parseRanges } from '../../base/serving/range-header.ts'
 import { readBody } from '../../base/serving/request-body.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import type { Budget } from '../../base/memory/memory-budget.ts'
@@ -18,21 +17,22 @@ import { onAbort } from '../../base/waiting.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { registryHeadTimeoutMs } from '../../transfer/sources/http-source.ts'
 import { isPassing, isTlsOrProxyFault } from '../../transfer/sources/network-failure.ts'
-import { askedHeaders, forFirstBytes, forSeeds, isWholeRange, namesIn, without } from './cache-headers.ts'
+import { askedHeaders, forSeeds, without } from './cache-headers.ts'
 import { readTarget, refused, type CacheTarget } from './cache-target.ts'
 import { withMemory, type CacheOrigin, type Exchange } from './exchange.ts'
-import { FileNaming, MAX_SMALL_BYTES } from './file-naming.ts'
+import { FileNaming } from './file-naming.ts'
 import { HubAnswers } from './hub-answers.ts'
 import { isHubLogin } from './hub.ts'
-import { forIndex, Indexes, isIndex, wantsIndex } from './indexes.ts'
-import { LargeFiles, sendHeadOf, sourceHeaders, type LargeFile, type LargeFilesParts, type Staleness } from './large-files.ts'
+import { Indexes, isIndex } from './indexes.ts'
+import { LargeFiles, sendHeadOf, type LargeFile, type LargeFilesParts, type Staleness } from './large-files.ts'
 import type { AnswerReplicas } from './outages/answer-replicas.ts'
 import { StandIns } from './outages/stand-ins.ts'
 import { headFor, passOn, sendWhole } from './passed-answer.ts'
 import { requireDownload } from './request-checks.ts'
+import { mayShare, RequestRelay } from './request-relay.ts'
 import { SeedClient } from './seeds/seed-client.ts'
 import { SeedService } from './seeds/seed-service.ts'
-import { UpstreamClient, withAnswer, type Question, type UpstreamAnswer } from './upstream-client.ts'
+import { UpstreamClient, type Question, type UpstreamAnswer } from './upstream-client.ts'
 import type { Upstream } from './upstream.ts'
 
 /** The events that feed the metrics. */
@@ -54,14 +54,7 @@ export interface CacheOptions extends Omit<LargeFilesParts, 'seeds'> {
   readonly isLoopback: boolean
 }
 
-/**
- * Ranges up to this length are passed on to the upstream. Clients use them to read the header of a model or the index of a wheel, and do
- * not want the rest of the file.
- */
-const MAX_PASSED_RANGE_BYTES = 1024 * 1024
 const MAX_QUERY_BYTES = 16 * 1024 * 1024
-/** The statuses by which servers answer a range, or refuse it. */
-const OF_RANGES = [206, 400, 416, 501]
 /** Replaces the advice of a source's errors, which is about the flags of polycast get. */
 const GATEWAY_ADVICE = "Try again. If it fails again, fetch the upstream's URL with curl on the agent's machine."
 
@@ -76,6 +69,7 @@ export class Cache {
   readonly #naming = new FileNaming()
   readonly #files: LargeFiles
   readonly #hub: HubAnswers
+  readonly #relay: RequestRelay
   readonly #failures: FailureLog
   readonly #closings = new WeakMap<Socket, AbortSignal>()
 
@@ -93,6 +87,8 @@ export class Cache {
       log.warn({ logCode: 'cache-stale', upstream, ...fields }, 'an upstream does not answer: its last answer is given'),
     )
     this.#hub = new HubAnswers(this.#files, clock)
+    const parts = { hub: this.#hub, naming: this.#naming, files: this.#files, standIns: this.#standIns }
+    this.#relay = new RequestRelay({ ...parts, ask: (...asked) => this.#ask(...asked) })
     this.#failures = new FailureLog(clock, (upstream, fields) =>
       log.warn({ logCode: 'cache-request-failed', upstream, ...fields }, 'a request to the cache failed'),
     )
@@ -167,50 +163,14 @@ export class Cache {
     }
   }
 
-  async #answer(exchange: Exchange, asked: Pick<Question, 'body' | 'mayGiveUp'>): Promise<void> {
-    const { request, target, headers, left } = exchange
-    const method = request.method as Question['method']
-    const isIndexWanted = wantsIndex(exchange)
-    const plain: Question = { method, headers: isIndexWanted ? forIndex(headers) : headers, ...asked }
-    const mayShare = method !== 'POST' && !namesIn(headers['cache-control']).includes('no-store') && !isShortRange(headers['range'])
-    const remembered = mayShare ? this.#hub.take(exchange) : undefined
+  #answer(exchange: Exchange, asked: Pick<Question, 'body' | 'mayGiveUp'>): Promise<void> {
+    const remembered = mayShare(exchange) ? this.#hub.take(exchange) : undefined
     if (remembered !== undefined) return this.#serveFile(exchange, remembered)
-    const isProbe = mayShare && method === 'GET' && !isIndexWanted
-    const first = {
-      ...plain,
-      endsAtHubFile: mayShare && target.index === undefined,
-      ...(isProbe && { headers: forFirstBytes(headers, MAX_SMALL_BYTES) }),
-    }
-    const got = await this.#ask(target, first, left)
-    const { answer } = got
-    const hubFile = mayShare ? this.#hub.fileOf(exchange, got) : undefined
-    if (hubFile !== undefined) {
-      await this.#standIns.keepFile(exchange, got, hubFile)
-      return this.#serveFile(exchange, hubFile)
-    }
-    const gotIndex = isIndex(exchange, answer)
-    const mayBeLarge = mayShare && method === 'GET' && !gotIndex
-    const named = mayBeLarge ? await this.#naming.name(target.url, sourceHeaders(exchange), answer) : undefined
-    // A partial answer is passed on only if the client has asked for that range, and never for an index, whose links are replaced.
-    const isPart = answer.status === 206 && (isProbe || gotIndex)
-    const isWhole = isPart && isWholeRange(answer.headers) && headers['range'] === undefined
-    const isOfUse = isWhole || !(isPart || (isProbe && OF_RANGES.includes(answer.status)))
-    if (named === undefined && isOfUse) return this.#passOrStandIn(exchange, isWhole ? asWhole(got) : got)
-    answer.discard()
-    try {
-      if (named !== undefined) {
-        const file = { ...named, headers: headFor(target, got).headers }
-        await this.#standIns.keepFile(exchange, got, file)
-        return await this.#serveFile(exchange, file)
-      }
-    } catch (error) {
-      // The cache's requests fail if the file has changed, or if its server cannot resume a given version. The client's own request may
-      // still work, so it is passed on unless the response has begun.
-      if (exchange.response.headersSent || left.aborted) throw error
-      this.#files.notePassed(exchange, asPolycastError(error))
-    }
-    const again = gotIndex ? forIndex(without(headers, ['range', 'if-range'])) : plain.headers
-    return this.#passOrStandIn(exchange, await this.#ask(target, { ...plain, headers: again }, left))
+    return this.#relay.send(exchange, asked, {
+      file: (file) => this.#serveFile(exchange, file),
+      answer: (got) => this.#passOrStandIn(exchange, got),
+      hasBegun: () => exchange.response.headersSent,
+    })
   }
 
   /** Answers with a large file, by its digest for the hub and by its version otherwise. */
@@ -313,16 +273,6 @@ function turnOf(response: ServerResponse, left: AbortSignal): Promise<void> {
       resolve()
     })
   })
-}
-
-/** When the cache asked for a range on its own and got the whole file, this turns the 206 into the 200 that the client expects. */
-function asWhole(got: UpstreamAnswer): UpstreamAnswer {
-  return withAnswer(got, { status: 200, headers: without(got.answer.headers, ['content-range']) })
-}
-
-function isShortRange(header: string | undefined): boolean {
-  const ranges = parseRanges(header, Number.MAX_SAFE_INTEGER)
-  return ranges !== undefined && ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0) <= MAX_PASSED_RANGE_BYTES
 }
 
 async function readQuery(request: IncomingMessage): Promise<Buffer> {
