@@ -118,7 +118,9 @@ export class UpstreamClient {
       return await this.#outages.watch(url, connectionOptions(this.#source), once)
     } catch (error) {
       if (error !== this.#outages.failureOf(url) || (await mayGiveUp())) throw error
-      const answer = await within(this.#clock, withDefaults(this.#source).idleTimeoutMs, once())
+      // A request that goes out only now gets as long in all as one that has waited for the probe.
+      const { idleTimeoutMs, connectTimeoutMs } = withDefaults(this.#source)
+      const answer = await within(this.#clock, idleTimeoutMs + (sent === undefined ? connectTimeoutMs : 0), once())
       if (answer === undefined) throw error
       return answer
     }

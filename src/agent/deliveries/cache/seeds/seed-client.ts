@@ -32,7 +32,11 @@ export class SeedClient {
     const { method, headers, body, endsAtHubFile = false, followsAll = false } = question
     if ((body?.length ?? 0) > PIECE_BYTES) throw refused(target.url, `a seed takes no query of more than ${PIECE_BYTES} bytes`)
     const params = { ...relayed(target, headers), method, base64: body?.toString('base64'), endsAtHubFile, followsAll }
-    const { seed, result } = await this.#call(CACHE_ASK, params, signal)
+    // Looking for a last answer costs calls to the replicas, so that waits until the seed has found the upstream silent.
+    const first = await this.#call(CACHE_ASK, { ...params, mayGiveUp: true }, signal)
+    const mustWait = 'silence' in first.result && !(await question.mayGiveUp())
+    const { seed, result } = mustWait ? await this.#call(CACHE_ASK, { ...params, mayGiveUp: false }, signal) : first
+    if ('silence' in result) throw failure(target.url, result.silence)
     if ('ownFault' in result) throw ofProxy(failure(target.url, `at the seed ${seed}, ${result.ownFault}`))
     return readHead(
       result.head,

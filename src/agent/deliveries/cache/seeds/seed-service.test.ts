@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test, type TestContext } from 'node:test'
+import { until } from '../../../base/testing/test-time.ts'
 import { answer, serve } from '../../../transfer/sources/testing/unruly-server.ts'
 import { MAX_NEAR_BYTES } from '../../contents/blobs/far-range.ts'
 import { blobKey, keyRanges } from '../../contents/blobs/blob-key.ts'
@@ -59,6 +60,22 @@ test('when a seed is lost another one takes over, and when all are lost the last
   assert.match(String((await member.ask('/u/other')).body), /only seeds may reach it/)
 })
 
+test('when the upstream appears to be down, a member without a last answer waits for it, and one with a last answer does not', async (t) => {
+  const [cluster, server] = [await clusterFor(t), await serverFor(t)]
+  const start = (name: string) => cacheFor(t, { u: server.url('/') }, { connectTimeoutMs: 2000 }, { cluster, name, viaSeeds: ['u'] })
+  const [, member] = [await start('seed'), await start('a')]
+  const file = serve({ bytes: Buffer.from('small') })
+  server.on('/known', file)
+  await member.ask('/u/known')
+  for (const path of ['/', '/known']) server.on(path, () => undefined)
+  const known = member.ask('/u/known')
+  await until(() => server.requestsFor('/known').length === 2)
+  cluster.clock.advance(500)
+  assert.notEqual((await known).headers.warning, undefined)
+  server.on('/new', file)
+  assert.equal(String((await member.ask('/u/new')).body), 'small')
+})
+
 test('a seed asks only the upstreams that are reserved for it, and only for downloads', async (t) => {
   const unwilling = await bedOf(t, [])
   assert.match(String((await unwilling.member.ask('/u/f')).body), /seed says: .*cache-via-seeds/)
@@ -71,6 +88,7 @@ test('a seed asks only the upstreams that are reserved for it, and only for down
     method: 'GET',
     endsAtHubFile: false,
     followsAll: false,
+    mayGiveUp: true,
   } as const
   for (const wrong of [
     { url: other.url('/f').href },
@@ -87,7 +105,15 @@ test('a seed asks only the upstreams that are reserved for it, and only for down
 test("a seed confines a request and its index to the upstream's path, as its own cache does", async (t) => {
   const { server, member } = await bedOf(t, ['u'], '/base/')
   const at = (path: string): string => server.url(path).href
-  const request = { upstream: at('/base/'), isProxied: false, headers: {}, method: 'GET', endsAtHubFile: false, followsAll: false } as const
+  const request = {
+    upstream: at('/base/'),
+    isProxied: false,
+    headers: {},
+    method: 'GET',
+    endsAtHubFile: false,
+    followsAll: false,
+    mayGiveUp: true,
+  } as const
   for (const wrong of [
     { url: at('/other') },
     { url: at('/base/..%2fother') },

@@ -67,17 +67,17 @@ export class SeedService {
     }
   }
 
-  async #ask({ method, base64, endsAtHubFile, followsAll, ...request }: AskParams, member: string): Promise<AskResult> {
+  async #ask(
+    { method, base64, endsAtHubFile, followsAll, mayGiveUp: isAllowed, ...request }: AskParams,
+    member: string,
+  ): Promise<AskResult> {
     const { client } = this.#parts
+    let hasGivenUp = false
+    const mayGiveUp = async (): Promise<boolean> => (hasGivenUp = isAllowed)
     try {
-      const { target, headers, left } = await this.#admit(request, method)
+      const { target, headers, left } = await this.#admit(request, method, mayGiveUp)
       const body = base64 === undefined ? undefined : Buffer.from(base64, 'base64')
-      // The member may have a last answer, and must not wait for an upstream that is down.
-      const got = await client.ask(
-        target,
-        { method, headers, body, endsAtHubFile, followsAll, mayGiveUp: () => Promise.resolve(true) },
-        left,
-      )
+      const got = await client.ask(target, { method, headers, body, endsAtHubFile, followsAll, mayGiveUp }, left)
       const release = client.hold()
       const end = (): void => {
         got.answer.discard()
@@ -87,13 +87,16 @@ export class SeedService {
       if (!hasBody) end()
       return { head: writeHead(got), ...(hasBody ? await this.#bodies.open(member, bodyOf(got.answer), end) : { base64: '' }) }
     } catch (error) {
-      if (isPolycastError(error, 'source-failed') && isTlsOrProxyFault(error)) return { ownFault: String(error.params['reason']) }
+      if (!isPolycastError(error, 'source-failed')) throw error
+      const reason = String(error.params['reason'])
+      if (isTlsOrProxyFault(error)) return { ownFault: reason }
+      if (hasGivenUp) return { silence: reason }
       throw error
     }
   }
 
   /** Errors: bad-request, cache-refused, and those of `Indexes.requireLink`. */
-  async #admit(request: RelayedRequest, method = 'GET'): Promise<Asking> {
+  async #admit(request: RelayedRequest, method = 'GET', mayGiveUp = () => Promise.resolve(false)): Promise<Asking> {
     const { calls, upstreams, budget, indexes } = this.#parts
     const upstream = upstreams.find(({ url, isViaSeeds }) => isViaSeeds === true && url.href === request.upstream)
     if (upstream === undefined || !calls.self.isSeed)
@@ -103,7 +106,7 @@ export class SeedService {
     const target = confined({ upstream, url, clientOrigin: upstream.url.origin, isProxied: request.isProxied, ...(index && { index }) })
     requireDownload(method, target)
     const asking = { target, headers: forSeeds(request.headers), left: this.#closed.signal }
-    if (index !== undefined) await withMemory(budget, asking, (held) => indexes.requireLink(held, index, () => Promise.resolve(true)))
+    if (index !== undefined) await withMemory(budget, asking, (held) => indexes.requireLink(held, index, mayGiveUp))
     return asking
   }
 }

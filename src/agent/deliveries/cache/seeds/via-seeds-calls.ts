@@ -31,6 +31,8 @@ const askParams = relayedRequest.extend({
   base64: piece.optional(),
   endsAtHubFile: z.boolean(),
   followsAll: z.boolean(),
+  /** If false, the member has no last answer, so the seed waits even for an upstream that appears to be down. */
+  mayGiveUp: z.boolean(),
 })
 
 export type AskResult = Inferred<typeof askResult>
@@ -38,6 +40,8 @@ const askResult = z.union([
   bodyPart.extend({ head: writtenHead }),
   /** The reason why the seed's own TLS or proxy failed. This does not count as an outage of the upstream. */
   z.object({ ownFault: z.string().max(4096) }),
+  /** The seed has given up, for this reason, because the upstream appears to be down. */
+  z.object({ silence: z.string().max(4096) }),
 ])
 
 const fileParams = relayedRequest.extend({ file: namedFile })
