@@ -26,6 +26,7 @@ import { isHubLogin } from './hub.ts'
 import { Indexes, isIndex } from './indexes.ts'
 import { LargeFiles, sendHeadOf, type LargeFile, type LargeFilesParts, type Staleness } from './large-files.ts'
 import type { AnswerReplicas } from './outages/answer-replicas.ts'
+import { Refreshes } from './outages/refreshes.ts'
 import { StandIns } from './outages/stand-ins.ts'
 import { headFor, passOn, sendWhole } from './passed-answer.ts'
 import { requireDownload } from './request-checks.ts'
@@ -70,6 +71,7 @@ export class Cache {
   readonly #files: LargeFiles
   readonly #hub: HubAnswers
   readonly #relay: RequestRelay
+  readonly #refreshes: Refreshes
   readonly #failures: FailureLog
   readonly #closings = new WeakMap<Socket, AbortSignal>()
 
@@ -89,6 +91,7 @@ export class Cache {
     this.#hub = new HubAnswers(this.#files, clock)
     const parts = { hub: this.#hub, naming: this.#naming, files: this.#files, standIns: this.#standIns }
     this.#relay = new RequestRelay({ ...parts, ask: (...asked) => this.#ask(...asked) })
+    this.#refreshes = new Refreshes({ ...options, ...parts, client: this.#client, indexes: this.#indexes, relay: this.#relay })
     this.#failures = new FailureLog(clock, (upstream, fields) =>
       log.warn({ logCode: 'cache-request-failed', upstream, ...fields }, 'a request to the cache failed'),
     )
@@ -127,6 +130,7 @@ export class Cache {
   }
 
   close(): void {
+    this.#refreshes.close()
     this.#service.close()
     this.#client.close()
   }
@@ -151,7 +155,8 @@ export class Cache {
 
   async #answerOrStandIn(exchange: Exchange, body: Buffer | undefined): Promise<void> {
     const { target, response, memory } = exchange
-    const mayGiveUp = async (): Promise<boolean> => (await this.#standIns.find(exchange)) !== undefined
+    let hasGivenUp = false
+    const mayGiveUp = async (): Promise<boolean> => (hasGivenUp = (await this.#standIns.find(exchange)) !== undefined)
     try {
       if (target.index !== undefined) await this.#indexes.requireLink(exchange, target.index, mayGiveUp).finally(() => memory.needOnly(0))
       await this.#answer(exchange, { body, mayGiveUp })
@@ -160,6 +165,9 @@ export class Cache {
       // a member has already found that link.
       const isOutage = isPolycastError(error, 'source-failed') && !isTlsOrProxyFault(error) && !response.headersSent
       if (!isOutage || !(await this.#standIn(exchange, error.message))) throw error
+    } finally {
+      // A refresh that began earlier could replace the last answer while that is being read.
+      if (hasGivenUp) void this.#refreshes.start(exchange)
     }
   }
 

@@ -113,7 +113,11 @@ export class UpstreamClient {
 
   async #unlessDown(url: URL, send: () => Promise<HttpAnswer>, { mayGiveUp }: Question): Promise<HttpAnswer> {
     let sent: Promise<HttpAnswer> | undefined
-    const once = (): Promise<HttpAnswer> => (sent ??= send())
+    const noted = (answer: HttpAnswer): HttpAnswer => {
+      this.#outages.noteAnswer(url)
+      return answer
+    }
+    const once = (): Promise<HttpAnswer> => (sent ??= send().then(noted))
     try {
       return await this.#outages.watch(url, connectionOptions(this.#source), once)
     } catch (error) {

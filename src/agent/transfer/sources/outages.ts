@@ -3,7 +3,7 @@
  *
  * A request that is not answered soon starts a probe: a `GET` on a new connection, for a path that takes the server no work. If
  * the probe gets an answer of any status, the server is slow and the request goes on waiting. If not, the server is down: waiting requests
- * fail, and so do later ones, until another probe gets an answer.
+ * fail, and so do later ones, until another probe gets an answer, or a request that its caller has sent all the same.
  *
  * An immediate failure, such as a refused connection, is not remembered.
  * Trying again then costs nothing, and notices sooner when the server is back.
@@ -82,6 +82,12 @@ export class Outages {
     } finally {
       ended.abort()
     }
+  }
+
+  /** Notes an answer that has come outside `watch`. Its server is not down then. */
+  noteAnswer({ origin }: URL): void {
+    const server = this.#servers.get(origin)
+    if (server !== undefined) this.#heard(server)
   }
 
   /** The error of a server that is down; undefined if it is not known to be. */
@@ -196,6 +202,8 @@ export class Outages {
   }
 
   #forgetOutage(server: Server): void {
+    // A further probe could mark the server as down again, although no request waits for it.
+    server.cancelNextProbe()
     if (server.down.signal.aborted) server.down = newOutage()
   }
 }

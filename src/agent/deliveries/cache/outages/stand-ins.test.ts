@@ -234,7 +234,29 @@ test('when an upstream is only slow, requests wait for it; when it is silent, on
   assert.equal(seen(await slow.got), '200 two')
   assert.equal(seen(await (await askAndDoubt(() => undefined)).got), '200 two (stale)')
   assert.equal(seen(await a.ask('/u/f')), '200 two (stale)')
-  assert.equal(waiting.length, 1)
+  await until(() => waiting.length === 2)
+  assert.equal(seen(await a.ask('/u/f')), '200 two (stale)')
+  assert.equal(waiting.length, 2, 'the first request, and its refresh')
+})
+
+test('when only the probe stays unanswered, a request in the background refreshes the last answer and ends the outage', async (t) => {
+  const { upstream, server, a, b, clock, learn, told } = await bedOf(t, text('one'), { connectTimeoutMs: 2000 })
+  await learn()
+  server.on('/', () => undefined)
+  upstream.handler = () => undefined
+  const first = a.ask('/u/f')
+  await until(() => server.requestsFor('/f').length === 2)
+  upstream.handler = text('two')
+  const toldBefore = told()
+  clock.advance(500)
+  assert.equal(seen(await first), '200 one (stale)')
+  await until(() => told() > toldBefore)
+  await a.told()
+  upstream.handler = answer(503)
+  assert.equal(seen(await b.ask('/u/f')), '200 two (stale)')
+  upstream.handler = text('three')
+  clock.advance(60_000)
+  assert.equal(seen(await a.ask('/u/f')), '200 three')
 })
 
 test('when the disk is full only the last answer is lost, and with stale-tags 0 nothing is kept', async (t) => {
