@@ -58,6 +58,20 @@ export class LineShare {
     return trial !== undefined && trial.pressedAt - trial.unpressedAt > REPORTED_QUEUES * trial.fullMs
   }
 
+  get isInTrial(): boolean {
+    return this.#trial !== undefined
+  }
+
+  /**
+   * Takes the queue on the receiver's own downlink. If most of the queue is there, the trial ends: the receiver is slow, and its senders
+   * within its site would take all the room that this link makes.
+   */
+  toldQueue(downlinkMs: number): void {
+    if (this.#trial === undefined || 2 * downlinkMs < this.#trial.fullMs) return
+    this.#trial = undefined
+    this.bytesPerSec = Infinity
+  }
+
   /** The time until the next reading is needed, ms; 0 if it is needed now. */
   idleMs(now: number): number {
     return this.#trial !== undefined || this.#samples.length > 0 ? 0 : Math.max(0, nextTrialAt(now) - MEASURED_MS - now)

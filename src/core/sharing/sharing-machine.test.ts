@@ -21,6 +21,7 @@ const QUEUED = { rttMs: 100, minRttMs: 20, lostPackets: 0 }
 class Bed {
   now = 0
   readonly turns: string[] = []
+  readonly asked: string[] = []
   readonly told = new Map<string, Limits>()
   readonly packetLimits = new Map<string, number>()
   /** The links whose packets wait in a queue. */
@@ -32,6 +33,7 @@ class Bed {
         ? { arrivedBytes: 0, waitMs: 0, tcp: undefined }
         : { arrivedBytes: 1000 * this.now, waitMs: this.queued.has(link) ? 80 : 0, tcp: QUEUED },
     sharesLine: (link) => link === 'offsite',
+    askQueue: (link) => void this.asked.push(link),
     limitPackets: (link, bytesPerSec) => void this.packetLimits.set(link, bytesPerSec),
     isOnUplink: (link) => link !== 'local',
     onTurn: (link) => {
@@ -164,4 +166,30 @@ test('a link to another site does not yield to a queue that the links within the
     bed.rounds(1)
   }
   assert.equal(bed.packetLimits.size, 0)
+})
+
+test("a link to another site does not yield to a queue on its receiver's own downlink", () => {
+  const yieldingWith = (downlinkMs: number): boolean => {
+    const bed = new Bed()
+    for (let round = 0; round < 45; round++) {
+      bed.machine.sent('offsite', 'normal', 1000, bed.now)
+      bed.rounds(1)
+      for (const link of bed.asked.splice(0)) bed.machine.toldQueue(link, downlinkMs)
+    }
+    const isYielding = bed.machine.yielding('up', 'normal') !== undefined
+    assert.equal(bed.packetLimits.get('offsite')! < Infinity, isYielding)
+    return isYielding
+  }
+  assert.deepEqual([70, 10].map(yieldingWith), [false, true])
+})
+
+test('a receiver takes the queue of its downlink from its senders within the site', () => {
+  const queueWith = (received: Record<string, number>, asker = 'offsite'): number => {
+    const bed = new Bed()
+    bed.rounds(1, { received: new Map(Object.entries(received)) })
+    return bed.machine.downlinkQueueMs(asker)
+  }
+  assert.equal(queueWith({ offsite: 1e5, near: 1e5 }), QUEUED.rttMs - QUEUED.minRttMs)
+  assert.equal(queueWith({ offsite: 1e5, near: 100 }), 0, 'the round trip of an idle link is out of date')
+  assert.equal(queueWith({ near: 1e5 }, 'near'), 0, 'the asker is the only neighbour')
 })

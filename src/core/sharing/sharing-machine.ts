@@ -12,7 +12,7 @@ import { Headroom } from './headroom.ts'
 import { InterfaceShare, type Traffic } from './interface-share.ts'
 import { LineShare, queueMsOf } from './line-share.ts'
 import { LAPSE_MS, FramePacer } from './frame-pacer.ts'
-import { byPriority, NO_LIMITS, type Limits } from './priority-limits.ts'
+import { byPriority, MIN_BYTES_PER_SEC, NO_LIMITS, type Limits } from './priority-limits.ts'
 import { SenderPaces, type Allowance, type Intake } from './sender-paces.ts'
 
 export type Direction = 'up' | 'down'
@@ -31,6 +31,8 @@ export interface SharingOutlet<Link> {
   sharesLine(link: Link): boolean
   /** Limits the rate at which the kernel sends the packets of the priority `normal`; Infinity for no limit. */
   limitPackets(link: Link, bytesPerSec: number): void
+  /** Asks the other end for its `downlinkQueueMs`. An answer is passed to `toldQueue`. */
+  askQueue(link: Link): void
   /** Whether a link passes the interface whose uplink is measured. */
   isOnUplink(link: Link): boolean
   /** A link that `admits` has refused may send now. */
@@ -50,7 +52,7 @@ export const ROUND_MS = 300
 const FRAME_MS = 20
 /** After data of a higher priority, a link's packets are neither marked nor limited for this long, ms. */
 const HIGHER_MS = 1000
-/** At most this many links within the site are read to find the queue of the uplink. */
+/** At most this many links within the site are read to find the queue of the node's own link. */
 const MAX_NEAR_READINGS = 8
 /**
  * Transfers are reported as yielding if they use the share `ofLimit` of their limit, and foreign traffic is at least `ofOwn` of their rate.
@@ -93,6 +95,8 @@ export class SharingMachine<Link> {
   readonly #waiting: Set<Turn<Link>> = new Set()
   readonly #paces: SenderPaces<Link> = new SenderPaces()
   #headroom: Headroom = new Headroom()
+  /** The links on which data has arrived in the last round. The round trips of the others are out of date. */
+  #senders: readonly Link[] = []
   #turnAt = Infinity
   #readAt = Infinity
   /** The offset from this machine's time to the clock that the nodes have in common. */
@@ -150,9 +154,25 @@ export class SharingMachine<Link> {
     this.#release(now)
   }
 
+  /** The other end of a link has answered `askQueue`. */
+  toldQueue(link: Link, downlinkMs: number): void {
+    const line = this.#paths.get(link)?.line
+    if (line !== undefined) this.#steerLine(link, line, () => line.toldQueue(downlinkMs))
+  }
+
+  /**
+   * Answers a link's `askQueue`, ms. The queue that all other senders within the site have in common is that of this node's downlink. The
+   * answer is 0 without such senders.
+   */
+  downlinkQueueMs(asker: Link): number {
+    const near = this.#senders.filter((link) => link !== asker && !this.#outlet.sharesLine(link))
+    return this.#leastQueueMs(near, ({ tcp }) => (tcp === undefined ? 0 : tcp.rttMs - tcp.minRttMs))
+  }
+
   /** Takes the measurements of a round. `wallMs` is the time on a clock that the nodes have in common. */
   measured(round: Round<Link>, now: number, wallMs: number = now): void {
     this.#wallOffsetMs = wallMs - now
+    this.#senders = [...round.received].flatMap(([link, bytesPerSec]) => (bytesPerSec > MIN_BYTES_PER_SEC ? [link] : []))
     for (const direction of ['up', 'down'] as const) {
       const traffic = round[direction]
       if (traffic === undefined) this.#shares[direction] = new InterfaceShare()
@@ -209,6 +229,7 @@ export class SharingMachine<Link> {
   forget(link: Link): void {
     for (const turn of this.#waiting) if (turn.link === link) this.#waiting.delete(turn)
     this.#paths.delete(link)
+    this.#senders = this.#senders.filter((sender) => sender !== link)
   }
 
   nextDeadline(): number {
@@ -241,10 +262,17 @@ export class SharingMachine<Link> {
   #readLine(link: Link, path: Path<Link>, line: LineShare, now: number, ownQueueMs: () => number): void {
     if (now - path.sentAt.normal > LAPSE_MS) return this.#endLine(link, path)
     const wallMs = now + this.#wallOffsetMs
-    const before = line.bytesPerSec
-    if (line.idleMs(wallMs) === 0) line.measured(this.#outlet.readPath(link, 'normal'), wallMs, ownQueueMs())
-    if (line.bytesPerSec !== before) this.#outlet.limitPackets(link, line.bytesPerSec)
+    if (line.idleMs(wallMs) === 0)
+      this.#steerLine(link, line, () => line.measured(this.#outlet.readPath(link, 'normal'), wallMs, ownQueueMs()))
     this.#readAt = Math.min(this.#readAt, now + (line.idleMs(wallMs) || READ_EVERY_MS))
+  }
+
+  /** Gives a line's control an input, and carries out the result. */
+  #steerLine(link: Link, line: LineShare, input: () => void): void {
+    const { bytesPerSec, isInTrial } = line
+    input()
+    if (line.bytesPerSec !== bytesPerSec) this.#outlet.limitPackets(link, line.bytesPerSec)
+    if (line.isInTrial && !isInTrial) this.#outlet.askQueue(link)
   }
 
   /**
@@ -253,7 +281,14 @@ export class SharingMachine<Link> {
    */
   #ownQueueMs(now: number): number {
     const near = [...this.#paths].filter(([, { line, sentAt }]) => line === undefined && now - sentAt.normal < HIGHER_MS)
-    const queues = near.slice(0, MAX_NEAR_READINGS).map(([link]) => queueMsOf(this.#outlet.readPath(link, 'normal')))
+    return this.#leastQueueMs(
+      near.map(([link]) => link),
+      queueMsOf,
+    )
+  }
+
+  #leastQueueMs(links: readonly Link[], queueMs: (reading: PathReading) => number): number {
+    const queues = links.slice(0, MAX_NEAR_READINGS).map((link) => queueMs(this.#outlet.readPath(link, 'normal')))
     return queues.length === 0 ? 0 : Math.min(...queues)
   }
 

@@ -31,7 +31,7 @@ export class HostSharing {
       return { arrivedBytes, waitMs, tcp: { minRttMs, rttMs: minRttMs + network.queueMs(index, other), lostPackets: 0 } }
     }
     // The network has no packets, so nothing is marked or limited below the frames.
-    const packets = { sharesLine: () => false, limitPackets: () => undefined, mark: () => undefined }
+    const packets = { sharesLine: () => false, askQueue: () => undefined, limitPackets: () => undefined, mark: () => undefined }
     const outlet: SharingOutlet<number> = { readPath, onTurn, tellPace, isOnUplink: () => true, ...packets }
     this.machine = new SharingMachine(outlet)
   }

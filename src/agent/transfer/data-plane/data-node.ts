@@ -323,6 +323,7 @@ export class DataNode {
       precedence: () => this.#node.precedence,
       fill: (link) => this.sessions.pump.fill(link),
       askPace: (link, pace) => this.#node.calls.ask(link, 'swarm.pace', pace),
+      askQueue: (link) => this.#node.calls.ask(link, 'swarm.queue', {}),
     })
   }
 
@@ -392,6 +393,7 @@ export class DataNode {
     if (isCall('swarm.head')) return this.fetching.serveHead(asked, from)
     if (isCall('swarm.share')) return this.#sharing.serve(asked)
     if (isCall('swarm.accuse')) return this.sessions.serveAccusation(asked, from)
+    if (isCall('swarm.queue')) return this.#node.sharing.serveQueue(link)
     if (isCall('swarm.pace')) return this.#node.sharing.servePace(asked, link)
     if (isCall('swarm.group-pace')) return this.sessions.serveGroupPace(asked, from)
     if (isCall('swarm.priority')) return this.sessions.servePriority(asked, link)

@@ -11,6 +11,8 @@ export interface SwarmCalls {
   'swarm.probe': { padding: string }
   /** Asks the other end to send each priority at no more than these bytes/s (docs/specs/24-sharing.md §4). */
   'swarm.pace': { low: number; normal: number; high: number }
+  /** Asks for the queue on the other end's own downlink, ms (docs/specs/24-sharing.md §3). */
+  'swarm.queue': Record<string, never>
   /** Tells a neighbour the priority at which this node fetches a content, if it does (docs/specs/24-sharing.md). */
   'swarm.priority': { swarmId: string; priority: string | undefined }
   /** Asks an origin to multicast a content at no more than this rate. The answer is a `LimitAnswer` (docs/specs/24-sharing.md). */
@@ -34,6 +36,7 @@ export const SWARM_CALL_TIMEOUTS_MS: Readonly<Record<keyof SwarmCalls, number>> 
   'swarm.accuse': 10_000,
   'swarm.probe': 10_000,
   'swarm.pace': 10_000,
+  'swarm.queue': 10_000,
   'swarm.priority': 10_000,
   'swarm.group-pace': 10_000,
   'swarm.lanes': 30_000,

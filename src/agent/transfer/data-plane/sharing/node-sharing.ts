@@ -38,6 +38,7 @@ export interface SharingHost {
   isOffsite(link: Link): boolean
   fill(link: Link): void
   askPace(link: Link, pace: Limits): Promise<unknown>
+  askQueue(link: Link): Promise<unknown>
   now(): number
 }
 
@@ -104,6 +105,10 @@ export class NodeSharing implements SharingOutlet<Link> {
     this.wake()
   }
 
+  serveQueue(link: Link): number {
+    return Math.round(this.#machine.downlinkQueueMs(link))
+  }
+
   /** The other end of a link has become a neighbour. */
   met(link: Link): void {
     this.#machine.met(link)
@@ -148,6 +153,13 @@ export class NodeSharing implements SharingOutlet<Link> {
     const lanes = this.#lanesOf(link, 'normal')
     pacePackets(link.fd, bytesPerSec)
     for (const fd of lanes) pacePackets(fd, bytesPerSec / lanes.length)
+  }
+
+  askQueue(link: Link): void {
+    this.#host.askQueue(link).then(
+      (queueMs) => typeof queueMs === 'number' && this.#machine.toldQueue(link, queueMs),
+      () => undefined, // An older agent does not know the call, and any peer may be gone.
+    )
   }
 
   isOnUplink({ socket }: Link): boolean {
