@@ -75,9 +75,13 @@ export class Suspects {
     return (this.#of(node, now)?.backlogs.size ?? 0) > 0
   }
 
-  /** The relays that report overload, and the children of the origin that have left a child of their own far behind. */
+  /** The relays that report overload, and the children of the origin that have left one child far behind, or starve all of them. */
   overloaded(now: number): ForestNode[] {
-    const isFarAhead = (root: ForestNode): boolean => childrenOf(root).some((child) => this.#lag.isFarBehind(child, root))
+    const isFarAhead = (root: ForestNode): boolean => {
+      const children = childrenOf(root)
+      const isStarving = children.length > 0 && children.every(({ haveBytes }) => haveBytes < STARVED_SHARE * root.haveBytes)
+      return isStarving || children.some((child) => this.#lag.isFarBehind(child, root))
+    }
     const reporting = [...this.#reports.keys()].filter((node) => this.#of(node, now)?.isOverloaded === true)
     return [...reporting, ...childrenOf(this.#forest.origin).filter(isFarAhead)]
   }

@@ -171,6 +171,21 @@ test('a relay that reports overload becomes a leaf when a child confirms it, and
   assert.equal(outcomeOf(live), relay)
 })
 
+test('when both children of the origin starve their own children, the trees become a mesh before a leaf is tried', () => {
+  const outcomeWith = (shareBelowOther: number): string => {
+    const tracker = trackerWith()
+    join(tracker, 8)
+    const [weak, other] = rootsOf(tracker) as [string, string]
+    // The trees have only just begun, so no child is more than a few runs behind.
+    const haveBytes = STEP_BYTES / 4
+    for (const root of [weak, other]) announce(tracker, root, STEP_MS, { haveBytes })
+    for (const child of childrenOf(tracker, other)) announce(tracker, child, STEP_MS, { haveBytes: shareBelowOther * haveBytes })
+    report(tracker, weak, STEP_MS, { slowPeers: [weak] })
+    return outcomeOf(tracker).replace(weak, 'the weak one')
+  }
+  assert.deepEqual([outcomeWith(0.1), outcomeWith(0.5)], ['mesh', 'the weak one'])
+})
+
 test('a peer that gets only a run or two in each period becomes a leaf', () => {
   const tracker = trackerWith()
   const ids = join(tracker, 8)
