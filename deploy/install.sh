@@ -8,6 +8,8 @@ set -eu
 # `npm run package` fills these in. Without a URL, the script installs from the folder that it is in.
 RELEASE_URL=''
 RELEASE_VERSION=''
+# The process that shows the progress of the download.
+progress=''
 
 usage() {
   cat << END
@@ -27,7 +29,9 @@ main() {
   fetch SHA256SUMS
   choose_executable
   printf 'Fetching %s\n' "$shown_from/$name"
+  show_progress
   fetch "$name"
+  end_progress
   verify
   put_in_place
   advise_on_path
@@ -35,6 +39,7 @@ main() {
 
 # Ends the script with a cause ($1) and a remedy ($2).
 fail() {
+  end_progress
   printf 'install.sh: %s\n  %s\n  Nothing was installed or replaced.\n' "$1" "$2" >&2
   exit 1
 }
@@ -121,7 +126,7 @@ make_draft_folder() {
     fail "$target is a link into another installation." 'Remove that first (npm uninstall -g polycast, if npm made it), or give --dir DIR.'
   draft=$({ umask 022 && mkdir -p "$dir" && mktemp -d "$dir/.polycast-install.XXXXXX"; } 2>&1) ||
     fail "cannot write to $dir: ${draft##*: }" "$other_dir"
-  trap 'rm -rf "$draft"' EXIT
+  trap 'end_progress; rm -rf "$draft"' EXIT
   trap 'exit 129' HUP
   trap 'exit 130' INT
   trap 'exit 143' TERM
@@ -139,8 +144,26 @@ fetch() {
   fail "cannot fetch $shown_from/$1: $reason" 'Check that it exists and can be reached, and try again. --from names another URL or folder.'
 }
 
+# On a terminal, counts the megabytes of the executable as they arrive.
+show_progress() {
+  [ -t 1 ] || return 0
+  : > "$draft/$name"
+  while sleep 1 && kill -0 $$ 2> /dev/null; do
+    printf '  %s MB of about 150\r' "$(($(wc -c < "$draft/$name") / 1000000))"
+  done &
+  progress=$!
+}
+
+end_progress() {
+  [ -n "$progress" ] || return 0
+  kill "$progress" 2> /dev/null || true
+  progress=''
+  printf '%24s\r' ''
+}
+
+# The user's .curlrc may name a proxy, so it is read. But its `include` would put the headers into the file.
 with_curl() {
-  curl --fail --silent --show-error --location --proto-redir "=https,${1%%:*}" \
+  curl --no-include --fail --silent --show-error --location --proto-redir "=https,${1%%:*}" \
     --connect-timeout "$timeout" --speed-limit 1 --speed-time "$timeout" --output "$2" "$1"
 }
 
@@ -156,10 +179,12 @@ from_folder() {
 choose_executable() {
   name='' versions='' count=0
   while read -r sum file || [ -n "$sum" ]; do
+    # sha256sum also accepts a star for binary mode, a leading ./, capital letters in the sum, and the line ends of Windows.
+    file=${file%"$(printf '\r')"} && file=${file#\*} && file=${file#./}
     case $file in */*) continue ;; polycast-*-linux-"$processor") ;; *) continue ;; esac
     listed=${file#polycast-}
     listed=${listed%-linux-*}
-    name=$file wanted_sum=$sum versions="$versions $listed" count=$((count + 1))
+    name=$file wanted_sum=$(printf '%s\n' "$sum" | sed y/ABCDEF/abcdef/) versions="$versions $listed" count=$((count + 1))
     if [ "$listed" = "${version:-$RELEASE_VERSION}" ]; then return; fi
   done < "$draft/SHA256SUMS"
   [ "$count" -gt 0 ] ||
@@ -195,7 +220,9 @@ advise_on_path() {
   else
     printf '%s is not on your PATH.' "$dir"
   fi
-  printf ' Run this, and add it to the profile of your shell:\n  %s\n' "export PATH=\"$dir:\$PATH\""
+  quoted=\'$(printf '%s\n' "$dir" | sed "s/'/'\\\\''/g")\'
+  case ${SHELL:-} in *csh) line="setenv PATH $quoted:\"\$PATH\"" ;; *) line="export PATH=$quoted:\"\$PATH\"" ;; esac
+  printf ' Run this, and add it to the profile of your shell:\n  %s\n' "$line"
 }
 
 # If a download of this script breaks off, the shell sees no call or an open brace, and runs nothing.

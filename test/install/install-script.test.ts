@@ -11,7 +11,7 @@ import { test, type TestContext } from 'node:test'
 import { putFile } from '../../tools/packaging/file-tree.ts'
 import { writeInstaller, writeSums } from '../../tools/packaging/installer.ts'
 import { runProgram } from '../../tools/packaging/run-program.ts'
-import { watchCli, type CliResult } from '../testing/cluster.ts'
+import { until, watchCli, type CliResult, type RunningCli } from '../testing/cluster.ts'
 import { needs, pathOf } from '../testing/shell.ts'
 import { succeed } from './testing/sender.ts'
 import { ROOT } from './testing/versions.ts'
@@ -75,9 +75,13 @@ class Installation {
     await this.putScript('tools/ldd', `echo ${library} >&2`)
   }
 
-  shell(command: string): Promise<CliResult> {
+  start(command: string): RunningCli {
     const env = { HOME: this.home, PATH: this.at('tools') }
-    return watchCli(spawn('/bin/sh', ['-c', command], { ...USER, cwd: this.home, env, stdio: ['ignore', 'pipe', 'pipe'] })).result
+    return watchCli(spawn('/bin/sh', ['-c', command], { ...USER, cwd: this.home, env, stdio: ['ignore', 'pipe', 'pipe'] }))
+  }
+
+  shell(command: string): Promise<CliResult> {
+    return this.start(command).result
   }
 
   /** Pipes the script into a shell. `before` prepares that shell. */
@@ -160,6 +164,39 @@ test('when the PATH lacks the directory or finds another command first, the scri
   assert.equal(await succeed(it.shell(`${line}; cd /; polycast`)), 'new x64\n')
   assert.doesNotMatch(await succeed(it.install('--dir new/bin/', line)), /PATH/)
   assert.match(await succeed(it.install('', line)), /Your PATH finds .*new\/bin\/polycast instead/)
+})
+
+test('the line for the PATH works with any directory name, and has the syntax of csh for its users', WITH_CURL, async (t) => {
+  const it = await Installation.open(t)
+  const lineFor = async (before: string): Promise<string> =>
+    /is not on your PATH.*\n(.*)/.exec(await succeed(it.install(`--dir "it's \\$x"`, before)))![1]!
+  assert.equal(await succeed(it.shell(`${await lineFor(':')}; polycast`)), 'new x64\n')
+  assert.match(await lineFor('export SHELL=/bin/tcsh'), /^ {2}setenv PATH '/)
+})
+
+test('sums in the other forms of sha256sum, and a .curlrc that asks for headers, do not stop the installation', WITH_CURL, async (t) => {
+  const it = await Installation.open(t)
+  await putFile(it.at('.curlrc'), 'include\n', 0o644)
+  const [sum] = new RegExp(`^\\w+(?= +${EXECUTABLE}$)`, 'm').exec(readFileSync(it.at('packages/SHA256SUMS'), 'utf8'))!
+  for (const line of [`${sum} *${EXECUTABLE}\n`, `${sum}  ./${EXECUTABLE}\n`, `${sum.toUpperCase()}  ${EXECUTABLE}\r\n`]) {
+    await putFile(it.at('packages/SHA256SUMS'), line)
+    await succeed(it.install())
+  }
+  await it.assertInstalled('new x64')
+})
+
+test('on a terminal, the script shows the progress of a slow download', needs(...TOOLS, 'curl', 'script', 'sleep', 'wc'), async (t) => {
+  const it = await Installation.open(t, ['curl', 'script', 'sleep', 'wc'])
+  const whole = Buffer.concat([readFileSync(it.at(`packages/${EXECUTABLE}`)), Buffer.alloc(2_500_000, '#')])
+  await putFile(it.at(`packages/${EXECUTABLE}`), whole, 0o755)
+  await writeSums(it.at('packages'))
+  const { printed, result } = it.start("script -qec 'sh packages/install.sh --timeout 600' /dev/null")
+  it.fault = async (response) => {
+    response.writeHead(200, { 'content-length': whole.length }).write(whole.subarray(0, -1))
+    await until('the megabytes are shown', () => printed().includes('2 MB of')).finally(() => response.end(whole.subarray(-1)))
+  }
+  await succeed(result)
+  await it.assertInstalled('new x64')
 })
 
 test('when the shell leaves a tilde in --dir, the script takes it for the home directory', WITH_CURL, async (t) => {
