@@ -25,11 +25,12 @@ export class CachedRead<T> {
     return !this.#hasEnded
   }
 
-  /** Reads again if that is due. Resolves when no read runs; never rejects. */
-  async refresh(): Promise<void> {
+  /** Reads again if that is due, or if the last read began before `since`. Resolves when no read runs; never rejects. */
+  async refresh(since = -Infinity): Promise<void> {
     // The clock may have been set back.
     const ageMs = Math.abs(this.#clock.now() - this.#startedAt)
-    if (ageMs >= this.#maxAgeMs(this.value)) this.#running ??= this.#run().finally(() => (this.#running = undefined))
+    if (ageMs >= this.#maxAgeMs(this.value) || this.#startedAt < since)
+      this.#running ??= this.#run().finally(() => (this.#running = undefined))
     await this.#running
   }
 

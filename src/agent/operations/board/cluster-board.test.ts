@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { applyPatch } from '../../../core/lib/merge-patch.ts'
+import { STALLED_MS } from '../../../core/lib/transfer-pace.ts'
 import { fail } from '../../base/errors.ts'
 import { ManualClock } from '../../base/testing/manual-clock.ts'
 import type { DeliveryMember, Receipt } from '../../deliveries/orders/delivery-info.ts'
 import type { Board, BoardFocus } from './board-data.ts'
 import { ClusterBoard } from './cluster-board.ts'
-import { STALLED_MS } from '../../../core/lib/transfer-pace.ts'
 import { SimulatedCluster, type SimulatedOptions } from './testing/simulated-cluster.ts'
 
 /** A simulated cluster, and a viewer that looks at it once a second. */
@@ -71,6 +71,13 @@ test('when many viewers ask at once they share the reads, and when none asks not
   await Promise.all(Array.from({ length: 100 }, () => source.update({}, undefined)))
   clock.advance(3_600_000)
   assert.deepEqual(cluster.reads, reads)
+})
+
+test('a new viewer sees the present state of a delivery, although another viewer has just looked', async () => {
+  const viewer = new Viewer({ nodeCount: 10 })
+  const first = (await viewer.look()).shown!.haveBytes
+  assert.equal((await viewer.look({}, 500)).shown!.haveBytes, first)
+  assert.ok((await viewer.source.update({}, undefined)).board!.shown!.haveBytes > first)
 })
 
 test('failures are grouped by reason, and dead and stalled nodes are told apart', async () => {

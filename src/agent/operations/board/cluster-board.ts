@@ -66,13 +66,16 @@ export class ClusterBoard {
   /** Answers a viewer: with the changes since the answer that had this cursor, or with the whole board if that is not known. */
   async update(focus: BoardFocus, cursor: string | undefined): Promise<BoardUpdate> {
     const ended = new AbortController()
-    const reads = [this.#registry.refresh(), this.#chains.refresh(), this.#refreshFocus(focus)]
+    // A new viewer may be a script that looks only once. It must see the delivery that has just ended, and not another viewer's last read.
+    const since = cursor === undefined ? this.#sources.clock.now() : -Infinity
+    const reads = [this.#registry.refresh(), this.#chains.refresh(), this.#refreshFocus(focus, since)]
     // The new list may name another delivery as the default.
-    reads.push(this.#list.refresh().then(() => this.#refreshFocus(focus)))
-    await Promise.race([Promise.all(reads), pause(this.#sources.clock, PATIENCE_MS, ended.signal)])
+    reads.push(this.#list.refresh(since).then(() => this.#refreshFocus(focus, since)))
+    const isRead = await Promise.race([Promise.all(reads).then(() => true), pause(this.#sources.clock, PATIENCE_MS, ended.signal)])
     ended.abort()
 
     const board = this.#board(focus)
+    if (cursor === undefined && isRead !== true) board.isLoading = true
     const before = this.#told.get(cursor ?? '')
     const next = randomUUID()
     this.#told.delete(cursor ?? '')
@@ -80,9 +83,9 @@ export class ClusterBoard {
     return before === undefined ? { cursor: next, board } : { cursor: next, changes: makePatch(before, board) ?? {} }
   }
 
-  async #refreshFocus(focus: BoardFocus): Promise<void> {
+  async #refreshFocus(focus: BoardFocus, since: number): Promise<void> {
     const { delivery, swarm } = this.#readsOf(focus)
-    await Promise.all([delivery?.refresh(), swarm?.refresh()])
+    await Promise.all([delivery?.refresh(since), swarm?.refresh()])
   }
 
   #readsOf({ delivery, node }: BoardFocus): { delivery?: CachedRead<PacedDelivery | undefined>; swarm?: CachedRead<SwarmDetail | string> } {
