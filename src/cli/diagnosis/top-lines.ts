@@ -6,6 +6,7 @@ import type { Flow, NodeView, SwarmView } from '../../dashboard/model/shown-node
 import { countText, numberText, type Fact, type NodeState } from '../../dashboard/model/view-words.ts'
 import { MAX_SITES_IN_SIGHT, type Square, type Zone } from '../../dashboard/model/zones-view.ts'
 import { formatTable, printable } from '../terminal/formatting.ts'
+import { cutTo, widthOf } from '../terminal/text-width.ts'
 
 /** Parameters of SGR (ECMA-48 §8.3.117). */
 const STYLES = { bold: '1', quiet: '2', chosen: '7', bad: '1;31', good: '32', warning: '33', busy: '34', turn: '35' } as const
@@ -58,9 +59,9 @@ export function topLines(view: BoardView, columns: number): Line[] {
 export function lineText(line: Line, columns: number, hasColours: boolean): string {
   let left = columns
   const pieces = line.map((span) => {
-    const characters = Array.from(printable(typeof span === 'string' ? span : span[1]))
-    const text = characters.length <= left ? characters.join('') : left > 0 ? `${characters.slice(0, left - 1).join('')}…` : ''
-    left -= characters.length
+    const whole = printable(typeof span === 'string' ? span : span[1])
+    const text = cutTo(whole, left)
+    left -= widthOf(whole)
     return hasColours && typeof span !== 'string' && text !== '' ? `\u001B[${STYLES[span[0]]}m${text}\u001B[m` : text
   })
   return pieces.join('')
@@ -153,7 +154,7 @@ function zoneLines({ zones, sites, legend, node }: BoardView, columns: number): 
 function listLines({ deliveries, moreDeliveries }: BoardView, columns: number): Line[] {
   if (deliveries.length === 0) return []
   // One long name would push the other columns of all rows off the screen.
-  const shortened = (name: string): string => lineText([name], Math.ceil(columns / 3), false)
+  const shortened = (name: string): string => cutTo(printable(name), Math.ceil(columns / 3))
   const rows = deliveries.map(({ isShown, name, state, done, failed, age, id }) => [
     isShown ? '>' : '',
     shortened(name),

@@ -1,5 +1,6 @@
 /** Numbers and tables as people read them. */
 import { formatBytes, formatDuration, formatLinkRate } from '../../core/lib/quantities.ts'
+import { widthOf } from './text-width.ts'
 
 export { formatBytes, formatDuration, formatLinkRate }
 
@@ -19,12 +20,13 @@ export function formatTime(ms: number): string {
 export function formatTable(headings: readonly string[], rows: readonly (readonly string[])[]): string {
   const isRight = headings.map((heading) => heading.startsWith('>'))
   const all = [headings.map((heading) => heading.replace(/^>/, '')), ...rows.map((row) => row.map(printable))]
-  const widths = headings.map((_, column) => Math.max(...all.map((row) => (row[column] ?? '').length)))
+  const widths = headings.map((_, column) => Math.max(...all.map((row) => widthOf(row[column] ?? ''))))
   return all
     .map((row) => {
-      const cells = row.map((cell, column) =>
-        isRight[column] === true ? cell.padStart(widths[column] ?? 0) : cell.padEnd(widths[column] ?? 0),
-      )
+      const cells = row.map((cell, column) => {
+        const padding = ' '.repeat(Math.max(0, (widths[column] ?? 0) - widthOf(cell)))
+        return isRight[column] === true ? padding + cell : cell + padding
+      })
       return `${cells.join('  ').trimEnd()}\n`
     })
     .join('')

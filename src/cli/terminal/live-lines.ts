@@ -4,6 +4,7 @@
  * The cursor stays visible and no mode of the terminal is changed, so that whatever ends the program, even kill -9, leaves
  * the terminal as it was, at the beginning of a line.
  */
+import { cutTo } from './text-width.ts'
 
 /** The part of a terminal stream that is used. */
 export interface TerminalStream {
@@ -36,7 +37,7 @@ export class LiveLines {
     const most = Math.max(2, (this.#stream.rows || 24) - 1)
     const all = lines()
     const shown = all.length <= most ? all : [...all.slice(0, most - 1), `… and ${all.length - most + 1} more`]
-    this.#stream.write(`${this.#erasing()}${shown.map((line) => `${cut(line, columns - 1)}\n`).join('')}`)
+    this.#stream.write(`${this.#erasing()}${shown.map((line) => `${cutTo(line, columns - 1)}\n`).join('')}`)
     this.#drawn = shown.length
   }
 
@@ -69,8 +70,4 @@ export function bar(have: number, total: number | undefined, width = 20): string
 /** `53 %`, four wide; blank without a total. */
 export function percent(have: number, total: number | undefined): string {
   return (total === undefined ? '' : `${total === 0 ? 100 : Math.floor((have / total) * 100)} %`).padStart(5)
-}
-
-function cut(line: string, columns: number): string {
-  return line.length <= columns ? line : `${line.slice(0, columns - 1)}…`
 }
