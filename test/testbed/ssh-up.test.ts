@@ -17,6 +17,13 @@ function assertOutcomes(reports: readonly HostReport[], ...expected: string[]): 
   assert.deepEqual(outcomes, expected, JSON.stringify(reports))
 }
 
+/** The agent is frozen meanwhile, because `rm` fails if a file appears in a directory that it has emptied. */
+async function removeDataDirectory(hosts: SshHosts, host: number): Promise<void> {
+  const { stdout } = await hosts.ssh(`web${host}`, '.local/bin/polycast status --json')
+  const { pid, dataDirectory } = (JSON.parse(stdout) as HostReport).agent ?? assert.fail(stdout)
+  await hosts.must(host, `kill -STOP ${pid}; rm -r ${dataDirectory}; kill -CONT ${pid}`)
+}
+
 test('a machine without an agent installs, repairs and upgrades a cluster', NEEDS_SSHD, async (t) => {
   const before = 'hostname localhost; install -d -o deploy /run/shared/home; mount --bind /run/shared/home /home/deploy'
   const clone = { installed: 'node', user: 'deploy', before } as const
@@ -32,10 +39,15 @@ test('a machine without an agent installs, repairs and upgrades a cluster', NEED
   })
 
   await t.test('a removed program, a stopped agent and a lost data directory are repaired', async () => {
-    const { agent } = JSON.parse((await hosts.ssh('web3', '.local/bin/polycast up --json')).stdout) as HostReport
     await hosts.must(1, 'polycast down; rm -r /usr/local/libexec/polycast')
-    await hosts.must(3, `rm -r ${agent!.dataDirectory}`)
+    await removeDataDirectory(hosts, 3)
     assertOutcomes(await up(hosts, 'hosts.txt', '--tag', 'zone=eu'), 'first installed started', 'web2 tagged', 'web3 joined')
+  })
+
+  // Either clone may have claimed the usual data directory, so both lose theirs in turn.
+  await t.test("when a clone loses its data directory, it does not take the other clone's", async () => {
+    await removeDataDirectory(hosts, 2)
+    assertOutcomes(await up(hosts, 'hosts.txt'), 'first', 'web2 joined', 'web3')
   })
 
   await t.test('a later version upgrades the hosts, and an earlier one changes nothing', async () => {

@@ -214,7 +214,9 @@ async function chooseDataDirectory(): Promise<void> {
   if (origins.dataDirectory.source !== 'default') return
   const [usual, key, first] = [config.dataDirectory, await hostKey(), await linkOf(CLAIM)]
   const isOthers = async (): Promise<boolean> => {
-    if (first === key || findAgentHolder(usual) !== undefined) return first !== key && (await findAgent(config)) === undefined
+    if (first === key) return false
+    // The agent that answers on this host need not be the directory's holder: it may have lost a data directory of its own.
+    if (findAgentHolder(usual) !== undefined) return (await findAgent(config))?.info?.dataDirectory !== usual
     if (first !== undefined || (await isFromOtherMachine(usual))) return true
     return existsSync(usual) && whileLocked(usual, () => Promise.resolve(false)).catch((error) => isPolycastError(error, 'data-dir-locked'))
   }
