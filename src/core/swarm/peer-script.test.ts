@@ -95,6 +95,7 @@ class Player {
   readonly transcript: string[] = []
   readonly #content: ScriptedContent
   readonly #peer: SwarmPeer
+  readonly #unreadUntil = new Map<string, number>()
   #now = 0
 
   constructor(settings: ReadonlyMap<string, string>) {
@@ -115,6 +116,7 @@ class Player {
         isOrigin: settings.has('origin'),
         canReuse: settings.has('reuse'),
         canPing: settings.has('pings'),
+        unreadUntil: (id) => this.#unreadUntil.get(id),
         random: new Random(settings.get('seed') ?? 'script'),
         limits: { ...SCRIPT_LIMITS, ...limits },
       },
@@ -161,6 +163,7 @@ class Player {
     if (subject === 'reused') return this.#handle({ type: 'reused', upTo: Number(verb) })
     if (subject === 'read') return this.#read(Number(verb), rest.includes('sealed'))
     if (subject === 'room') return this.#room(verb, Number(rest[0] ?? Infinity))
+    if (verb === 'unread') return void this.#unreadUntil.set(subject, Number(rest[1]))
     if (verb === 'answers') return this.#handle({ type: 'heard', from: subject })
     if (verb === 'up') return this.#handle({ type: 'neighbour-up', id: subject, address: `${subject}:1`, isOlder: rest.includes('older') })
     assert.equal(verb, 'down', `an event that there is: ${event}`)

@@ -142,6 +142,11 @@ export class PeerState {
     return neighbour.announced.hasRange(run * this.runChunks, this.runLength(run))
   }
 
+  /** Until when this node has paused reading from a neighbour, ms. */
+  unreadUntil({ id }: Neighbour): number {
+    return this.options.unreadUntil?.(id) ?? -Infinity
+  }
+
   /** Whether a neighbour has announced the whole content. */
   isFull({ announced }: Neighbour): boolean {
     return this.content.isComplete && announced.count === this.content.knownChunks

@@ -91,6 +91,11 @@ export interface PeerOptions {
   readonly isLive?: boolean
   /** The shortest round trip to a neighbour that the connection has had, ms. It is asked only in a mesh of several sites. */
   readonly pathMs?: (id: string) => number | undefined
+  /**
+   * Until when this node has paused reading from a neighbour, for its download limit or its disk, ms. The neighbour's answers lie unread
+   * during such a pause, so it does not count as the neighbour's silence.
+   */
+  readonly unreadUntil?: (id: string) => number | undefined
   readonly random: Random
   readonly limits?: Partial<PeerLimits>
 }

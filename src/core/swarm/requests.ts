@@ -171,7 +171,7 @@ export class Requests {
   #isGivenUp(neighbour: Neighbour, now: number): boolean {
     const state = this.#state
     const timeoutMs = this.#timeoutMs(neighbour)
-    const isSilent = now - neighbour.receivedAt > timeoutMs
+    const isSilent = now - Math.max(neighbour.receivedAt, state.unreadUntil(neighbour)) > timeoutMs
     const patienceMs = isSilent ? timeoutMs : 4 * timeoutMs
     const { triedWith } = neighbour
     const overdue: number[] = []

@@ -44,7 +44,7 @@ export class SilentNeighbours {
       this.#watches.set(neighbour, watch)
       if (watch.waitedMs !== undefined) {
         // The wait is counted in ticks rather than by the clock, because the answer may lie unread while this process is stalled.
-        watch.waitedMs += state.tickMs
+        if (state.unreadUntil(neighbour) < now) watch.waitedMs += state.tickMs
         const tripMs = neighbour.tripMs < Infinity ? neighbour.tripMs : neighbour.delayMs
         // At the start the answer waits behind the manifest, and the process may still be loading.
         const times = neighbour.receivedAt === -Infinity ? 4 : 1

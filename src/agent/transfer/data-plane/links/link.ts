@@ -156,6 +156,8 @@ export class Link implements LinkOutlet {
   /** The numbers of holds and rests that pause reading. A hold also pauses the parallel connections. */
   #holds = 0
   #rests = 0
+  /** The end of the last hold, or of the last pause for the download limit, ms. */
+  #pausedUntil = -Infinity
   /** Bytes of chunks that the socket holds because the kernel has not taken them yet. The window may be much larger. */
   #queuedBytes = 0
   /** Whether `hasRoom` has returned false because `#queuedBytes` was at its limit. */
@@ -326,6 +328,7 @@ export class Link implements LinkOutlet {
     this.#pauseOrResume()
     return () => {
       this.#holds--
+      this.#notePause(0)
       this.#pauseOrResume()
     }
   }
@@ -349,10 +352,22 @@ export class Link implements LinkOutlet {
 
   /** Pauses reading for `waitMs`, to keep to the download limit. */
   restForLimit(waitMs: number): void {
+    if (waitMs === 0) return
     this.rest(waitMs)
-    if (waitMs === 0 || this.heardAt - (this.#limitedAt ??= this.heardAt) < LIMITED_PING_MS) return
+    this.#notePause(waitMs)
+    if (this.heardAt - (this.#limitedAt ??= this.heardAt) < LIMITED_PING_MS) return
     this.#limitedAt = this.heardAt
     this.#machine.ping(this.heardAt)
+  }
+
+  /** Until when a hold or the download limit has left the other side's bytes unread, ms. It lies in the future during such a pause. */
+  get unreadUntil(): number {
+    return this.#holds > 0 ? Infinity : this.#pausedUntil
+  }
+
+  #notePause(remainingMs: number): void {
+    const link = this.#joined?.link ?? this
+    link.#pausedUntil = Math.max(link.#pausedUntil, this.#options.now() + remainingMs)
   }
 
   /** Handles a frame, with the time at which it was read. Frames about contents are tested first, because they are the hot path. */

@@ -148,6 +148,21 @@ test('reading from a link resumes when the last of several holds is released', a
   assert.equal(link.socket.isPaused(), false)
 })
 
+test('a link tells until when a hold or the download limit has left its bytes unread', async (t) => {
+  const [a, b] = [await LinksNode.open(t, 'a'), await LinksNode.open(t, 'b')]
+  const link = await a.links.dial(b.address)
+  link.rest(5)
+  link.restForLimit(0)
+  assert.equal(link.unreadUntil, -Infinity)
+  const release = link.hold()
+  assert.equal(link.unreadUntil, Infinity)
+  release()
+  const releasedAt = link.unreadUntil
+  assert.ok(Number.isFinite(releasedAt))
+  link.restForLimit(60_000)
+  assert.ok(link.unreadUntil >= releasedAt + 60_000)
+})
+
 test('a peer that does not read is dropped, and its unread bytes are bounded', async (t) => {
   const server = createServer((socket) => {
     socket.on('error', () => undefined)

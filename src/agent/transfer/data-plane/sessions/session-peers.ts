@@ -61,6 +61,10 @@ export class SessionPeers {
     return this.#links.get(neighbour)?.pathMs
   }
 
+  unreadUntil(neighbour: string): number | undefined {
+    return this.#links.get(neighbour)?.unreadUntil
+  }
+
   /** Adds the trackers that another order for the same swarm names. */
   addTrackers(addresses: readonly string[]): void {
     if (this.tracker === undefined) this.contact.add(addresses)

@@ -162,6 +162,7 @@ export class Session implements SessionState {
         canPing: true,
         isLive: view.isLive,
         pathMs: (id) => this.peers.pathMs(id),
+        unreadUntil: (id) => this.peers.unreadUntil(id),
         random: new Random(`${name} ${swarmId}`),
         limits: { maxNeighbours, minRequestTimeoutMs: requestTimeoutMs, ...(isChosen && { fedNeighbours: 0 }) },
       },
