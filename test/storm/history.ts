@@ -24,6 +24,7 @@ export interface History {
   readonly orders: Order[]
   readonly sightings: Sighting[]
   readonly edits: Edit[]
+  readonly cleanings: Cleaning[]
   readonly collections: Collection[]
   readonly downloads: Download[]
   readonly waits: Wait[]
@@ -156,6 +157,13 @@ export interface Edit {
   readonly path: string
 }
 
+/** A cleaner has removed a staged file. `place` is missing if the stage does not show its destination. */
+export interface Cleaning {
+  readonly at: number
+  readonly member: string
+  readonly place?: string | undefined
+}
+
 /** A call of `content gc`. */
 export interface Collection extends Span {
   readonly member: string
@@ -226,7 +234,7 @@ export interface Note {
 }
 
 export function emptyHistory(members: readonly MemberFacts[]): History {
-  const faults = { faults: [], edits: [], collections: [], crashes: [] }
+  const faults = { faults: [], edits: [], cleanings: [], collections: [], crashes: [] }
   const work = { phases: [], played: [], orders: [], downloads: [], waits: [], published: [] }
   return { now: 0, members, ...faults, ...work, sightings: [], heard: [], inventories: [], notes: [] }
 }

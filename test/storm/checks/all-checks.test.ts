@@ -202,6 +202,15 @@ describe('excuses', () => {
   fires('fails', 'delivered files vanish by themselves', failed('delivered-files-missing', { isStanding: true }), {
     edits: [{ at: 0, place: PLACE, member: 'm', path: '' }],
   })
+  const cleaned = (...places: (string | undefined)[]): Entries => ({
+    cleanings: places.map((place) => ({ at: 100_500, member: 'm', place })),
+  })
+  fires(
+    'fails',
+    'a member gives up although a cleaner has spoiled only two of its tries',
+    { ...failed('dest-not-writable'), ...cleaned(undefined, PLACE, 'other') },
+    cleaned(undefined, undefined, PLACE),
+  )
   const spoiled = { ...v1.source, spoiled: { from: 100_500, to: 100_600 } }
   fires('fails', 'an intact source is reported as changed', failed('path-changed'), failed('path-changed', { source: spoiled }))
   fires('fails', 'a source that was copied has changed', failed('path-changed', { source: spoiled, isCopied: true }))

@@ -37,6 +37,9 @@ const GRACE_MS = 30_000
  */
 const QUOTA_SHARE = 0.8
 
+/** The manual says that a member gives up when its staged files have been removed this often. */
+const STAGING_TRIES = 3
+
 const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   cancelled: [cancel],
   'cancel-unconfirmed': [separatedSeeds],
@@ -46,7 +49,7 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'bad-request': [secondOrigin],
   'quota-exceeded': [fullQuota],
   'no-space': [fullDisk],
-  'dest-not-writable': [overtakenOnSharedDisk],
+  'dest-not-writable': [overtakenOnSharedDisk, persistentCleaner],
   'release-missing': [overtakenOnSharedDisk],
   'path-changed': [spoiledSource],
   'path-not-found': [spoiledSource],
@@ -97,6 +100,13 @@ function overtakenOnSharedDisk(failed: Failed): string | undefined {
   const { history, order, member, span } = failed
   const isShared = history.sightings.some(({ place, isShared }) => place === order.place && isShared === true)
   return isShared && faultsAmong(history, [member]).some((fault) => isDown(fault) && overlaps(fault, span)) ? newerOrder(failed) : undefined
+}
+
+function persistentCleaner({ history, order, member, span }: Failed): string | undefined {
+  const strikes = history.cleanings.filter(
+    (one) => one.member === member && (one.place ?? order.place) === order.place && span.from <= one.at && one.at <= span.to!,
+  )
+  return strikes.length >= STAGING_TRIES ? 'a cleaner that spoils every try' : undefined
 }
 
 /** A member refuses an order if it already has the same id from another node. The check `once` judges whether two nodes may have run it. */

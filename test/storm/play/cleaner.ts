@@ -1,6 +1,6 @@
 /**
- * A cleaner that removes staged files, as tmpreaper or an import job does. It strikes each delivery at most once on a member. The agent has
- * to make up for that by itself, so the history has no fault that could excuse a failure.
+ * A cleaner that removes staged files, as tmpreaper or an import job does. Where a stage shows its destination, it strikes each delivery
+ * at most once on a member, and the agent has to make up for that. A slow delivery of a single file may be struck more often.
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -30,6 +30,7 @@ export function cleanerOf({ fleet, places, recorder }: World): (random: Random) 
         struck.add(key)
         const removed = chance(random, 0.8) ? file : names.slice(0, names.findIndex((name) => STAGE.test(name)) + 1).join('/')
         orNothing(() => fs.rmSync(removed, { recursive: true }))
+        recorder.history.cleanings.push({ at: recorder.now(), member: member.name, place: place?.name })
         recorder.history.played.push('cleaner')
         recorder.note(place?.name ?? EVERYBODY, `a cleaner on ${member.name} removes ${removed}`)
       }
