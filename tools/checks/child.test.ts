@@ -23,3 +23,9 @@ for (const [stalledSecs, isOverLimit] of [
     appendFileSync(path.join(cwd, 'done'), '')
     assert.equal((await running).isOverLimit, isOverLimit)
   })
+
+test('when a child leaves a process running, that process is killed and reported', async () => {
+  const run = async (script: string): Promise<boolean> =>
+    (await runChild('sh', ['-c', script], { cwd: '/', limitMs: 2 ** 30 })).leftProcesses
+  assert.deepEqual([await run('sleep 3600 &'), await run('true & wait')], [true, false])
+})

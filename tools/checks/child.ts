@@ -4,6 +4,7 @@
  */
 import { spawn } from 'node:child_process'
 import { statSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 export interface ChildOptions {
   readonly cwd: string
@@ -23,7 +24,7 @@ export interface ChildResult {
   readonly output: string
   readonly ms: number
   readonly isOverLimit: boolean
-  /** True when processes of the group were still alive after the child had ended; they have been killed. */
+  /** True when processes of the group have outlived the child by some seconds; they have been killed. */
   readonly leftProcesses: boolean
 }
 
@@ -38,6 +39,10 @@ const AT_LOWEST_PRIORITY = '{ echo 19 >/proc/self/autogroup; chrt --idle --pid 0
 
 /** How often the size of a child's progress file is checked within `progress.limitMs`. */
 const LOOKS_PER_LIMIT = 30
+
+/** A process that a test has just killed stays in its group until it has ended and was reaped. It gets this long for that, ms. */
+const ENDING_MS = 3000
+const POLL_MS = 50
 
 const groups = new Set<number>()
 const backgroundGroups = new Set<number>()
@@ -92,6 +97,7 @@ export async function runChild(command: string, args: readonly string[], options
   })
   clearTimeout(timer)
   clearInterval(watch)
+  for (let waitedMs = 0; waitedMs < ENDING_MS && killGroup(pid, 0); waitedMs += POLL_MS) await sleep(POLL_MS)
   const leftProcesses = killGroup(pid)
   await closed
   groups.delete(pid)
@@ -110,7 +116,7 @@ function whenStalled({ file, limitMs }: NonNullable<ChildOptions['progress']>, o
 }
 
 /** @returns whether the group had a process left. */
-function killGroup(pid: number, signal: NodeJS.Signals = 'SIGKILL'): boolean {
+function killGroup(pid: number, signal: NodeJS.Signals | 0 = 'SIGKILL'): boolean {
   try {
     process.kill(-pid, signal)
     return true

@@ -84,6 +84,7 @@ test('a directory that a container has mounted is updated in place instead of be
   if (String(said) !== 'mounted\n') return context.skip('NOT TESTED: no mount namespace can be made here')
   const { warnings } = await deliver({ new: 'v2' }, { placing: { replace: true } })
   container.stdin.end('\n')
-  assert.equal(String((await once(container.stdout, 'data'))[0]), 'new\n')
+  const [[listed]] = await Promise.all([once(container.stdout, 'data'), once(container, 'close')])
+  assert.equal(String(listed), 'new\n')
   assert.match(warnings?.join() ?? '', /updated file by file/)
 })
