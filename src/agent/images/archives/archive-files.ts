@@ -69,6 +69,8 @@ export async function filesOfTar(stream: AsyncIterable<Uint8Array>, spool: Archi
     // Input that is shorter than one tar header is more likely a server's error page than a truncated archive.
     if (input.bytes >= HEADER_BYTES && /unexpected end|truncated/.test(said))
       throw invalid(`it is cut off after ${input.bytes} bytes`, undefined, error)
+    if (count > 0 && said.includes('Invalid EOF'))
+      throw invalid('it is damaged, or several archives were joined: bytes follow its end', undefined, error)
     if (count === 0 && errnoOf(error) === undefined) throw invalid('it is not a tar archive', 'no-image', error)
     throw invalid(`it is damaged (${said.replace(/\.$/, '')})`, undefined, error)
   } finally {

@@ -34,6 +34,8 @@ export interface IndexEntry {
 /** The limit on the total size of all manifests, which stay in memory. */
 const MAX_MANIFESTS_BYTES = 64 * 1024 * 1024
 const MAX_NESTED_INDEXES = 8
+/** The media types of an image's config. That of an artifact may hold anything. */
+const IMAGE_CONFIG = /^application\/vnd\.(?:oci\.image\.config|docker\.container\.image)\.v1\+json$/
 
 export class ManifestGraph {
   readonly #find: FindFile
@@ -75,7 +77,11 @@ export class ManifestGraph {
       else if (blob.urls === undefined) return { lacking: blob.digest }
     }
     const whole = { digest: given.digest, mediaType, bytes, blobs }
-    if (manifests.length === 0) return { ...whole, config: blobs.get(String(asRecord(document['config'])['digest'])), children: [] }
+    if (manifests.length === 0) {
+      const config = blobs.get(String(asRecord(document['config'])['digest']))
+      if (config !== undefined) await this.#checkPlainLayers(config, listed, blobs)
+      return { ...whole, config, children: [] }
+    }
 
     const entries = entriesOf(bytes)
     const present = await this.#present(entries, depth)
@@ -85,6 +91,25 @@ export class ManifestGraph {
     if (isSame && hasUnreadEntries !== true) return { ...whole, children }
     const kept = present.map(({ written: { data: _data, ...written }, manifest }) => ({ ...written, ...descriptorFor(manifest) }))
     return { ...madeManifest({ ...document, mediaType, manifests: kept }), children }
+  }
+
+  /**
+   * Refuses a manifest whose plain layers are not those of its config, in their order. Docker 25.0.0 saves such manifests, and podman would
+   * build another file system from them under the same image id. Compressed layers are left to the engine, since each would be read again.
+   */
+  async #checkPlainLayers(config: SpooledFile, [ofConfig, ...layers]: readonly Descriptor[], files: WholeManifest['blobs']): Promise<void> {
+    if (!IMAGE_CONFIG.test(ofConfig!.mediaType)) return
+    const diffIds = asRecord(asRecord(parseJson((await this.#spool.read(config)).toString()))['rootfs'])['diff_ids']
+    // Some artifacts borrow an image's config, and list no diff ids for their files.
+    if (!Array.isArray(diffIds) || diffIds.length < layers.length) return
+    if (diffIds.length > layers.length)
+      throw invalid(`its manifest lists ${layers.length} layers for ${shown(config.name)}, which has ${diffIds.length}`)
+    for (const [at, { digest, mediaType }] of layers.entries()) {
+      const file = files.get(digest)
+      const isPlain = file !== undefined && file.compression === undefined && mediaType.endsWith('.tar')
+      if (isPlain && !(await this.#spool.matches(file, String(diffIds[at]))))
+        throw invalid(`its manifest and its config ${shown(config.name)} disagree on layer ${at + 1}, as in archives of docker 25.0.0`)
+    }
   }
 
   /** The entries of an index that are complete, without the attestations of incomplete ones. Attestations alone do not make an image. */

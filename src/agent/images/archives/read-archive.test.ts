@@ -193,13 +193,22 @@ test('a blob may have a sha512 digest, be inline in its descriptor, or be at a U
   assert.deepEqual([...set.blobs.keys()], [config.digest, layers[0]!.digest])
 })
 
+test("when a layout's manifest omits or reorders the plain layers of its config, it is refused", async (t) => {
+  const [archive, image] = [new SampleArchive(), sampleImage(['old', 'empty', 'new', 'empty'])]
+  const config = archive.blob('application/vnd.oci.image.config.v1+json', image.config)
+  const layers = image.layers.map((layer) => archive.blob('application/vnd.oci.image.layer.v1.tar', layer))
+  assert.equal((await read(t, archive.list(archive.blob(OCI_MANIFEST, { config, layers })))).blobs.size, 4)
+  await refused(t, archive.list(archive.blob(OCI_MANIFEST, { config, layers: layers.toReversed() })), /disagree on layer 1/)
+  await refused(t, archive.list(archive.blob(OCI_MANIFEST, { config, layers: [] })), /lists 0 layers for .* which has 4/)
+})
+
 test('a refusal names its cause', async (t) => {
   const tar = await dockerSample().tar()
   const [configName = '', layerName = ''] = dockerSample().files.keys()
   await refused(t, new Uint8Array(0), /is empty/)
   for (const bytes of [3, 700, tar.length - 1024, tar.length - 1]) await refused(t, tar.subarray(0, bytes), /cut off after \d+ bytes/)
   await refused(t, gzipSync(tar).subarray(0, -4), /cut off/)
-  await refused(t, Buffer.concat([tar, tar]), /damaged/)
+  await refused(t, Buffer.concat([tar, tar]), /damaged, or several archives were joined/)
   await refused(t, Buffer.alloc(2000, 'text'), /not a tar archive/)
   for (const [program, head] of Object.entries({ zstd: '28b52ffd0000', xz: 'fd377a585a00', bzip2: '425a68393141' }))
     await refused(t, Buffer.from(head, 'hex'), new RegExp(`${program} -dc FILE`))
