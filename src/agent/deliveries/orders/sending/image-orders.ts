@@ -31,8 +31,11 @@ export async function packImages(
 ): Promise<PackedOrder> {
   const { contentId, images, bytes } = await (await parts.images()).sends.pack({ source, name }, signal)
   const untagged = load && images.find((image) => image.name.includes('@'))
-  if (untagged !== undefined)
-    throw fail('usage', { reason: `An engine loads an image under a tag, and ${untagged.name} has none. Give it one with --as NAME:TAG.` })
+  if (untagged !== undefined) {
+    const isAlone = images.every(({ digest }) => digest === untagged.digest)
+    const advice = isAlone ? 'Give it one with --as NAME:TAG.' : 'Save the images by their tags, or send them to agents without --load.'
+    throw fail('usage', { reason: `An engine loads an image under a tag, and ${untagged.name} has none. ${advice}` })
+  }
   return {
     source: { kind: 'id', id: contentId },
     images,
