@@ -57,6 +57,17 @@ test('engines get an image that is in no registry, under its id', async (t) => {
     }
   })
 
+  await t.test('when podman has an older build under localhost/, which it prefers, the send warns of it', async () => {
+    const sendShop = (name: string): Promise<string> => sh(`${BUILT} save -q shop:2 | ${send} - --as ${name} --engine podman 2>&1`)
+    const id = await build('shop:2')
+    await sh('podman tag unmirrored.example.test/app:1 localhost/shop:2')
+    assert.match(await sendShop('shop:2'), /On receiver, podman still takes the short name for another image, localhost\/shop:2\./)
+    assert.notEqual(await idIn['podman']!('shop:2'), id)
+    await sendShop('localhost/shop:2')
+    assert.equal(await idIn['podman']!('shop:2'), id)
+    assert.doesNotMatch(await sendShop('shop:2'), /short name/)
+  })
+
   await t.test('after the sender has gone, engines still pull the image by name from the mirror', async () => {
     // Docker's own image store asks mirrors only for Docker Hub.
     const [name, atHub] = [`${REGISTRY}/team/app:2`, 'docker.io/team/app:2']

@@ -4,7 +4,7 @@ import { errorCode } from '../../core/lib/unknown-values.ts'
 import type { Access, EngineName } from '../engine.ts'
 import { parseImage } from '../image-names.ts'
 import { EngineFailure } from '../setup-failure.ts'
-import { ImageStore, type MakeArchive, type Obstacle } from './image-store.ts'
+import { ImageStore, type Loaded, type MakeArchive, type Obstacle } from './image-store.ts'
 
 const KUBERNETES_NAMESPACE = 'k8s.io'
 const DEFAULT_NAMESPACE = 'default'
@@ -34,7 +34,7 @@ export class ContainerdStore extends ImageStore {
     return error === undefined ? undefined : { reason: error, isRunning: true }
   }
 
-  async load(archive: MakeArchive): Promise<void> {
+  async load(archive: MakeArchive): Promise<Loaded> {
     const images = ['--namespace', this.#namespace, 'images']
     const isForKubernetes = this.#namespace === KUBERNETES_NAMESPACE
     const snapshotter = isForKubernetes ? this.#access.kubernetes?.snapshotter : undefined
@@ -47,6 +47,7 @@ export class ContainerdStore extends ImageStore {
       const { error } = isForKubernetes ? await this.ask(...images, 'label', name, PINNED) : {}
       if (error !== undefined) throw this.failure('pin', error)
     }
+    return {}
   }
 
   async save(image: string, file: string): Promise<boolean> {

@@ -1,11 +1,9 @@
 /** The images of docker and of podman, whose clients have the same commands. */
 import { existsSync, readFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
-import { ImageStore, type MakeArchive, type Obstacle } from './image-store.ts'
+import { ImageStore, type Loaded, type MakeArchive, type Obstacle } from './image-store.ts'
 
 export class DockerStore extends ImageStore {
-  protected readonly format: 'hybrid' | 'docker' = 'hybrid'
-
   async obstacle(): Promise<Obstacle | undefined> {
     const { error, isHung } = await this.ask('version')
     if (error === undefined) return undefined
@@ -14,8 +12,14 @@ export class DockerStore extends ImageStore {
     return isForbidden ? { reason: error, variant: 'forbidden', isRunning: true } : { reason: error, isRunning: isHung === true }
   }
 
-  async load(archive: MakeArchive): Promise<void> {
-    const output = await this.feed(['load'], archive(this.format))
+  async load(archive: MakeArchive): Promise<Loaded> {
+    await this.loadArchive(archive('hybrid'))
+    return {}
+  }
+
+  /** Returns the names of the loaded images. */
+  protected async loadArchive(archive: AsyncIterable<Uint8Array>): Promise<string[]> {
+    const output = await this.feed(['load'], archive)
     // With containerd's image store, docker reports a layer that it cannot unpack only in its output.
     const unpacking = /^Error unpacking image.*/m.exec(output)?.[0]
     if (unpacking !== undefined) throw this.failure('load', unpacking)
@@ -23,6 +27,7 @@ export class DockerStore extends ImageStore {
     if (names.length === 0) throw this.failure('load', 'it has reported no image as loaded')
     const { error } = await this.ask('image', 'inspect', '--format', '{{.Id}}', ...names)
     if (error !== undefined) throw this.failure('load', error)
+    return names
   }
 
   async save(image: string, file: string): Promise<boolean> {
@@ -41,8 +46,18 @@ export class DockerStore extends ImageStore {
 }
 
 export class PodmanStore extends DockerStore {
-  /** Podman gets docker's format, because from an OCI layout it loads only one image with one name. */
-  protected override readonly format: 'hybrid' | 'docker' = 'docker'
+  override async load(archive: MakeArchive): Promise<Loaded> {
+    // Podman gets docker's format, because from an OCI layout it loads only one image with one name.
+    const names = await this.loadArchive(archive('docker'))
+    // For a short name such as `app:1`, podman prefers `localhost/app:1` to `docker.io/library/app:1`.
+    for (const name of names.filter((one) => one.startsWith('docker.io/'))) {
+      const local = name.replace(/^docker\.io\/(?:library\/)?/, 'localhost/')
+      // The command fails if there is no such local image, which is the usual case.
+      const { output, error } = await this.ask('image', 'inspect', '--format', '{{.Id}}', name, local)
+      if (error === undefined && new Set(output.trim().split('\n')).size > 1) return { shadowedBy: local }
+    }
+    return {}
+  }
 
   override async obstacle(): Promise<Obstacle | undefined> {
     const isRootless = process.getuid?.() !== 0 && (process.env['CONTAINER_HOST'] ?? '') === ''

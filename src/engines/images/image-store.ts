@@ -7,6 +7,11 @@ import { runClient, type ClientResult } from './engine-client.ts'
 /** Makes the archive to load. `hybrid` is an OCI layout with docker's `manifest.json`, and `docker` has only that file. */
 export type MakeArchive = (format: 'hybrid' | 'docker') => AsyncIterable<Uint8Array>
 
+export interface Loaded {
+  /** Another image that the engine still finds first by the short name of a loaded one. */
+  readonly shadowedBy?: string
+}
+
 /** The reason why an engine cannot be used. */
 export interface Obstacle {
   readonly reason: string
@@ -35,7 +40,7 @@ export abstract class ImageStore {
   /** Undefined if the engine answers this user. */
   abstract obstacle(): Promise<Obstacle | undefined>
   /** Resolves when the engine lists the images. Errors: engine-failed. */
-  abstract load(archive: MakeArchive): Promise<void>
+  abstract load(archive: MakeArchive): Promise<Loaded>
   /** False if the engine does not have the image. Errors: engine-failed. */
   abstract save(image: string, file: string): Promise<boolean>
 

@@ -2,7 +2,7 @@
 import type { EngineName } from '../engine.ts'
 import type { EngineFailure } from '../setup-failure.ts'
 import { findStores } from './find-stores.ts'
-import { unusable, type MakeArchive } from './image-store.ts'
+import { unusable, type Loaded, type MakeArchive } from './image-store.ts'
 
 /**
  * Loads into the named engine, or into the first that is running if none is named (`findStores`). A running engine that refuses this user
@@ -12,13 +12,10 @@ import { unusable, type MakeArchive } from './image-store.ts'
 export async function loadIntoEngine(
   archive: MakeArchive,
   options: { engine?: EngineName | undefined; signal: AbortSignal },
-): Promise<{ engine: EngineName }> {
+): Promise<Loaded & { engine: EngineName }> {
   let first: EngineFailure | undefined
   for await (const found of findStores(options.engine, options.signal)) {
-    if ('store' in found) {
-      await found.store.load(archive)
-      return { engine: found.engine }
-    }
+    if ('store' in found) return { ...(await found.store.load(archive)), engine: found.engine }
     const failure = unusable(found.engine, found.obstacle)
     if (found.obstacle.isRunning) throw failure
     first ??= failure

@@ -84,9 +84,12 @@ export interface ReceivedImages extends Pick<ReceivedPull, 'priority' | 'signal'
 
 /** Images whose blobs are here. */
 export interface FetchedImages extends Pick<Receipt, 'otherPlatform'> {
-  /** Gives the images their names. Returns the engine that has loaded them, if loading was ordered. */
-  readonly install: () => Promise<string | undefined>
+  /** Gives the images their names. */
+  readonly install: () => Promise<LoadOutcome>
 }
+
+/** Empty unless the order has loaded the images into an engine. */
+export type LoadOutcome = Pick<Receipt, 'engine' | 'shadowedBy'>
 
 /** The blobs of each of these calls are not evicted until its signal aborts. */
 export interface ImageSends {

@@ -70,6 +70,9 @@ export const receipt = z.object({
   switchedBy: optional(member.describe('another member that shares the destination, and has changed the link current')),
   otherPlatform: optional(unlisted(z.string().max(200)).describe("for an image: its only platform, if that is not the member's")),
   engine: optional(unlisted(z.string().max(64)).describe('for a delivery of images: the engine that has loaded them')),
+  shadowedBy: optional(
+    unlisted(z.string().max(512)).describe('another image that this engine finds first by the short name of a loaded one'),
+  ),
   /** From the order's arrival at the member to its receipt. */
   durationMs: milliseconds,
   at: unlisted(time).describe('milliseconds since 1970'),

@@ -49,6 +49,7 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
     ...absenceWarning(order, order.departed, 'Not included, because they have left the cluster'),
     ...revokedWarning(order),
     ...platformWarning(order),
+    ...shadowWarning(order),
     ...localNameWarning(order),
     ...priorityWarning(order),
     ...(order.unshared ?? []).map(unsharedWarning),
@@ -126,6 +127,15 @@ function platformWarning({ name, members }: ShownOrder): string[] {
   const listed = listOf(names)
   return [
     `${name} is only for ${receipts[0]!.otherPlatform}. These members have another platform, and may not be able to run it: ${listed}.`,
+  ]
+}
+
+function shadowWarning({ members }: ShownOrder): string[] {
+  const receipts = Object.values(members).filter((receipt) => receipt?.shadowedBy !== undefined)
+  if (receipts.length === 0) return []
+  const names = listOf(receipts.map((receipt) => receipt!.member).toSorted())
+  return [
+    `On ${names}, podman still takes the short name for another image, ${receipts[0]!.shadowedBy}. Remove that name there, or send the new image under it with --as.`,
   ]
 }
 

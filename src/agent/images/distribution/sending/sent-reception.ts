@@ -6,7 +6,7 @@ import { fail, isPolycastError } from '../../../base/errors.ts'
 import { pause } from '../../../base/waiting.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { ArrivingBlob, BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
-import type { FetchedImages, ReceivedImages } from '../../../deliveries/orders/image-kind.ts'
+import type { FetchedImages, LoadOutcome, ReceivedImages } from '../../../deliveries/orders/image-kind.ts'
 import type { SentImage } from '../../../deliveries/orders/rolling/steps.ts'
 import type { SentPin, StoredImages } from '../keeping/stored-images.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
@@ -135,7 +135,7 @@ export class SentReception {
     return platformText(parseJson((await buffer(this.#bytesOf(config))).toString()))
   }
 
-  async #install(images: readonly OwnImage[]): Promise<string | undefined> {
+  async #install(images: readonly OwnImage[]): Promise<LoadOutcome> {
     const { given, load } = this.#order
     if (load?.isOnly) return this.#load(images, load.engine)
     const pins = images.map((image): OwnImage & SentPin => {
@@ -143,12 +143,12 @@ export class SentReception {
       const keys = Object.fromEntries(this.#blobsOf(all).map((blob) => [blob.digest, this.#description.keys.get(blob.digest)!]))
       return { ...image, all, blobs: this.#blobsOf(image.taken), sent: { ...given, keys } }
     })
-    let engine: string | undefined
-    await this.#parts.stored.name(pins, load && (async (remaining) => void (engine = await this.#load(remaining, load.engine))))
-    return engine
+    let outcome: LoadOutcome = {}
+    await this.#parts.stored.name(pins, load && (async (remaining) => void (outcome = await this.#load(remaining, load.engine))))
+    return outcome
   }
 
-  async #load(images: readonly OwnImage[], wanted: NonNullable<ReceivedImages['load']>['engine']): Promise<string> {
+  async #load(images: readonly OwnImage[], wanted: NonNullable<ReceivedImages['load']>['engine']): Promise<LoadOutcome> {
     const [{ imageArchive }, { loadIntoEngine }] = await Promise.all([
       import('../../archives/write-archive.ts'),
       import('../../../../engines/images/load-image.ts'),
@@ -161,7 +161,7 @@ export class SentReception {
     const openBlob = async (digest: string, size: number): Promise<AsyncIterable<Uint8Array>> => this.#bytesOf({ digest, size })
     const options = { ...(wanted && { engine: wanted }), signal: this.#order.signal }
     try {
-      return (await loadIntoEngine((format) => imageArchive(loaded, openBlob, format), options)).engine
+      return await loadIntoEngine((format) => imageArchive(loaded, openBlob, format), options)
     } catch (error) {
       throw error instanceof EngineFailure ? fail(error.refusal.code, error.refusal.params as never, error) : error
     }

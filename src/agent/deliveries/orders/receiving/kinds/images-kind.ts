@@ -25,10 +25,10 @@ export function imagesKind(content: OrderContent, images: readonly SentImage[]):
         final: {
           place: { path: placeOfImages(images), roots: [] },
           async apply() {
-            const engine = await install()
+            const loaded = await install()
             // The hook runs as part of this step, because the receiver has a separate hook step only for orders that record a written path.
             const hooked = record.steps?.hook === undefined ? {} : await runHook(content, placeOfImages(images), contentId)
-            return { ...(engine && { engine }), ...hooked }
+            return { ...loaded, ...hooked }
           },
         },
       }
