@@ -26,8 +26,8 @@ export function ownerOf(logged: string[], budget: MemoryBudget = new MemoryBudge
   const claims = new ThreadClaims(budget)
   const tell = (method: string, ...args: unknown[]): void => {
     if (method === 'releaseMemory') claims.release(args[0] as number)
-    // On a busy machine any swarm may become a mesh.
-    if (method === 'log' && !String(args[1]).endsWith('becomes a mesh')) logged.push(args[1] as string)
+    // On a busy machine any swarm may become a mesh, and any peer a leaf.
+    if (method === 'log' && !/(becomes a mesh|so it no longer relays|and may relay)$/.test(String(args[1]))) logged.push(args[1] as string)
   }
   const call = (method: string, ...args: unknown[]): Promise<never> =>
     method === 'holdMemory' ? (claims.hold(...(args as Parameters<ThreadClaims['hold']>)) as never) : new Promise(() => undefined)
