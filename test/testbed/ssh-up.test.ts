@@ -17,11 +17,12 @@ function assertOutcomes(reports: readonly HostReport[], ...expected: string[]): 
   assert.deepEqual(outcomes, expected, JSON.stringify(reports))
 }
 
-/** The agent is frozen meanwhile, because `rm` fails if a file appears in a directory that it has emptied. */
-async function removeDataDirectory(hosts: SshHosts, host: number): Promise<void> {
+/** Freezes the agent first, because `rm` fails if a file appears in a directory that it has emptied. Returns the agent's process id. */
+async function removeDataDirectory(hosts: SshHosts, host: number): Promise<number> {
   const { stdout } = await hosts.ssh(`web${host}`, '.local/bin/polycast status --json')
   const { pid, dataDirectory } = (JSON.parse(stdout) as HostReport).agent ?? assert.fail(stdout)
-  await hosts.must(host, `kill -STOP ${pid}; rm -r ${dataDirectory}; kill -CONT ${pid}`)
+  await hosts.must(host, `kill -STOP ${pid}; rm -r ${dataDirectory}`)
+  return pid
 }
 
 test('a machine without an agent installs, repairs and upgrades a cluster', NEEDS_SSHD, async (t) => {
@@ -40,12 +41,13 @@ test('a machine without an agent installs, repairs and upgrades a cluster', NEED
 
   await t.test('a removed program, a stopped agent and a lost data directory are repaired', async () => {
     await hosts.must(1, 'polycast down; rm -r /usr/local/libexec/polycast')
-    await removeDataDirectory(hosts, 3)
+    await hosts.must(3, `kill -CONT ${await removeDataDirectory(hosts, 3)}`)
     assertOutcomes(await up(hosts, 'hosts.txt', '--tag', 'zone=eu'), 'first installed started', 'web2 tagged', 'web3 joined')
   })
 
   // Either clone may have claimed the usual data directory, so both lose theirs in turn.
   await t.test("when a clone loses its data directory, it does not take the other clone's", async () => {
+    // This agent stays frozen. Like one that is shutting down, it holds its ports and does not answer.
     await removeDataDirectory(hosts, 2)
     assertOutcomes(await up(hosts, 'hosts.txt'), 'first', 'web2 joined', 'web3')
   })

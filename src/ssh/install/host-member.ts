@@ -11,8 +11,8 @@ import { deserialiseError, fail, isPolycastError } from '../../agent/base/errors
 import { readSystemFile } from '../../agent/base/process-limits.ts'
 import { SYSTEM_DATA_DIRECTORY } from '../../agent/operations/config/config-path.ts'
 import { apiOf, hostFacts } from '../../agent/operations/config/load.ts'
-import { findAgentHolder } from '../../agent/operations/setup/agent-holder.ts'
-import { logFileIn } from '../../agent/operations/setup/background-agent.ts'
+import { findAgentHolder, findOrphan } from '../../agent/operations/setup/agent-holder.ts'
+import { killAgent } from '../../agent/operations/setup/bring-down.ts'
 import { isWaitingService, type UpResult } from '../../agent/operations/setup/bring-up.ts'
 import { findAgent, whileLocked, type LocalAgent } from '../../agent/operations/setup/local-agent.ts'
 import { checkFitness, examineMachine, tagsIn, type Machine } from '../../agent/operations/setup/machine-state.ts'
@@ -164,31 +164,20 @@ async function prepareService(
 
 /**
  * Returns the host's running agent, if any. If `up` would refuse that agent, this fails early, before the installed program is touched.
- * Errors: agent-runs, those of `checkFitness`.
+ * An agent whose data directory was removed is stopped, because it still holds its ports but takes no orders.
+ * Errors: agent-runs, agent-not-stopped, those of `checkFitness`.
  */
 async function findOwnAgent(machine: Machine, isMember: boolean): Promise<LocalAgent['info']> {
-  const { config } = machine
+  const { config, service } = machine
   if (!isMember) checkFitness(machine, {})
+  const orphan = isMember ? undefined : findOrphan(config.dataDirectory)
+  if (orphan !== undefined) await killAgent(orphan)
   const agent = await findAgent(config)
   if (agent === undefined) return undefined
   if (agent.isSecured ? agent.info?.dataDirectory === config.dataDirectory : isWaitingService(agent, machine)) return agent.info
-  if (agent.isSecured && !isMember && (await endOrphan(machine))) return undefined
+  if (agent.isSecured && !isMember && service.state === 'installed' && service.pid !== 0) return stopService().then(() => undefined)
   const reason = agent.isSecured ? 'it has another user or data directory' : 'it is not secured'
   throw fail('agent-runs', { api: apiOf(config), reason, process: '' })
-}
-
-/**
- * Stops an agent whose data directory was removed, because it still holds its ports but takes no orders. If it is not a service, it is
- * recognised by its standard output, which is the deleted log file.
- */
-async function endOrphan({ service, config }: Machine): Promise<boolean> {
-  if (service.state === 'installed' && service.pid !== 0) return stopService().then(() => true)
-  for (const pid of existsSync('/proc/self') ? readdirSync('/proc') : []) {
-    if ((await linkOf(`/proc/${pid}/fd/1`)) !== `${logFileIn(config.dataDirectory)} (deleted)`) continue
-    const isHere = (await linkOf(`/proc/${pid}/ns/net`)) === (await linkOf('/proc/self/ns/net'))
-    if (isHere && readSystemFile(`/proc/${pid}/cmdline`).includes('\0agent\0')) return process.kill(Number(pid), 'SIGKILL')
-  }
-  return false
 }
 
 /** Runs a command of the installed program. The token goes to its standard input. */

@@ -4,7 +4,7 @@
  * The directory's lock names its holder by process id, start time and boot, so a later process with the same id is never taken for it.
  * Commands such as `polycast restore` hold the lock too, and are told from an agent by their command line.
  */
-import { readlinkSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readlinkSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { readSystemFile } from '../../base/process-limits.ts'
@@ -12,6 +12,7 @@ import { findHolder } from '../../transfer/store/lock.ts'
 import { loadConfig } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
 import { readArguments, type AgentSettings } from './agent-settings.ts'
+import { logFileIn } from './background-agent.ts'
 
 export interface AgentHolder {
   readonly pid: number
@@ -34,6 +35,20 @@ export function findAgentHolder(directory: string, answeringPid?: number): Agent
     if (errnoOf(error) === 'ENOENT') return undefined
     throw fromErrno(error, { doing: 'data-dir', path: directory })
   }
+}
+
+/**
+ * Finds this host's background agent whose data directory was removed. No lock names it, and its API closes before its other ports do. So
+ * it is recognised by its standard output, which is the deleted log file. An agent that has lost only its log still holds the lock.
+ * Errors: data-dir-unusable.
+ */
+export function findOrphan(directory: string): AgentHolder | undefined {
+  for (const pid of existsSync('/proc/self') ? readdirSync('/proc').map(Number) : []) {
+    if (linkOf(pid, 'fd/1') !== `${logFileIn(directory)} (deleted)` || linkOf(pid, 'ns/net') !== linkOf(process.pid, 'ns/net')) continue
+    const args = agentArguments(wordsOf(pid, 'cmdline'))
+    if (args !== undefined && findAgentHolder(directory)?.pid !== pid) return { pid, args }
+  }
+  return undefined
 }
 
 /** The words after `agent` in a command line; undefined if it runs another command. */

@@ -194,10 +194,15 @@ async function stopHolder(holder: AgentHolder, { tell, signal }: Operator): Prom
   if (config === undefined)
     throw fail('agent-not-stopped', { reason: `its process ${pid} has not ended after SIGTERM`, remedy: `run: kill -9 ${pid}` })
   tell(`The agent has not ended in time, so its process ${pid} is killed.`)
+  await killAgent(holder, signal)
+}
+
+/** Kills an agent, and resolves when it has ended. Errors: agent-not-stopped. */
+export async function killAgent(holder: AgentHolder, signal?: AbortSignal): Promise<void> {
   sendSignal(holder, 'SIGKILL')
   if (await endsWithin(holder, KILL_MS, signal)) return
   const remedy = 'bring back the disk that it waits for, thaw its control group, or reboot'
-  throw fail('agent-not-stopped', { reason: `its process ${pid} has not ended after SIGKILL`, remedy })
+  throw fail('agent-not-stopped', { reason: `its process ${holder.pid} has not ended after SIGKILL`, remedy })
 }
 
 function sendSignal(holder: AgentHolder, name: NodeJS.Signals): void {
@@ -210,9 +215,9 @@ function sendSignal(holder: AgentHolder, name: NodeJS.Signals): void {
   }
 }
 
-async function endsWithin(holder: AgentHolder, ms: number, signal: AbortSignal): Promise<boolean> {
+async function endsWithin(holder: AgentHolder, ms: number, signal?: AbortSignal): Promise<boolean> {
   for (const endsAt = performance.now() + ms; isRunning(holder); await pause(awakeClock, POLL_MS, signal)) {
-    signal.throwIfAborted()
+    signal?.throwIfAborted()
     if (performance.now() > endsAt) return false
   }
   return true
