@@ -17,6 +17,11 @@ export interface PathHost {
 
 /** A connection that has carried nothing for this long is closed. Until then it can be used again without a handshake. */
 const IDLE_MS = 5000
+/**
+ * While TCP's window grows, frames wait for it up to this many round trips. On a single connection a longer wait counts as a queue, even
+ * if the kernel reports none: a connection that was opened behind a full uplink takes that queue for the delay of its path.
+ */
+const MAX_TCP_WAIT_TRIPS = 3
 
 export class LongPath {
   readonly link: Link
@@ -80,7 +85,8 @@ export class LongPath {
     if (hasGrown) link.onRoom()
     const sample = link.isSending ? this.#meter.sample(carriers) : undefined
     if (sample === undefined) return
-    link.window.networkWaitMs = sample.queueMs
+    const hiddenQueueMs = carriers.length > 1 ? 0 : link.window.waitMs - MAX_TCP_WAIT_TRIPS * sample.delayMs
+    link.window.networkWaitMs = Math.max(sample.queueMs, hiddenQueueMs)
     if (this.#isOpening || !isUsed) return
     this.#count.sampled(sample, now, allowed)
     if (this.#isShort) void this.#open()

@@ -127,6 +127,18 @@ test('when a queue appears or the sending ends, the parallel connections close a
   }
 })
 
+test('when frames wait for many round trips on a single connection, that counts as a queue although the kernel reports none', async (t) => {
+  const [sender, receiver] = await linked(t)
+  const queueAfter = (waitMs: number): number => {
+    sender.link.window.waitMs = waitMs
+    for (let run = 0; run < 2; run++) sender.send(false)
+    return sender.link.window.networkWaitMs
+  }
+  assert.deepEqual([200, 1000, 200].map(queueAfter), [0, 760, 0])
+  await widen(sender, receiver)
+  assert.equal(queueAfter(1000), 0, 'frames on parallel connections wait for lost packets')
+})
+
 test('no parallel connections are requested on a short path, behind a queue, with BBR, or for runs that must not spread', async (t) => {
   for (const change of [{ delayMs: 1 }, { queueMs: 30 }, { hasBbr: true }, undefined]) {
     const [sender, receiver] = await linked(t)
