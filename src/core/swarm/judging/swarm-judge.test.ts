@@ -237,10 +237,10 @@ test('a peer that has found some of the content on its disk neither hides a slow
 
 test('the trees end when a burst reaches a peer faster than the content, and bursts keep to their budget', () => {
   const contentBytes = 100 * STEP_BYTES
-  /** Every probe takes 1 ms, and its bytes pass at `rate` times the content's. */
+  /** Every probe takes 1 ms, and its bytes pass at `rate` times the content's. A repeated burst passes at `repeatRate`. */
   const run = (
     rate: number,
-    { canTakeMore = true, isHeldUp = true, contents = 1, options = {}, origin = {} } = {},
+    { canTakeMore = true, isHeldUp = true, contents = 1, options = {}, origin = {}, repeatRate = rate } = {},
   ): { isMesh: boolean; share: number } => {
     const tracker = trackerWith({}, options)
     const ids = join(tracker, 8)
@@ -250,16 +250,21 @@ test('the trees end when a burst reaches a peer faster than the content, and bur
       const haveBytes = step * STEP_BYTES
       const load = { haveBytes: contentBytes, isHeldUp, sentBytes: haveBytes, uplinkBytes: contents * haveBytes, ...origin }
       for (const id of ids) announce(tracker, id, now, { haveBytes }, load)
+      const sentBefore = sentBytes
       for (let probe; (probe = tracker.nextProbe(now)) !== undefined; sentBytes += probe.bytes) {
         assert.ok(!rootsOf(tracker).includes(probe.to))
-        now += 1 + probe.bytes / ((rate * STEP_BYTES) / STEP_MS)
+        now += 1 + probe.bytes / (((sentBytes > sentBefore ? repeatRate : rate) * STEP_BYTES) / STEP_MS)
         tracker.handle({ type: 'probed', from: probe.to, canTakeMore }, now)
       }
     }
     return { isMesh: tracker.isMesh, share: sentBytes / contentBytes }
   }
-  const equal = run(1)
+  // On equal links a burst shares the origin's full link with the content.
+  const equal = run(0.5)
   assert.ok(!equal.isMesh && equal.share > 0.004 && equal.share < 0.0075, `bursts of ${equal.share} of the content`)
+  const roomy = run(1)
+  assert.ok(!roomy.isMesh && roomy.share < 0.03, `repeated bursts of ${roomy.share} of the content`)
+  assert.ok(run(1, { repeatRate: 3 }).isMesh, 'the first burst to each peer is delayed')
   assert.ok(run(3).isMesh)
   assert.deepEqual(run(3, { origin: { isYielding: true } }), { isMesh: false, share: 0 }, 'the origin leaves its link to other traffic')
   assert.ok(run(3, { origin: { isYielding: true, isYieldingOnlyToQueues: true } }).isMesh, 'the origin yields to queues at slow children')

@@ -7,6 +7,7 @@
  */
 import type { ForestNode, StripeForest } from '../planning/stripe-forest.ts'
 import type { OriginLoad, Probe } from '../planning/tracker-types.ts'
+import { PERIODS, THIN_SHARE } from './measures.ts'
 
 /** The origin's rate is that of the last period of at least this length, or its average over all periods if that is more. */
 const PERIOD_MS = 400
@@ -26,6 +27,14 @@ const BUDGET_SHARE = 0.005
 /** A round ends with a burst, or after this many empty probes. A pause of one period keeps a busy moment from spoiling all bursts. */
 const ROUND_PROBES = 8
 
+interface Burst {
+  readonly to: string
+  /** The round trip of the peer's empty probe. */
+  readonly tripMs: number
+  /** How many bursts to this peer have just been a little too slow. */
+  readonly nearMisses: number
+}
+
 export class TreeProbes {
   readonly #forest: StripeForest
   /** The starts of the first period and of the current one, counted from when runs began to wait for the links. */
@@ -37,9 +46,9 @@ export class TreeProbes {
   /** The peers that are still to be probed, before all have their turn again. */
   #waiting: ForestNode[] = []
   /** The probe under way. A burst must be answered within `inTimeMs`, which is 0 for an empty probe. */
-  #open: { readonly to: string; readonly at: number; readonly inTimeMs: number } | undefined
-  /** The peer whose burst is next. */
-  #due: { readonly to: string; readonly tripMs: number } | undefined
+  #open: { readonly to: string; readonly at: number; readonly inTimeMs: number; readonly burst: Burst | undefined } | undefined
+  /** The next burst. */
+  #due: Burst | undefined
   #quickestMs = Infinity
   #emptyProbes = 0
   #nextAt = -Infinity
@@ -76,12 +85,13 @@ export class TreeProbes {
     const due = this.#due
     this.#due = undefined
     const burstBytes = Math.min(MAX_BURST_BYTES, Math.ceil(rate * (BURST_MS + BURST_TRIPS * (due?.tripMs ?? 0))))
-    // No single burst may use up the budget.
-    const to = this.#spentBytes + 2 * burstBytes > this.#budgetBytes ? undefined : (due?.to ?? this.#nextPeer())
+    // No single burst may use up the budget. A repeated burst is free, because the first has found capacity that the content does not use.
+    const isFree = due !== undefined && due.nearMisses > 0
+    const to = !isFree && this.#spentBytes + 2 * burstBytes > this.#budgetBytes ? undefined : (due?.to ?? this.#nextPeer())
     if (to === undefined) return undefined
     const bytes = due === undefined ? 0 : burstBytes
-    this.#spentBytes += bytes
-    this.#open = { to, at: now, inTimeMs: bytes / rate / ROOM_TIMES }
+    if (!isFree) this.#spentBytes += bytes
+    this.#open = { to, at: now, inTimeMs: bytes / rate / ROOM_TIMES, burst: due }
     return { to, bytes }
   }
 
@@ -93,9 +103,14 @@ export class TreeProbes {
     this.#open = undefined
     if (canTakeMore && open.inTimeMs === 0) {
       this.#quickestMs = Math.min(this.#quickestMs, tookMs)
-      if (tookMs <= QUICK_TIMES * this.#quickestMs + 1) this.#due = { to: id, tripMs: tookMs }
+      if (tookMs <= QUICK_TIMES * this.#quickestMs + 1) this.#due = { to: id, tripMs: tookMs, nearMisses: 0 }
     }
-    if (open.inTimeMs > 0 || ++this.#emptyProbes % ROUND_PROBES === 0) this.#nextAt = now + PERIOD_MS
+    // A burst is so short that one run in its way, or a wait for the CPU, makes it late. On a full link it gets at most about half the
+    // origin's rate, so a burst that did better is repeated at once.
+    const { burst } = open
+    if (burst !== undefined && canTakeMore && burst.nearMisses < PERIODS && THIN_SHARE * tookMs < ROOM_TIMES * open.inTimeMs)
+      this.#due = { ...burst, nearMisses: burst.nearMisses + 1 }
+    else if (burst !== undefined || ++this.#emptyProbes % ROUND_PROBES === 0) this.#nextAt = now + PERIOD_MS
     return canTakeMore && this.isHeldUp && tookMs < open.inTimeMs
   }
 
