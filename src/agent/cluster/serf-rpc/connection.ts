@@ -38,16 +38,17 @@ export class Connection {
   #pending: Pending | undefined
   #isBusy = false
   #isClosed = false
-  #greeting: NodeJS.Timeout | undefined
+  /** Cancels the timeout of the greeting, or later that of the grace period. */
+  #cancelTimeout: () => void
 
   constructor(socket: Socket, parts: RpcParts, onClose: () => void) {
     this.#socket = socket
     this.#parts = parts
     this.#session = new Session(parts, (bytes) => this.#write(bytes))
-    this.#greeting = setTimeout(() => {
+    this.#cancelTimeout = parts.clock.schedule(GREETING_TIMEOUT_MS, () => {
       parts.counters.late++
       this.close()
-    }, GREETING_TIMEOUT_MS)
+    })
     socket.setNoDelay(true)
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
     socket.on('data', (bytes: Buffer) => {
@@ -66,7 +67,7 @@ export class Connection {
 
   close(): void {
     this.#isClosed = true
-    clearTimeout(this.#greeting)
+    this.#cancelTimeout()
     this.#session.close()
     this.#socket.destroy()
   }
@@ -110,7 +111,7 @@ export class Connection {
     if (isWireError(called)) return this.#malformed(called.message)
     const { bytes, begin } = await called
     this.#parts.counters.requests++
-    if (this.#session.version !== 0 && this.#session.isAuthenticated) clearTimeout(this.#greeting)
+    if (this.#session.version !== 0 && this.#session.isAuthenticated) this.#cancelTimeout()
     this.#write(bytes)
     begin?.()
   }
@@ -141,8 +142,8 @@ export class Connection {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#session.close()
-    clearTimeout(this.#greeting)
-    this.#greeting = setTimeout(() => this.#socket.destroy(), CLOSE_GRACE_MS)
+    this.#cancelTimeout()
+    this.#cancelTimeout = this.#parts.clock.schedule(CLOSE_GRACE_MS, () => this.#socket.destroy())
     this.#socket.end()
   }
 

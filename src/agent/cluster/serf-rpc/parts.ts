@@ -1,5 +1,6 @@
 /** The dependencies and counters that the parts of the RPC server share. */
 import type { CodedLog } from '../../base/coded-log.ts'
+import type { Clock } from '../../base/time/clock.ts'
 import type { Gossip } from '../gossip/gossip.ts'
 import type { LogRing } from './log-tap.ts'
 
@@ -7,6 +8,8 @@ import type { LogRing } from './log-tap.ts'
 export interface RpcParts {
   readonly gossip: Gossip
   readonly log: CodedLog
+  /** For the deadlines of queries, and the timeouts of connections. */
+  readonly clock: Clock
   /** The source of lines for `monitor`. Without it a monitor stays empty. */
   readonly logTap: LogRing | undefined
   /** The key that clients must send. If undefined, any client that reaches the port may give commands. */

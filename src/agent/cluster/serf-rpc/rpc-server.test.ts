@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test, type TestContext } from 'node:test'
 import { isPolycastError } from '../../base/errors.ts'
+import { ManualClock } from '../../base/testing/manual-clock.ts'
 import { Random } from '../../../core/lib/random.ts'
 import { COMMANDS } from './rpc-commands.ts'
 import { MAX_QUEUED_BYTES } from './connection.ts'
@@ -14,6 +15,7 @@ import { RpcClient, type Value } from './testing/rpc-client.ts'
 const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined }
 
 interface Bed {
+  readonly clock: ManualClock
   readonly cluster: FakeGossipCluster
   readonly gossip: ClusterGossip
   readonly server: SerfRpcServer
@@ -21,17 +23,19 @@ interface Bed {
 }
 
 async function open(t: TestContext, options: Partial<SerfRpcOptions> = {}): Promise<Bed> {
-  const cluster = new FakeGossipCluster()
+  const clock = new ManualClock()
+  const cluster = new FakeGossipCluster(clock)
   const gossip = cluster.add('a', { tags: { role: 'web', zone: 'eu' } })
   cluster.add('b', { address: 'fd00::2', tags: { role: 'db' } })
   cluster.add('c')
-  const server = await startSerfRpc({ host: '127.0.0.1', port: 0, gossip, log: SILENT, ...options })
+  const server = await startSerfRpc({ host: '127.0.0.1', port: 0, gossip, log: SILENT, clock, ...options })
   const clients: RpcClient[] = []
   t.after(async () => {
     for (const client of clients) client.close()
     await server.close()
   })
   return {
+    clock,
     cluster,
     gossip,
     server,
@@ -190,7 +194,7 @@ test('streams that are wrong, there already, or too many are refused', async (t)
 })
 
 test('a query is answered with acks, responses and its end', async (t) => {
-  const { connect, cluster, gossip } = await open(t)
+  const { connect, cluster, gossip, clock } = await open(t)
   const client = await connect()
   cluster.nodes.get('b')!.onQuery((query) => {
     void cluster.nodes.get('b')!.respond(query.id, Buffer.from(`${query.name} ${Buffer.from(query.payload).toString()}`))
@@ -201,6 +205,7 @@ test('a query is answered with acks, responses and its end', async (t) => {
   assert.deepEqual(await client.record(seq), { Type: 'ack', From: 'a', Payload: null })
   assert.deepEqual(await client.record(seq), { Type: 'ack', From: 'b', Payload: null })
   assert.deepEqual(await client.record(seq), { Type: 'response', From: 'b', Payload: 'load 5' })
+  clock.advance(20)
   assert.deepEqual(await client.record(seq), { Type: 'done', From: '', Payload: null })
   assert.deepEqual(gossip.lastQuery, {
     filters: [
@@ -214,12 +219,14 @@ test('a query is answered with acks, responses and its end', async (t) => {
 })
 
 test('queries that cannot be sent are refused before they begin', async (t) => {
-  const client = await (await open(t)).connect()
+  const { connect, clock } = await open(t)
+  const client = await connect()
   assert.match(JSON.stringify(await client.ask('query', { Name: 'q', Payload: 'x'.repeat(2000) })), /^"the query has 2001 bytes/)
   assert.equal(await client.ask('query', { Name: '_serf_conflict' }), "Queries cannot contain the '_serf_' prefix")
   assert.equal(await client.ask('query', { Name: '_serf_ping', Payload: 'x' }), "Queries cannot contain the '_serf_' prefix")
   const ping = client.send('query', { Name: '_serf_ping', RequestAck: true, Timeout: 1_000_000 })
   await client.next()
+  clock.advance(1)
   const from = []
   for (let record = await client.record(ping); (record as Map)['Type'] === 'ack'; record = await client.record(ping))
     from.push((record as Map)['From'])

@@ -10,6 +10,7 @@ import { createServer, isIP, type AddressInfo } from 'node:net'
 import { formatAddress, isLoopback } from '../../base/addresses.ts'
 import { fail } from '../../base/errors.ts'
 import { fromErrno } from '../../base/errno.ts'
+import { systemClock, type Clock } from '../../base/time/clock.ts'
 import type { Gossip } from '../gossip/gossip.ts'
 import { Connection } from './connection.ts'
 import type { LogRing } from './log-tap.ts'
@@ -36,6 +37,8 @@ export interface SerfRpcOptions {
   readonly isEncrypted?: boolean
   /** Called when a client made the node leave: gossip has left, and the agent should end. */
   readonly onLeft?: () => void
+  /** By default the machine's clock. */
+  readonly clock?: Clock
 }
 
 export interface SerfRpcServer {
@@ -47,7 +50,7 @@ export interface SerfRpcServer {
 
 /** Listens. Errors: not-loopback, address-in-use, address-unusable. */
 export async function startSerfRpc(options: SerfRpcOptions): Promise<SerfRpcServer> {
-  const { gossip, log, logTap, authKey, isEncrypted = false, onLeft = () => undefined } = options
+  const { gossip, log, logTap, authKey, isEncrypted = false, onLeft = () => undefined, clock = systemClock } = options
   const unusable = (error: unknown): never => {
     throw fromErrno(error, { doing: 'listen', address: formatAddress(options.host, options.port), purpose: 'the Serf RPC' })
   }
@@ -55,7 +58,7 @@ export async function startSerfRpc(options: SerfRpcOptions): Promise<SerfRpcServ
   const host = isIP(options.host) === 0 ? (await lookup(options.host).catch(unusable)).address : options.host
   if (!isLoopback(host) && options.isInsecure !== true) throw fail('not-loopback', { address: host, option: 'serf-rpc' })
   const counters = newCounters()
-  const parts = { gossip, log, logTap, authKey, isEncrypted, onLeft, counters }
+  const parts = { gossip, log, clock, logTap, authKey, isEncrypted, onLeft, counters }
   const connections = new Set<Connection>()
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     counters.accepted++

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { setMaxListeners } from 'node:events'
 import { test } from 'node:test'
 import { fail } from '../../base/errors.ts'
+import { ManualClock } from '../../base/testing/manual-clock.ts'
 import { parseEventFilter } from './stream-filter.ts'
 import { LogRing } from './log-tap.ts'
 import { newCounters, type RpcParts } from './parts.ts'
@@ -12,20 +13,31 @@ const SILENT = { debug: () => undefined, info: () => undefined, warn: () => unde
 const ALL = parseEventFilter('*')!
 const NOTHING = new Uint8Array(0)
 
-function open(): { session: Session; gossip: ClusterGossip; parts: RpcParts; cluster: FakeGossipCluster; written: Uint8Array[] } {
-  const cluster = new FakeGossipCluster()
+interface Bed {
+  readonly session: Session
+  readonly gossip: ClusterGossip
+  readonly parts: RpcParts
+  readonly cluster: FakeGossipCluster
+  readonly clock: ManualClock
+  readonly written: Uint8Array[]
+}
+
+function open(): Bed {
+  const clock = new ManualClock()
+  const cluster = new FakeGossipCluster(clock)
   const gossip = cluster.add('a')
   const written: Uint8Array[] = []
   const parts = {
     gossip,
     log: SILENT,
+    clock,
     logTap: new LogRing(),
     authKey: undefined,
     isEncrypted: false,
     onLeft: () => undefined,
     counters: newCounters(),
   }
-  return { session: new Session(parts, (bytes) => written.push(bytes)), gossip, parts, cluster, written }
+  return { session: new Session(parts, (bytes) => written.push(bytes)), gossip, parts, cluster, clock, written }
 }
 
 test('a subscription that starts after the client has gone listens to nothing', () => {
@@ -87,4 +99,21 @@ test('of the queries that may be answered, the oldest is forgotten', async () =>
   assert.equal(await session.respond(1025, NOTHING), undefined)
   ended.abort()
   await Promise.all(queries)
+})
+
+test('a query may be answered until its deadline, and not afterwards', async () => {
+  const { session, cluster, clock } = open()
+  const stream = session.openStream(1, ALL)
+  assert.ok(stream.error === undefined)
+  stream.begin()
+  const asker = cluster.add('b')
+  const queries = [2000, 2002].map((timeoutMs) => asker.query('q', NOTHING, { timeoutMs }, () => undefined))
+  clock.advance(2001)
+  assert.equal(await session.respond(1, NOTHING), 'No pending queries matching ID')
+  assert.equal(await session.respond(2, NOTHING), undefined)
+  clock.advance(1)
+  assert.deepEqual(
+    (await Promise.all(queries)).map(({ responses }) => responses),
+    [0, 1],
+  )
 })

@@ -138,7 +138,7 @@ export class Session {
   /** Answers a query that this client received on a stream. */
   async respond(id: number, payload: Uint8Array): Promise<string | undefined> {
     const query = this.#pending.get(id)
-    if (query === undefined || query.deadlineAt < Date.now()) return ERROR_TEXTS.invalidQueryId
+    if (query === undefined || query.deadlineAt < this.parts.clock.now()) return ERROR_TEXTS.invalidQueryId
     await this.parts.gossip.respond(query.id, payload)
     return undefined
   }
@@ -174,7 +174,7 @@ export class Session {
   }
 
   #remember(query: IncomingQuery): number {
-    const now = Date.now()
+    const now = this.parts.clock.now()
     for (const [id, { deadlineAt }] of this.#pending) {
       if (deadlineAt < now) this.#pending.delete(id)
     }

@@ -9,7 +9,8 @@ import type { Coordinate, QueryFilter } from '../../../../core/gossip/codec/serf
 import { compileExpression } from '../../../../core/gossip/serf/expression.ts'
 import { fail } from '../../../base/errors.ts'
 import { Listeners } from '../../../base/listeners.ts'
-import { onAbort } from '../../../base/waiting.ts'
+import { awakeClock, type Clock } from '../../../base/time/clock.ts'
+import { pause } from '../../../base/waiting.ts'
 import { changedTags, tagsProblem, type Member, type TagsChange } from '../../membership/member.ts'
 import type { QueryReply } from '../events/roll-call.ts'
 import type { EventOptions, EventReport, MemberEvent, QueryOptions } from '../gossip.ts'
@@ -33,6 +34,7 @@ interface Asked {
 
 /** Creates the nodes, and plays the network between them. */
 export class FakeGossipCluster {
+  readonly clock: Clock
   readonly nodes: Map<string, ClusterGossip> = new Map()
   readonly members: Map<string, GossipMember> = new Map()
   readonly asked: Map<number, Asked> = new Map()
@@ -42,6 +44,11 @@ export class FakeGossipCluster {
   #eventTime = 0
   #queryTime = 0
   #lastQueryId = 0
+
+  /** Queries end by this clock. By default it is the machine's, and a running query keeps the process alive. */
+  constructor(clock: Clock = { ...awakeClock, now: () => Date.now() }) {
+    this.clock = clock
+  }
 
   /** Adds a live node. */
   add(name: string, options: { address?: string; tags?: Readonly<Record<string, string>> } = {}): ClusterGossip {
@@ -56,7 +63,7 @@ export class FakeGossipCluster {
       versions: VERSIONS,
       isPolycast: true,
       protocol: PROTOCOL,
-      changedAt: Date.now(),
+      changedAt: this.clock.now(),
       lastRttMs: undefined,
     }
     const node = new ClusterGossip(this, name)
@@ -78,7 +85,7 @@ export class FakeGossipCluster {
   }
 
   set(member: GossipMember, change: MemberEvent['change']): void {
-    const changed = { ...member, changedAt: Date.now() }
+    const changed = { ...member, changedAt: this.clock.now() }
     if (change === 'reaped') this.members.delete(member.name)
     else this.members.set(member.name, changed)
     for (const node of this.alive()) node.changed({ change, member: changed, verdict: undefined })
@@ -208,14 +215,9 @@ export class ClusterGossip extends FakeNodeGossip {
       responses: 0,
       isOver: false,
     }
-    const id = this.#cluster.sendQuery(asked, name, payload, options, Date.now() + timeoutMs)
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, timeoutMs)
-      onAbort(signal, () => {
-        clearTimeout(timer)
-        resolve()
-      })
-    })
+    const { clock } = this.#cluster
+    const id = this.#cluster.sendQuery(asked, name, payload, options, clock.now() + timeoutMs)
+    await pause(clock, timeoutMs, signal)
     asked.isOver = true
     this.#cluster.asked.delete(id)
     return { acks, responses: asked.responses }
