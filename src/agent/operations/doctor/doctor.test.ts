@@ -127,9 +127,13 @@ test('a node that no member can reach gets a single finding', async () => {
   for (const name of ['web1', 'web2']) ward.replies.set(name, encodeReply({ port: SILENT }))
   const { examined } = await ward.doctor.examine()
   assert.deepEqual(
-    examined.map(({ findings }) => findings.length),
-    [1, 0, 0],
+    examined.map(({ name, findings }) => [name, ...findings.map(({ code }) => code)]),
+    [['deploy1', 'deliveries-blocked-from'], ['web1'], ['web2']],
   )
+  const { severity, sentence, evidence, advice } = examined[0]!.findings[0]!
+  assert.deepEqual([severity, evidence], ['problem', [`from web1: ${SILENT.reason}`, `from web2: ${SILENT.reason}`]])
+  assert.match(sentence, /^deploy1 answers none of the 2 members that were asked at TCP port 7947/)
+  assert.match(advice, /^Allow TCP port 7947 to 10\.0\.0\.1:7947 in the firewall of deploy1/)
 })
 
 test('when gossip finds the path to a member blocked, its port for deliveries is not tried', async () => {

@@ -113,10 +113,10 @@ void test('nothing is sent again for those who come late: they get it by the swa
   const { blocks, handedOut } = bed()
   blocks.joined('a', needsOf(), false)
   await drain(blocks)
-  handedOut.length = 0
+  assert.deepEqual(handedOut.splice(0), [...LENGTHS.keys()])
   blocks.joined('b', needsOf(), false)
   blocks.joined('c', needsOf(), false)
-  await drain(blocks)
+  assert.deepEqual(await drain(blocks), { payloads: [], isEnd: true })
   assert.deepEqual(handedOut, [])
 })
 
