@@ -219,6 +219,10 @@ for (const [kind, name] of [
     const work = kind === 'get' ? bed.of(name).get({ source: URL_A }) : await bed.of(name).send({ source: URL_A, selector: 'name=n2' })
     await passUntil(bed.clock, () => stalls.mock.callCount() > 15 || work.info().state !== 'running')
     stalls.mock.restore()
+    // The source stays paused until the last stall has been dealt with, which takes writes to the disk. If the report of a stall arrives
+    // after the end of the reading, the sender blames the owner, and has the next owner read the source again.
+    const receiver = bed.node(kind === 'get' ? name : 'n2')
+    await passUntil(bed.clock, () => receiver.transfers.size > 0 || work.info().state !== 'running')
     resume()
     await passUntil(bed.clock, () => work.info().state !== 'running')
     assert.deepEqual([work.info().state, source.fetches], ['done', 1])
