@@ -2,7 +2,7 @@
 
 /** A clock that can be replaced by one that a test moves by hand. */
 export interface Clock {
-  /** Milliseconds since 1970. */
+  /** Milliseconds since 1970, unless the clock says otherwise. */
   now(): number
   /** Calls back once after `delayMs`. The returned function cancels. The timer never keeps the process alive. */
   schedule(delayMs: number, callback: () => void): () => void
@@ -28,6 +28,9 @@ export const systemClock: Clock = {
     return () => clearTimeout(timer)
   },
 }
+
+/** A clock for timeouts, which setting the machine's clock does not move. Its time counts from the start of the thread. */
+export const monotonicClock: Clock = { ...systemClock, now: () => performance.now() }
 
 /** The machine's clock for a wait that is part of running work. Its timers keep the process alive. */
 export const awakeClock: Pick<Clock, 'schedule'> = {

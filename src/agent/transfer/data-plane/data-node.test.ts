@@ -11,7 +11,7 @@ import type { Ticket } from './data-plane.ts'
 import type { Link } from './links/link.ts'
 import type { Session } from './sessions/session.ts'
 import { Payload } from './buffers/slabs.ts'
-import { loopbackSettings } from './testing/plane-settings.ts'
+import { loopbackSettings, PATIENT_MS } from './testing/plane-settings.ts'
 import { fetch, openNode, ownerOf, type TestNode } from './testing/thread-node.ts'
 
 async function publish({ node, directory }: TestNode, bytes: Uint8Array): Promise<Ticket> {
@@ -90,6 +90,32 @@ test('when a delivery ends while a receiver still fetches, its rate stays until 
   assert.equal(session.uploadLimit.bytesPerSec, Infinity)
 })
 
+test('a reading ends when nobody has wanted it for ten seconds, and goes on while it is watched', async (t) => {
+  const { node, timeouts } = await openNode(t, 'origin')
+  const pieces = [randomBytes(1000)]
+  const next = (): Promise<Uint8Array> => (pieces.length > 0 ? Promise.resolve(pieces.pop()!) : new Promise(() => undefined))
+  let ticket: Ticket | undefined
+  let error: unknown
+  node.publishing.publish(next, {}, (begun) => (ticket = begun.ticket)).catch((reason: unknown) => (error = reason))
+  await until(() => ticket !== undefined)
+  const checks = t.mock.method(node.publishing, 'stopUnwanted')
+  const pass = (ms: number): Promise<void> => {
+    timeouts.advance(ms)
+    checks.mock.resetCalls()
+    // The second check comes after the consequences of the first.
+    return until(() => checks.mock.callCount() >= 2)
+  }
+  const abort = new AbortController()
+  void node.sessions.watch(ticket!.swarmId, () => undefined, abort.signal)
+  await pass(20_000)
+  abort.abort()
+  await pass(10_000)
+  assert.equal(error, undefined)
+  timeouts.advance(1)
+  await until(() => error !== undefined)
+  assert.match(String(error), /nobody waits for the content any more/)
+})
+
 test('a call without an answer ends at its timeout, or when the other node closes', async (t) => {
   const [caller, callee] = await Promise.all([openNode(t, 'caller'), openNode(t, 'callee')])
   const call = (timeoutMs: number): Promise<unknown> => caller.node.call({ address: callee.address, method: 'm', params: 1, timeoutMs })
@@ -124,7 +150,7 @@ test('the tracker learns which peer sent wrong bytes, and the receiver gets the 
   assert.deepEqual(Buffer.from(await receiver.node.contents.read((await fetched).contentId, 0, bytes.length)), bytes)
 
   for (const params of [null, 'text', { swarmId: 'ab', peer: 'receiver' }, { swarmId: ticket.swarmId, peer: 7 }]) {
-    assert.equal(await faulty.node.call({ address: origin.address, method: 'swarm.accuse', params, timeoutMs: 30_000 }), null)
+    assert.equal(await faulty.node.call({ address: origin.address, method: 'swarm.accuse', params, timeoutMs: PATIENT_MS }), null)
   }
   assert.equal(origin.logged.filter((line) => line.includes('wrong bytes')).length, 1)
 })

@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import type { Priority } from '../../../core/lib/priority.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'
+import { monotonicClock, type Clock } from '../../base/time/clock.ts'
 import { maxKeptEntries } from '../../base/directory-memory.ts'
 import { fail } from '../../base/errors.ts'
 import { budgetThrough } from '../../base/memory/thread-claims.ts'
@@ -99,17 +100,18 @@ export class DataNode {
   #openStore: Store | undefined
   readonly #instance: Uint8Array = randomBytes(16)
 
-  constructor(options: NodeSettings, owner: Remote<DataNodeOwner>) {
+  /** For `timeouts` see `NodeParts`. */
+  constructor(options: NodeSettings, owner: Remote<DataNodeOwner>, timeouts: Clock = monotonicClock) {
     this.#options = { ...options }
     this.#owner = owner
     this.places = new MemberPlaces(options.trust !== undefined)
-    const node = (this.#node = this.#makeParts())
+    const node = (this.#node = this.#makeParts(timeouts))
     const askSelf: AskSelf = (...call) => owner.call('serve', ...call, { name: options.name, address: node.address(), hasSeedRole: true })
     this.#strangers = new Strangers(options.dataDirectory, askSelf, node.log)
     this.#lanes = this.#makeLanes()
     this.#paths = new LongPaths({ ...node, isNeighbour: (name) => this.sessions.all().some(({ peer }) => peer.neighbours.has(name)) })
     const sessions = (this.sessions = new SwarmSessions(node, this.#lanes, this.#paths))
-    this.#fileThreads = new FileThreads({ stallTimeoutMs: options.stallTimeoutMs, now }, options.dataDirectory)
+    this.#fileThreads = new FileThreads({ stallTimeoutMs: options.stallTimeoutMs, now, timeouts }, options.dataDirectory)
     const trees = new TreeInputs({ ...node, threads: this.#fileThreads, maxFiles: options.maxDirectoryFiles })
     this.fetching = new Fetching({
       ...node,
@@ -279,7 +281,7 @@ export class DataNode {
 
   // ---- wiring ----
 
-  #makeParts(): NodeParts {
+  #makeParts(timeouts: Clock): NodeParts {
     const options = this.#options
     const { name, trust, multicast: settings, saved: earlier = INITIAL_STATE } = options
     const uploadLimit = new RateLimit(options.uploadRateBytesPerSec, now)
@@ -288,14 +290,14 @@ export class DataNode {
     const offsite = new OffsiteLimits({ self, placeOf: (peer) => this.places.byName(peer), now })
     offsite.set(options.offsiteBytesPerSec)
     return {
-      ...{ options, earlier, uploadLimit, offsite, now },
+      ...{ options, earlier, uploadLimit, offsite, now, timeouts },
       counts: { ...earlier.stats },
       downloadLimit: new RateLimit(options.downloadRateBytesPerSec, now),
       precedence: new Precedence(now),
       multicast: settings.isOn ? { settings, sessions: new NodeSessions(), findings, shares, reached: [], keys: [] } : undefined,
       sharing: this.#makeSharing(),
       passes: trust && new SwarmPasses(name, trust.key, earlier.passes),
-      calls: new LinkCalls(name, (...call) => this.#serve(...call)),
+      calls: new LinkCalls(name, (...call) => this.#serve(...call), timeouts),
       budget: budgetThrough({
         hold: (...claim) => this.#owner.call('holdMemory', ...claim),
         release: (id) => this.#owner.tell('releaseMemory', id),

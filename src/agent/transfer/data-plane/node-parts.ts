@@ -2,6 +2,7 @@
 import type { LogFunction } from '../../base/coded-log.ts'
 import type { Budget } from '../../base/memory/memory-budget.ts'
 import type { DataPlaneStats } from '../../base/monitoring/metrics.ts'
+import type { Clock } from '../../base/time/clock.ts'
 import type { Store } from '../store/contract.ts'
 import type { WorkerOptions } from './data-plane-protocol.ts'
 import type { LinkCalls } from './links/link-calls.ts'
@@ -45,6 +46,12 @@ export interface NodeParts {
   readonly dial: (address: string, name?: string, isOptional?: boolean) => Promise<Link>
   /** Starts the node's tick. Call it when a session, a watch or a transfer has begun. */
   readonly wake: () => void
+  /** The time of rates, measurements and the machines of core, ms. */
   readonly now: () => number
+  /**
+   * The clock of the fixed timeouts that give work up. Real sockets need `now` to run, but a test can stop this clock, so that a starved
+   * machine only makes the test slower. The times of the two cannot be compared.
+   */
+  readonly timeouts: Clock
   readonly log: LogFunction
 }

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import { fastDirectory, makeEvenSample, openSample, put, randomBytes } from '../store/testing/store-fixture.ts'
+import { ManualClock } from '../../base/testing/manual-clock.ts'
 import { MIN_LANE_CONTENT_BYTES } from './lanes/content-lanes.ts'
 import { LanePool } from './lanes/lane-pool.ts'
 import { pieceEnds, readPiece } from './piece-reading.ts'
@@ -16,7 +17,7 @@ test('the pieces of a large content', async (t) => {
   const { store } = await openSample(t, join(directory, 'data'))
   const sample = makeEvenSample(randomBytes('large', MIN_LANE_CONTENT_BYTES), CHUNK_BYTES, MIB)
   const stored = await put(store, sample)
-  const lanes = new LanePool({ threads: 1, stallTimeoutMs: 60_000, now: () => performance.now() })
+  const lanes = new LanePool({ threads: 1, stallTimeoutMs: 60_000, now: () => performance.now(), timeouts: new ManualClock() })
   t.after(() => lanes.close())
   const readsHere = t.mock.method(stored, 'readBytes').mock
   const check = async (offset: number, length: number, isChecked = false): Promise<void> => {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import { test } from 'node:test'
 import { temporaryDirectory } from '../../store/testing/store-fixture.ts'
 import { FileThreads } from './file-threads.ts'
@@ -7,7 +8,7 @@ test('batches on the store’s disk get a thread only after a time budget, and b
   const directory = temporaryDirectory(t)
   let [now, stepMs] = [0, 0]
   const open = () => {
-    const threads = new FileThreads({ stallTimeoutMs: 600_000, now: () => (now += stepMs) }, directory)
+    const threads = new FileThreads({ stallTimeoutMs: 600_000, now: () => (now += stepMs), timeouts: new ManualClock() }, directory)
     t.after(() => threads.pool.close())
     return threads
   }

@@ -7,6 +7,7 @@
  * link's own connection would. The peer machines then repair the loss.
  */
 import type { PolycastError } from '../../../base/errors.ts'
+import type { Clock } from '../../../base/time/clock.ts'
 import type { DetachedConnection, Link } from '../links/link.ts'
 import type { LinkCalls } from '../links/link-calls.ts'
 import type { HeldLanes } from './content-lanes.ts'
@@ -21,7 +22,7 @@ export const FAILED_MS = 60_000
 export const QUICK_BYTES_PER_SEC = 25_000_000
 
 /** When a connection ends, the other node may have closed it on purpose. If so, its call to end the bundle arrives within this time. */
-const BROKEN_MS = 2000
+export const BROKEN_MS = 2000
 
 export function isToken(value: unknown): value is string {
   return typeof value === 'string' && TOKEN.test(value)
@@ -33,6 +34,8 @@ export interface BundleHost {
   readonly bundles: Map<string, LaneBundle>
   readonly calls: LinkCalls
   readonly pool: LanePool
+  /** See `NodeParts`. */
+  readonly timeouts: Clock
   /** Makes a connection for a bundle to the other end of a link. */
   dial(link: Link, token: string): Promise<DetachedConnection>
   /** Records that the lanes to a peer do not work, so that the peer gets none for a while. */
@@ -113,13 +116,13 @@ export abstract class LaneBundle {
   protected broken(reason: string): void {
     if (this.isEnded) return
     this.#stop()
-    setTimeout(() => {
+    this.host.timeouts.schedule(BROKEN_MS, () => {
       if (!this.#isSettled && !this.link.isClosed) {
         this.host.failed(this.link, reason)
         this.link.close(`a connection of its lanes broke: ${reason}`)
       }
       this.#settle(0)
-    }, BROKEN_MS).unref()
+    })
   }
 
   /** Called when a lane or its disk has failed. A sending bundle fails only if its lane does, and `ContentLanes` reports that. */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LifeSigns } from '../../../base/threads/life-signs.ts'
+import { systemClock } from '../../../base/time/clock.ts'
 import { LanePool } from './lane-pool.ts'
 
 test('a lane ends some time after its last content, and a call of the disk is slow once it has lasted', async (t) => {
@@ -9,7 +10,7 @@ test('a lane ends some time after its last content, and a call of the disk is sl
   const pass = (ms: number): void => {
     for (const end = now + ms; now < end; t.mock.timers.tick(1000)) now += 1000
   }
-  const pool = new LanePool({ threads: 2, stallTimeoutMs: 600_000, now: () => now })
+  const pool = new LanePool({ threads: 2, stallTimeoutMs: 600_000, now: () => now, timeouts: { ...systemClock, now: () => now } })
   t.after(() => pool.close())
   const [kept, left] = [pool.take(1), pool.take(1)]
   await Promise.all([...kept.lanes, ...left.lanes].map(({ ready }) => ready))

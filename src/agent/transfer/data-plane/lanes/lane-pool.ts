@@ -6,6 +6,7 @@
  */
 import { Worker } from 'node:worker_threads'
 import { BusyInterval } from '../../../base/time/busy-interval.ts'
+import type { Clock } from '../../../base/time/clock.ts'
 import { asPolycastError, fail, type PolycastError } from '../../../base/errors.ts'
 import { WorkerThread } from '../../../base/threads/worker-thread.ts'
 import { threadTimes } from '../meters/cpu-times.ts'
@@ -20,6 +21,8 @@ export interface LanePoolOptions {
   /** A lane is ended after it has been in one call of the disk for this long. */
   readonly stallTimeoutMs: number
   readonly now: () => number
+  /** Ends the lanes that are idle or hang. See `NodeParts`. */
+  readonly timeouts: Clock
 }
 
 /** Some lanes, for one content. Other contents may use them too. */
@@ -100,7 +103,7 @@ export class LanePool {
       release: () => {
         for (const entry of taken) {
           entry.users--
-          entry.usedAt = this.#options.now()
+          entry.usedAt = this.#options.timeouts.now()
         }
       },
     }
@@ -123,10 +126,11 @@ export class LanePool {
     } catch (error) {
       throw laneFailure(error)
     }
-    const thread = new WorkerThread<Lane>(worker, { name: 'lane', settings: undefined, watch: this.#options })
+    const { stallTimeoutMs, timeouts: clock } = this.#options
+    const thread = new WorkerThread<Lane>(worker, { name: 'lane', settings: undefined, watch: { stallTimeoutMs, clock } })
     this.#threads++
     void thread.exited.then(() => this.#threads--)
-    const entry: Entry = { thread, times: undefined, users: 0, usedAt: this.#options.now(), call: 0, calledAt: 0 }
+    const entry: Entry = { thread, times: undefined, users: 0, usedAt: this.#options.timeouts.now(), call: 0, calledAt: 0 }
     thread.ready.then(
       () => (entry.times = () => threadTimes(thread.signs.folder, worker.performance)),
       // The calls that wait for the start are rejected with the same error.
@@ -137,7 +141,7 @@ export class LanePool {
   }
 
   #retire(): void {
-    const now = this.#options.now()
+    const now = this.#options.timeouts.now()
     for (const { thread, users, usedAt } of this.#entries) if (users === 0 && now - usedAt >= IDLE_MS) void thread.terminate()
     this.#entries = this.#entries.filter(({ thread }) => thread.isRunning)
   }

@@ -15,16 +15,19 @@ import type { PublishInput, Ticket } from '../data-plane.ts'
 import { Link } from '../links/link.ts'
 import { Links } from '../links/links.ts'
 import { ownPass } from '../links/swarm-passes.ts'
+import { TransferWaits } from '../meters/transfer-waits.ts'
 import { ContentIo } from '../sessions/content-io.ts'
 import { ReadAhead } from '../sessions/read-ahead.ts'
 import { SessionIntake } from '../sessions/session-intake.ts'
 import type { Session } from '../sessions/session.ts'
 import { ClusterTrust } from '../testing/cluster-trust.ts'
+import { PATIENT_MS } from '../testing/plane-settings.ts'
 import { KeptBytes } from '../../store/placed/kept-bytes.ts'
 import { fetch, openNode, type TestNode } from '../testing/thread-node.ts'
 import { MIN_LANE_CONTENT_BYTES } from './content-lanes.ts'
 import { descriptors } from './descriptors.ts'
 import { LifeSigns } from '../../../base/threads/life-signs.ts'
+import { BROKEN_MS, type LaneBundle } from './lane-bundle.ts'
 import { LanePool } from './lane-pool.ts'
 import { NodeLanes } from './node-lanes.ts'
 import { OutgoingBundle } from './outgoing-bundle.ts'
@@ -43,7 +46,7 @@ class Bed {
   onFirstRuns: ((receiver: Session) => void) | undefined
   readonly #nodes: TestNode[] = []
 
-  /** Mocks make every link fast, make it wait for its bundle, and report spare cores. So no test depends on the machine's speed. */
+  /** Mocks make every link fast, report spare cores, and log no standstill. So no test depends on the machine's speed. */
   constructor(t: TestContext) {
     useBundledThreads(t)
     this.t = t
@@ -56,7 +59,7 @@ class Bed {
       acknowledged.call(this, bytes, 0, now)
     })
     t.mock.getter(SessionLanes.prototype, 'wouldPay', () => true)
-    t.mock.method(OutgoingBundle.prototype, 'tick', () => undefined)
+    t.mock.method(TransferWaits.prototype, 'tick', () => undefined)
     const count = (intake: SessionIntake, link: Link, bytes: number): void => {
       const session = this.#nodes.flatMap(({ node }) => node.sessions.all()).find((one) => one.intake === intake)!
       const key = `${link.name} to ${session.host.options.name}`
@@ -243,9 +246,14 @@ test('when a connection of a lane breaks, the link ends, and the content arrives
     const { fd } = [...host.lanes.bundles.values()][0]!.connections[0]!
     descriptors()!.end(descriptors()!.hold(fd))
   }
-  await fetch(receiver, ticket)
+  const fetching = fetch(receiver, ticket)
+  const sending = (): LaneBundle | undefined => [...sessionOf(origin, ticket).host.lanes.bundles.values()][0]
+  await until(() => sending()?.isEnded === true)
+  assert.deepEqual([origin.logged, sending()!.link.isClosed], [[], false], 'the other end may have closed the connection on purpose')
+  origin.timeouts.advance(BROKEN_MS)
+  assert.match(origin.logged.join('\n'), /^the lanes with receiver do not work/)
+  await fetching
   await bed.requireCopy(receiver, ticket)
-  await until(() => [...origin.logged, ...receiver.logged].some((line) => /^the lanes with \w+ do not work/.test(line)))
 })
 
 test('the link carries the content alone if the receiver knows no lanes, or cannot be dialled for them', { skip }, async (t) => {
@@ -317,13 +325,14 @@ test('a lane that crashes or hangs fails its transfer, and the next try gets new
   await fetch(receiver, ticket)
   await bed.requireCopy(receiver, ticket)
 
-  const stuck = await bed.node('stuck', { stallTimeoutMs: 1000 })
+  const stuck = await bed.node('stuck')
   const hanging = await bed.publish(stuck)
   // The lanes never get their blocks, and seem to be in one call of the disk.
   await until(() => sessionOf(stuck, hanging.ticket).lanes.content.running.length > 0)
   for (const { remote } of sessionOf(stuck, hanging.ticket).lanes.content.running)
     t.mock.method(remote, 'call', () => new Promise(() => undefined))
   t.mock.getter(LifeSigns.prototype, 'running', () => 7)
+  stuck.timeouts.advance(2 * PATIENT_MS)
   await assert.rejects(hanging.sealed, { code: 'disk-stalled' })
   await until(() => stuck.node.stats()['swarm.lanes'] === 0)
 })
@@ -342,7 +351,7 @@ test('a receiver whose lane hangs in a write waits for its disk, and names the d
   const session = sessionOf(receiver, ticket)
   await until(() => session.lanes.content.slowCall !== undefined)
   assert.equal(session.isWaitingForDisk, true)
-  Object.assign(session.host, { stallTimeoutMs: 0 })
+  Object.assign(session.host.options, { stallTimeoutMs: 0 })
   await failing
 })
 

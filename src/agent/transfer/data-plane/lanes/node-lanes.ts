@@ -21,21 +21,23 @@ export class NodeLanes implements BundleHost {
   readonly calls: LinkCalls
   readonly dial: NodeLanesHost['dial']
   readonly now: () => number
+  readonly timeouts: NodeParts['timeouts']
   readonly #host: NodeLanesHost
   readonly #failedPeers: Set<string> = new Set()
 
   constructor(host: NodeLanesHost) {
     this.#host = host
-    this.pool = new LanePool({ ...host.options, now: host.now })
+    this.pool = new LanePool({ ...host.options, now: host.now, timeouts: host.timeouts })
     this.calls = host.calls
     this.dial = host.dial
     this.now = host.now
+    this.timeouts = host.timeouts
   }
 
   failed({ name: peer }: Link, reason: string): void {
     if (this.#failedPeers.has(peer)) return
     this.#failedPeers.add(peer)
-    setTimeout(() => this.#failedPeers.delete(peer), FAILED_MS).unref()
+    this.timeouts.schedule(FAILED_MS, () => this.#failedPeers.delete(peer))
     this.#host.log('warn', `the lanes with ${peer} do not work, so one connection is used: ${reason}`, {
       logCode: 'lanes-failed',
       peer,

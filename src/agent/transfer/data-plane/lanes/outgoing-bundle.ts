@@ -51,7 +51,7 @@ export class OutgoingBundle extends LaneBundle {
     this.#lanes = lanes
     this.#session = session
     this.#awaitedFrom = link.sentBytes + OPENING_BYTES
-    this.#movedAt = host.now()
+    this.#movedAt = host.timeouts.now()
     void this.#open(session.swarmId)
   }
 
@@ -72,13 +72,13 @@ export class OutgoingBundle extends LaneBundle {
     appendTo(this.#batches, lane, located)
     this.bytes += run.bytes
     this.#dueBytes = this.link.sentByLane(run.bytes)
-    this.#movedAt = this.host.now()
+    this.#movedAt = this.host.timeouts.now()
   }
 
   /** Ends the bundle if it is idle or stalled. */
   tick(): void {
     const { acknowledgedBytes } = this.link
-    const now = this.host.now()
+    const now = this.host.timeouts.now()
     if (this.#acknowledgedBytes < Math.min(acknowledgedBytes, this.#dueBytes)) this.#movedAt = now
     this.#acknowledgedBytes = acknowledgedBytes
     if (!this.isOpen) {
@@ -124,7 +124,7 @@ export class OutgoingBundle extends LaneBundle {
       )
       if (this.isEnded) return
       this.#senders = senders
-      this.#movedAt = host.now()
+      this.#movedAt = host.timeouts.now()
       link.window.lanes += senders.length
       this.#stopAwaiting()
     } catch (error) {

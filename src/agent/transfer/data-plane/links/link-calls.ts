@@ -10,6 +10,7 @@ import { FRAME_TYPES, MAX_CALL_BODY_BYTES } from '../../../../core/swarm/frames.
 import { Reader } from '../../../../core/wire/reader.ts'
 import { Writer } from '../../../../core/wire/writer.ts'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
+import { systemClock, type Clock } from '../../../base/time/clock.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
 import { deserialiseError, fail, serialiseError } from '../../../base/errors.ts'
 import type { Caller } from '../plane-types.ts'
@@ -39,15 +40,17 @@ interface Waiting {
 export class LinkCalls {
   readonly #self: string
   readonly #handler: CallHandler
+  readonly #timeouts: Clock
   readonly #waiting: Map<number, Waiting> = new Map()
   readonly #running: WeakMap<Link, number> = new WeakMap()
   #runningCount = 0
   #nextId = 1
 
   /** `self` is the name of this node. */
-  constructor(self: string, handler: CallHandler) {
+  constructor(self: string, handler: CallHandler, timeouts: Clock = systemClock) {
     this.#self = self
     this.#handler = handler
+    this.#timeouts = timeouts
   }
 
   /** Whether any call of either direction has no answer yet. */
@@ -77,11 +80,11 @@ export class LinkCalls {
   async ask<Name extends keyof SwarmCalls>(link: Link, name: Name, params: SwarmCalls[Name], signal?: AbortSignal): Promise<unknown> {
     const timeoutMs = SWARM_CALL_TIMEOUTS_MS[name]
     const late = new AbortController()
-    const timer = setTimeout(() => late.abort(unreachable(link, `no answer to ${name} within ${timeoutMs} ms`)), timeoutMs).unref()
+    const cancel = this.#timeouts.schedule(timeoutMs, () => late.abort(unreachable(link, `no answer to ${name} within ${timeoutMs} ms`)))
     try {
       return await this.call(link, name, params, signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]))
     } finally {
-      clearTimeout(timer)
+      cancel()
     }
   }
 

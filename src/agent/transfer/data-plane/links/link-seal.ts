@@ -15,6 +15,7 @@ import { isPolycastError } from '../../../base/errors.ts'
 import { JOIN_PROTOCOL } from '../../../base/certificates/join-protocol.ts'
 import type { Identity, TrustMaterial } from '../../../base/certificates/material.ts'
 import { hasSeedRole, PeerCheck } from '../../../base/certificates/peer-check.ts'
+import { awakeClock, type Clock } from '../../../base/time/clock.ts'
 import { remember } from '../../../base/remember.ts'
 
 /** The ALPN names of members' connections to the port for deliveries. docs/specs/22-outbound.md has the last two. */
@@ -66,10 +67,12 @@ export type Visit =
 export class LinkSeal {
   #check: PeerCheck
   #material: TrustMaterial
+  readonly #timeouts: Pick<Clock, 'schedule'>
   /** The TLS sessions that can be resumed, by the name of the dialled member, or by its address if no name was given. */
   readonly #sessions: Map<string, Session> = new Map()
 
-  constructor(material: TrustMaterial) {
+  constructor(material: TrustMaterial, timeouts: Pick<Clock, 'schedule'> = awakeClock) {
+    this.#timeouts = timeouts
     this.#check = new PeerCheck(material)
     this.#material = material
   }
@@ -154,7 +157,7 @@ export class LinkSeal {
   async accept(raw: Socket): Promise<Visit> {
     // Any error ends the connection, and the code below waits for that.
     raw.on('error', () => undefined)
-    const timer = setTimeout(() => raw.destroy(), HANDSHAKE_MS)
+    const cancelTimeout = this.#timeouts.schedule(HANDSHAKE_MS, () => raw.destroy())
     const socket = new TLSSocket(carrierOf(raw), {
       isServer: true,
       secureContext: this.#check.context(),
@@ -171,7 +174,7 @@ export class LinkSeal {
       })
       socket.once('close', () => resolve(new Error('it ended before the connection was encrypted')))
     })
-    clearTimeout(timer)
+    cancelTimeout()
     if (error === undefined) return this.#visitBy(socket)
     if (raw.bytesRead === 0) return undefined
     return isOfPlainPeer(error) ? 'it does not use encryption' : explainSealed(error)

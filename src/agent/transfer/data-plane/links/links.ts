@@ -11,7 +11,7 @@ import { assert } from '../../../../core/lib/assert.ts'
 import { DialPatience } from '../../../../core/swarm/links/link-dials.ts'
 import { LinksMachine } from '../../../../core/swarm/links/links-machine.ts'
 import { within } from '../../../base/waiting.ts'
-import { awakeClock, systemClock } from '../../../base/time/clock.ts'
+import { awakeClock, systemClock, type Clock } from '../../../base/time/clock.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { errnoOf, isConnectionRefused } from '../../../base/errno.ts'
 import { parseAddress } from '../../../base/addresses.ts'
@@ -46,6 +46,8 @@ export interface LinksOptions {
   /** Takes the connections of outbound members that do not become ordinary links. */
   readonly onOutbound: (purpose: 'standing' | 'splice', sealed: Sealed) => void
   readonly now: () => number
+  /** See `NodeParts`. By default the machine's clock. */
+  readonly timeouts?: Clock
 }
 
 /** Makes a connection with a member in another way than by dialling its address. Rejects with the reason in words. */
@@ -104,7 +106,7 @@ export class Links {
     this.#patience = new DialPatience(options.dialTimeoutMs)
     this.#machine = new LinksMachine(options)
     if (options.trust !== undefined) {
-      this.seal = new LinkSeal(options.trust)
+      this.seal = new LinkSeal(options.trust, options.timeouts)
       this.#examining = setInterval(() => this.#examine(), EXAMINE_EVERY_MS).unref()
     }
     const wake = (): void => {

@@ -50,7 +50,7 @@ export class Publishing {
 
   /** Stops the readings that no node has wanted for a while, because a source may be endless. */
   stopUnwanted(isWanted: (id: string) => boolean): void {
-    const now = performance.now()
+    const now = this.#host.timeouts.now()
     for (const [id, running] of this.#running) {
       if (isWanted(id)) running.wantedAt = now
       else if (now - running.wantedAt > UNWANTED_MS)
@@ -119,7 +119,7 @@ export class Publishing {
       return giving
     })
     const { stored, swarmId } = session
-    this.#running.set(stored.id, { abort, wantedAt: performance.now() })
+    this.#running.set(stored.id, { abort, wantedAt: this.#host.timeouts.now() })
     const { diskBytes, warnings = [] } = stream
     const ticket: Ticket = { swarmId, trackers: [this.#host.address()], name: named.name, header: headOf(stored.manifest, swarmId)! }
     if (diskBytes !== undefined) ticket.diskBytes = diskBytes

@@ -16,9 +16,9 @@ import { fastDirectory } from '../../store/testing/store-fixture.ts'
 import { heldFiles } from '../../store/placed/held-files.ts'
 import { LooksAhead } from '../../store/placed/looks-ahead.ts'
 import type { Ticket } from '../data-plane.ts'
-import type { WorkerOptions } from '../data-plane-protocol.ts'
 import { LifeSigns } from '../../../base/threads/life-signs.ts'
 import { FileThreads } from '../lanes/file-threads.ts'
+import { PATIENT_MS } from '../testing/plane-settings.ts'
 import { openNode } from '../testing/thread-node.ts'
 import { openTree } from './tree-source.ts'
 
@@ -32,11 +32,11 @@ function assertHas(found: object | undefined, wanted: object): void {
   assert.deepEqual(found, { ...found, ...wanted })
 }
 
-async function openBed(t: TestContext, settings: Partial<WorkerOptions> = {}) {
+async function openBed(t: TestContext) {
   useBundledThreads(t)
   const root = fs.realpathSync(fastDirectory(t))
   const [site, dest] = [join(root, 'site'), join(root, 'got')]
-  const [sender, receiver] = await Promise.all([openNode(t, 's'), openNode(t, 'r', settings)])
+  const [sender, receiver] = await Promise.all([openNode(t, 's'), openNode(t, 'r')])
   let newest = site
   const write = (index: number, bytes: number = FILE_BYTES): void => {
     fs.mkdirSync(join(site, String(index % 7)), { recursive: true })
@@ -266,20 +266,27 @@ test('files that another program has put at the destination are the base of the 
 })
 
 test('a batch that hangs in a call of the disk fails its output, and the next output gets a new thread', async (t) => {
-  const bed = await openBed(t, { stallTimeoutMs: 1000 })
+  const bed = await openBed(t)
   const { ticket, contentId } = await bed.publish()
   await bed.fetch(ticket)
+  let isHanging = false
   const withThread = Reflect.get(FileThreads.prototype, 'with')
   t.mock.method(FileThreads.prototype, 'with', function (this: FileThreads, work: Parameters<FileThreads['with']>[0]) {
     return withThread.call(this, (thread) => {
       // This call lasts until its thread ends.
-      const call = () => thread.remote.call('attach', 1, new SharedArrayBuffer(1024), 'receiver' as never, new AbortController().signal)
+      const call = () => {
+        isHanging = true
+        return thread.remote.call('attach', 1, new SharedArrayBuffer(1024), 'receiver' as never, new AbortController().signal)
+      }
       t.mock.method(thread, 'part', () => ({ call }))
       return work(thread)
     })
   })
   t.mock.getter(LifeSigns.prototype, 'running', () => 7)
-  await assert.rejects(bed.output(contentId), { code: 'disk-stalled' })
+  const failing = assert.rejects(bed.output(contentId), { code: 'disk-stalled' })
+  await until(() => isHanging)
+  bed.receiver.timeouts.advance(2 * PATIENT_MS)
+  await failing
   t.mock.restoreAll()
   assert.deepEqual(fs.readdirSync(dirname(bed.dest)), ['site'])
   assertHas(await bed.output(contentId), { written: FILES })

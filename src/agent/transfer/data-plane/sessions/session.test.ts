@@ -4,6 +4,7 @@ import { test, type TestContext } from 'node:test'
 import { nodeLimits } from '../testing/node-limits.ts'
 import { Manifest } from '../../../../core/content/index.ts'
 import { fail } from '../../../base/errors.ts'
+import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import { hash, makeEvenSample, openSample, put, randomBytes, temporaryDirectory } from '../../store/testing/store-fixture.ts'
 import { gate, turns } from '../../../base/testing/test-time.ts'
@@ -22,6 +23,7 @@ function openSession(t: TestContext, stored: StoredContent, canReuse: boolean, m
     address: () => 'n1:1',
     zone: () => '',
     ...nodeLimits(),
+    timeouts: new ManualClock(),
     uploadLimitOf: () => ({ bytesPerSec: Infinity }),
     pump: { sentBytes: 0 },
     lanes: {},

@@ -109,6 +109,7 @@ export class Session implements SessionState {
   readonly #idleMs: number
   #users = 0
   #sentAt = -Infinity
+  /** By the clock of timeouts. */
   #idleSince: number
   #givenUpAt = Infinity
   #isFinishing = false
@@ -122,7 +123,7 @@ export class Session implements SessionState {
     this.isOrigin = isOrigin
     this.uploadLimit = host.uploadLimitOf(swarmId)
     this.priorities = this.#makePriorities()
-    this.#idleSince = host.now()
+    this.#idleSince = host.timeouts.now()
     this.#driver = new MachineDriver(this.#machines(), host, (output) => this.#carryOut(output), { isLazy: true })
     this.peers = new SessionPeers(this, trackers)
     this.arrivals = new Arrivals(stored, (ranges) => this.handle({ type: 'wanted', ranges }))
@@ -257,8 +258,8 @@ export class Session implements SessionState {
     this.#givenUpAt = Infinity
     return (isGivenUp = false) => {
       this.#users--
-      this.#idleSince = this.host.now()
-      if (isGivenUp && this.#users === 0) this.#givenUpAt = this.#idleSince
+      this.#idleSince = this.host.timeouts.now()
+      if (isGivenUp && this.#users === 0) this.#givenUpAt = this.host.now()
     }
   }
 
@@ -276,8 +277,9 @@ export class Session implements SessionState {
 
   /** Whether the session has been unused for longer than its idle time. */
   isIdle(now: number): boolean {
-    if (this.isUsed(now)) this.#idleSince = now
-    return now - this.#idleSince > this.#idleMs
+    const { timeouts } = this.host
+    if (this.isUsed(now)) this.#idleSince = timeouts.now()
+    return timeouts.now() - this.#idleSince > this.#idleMs
   }
 
   /** Whether the last local user has cancelled and none has come since. The rest of the content is then not fetched. */
@@ -518,7 +520,8 @@ export class Session implements SessionState {
       const onlyServes = !this.isOrigin && !this.isWanted && this.#waiters.size === 0
       return this.hasLost || onlyServes ? this.giveUp() : this.fail(error)
     }
-    this.finishedAt = this.#idleSince = this.host.now()
+    this.finishedAt = this.host.now()
+    this.#idleSince = this.host.timeouts.now()
     for (const waiter of this.#waiters) waiter.resolve()
     this.#waiters.clear()
   }

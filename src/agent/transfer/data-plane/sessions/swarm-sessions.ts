@@ -224,7 +224,7 @@ export class SwarmSessions {
   #lastDeliveryEnded(swarmId: string): void {
     const session = this.#sessions.get(swarmId)
     if (session === undefined) return this.#rates.forget(swarmId)
-    if (session.peers.tracker !== undefined) this.#liftAt.set(session, this.#host.now() + MAX_LINGERING_RATE_MS)
+    if (session.peers.tracker !== undefined) this.#liftAt.set(session, this.#host.timeouts.now() + MAX_LINGERING_RATE_MS)
     this.#liftRateIfDue(session)
     this.rateChanged(session)
   }
@@ -232,7 +232,7 @@ export class SwarmSessions {
   /** Without this wait, a cancelled delivery would send its remaining bytes at full speed. */
   #liftRateIfDue(session: Session): void {
     const liftAt = this.#liftAt.get(session)
-    if (liftAt === undefined || (this.#host.now() < liftAt && hasUnfinishedPeers(session))) return
+    if (liftAt === undefined || (this.#host.timeouts.now() < liftAt && hasUnfinishedPeers(session))) return
     this.#liftAt.delete(session)
     this.#rates.lift(session.swarmId)
   }

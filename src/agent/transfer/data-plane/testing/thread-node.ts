@@ -1,10 +1,15 @@
-/** A data node in the test's own thread, with a real store and real links. It ends with its test. */
+/**
+ * A data node in the test's own thread, with a real store and real links. It ends with its test.
+ *
+ * The machine's load decides nothing here: the node's timeouts expire only when the test moves their clock, or lowers them in the settings.
+ */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { MemoryBudget } from '../../../base/memory/memory-budget.ts'
 import { ThreadClaims } from '../../../base/memory/thread-claims.ts'
+import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import type { Remote } from '../../../base/threads/thread-port.ts'
 import { DataNode } from '../data-node.ts'
 import type { DataNodeOwner, WorkerOptions } from '../data-plane-protocol.ts'
@@ -16,6 +21,7 @@ export interface TestNode {
   readonly address: string
   readonly directory: string
   readonly logged: string[]
+  readonly timeouts: ManualClock
   readonly budget: MemoryBudget
   /** The capacity of the budget, which a test may change. */
   readonly memory: { bytes: number }
@@ -44,12 +50,13 @@ export async function openNode(
   const logged: string[] = []
   const memory = { bytes: Infinity }
   const budget = new MemoryBudget(() => memory.bytes)
-  const node = new DataNode({ ...loopbackSettings(join(directory, 'data'), name), ...settings }, ownerOf(logged, budget))
+  const timeouts = new ManualClock()
+  const node = new DataNode({ ...loopbackSettings(join(directory, 'data'), name), ...settings }, ownerOf(logged, budget), timeouts)
   t.after(async () => {
     await node.close()
     await rm(directory, { recursive: true, force: true })
   })
-  return { node, address: `127.0.0.1:${(await node.start()).swarmPort}`, directory, logged, budget, memory }
+  return { node, address: `127.0.0.1:${(await node.start()).swarmPort}`, directory, logged, timeouts, budget, memory }
 }
 
 export function fetch({ node }: TestNode, ticket: Ticket, signal: AbortSignal = new AbortController().signal): Promise<CompletedTransfer> {
