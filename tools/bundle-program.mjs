@@ -4,8 +4,9 @@
 // Bundling takes about a second, so it is skipped while no input has changed.
 
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
+import { replaceFile } from './replace-file.mjs'
 
 /** Native addons cannot be bundled. AWS's packages are larger than all the rest, and run in a short-lived thread of their own. */
 const INSTALLED = /^(?:koffi|@napi-rs\/|@aws-sdk\/|@smithy\/|bufferutil$|utf-8-validate$)/
@@ -38,10 +39,10 @@ export async function bundleProgram(root, folder = path.join(root, 'dist/bundle'
     ])
     const index = { dist: path.relative(folder, path.join(root, 'dist')), preloads: preloads.map((file) => path.basename(file, '.js')) }
     mkdirSync(folder, { recursive: true })
-    replace(path.join(folder, 'program.code'), joinChunks(index, [['launcher', launcher.code], ...codes]))
-    replace(path.join(folder, 'polycast.cjs'), `#!/usr/bin/env node\n${launcher.code}`, 0o755)
-    replace(path.join(folder, 'licenses.md'), licencesOf(modules))
-    replace(stampFile, JSON.stringify({ files, stamp: stampOf(root, files) }))
+    replaceFile(path.join(folder, 'program.code'), joinChunks(index, [['launcher', launcher.code], ...codes]))
+    replaceFile(path.join(folder, 'polycast.cjs'), `#!/usr/bin/env node\n${launcher.code}`, 0o755)
+    replaceFile(path.join(folder, 'licenses.md'), licencesOf(modules))
+    replaceFile(stampFile, JSON.stringify({ files, stamp: stampOf(root, files) }))
     return 0
   } catch (error) {
     process.stderr.write(`polycast: the program cannot be bundled: ${error instanceof Error ? error.message : String(error)}\n`)
@@ -60,7 +61,6 @@ async function bundleLauncher(root) {
 async function bundleChunks(root, preloads) {
   const { build } = await import('rolldown')
   const dist = path.join(root, 'dist')
-  // Workers are listed from the sources, because the compiler leaves the output of deleted ones in dist/.
   const workers = readdirSync(path.join(root, 'src'), { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.worker.ts') && !file.includes('/testing/'))
     .map((file) => file.replace(/ts$/, 'js'))
@@ -99,7 +99,7 @@ async function bundleChunks(root, preloads) {
  * @param {string} file
  */
 function withPaths(code, file) {
-  const late = new RegExp(`createRequire\\(import\\.meta\\.url\\)\\('(${Object.keys(REQUIRED_LATER).join('|')})'\\)`, 'g')
+  const late = new RegExp(`createRequire\\(import\\.meta\\.url\\)\\("(${Object.keys(REQUIRED_LATER).join('|')})"\\)`, 'g')
   return code.replaceAll(late, "__requireChunk('./$1')").replaceAll('import.meta.url', `__urlOf(${JSON.stringify(file)})`)
 }
 
@@ -144,15 +144,4 @@ function licencesOf(modules) {
 function stampOf(root, files) {
   const times = files.map((file) => statSync(path.join(root, file), { throwIfNoEntry: false })?.mtimeMs)
   return createHash('sha256').update(times.join()).digest('hex')
-}
-
-/**
- * Running agents may still read the old file, so it is replaced by a rename and not overwritten.
- * @param {string} file
- * @param {string} text
- */
-function replace(file, text, mode = 0o644) {
-  const staged = `${file}-${process.pid}`
-  writeFileSync(staged, text, { mode })
-  renameSync(staged, file)
 }

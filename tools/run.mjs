@@ -11,6 +11,7 @@ import path from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { buildPage } from './build-page.mjs'
 import { bundleProgram } from './bundle-program.mjs'
+import { stripTypes } from './strip-types.mjs'
 
 const ROOT = path.dirname(path.dirname(fileURLToPath(import.meta.url)))
 const MINIMUM_NODE = { major: 20, minor: 20 }
@@ -20,7 +21,7 @@ const COMMANDS = {
   'test:all': { help: 'all tiers; as root on Debian it installs the programs that they need', run: (args) => runChecks(args, 'all') },
   storm: { help: 'real agents under random orders and faults, with new seeds; `-- --help` tells how to choose', run: storm },
   demo: { help: 'one seed and 8 agents on this machine, and a file delivered to them; `-- PATH|URL` to choose the file', run: demo },
-  build: { help: 'compile everything into dist/', run: async () => (await build()).status },
+  build: { help: 'strip the types into dist/, and bundle the program; `npm test -- types` checks them', run: () => build() },
   lint: {
     help: 'formatting, lint rules and the direction of imports',
     run: (args) => runChecks(['format', 'lint', 'rooms', 'comments', ...args]),
@@ -88,35 +89,32 @@ function installDependencies() {
   process.exit(1)
 }
 
-/** @returns {Promise<{status: number, ms: number}>} */
-async function build() {
-  const startedAt = performance.now()
-  return { status: await compile([]), ms: performance.now() - startedAt }
+/** @param {readonly string[]} folders the sources that are needed @returns {Promise<number>} exit code */
+async function build(folders = ['src', 'test', 'tools']) {
+  return (await stripTypes(ROOT, folders)) || (await bundleProgram(ROOT)) || (await buildPage(ROOT))
 }
 
-/** @param {readonly string[]} args projects and flags for `tsc -b`; none for all projects @returns {Promise<number>} exit code */
-async function compile(args) {
-  return tool('typescript/bin/tsc', ['-b', ...args]) || (await bundleProgram(ROOT)) || (await buildPage(ROOT))
+/** Writes the declarations that the npm package ships, without a check of types. @returns {number} exit code */
+function writeDeclarations() {
+  return tool('typescript/bin/tsc', ['-b', 'src/cli', '--noCheck'])
 }
 
-/** Builds, and ends the process if that fails. @param {readonly string[]} args as for `compile` */
-async function requireBuild(args = []) {
-  if ((await compile(args)) === 0) return
+/** Builds, and ends the process if that fails. */
+async function requireBuild() {
+  if ((await build()) === 0) return
   complain('the build failed (see above).')
   process.exit(1)
 }
 
 /** @param {readonly string[]} args @param {'quick' | 'all'} byDefault @returns {Promise<number>} exit code */
 async function runChecks(args, byDefault = 'quick') {
-  const types = await build()
-  const main = path.join(ROOT, 'dist/tools/checks/main.js')
-  if (!existsSync(main)) {
-    complain('the checks themselves could not be built (see above): NOTHING ELSE RAN')
+  if ((await build()) !== 0) {
+    complain('the build failed (see above): NO CHECK RAN')
     process.stdout.write('0 passed, 1 failed, 0 skipped\n')
     return 1
   }
-  const checks = await import(pathToFileURL(main).href)
-  return checks.runChecks({ root: ROOT, args, byDefault, types })
+  const checks = await import(pathToFileURL(path.join(ROOT, 'dist/tools/checks/main.js')).href)
+  return checks.runChecks({ root: ROOT, args, byDefault })
 }
 
 /**
@@ -169,9 +167,8 @@ async function bench(args) {
 
 /** @param {readonly string[]} args */
 async function packages(args) {
-  // This is a new user's first command, so it leaves out test/ and the check of types. The next full build makes up for both.
-  await requireBuild(['tools', '--noCheck'])
-  return run(process.execPath, [path.join(ROOT, 'dist/tools/package.js'), ...args])
+  await requireBuild()
+  return writeDeclarations() || run(process.execPath, [path.join(ROOT, 'dist/tools/package.js'), ...args])
 }
 
 /**
@@ -187,7 +184,7 @@ async function prepare() {
     complain(adviceForGlobalInstall(url))
     return 1
   }
-  if (existsSync(path.join(ROOT, 'node_modules/typescript'))) return compile(['src/cli', '--noCheck'])
+  if (existsSync(path.join(ROOT, 'node_modules/typescript'))) return (await build(['src'])) || writeDeclarations()
   if (existsSync(path.join(ROOT, 'dist/bundle/polycast.cjs'))) return 0
   complain('this clone is not built, and has no compiler. Run `npm run build` in it first.')
   return 1

@@ -32,7 +32,7 @@ const files = await shippedFiles(ROOT)
 test('the package has no test and no helper of tests, and has the page of the dashboard', () => {
   const isForTests = (file: string): boolean =>
     /\/testing\/|\/testdata\/|\.test\.|^dist\/(?:test|tools)\//.test(file) ||
-    (file.endsWith('.js') && /from '(?:node:test|fast-check|.*\/testing\/.*)'/.test(readFileSync(path.join(ROOT, file), 'utf8')))
+    (file.endsWith('.js') && /from ['"](?:node:test|fast-check|.*\/testing\/.*)['"]/.test(readFileSync(path.join(ROOT, file), 'utf8')))
   assert.deepEqual(files.filter(isForTests), [])
   assert.ok(files.includes('dist/dashboard/page/index.html'))
 })

@@ -8,8 +8,7 @@
  *
  * It is CommonJS without imports, because Node 24 starts a single executable application from one such script.
  */
-import type { PathLike } from 'node:fs'
-import type { WorkerOptions } from 'node:worker_threads'
+'use strict'
 
 interface Loaded {
   readonly url?: string
@@ -136,7 +135,7 @@ function hookReading(): void {
   }
   const divert = (owner: object, name: string, inside: (file: string, options?: never) => unknown): void => {
     const original = Reflect.get(owner, name) as (...args: unknown[]) => unknown
-    Reflect.set(owner, name, (given: PathLike, ...rest: never[]) => {
+    Reflect.set(owner, name, (given: string | Buffer | URL, ...rest: never[]) => {
       const file = carried(given)
       return file === undefined ? original(given, ...rest) : inside(file, rest[0])
     })
@@ -150,7 +149,7 @@ function hookReading(): void {
 
 function hookWorkers(): void {
   class Worker extends threads.Worker {
-    constructor(script: string | URL, options: WorkerOptions = {}) {
+    constructor(script: string | URL, options: ConstructorParameters<typeof threads.Worker>[1] = {}) {
       const file = carried(script)
       if (file === undefined) super(script, options)
       else super(`(() => {${bytesOf('loader').toString()}\n})()`, { ...options, eval: true, argv: [...(options.argv ?? []), file] })
