@@ -24,7 +24,7 @@ import { ClusterTrust } from '../testing/cluster-trust.ts'
 import { PATIENT_MS } from '../testing/plane-settings.ts'
 import { KeptBytes } from '../../store/placed/kept-bytes.ts'
 import { fetch, openNode, type TestNode } from '../testing/thread-node.ts'
-import { MIN_LANE_CONTENT_BYTES } from './content-lanes.ts'
+import { ContentLanes, MIN_LANE_CONTENT_BYTES } from './content-lanes.ts'
 import { descriptors } from './descriptors.ts'
 import { LifeSigns } from '../../../base/threads/life-signs.ts'
 import { BROKEN_MS, type LaneBundle } from './lane-bundle.ts'
@@ -35,11 +35,14 @@ import { SessionLanes } from './session-lanes.ts'
 
 const skip = descriptors() === undefined ? 'NOT RUN: without koffi no connection can be given to a lane' : false
 const BYTES = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(MIN_LANE_CONTENT_BYTES + 12_345))
+/** Enough for tests of the way between two nodes. A link carries about 12 MiB at most before it waits for its lanes. */
+const SHORT_BYTES = BYTES.subarray(0, 32 * 2 ** 20)
 
 class Bed {
   readonly t: TestContext
   readonly directory: string
   readonly path: string
+  readonly bytes: Buffer
   /** The bytes that came in lanes, by the names of sender and receiver. */
   readonly laneBytes: Map<string, number> = new Map()
   /** Called once, when the first runs have come in a lane. */
@@ -47,12 +50,15 @@ class Bed {
   readonly #nodes: TestNode[] = []
 
   /** Mocks make every link fast, report spare cores, and log no standstill. So no test depends on the machine's speed. */
-  constructor(t: TestContext) {
+  constructor(t: TestContext, bytes: Buffer = BYTES) {
     useBundledThreads(t)
     this.t = t
     this.directory = fastDirectory(t)
     this.path = join(this.directory, 'large')
-    writeFileSync(this.path, BYTES)
+    this.bytes = bytes
+    writeFileSync(this.path, bytes)
+    // A short content is cut without lanes, but travels in them as a large one does.
+    if (bytes !== BYTES) t.mock.getter(ContentLanes.prototype, 'totalBytes', () => BYTES.length)
     // oxlint-disable-next-line typescript/unbound-method -- they are called with their objects below
     const [acknowledged, fromLane] = [Link.prototype.onAcknowledged, SessionIntake.prototype.fromLane]
     t.mock.method(Link.prototype, 'onAcknowledged', function (this: Link, bytes: number, _busyMs: number, now: number) {
@@ -92,8 +98,8 @@ class Bed {
     })
   }
 
-  async requireCopy({ node }: TestNode, { swarmId }: Ticket, expected: Buffer = BYTES): Promise<void> {
-    assert.ok(readFileSync((await node.contents.content(swarmId))!.path).equals(expected), 'the copy differs')
+  async requireCopy({ node }: TestNode, { swarmId }: Ticket): Promise<void> {
+    assert.ok(readFileSync((await node.contents.content(swarmId))!.path).equals(this.bytes), 'the copy differs')
   }
 }
 
@@ -222,11 +228,11 @@ test('a file that is rewritten while lanes read it, or before they send it, fail
 })
 
 test('wrong bytes in a lane are not written, and their sender is dropped', { skip }, async (t) => {
-  const bed = new Bed(t)
+  const bed = new Bed(t, SHORT_BYTES)
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
   const { ticket, sealed } = await bed.publish(origin, { path: bed.path, isKept: true })
   await sealed
-  const position = MIN_LANE_CONTENT_BYTES / 2
+  const position = (3 * SHORT_BYTES.length) / 4
   overwrite(sessionOf(origin, ticket).stored.path, position)
   const abort = new AbortController()
   const fetching = assert.rejects(fetch(receiver, ticket, abort.signal))
@@ -257,7 +263,7 @@ test('when a connection of a lane breaks, the link ends, and the content arrives
 })
 
 test('the link carries the content alone if the receiver knows no lanes, or cannot be dialled for them', { skip }, async (t) => {
-  const bed = new Bed(t)
+  const bed = new Bed(t, SHORT_BYTES)
   const [origin, older, walled] = await Promise.all([bed.node('origin'), bed.node('older'), bed.node('walled')])
   const { ticket } = await bed.publish(origin)
   const unknown = t.mock.method(NodeLanes.prototype, 'serveOpen', () => Promise.reject(fail('bad-request', { reason: 'no such method' })))
@@ -276,7 +282,7 @@ test('the link carries the content alone if the receiver knows no lanes, or cann
 })
 
 test('the link carries the content alone if the sender or the receiver cannot start a thread', { skip }, async (t) => {
-  const bed = new Bed(t)
+  const bed = new Bed(t, SHORT_BYTES)
   const [origin, first, second] = await Promise.all([bed.node('origin'), bed.node('first'), bed.node('second')])
   const { ticket, sealed } = await bed.publish(origin)
   await sealed
