@@ -18,6 +18,7 @@ import { MIN_LANE_CONTENT_BYTES } from '#src/agent/transfer/data-plane/lanes/con
 import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sampleText, sha256, until, type Agent } from '../testing/cluster.ts'
 import { FtpServer } from '#src/agent/transfer/sources/ftp/testing/ftp-server.js'
+import { forceVerdict, programWithoutJudge } from '../testing/forced-verdicts.ts'
 import { knowsPublishers, messagesIn, missedIn, publish, subscribe } from '../testing/topic-lines.ts'
 import { Minio, REGION, skipWithoutMinio } from './testing/minio.ts'
 import { upgradeInPlace } from './testing/upgrade-in-place.ts'
@@ -125,20 +126,23 @@ for (const [situation, slowNames] of [
   test(`agents of all releases go on when ${situation}`, { skip: skipWithout(VERSION_0_1) }, async (t) => {
     const cluster = await Cluster.open(t)
     const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3]
-    // The rates differ, because released agents answer no probes: two equally slow children of the origin would set the pace of all.
-    // They are so low that the released agents outrun them on a busy machine too, and that neither finishes before its limit is lifted.
+    const main = await programWithoutJudge()
+    // The rates are so low that neither slow peer finishes before its limit is lifted.
     const rates: Record<string, string[]> = {
       origin: ['--upload-rate', '4MiB'],
       slow: ['--download-rate', '32KiB'],
       'less-slow': ['--download-rate', '128KiB'],
     }
     const [origin, ...old] = (await cluster.startAll(['origin', ...slowNames, ...released], (name) =>
-      released.includes(name) ? { main: programOf(name) } : { flags: [...rates[name]!, '--no-multicast'] },
+      released.includes(name)
+        ? { main: programOf(name) }
+        : { flags: [...rates[name]!, '--no-multicast'], ...(name === 'origin' && { main }) },
     )) as [Agent, ...Agent[]]
     const slow = old.splice(0, slowNames.length)
     const bytes = sampleBytes('mesh', 24 * MIB)
     const { id } = await origin.begin(await cluster.file('mesh.bin', bytes), { selector: 'all', dest: 'mesh.bin' })
-    if (slow.length > 1) await until('the swarm is a mesh', () => origin.logged('becomes a mesh').length > 0)
+    for (const { name } of old) await until(`${name} has begun in the trees`, async () => (await origin.haveBytes(id, name)) > 0)
+    await forceVerdict(origin, slow.length > 1 ? { type: 'mesh' } : { type: 'leaf', peer: 'slow' })
     for (const { name } of old)
       await until(`${name} does not wait for a slow peer`, async () => (await origin.haveBytes(id, name)) === bytes.length)
     for (const one of slow) await one.api('PUT', '/v1/rates', { download: '0' })

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { overruleJudges } from '../../../core/swarm/judging/testing/overruled-judge.ts'
 import { forceMesh } from '../../../core/swarm/planning/testing/tracked-swarm.ts'
 import { until } from '../../base/testing/test-time.ts'
 import { DataNode } from './data-node.ts'
@@ -54,7 +55,9 @@ test('the origin of a mesh obeys a configured limit on neighbours, and takes mor
     const ticket = await publish(origin, randomBytes(50_000))
     await fetch(receiver, ticket)
     const session = origin.node.sessions.get(ticket.swarmId)!
+    const restore = overruleJudges({ announced: () => ({ type: 'mesh' }) })
     forceMesh(session.peers.tracker!, 0)
+    restore()
     session.flush()
     assert.deepEqual([session.peer.isMesh, session.peer.maxNeighbours], [true, limit])
   }
@@ -153,6 +156,17 @@ test('the tracker learns which peer sent wrong bytes, and the receiver gets the 
     assert.equal(await faulty.node.call({ address: origin.address, method: 'swarm.accuse', params, timeoutMs: PATIENT_MS }), null)
   }
   assert.equal(origin.logged.filter((line) => line.includes('wrong bytes')).length, 1)
+})
+
+test('a probed node says that it can take more, unless it limits its download rate', async (t) => {
+  const [origin, free, limited] = await Promise.all([
+    openNode(t, 'origin'),
+    openNode(t, 'free'),
+    openNode(t, 'limited', { downloadRateBytesPerSec: 512 * 1024 }),
+  ])
+  const probe = ({ address }: TestNode): Promise<unknown> =>
+    origin.node.call({ address, method: 'swarm.probe', params: { padding: ' ' }, timeoutMs: PATIENT_MS })
+  assert.deepEqual([await probe(free), await probe(limited)], [true, false])
 })
 
 test('when the port is taken, the failed start releases the data directory', async (t) => {

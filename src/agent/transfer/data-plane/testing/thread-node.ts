@@ -2,11 +2,13 @@
  * A data node in the test's own thread, with a real store and real links. It ends with its test.
  *
  * The machine's load decides nothing here: the node's timeouts expire only when the test moves their clock, or lowers them in the settings.
+ * Its swarms keep their trees, whatever the judge finds.
  */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
+import { overruleJudges } from '../../../../core/swarm/judging/testing/overruled-judge.ts'
 import { MemoryBudget } from '../../../base/memory/memory-budget.ts'
 import { ThreadClaims } from '../../../base/memory/thread-claims.ts'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
@@ -27,13 +29,16 @@ export interface TestNode {
   readonly memory: { bytes: number }
 }
 
+/** The open nodes share one overruling, since the judges of a thread have one class. */
+let openNodes = 0
+let restoreJudges = (): void => undefined
+
 /** An owner that keeps the log and the budget, and answers no call of another node. */
 export function ownerOf(logged: string[], budget: MemoryBudget = new MemoryBudget(() => Infinity)): Remote<DataNodeOwner> {
   const claims = new ThreadClaims(budget)
   const tell = (method: string, ...args: unknown[]): void => {
     if (method === 'releaseMemory') claims.release(args[0] as number)
-    // On a busy machine any swarm may become a mesh, and any peer a leaf.
-    if (method === 'log' && !/(becomes a mesh|so it no longer relays|and may relay)$/.test(String(args[1]))) logged.push(args[1] as string)
+    if (method === 'log') logged.push(args[1] as string)
   }
   const call = (method: string, ...args: unknown[]): Promise<never> =>
     method === 'holdMemory' ? (claims.hold(...(args as Parameters<ThreadClaims['hold']>)) as never) : new Promise(() => undefined)
@@ -52,7 +57,9 @@ export async function openNode(
   const budget = new MemoryBudget(() => memory.bytes)
   const timeouts = new ManualClock()
   const node = new DataNode({ ...loopbackSettings(join(directory, 'data'), name), ...settings }, ownerOf(logged, budget), timeouts)
+  if (openNodes++ === 0) restoreJudges = overruleJudges()
   t.after(async () => {
+    if (--openNodes === 0) restoreJudges()
     await node.close()
     await rm(directory, { recursive: true, force: true })
   })
