@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import test from 'node:test'
 import { isPolycastError } from '../../../base/errors.ts'
 import { hello, LinksNode, speakTo, until } from '../testing/links-node.ts'
+import { RIVAL_MS } from './links.ts'
 
 const unreachable =
   (...texts: string[]) =>
@@ -63,6 +64,8 @@ test('a member that has restarted elsewhere replaces its silent predecessor', as
   await until('a knows b', () => a.links.byName('b') !== undefined)
   const after = await LinksNode.open(t, 'b', undefined, undefined, 'anew')
   await after.links.dial(a.address, 'a')
+  await until('a asks whether the predecessor is there', () => a.timeouts.pending > 0)
+  a.timeouts.advance(RIVAL_MS)
   await until('a takes the new one', () => a.links.byName('b')?.remote?.address === after.address)
 })
 

@@ -400,7 +400,11 @@ test('when the test of a port fails, the result says why', async (t) => {
   mute.listen(0, '127.0.0.1')
   await once(mute, 'listening')
   const address = `127.0.0.1:${(mute.address() as AddressInfo).port}`
-  assert.deepEqual(await a.links.tryPort(address, 'b', 50), { result: 'closed', reason: 'no answer within 50 ms' })
+  const greeted = new Promise((resolve) => mute.once('connection', (socket) => socket.once('data', resolve)))
+  const tried = a.links.tryPort(address, 'b', 50)
+  await greeted
+  a.timeouts.advance(50)
+  assert.deepEqual(await tried, { result: 'closed', reason: 'no answer within 50 ms' })
   mute.close()
   a.links.close()
   await once(mute, 'close')

@@ -74,7 +74,7 @@ const MAX_LINKS = 16_384
 /** The most connections that are not identified yet. The oldest makes room for a new one, since members need only milliseconds. */
 const MAX_VISITORS = 2048
 /** How long a known node has to answer when another connection claims its name. */
-const RIVAL_MS = 2000
+export const RIVAL_MS = 2000
 /** How often the certificates of open links are examined again, because they may expire. */
 const EXAMINE_EVERY_MS = 60_000
 /** The most bytes that one connection's keys may encrypt, with a margin until the next check (RFC 8446 §5.5: 2^24.5 records). */
@@ -218,7 +218,7 @@ export class Links {
         return { result, reason: String(params['reason']) }
       },
     )
-    const answer = await within(awakeClock, timeoutMs, tried)
+    const answer = await within(this.#options.timeouts ?? awakeClock, timeoutMs, tried)
     return answer ?? { result: isConnected ? 'closed' : 'silent', reason: `no answer within ${timeoutMs} ms` }
   }
 
@@ -443,7 +443,7 @@ export class Links {
 
   /** A newcomer at another address claims a known name. Either the node has restarted there, or two machines have the same name. */
   async #settle(known: Link, newcomer: Link): Promise<void> {
-    const isThere = (await within(systemClock, RIVAL_MS, known.answers())) !== undefined
+    const isThere = (await within(this.#options.timeouts ?? systemClock, RIVAL_MS, known.answers())) !== undefined
     const { name, address } = known.remote!
     if (isThere) newcomer.close(`another machine is called ${name}, at ${address}: each agent needs a name of its own`)
     else known.close('the node has restarted')

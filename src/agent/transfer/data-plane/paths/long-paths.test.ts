@@ -88,7 +88,7 @@ class End {
 /** The first end dials the second, and cannot be dialled itself. */
 async function linked(t: TestContext, cluster?: ClusterTrust): Promise<[End, End]> {
   const open = async (name: string): Promise<End> =>
-    new End(await LinksNode.open(t, name, undefined, 10_000, name, cluster?.material(name)), name)
+    new End(await LinksNode.open(t, name, undefined, undefined, name, cluster?.material(name)), name)
   const [a, b] = [await open('a'), await open('b')]
   a.node.address = '127.0.0.1:0'
   await a.node.links.dial(b.node.address, 'b')

@@ -6,6 +6,7 @@ import type { TestContext } from 'node:test'
 import { FRAME_TYPES, writeFrameHeader, type SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { Writer } from '../../../../core/wire/writer.ts'
 import { PROTOCOL_VERSION } from '../../../../core/swarm/links/link-frames.ts'
+import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import type { TrustMaterial } from '../../../base/certificates/material.ts'
 import type { Link } from '../links/link.ts'
 import { Links } from '../links/links.ts'
@@ -19,6 +20,7 @@ export const WINDOW_BYTES: number = 256 * 1024
 export class LinksNode {
   readonly links: Links
   readonly downloadLimit: RateLimit = new RateLimit(0, () => 0)
+  readonly timeouts: ManualClock = new ManualClock()
   readonly messages: SwarmMessage[] = []
   readonly closed: string[] = []
   room = 0
@@ -42,6 +44,7 @@ export class LinksNode {
       downloadLimit: this.downloadLimit,
       offsite: { of: () => undefined },
       now,
+      timeouts: this.timeouts,
       trust,
       strangers: { serve: async (socket) => void this.joiners.push(socket), noteRefused: (_address, reason) => this.refused.push(reason) },
       owner: {
@@ -62,7 +65,7 @@ export class LinksNode {
     t: TestContext,
     name: string,
     now: () => number = () => performance.now(),
-    dialTimeoutMs: number = 2000,
+    dialTimeoutMs: number = 600_000,
     instance: string = name,
     trust?: TrustMaterial,
   ): Promise<LinksNode> {
