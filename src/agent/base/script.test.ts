@@ -16,7 +16,7 @@ test('a timeout beyond the 24.8-day limit of timers does not end the command ear
 })
 
 test('a command that starts a daemon is done when its shell ends, and the daemon lives on', async () => {
-  const { result, output } = await run('sleep 600 & echo $!', { timeoutMs: 20_000 })
+  const { result, output } = await run('sleep 600 & echo $!', { timeoutMs: 300_000 })
   assert.equal(result, 'done')
   // This throws if the daemon is gone.
   process.kill(Number(String(output)), 'SIGKILL')

@@ -4,7 +4,10 @@ import type { ManualClock } from './manual-clock.ts'
 /** `until` checks its condition in each of this many turns of the event loop, and less often afterwards. */
 const EAGER_TURNS = 200
 
-/** `until` fails after this much real time. */
+/** The pause between the later checks. */
+const POLL_MS = 5
+
+/** `until` fails when its pauses add up to this time. The time for which the process was starved or stopped does not count. */
 const REAL_LIMIT_MS = 60_000
 
 /** `passUntil` fails after this much time on the manual clock. The longest grace period of a delivery is only minutes. */
@@ -21,12 +24,12 @@ export function gate(): [opened: Promise<void>, open: () => void] {
 
 /** Resolves when the condition holds, and fails after a minute. Slow conditions, such as a process's exit, are polled every few ms. */
 export async function until(condition: () => boolean): Promise<void> {
-  const end = performance.now() + REAL_LIMIT_MS
   for (let turn = 0; !condition(); turn++) {
-    if (performance.now() > end) throw new Error(`what the test waits for did not come in ${REAL_LIMIT_MS / 1000} s: ${String(condition)}`)
+    if ((turn - EAGER_TURNS) * POLL_MS > REAL_LIMIT_MS)
+      throw new Error(`what the test waits for did not come in ${REAL_LIMIT_MS / 1000} s: ${String(condition)}`)
     await new Promise((resolve) => {
       if (turn < EAGER_TURNS) setImmediate(resolve)
-      else setTimeout(resolve, 5)
+      else setTimeout(resolve, POLL_MS)
     })
   }
 }

@@ -529,7 +529,17 @@ test('a redirect and a name in UTF-8 lead where curl goes', async (t) => {
 
 test('a source that stalls is left and asked again', async (t) => {
   const server = await serverFor(t, inTurn(serve({ ...cut, ending: 'stall', etag: '"v1"' }), serve({ bytes: BYTES, etag: '"v1"' })))
-  assert.deepEqual(await fetchFrom(server, { idleTimeoutMs: 50 }), Buffer.from(BYTES))
+  t.mock.timers.enable({ apis: ['setInterval'] })
+  const { chunks } = await createHttpSource(server.url(PATH), { ...QUICK, idleTimeoutMs: 50 }).open({
+    signal: new AbortController().signal,
+  })
+  let got = Buffer.alloc(0)
+  for await (const chunk of chunks) {
+    got = Buffer.concat([got, chunk])
+    // By the next turn, the reader waits for bytes that will not come.
+    if (got.length === cut.cutAt) setImmediate(() => t.mock.timers.tick(50))
+  }
+  assert.deepEqual([got, server.requests.length], [Buffer.from(BYTES), 2])
 })
 
 test('a source that never answers is an error', async (t) => {
@@ -558,12 +568,13 @@ test('a source that takes a connection and never says hello is an error', async 
 
 test('a reader that takes its time is no stalled source', async (t) => {
   const server = await serverFor(t, serve({ bytes: BYTES }))
+  t.mock.timers.enable({ apis: ['setInterval'] })
   const { chunks } = await createHttpSource(server.url(PATH), { idleTimeoutMs: 400, retries: 0 }).open({
     signal: new AbortController().signal,
   })
   let bytes = 0
   for await (const chunk of chunks) {
-    if (bytes === 0) await new Promise((resolve) => setTimeout(resolve, 1200)) // three times as long as the source may take
+    if (bytes === 0) t.mock.timers.tick(1200) // three times as long as the source may take
     bytes += chunk.length
   }
   assert.equal(bytes, BYTES.length)

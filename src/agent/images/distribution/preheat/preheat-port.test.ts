@@ -72,15 +72,12 @@ test("Harbor's orders: all nodes have a private image, and a node that fails is 
   assert.equal(begun.state, 'PENDING')
   assert.ok(Number.isInteger(begun.id) && !Number.isNaN(Date.parse(begun.created_at)))
   let job = begun
-  const ended = async (): Promise<JobAnswer> => {
-    for (job = begun; job.state === 'PENDING'; job = (await ask('GET', `/oapi/v1/jobs/${begun.id}`)).json as JobAnswer)
-      await pass(bed.clock, 200)
-    return job
+  const end = bed.clock.now() + 3_600_000
+  for (; job.state === 'PENDING'; job = (await ask('GET', `/oapi/v1/jobs/${begun.id}`)).json as JobAnswer) {
+    assert.ok(bed.clock.now() < end, 'the job has no end')
+    await pass(bed.clock, 200)
   }
-  const { state, result } = await Promise.race([
-    ended(),
-    new Promise<never>((_, reject) => setTimeout(reject, 10_000, new Error('no end')).unref()),
-  ])
+  const { state, result } = job
   assert.equal(state, 'SUCCESS', JSON.stringify(result))
   assert.deepEqual(
     result.job_states[0]?.results[0]?.success_tasks.map(({ hostname }) => hostname),

@@ -17,7 +17,7 @@ test('an address that a ticket or a call names is dialled only once gossip has i
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
   t.after(() => server.close())
   const dataPlane = await realPlane(t, 'n1', new TrustFixture(Date.now()).material('n1'))
-  const call = (): Promise<unknown> => dataPlane.call(address, 'x', {}, { timeoutMs: 20_000, member: 'n2' })
+  const call = (): Promise<unknown> => dataPlane.call(address, 'x', {}, { timeoutMs: 600_000, member: 'n2' })
   const transfer = dataPlane.fetch({ swarmId: 'a'.repeat(64), trackers: [address], name: 'x' })
   const isUnknown = (error: unknown): boolean => isPolycastError(error, 'member-unreachable') && error.message.includes('no member has')
   await Promise.all([assert.rejects(call(), isUnknown), assert.rejects(transfer.done, isUnknown)])

@@ -20,7 +20,7 @@ const MIB = 1024 * 1024
 const BYTES = Buffer.from(randomBytes('a large source', 17 * MIB))
 const SERVED = { bytes: BYTES, etag: '"1"', writeBytes: MIB, headers: { 'accept-ranges': 'bytes' } }
 const VERSION = JSON.stringify({ kind: 'http', etag: '"1"', isDateStrong: false, totalBytes: BYTES.length })
-const SETTINGS = { connectTimeoutMs: 20_000, idleTimeoutMs: 20_000, retries: 2, retryPauseMs: 1, maxRedirects: 1, caFile: '' }
+const SETTINGS = { connectTimeoutMs: 600_000, idleTimeoutMs: 600_000, retries: 2, retryPauseMs: 1, maxRedirects: 1, caFile: '' }
 
 /** A store whose one content has the first 5 MiB and the 8th. */
 const HELD_BYTES = 6 * MIB

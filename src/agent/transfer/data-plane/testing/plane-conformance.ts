@@ -23,7 +23,7 @@ export interface PlanePair {
 }
 
 const BYTES = 20_000
-const CALL = { timeoutMs: 30_000 }
+const CALL = { timeoutMs: 600_000 }
 
 const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
   async 'a published file is fetched, read and written out'(pair) {

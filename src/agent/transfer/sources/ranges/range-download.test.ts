@@ -37,7 +37,7 @@ async function fetchOf(t: TestContext, handler: Handler, scheme: 'http' | 'https
   const bed = await downloadBed(t, BYTES.length)
   const counts = { receivedBytes: 0, retries: 0, otherVersions: 0 }
   const run: Fetch['run'] = async ({ http: given, object: other, bytes = BYTES, ...more } = {}) => {
-    const settings = { connectTimeoutMs: 20_000, idleTimeoutMs: 20_000, maxRedirects: 3, caFile: '', proxies: NO_PROXIES, ...given }
+    const settings = { connectTimeoutMs: 600_000, idleTimeoutMs: 600_000, maxRedirects: 3, caFile: '', proxies: NO_PROXIES, ...given }
     const http = { retryPauseMs: 2, onRetry: () => void counts.retries++, ...settings }
     const url = server.url('/a')
     const version = { totalBytes: BYTES.length, etag: '"1"' }

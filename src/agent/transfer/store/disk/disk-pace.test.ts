@@ -75,11 +75,11 @@ test('a loop that awaits nothing but reads and writes lets others have their tur
   }
   let counting = setImmediate(count)
   const buffer = Buffer.alloc(1024 * 1024, 1)
-  for (const begun = performance.now(); performance.now() - begun < 100;) {
+  for (let round = 0; round < 200; round++) {
     await writeFully(fd, [buffer], 0)
     assert.equal(await readFully(fd, buffer, 0), buffer.length)
   }
   clearImmediate(counting)
   await closeFile(fd)
-  assert.ok(turns > 0, 'a tenth of a second is longer than one turn may take')
+  assert.ok(turns > 0, 'no machine copies 400 MiB in the time that one turn may take')
 })
