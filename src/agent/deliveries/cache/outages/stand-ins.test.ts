@@ -11,6 +11,7 @@ import { MockHub } from '../../../transfer/sources/testing/mock-hub.ts'
 import { answer, serve, type Handler } from '../../../transfer/sources/testing/unruly-server.ts'
 import { MAX_SMALL_BYTES } from '../file-naming.ts'
 import { cacheFor, clusterFor, serverFor, STALE_MS, type CacheBed, type Got } from '../testing/cache-bed.ts'
+import { holdProbeTimeouts, PATIENT_SOURCE } from '../testing/probe-timeouts.ts'
 
 const LARGE = randomBytes(3 * MAX_SMALL_BYTES)
 const INDEX = { headers: { accept: 'application/json', 'accept-encoding': 'gzip' } }
@@ -217,7 +218,8 @@ test("the hub's files are given at their branch and at their commit", async (t) 
 })
 
 test('when an upstream is only slow, requests wait for it; when it is silent, only the first request waits', async (t) => {
-  const { upstream, server, a, clock, learn } = await bedOf(t, text('one'), { connectTimeoutMs: 300 })
+  const { upstream, server, a, clock, learn } = await bedOf(t, text('one'), PATIENT_SOURCE)
+  const timeOutProbe = holdProbeTimeouts(t)
   await learn()
   const waiting: (() => void)[] = []
   upstream.handler = (...given) => void waiting.push(() => text('two')(...given))
@@ -232,7 +234,9 @@ test('when an upstream is only slow, requests wait for it; when it is silent, on
   const slow = await askAndDoubt(answer(404))
   waiting.pop()!()
   assert.equal(seen(await slow.got), '200 two')
-  assert.equal(seen(await (await askAndDoubt(() => undefined)).got), '200 two (stale)')
+  const silent = await askAndDoubt(() => undefined)
+  await timeOutProbe(server, 2)
+  assert.equal(seen(await silent.got), '200 two (stale)')
   assert.equal(seen(await a.ask('/u/f')), '200 two (stale)')
   await until(() => waiting.length === 2)
   assert.equal(seen(await a.ask('/u/f')), '200 two (stale)')
@@ -240,7 +244,8 @@ test('when an upstream is only slow, requests wait for it; when it is silent, on
 })
 
 test('when only the probe stays unanswered, a request in the background refreshes the last answer and ends the outage', async (t) => {
-  const { upstream, server, a, b, clock, learn, told } = await bedOf(t, text('one'), { connectTimeoutMs: 2000 })
+  const { upstream, server, a, b, clock, learn, told } = await bedOf(t, text('one'), PATIENT_SOURCE)
+  const timeOutProbe = holdProbeTimeouts(t)
   await learn()
   server.on('/', () => undefined)
   upstream.handler = () => undefined
@@ -249,6 +254,7 @@ test('when only the probe stays unanswered, a request in the background refreshe
   upstream.handler = text('two')
   const toldBefore = told()
   clock.advance(500)
+  await timeOutProbe(server, 1)
   assert.equal(seen(await first), '200 one (stale)')
   await until(() => told() > toldBefore)
   await a.told()

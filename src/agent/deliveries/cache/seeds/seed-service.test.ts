@@ -7,6 +7,7 @@ import { answer, serve } from '../../../transfer/sources/testing/unruly-server.t
 import { MAX_NEAR_BYTES } from '../../contents/blobs/far-range.ts'
 import { blobKey, keyRanges } from '../../contents/blobs/blob-key.ts'
 import { cacheFor, clusterFor, serverFor } from '../testing/cache-bed.ts'
+import { holdProbeTimeouts, PATIENT_SOURCE } from '../testing/probe-timeouts.ts'
 import { CACHE_ASK } from './via-seeds-calls.ts'
 
 const LARGE = randomBytes(1_300_000)
@@ -62,8 +63,9 @@ test('when a seed is lost another one takes over, and when all are lost the last
 
 test('when the upstream appears to be down, a member without a last answer waits for it, and one with a last answer does not', async (t) => {
   const [cluster, server] = [await clusterFor(t), await serverFor(t)]
-  const start = (name: string) => cacheFor(t, { u: server.url('/') }, { connectTimeoutMs: 2000 }, { cluster, name, viaSeeds: ['u'] })
+  const start = (name: string) => cacheFor(t, { u: server.url('/') }, PATIENT_SOURCE, { cluster, name, viaSeeds: ['u'] })
   const [, member] = [await start('seed'), await start('a')]
+  const timeOutProbe = holdProbeTimeouts(t)
   const file = serve({ bytes: Buffer.from('small') })
   server.on('/known', file)
   await member.ask('/u/known')
@@ -71,6 +73,7 @@ test('when the upstream appears to be down, a member without a last answer waits
   const known = member.ask('/u/known')
   await until(() => server.requestsFor('/known').length === 2)
   cluster.clock.advance(500)
+  await timeOutProbe(server, 1)
   assert.notEqual((await known).headers.warning, undefined)
   server.on('/new', file)
   assert.equal(String((await member.ask('/u/new')).body), 'small')
