@@ -11,7 +11,7 @@ import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, until, type 
 
 /**
  * Kills of the one receiver whose bytes are counted, and of any of three receivers that relay to each other. Each costs the start of an
- * agent. The many kills of a store at work are in src/agent/transfer/store/kill.test.ts.
+ * agent. The many kills of a store at work are in src/agent/transfer/store/kill.slow.test.ts.
  */
 const COUNTED_KILLS = 12
 const RELAY_KILLS = 8

@@ -1,4 +1,4 @@
-/** The behaviour of the gossip routes, beyond their agreement with the document (openapi.test.ts). */
+/** The behaviour of the gossip routes, beyond their agreement with the document (openapi.slow.test.ts). */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { until } from '../../../base/testing/test-time.ts'

@@ -1,4 +1,4 @@
-/** Events, queries and state over HTTP, beyond answering as the document says (openapi.test.ts). */
+/** Events, queries and state over HTTP, beyond answering as the document says (openapi.slow.test.ts). */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { until } from '../../../base/testing/test-time.ts'

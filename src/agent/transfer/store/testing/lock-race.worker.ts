@@ -1,4 +1,4 @@
-/** One of several processes that try to lock a directory at the same moment (lock.test.ts). Ends with its input. */
+/** One of several processes that try to lock a directory at the same moment (lock.slow.test.ts). Ends with its input. */
 import { createInterface } from 'node:readline'
 import { isPolycastError } from '../../../base/errors.ts'
 import { lockDirectory, type DirectoryLock } from '../lock.ts'

@@ -1,5 +1,5 @@
 /**
- * Works on a store until it is killed, and reports each step to the parent as a line (kill.test.ts).
+ * Works on a store until it is killed, and reports each step to the parent as a line (kill.slow.test.ts).
  * Contents are made from seeds, so the parent knows every byte.
  */
 import { setTimeout as sleep } from 'node:timers/promises'

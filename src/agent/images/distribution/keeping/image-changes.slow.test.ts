@@ -1,4 +1,4 @@
-/** Removing and pinning images. The fake supply keeps no contents, so test/smoke/images.test.ts shows the effect on a store. */
+/** Removing and pinning images. The fake supply keeps no contents, so test/features/images.test.ts shows the effect on a store. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
