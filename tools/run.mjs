@@ -18,7 +18,10 @@ const MINIMUM_NODE = { major: 20, minor: 20 }
 
 const COMMANDS = {
   test: { help: 'the quick tier; `-- TIER|PART …` only these, `--files TEXT` only test files with TEXT in their path', run: runChecks },
-  'test:all': { help: 'all tiers; as root on Debian it installs the programs that they need', run: (args) => runChecks(args, 'all') },
+  'test:all': {
+    help: 'all tiers, also the one for releases; as root on Debian it installs the programs that they need',
+    run: (args) => runChecks(args, 'all'),
+  },
   storm: { help: 'real agents under random orders and faults, with new seeds; `-- --help` tells how to choose', run: storm },
   demo: { help: 'one seed and 8 agents on this machine, and a file delivered to them; `-- PATH|URL` to choose the file', run: demo },
   build: { help: 'strip the types into dist/, and bundle the program; `npm test -- types` checks them', run: () => build() },

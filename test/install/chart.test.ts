@@ -1,4 +1,4 @@
-/** The Helm chart renders manifests that Kubernetes accepts, with options that Polycast accepts. packages.test.ts runs its pods. */
+/** The Helm chart renders manifests that Kubernetes accepts, with options that Polycast accepts. test/packages runs its pods. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
@@ -159,4 +159,17 @@ test('wrong values are refused by name', WITH_HELM, async () => {
   await assert.rejects(render('image.repository=""'), /Set image\.repository/)
   await assert.rejects(render('seeds.replica=3'), /additional propert.*replica/i)
   await assert.rejects(render('secured=true', 'seeds.replicas=0'), /A secured cluster needs a seed/)
+})
+
+test('the chart names its image by a tag, a digest or both', WITH_HELM, async () => {
+  const digest = `sha256:${'a'.repeat(64)}`
+  for (const [tag, ending] of [
+    ['1.2.3', ':1.2.3'],
+    [digest, `@${digest}`],
+    [`@${digest}`, `@${digest}`],
+    [`1.2.3@${digest}`, `:1.2.3@${digest}`],
+  ]) {
+    const images = JSON.stringify(await render(`image.tag="${tag}"`)).matchAll(/"image":"polycast([^"]*)"/g)
+    assert.deepEqual(new Set([...images].map((match) => match[1])), new Set([ending]))
+  }
 })

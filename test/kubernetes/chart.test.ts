@@ -1,23 +1,16 @@
-/**
- * The Helm chart on real kubelets, by the manual's own commands. Two clusters run side by side, because both spend most of their time
- * waiting.
- */
+/** The Helm chart on real kubelets, by the manual's own commands. test/packages has the upgrade from an older chart. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import path from 'node:path'
-import { after, test, type TestContext } from 'node:test'
+import { after, test } from 'node:test'
 import { putFile } from '../../tools/packaging/file-tree.ts'
 import { BuiltPackages } from '../install/testing/built-packages.ts'
-import { ROOT, VERSION } from '../install/testing/versions.ts'
+import { VERSION } from '../install/testing/versions.ts'
 import { MIB, sampleBytes } from '../testing/cluster.ts'
-import { blockOf, Kube } from './testing/kube.ts'
+import { AT_SEED, blockOf, Kube, ROLLED_OUT, runOn, UPGRADE } from './testing/kube.ts'
 
-const LAST_RELEASE = { commit: '80253fad', version: '0.2.0' }
 const LAYER_BYTES = 30 * MIB
 const TAINT = 'startup-taint.cluster-autoscaler.kubernetes.io/polycast'
-const UPGRADE = 'helm upgrade polycast deploy/helm/polycast -n polycast'
-const ROLLED_OUT = 'k rollout status statefulset/polycast-seeds; k rollout status ds/polycast-agents'
-const AT_SEED = 'k exec polycast-seeds-0 -c agent -- polycast'
 /** The names and contents of a node's configuration. */
 const NODE_FILES = 'cd /etc; find containerd polycast 2>/dev/null | sort | xargs sha256sum 2>&1 || true'
 
@@ -30,17 +23,7 @@ test("when a node is not restored, the manual's removal keeps the release, even 
   assert.deepEqual([status, stdout], [1, 'upgrade\n'])
 })
 
-test('the chart on real kubelets', { concurrency: true }, async (all) => {
-  await Promise.all([all.test('a new release, with Helm 4', newRelease), all.test('an older release, with Helm 3', olderRelease)])
-})
-
-/** The command that starts the pod on-NODE. */
-function runOn(node: string, image: string): string {
-  const overrides = JSON.stringify({ spec: { nodeSelector: { 'kubernetes.io/hostname': node } } })
-  return `kubectl run on-${node} --image registry.example.com/${image} --overrides '${overrides}'`
-}
-
-async function newRelease(t: TestContext): Promise<void> {
+test('a new release on real kubelets, with Helm 4', async (t) => {
   const kube = await Kube.open(t, 2, 'helm')
   if (kube === undefined) return
   await kube.run('load', `polycast:${VERSION}`, await built.image(VERSION))
@@ -100,50 +83,4 @@ async function newRelease(t: TestContext): Promise<void> {
     assert.match(await kube.shell(blockOf('Removing it')), /release "polycast" uninstalled/)
     for (const node of ['n1', 'n2']) assert.equal(await kube.run('on', node, 'sh', '-c', NODE_FILES), before)
   })
-}
-
-async function olderRelease(t: TestContext): Promise<void> {
-  const { commit, version } = LAST_RELEASE
-  if (spawnSync('git', ['cat-file', '-e', commit], { cwd: ROOT }).status !== 0) return t.skip(`NOT RUN: git lacks the commit ${commit}`)
-  const kube = await Kube.open(t, 2, 'helm3')
-  if (kube === undefined) return
-  // The old chart runs today's image. released-agents.test.ts has the old agents.
-  for (const tag of [version, VERSION]) await kube.run('load', `polycast:${tag}`, await built.image(VERSION))
-  spawnSync('sh', ['-c', `git archive ${commit} deploy/helm | tar -xC "$0"`, kube.directory], { cwd: ROOT })
-  const values = '--set image.repository=registry.example.com/polycast,seeds.replicas=1'
-  const sendToAll = async (dest: string): Promise<void> => {
-    await kube.until(`[ $(${AT_SEED} members | grep -cw alive) = 3 ]`)
-    assert.match(await kube.shell(`${AT_SEED} send /bin/busybox --to all --dest ${dest}`), /2 of 2 members have/)
-  }
-
-  await t.test("an upgrade from the last release's chart keeps the seed's volume and the delivered files", async () => {
-    await kube.shell(`helm install polycast ~/deploy/helm/polycast -n polycast --create-namespace ${values}; ${ROLLED_OUT}`)
-    await sendToAll('before')
-    await kube.shell(`${UPGRADE} ${values}; ${ROLLED_OUT}`)
-    await sendToAll('after')
-    assert.equal(await kube.run('on', 'n2', 'ls', '/var/lib/polycast/files'), 'after\nbefore\n')
-  })
-
-  await t.test("a hung agent is killed, and its node's pull goes on", async (step) => {
-    const agent = 'k get pod -l app.kubernetes.io/component=agents --field-selector spec.nodeName=n2 -o jsonpath={..containerStatuses[0]'
-    await kube.run('load', 'app:1')
-    const id = (await kube.shell(`${agent}.containerID}`)).replace('containerd://', '')
-    await kube.run('on', 'n2', 'ctr', '-n', 'k8s.io', 'task', 'kill', '--signal', 'SIGSTOP', id)
-    const from = Date.now()
-    await kube.shell(`${runOn('n2', 'app:1')}; kubectl wait --for condition=Ready pod/on-n2 --timeout 3m`)
-    step.diagnostic(`the pod was ready after ${Math.round((Date.now() - from) / 1000)} s`)
-    await kube.until(`[ $(${agent}.restartCount}) = 1 ]`)
-  })
-
-  await t.test("the manual's commands secure the cluster, and its machines keep their names", async () => {
-    await kube.shell(blockOf('Secure the cluster'))
-    await sendToAll('secured')
-    assert.match(await kube.shell(`${AT_SEED} members --certificates`), /^n1 +alive .*\d{4}-\d\d-\d\d/m)
-  })
-
-  await t.test('when the chart is set back to its unsecured values, the seed stays secured and says so', async () => {
-    await kube.shell(`${UPGRADE} ${values}`)
-    const said = await kube.until("k logs polycast-seeds-0 -c agent | grep 'is in a secured cluster, although'")
-    assert.match(said, /\/var\/lib\/polycast\/trust/)
-  })
-}
+})

@@ -1,24 +1,27 @@
 /**
  * Runs the chosen tiers of checks, and prints their sum: `N passed, N failed, N skipped`. A part that did not run is named when its turn
- * comes and again at the end, since a check that silently isn't there is one that always passes.
+ * comes and again at the end, since a check that silently isn't there is one that always passes. No test is repeated when it has failed,
+ * because a test that fails at times has often found a race.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
 import { killChildren } from './child.ts'
-import { addResults, verdict, type Context, type Part, type PartResult } from './part.ts'
+import { addResults, STAGES, verdict, type Context, type Part, type PartResult, type Stage } from './part.ts'
 import { installPrograms } from './programs.ts'
-import { namesLeftOut, NOT_AWAITED, partsCalled, QUICK, STAGES, TIERS } from './tiers.ts'
-import { expectedTimes, longestFirst, recordTimes } from './times.ts'
+import { countsOf, seconds, summaryOf, type FinishedPart } from './summary.ts'
+import { namesLeftOut, partsCalled, partsToRun, QUICK, SETS, TIERS } from './tiers.ts'
+import { expectedTimes, recordTimes } from './times.ts'
 
-/** The time for all checks together, in milliseconds: twice what they take on two cores, so that a slow machine still gets a result. */
+/** A run is ended after this time, in milliseconds. CI takes less than half of it on two cores, so a slow machine still gets a result. */
 const TOTAL_LIMIT_MS = 90 * 60_000
-/** The quick tier warns if it takes longer, in milliseconds. It does not fail, because the machine may be busy. */
-const QUICK_BUDGET_MS = 8 * 60_000
+/** The summary warns if a run of just these checks takes longer, in minutes. The run does not fail, because the machine may be busy. */
+const BUDGET_MINUTES = { quick: 4, ci: 40 }
 /** The quick tier leaves its results here, for `--after-quick`. */
 const QUICK_RESULTS = '.work/quick-results.json'
 
-const SLOWEST_SHOWN = 8
+/** The next stage begins at once. The storm's first file runs alone. Its other files wait much, and share their time with later ones. */
+const NOT_AWAITED: readonly Stage[] = ['background', 'storm']
 
 export interface ChecksInput {
   readonly root: string
@@ -26,8 +29,6 @@ export interface ChecksInput {
   readonly args: readonly string[]
   /** The tiers that run if the arguments name none. */
   readonly byDefault: 'quick' | 'all'
-  /** How the build went that came before. */
-  readonly types: { readonly status: number; readonly ms: number }
 }
 
 interface Choice {
@@ -37,44 +38,46 @@ interface Choice {
   readonly isAfterQuick: boolean
 }
 
-interface NamedResult extends PartResult {
-  readonly name: string
+interface FinishedRun {
+  readonly results: readonly FinishedPart[]
+  /** With the set-up. */
+  readonly ms: number
 }
 
 /** @returns the exit code: 0 only when nothing failed. */
 export async function runChecks(input: ChecksInput): Promise<number> {
-  const { root, types } = input
+  const { root } = input
   const choice = choose(input)
   if (choice === undefined) {
-    const tiers = TIERS.map(({ name, parts }) => `  ${name.padEnd(12)}${parts.length > 1 ? parts.map((part) => part.name).join(' ') : ''}`)
-    process.stderr.write(`Usage: npm test -- [TIER|PART …] [--files TEXT]\n${tiers.map((line) => line.trimEnd()).join('\n')}\n`)
+    process.stderr.write(usage())
     return 2
   }
   stopOnSignals()
   const context: Context = { root, filter: choice.filter, deadline: TOTAL_LIMIT_MS, expectedMs: expectedTimes(root) }
-  const results = choice.isAfterQuick ? readQuickResults(root) : []
-  if (!choice.isAfterQuick || types.status !== 0) results.push(report('types', verdict(types.status === 0), types.ms))
-  results.push(...(await runStages(choice, context)))
-  const left = namesLeftOut(choice.parts)
-  if (!choice.isAfterQuick && choice.filter === undefined && left.join() === namesLeftOut(new Set(QUICK.parts)).join())
-    finishQuick(root, results)
-  printSummary(results, left)
+  const before = choice.isAfterQuick ? readQuickRun(root) : { results: [], ms: 0 }
+  const results = [...before.results, ...(await runStages(choice, context))]
+  const run = { results, ms: before.ms + performance.now() }
+  if (!choice.isAfterQuick && isJust(QUICK.name, choice)) writeQuickRun(root, run)
+  for (const [name, minutes] of Object.entries(BUDGET_MINUTES))
+    if (isJust(name, choice) && run.ms > minutes * 60_000) process.stdout.write(`!! SLOW: ${name} has a budget of ${minutes} minutes.\n`)
+  process.stdout.write(summaryOf(results, namesLeftOut(choice.parts), run.ms))
   return addResults(results).failed === 0 ? 0 : 1
 }
 
-async function runStages(choice: Choice, context: Context): Promise<NamedResult[]> {
+async function runStages(choice: Choice, context: Context): Promise<FinishedPart[]> {
+  const chosen = TIERS.flatMap(({ parts }) => parts).filter((part) => choice.parts.has(part))
   // The programs of later stages are installed while earlier ones run.
   let lastSetUp = Promise.resolve()
   const stages = STAGES.filter((stage) => stage !== 'quick' || !choice.isAfterQuick).map((stage) => {
-    const parts = TIERS.flatMap((tier) => (tier.stage === stage ? tier.parts : [])).filter((part) => choice.parts.has(part))
+    const parts = chosen.filter((part) => part.stage === stage)
     const needs = parts.flatMap(({ programs }) => programs ?? [])
     lastSetUp = lastSetUp.then(() => installPrograms(context.root, needs))
     return { stage, parts, setUp: lastSetUp }
   })
-  const running: Promise<NamedResult[]>[] = []
+  const running: Promise<FinishedPart[]>[] = []
   for (const { stage, parts, setUp } of stages) {
     await setUp
-    running.push(Promise.all(parts.map((part) => runPart(part, context))))
+    running.push(Promise.all(parts.map((part) => runPart(part, { ...context, isBackground: stage === 'background' }))))
     if (!NOT_AWAITED.includes(stage)) await running.at(-1)
   }
   return (await Promise.all(running)).flat()
@@ -89,10 +92,22 @@ function choose({ args, byDefault }: ChecksInput): Choice | undefined {
     const isAfterQuick = values['after-quick'] === true
     const usual = (byDefault === 'all' ? TIERS : [QUICK]).map(({ name }) => name)
     const names = [...(positionals.length > 0 ? positionals : usual), ...(isAfterQuick ? [QUICK.name] : [])]
-    return { parts: new Set(names.flatMap(partsCalled)), filter: values.files, isAfterQuick }
+    return { parts: partsToRun(names), filter: values.files, isAfterQuick }
   } catch {
     return undefined // An unknown flag, or one without its value.
   }
+}
+
+/** Whether all checks of this name are chosen, and no other. */
+function isJust(name: string, { parts, filter }: Choice): boolean {
+  const named = partsCalled(name)
+  return filter === undefined && parts.size === named.length && named.every((part) => parts.has(part))
+}
+
+function usage(): string {
+  const tiers = TIERS.map(({ name, parts }) => [name, parts.length > 1 ? parts.map((part) => part.name) : []] as const)
+  const lines = [...tiers, ...Object.entries(SETS)].map(([name, names]) => `  ${name.padEnd(12)}${names.join(' ')}`.trimEnd())
+  return `Usage: npm test -- [TIER|PART …] [--files TEXT]\n${lines.join('\n')}\n`
 }
 
 function stopOnSignals(): void {
@@ -104,12 +119,16 @@ function stopOnSignals(): void {
   }
 }
 
-async function runPart(part: Part, context: Context): Promise<NamedResult> {
-  process.stdout.write(`== ${part.name}: ${part.title}\n`)
-  const startedAt = performance.now()
+async function runPart(part: Part, context: Context): Promise<FinishedPart> {
+  const { name, title } = part
+  process.stdout.write(`== ${name}: ${title}\n`)
+  const beganAt = performance.now()
   const result = await resultOf(part, context)
+  const endedAt = performance.now()
   recordTimes(context.root, result.files ?? [])
-  return report(part.name, result, performance.now() - startedAt)
+  process.stdout.write(`-- ${name}: ${countsOf(result)} (${seconds(endedAt - beganAt)} s)\n`)
+  if (result.notRun !== undefined) process.stdout.write(`!! NOT RUN, ${name}: ${result.notRun}\n`)
+  return { ...result, name, beganAt, endedAt }
 }
 
 async function resultOf(part: Part, context: Context): Promise<PartResult> {
@@ -124,47 +143,14 @@ async function resultOf(part: Part, context: Context): Promise<PartResult> {
   }
 }
 
-function report(name: string, result: PartResult, ms: number): NamedResult {
-  process.stdout.write(`-- ${name}: ${countsOf(result)} (${seconds(ms)} s)\n`)
-  if (result.notRun !== undefined) process.stdout.write(`!! NOT RUN, ${name}: ${result.notRun}\n`)
-  return { ...result, name }
-}
-
-function finishQuick(root: string, results: readonly NamedResult[]): void {
+function writeQuickRun(root: string, run: FinishedRun): void {
   mkdirSync(path.dirname(path.join(root, QUICK_RESULTS)), { recursive: true })
-  writeFileSync(path.join(root, QUICK_RESULTS), JSON.stringify(results))
-  if (performance.now() > QUICK_BUDGET_MS)
-    process.stdout.write(`!! SLOW: the quick tier has a budget of ${QUICK_BUDGET_MS / 60_000} minutes. See .work/test-times.json.\n`)
+  writeFileSync(path.join(root, QUICK_RESULTS), JSON.stringify(run))
 }
 
-function readQuickResults(root: string): NamedResult[] {
+function readQuickRun(root: string): FinishedRun {
   const file = path.join(root, QUICK_RESULTS)
-  if (existsSync(file)) return JSON.parse(readFileSync(file, 'utf8')) as NamedResult[]
-  return [{ name: QUICK.name, passed: 0, failed: 1, skipped: 0, notRun: '`npm test` has not run to its end' }]
-}
-
-function printSummary(results: readonly NamedResult[], left: readonly string[]): void {
-  const sum = addResults(results)
-  const slowest = longestFirst(sum.files ?? []).slice(0, SLOWEST_SHOWN)
-  const lines = [
-    ...(slowest.length > 0 ? ['', 'slowest test files (wall, CPU):'] : []),
-    ...slowest.map(({ file, wallMs, cpuMs }) => `  ${seconds(wallMs).padStart(6)} s ${seconds(cpuMs).padStart(6)} s  ${file}`),
-    '',
-    `this run: ${Math.round(performance.now() / 1000)} s`,
-    ...results.flatMap(({ name, notRun }) => (notRun === undefined ? [] : [`!! NOT RUN, ${name}: ${notRun}`])),
-    ...results.flatMap(({ name, failed, failures = [] }) =>
-      failed === 0 ? [] : [`!! FAILED, ${name}`, ...failures.map((failure) => `     ${failure}`)],
-    ),
-    countsOf(sum),
-    ...(left.length > 0 ? [`!! NOT RUN: ${left.join(' ')}. \`npm run test:all\` runs everything.`] : []),
-  ]
-  process.stdout.write(`${lines.join('\n')}\n`)
-}
-
-function countsOf({ passed, failed, skipped }: PartResult): string {
-  return `${passed} passed, ${failed} failed, ${skipped} skipped`
-}
-
-function seconds(ms: number): string {
-  return (ms / 1000).toFixed(1)
+  if (existsSync(file)) return JSON.parse(readFileSync(file, 'utf8')) as FinishedRun
+  const notRun = '`npm test` has not run to its end'
+  return { results: [{ name: QUICK.name, passed: 0, failed: 1, skipped: 0, notRun, beganAt: 0, endedAt: 0 }], ms: 0 }
 }

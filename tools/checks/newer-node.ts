@@ -44,7 +44,7 @@ export async function runOnNewerNodes(context: Context): Promise<PartResult> {
  * imports do not count, since most tests make their inputs with `fs` or `crypto`.
  */
 function touchesNode(test: string): boolean {
-  const tested = codeOf(test.replace(/\.test\.ts$/, '.ts'))
+  const tested = codeOf(test.replace(/(?:\.slow)?\.test\.ts$/, '.ts'))
   return [CHANNELS, SYSTEM, BRIDGES].some((modules) => modules.test(tested)) || CHANNELS.test(codeOf(test))
 }
 

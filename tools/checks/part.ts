@@ -12,6 +12,8 @@ export interface Context {
   readonly deadline: number
   /** How long a test file will probably take, in milliseconds. */
   readonly expectedMs: (file: string) => number
+  /** The part's programs run at the lowest priority. */
+  readonly isBackground?: boolean
 }
 
 /** Counts of one part. A part that did not run says why, and its tests count as skipped. */
@@ -26,12 +28,25 @@ export interface PartResult {
   readonly files?: readonly FileTime[]
 }
 
+/**
+ * Stages run one after the other, and the parts of a stage side by side. Later stages do not wait for the background, whose parts only
+ * compute. They run at the lowest priority, in the time in which other tests wait.
+ */
+export const STAGES = ['quick', 'background', 'storm', 'loopback', 'testbed', 'kubernetes', 'release'] as const
+
+export type Stage = (typeof STAGES)[number]
+
 export interface Part {
   /** One word, as given to `npm test -- PART`. */
   readonly name: string
   readonly title: string
+  readonly stage: Stage
   /** The other programs that its tests need. */
   readonly programs?: Programs
+  /** It reads the declarations that the check of types writes, so choosing it chooses that check too. */
+  readonly needsTypes?: boolean
+  /** The summary names each test file that takes more CPU time than this, and gives the advice. */
+  readonly fileLimit?: { readonly cpuSecs: number; readonly advice: string }
   readonly run: (context: Context) => Promise<PartResult>
 }
 

@@ -36,7 +36,7 @@ export const INTEROP_PROGRAMS: Programs = {
 }
 
 export const INSTALL_PROGRAMS: Programs = {
-  debian: { ...NAMESPACES, mmdebstrap: 'mmdebstrap', 'qemu-aarch64': 'qemu-user', rpmbuild: 'rpm', shellcheck: 'shellcheck', wget: 'wget' },
+  debian: { ...NAMESPACES, mmdebstrap: 'mmdebstrap', shellcheck: 'shellcheck', wget: 'wget' },
   services: { ...ENGINE_HOST, etcd: SERVERS.etcd },
   conda: { helm: 'kubernetes-helm', 'kube-apiserver': 'kubernetes-server', actionlint: 'actionlint' },
 }
@@ -52,9 +52,15 @@ export const KUBERNETES_PROGRAMS: Programs = {
   services: { ...ENGINE_HOST, skopeo: ENGINES.skopeo, containerd: ENGINES.containerd, busybox: 'busybox-static' },
   conda: {
     helm: 'kubernetes-helm',
-    helm3: 'kubernetes-helm=3',
     kubelet: 'kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 etcd',
   },
+}
+
+/** One of these tests has a cluster of Kubernetes. */
+export const PACKAGES_PROGRAMS: Programs = {
+  debian: { ...KUBERNETES_PROGRAMS.debian, 'qemu-aarch64': 'qemu-user', rpmbuild: 'rpm' },
+  services: KUBERNETES_PROGRAMS.services,
+  conda: { ...KUBERNETES_PROGRAMS.conda, helm3: 'kubernetes-helm=3' },
 }
 
 export const TESTBED_PROGRAMS: Programs = {

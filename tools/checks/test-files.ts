@@ -1,7 +1,4 @@
-/**
- * Runs compiled test files and adds up what they report. The list comes from the sources, so that a test whose source is gone and
- * whose output is still in dist/ does not run.
- */
+/** Runs built test files and adds up what they report. The list of files comes from the sources, not from dist/. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -13,7 +10,10 @@ import type { Context, PartResult } from './part.ts'
 import { addResults } from './part.ts'
 import type { TestRecord } from './reporter.ts'
 import type { FileTime } from './times.ts'
-import { FOREGROUND } from './turns.ts'
+import { turnsOf } from './turns.ts'
+
+/** A test file beside the code with this ending costs too much for the quick tier. */
+export const SLOW_SUFFIX = '.slow.test.ts'
 
 /** The agents of these files fill two cores by themselves. Beside other tests they would starve, and take their peers for lost. */
 const ALONE = ['test/faults/blobs.test.ts', 'test/storm/storm.test.ts']
@@ -25,7 +25,7 @@ const ALONE = ['test/faults/blobs.test.ts', 'test/storm/storm.test.ts']
 const STALL_LIMIT_MS = 15 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)
 
 /** Only the tests in these folders reach a package registry, so only they keep NODE_EXTRA_CA_CERTS. */
-const INSTALL_FOLDERS = ['test/install/', 'test/kubernetes/']
+const INSTALL_FOLDERS = ['test/install/', 'test/kubernetes/', 'test/packages/']
 
 /** When a test is skipped because the machine lacks something, its reason begins with this. The summary repeats those reasons. */
 const NOT_RUN = 'NOT RUN: '
@@ -90,7 +90,7 @@ async function runAll(context: Context, runs: readonly TestRun[]): Promise<PartR
   if (runs.length === 0) return nothingToRun(context)
   const results = runs.map((run) => {
     const expectedMs = run.files.reduce((sum, file) => sum + context.expectedMs(file + formOf(run)), 0)
-    return FOREGROUND.run(
+    return turnsOf(context).run(
       expectedMs,
       () => runTests(context, run),
       run.files.some((file) => ALONE.includes(file)),
@@ -134,7 +134,8 @@ async function runTests(context: Context, run: TestRun): Promise<PartResult> {
         ...(run.isWhole ? { [WHOLE_VARIABLE]: '1' } : {}),
       },
       limitMs: remainingMs,
-      progress: { file: records, limitMs: STALL_LIMIT_MS },
+      // In the background a test may get no CPU for a long time.
+      ...(context.isBackground === true ? { isBackground: true } : { progress: { file: records, limitMs: STALL_LIMIT_MS } }),
     })
     return summarise(context, run, child, await readRecords(records))
   } finally {

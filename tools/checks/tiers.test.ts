@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { namesLeftOut, partsCalled, QUICK } from './tiers.ts'
+import { namesLeftOut, partsCalled, partsToRun, QUICK } from './tiers.ts'
 
 const ROOT = path.resolve(import.meta.dirname, '../../..')
 
 test('each file of process tests is in the folder of a tier, since no part would run it elsewhere', () => {
-  const folders = ['process', 'storm', 'testbed', 'kubernetes'].flatMap(partsCalled).map(({ name }) => name)
+  const folders = ['process', 'storm', 'testbed', 'kubernetes', 'packages'].flatMap(partsCalled).map(({ name }) => name)
   const files = readdirSync(path.join(ROOT, 'test'), { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.test.ts'))
   assert.deepEqual(new Set(files.map((file) => file.split('/')[0])), new Set(folders))
 })
@@ -16,11 +16,20 @@ test('the quick tier installs no program, and leaves out the other tiers by name
   assert.ok(QUICK.parts.every(({ programs }) => programs === undefined))
   assert.equal(
     namesLeftOut(new Set(partsCalled('quick'))).join(' '),
-    'storm exhaustive newer features faults interop install testbed kubernetes',
+    'slow storm features faults interop install testbed kubernetes release',
   )
 })
 
 test('of a tier that is partly chosen the other parts are named, and an unknown name has no parts', () => {
-  assert.deepEqual(namesLeftOut(new Set(partsCalled('whole-sim'))).slice(0, 3), ['quick', 'storm', 'whole-pure'])
-  assert.deepEqual(partsCalled('slow'), [])
+  assert.deepEqual(namesLeftOut(new Set(partsCalled('whole-sim'))).slice(-4), ['kubernetes', 'whole-pure', 'newer', 'packages'])
+  for (const name of ['sluggish', 'constructor']) assert.deepEqual(partsCalled(name), [])
+})
+
+test('CI leaves out the release tier and nothing else', () => {
+  assert.deepEqual(namesLeftOut(partsToRun(['ci'])), ['release'])
+})
+
+test('a part that reads the declarations brings the check of types with it', () => {
+  const namesFor = (name: string): string[] => [...partsToRun([name])].map((part) => part.name)
+  assert.deepEqual([namesFor('install'), namesFor('faults')], [['types', 'install'], ['faults']])
 })

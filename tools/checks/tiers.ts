@@ -1,73 +1,104 @@
 /** The table of the tiers and their parts, and the choice among them by name. */
-import { checkAllScenarios, checkDocs, checkSampleScenarios } from './built.ts'
+import { checkAllScenarios, checkDocs, checkKernels, checkSampleScenarios } from './built.ts'
 import { runOnNewerNodes } from './newer-node.ts'
-import type { Context, Part } from './part.ts'
-import { INSTALL_PROGRAMS, INTEROP_PROGRAMS, KUBERNETES_PROGRAMS, STORM_PROGRAMS, TESTBED_PROGRAMS } from './programs.ts'
-import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkUnused } from './static.ts'
-import { findPureTests, findTestFiles, runEach, runPure, runWhole } from './test-files.ts'
+import type { Context, Part, Stage } from './part.ts'
+import { INSTALL_PROGRAMS, INTEROP_PROGRAMS, KUBERNETES_PROGRAMS, PACKAGES_PROGRAMS, STORM_PROGRAMS, TESTBED_PROGRAMS } from './programs.ts'
+import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkLintWithTypes, checkTypes, checkUnused } from './static.ts'
+import { findPureTests, findTestFiles, runEach, runPure, runWhole, SLOW_SUFFIX } from './test-files.ts'
 import { runTestbed } from './testbed.ts'
-
-/**
- * Stages run one after the other, and the parts of a stage side by side. Later stages do not wait for the background. Its simulations run
- * at the lowest priority until the end. Its tests write much to the disk, so they take normal turns and are over long before the testbed.
- * The storm's tier begins before the background, with one file that runs alone. Its other files wait much, and share their time.
- */
-export const STAGES = ['quick', 'storm', 'background', 'newer', 'loopback', 'testbed', 'kubernetes'] as const
-
-/** The next stage begins at once. */
-export const NOT_AWAITED: readonly Tier['stage'][] = ['storm', 'background']
 
 export interface Tier {
   readonly name: string
-  readonly stage: (typeof STAGES)[number]
   readonly parts: readonly Part[]
 }
+
+const PURE_LIMIT = { cpuSecs: 5, advice: `Make it cheaper, or let its name end with ${SLOW_SUFFIX}.` }
+const SMOKE_LIMIT = { cpuSecs: 45, advice: 'Make it cheaper, or move some of its tests to test/features.' }
+const CI_LIMIT = { cpuSecs: 180, advice: 'Make it cheaper, split it, or move the cases that only vary others to the release tier.' }
+
+const TYPES: Part = { name: 'types', title: 'types', stage: 'quick', run: checkTypes }
 
 /** `npm test` runs this tier. It needs no root, and installs nothing outside the checkout. */
 export const QUICK: Tier = {
   name: 'quick',
-  stage: 'quick',
   parts: [
-    { name: 'format', title: 'formatting', run: checkFormat },
-    { name: 'lint', title: 'lint rules', run: checkLint },
-    { name: 'rooms', title: 'direction of imports', run: checkImports },
-    { name: 'unused', title: 'unused code and dependencies', run: checkUnused },
-    { name: 'comments', title: 'plain comments', run: async (context) => checkComments(context) },
-    { name: 'links', title: 'links and paths in the docs', run: async (context) => checkLinks(context) },
-    { name: 'docs', title: 'generated docs', run: checkDocs },
-    { name: 'sim', title: 'a sample of the simulated scenarios', run: checkSampleScenarios },
-    { name: 'pure', title: 'tests beside the code', run: (context) => runPure(context, findPureTests(context)) },
-    folderPart('smoke', 'the main jobs, with real agents'),
+    TYPES,
+    { name: 'format', title: 'formatting', stage: 'quick', run: checkFormat },
+    { name: 'lint', title: 'lint rules that need no types', stage: 'quick', run: checkLint },
+    { name: 'rooms', title: 'direction of imports', stage: 'quick', run: checkImports },
+    { name: 'comments', title: 'plain comments', stage: 'quick', run: async (context) => checkComments(context) },
+    { name: 'links', title: 'links and paths in the docs', stage: 'quick', run: async (context) => checkLinks(context) },
+    { name: 'docs', title: 'generated docs', stage: 'quick', run: checkDocs },
+    { ...purePart('pure', 'the cheap tests beside the code', 'quick', (file) => !isSlow(file)), fileLimit: PURE_LIMIT },
+    { ...folderPart('smoke', 'the main job, with real agents', 'quick'), fileLimit: SMOKE_LIMIT },
+  ],
+}
+
+/** The checks of the same kinds that cost too much for the quick tier. They need no root either. */
+const SLOW: Tier = {
+  name: 'slow',
+  parts: [
+    { name: 'lint-types', title: 'all lint rules', stage: 'background', needsTypes: true, run: checkLintWithTypes },
+    { name: 'unused', title: 'unused code and dependencies', stage: 'background', run: checkUnused },
+    { name: 'kernels', title: 'the compiled kernels', stage: 'background', run: checkKernels },
+    { name: 'sim', title: 'a sample of the simulated scenarios', stage: 'background', run: checkSampleScenarios },
+    purePart('slow-core', 'the costly tests of core and the simulator', 'background', (file) => isSlow(file) && onlyComputes(file)),
+    purePart('slow-pure', 'the other costly tests beside the code', 'loopback', (file) => isSlow(file) && !onlyComputes(file)),
+  ],
+}
+
+/** Its parts vary the checks of other tiers: more cases, other versions, other packages. */
+const RELEASE: Tier = {
+  name: 'release',
+  parts: [
+    { name: 'whole-sim', title: 'all simulated scenarios', stage: 'background', run: checkAllScenarios },
+    {
+      name: 'whole-pure',
+      title: 'all cases of the sampled tests',
+      stage: 'release',
+      run: (context) => runWhole(context, findPureTests(context)),
+    },
+    { name: 'newer', title: 'newer versions of Node', stage: 'release', run: runOnNewerNodes },
+    {
+      name: 'packages',
+      title: 'the other packages, installed and upgraded',
+      stage: 'release',
+      programs: PACKAGES_PROGRAMS,
+      needsTypes: true,
+      run: (context) => runEach(context, findTestFiles(context, 'test/packages')),
+    },
   ],
 }
 
 export const TIERS: readonly Tier[] = [
   QUICK,
-  tierOf('storm', { ...folderPart('storm', 'random orders and faults, and the comparison with rsync'), programs: STORM_PROGRAMS }),
-  {
-    name: 'exhaustive',
-    stage: 'background',
-    parts: [
-      { name: 'whole-sim', title: 'all simulated scenarios', run: checkAllScenarios },
-      { name: 'whole-pure', title: 'all cases of the sampled tests', run: (context) => runWhole(context, findPureTests(context)) },
-    ],
-  },
-  tierOf('newer', { name: 'newer', title: 'newer versions of Node', run: runOnNewerNodes }),
-  tierOf('loopback', folderPart('features', 'each feature, with real agents')),
-  tierOf('loopback', folderPart('faults', 'kills, full disks and hostile peers')),
-  tierOf('loopback', { ...folderPart('interop', 'other programs and older versions'), programs: INTEROP_PROGRAMS }),
-  tierOf('loopback', { ...folderPart('install', 'packages, installed and upgraded'), programs: INSTALL_PROGRAMS }),
-  tierOf('testbed', { name: 'testbed', title: 'hosts in network namespaces', programs: TESTBED_PROGRAMS, run: runTestbed }),
-  tierOf('kubernetes', { ...folderPart('kubernetes', 'the chart on real kubelets'), programs: KUBERNETES_PROGRAMS }),
+  SLOW,
+  tierOf({ ...folderPart('storm', 'random orders and faults, and the comparison with rsync', 'storm'), programs: STORM_PROGRAMS }),
+  tierOf(folderPart('features', 'each feature, with real agents', 'loopback')),
+  tierOf(folderPart('faults', 'kills, full disks and hostile peers', 'loopback')),
+  tierOf({ ...folderPart('interop', 'other programs and older versions', 'loopback'), programs: INTEROP_PROGRAMS }),
+  tierOf({ ...folderPart('install', 'the npm package and the executable', 'loopback'), programs: INSTALL_PROGRAMS, needsTypes: true }),
+  tierOf({ ...folderPart('testbed', 'hosts in network namespaces', 'testbed'), programs: TESTBED_PROGRAMS, run: runTestbed }),
+  tierOf({ ...folderPart('kubernetes', 'the chart on real kubelets', 'kubernetes'), programs: KUBERNETES_PROGRAMS }),
+  RELEASE,
 ]
 
-/** The name for all tests with real agents on loopback. */
-const PROCESS = { name: 'process', parts: ['smoke', 'features', 'faults', 'interop', 'install'] }
+/** Names that stand for several tiers or parts. */
+export const SETS: Readonly<Record<string, readonly string[]>> = {
+  ci: TIERS.filter((tier) => tier !== RELEASE).map(({ name }) => name),
+  process: ['smoke', 'features', 'faults', 'interop', 'install'],
+}
 
-/** The parts that a name stands for: a tier's, or a single one. There are none for an unknown name. */
+/** The parts that a name stands for: those of a set or a tier, or a single one. There are none for an unknown name. */
 export function partsCalled(name: string): Part[] {
-  const names = name === PROCESS.name ? PROCESS.parts : [name]
-  return TIERS.flatMap((tier) => tier.parts.filter((part) => tier.name === name || names.includes(part.name)))
+  const names = Object.hasOwn(SETS, name) ? SETS[name]! : [name]
+  return TIERS.flatMap((tier) => tier.parts.filter((part) => names.includes(tier.name) || names.includes(part.name)))
+}
+
+/** The parts that the names stand for, and the check of types if one of them needs it. */
+export function partsToRun(names: readonly string[]): Set<Part> {
+  const parts = names.flatMap(partsCalled)
+  return new Set(parts.some(({ needsTypes }) => needsTypes === true) ? [TYPES, ...parts] : parts)
 }
 
 /** Names the tiers that are not chosen. Of a tier that is partly chosen, it names the other parts. */
@@ -78,11 +109,25 @@ export function namesLeftOut(chosen: ReadonlySet<Part>): string[] {
   })
 }
 
-function tierOf(stage: Tier['stage'], part: Part): Tier {
-  return { name: part.name, stage, parts: [part] }
+function tierOf(part: Part): Tier {
+  return { name: part.name, parts: [part] }
 }
 
 /** The tests in test/NAME, each file in a process of its own. */
-function folderPart(name: string, title: string): Part {
-  return { name, title, run: (context: Context) => runEach(context, findTestFiles(context, `test/${name}`)) }
+function folderPart(name: string, title: string, stage: Stage): Part {
+  return { name, title, stage, fileLimit: CI_LIMIT, run: (context: Context) => runEach(context, findTestFiles(context, `test/${name}`)) }
+}
+
+/** Some of the tests beside the code, each room in a process of its own. */
+function purePart(name: string, title: string, stage: Stage, isChosen: (file: string) => boolean): Part {
+  return { name, title, stage, fileLimit: CI_LIMIT, run: (context: Context) => runPure(context, findPureTests(context).filter(isChosen)) }
+}
+
+function isSlow(file: string): boolean {
+  return file.endsWith(SLOW_SUFFIX)
+}
+
+/** The code of these folders has no clock, so its tests may wait for the CPU as long as it takes. */
+function onlyComputes(file: string): boolean {
+  return /^src\/(?:core|sim)\//.test(file)
 }

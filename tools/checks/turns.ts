@@ -1,5 +1,7 @@
 /** Limits how many programs the checks run at a time. All parts share the limit, so no core idles while any part has work left. */
 import { availableParallelism } from 'node:os'
+import { runChild, type ChildOptions, type ChildResult } from './child.ts'
+import type { Context } from './part.ts'
 
 /** Runs a limited number of jobs at once. The longest waiting job begins first, so that no core idles at the end. */
 export class Turns {
@@ -38,7 +40,23 @@ export class Turns {
 }
 
 /** Tests wait much, so three programs keep two cores busy. More would slow each test and save no time. */
-export const FOREGROUND: Turns = new Turns(Math.min(3, availableParallelism() + 1))
+const FOREGROUND: Turns = new Turns(Math.min(3, availableParallelism() + 1))
 
 /** For programs that only compute, at the lowest priority: they use the time in which the other tests wait. */
-export const BACKGROUND: Turns = new Turns(Math.min(2, availableParallelism()))
+const BACKGROUND: Turns = new Turns(Math.min(2, availableParallelism()))
+
+/** The turns that a part's programs take. */
+export function turnsOf({ isBackground }: Context): Turns {
+  return isBackground === true ? BACKGROUND : FOREGROUND
+}
+
+/**
+ * Runs a tool of the checks. Tools begin before all tests, because their complaints are the quickest to fix. They may get little of the
+ * CPU, so only the deadline of all checks limits them.
+ */
+export function runInTurn(context: Context, command: string, args: readonly string[], env: ChildOptions['env'] = {}): Promise<ChildResult> {
+  const { root, deadline, isBackground = false } = context
+  return turnsOf(context).run(Infinity, () =>
+    runChild(command, args, { cwd: root, env, limitMs: Math.max(1, deadline - performance.now()), isBackground }),
+  )
+}

@@ -23,7 +23,7 @@ const LITTER = ['.*', '*.orig']
 
 /**
  * The files that package.json says to ship, without the compiler's leftovers of deleted sources. Relative to `root`, and sorted.
- * `npm pack --dry-run` needs ten seconds and more for the same list. test/install/npm.test.ts compares the two.
+ * `npm pack --dry-run` needs ten seconds and more for the same list. test/packages/npm-ways.test.ts compares the two.
  */
 export async function shippedFiles(root: string): Promise<string[]> {
   const { files: rules } = await readJson<{ files: string[] }>(path.join(root, 'package.json'))

@@ -13,12 +13,16 @@ import type { TestContext } from 'node:test'
 import { DEBIAN_SUITE } from '../../../tools/packaging/image-base.ts'
 import { keptFolder } from '../../../tools/packaging/kept-folder.ts'
 import { runProgram } from '../../../tools/packaging/run-program.ts'
-import { until, watchCli, type CliResult, type RunningCli } from '../../testing/cluster.ts'
-import { succeed } from './sender.ts'
+import { Cluster, runCli, until, watchCli, type Agent, type CliResult, type RunningCli } from '../../testing/cluster.ts'
+import { needs } from '../../testing/shell.ts'
+import { Sender, succeed } from './sender.ts'
 import { ROOT } from './versions.ts'
 
+/** The options of a test that installs a package on such a machine. */
+export const ON_DEBIAN: ReturnType<typeof needs> = needs('mmdebstrap', 'dpkg-deb', 'ip', 'unshare', 'nsenter', 'curl')
+
 /** The machine's address, and one for an agent of the test on the same link. */
-export const ADDRESSES = { machine: '192.0.2.1', neighbour: '192.0.2.2' } as const
+const ADDRESSES = { machine: '192.0.2.1', neighbour: '192.0.2.2' } as const
 
 /** dbus, polkitd and curl are for the manual's example of a release. */
 const PACKAGES = ['systemd', 'passwd', 'libstdc++6', 'sudo', 'dbus', 'polkitd', 'curl', 'rpm']
@@ -118,6 +122,25 @@ export class EmptyDebian {
   must(script: string): Promise<string> {
     return succeed(this.run(script))
   }
+}
+
+/** Starts the first machine of a secured cluster beside `machine`. Returns its agent, a sender there, and the line that joins it. */
+export async function firstMachine(
+  t: TestContext,
+  machine: EmptyDebian,
+  folder: string,
+): Promise<{ agent: Agent; sender: Sender; join: string }> {
+  const cluster = await Cluster.open(t)
+  const dataDirectory = path.join(cluster.directory, 'data')
+  await succeed(runCli('init', '--data', dataDirectory, '--name', 's', '--address', ADDRESSES.neighbour))
+  const agent = await cluster.start('s', {
+    dataDirectory,
+    launcher: machine.launcher,
+    address: ADDRESSES.neighbour,
+    flags: ['--mirror', 'off'],
+  })
+  const join = (await succeed(agent.cli('token', 'create'))).trim()
+  return { agent, sender: new Sender(cluster, agent, 'm', machine.at(folder)), join }
 }
 
 /** Makes a control group below this process's own, so that all limits of this process hold for the machine. */

@@ -15,6 +15,16 @@ const TOOLS = path.join(ROOT, '.work/kubelet')
 const PROGRAMS = ['containerd', 'runc', 'iptables', 'ip', 'docker-registry', 'skopeo', 'dnsmasq', 'busybox', 'openssl', 'mmdebstrap']
 const MANUAL = readFileSync(path.join(ROOT, 'docs/operating/kubernetes.md'), 'utf8')
 
+export const UPGRADE = 'helm upgrade polycast deploy/helm/polycast -n polycast'
+export const ROLLED_OUT = 'k rollout status statefulset/polycast-seeds; k rollout status ds/polycast-agents'
+export const AT_SEED = 'k exec polycast-seeds-0 -c agent -- polycast'
+
+/** The command that starts the pod on-NODE. */
+export function runOn(node: string, image: string): string {
+  const overrides = JSON.stringify({ spec: { nodeSelector: { 'kubernetes.io/hostname': node } } })
+  return `kubectl run on-${node} --image registry.example.com/${image} --overrides '${overrides}'`
+}
+
 /** The first block of commands below a heading of the manual's page. */
 export function blockOf(heading: string): string {
   return /```sh\n([^]*?)```/.exec(MANUAL.slice(MANUAL.indexOf(`# ${heading}\n`)))![1]!

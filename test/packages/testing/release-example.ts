@@ -6,8 +6,8 @@ import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import { putFile } from '../../../tools/packaging/file-tree.ts'
 import { until, type Agent, type CliResult } from '../../testing/cluster.ts'
 import { askDistantApi } from '../../testing/distant-api.ts'
-import type { EmptyDebian } from './empty-debian.ts'
-import { ROOT } from './versions.ts'
+import type { EmptyDebian } from '../../install/testing/empty-debian.ts'
+import { ROOT } from '../../install/testing/versions.ts'
 
 const FLAGS = '--to role=web --dest /srv/app --release --batch 1,10%,100% --max-failed 2 --then restart-app'.split(' ')
 
