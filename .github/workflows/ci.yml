@@ -1,4 +1,5 @@
-# Runs the quick tests on each push and pull request. A tag vVERSION also becomes a release, as CONTRIBUTING.md describes.
+# Runs three tiers of tests on each push and pull request. A tag vVERSION also gets the release tier, and then becomes a release, as
+# CONTRIBUTING.md describes.
 # Each command is an npm script, so it can be run and tested without GitHub.
 name: CI
 
@@ -30,7 +31,23 @@ jobs:
         with:
           node-version: ${{ env.OLDEST_NODE }}
           cache: npm
-      - run: npm test
+      - run: npm test -- quick slow features
+
+  release-tier:
+    if: github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 100
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+          # One test begins with the chart of an earlier release.
+          fetch-depth: 0
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: ${{ env.OLDEST_NODE }}
+      - run: npm run release -- set-up
+      - run: npm run release -- test
 
   package:
     if: github.ref_type == 'tag'
@@ -58,7 +75,7 @@ jobs:
 
   # Only this job may write and sign. It installs no dependency, so no code from the npm registry sees its tokens.
   publish:
-    needs: [test, package]
+    needs: [test, release-tier, package]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

@@ -58,6 +58,18 @@ test('each step of the workflow is an npm script, or an action of GitHub at a fi
     assert.match(run ?? uses, run === undefined ? /^actions\/[\w-]+@[0-9a-f]{40}$/ : npmScript)
 })
 
+test('the workflow publishes only after the release tier has passed', async () => {
+  const { jobs } = parse(readFileSync(WORKFLOW, 'utf8')) as { jobs: Record<string, { needs?: string[]; steps: { run?: string }[] }> }
+  const before = jobs['publish']!.needs!.flatMap((name) => jobs[name]!.steps.map(({ run }) => run))
+  assert.ok(before.includes('npm run release -- test'), before.join())
+  const clone = await cloneAt('1.2.3')
+  await putFile(path.join(clone, 'sudo'), '#!/bin/sh\nexec "$@"\n', 0o755)
+  await putFile(path.join(clone, 'npm'), '#!/bin/sh\necho "$@"\n', 0o755)
+  assert.equal(await release(clone, 'test'), 'test -- release\n')
+  await putFile(path.join(clone, 'npm'), '#!/bin/sh\nexit 1\n', 0o755)
+  await assert.rejects(release(clone, 'test'), /failed \(see above\)/)
+})
+
 test('when a tag disagrees with package.json, the changelog or the chart, the release is refused', async () => {
   const clone = await cloneAt('1.2.3')
   await release(clone, 'check', 'v1.2.3')

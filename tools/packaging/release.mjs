@@ -8,17 +8,20 @@ import { existsSync, readFileSync } from 'node:fs'
 const USAGE = `Usage: npm run release -- STEP
   check TAG    refuse a tag that disagrees with package.json, the chart or the changelog
   set-up       install the programs that build the packages, with apt-get and, if needed, sudo
+  test         run the release tier of the tests as root, by sudo if needed
   publish TAG  make the GitHub release of a pushed tag from packages/, with gh
 `
 
 /** On Ubuntu, mmdebstrap needs Debian's keys to fetch the libraries of the image. */
 const BUILD_PACKAGES = ['mmdebstrap', 'debian-archive-keyring', 'rpm']
+const AS_ROOT = process.getuid?.() === 0 ? 'env' : 'sudo'
 const CHART = 'deploy/helm/polycast/Chart.yaml'
 
 /** @param {readonly string[]} args @returns {number} exit code */
 function main([step, tag, ...rest]) {
   try {
     if (step === 'set-up' && tag === undefined) setUp()
+    else if (step === 'test' && tag === undefined) runReleaseTier()
     else if (step === 'check' && tag !== undefined && rest.length === 0) process.stdout.write(`Polycast ${check(tag)} can be released.\n`)
     else if (step === 'publish' && tag !== undefined && rest.length === 0) publish(tag)
     else {
@@ -44,9 +47,13 @@ function check(tag) {
 }
 
 function setUp() {
-  const asRoot = process.getuid?.() === 0 ? 'env' : 'sudo'
-  run(asRoot, ['apt-get', '-qq', 'update'])
-  run(asRoot, ['apt-get', '-qq', 'install', '-y', '--no-install-recommends', ...BUILD_PACKAGES])
+  run(AS_ROOT, ['apt-get', '-qq', 'update'])
+  run(AS_ROOT, ['apt-get', '-qq', 'install', '-y', '--no-install-recommends', ...BUILD_PACKAGES])
+}
+
+/** Most tests of the packages need root. sudo resets the PATH, which leads to this Node. */
+function runReleaseTier() {
+  run(AS_ROOT, ['env', `PATH=${process.env['PATH']}`, 'npm', 'test', '--', 'release'])
 }
 
 /** gh keeps the release a draft until all files are uploaded, so install.sh never sees half of one. @param {string} tag */
