@@ -26,8 +26,8 @@ const COMMANDS = {
   demo: { help: 'one seed and 8 agents on this machine, and a file delivered to them; `-- PATH|URL` to choose the file', run: demo },
   build: { help: 'strip the types into dist/, and bundle the program; `npm test -- types` checks them', run: () => build() },
   lint: {
-    help: 'formatting, lint rules and the direction of imports',
-    run: (args) => runChecks(['format', 'lint', 'rooms', 'comments', ...args]),
+    help: 'types, formatting, lint rules, the direction of imports and comments',
+    run: (args) => runChecks(['format', 'lint-types', 'rooms', 'comments', ...args]),
   },
   format: { help: 'format the sources in place; `-- PATH …` only these', run: (args) => tool('oxfmt/bin/oxfmt', args) },
   docs: { help: 'write anew what is generated: the pages of docs/reference, the table of rooms, the kernels', run: docs },

@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
 import { killChildren } from './child.ts'
-import { addResults, STAGES, verdict, type Context, type Part, type PartResult, type Stage } from './part.ts'
+import { addResults, STAGES, verdict, type Context, type Part, type PartResult } from './part.ts'
 import { installPrograms } from './programs.ts'
 import { countsOf, seconds, summaryOf, type FinishedPart } from './summary.ts'
 import { namesLeftOut, partsCalled, partsToRun, QUICK, SETS, TIERS } from './tiers.ts'
@@ -19,9 +19,6 @@ const TOTAL_LIMIT_MS = 90 * 60_000
 const BUDGET_MINUTES = { quick: 4, ci: 40 }
 /** The quick tier leaves its results here, for `--after-quick`. */
 const QUICK_RESULTS = '.work/quick-results.json'
-
-/** The next stage begins at once. The storm's first file runs alone. Its other files wait much, and share their time with later ones. */
-const NOT_AWAITED: readonly Stage[] = ['background', 'storm']
 
 export interface ChecksInput {
   readonly root: string
@@ -78,7 +75,7 @@ async function runStages(choice: Choice, context: Context): Promise<FinishedPart
   for (const { stage, parts, setUp } of stages) {
     await setUp
     running.push(Promise.all(parts.map((part) => runPart(part, { ...context, isBackground: stage === 'background' }))))
-    if (!NOT_AWAITED.includes(stage)) await running.at(-1)
+    if (stage !== 'background') await running.at(-1)
   }
   return (await Promise.all(running)).flat()
 }

@@ -30,9 +30,10 @@ export interface PartResult {
 
 /**
  * Stages run one after the other, and the parts of a stage side by side. Later stages do not wait for the background, whose parts only
- * compute. They run at the lowest priority, in the time in which other tests wait.
+ * compute. They run at the lowest priority, in the time in which other tests wait. The storm and a part of the testbed need the cores for
+ * themselves. All other tests of CI share one stage, so that no core idles until the last of them.
  */
-export const STAGES = ['quick', 'background', 'storm', 'loopback', 'testbed', 'kubernetes', 'release'] as const
+export const STAGES = ['quick', 'background', 'storm', 'shared', 'testbed', 'release'] as const
 
 export type Stage = (typeof STAGES)[number]
 

@@ -15,8 +15,8 @@ import { turnsOf } from './turns.ts'
 /** A test file beside the code with this ending costs too much for the quick tier. */
 export const SLOW_SUFFIX = '.slow.test.ts'
 
-/** The agents of these files fill two cores by themselves. Beside other tests they would starve, and take their peers for lost. */
-const ALONE = ['test/faults/blobs.test.ts', 'test/storm/storm.test.ts']
+/** The agents of these files fill two cores. Beside other tests they would starve, and take their peers for lost. */
+const ALONE = ['test/faults/blobs.test.ts']
 
 /**
  * If no test of a process ends for this long, the process is taken to hang. A limit on its total time would not work, because that time

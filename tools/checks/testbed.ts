@@ -1,4 +1,4 @@
-/** Runs the tests on hosts in network namespaces, if this machine can. */
+/** Runs the tests on hosts in network namespaces, if this machine can. No two of their files may use the same prefix for a LAN. */
 import path from 'node:path'
 import { runChild, withBackgroundStopped } from './child.ts'
 import { addResults, type Context, type PartResult } from './part.ts'
@@ -8,33 +8,45 @@ import { findTestFiles, runEach } from './test-files.ts'
 const COMMANDS = ['ip', 'tc', 'nft', 'nsenter', 'ping', 'curl']
 
 /**
- * The files of one group run beside each other. All other files run alone, because an agent that lacks the CPU loses datagrams and answers
- * probes late. No two files of a group may use the same prefix for a LAN.
+ * These files wait for a state, and count no datagrams, so they run beside the tests of other tiers. All other files run alone, because an
+ * agent that lacks the CPU loses datagrams and answers probes late.
  */
-const GROUPS = [
-  // These wait for a state, and count neither bytes nor packets.
-  ['addresses', 'discovery', 'doctor', 'partition', 'reach', 'secured', 'serf', 'sharing'],
-  // These depend on no datagram and no timing.
-  ['ssh', 'ssh-up'],
-  // These leave the cores mostly idle.
-  ['gossip', 'lan', 'up'],
+const BESIDE_OTHERS = [
+  ...['addresses', 'discovery', 'doctor', 'group', 'manual', 'memory-limit', 'partition', 'reach', 'readme'],
+  ...['secured', 'serf', 'sharing', 'ssh', 'ssh-images', 'ssh-up'],
 ]
 
-/** The verdicts of these files rest on measured times, so the background simulations are paused while they run. */
-const MEASURING = ['test/testbed/link-rates.test.ts', 'test/testbed/why.test.ts']
+/** These files leave the cores mostly idle, so they run beside each other. */
+const MOSTLY_IDLE = ['gossip', 'lan', 'outbound', 'up']
 
-export async function runTestbed(context: Context): Promise<PartResult> {
-  const files = findTestFiles(context, 'test/testbed')
+/** The verdicts of these files rest on measured times, so the background is paused while they run. */
+const MEASURING = ['link-rates', 'why']
+
+export function runTestbedBesideOthers(context: Context): Promise<PartResult> {
+  const files = findTestFiles(context, 'test/testbed').filter(isAmong(BESIDE_OTHERS))
+  return whereItCan(context, files, () => runEach(context, files))
+}
+
+export function runTestbedAlone(context: Context): Promise<PartResult> {
+  const files = findTestFiles(context, 'test/testbed').filter((file) => !isAmong(BESIDE_OTHERS)(file))
+  const groups = [files.filter(isAmong(MOSTLY_IDLE)), ...files.filter((file) => !isAmong(MOSTLY_IDLE)(file)).map((file) => [file])]
+  return whereItCan(context, files, async () => {
+    const results: PartResult[] = []
+    for (const group of groups) {
+      const run = (): Promise<PartResult> => runEach(context, group)
+      results.push(await (group.some(isAmong(MEASURING)) ? withBackgroundStopped(run) : run()))
+    }
+    return addResults(results)
+  })
+}
+
+function isAmong(names: readonly string[]): (file: string) => boolean {
+  return (file) => names.includes(path.basename(file, '.test.ts'))
+}
+
+async function whereItCan(context: Context, files: readonly string[], run: () => Promise<PartResult>): Promise<PartResult> {
   const reason = await whyNoTestbed(context)
-  if (reason !== undefined) return { passed: 0, failed: 0, skipped: Math.max(1, files.length), notRun: reason }
-  const groups = GROUPS.map((names) => files.filter((file) => names.includes(path.basename(file, '.test.ts'))))
-  const alone = files.filter((file) => !groups.flat().includes(file)).map((file) => [file])
-  const results: PartResult[] = []
-  for (const group of [...groups, ...alone]) {
-    const run = (): Promise<PartResult> => runEach(context, group)
-    results.push(await (group.some((file) => MEASURING.includes(file)) ? withBackgroundStopped(run) : run()))
-  }
-  return addResults(results)
+  return reason === undefined ? await run() : { passed: 0, failed: 0, skipped: files.length, notRun: reason }
 }
 
 async function whyNoTestbed(context: Context): Promise<string | undefined> {

@@ -7,7 +7,7 @@ import { namesLeftOut, partsCalled, partsToRun, QUICK } from './tiers.ts'
 const ROOT = path.resolve(import.meta.dirname, '../../..')
 
 test('each file of process tests is in the folder of a tier, since no part would run it elsewhere', () => {
-  const folders = ['process', 'storm', 'testbed', 'kubernetes', 'packages'].flatMap(partsCalled).map(({ name }) => name)
+  const folders = [...['process', 'kubernetes', 'packages'].flatMap(partsCalled).map(({ name }) => name), 'storm', 'testbed']
   const files = readdirSync(path.join(ROOT, 'test'), { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.test.ts'))
   assert.deepEqual(new Set(files.map((file) => file.split('/')[0])), new Set(folders))
 })

@@ -1,11 +1,11 @@
 /** The table of the tiers and their parts, and the choice among them by name. */
 import { checkAllScenarios, checkDocs, checkKernels, checkSampleScenarios } from './built.ts'
 import { runOnNewerNodes } from './newer-node.ts'
-import type { Context, Part, Stage } from './part.ts'
+import type { Context, Part, PartResult, Stage } from './part.ts'
 import { INSTALL_PROGRAMS, INTEROP_PROGRAMS, KUBERNETES_PROGRAMS, PACKAGES_PROGRAMS, STORM_PROGRAMS, TESTBED_PROGRAMS } from './programs.ts'
 import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkLintWithTypes, checkTypes, checkUnused } from './static.ts'
 import { findPureTests, findTestFiles, runEach, runPure, runWhole, SLOW_SUFFIX } from './test-files.ts'
-import { runTestbed } from './testbed.ts'
+import { runTestbedAlone, runTestbedBesideOthers } from './testbed.ts'
 
 export interface Tier {
   readonly name: string
@@ -15,6 +15,8 @@ export interface Tier {
 const PURE_LIMIT = { cpuSecs: 5, advice: `Make it cheaper, or let its name end with ${SLOW_SUFFIX}.` }
 const SMOKE_LIMIT = { cpuSecs: 45, advice: 'Make it cheaper, or move some of its tests to test/features.' }
 const CI_LIMIT = { cpuSecs: 180, advice: 'Make it cheaper, split it, or move the cases that only vary others to the release tier.' }
+
+const STORM_FILE = 'test/storm/storm.test.ts'
 
 const TYPES: Part = { name: 'types', title: 'types', stage: 'quick', run: checkTypes }
 
@@ -43,7 +45,25 @@ const SLOW: Tier = {
     { name: 'kernels', title: 'the compiled kernels', stage: 'background', run: checkKernels },
     { name: 'sim', title: 'a sample of the simulated scenarios', stage: 'background', run: checkSampleScenarios },
     purePart('slow-core', 'the costly tests of core and the simulator', 'background', (file) => isSlow(file) && onlyComputes(file)),
-    purePart('slow-pure', 'the other costly tests beside the code', 'loopback', (file) => isSlow(file) && !onlyComputes(file)),
+    purePart('slow-pure', 'the other costly tests beside the code', 'shared', (file) => isSlow(file) && !onlyComputes(file)),
+  ],
+}
+
+const STORM: Tier = {
+  name: 'storm',
+  parts: [
+    stormPart('one-storm', 'random orders and faults', 'storm', (file) => file === STORM_FILE),
+    stormPart('storm-checks', "the storm's checks, and the comparison with rsync", 'shared', (file) => file !== STORM_FILE),
+  ],
+}
+
+const ON_TESTBED = { programs: TESTBED_PROGRAMS, fileLimit: CI_LIMIT }
+
+const TESTBED: Tier = {
+  name: 'testbed',
+  parts: [
+    { name: 'testbed-shared', title: 'hosts in network namespaces', stage: 'shared', ...ON_TESTBED, run: runTestbedBesideOthers },
+    { name: 'testbed-alone', title: 'hosts whose datagrams or times count', stage: 'testbed', ...ON_TESTBED, run: runTestbedAlone },
   ],
 }
 
@@ -73,13 +93,13 @@ const RELEASE: Tier = {
 export const TIERS: readonly Tier[] = [
   QUICK,
   SLOW,
-  tierOf({ ...folderPart('storm', 'random orders and faults, and the comparison with rsync', 'storm'), programs: STORM_PROGRAMS }),
-  tierOf(folderPart('features', 'each feature, with real agents', 'loopback')),
-  tierOf(folderPart('faults', 'kills, full disks and hostile peers', 'loopback')),
-  tierOf({ ...folderPart('interop', 'other programs and older versions', 'loopback'), programs: INTEROP_PROGRAMS }),
-  tierOf({ ...folderPart('install', 'the npm package and the executable', 'loopback'), programs: INSTALL_PROGRAMS, needsTypes: true }),
-  tierOf({ ...folderPart('testbed', 'hosts in network namespaces', 'testbed'), programs: TESTBED_PROGRAMS, run: runTestbed }),
-  tierOf({ ...folderPart('kubernetes', 'the chart on real kubelets', 'kubernetes'), programs: KUBERNETES_PROGRAMS }),
+  STORM,
+  tierOf(folderPart('features', 'each feature, with real agents', 'shared')),
+  tierOf(folderPart('faults', 'kills, full disks and hostile peers', 'shared')),
+  tierOf({ ...folderPart('interop', 'other programs and older versions', 'shared'), programs: INTEROP_PROGRAMS }),
+  tierOf({ ...folderPart('install', 'the npm package and the executable', 'shared'), programs: INSTALL_PROGRAMS, needsTypes: true }),
+  TESTBED,
+  tierOf({ ...folderPart('kubernetes', 'the chart on real kubelets', 'shared'), programs: KUBERNETES_PROGRAMS }),
   RELEASE,
 ]
 
@@ -121,6 +141,12 @@ function folderPart(name: string, title: string, stage: Stage): Part {
 /** Some of the tests beside the code, each room in a process of its own. */
 function purePart(name: string, title: string, stage: Stage, isChosen: (file: string) => boolean): Part {
   return { name, title, stage, fileLimit: CI_LIMIT, run: (context: Context) => runPure(context, findPureTests(context).filter(isChosen)) }
+}
+
+/** A storm uses the cores for as long as it lasts, so its files have no limit. */
+function stormPart(name: string, title: string, stage: Stage, isChosen: (file: string) => boolean): Part {
+  const run = (context: Context): Promise<PartResult> => runEach(context, findTestFiles(context, 'test/storm').filter(isChosen))
+  return { name, title, stage, programs: STORM_PROGRAMS, run }
 }
 
 function isSlow(file: string): boolean {

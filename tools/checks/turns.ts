@@ -39,8 +39,8 @@ export class Turns {
   }
 }
 
-/** Tests wait much, so three programs keep two cores busy. More would slow each test and save no time. */
-const FOREGROUND: Turns = new Turns(Math.min(3, availableParallelism() + 1))
+/** Tests wait much, so it takes four programs to keep two cores busy. More would slow each test and save no time. */
+const FOREGROUND: Turns = new Turns(Math.min(4, 2 * availableParallelism()))
 
 /** For programs that only compute, at the lowest priority: they use the time in which the other tests wait. */
 const BACKGROUND: Turns = new Turns(Math.min(2, availableParallelism()))
