@@ -1,5 +1,5 @@
 /**
- * Exhaustive tests take a tenth of their cases so that `npm test` is quick. The tier `exhaustive` finds these
+ * Exhaustive tests take a tenth of their cases so that CI is quick. The release tier's part `whole-pure` finds these
  * tests by their titles, and repeats them with all cases. `TEST_WHOLE=1` does that by hand.
  */
 import { Random } from '../random.ts'
