@@ -32,7 +32,8 @@ export async function stripTypes(root, folders) {
   }
   const gone = Object.keys(before).filter((source) => !(source in stamps))
   if (changed.length + gone.length === 0) return 0
-  for (const source of gone) removeOutputs(outputOf(root, source))
+  // Declarations stay, since `tsc` would not write one again if its source came back unchanged.
+  for (const source of gone) for (const suffix of ['', '.map']) rmSync(outputOf(root, source) + suffix, { force: true })
 
   const { transformSync } = await import('rolldown/utils')
   let status = 0
@@ -76,9 +77,4 @@ function writeOutputs(root, source, code, { mappings, names }) {
   mkdirSync(path.dirname(output), { recursive: true })
   replaceFile(`${output}.map`, JSON.stringify({ version: 3, file, sources, names, mappings }))
   replaceFile(output, `${code}//# sourceMappingURL=${file}.map\n`)
-}
-
-/** @param {string} output */
-function removeOutputs(output) {
-  for (const file of [output, `${output}.map`, output.replace(/\.(c?)js$/, '.d.$1ts')]) rmSync(file, { force: true })
 }

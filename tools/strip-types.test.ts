@@ -36,7 +36,6 @@ test('a later build writes only what has changed or is missing, and removes the 
   await stripTypes(root, ['src', 'tools'])
   const { ino } = statSync(at('dist/same.js'))
   writeFileSync(at('src/edited.ts'), 'export const a = 22\n')
-  writeFileSync(at('dist/deleted.d.ts'), '')
   for (const name of ['dist/lost.js', 'src/deleted.ts']) rmSync(at(name))
   await stripTypes(root, ['src'])
   assert.equal(statSync(at('dist/same.js')).ino, ino)
