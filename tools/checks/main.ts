@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
 import { killChildren } from './child.ts'
+import { TEST_UMASK } from './own-settings.ts'
 import { addResults, STAGES, verdict, type Context, type Part, type PartResult } from './part.ts'
 import { installPrograms } from './programs.ts'
 import { countsOf, seconds, summaryOf, type FinishedPart } from './summary.ts'
@@ -50,6 +51,7 @@ export async function runChecks(input: ChecksInput): Promise<number> {
     return 2
   }
   stopOnSignals()
+  process.umask(TEST_UMASK)
   const context: Context = { root, filter: choice.filter, deadline: TOTAL_LIMIT_MS, expectedMs: expectedTimes(root) }
   const before = choice.isAfterQuick ? readQuickRun(root) : { results: [], ms: 0 }
   const results = [...before.results, ...(await runStages(choice, context))]

@@ -83,6 +83,15 @@ test('a process that a test leaves behind is a failure', async (t) => {
   assert.deepEqual(counts(await runEach(context, findTestFiles(context, 'test'))), [1, 1, 0])
 })
 
+test("a developer's own settings of Polycast and of proxies do not reach a test", async (t) => {
+  const source = "test('a', () => { if (process.env.POLYCAST_API ?? process.env.https_proxy) throw new Error('inherited') })"
+  const context = await project(t, { a: source })
+  const before = process.env
+  t.after(() => void (process.env = before))
+  process.env = { ...before, POLYCAST_API: '127.0.0.1:1', https_proxy: 'http://127.0.0.1:1' }
+  assert.deepEqual(counts(await runEach(context, ['test/a.test.ts'])), [1, 0, 0])
+})
+
 test('a compiled test whose source is gone does not run', async (t) => {
   const context = await project(t, { a: "test('a', () => {})", b: "test('b', () => {})" })
   await rm(path.join(context.root, 'test/b.test.ts'))

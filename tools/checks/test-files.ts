@@ -6,6 +6,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { SAMPLED_MARK, WHOLE_VARIABLE } from '#src/core/lib/testing/sampling.js'
 import { runChild, type ChildResult } from './child.ts'
+import { withoutOwnSettings } from './own-settings.ts'
 import type { Context, PartResult } from './part.ts'
 import { addResults } from './part.ts'
 import type { TestRecord } from './reporter.ts'
@@ -23,9 +24,6 @@ const ALONE = ['test/faults/blobs.test.ts']
  * grows with the machine's load. Some tests run for as long as TEST_SECONDS says, so that time is added.
  */
 const STALL_LIMIT_MS = 15 * 60_000 + 1000 * Number(process.env['TEST_SECONDS'] ?? 0)
-
-/** Only the tests in these folders reach a package registry, so only they keep NODE_EXTRA_CA_CERTS. */
-const INSTALL_FOLDERS = ['test/install/', 'test/kubernetes/', 'test/packages/']
 
 /** When a test is skipped because the machine lacks something, its reason begins with this. The summary repeats those reasons. */
 const NOT_RUN = 'NOT RUN: '
@@ -128,11 +126,7 @@ async function runTests(context: Context, run: TestRun): Promise<PartResult> {
     const loader = run.label.startsWith('test/') ? [] : [path.join(import.meta.dirname, 'pure.js')]
     const child = await runChild(run.node, [...flags, ...loader, ...run.files.map((file) => compiled(context, file))], {
       cwd: context.root,
-      env: {
-        // With this variable every start of Node 20 parses all certificates, and tests start Node thousands of times.
-        ...(INSTALL_FOLDERS.some((folder) => run.label.startsWith(folder)) ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
-        ...(run.isWhole ? { [WHOLE_VARIABLE]: '1' } : {}),
-      },
+      env: { ...withoutOwnSettings(run.label), ...(run.isWhole ? { [WHOLE_VARIABLE]: '1' } : {}) },
       limitMs: remainingMs,
       // In the background a test may get no CPU for a long time.
       ...(context.isBackground === true ? { isBackground: true } : { progress: { file: records, limitMs: STALL_LIMIT_MS } }),
