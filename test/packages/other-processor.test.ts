@@ -6,6 +6,7 @@ import { runProgram } from '../../tools/packaging/run-program.ts'
 import { imageBase } from '../../tools/packaging/image-base.ts'
 import { Cluster } from '../testing/cluster.ts'
 import { needs } from '../testing/shell.ts'
+import { WITHOUT_NODE_SITE } from '../install/testing/no-node-site.ts'
 import { Sender } from '../install/testing/sender.ts'
 import { ROOT, VERSION } from '../install/testing/versions.ts'
 
@@ -17,14 +18,8 @@ const OTHER =
 test('the executable for the other processor takes a delivery in an emulator', needs('mmdebstrap', OTHER.qemu), async (t) => {
   const cluster = await Cluster.open(t)
   const { architecture, qemu } = OTHER
-  const said = await runProgram(process.execPath, [
-    path.join(ROOT, 'dist/tools/package.js'),
-    'executable',
-    '--arch',
-    architecture,
-    '--out',
-    cluster.directory,
-  ])
+  const args = [path.join(ROOT, 'dist/tools/package.js'), 'executable', '--arch', architecture, '--out', cluster.directory]
+  const said = await runProgram(process.execPath, args, { env: WITHOUT_NODE_SITE })
   assert.match(said, /is from the npm package node-linux-\w+, checked against the pinned hash: .*SHASUMS256.txt cannot be fetched/)
   assert.match(await runProgram('sha256sum', ['--check', 'SHA256SUMS'], { cwd: cluster.directory }), /^install.sh: OK\npolycast-/)
   const libraries = await imageBase(ROOT, architecture, true)

@@ -11,10 +11,10 @@ import { stagePackage } from '../../../tools/packaging/npm-package.ts'
 import { buildRpm } from '../../../tools/packaging/rpm.ts'
 import { runProgram } from '../../../tools/packaging/run-program.ts'
 import { ownArchitecture } from '../../../tools/packaging/runtime.ts'
+import { WITHOUT_NODE_SITE } from './no-node-site.ts'
 import { copyWith, ROOT, VERSION } from './versions.ts'
 
-// Tests must not depend on nodejs.org. Nothing can listen at port 0, so their builds take the pinned Node from the npm registry.
-process.env['NODEJS_ORG_MIRROR'] = 'http://127.0.0.1:0'
+Object.assign(process.env, WITHOUT_NODE_SITE)
 
 export class BuiltPackages {
   readonly #scratch = mkdtempSync(path.join(tmpdir(), 'polycast-packages-'))
