@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
+import { keepThreadPoolAwake } from './thread-pool.ts'
 
 /** The name of the empty test that pure.ts puts after each file. It is not reported. */
 export const END_OF_FILE = 'the end of a file'
@@ -46,6 +47,8 @@ interface TestEvent {
 
 // oxlint-disable-next-line import/no-default-export -- node:test loads a reporter by its default export
 export default async function* report(source: AsyncIterable<TestEvent>): AsyncGenerator<string, void> {
+  // The reporter is the only code of the runner that is in every test process.
+  keepThreadPoolAwake()
   let cpuMsBefore = 0
   for await (const event of source) {
     if (event.type !== 'test:pass' && event.type !== 'test:fail') continue
