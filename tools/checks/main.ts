@@ -14,7 +14,7 @@ import { countsOf, seconds, summaryOf, type FinishedPart } from './summary.ts'
 import { namesLeftOut, partsCalled, partsToRun, QUICK, SETS, TIERS } from './tiers.ts'
 import { expectedTimes, recordTimes } from './times.ts'
 
-/** A run is ended after this time, in milliseconds. CI takes less than half of it on two cores, so a slow machine still gets a result. */
+/** A run is ended after this time, in milliseconds. CI takes about half of it on two cores, so a slow machine still gets a result. */
 const TOTAL_LIMIT_MS = 90 * 60_000
 /** The summary warns if a run of just these checks takes longer, in minutes. The run does not fail, because the machine may be busy. */
 const BUDGET_MINUTES = { quick: 4, ci: 40 }
