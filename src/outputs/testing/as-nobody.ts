@@ -25,7 +25,7 @@ export interface NobodysResult {
 
 export function asNobody(order: NobodysOrder): NobodysResult {
   const args = [`${import.meta.dirname}/nobody.worker.js`, JSON.stringify(order)]
-  const { stdout, stderr } = spawnSync(process.execPath, args, { uid: NOBODY, gid: NOBODY, encoding: 'utf8', cwd: '/' })
+  const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', cwd: '/' })
   assert.equal(stderr, '')
   return JSON.parse(stdout) as NobodysResult
 }

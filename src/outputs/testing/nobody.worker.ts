@@ -1,7 +1,8 @@
 /** The process of `asNobody`. */
+import { loadAddon } from '../disk/addons.ts'
 import { OutputFailure } from '../failures.ts'
 import { writeOutput } from '../output.ts'
-import type { NobodysOrder, NobodysResult } from './as-nobody.ts'
+import { NOBODY, type NobodysOrder, type NobodysResult } from './as-nobody.ts'
 import { previewOf, SampleHost, SampleSource, treeOf } from './sample-source.ts'
 
 async function run({ source: given, dest, records, placing = {}, isDryRun }: NobodysOrder): Promise<NobodysResult> {
@@ -11,6 +12,16 @@ async function run({ source: given, dest, records, placing = {}, isDryRun }: Nob
   if (refusal !== undefined) throw refusal
   return { preview }
 }
+
+// The checkout or Node may be in a folder that only root can read, so the process loads all its code before it changes its user.
+try {
+  loadAddon('koffi')
+} catch {
+  // The addon is optional, and outputs work without it.
+}
+process.setgroups!([])
+process.setgid!(NOBODY)
+process.setuid!(NOBODY)
 
 const result = await run(JSON.parse(process.argv[2]!) as NobodysOrder).catch((error: unknown) => {
   if (!(error instanceof OutputFailure)) throw error
