@@ -73,11 +73,14 @@ async function runStages(choice: Choice, context: Context): Promise<FinishedPart
     lastSetUp = lastSetUp.then(() => installPrograms(context.root, needs))
     return { stage, parts, setUp: lastSetUp }
   })
+  // With no tests beside it, as in `npm run lint`, the background would only yield to the machine's other programs.
+  const hasTestsBeside = chosen.some(({ stage }) => stage !== 'quick' && stage !== 'background')
   const running: Promise<FinishedPart[]>[] = []
   for (const { stage, parts, setUp } of stages) {
     await setUp
-    running.push(Promise.all(parts.map((part) => runPart(part, { ...context, isBackground: stage === 'background' }))))
-    if (stage !== 'background') await running.at(-1)
+    const isBackground = stage === 'background' && hasTestsBeside
+    running.push(Promise.all(parts.map((part) => runPart(part, { ...context, isBackground }))))
+    if (!isBackground) await running.at(-1)
   }
   return (await Promise.all(running)).flat()
 }
