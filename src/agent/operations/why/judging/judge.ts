@@ -69,7 +69,7 @@ function verdictOf(scene: Scene): Verdict {
   // A connection that yields sees only the queue on its line, and not whose traffic is in it. If no other traffic was measured, the
   // delivery's own connections may have filled the queue, so those causes are tried first.
   if (verdict?.cause === 'yielding' && verdict.figures['trafficBytesPerSec'] === 0 && scene.delivery?.priority !== 'low')
-    return firstOf([wrongZone, surelyFullLinks], scene) ?? verdict
+    return firstOf([wrongZone, sharedLink, surelyFullLinks], scene) ?? verdict
   if (verdict !== undefined) return verdict
   return scene.standing !== undefined && hasFailed(scene.standing) ? failure(scene.standing) : unknown(scene)
 }

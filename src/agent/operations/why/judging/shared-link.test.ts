@@ -51,6 +51,14 @@ test('when connections take turns on a shared link, the link is blamed and its o
   assertOneMbit(bound?.limits[0]?.bytesPerSec)
 })
 
+test("yielding on a shared link is the cause only if other traffic was measured, since the queue may be the delivery's own", () => {
+  const causeWith = (bytesPerSec: number): string => {
+    const yielded = [{ to: 'traffic' as const, ms: 4000, bytesPerSec }]
+    return judge({ ...IN_TURNS, witnesses: IN_TURNS.witnesses.map((one) => (one.name === 'h4' ? { ...one, yielded } : one)) }).cause
+  }
+  assert.deepEqual([causeWith(0), causeWith(50_000)], ['shared-link', 'yielding'])
+})
+
 test('a pause does not count as time of the shared link', () => {
   for (const pausedMs of [5000, 20_000]) {
     const { cause, figures } = judge(withFarMembers({ receivingMs: 13_800 + pausedMs, pausedMs }))
