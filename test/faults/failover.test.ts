@@ -4,6 +4,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
+import { sampled, strideOf } from '#src/core/lib/testing/sampling.js'
 import { Cluster, eventsOf, hashOf, KIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 const SEEDS = ['s1', 's2', 's3']
@@ -95,7 +96,7 @@ if (require('node:worker_threads').isMainThread) {
 }
 `
 
-test('kill -9 in the middle of each write of a release, at its origin and at a receiver that keeps its records', async (t) => {
+test(sampled('kill -9 in the middle of each write of a release, at its origin and at a receiver that keeps its records'), async (t) => {
   const cluster = await Cluster.open(t)
   const killer = await cluster.file('killer.cjs', Buffer.from(KILLER))
   const agents = await cluster.startAll(['s1', 's2'], () => ({
@@ -110,9 +111,9 @@ test('kill -9 in the middle of each write of a release, at its origin and at a r
     await until('it is armed', () => !agent.isRunning || agent.logged('armed with').length > before)
   }
   for (const victim of agents) {
-    let writes = 0
-    for (let wasKilled = true; wasKilled;) {
-      const id = `${victim.name}-${++writes}`
+    let lastKilledIn = 0
+    for (let writes = 1, wasKilled = true; wasKilled; writes += strideOf(3)) {
+      const id = `${victim.name}-${writes}`
       const order = {
         source: await cluster.file(`${id}/app`, Buffer.from(id)),
         selector: 'name=s2',
@@ -129,6 +130,7 @@ test('kill -9 in the middle of each write of a release, at its origin and at a r
           await victim.end('SIGKILL')
           await victim.start()
           wasKilled = true
+          lastKilledIn = writes
         }
         try {
           // An order that was answered is never given again: it must not be lost.
@@ -143,7 +145,7 @@ test('kill -9 in the middle of each write of a release, at its origin and at a r
       })
       assert.equal(await hashOf(receiver.received('srv/current/app')), sha256(Buffer.from(id)))
     }
-    t.diagnostic(`${victim.name}: ${writes - 1} writes`)
-    assert.ok(writes > 4, `${victim.name} was killed ${writes - 1} times`)
+    t.diagnostic(`${victim.name}: killed up to write ${lastKilledIn}`)
+    assert.ok(lastKilledIn >= 4, `${victim.name} was killed only up to write ${lastKilledIn}`)
   }
 })

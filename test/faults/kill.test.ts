@@ -7,14 +7,15 @@ import { readHave } from '#src/agent/transfer/store/disk/have-file.js'
 import { averageChunkBytes, Chunker } from '#src/core/content/index.js'
 import type { Bitfield } from '#src/core/lib/bitfield.js'
 import { Random } from '#src/core/lib/random.js'
+import { casesOf, sampled } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 /**
  * Kills of the one receiver whose bytes are counted, and of any of three receivers that relay to each other. Each costs the start of an
  * agent. The many kills of a store at work are in src/agent/transfer/store/kill.slow.test.ts.
  */
-const COUNTED_KILLS = 12
-const RELAY_KILLS = 8
+const COUNTED_KILLS = casesOf(12, 5)
+const RELAY_KILLS = casesOf(8, 4)
 
 const RATE = 2 * MIB
 const WINDOW = 128 * KIB
@@ -52,7 +53,7 @@ async function killAndRestart(agent: Agent, random: Random): Promise<void> {
   await agent.start()
 }
 
-test(`a receiver killed ${COUNTED_KILLS} times goes on from where it was`, async (t) => {
+test(sampled('a receiver that is killed again and again goes on from where it was'), async (t) => {
   const random = new Random('kill a receiver')
   const cluster = await Cluster.open(t)
   const flags = ['--upload-rate', String(RATE), '--swarm-upload-window', String(WINDOW)]
@@ -95,7 +96,7 @@ test(`a receiver killed ${COUNTED_KILLS} times goes on from where it was`, async
   assert.deepEqual((await receiver!.cli('content', 'verify')).code, 0)
 })
 
-test(`three receivers of which any is killed, ${RELAY_KILLS} times, all end with the right bytes`, async (t) => {
+test(sampled('three receivers that are killed at random all end with the right bytes'), async (t) => {
   const random = new Random('kill relays')
   const cluster = await Cluster.open(t)
   const [sender, ...receivers] = await cluster.startAll(['s', 'n1', 'n2', 'n3'], () => ({ flags: ['--upload-rate', String(RATE)] }))

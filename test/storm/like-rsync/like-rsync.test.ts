@@ -6,8 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
-import { describe, test, type TestContext } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { Random } from '#src/core/lib/random.js'
+import { casesOf, sampled } from '#src/core/lib/testing/sampling.js'
 import { RandomEdits, removeEntry } from './random-edits.ts'
 import { flagsText, randomFlags } from './random-flags.ts'
 import { faultsOf, obstaclesOf } from './send-checks.ts'
@@ -18,7 +19,7 @@ const SEEDS = (process.env['RSYNC_SEEDS'] ?? '1,2,3').split(',').flatMap((range)
   assert.ok(Number.isInteger(first) && last >= first, `RSYNC_SEEDS has ${range}, which is neither a number nor a range such as 100-120`)
   return Array.from({ length: last - first + 1 }, (_, index) => first + index)
 })
-const ROUNDS = { small: 30, large: 15 }
+const ROUNDS = { small: casesOf(30, 12), large: casesOf(15, 5) }
 const SHOWN_STEPS = 25
 
 async function compare(t: TestContext, pair: AgentPair, seed: number): Promise<void> {
@@ -47,7 +48,7 @@ async function compare(t: TestContext, pair: AgentPair, seed: number): Promise<v
         faults: faultsOf(seen).map(({ kind, about }) => `${kind}: ${about}`),
         obstacles: seen.receipt.status === 'done' ? [] : obstaclesOf(seen),
       }))
-      const repeat = `RSYNC_SEEDS=${seed} npm test -- storm --files like-rsync.test`
+      const repeat = `TEST_WHOLE=1 RSYNC_SEEDS=${seed} npm test -- storm --files like-rsync.test`
       if (faults.length > 0) assert.fail([...faults, 'after:', ...steps.slice(-SHOWN_STEPS), `To repeat it: ${repeat}`].join('\n'))
       if (obstacles.length === 0) break
       refusals++
@@ -55,17 +56,14 @@ async function compare(t: TestContext, pair: AgentPair, seed: number): Promise<v
       steps.push(`member: remove ${JSON.stringify(obstacles)}`)
     }
   }
-  t.diagnostic(`${steps.length} steps, ${refusals} refused changes of type`)
+  t.diagnostic(`seed ${seed}: ${steps.length} steps, ${refusals} refused changes of type`)
 }
 
-// A pair of agents mostly waits for its disk, so both run side by side.
-describe('agents deliver what rsync would', { concurrency: 2 }, () => {
-  for (const [user, uid] of Object.entries({ root: 0, nobody: NOBODY })) {
-    const seeds = SEEDS.filter((seed) => (seed % 2 === 0) === (uid === 0))
-    if (seeds.length === 0) continue
-    test(`as ${user}`, { ...NEEDS, concurrency: 1 }, async (t) => {
-      const pair = await startPair(t, uid)
-      for (const seed of seeds) await t.test(`seed ${seed}`, (one) => compare(one, pair, seed))
-    })
-  }
-})
+for (const [user, uid] of Object.entries({ root: 0, nobody: NOBODY })) {
+  const seeds = SEEDS.filter((seed) => (seed % 2 === 0) === (uid === 0))
+  if (seeds.length === 0) continue
+  test(sampled(`agents that run as ${user} deliver what rsync would`), NEEDS, async (t) => {
+    const pair = await startPair(t, uid)
+    for (const seed of seeds) await compare(t, pair, seed)
+  })
+}

@@ -1,5 +1,5 @@
 /**
- * Exhaustive tests take a tenth of their cases so that CI is quick. The release tier's part `whole-pure` finds these
+ * Exhaustive tests take a sample of their cases, usually a tenth, so that CI is quick. The release tier's part `whole-tests` finds these
  * tests by their titles, and repeats them with all cases. `TEST_WHOLE=1` does that by hand.
  */
 import { Random } from '../random.ts'
@@ -14,7 +14,7 @@ export const SAMPLED_MARK = ' #sampled'
 
 const SHARE = process.env[WHOLE_VARIABLE] === undefined ? 0.1 : 1
 
-/** The title of a test that uses `casesOf` or `sampleOf`. The test must be at the top level of its file, and have no subtests. */
+/** The title of a test that uses a function below. The test must be at the top level of its file, and have no subtests. */
 export function sampled(title: string): string {
   return title + SAMPLED_MARK
 }
@@ -22,6 +22,11 @@ export function sampled(title: string): string {
 /** How many of `count` cases this run takes. A sample has at least `least`. */
 export function casesOf(count: number, least: number = 1): number {
   return Math.max(least, Math.ceil(SHARE * count))
+}
+
+/** The step from one case to the next, where their number is not known beforehand. A whole run takes every case. */
+export function strideOf(inSample: number): number {
+  return SHARE === 1 ? 1 : inSample
 }
 
 /** The cases that this run takes, in their order. */
