@@ -6,6 +6,9 @@ import { spawn } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
+/** At `lowest`, a child gets a core only while no other process wants one. At `high`, which needs root, it hardly ever waits for one. */
+export type Priority = 'lowest' | 'high'
+
 export interface ChildOptions {
   readonly cwd: string
   /** Changes to the variables of this process; undefined removes one. */
@@ -13,8 +16,7 @@ export interface ChildOptions {
   readonly limitMs: number
   /** A file that the child appends to as it makes progress. If the file does not grow for `limitMs`, the child is killed. */
   readonly progress?: { readonly file: string; readonly limitMs: number }
-  /** The child gets a core only while no other process wants one. */
-  readonly isBackground?: boolean
+  readonly priority?: Priority | undefined
 }
 
 export interface ChildResult {
@@ -32,10 +34,13 @@ export interface ChildResult {
 const OUTPUT_LIMIT = 400_000
 
 /**
- * Runs its arguments at the lowest priority. Linux shares the cores between sessions first, and each child is a session, so the session's
- * own priority is lowered too. Other systems have only `nice`.
+ * Scripts that run their arguments at a priority. Linux shares the cores between sessions first, and each child is a session, so the
+ * session's own priority is set too. Other systems have only `nice`.
  */
-const AT_LOWEST_PRIORITY = '{ echo 19 >/proc/self/autogroup; chrt --idle --pid 0 $$; } 2>/dev/null; exec nice -n 19 "$0" "$@"'
+const AT_PRIORITY: Readonly<Record<Priority, string>> = {
+  lowest: '{ echo 19 >/proc/self/autogroup; chrt --idle --pid 0 $$; } 2>/dev/null; exec nice -n 19 "$0" "$@"',
+  high: '{ echo -15 >/proc/self/autogroup; } 2>/dev/null; exec nice -n -15 "$0" "$@"',
+}
 
 /** How often the size of a child's progress file is checked within `progress.limitMs`. */
 const LOOKS_PER_LIMIT = 30
@@ -45,27 +50,16 @@ const ENDING_MS = 3000
 const POLL_MS = 50
 
 const groups = new Set<number>()
-const backgroundGroups = new Set<number>()
 
 /** When the checks are told to stop, this ends every child that still runs, with its process group. */
 export function killChildren(): void {
   for (const pid of groups) killGroup(pid)
 }
 
-/** Stops the children in the background while a job runs. Even at the lowest priority they share caches and CPU quotas with it. */
-export async function withBackgroundStopped<T>(job: () => Promise<T>): Promise<T> {
-  for (const pid of backgroundGroups) killGroup(pid, 'SIGSTOP')
-  try {
-    return await job()
-  } finally {
-    for (const pid of backgroundGroups) killGroup(pid, 'SIGCONT')
-  }
-}
-
 /** Runs a command to its end or to its time limit; never rejects for what the command does, only when it cannot be started. */
 export async function runChild(command: string, args: readonly string[], options: ChildOptions): Promise<ChildResult> {
   const startedAt = performance.now()
-  const [program, words] = options.isBackground === true ? ['sh', ['-c', AT_LOWEST_PRIORITY, command, ...args]] : [command, args]
+  const [program, words] = options.priority ? ['sh', ['-c', AT_PRIORITY[options.priority], command, ...args]] : [command, args]
   const child = spawn(program, words, {
     cwd: options.cwd,
     env: { ...process.env, ...options.env },
@@ -76,7 +70,6 @@ export async function runChild(command: string, args: readonly string[], options
   await started
   const pid = child.pid!
   groups.add(pid)
-  if (options.isBackground === true) backgroundGroups.add(pid)
   let output = ''
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding('utf8')
@@ -101,7 +94,6 @@ export async function runChild(command: string, args: readonly string[], options
   const leftProcesses = killGroup(pid)
   await closed
   groups.delete(pid)
-  backgroundGroups.delete(pid)
   return { status, output, ms: performance.now() - startedAt, isOverLimit, leftProcesses: leftProcesses && !isOverLimit }
 }
 

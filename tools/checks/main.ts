@@ -79,7 +79,7 @@ async function runStages(choice: Choice, context: Context): Promise<FinishedPart
   for (const { stage, parts, setUp } of stages) {
     await setUp
     const isBackground = stage === 'background' && hasTestsBeside
-    running.push(Promise.all(parts.map((part) => runPart(part, { ...context, isBackground }))))
+    running.push(Promise.all(parts.map((part) => runPart(part, isBackground ? { ...context, priority: 'lowest' } : context))))
     if (!isBackground) await running.at(-1)
   }
   return (await Promise.all(running)).flat()

@@ -1,4 +1,5 @@
 /** The interface of a part of the checks, and its result. */
+import type { Priority } from './child.ts'
 import type { Programs } from './programs.ts'
 import type { FileTime } from './times.ts'
 
@@ -12,8 +13,8 @@ export interface Context {
   readonly deadline: number
   /** How long a test file will probably take, in milliseconds. */
   readonly expectedMs: (file: string) => number
-  /** The part's programs run at the lowest priority. */
-  readonly isBackground?: boolean
+  /** The priority of the part's programs, if it is not the usual one. */
+  readonly priority?: Priority
 }
 
 /** Counts of one part. A part that did not run says why, and its tests count as skipped. */
@@ -30,10 +31,10 @@ export interface PartResult {
 
 /**
  * Stages run one after the other, and the parts of a stage side by side. Later stages do not wait for the background, whose parts only
- * compute. They run at the lowest priority, in the time in which other tests wait. The storm and a part of the testbed need the cores for
- * themselves. All other tests of CI share one stage, so that no core idles until the last of them.
+ * compute. They run at the lowest priority, in the time in which other tests wait. The storm needs the cores for itself.
+ * All other tests of CI share one stage, so that no core idles until the last of them.
  */
-export const STAGES = ['quick', 'background', 'storm', 'shared', 'testbed', 'release'] as const
+export const STAGES = ['quick', 'background', 'storm', 'shared', 'release'] as const
 
 export type Stage = (typeof STAGES)[number]
 

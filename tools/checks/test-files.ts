@@ -128,8 +128,9 @@ async function runTests(context: Context, run: TestRun): Promise<PartResult> {
       cwd: context.root,
       env: { ...withoutOwnSettings(run.label), ...(run.isWhole ? { [WHOLE_VARIABLE]: '1' } : {}) },
       limitMs: remainingMs,
-      // In the background a test may get no CPU for a long time.
-      ...(context.isBackground === true ? { isBackground: true } : { progress: { file: records, limitMs: STALL_LIMIT_MS } }),
+      priority: context.priority,
+      // At the lowest priority a test may get no CPU for a long time.
+      ...(context.priority === 'lowest' ? {} : { progress: { file: records, limitMs: STALL_LIMIT_MS } }),
     })
     return summarise(context, run, child, await readRecords(records))
   } finally {

@@ -21,7 +21,13 @@ test('the quick tier installs no program, and leaves out the other tiers by name
 })
 
 test('of a tier that is partly chosen the other parts are named, and an unknown name has no parts', () => {
-  assert.deepEqual(namesLeftOut(new Set(partsCalled('whole-sim'))).slice(-4), ['kubernetes', 'whole-pure', 'newer', 'packages'])
+  assert.deepEqual(namesLeftOut(new Set(partsCalled('whole-sim'))).slice(-5), [
+    'kubernetes',
+    'whole-tests',
+    'sabotage',
+    'newer',
+    'packages',
+  ])
   for (const name of ['sluggish', 'constructor']) assert.deepEqual(partsCalled(name), [])
 })
 

@@ -5,7 +5,7 @@ import type { Context, Part, PartResult, Stage } from './part.ts'
 import { INSTALL_PROGRAMS, INTEROP_PROGRAMS, KUBERNETES_PROGRAMS, PACKAGES_PROGRAMS, STORM_PROGRAMS, TESTBED_PROGRAMS } from './programs.ts'
 import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkLintWithTypes, checkTypes, checkUnused } from './static.ts'
 import { findPureTests, findTestFiles, runEach, runPure, runWhole, SLOW_SUFFIX } from './test-files.ts'
-import { runTestbedAlone, runTestbedBesideOthers } from './testbed.ts'
+import { runTestbedShared, runTestbedTimed } from './testbed.ts'
 
 export interface Tier {
   readonly name: string
@@ -17,6 +17,7 @@ const SMOKE_LIMIT = { cpuSecs: 45, advice: 'Make it cheaper, or move some of its
 const CI_LIMIT = { cpuSecs: 180, advice: 'Make it cheaper, split it, or move the cases that only vary others to the release tier.' }
 
 const STORM_FILE = 'test/storm/storm.test.ts'
+const SABOTAGE_FILE = 'test/storm/sabotage.test.ts'
 
 const TYPES: Part = { name: 'types', title: 'types', stage: 'quick', run: checkTypes }
 
@@ -53,7 +54,12 @@ const STORM: Tier = {
   name: 'storm',
   parts: [
     stormPart('one-storm', 'random orders and faults', 'storm', (file) => file === STORM_FILE),
-    stormPart('storm-checks', "the storm's checks, and the comparison with rsync", 'shared', (file) => file !== STORM_FILE),
+    stormPart(
+      'storm-checks',
+      "the storm's checks, and the comparison with rsync",
+      'shared',
+      (file) => ![STORM_FILE, SABOTAGE_FILE].includes(file),
+    ),
   ],
 }
 
@@ -62,8 +68,8 @@ const ON_TESTBED = { programs: TESTBED_PROGRAMS, fileLimit: CI_LIMIT }
 const TESTBED: Tier = {
   name: 'testbed',
   parts: [
-    { name: 'testbed-shared', title: 'hosts in network namespaces', stage: 'shared', ...ON_TESTBED, run: runTestbedBesideOthers },
-    { name: 'testbed-alone', title: 'hosts whose datagrams or times count', stage: 'testbed', ...ON_TESTBED, run: runTestbedAlone },
+    { name: 'testbed-shared', title: 'hosts in network namespaces', stage: 'shared', ...ON_TESTBED, run: runTestbedShared },
+    { name: 'testbed-timed', title: 'hosts whose datagrams or times count', stage: 'shared', ...ON_TESTBED, run: runTestbedTimed },
   ],
 }
 
@@ -73,11 +79,13 @@ const RELEASE: Tier = {
   parts: [
     { name: 'whole-sim', title: 'all simulated scenarios', stage: 'background', run: checkAllScenarios },
     {
-      name: 'whole-pure',
+      name: 'whole-tests',
       title: 'all cases of the sampled tests',
       stage: 'release',
-      run: (context) => runWhole(context, findPureTests(context)),
+      programs: STORM_PROGRAMS,
+      run: (context) => runWhole(context, [...findPureTests(context), ...findTestFiles(context, 'test')]),
     },
+    stormPart('sabotage', 'a second storm, in which each check must fire', 'release', (file) => file === SABOTAGE_FILE),
     { name: 'newer', title: 'newer versions of Node', stage: 'release', run: runOnNewerNodes },
     {
       name: 'packages',

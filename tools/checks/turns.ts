@@ -46,8 +46,8 @@ const FOREGROUND: Turns = new Turns(Math.min(4, 2 * availableParallelism()))
 const BACKGROUND: Turns = new Turns(Math.min(2, availableParallelism()))
 
 /** The turns that a part's programs take. */
-export function turnsOf({ isBackground }: Context): Turns {
-  return isBackground === true ? BACKGROUND : FOREGROUND
+export function turnsOf({ priority }: Context): Turns {
+  return priority === 'lowest' ? BACKGROUND : FOREGROUND
 }
 
 /**
@@ -55,8 +55,8 @@ export function turnsOf({ isBackground }: Context): Turns {
  * CPU, so only the deadline of all checks limits them.
  */
 export function runInTurn(context: Context, command: string, args: readonly string[], env: ChildOptions['env'] = {}): Promise<ChildResult> {
-  const { root, deadline, isBackground = false } = context
+  const { root, deadline, priority } = context
   return turnsOf(context).run(Infinity, () =>
-    runChild(command, args, { cwd: root, env, limitMs: Math.max(1, deadline - performance.now()), isBackground }),
+    runChild(command, args, { cwd: root, env, limitMs: Math.max(1, deadline - performance.now()), priority }),
   )
 }
