@@ -53,6 +53,31 @@ test('a link that leads elsewhere after the hook fails the release', async (cont
   assert.match((await bed.deliver('v2')).error?.message ?? '', /not in use after its switch: .*current leads to/)
 })
 
+test('when a hook points the link at a folder inside the release, the release is done', async (context) => {
+  const bed = await bedWith(context, 'v1')
+  bed.hook = ({ path }) => {
+    fs.rmSync(bed.at('current'))
+    fs.symlinkSync(join(path, 'lib'), bed.at('current'))
+    return 0
+  }
+  assert.deepEqual([(await bed.deliver('v2')).error, fs.existsSync(bed.at('current/same'))], [undefined, true])
+})
+
+test('when an earlier version has not counted the missing files of a release without hooks, an undo returns to it', async (context) => {
+  const bed = await bedWith(context, 'v1', 'v2')
+  removeLib(bed.folderOf('v1'))
+  const file = bed.at('.polycast-releases.json')
+  const isOld = (key: string): boolean => !['files', 'missingWhenLeft', 'alteredByHooks'].includes(key)
+  const history = JSON.parse(fs.readFileSync(file, 'utf8')) as { folders: object[] }
+  const folders = history.folders.map((folder) => Object.fromEntries(Object.entries(folder).filter(([key]) => isOld(key))))
+  fs.writeFileSync(file, JSON.stringify({ ...history, folders }))
+  const { hook: _hook, ...order } = undoTo(bed, 'v1')
+  assert.equal(await bed.releases.reserve(bed.place, order, true), 1)
+  await bed.releases.ready(bed.place, order, undefined)
+  const { error, differingFiles } = await bed.releases.switchTo(bed.place, order)
+  assert.deepEqual([bed.current, error, differingFiles], ['v1', undefined, 1])
+})
+
 test('an undo refuses a folder that has lost files since it was last in use, even as a last resort', async (context) => {
   const bed = await bedWith(context, 'v1', 'v2')
   removeLib(bed.folderOf('v1'))

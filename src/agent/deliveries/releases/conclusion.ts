@@ -1,4 +1,5 @@
 /** Says how a switch has ended, after a look at the link `current` and at the files behind it (docs/specs/18-releases.md). */
+import { isWithin } from '../../../outputs/disk/directory.ts'
 import { realPath } from '../../../outputs/native-path.ts'
 import { CURRENT } from '../../../outputs/release-links.ts'
 import type { PolycastError } from '../../base/errors.ts'
@@ -71,13 +72,14 @@ export async function inUse(site: Site): Promise<Switched> {
 }
 
 /**
- * Checks that `current` leads to the release and that its files are there. Hooks may change modes or remove files on purpose, such as an
- * archive that they unpack, so those differences do not fail a release that has hooks.
+ * Checks that `current` leads into the release and that its files are there. A hook may point the link at a folder of the release. Hooks
+ * may also change modes or remove files on purpose, such as an archive that they unpack, so those differences do not fail a release
+ * that has hooks.
  */
 async function lookAtResult(site: Site, { to, undoes }: Switch, hasHooks: boolean): Promise<Switched> {
   const { layout } = site
   const [wanted, found] = await Promise.all([to, CURRENT].map((link) => realPath(layout.pathOf(link)).catch(() => undefined)))
-  if (found === undefined || found !== wanted) {
+  if (found === undefined || wanted === undefined || !isWithin(wanted, found)) {
     const reason = `${layout.pathOf(CURRENT)} leads ${found === undefined ? 'nowhere' : `to ${found}`} instead of ${layout.pathOf(to)}`
     return { error: fail('release-missing', { id: contentAt(site, to) ?? '', path: layout.path, reason, variant: 'not-in-use' }) }
   }
@@ -91,7 +93,7 @@ async function lookAtResult(site: Site, { to, undoes }: Switch, hasHooks: boolea
   const differingFiles = hasHooks && (isKnown || undoes === undefined) ? state.missing : lostIn(state) + state.unrunnable.size
   if (differingFiles === 0) return {}
   const isIntended =
-    hasHooks || ((!isKnown || altered === 0) && (state.missing === 0 || (undoes !== undefined && isAsItRan(folder, state, false))))
+    hasHooks || ((!isKnown || altered === 0) && (state.missing === 0 || (undoes !== undefined && isAsItRan(folder, state))))
   return isIntended ? { differingFiles } : { error: damaged(site, folder, state) }
 }
 

@@ -101,16 +101,12 @@ export async function noteAltered(site: Site, folder: Folder): Promise<boolean> 
 
 /**
  * Whether a folder lacks only files that it lacked already when it was last in use. An undo may return to it if nobody has the content any
- * more. Earlier versions did not count those files, so a folder of theirs passes if it has any file and hooks may have removed the others.
- * Links that lead nowhere pass only if it is unknown whether hooks have made them.
+ * more. Earlier versions did not count those files, so a folder of theirs passes if it has any file: its program may have removed the
+ * others. Links that lead nowhere pass only if it is unknown whether hooks have made them.
  */
-export function isAsItRan(
-  { files, missingWhenLeft, alteredByHooks }: Folder,
-  { total, missing, dangling }: FolderState,
-  hasHooks: boolean,
-): boolean {
+export function isAsItRan({ files, missingWhenLeft, alteredByHooks }: Folder, { total, missing, dangling }: FolderState): boolean {
   if (dangling.length > 0 && alteredByHooks !== undefined) return false
-  return missing <= (missingWhenLeft ?? (files === undefined && hasHooks ? Math.max(0, total - 1) : 0))
+  return missing <= (missingWhenLeft ?? (files === undefined ? Math.max(0, total - 1) : 0))
 }
 
 /** Completes a sentence that begins with the damaged folder. */

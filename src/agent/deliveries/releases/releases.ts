@@ -93,7 +93,7 @@ export class Releases {
       const isSwitched = switchOf(site.history, order.deliveryId) !== undefined
       if (lostIn(state) > 0 && !isSwitched) {
         if (!isLastResort) return undefined
-        if (!isAsItRan(folder, state, (order.hook ?? order.before) !== undefined)) throw damaged(site, folder, state)
+        if (!isAsItRan(folder, state)) throw damaged(site, folder, state)
         folder.missingWhenLeft = state.missing
       }
       if (!isSwitched) await noteStaged(site, order.deliveryId, folder.name, true)
@@ -304,7 +304,7 @@ async function refill(
   const state = await stateOf(site, folder, isUndo ? 'names' : 'stamps')
   if (lostIn(state) + state.changed === 0) return undefined
   if (content !== undefined) return fill(site, folder, order, content.write)
-  if (!isAsItRan(folder, state, order.hook !== undefined)) throw damaged(site, folder, state)
+  if (!isAsItRan(folder, state)) throw damaged(site, folder, state)
   return undefined
 }
 

@@ -6,7 +6,7 @@ import type { Switch } from './history.ts'
 import type { Site } from './site.ts'
 
 /** The text of the link that takes a delivery back. Errors: undo-impossible, release-missing. */
-export async function wayBack(site: Site, { deliveryId, to, undoes, hookName }: Switch): Promise<string> {
+export async function wayBack(site: Site, { deliveryId, to, undoes }: Switch): Promise<string> {
   const { layout, history } = site
   const refusal = (reason: string, hint = 'Send the release that is to run, as a new delivery.'): Error =>
     fail('undo-impossible', { id: deliveryId, path: layout.path, reason, hint })
@@ -26,7 +26,7 @@ export async function wayBack(site: Site, { deliveryId, to, undoes, hookName }: 
   const isThere = own === undefined ? await layout.leadsSomewhere(from) : own.isWhole && (await layout.kindOf(own.name)) === 'directory'
   if (!isThere) throw refusal(`the folder of the release before it, ${layout.pathOf(from)}, is gone`)
   const state = own && (await stateOf(site, own, 'names'))
-  if (own !== undefined && state !== undefined && !isAsItRan(own, state, hookName !== undefined))
+  if (own !== undefined && state !== undefined && !isAsItRan(own, state))
     throw refusal(`the folder of the release before it, ${layout.pathOf(from)}, ${damageOf(state)}`)
   if (own !== undefined) await restorePrograms(site, own)
   return from
