@@ -21,3 +21,14 @@ test('a command that starts a daemon is done when its shell ends, and the daemon
   // This throws if the daemon is gone.
   process.kill(Number(String(output)), 'SIGKILL')
 })
+
+test('when the caller waits for the output, it has the lines of processes that outlive the shell', async () => {
+  const { result, output } = await run('echo shell; (sleep 0.5; echo later) &', { outputWaitMs: MONTH_MS })
+  assert.deepEqual([result, String(output)], ['done', 'shell\nlater\n'])
+})
+
+test('when a daemon keeps the output open, the wait for it ends without a failure, and the daemon lives on', async () => {
+  const { result, output } = await run('sleep 600 & echo $!', { outputWaitMs: 500 })
+  assert.equal(result, 'done')
+  process.kill(Number(String(output)), 'SIGKILL')
+})

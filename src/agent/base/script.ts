@@ -1,8 +1,9 @@
 /**
  * Runs the shell command of a handler or a hook within bounds: its output is capped, and it has a timeout.
  *
- * A run is over when the shell ends. A daemon that the shell has started lives on, even if it keeps the output open. The shell leads its
- * own process group, so a run that times out or is stopped is ended together with all processes that it started.
+ * A run is over when the shell ends, unless its caller waits for the output. A daemon that the shell has started lives on, even if it
+ * keeps the output open. The shell leads its own process group, so a run that times out or is stopped is ended together with all
+ * processes that it started.
  */
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
@@ -30,6 +31,8 @@ export interface ScriptRun {
   readonly input: Uint8Array
   /** 0 is no limit. */
   readonly timeoutMs: number
+  /** Processes that outlive the shell may add to the output until this long after the start, but not beyond the timeout. */
+  readonly outputWaitMs?: number
   /** Stops the command early. */
   readonly signal: AbortSignal
 }
@@ -53,7 +56,7 @@ export interface ScriptEnd {
 
 /** Runs a command to its end. Never rejects. */
 export function runScript(run: ScriptRun): Promise<ScriptEnd> {
-  const { script, environment, directory, input, timeoutMs, signal } = run
+  const { script, environment, directory, input, timeoutMs, outputWaitMs = 0, signal } = run
   return new Promise((resolve) => {
     const tail = new Tail()
     let ended: 'timed-out' | 'stopped' | undefined
@@ -79,6 +82,7 @@ export function runScript(run: ScriptRun): Promise<ScriptEnd> {
       }, END_GRACE_MS)
     }
     const endsAt = performance.now() + timeoutMs
+    const outputEndsAt = Math.min(performance.now() + outputWaitMs, timeoutMs > 0 ? endsAt : Infinity)
     const wait = (): void => {
       // The timeout may exceed the longest timer, so chain timers until it is reached.
       timer = setTimeout(
@@ -129,9 +133,15 @@ export function runScript(run: ScriptRun): Promise<ScriptEnd> {
     }
     child.on('close', finish)
     child.on('exit', () => {
-      if (ended === undefined) finishSoon()
+      if (ended !== undefined) return
+      const leftMs = outputEndsAt - performance.now() - LAST_OUTPUT_MS
+      if (leftMs <= 0) return finishSoon()
+      clearTimeout(timer)
+      timer = setTimeout(finishSoon, timerDelayMs(leftMs))
+      unlisten()
+      unlisten = onAbort(signal, finishSoon)
     })
-    const unlisten = onAbort(signal, () => end('stopped'))
+    let unlisten = onAbort(signal, () => end('stopped'))
   })
 }
 

@@ -62,8 +62,12 @@ export async function inTime(
   clock: Clock,
   otherwise: HandlerOutcome = { result: 'running' },
 ): Promise<HandlerOutcome> {
-  const leftMs = deadlineAt - clock.now()
-  return (await within(clock, Math.max(leftMs - SAY_BEFORE_MS, leftMs * 0.75), ending)) ?? otherwise
+  return (await within(clock, shortlyBefore(deadlineAt - clock.now()), ending)) ?? otherwise
+}
+
+/** The time after which a message has to leave so that it arrives within `leftMs`. */
+export function shortlyBefore(leftMs: number): number {
+  return Math.max(leftMs - SAY_BEFORE_MS, leftMs * 0.75)
 }
 
 /** Escape sequences of terminals, such as colours. */

@@ -287,6 +287,16 @@ test('where somebody else may answer, it is said late that there is no handler',
   assert.deepEqual(bed.outcomes, [[100, { result: 'no-handler' }]])
 })
 
+test("a query's handler may print from the background until shortly before the deadline, and an event's is over with its shell", () => {
+  const bed = new Bed('query:load=/x', 'user=/y')
+  bed.ask(1)
+  bed.say('deploy', 'v2')
+  assert.deepEqual(
+    bed.runs.map(({ run }) => run.outputWaitMs),
+    [4000, undefined],
+  )
+})
+
 test('a handler that is slow is told of before the time for the answer is over', async () => {
   const bed = new Bed('query:load=/x', 'query=/y')
   bed.ask(100)

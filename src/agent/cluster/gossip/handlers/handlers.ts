@@ -16,7 +16,7 @@ import { matchesEvent } from './event-filter.ts'
 import type { Gossip, IncomingQuery, UserEventRecord } from '../gossip.ts'
 import { describeEvent, handlerEnvironment, handlerInput, keyOf } from './handler-call.ts'
 import type { HandlerEvent } from './handler-call.ts'
-import { inTime, together } from '../events/handler-outcome.ts'
+import { inTime, shortlyBefore, together } from '../events/handler-outcome.ts'
 import type { HandlerOutcome } from '../events/handler-outcome.ts'
 import type { HandlerSpec } from './handler-spec.ts'
 import type { ScriptEnd, ScriptRun } from '../../../base/script.ts'
@@ -177,13 +177,15 @@ export class EventHandlers {
   }
 
   async #run(spec: HandlerSpec, event: HandlerEvent): Promise<HandlerOutcome> {
-    const { gossip, environment, run, log, onCall } = this.#options
+    const { gossip, clock, environment, run, log, onCall } = this.#options
     const fields = { event: describeEvent(event), script: spec.script }
     const end = await run({
       script: spec.script,
       environment: { ...environment, ...handlerEnvironment(event, gossip.self) },
       input: handlerInput(event),
       timeoutMs: this.#timeoutMs,
+      // Processes in the background may add to an answer. The answer must still leave before `#explain` calls the handler running.
+      ...(event.type === 'query' && { outputWaitMs: shortlyBefore(shortlyBefore(event.query.deadlineAt - clock.now())) }),
       signal: this.#stopping.signal,
     })
     onCall?.(end.result)
