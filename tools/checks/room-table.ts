@@ -312,7 +312,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'support',
     '`polycast support`: collects logs, configuration and reports, and frees them of secrets (docs/operating/troubleshooting.md#ask-for-help)',
-    'monitoring certificates store orders config http setup',
+    'monitoring certificates store orders config http setup startup',
   ),
   {
     folder: 'src/agent',

@@ -6,7 +6,7 @@ import { join, relative } from 'node:path'
 import { test } from 'node:test'
 import { temporaryDirectory } from '../../transfer/store/testing/store-fixture.ts'
 import { agentArguments, findOrphan, isStartedWith } from './agent-holder.ts'
-import { logFileIn } from './background-agent.ts'
+import { logFileIn } from '../startup/background-log.ts'
 
 test('a command line counts as that of an agent only if agent is its command', () => {
   for (const start of ['/usr/bin/polycast', 'node /usr/local/bin/polycast', 'node --enable-source-maps dist/cli/main.js'])

@@ -12,7 +12,7 @@ import { findHolder } from '../../transfer/store/lock.ts'
 import { loadConfig } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
 import { readArguments, type AgentSettings } from './agent-settings.ts'
-import { logFileIn } from './background-agent.ts'
+import { logFileIn } from '../startup/background-log.ts'
 
 export interface AgentHolder {
   readonly pid: number

@@ -2,19 +2,15 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { open, readFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { explainError, fromErrno } from '../../base/errno.ts'
 import { asLines, fail } from '../../base/errors.ts'
+import { logFileIn } from '../startup/background-log.ts'
 import type { AgentSettings } from './agent-settings.ts'
 import { ownCommand } from './own-command.ts'
 
 const MAX_SHOWN_CHARACTERS = 2000
 /** A start reads the journal of the data directory, which takes long on a small machine with many contents. */
 export const MAX_START_MS = 120_000
-
-export function logFileIn(dataDirectory: string): string {
-  return join(dataDirectory, 'agent.log')
-}
 
 /**
  * Starts the agent, and returns the result of `untilReady`. If that rejects, the agent is stopped again.

@@ -5,7 +5,7 @@ import { readSnapshot } from '../../../core/gossip/serf/snapshot.ts'
 import { certifiedName } from '../../base/certificates/certified-name.ts'
 import { lastOwner } from '../startup/copied-directory.ts'
 import { readRetirement } from '../startup/retirement.ts'
-import { logFileIn } from './background-agent.ts'
+import { logFileIn } from '../startup/background-log.ts'
 import type { OwnAgent } from './bring-down.ts'
 import { SERVICE_LOG, serviceLogEnd } from './systemd-unit.ts'
 

@@ -5,9 +5,10 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Logger } from '../../base/monitoring/log.ts'
 import type { AgentConfig } from '../config/options.ts'
+import { logFileIn } from './background-log.ts'
 import { OwnDirectory } from './own-directory.ts'
 
-test('a retired machine stays away, and the option join brings it back only before a reboot', async (t) => {
+test('a retired machine stays away, and only before a reboot a start that knows the way brings it back', async (t) => {
   const dataDirectory = await mkdtemp(join(tmpdir(), 'polycast-retired-'))
   t.after(() => rm(dataDirectory, { recursive: true }))
   const log = { warn: () => undefined, info: () => undefined } as unknown as Logger
@@ -16,8 +17,12 @@ test('a retired machine stays away, and the option join brings it back only befo
   const [plain, joining] = [await start(), await start('seed')]
   await plain.take()
   await plain.setRetired(true)
+  assert.deepEqual([await plain.retirement(false), await plain.retirement(true)], ['passive', undefined])
+  await plain.setRetired(true)
+  await writeFile(logFileIn(dataDirectory), '')
   assert.deepEqual([await plain.retirement(true), await plain.retirement(false)], ['closed', 'passive'])
   assert.deepEqual([await joining.retirement(true), await plain.retirement(true)], [undefined, undefined])
   await writeFile(join(dataDirectory, 'gossip', 'retired'), 'the id of an earlier boot')
-  assert.equal(await joining.retirement(false), 'closed')
+  await rm(logFileIn(dataDirectory))
+  assert.deepEqual([await joining.retirement(false), await plain.retirement(true)], ['closed', 'closed'])
 })

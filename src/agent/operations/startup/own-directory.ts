@@ -2,12 +2,14 @@
  * The part of a data directory that describes the node itself: its owner, the tags that commands have set, and whether it is retired.
  * It is read before the directory is locked, because the data plane takes the lock and needs the tags. It is written only afterwards.
  */
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { AgentConfig } from '../config/options.ts'
 import { claimDirectory, describeOwner, endCopiedOrders, findOriginal } from './copied-directory.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { logFunctionOf } from '../../base/monitoring/log.ts'
 import type { Logger } from '../../base/monitoring/log.ts'
+import { logFileIn } from './background-log.ts'
 import { OwnTags, type OwnTagsOptions } from './own-tags.ts'
 import { endRetirement, markRetired, readRetirement } from './retirement.ts'
 
@@ -42,15 +44,18 @@ export class OwnDirectory {
   /**
    * How a retired node stays away; undefined for any other. The directory must be locked.
    *
-   * A start by hand with the option `join` brings the node back, and a reboot does not. In a cluster that is not secured, a node
-   * that was started by hand also lets others join it, because `polycast up` cannot be used there. A copied directory counts as a new
-   * machine, which is not retired.
+   * A reboot never brings the node back. Another start does if the node knows where to go: by the option `join`, or by the seeds of its
+   * secured cluster. The seeds do not count for an agent that `polycast up` runs in the background, because that command brings it back.
+   * In a cluster that is not secured, a node that was started by hand lets others join it, because `polycast up` cannot be used there.
+   * A copied directory counts as a new machine, which is not retired.
    */
   async retirement(isSecured: boolean): Promise<'closed' | 'passive' | undefined> {
     const { dataDirectory, join: addresses } = this.#config
     const mark = await readRetirement(dataDirectory)
     if (mark === undefined) return undefined
-    if (this.#original !== undefined || (mark.isSameBoot && addresses.length > 0)) {
+    const knowsTheWay = addresses.length > 0 || (isSecured && !existsSync(logFileIn(dataDirectory)))
+    if (this.#original !== undefined || (mark.isSameBoot && knowsTheWay)) {
+      this.#log.info({}, 'this machine was retired by polycast leave, and returns to the cluster by this start')
       await this.setRetired(false)
       return undefined
     }

@@ -6,7 +6,7 @@ import { readlink, stat } from 'node:fs/promises'
 import { addAbortSignal } from 'node:stream'
 import type { Readable } from 'node:stream'
 import { errnoOf } from '../../base/errno.ts'
-import { logFileIn } from '../setup/background-agent.ts'
+import { logFileIn } from '../startup/background-log.ts'
 import { findHolder } from '../../transfer/store/lock.ts'
 
 const MAX_LOG_BYTES = 4 * 1024 * 1024
