@@ -206,8 +206,8 @@ export class Commit {
       if (errnoName(error) === 'ENOENT') throw disturbed(shownPath(this.#job, entry.path), error)
       if (entry.path === '' && !this.#job.mayReplace && TAKEN.includes(errnoName(error)))
         throw OutputFailure.refused({ code: 'dest-exists', params: { path: shownPath(this.#job, '') } }, error)
-      // The file can only be written in place: it is a mount that the mount table did not list, or another user's file in a directory like
-      // /tmp.
+      // The file can only be written in place: it is a mount that the mount table did not list, or another user's file in a sticky
+      // directory that the plan has accepted.
       if (!['EBUSY', 'EPERM', 'EACCES'].includes(errnoName(error) ?? '') || entry.kind !== 'file' || step.found?.kind !== 'file')
         throw error
       await this.#fill(directory, step)

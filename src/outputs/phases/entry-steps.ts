@@ -6,6 +6,7 @@
  * delivery wrote, and anything that is not a file, directory or link. The machine's own links that lead out of the destination are never
  * replaced, because they were put there on purpose. They are followed if they stay below the roots, and refused otherwise.
  * Links in a release are never followed: the release's own output replaces them, and any other output is refused.
+ * An entry that another user may have planted in a directory like /tmp is refused.
  */
 import * as fs from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -28,7 +29,8 @@ import type { PlannedEntry } from './planned-entries.ts'
 import { lookAtEntries } from './unchanged.ts'
 import { findStaying, type MayGo } from '../removal.ts'
 import { compareWithRecord } from '../local-changes.ts'
-import { unlinkingIn } from '../disk/permissions.ts'
+import { STICKY, unlinkingIn } from '../disk/permissions.ts'
+import { checkNotPlanted, trustedRealPath } from '../disk/planted.ts'
 import { checkNoReleaseLink, MAX_LINKS } from '../release-links.ts'
 import { hasGivenMode, rightsFor, type Rights } from '../disk/rights.ts'
 import { isExcluded, isSpared } from '../spared.ts'
@@ -78,7 +80,8 @@ export async function planSteps(job: Job): Promise<Step[]> {
         looks = await lookAtEntries(job, (one) => entries.isPlanned(one))
         verdicts = await inspectFiles(job, looks, (file, found) => isToInspect(job, file, found))
       }
-      const isPlain = (index === 0 || real !== undefined) && record?.kind !== 'entered'
+      // The entries of a sticky directory are planned one by one, because their owners have to be checked.
+      const isPlain = (index === 0 || real !== undefined) && record?.kind !== 'entered' && ((step.found?.mode ?? 0) & STICKY) === 0
       await visit(entries.childrenOf(index), pathIn(job, entry.path), isPlain ? shownPath(job, entry.path) : undefined)
     }
   }
@@ -168,6 +171,8 @@ async function planOne(job: Job, planned: PlannedEntry, directory: Directory, pl
   checkMayReplace(job, planned, path, found, known.length > 0)
   const target = found.kind === 'symlink' ? await readLink(directory.at(name)) : undefined
   const ours = findDelivered(known, found, target)
+  // The record cannot tell a delivered directory from one that was created again under its name.
+  if (found.uid !== job.rights.uid && (ours === undefined || found.kind === 'directory')) await checkNotPlanted(path, found.uid)
   if (found.kind === 'symlink' && entry.kind !== 'symlink' && ours === undefined) {
     const behind = await behindLink(job, planned, directory, name)
     if (behind !== undefined) return behind
@@ -418,8 +423,9 @@ export async function followLinks(
     for (let links = 0; links < MAX_LINKS; links++) {
       const found = await lookAt(directory.at(name))
       if (found?.kind !== 'symlink') return { directory, name, found }
+      await checkNotPlanted(join(directory.real, name), found.uid)
       const path = resolve(directory.real, await readLink(directory.at(name)))
-      const next = await about(path, () => Directory.open(dirname(path)))
+      const next = await about(path, async () => Directory.open(await trustedRealPath(dirname(path))))
       await directory.close()
       directory = next
       name = splitPath(path)[1]

@@ -12,8 +12,10 @@ import { closing } from '../../../../outputs/disk/closing.ts'
 import { Directory, Roots } from '../../../../outputs/disk/directory.ts'
 import { defaultModeOf } from '../../../../outputs/disk/extended-attributes.ts'
 import { createParent } from '../../../../outputs/disk/new-entry.ts'
+import { trustedRealPath } from '../../../../outputs/disk/planted.ts'
 import { NOT_ORDERED } from '../../../../outputs/disk/rights.ts'
 import { checkDestination } from '../../../../outputs/early-checks.ts'
+import { OutputFailure } from '../../../../outputs/failures.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
 import { plainName } from '../../../../outputs/plain-name.ts'
 import { followLinks } from '../../../../outputs/phases/entry-steps.ts'
@@ -174,13 +176,13 @@ export async function checkCanBeWritten(path: string, isTree: boolean | undefine
  */
 async function realDirectory(path: string, realRoot: string, create: boolean): Promise<string> {
   try {
-    const real = await realPath(path)
+    const real = await trustedRealPath(path)
     if (!(await stat(nativePath(real))).isDirectory()) throw fail('dest-missing-directory', { path, variant: 'not-a-directory' })
     return real
   } catch (error) {
     if (errnoOf(error) !== 'ENOENT' || !create) {
       if (errnoOf(error) === 'ENOENT') throw fail('dest-missing-directory', { path }, error)
-      throw fromErrno(error, { doing: 'write-dest', path })
+      throw error instanceof OutputFailure ? wordedFailure(error, path) : fromErrno(error, { doing: 'write-dest', path })
     }
   }
   const parent = await realDirectory(dirname(path), realRoot, create)
