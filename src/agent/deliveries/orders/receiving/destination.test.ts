@@ -6,7 +6,9 @@ import { join } from 'node:path'
 import test from 'node:test'
 import * as fc from 'fast-check'
 import { isPolycastError } from '../../../base/errors.ts'
-import { resolveDestination, resolveWithin } from './destination.ts'
+import { closedParentWarning, resolveDestination, resolveWithin } from './destination.ts'
+
+const AS_ROOT = { skip: process.geteuid?.() !== 0 && 'NOT RUN: only root can give a link to another user' }
 
 interface Place {
   root: string
@@ -107,18 +109,35 @@ test('missing directories are created only where that is asked for, never throug
   await assert.rejects(to('broken/x', true), { code: 'dest-missing-directory', message: /root\/broken / })
 })
 
-test('created directories are readable by all under any umask; the umask can only add write permission', async (t) => {
-  const { root, to } = await place(t)
+test('created directories follow the umask, with a warning if it closes them, but are open to an ordered owner or group', async (t) => {
+  const { root } = await place(t)
   const before = process.umask()
   t.after(() => void process.umask(before))
-  for (const [umask, mode] of [
-    [0o077, 0o755],
-    [0o002, 0o775],
-  ] as const) {
+  const cases = [
+    [0o077, {}, 0o700],
+    [0o077, { owner: 'www' }, 0o755],
+    [0o027, { group: 'www' }, 0o755],
+    [0o002, {}, 0o775],
+  ] as const
+  for (const [index, [umask, placing, mode]] of cases.entries()) {
     process.umask(umask)
-    await to(`${umask}/deep/`, true)
-    for (const path of [`${umask}`, `${umask}/deep`]) assert.equal(fs.statSync(join(root, path)).mode & 0o777, mode)
+    const path = await resolveDestination([root], { dest: `${index}/deep/`, name: 'app.bin', createDirectories: true, placing })
+    for (const made of [`${index}`, `${index}/deep`]) assert.equal(fs.statSync(join(root, made)).mode & 0o777, mode)
+    assert.match((await closedParentWarning(path)) ?? 'none', mode === 0o700 ? /0\/deep has the permissions 0700/ : /^none$/)
   }
+})
+
+test("in a sticky directory, another user's link is not followed, at the end of a path or on the way", AS_ROOT, async (t) => {
+  const { root, to } = await place(t)
+  fs.chmodSync(root, 0o1777)
+  await symlink('in/profile', join(root, 'planted'))
+  await symlink('within/x', join(root, 'by-way-of'))
+  const dests = ['planted', 'within/x', 'by-way-of']
+  assert.deepEqual(await Promise.all(dests.map((dest) => to(dest))), [join(root, 'in/profile'), join(root, 'in/x'), join(root, 'in/x')])
+  for (const link of ['planted', 'within']) fs.lchownSync(join(root, link), 4321, 4321)
+  for (const dest of dests) await assert.rejects(to(dest), { code: 'dest-not-writable', message: /belongs to the user 4321/ })
+  fs.chmodSync(root, 0o755)
+  assert.equal(await to('planted'), join(root, 'in/profile'))
 })
 
 test('absolute destinations may be below any root, relative ones are below the first', async (t) => {

@@ -40,6 +40,8 @@ export interface DestinationRequest {
   readonly name: string
   /** Create the directories that are missing. */
   readonly createDirectories: boolean
+  /** Created directories are open to all users if it names an owner or a group, who could not reach their files otherwise. */
+  readonly placing?: Placing | undefined
   /** Whether the content is a directory, if that is known. */
   readonly isTree?: boolean | undefined
   /** The order's signature, so that a refusal can name the token that signed it. */
@@ -65,7 +67,7 @@ export async function resolveDestination(roots: readonly string[], request: Dest
     await checkNoReleaseLink(realRoot, relative(root, path)).catch((error: unknown) => {
       throw wordedFailure(error, path)
     })
-    const directory = await realDirectory(dirname(path), realRoot, request.createDirectories)
+    const directory = await realDirectory(dirname(path), realRoot, request)
     if (directory !== realRoot && !isBelow(realRoot, directory)) throw fail('dest-outside-root', { ...outside, variant: 'link' })
     return followed(join(directory, basename(path)), roots)
   }
@@ -170,33 +172,46 @@ export async function checkCanBeWritten(path: string, isTree: boolean | undefine
   })
 }
 
+/** Returns a warning if the agent's umask keeps other users out of the directory that `--mkdir` has made for a destination. */
+export async function closedParentWarning(dest: string): Promise<string | undefined> {
+  const [parent, mode] = [dirname(dest), 0o700 | (0o777 & ~process.umask())]
+  // If the directory is gone by now, there is nothing to warn of.
+  const stats = (mode & 0o001) === 0 ? await stat(nativePath(parent)).catch(() => undefined) : undefined
+  if (stats === undefined || (stats.mode & 0o777) !== mode) return undefined
+  return `${parent} has the permissions 0${mode.toString(8)}, as the agent's umask asks, so other users cannot reach the files in it.`
+}
+
 /**
  * Returns the directory's real path. Missing directories are created one at a time and only below the real root, so that no link leads the
  * creation outside.
  */
-async function realDirectory(path: string, realRoot: string, create: boolean): Promise<string> {
+async function realDirectory(
+  path: string,
+  realRoot: string,
+  wish: Pick<DestinationRequest, 'createDirectories' | 'placing'>,
+): Promise<string> {
   try {
     const real = await trustedRealPath(path)
     if (!(await stat(nativePath(real))).isDirectory()) throw fail('dest-missing-directory', { path, variant: 'not-a-directory' })
     return real
   } catch (error) {
-    if (errnoOf(error) !== 'ENOENT' || !create) {
+    if (errnoOf(error) !== 'ENOENT' || !wish.createDirectories) {
       if (errnoOf(error) === 'ENOENT') throw fail('dest-missing-directory', { path }, error)
       throw error instanceof OutputFailure ? wordedFailure(error, path) : fromErrno(error, { doing: 'write-dest', path })
     }
   }
-  const parent = await realDirectory(dirname(path), realRoot, create)
+  const parent = await realDirectory(dirname(path), realRoot, wish)
   if (parent !== realRoot && !isBelow(realRoot, parent)) return parent
   const made = join(parent, basename(path))
   await closing(Directory.open(parent), (above) => {
-    // The umask may let a group write, but must not keep the owner of the delivered files away from them.
-    const mode = defaultModeOf(above.at('./')) ?? 0o755 | (0o777 & ~process.umask())
+    const least = (wish.placing?.owner ?? wish.placing?.group) === undefined ? 0o700 : 0o755
+    const mode = defaultModeOf(above.at('./')) ?? least | (0o777 & ~process.umask())
     return createParent(above, basename(path), NOT_ORDERED, mode)
   }).catch((error: unknown) => {
     throw fromErrno(error, { doing: 'write-dest', path: made })
   })
   // If a dangling link already has the directory's name, this call fails.
-  return realDirectory(made, realRoot, false)
+  return realDirectory(made, realRoot, { createDirectories: false })
 }
 
 function isBelow(root: string, path: string): boolean {

@@ -13,7 +13,7 @@ import type { ReleasePlace } from '../../releases/releases.ts'
 import type { InboundRecord } from '../ledger/ledger-records.ts'
 import { wordsOf } from '../order-words.ts'
 import { differencesOf } from './audit.ts'
-import { resolveWithin } from './destination.ts'
+import { closedParentWarning, resolveWithin } from './destination.ts'
 import type { ReceivingParts } from './order-kind.ts'
 import { DELIVERY_PROGRESS } from '../delivery-messages.ts'
 
@@ -159,7 +159,9 @@ export class OrderContent {
       followsFetch: this.parts.writes.count === this.#writesBeforeFetch,
       ...(spared.length === 0 ? {} : { spared }),
     }
-    return (await this.parts.dataPlane.output(contentId, path, request, this.#onWait, this.signal)).files
+    const { files } = await this.parts.dataPlane.output(contentId, path, request, this.#onWait, this.signal)
+    const warning = this.record.createDirectories ? await closedParentWarning(this.record.path ?? path) : undefined
+    return files === undefined || warning === undefined ? files : { ...files, warnings: [...(files.warnings ?? []), warning] }
   }
 
   /** Releases the content and its early stage. Call this only after the signal has aborted. */
