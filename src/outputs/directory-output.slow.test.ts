@@ -158,7 +158,8 @@ test('with delete, everything that the source lacks is removed', async (context)
   fs.mkdirSync(join(site, 'a', 'b'), { recursive: true })
   for (const name of ['x', 'a/y', 'a/b/z']) fs.writeFileSync(join(site, name), '')
   const { files } = await deliver({ 'a/new': 'v1' }, { placing: { delete: true } })
-  assert.deepEqual(files, { written: 1, unchanged: 0, removed: 3, changedHere: 0 })
+  const { warnings, ...counts } = files
+  assert.deepEqual([counts, warnings?.length], [{ written: 1, unchanged: 0, removed: 3, changedHere: 0 }, 1])
   assert.deepEqual(listed(site), { 'a/': '', 'a/new': 'v1' })
 })
 

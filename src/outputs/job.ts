@@ -68,6 +68,8 @@ export interface Job {
   readonly old: OldDirectory | undefined
   /** See `OutputRequest.similar`. */
   readonly similar: readonly string[]
+  /** The member keeps records of its deliveries, and has none for this destination. */
+  readonly isFirst: boolean
   /** For `PlacedFiles.warnings`. */
   readonly warnings: string[]
 }

@@ -52,6 +52,8 @@ export async function withJob<T>(
   const entries = new Entries(source.totalBytes, tree, attributes)
   spareEntries(entries, spared)
   const { similar = [] } = options
+  const mounts = await Mounts.read()
+  const record = await host.records?.open(path)
   const known = {
     ...place,
     source,
@@ -64,9 +66,9 @@ export async function withJob<T>(
     mayReplace,
     similar,
     warnings,
-    mounts: await Mounts.read(),
+    mounts,
+    isFirst: host.records !== undefined && record === undefined,
   }
-  const record = await host.records?.open(path)
   try {
     const isWhole = isReplacing && placing.replace === true
     const found = {

@@ -53,6 +53,39 @@ test('a new file has the mode of its source, and a replaced one keeps its read a
   assert.equal(modeOf(path), 0o640)
 })
 
+test(
+  "in a sticky directory, another user's file or directory gets no bytes, unless the order names that owner",
+  onlyRoot,
+  async (context) => {
+    const { root, write } = makeBed(context)
+    const [file, folder] = [join(root, 'app.env'), join(root, 'site')]
+    fs.chmodSync(root, 0o1777)
+    fs.writeFileSync(file, '')
+    fs.mkdirSync(folder)
+    fs.writeFileSync(join(folder, 'key'), '')
+    for (const path of [file, folder, join(folder, 'key')]) fs.chownSync(path, 4321, 4321)
+    const planted = refusedAs('dest-not-writable', /belongs to the user 4321/)
+    for (const dest of [file, join(folder, 'key')]) await assert.rejects(write('secret', dest), planted)
+    await assert.rejects(write(treeOf({ key: 'secret' }), folder), planted)
+    assert.deepEqual([fs.readFileSync(file, 'utf8'), fs.readFileSync(join(folder, 'key'), 'utf8')], ['', ''])
+    await write('v1', file, { placing: { owner: '4321' } })
+    await write('v2', file)
+    assert.deepEqual([fs.readFileSync(file, 'utf8'), fs.statSync(file).uid], ['v2', 4321])
+  },
+)
+
+test('when delete removes most of a directory that no delivery has written, the output warns', async (context) => {
+  const { root, write } = makeBed(context)
+  const warningsAt = async (dest: string, others: readonly string[]): Promise<string> => {
+    fs.mkdirSync(join(root, dest), { recursive: true })
+    for (const name of ['index', ...others]) fs.writeFileSync(join(root, dest, name), 'of the machine')
+    const { files } = await write(treeOf({ index: 'new' }), join(root, dest), { placing: { delete: true } })
+    return files?.warnings?.join() ?? 'none'
+  }
+  assert.match(await warningsAt('www', ['shop', 'blog']), /^--delete takes 2 of the 3 files of .*www, which Polycast has never written/)
+  assert.deepEqual([await warningsAt('www', ['shop', 'blog']), await warningsAt('half', ['old'])], ['none', 'none'])
+})
+
 test('an unprivileged output does not inherit the set-id bits of the files that it replaces', async (context) => {
   const { root, write } = makeBed(context)
   const path = join(root, 'tool')

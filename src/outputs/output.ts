@@ -28,7 +28,16 @@ import { atDestination, inPlace, readTree, withJob, type Destination, type Outpu
 import type { OutputSource, Range } from './output-source.ts'
 import type { PlacedFiles } from './placing.ts'
 import { checkRoom } from './phases/needed-room.ts'
-import { checkFeasible, checkRemovalLimit, hasChanges, isCurrent, makePlan, meetsOthersFiles, type Plan } from './phases/plan.ts'
+import {
+  checkFeasible,
+  checkRemovalLimit,
+  hasChanges,
+  isCurrent,
+  makePlan,
+  meetsOthersFiles,
+  warningOfRemovals,
+  type Plan,
+} from './phases/plan.ts'
 import { inherit } from './disk/rights.ts'
 import { finishFile, Staging } from './phases/staging.ts'
 import { outputTurns } from './place-turns.ts'
@@ -130,6 +139,8 @@ class Output {
     if (this.#early !== undefined && staged === undefined) return undefined
     checkRemovalLimit(job, plan)
     await checkFeasible(job, plan)
+    const warning = warningOfRemovals(job, plan)
+    if (warning !== undefined) job.warnings.push(warning)
     // A delivery that changes nothing takes no lock, so programs that watch the destination notice nothing.
     if (hasChanges(job, plan) && (await this.#lock.take()) && (this.#lock.hasWaited || !(await isCurrent(job, plan)))) return undefined
     if (hasChanges(job, plan) && meetsOthersFiles(job, plan) && (await this.#lock.wasAway()))

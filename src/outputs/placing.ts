@@ -106,6 +106,8 @@ export interface Preview {
   left?: PathList
   /** The files and directories that more users could read than before. */
   opened?: PathList
+  /** Set if `delete` would remove most of a directory that no delivery has written. */
+  warning?: string
 }
 
 /** How an output ended. */

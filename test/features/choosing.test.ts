@@ -64,6 +64,20 @@ test('choosing files', async (t) => {
     assert.match(mustPass(await send('skeleton', '--delete')), /has no files, so the members lose theirs/)
   })
 
+  await t.test('a terminal asks before --delete takes most of a directory that Polycast has never written', async (asking) => {
+    await put(source('blog'), { index: '1' })
+    await put(n1.received('www'), { 'shop/index': 'own' })
+    const command = [process.execPath, MAIN, 'send', source('blog'), '--to', 'n1', '--api', sender.http, '--dest', 'www', '--delete']
+    for (const [answer, code, names] of [
+      ['\n', 2, ['shop', 'shop/index']],
+      ['y\n', 0, ['index']],
+    ] as const) {
+      const terminal = new Terminal(asking, command, { env: { ...process.env, CI: '' } })
+      await terminal.answer(/On n1, --delete takes 1 of the 1 files[^]*anyway/, answer)
+      assert.deepEqual([await terminal.ended, await namesIn(n1.received('www'))], [code, names])
+    }
+  })
+
   await t.test('links that lead outside are named, and --copy-links sends their targets', async () => {
     const blob = sampleBytes('blob', 300 * KIB)
     await put(source('blobs'), { blob })

@@ -20,7 +20,17 @@ export function previewSummary({ members }: DeliveryInfo): string {
   return `${shown.join('')}dry run: ${done} of ${count(members.length, 'member')} would accept it; nothing was changed\n`
 }
 
-function previewText({ written, replaced, adjusted, removed, unchanged, lackingBytes, left = NONE, opened = NONE }: Preview): string {
+function previewText({
+  written,
+  replaced,
+  adjusted,
+  removed,
+  unchanged,
+  lackingBytes,
+  left = NONE,
+  opened = NONE,
+  warning,
+}: Preview): string {
   const lists = [
     ['write', written],
     ['replace', replaced],
@@ -33,7 +43,12 @@ function previewText({ written, replaced, adjusted, removed, unchanged, lackingB
   const counts = changes.map(([verb, list]) => `${verb} ${count(list.count, 'file')}`).join(', ')
   const head = `would ${counts}; ${unchanged} unchanged; lacks ${formatBytes(lackingBytes)}\n`
   const wider = opened.count === 0 ? '' : `  these would become readable by more users:\n${pathLines('open', opened)}`
-  return head + changes.map(([verb, list]) => pathLines(verb, list)).join('') + wider
+  return (
+    head +
+    changes.map(([verb, list]) => pathLines(verb, list)).join('') +
+    wider +
+    (warning === undefined ? '' : `  ${printable(warning)}\n`)
+  )
 }
 
 export function pathLines(verb: string, { paths, count: all }: PathList): string {

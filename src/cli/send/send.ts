@@ -18,7 +18,7 @@ import { isOwnHost } from '../client/token.ts'
 import { OtherAgents } from '../deliveries/fallback-agents.ts'
 import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
-import { confirmIfEmpty, refuseEmptyRelease, warnOfIdleFlags } from './source-checks.ts'
+import { confirmLosses, refuseEmptyRelease, warnOfIdleFlags } from './source-checks.ts'
 
 /** A cancel waits only this long for an agent that is away, because the user wants the command to end. A restart takes less. */
 const MAX_PARTING_MS = 15_000
@@ -84,7 +84,7 @@ export async function sendWith(context: Context, source: string, options: SendOp
   if (isListedHere) await refuseEmptyRelease(given)
   const prepare = async (): Promise<SendOrder> => {
     const ready = await uploadIfMeant(context, given, options)
-    return isListedHere ? confirmIfEmpty(context, ready, given.source) : ready
+    return isListedHere ? confirmLosses(context, ready, given.source) : ready
   }
   const body = await prepare().catch((error: unknown) => {
     if (!context.interrupted.aborted || hasCode(error, 'upload-timeout')) throw error

@@ -1,6 +1,7 @@
 /** Catches the orders that probably do not mean what they say, before `send` gives them. */
 import { readdir } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
+import type { Receipt } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { isThere } from '../arguments/exact-paths.ts'
 import type { Context } from '../client/context.ts'
@@ -28,46 +29,63 @@ export async function refuseEmptyRelease({ source: path, release, allowEmpty }: 
 }
 
 /**
- * Guards against a directory without files, such as a failed build or a disk that is not mounted. A person at a terminal is asked if a
- * member would lose files. A script goes on, and gets the agent's warning. `path` is the order's source on this machine. Returns the order
- * to give. Errors: source-empty.
+ * Asks a person at a terminal before an order that would cost members their files by a likely mistake. A script goes on, and gets a
+ * warning. `path` is the order's source on this machine. Returns the order to give. Errors: source-empty, usage.
  */
-export async function confirmIfEmpty(context: Context, order: SendOrder, path: string): Promise<SendOrder> {
-  const { allowEmpty, dryRun, timeoutMs = 0 } = order
+export async function confirmLosses(context: Context, order: SendOrder, path: string): Promise<SendOrder> {
+  const { allowEmpty, dryRun, placing } = order
   // Some CI systems give their jobs a terminal at which nobody answers.
   const hasPerson = process.stdin.isTTY && process.stderr.isTTY && !context.isJson && !process.env['CI']
-  if (allowEmpty === true || dryRun === true || !hasPerson || !isAbsolute(path) || !(await hasNoFiles(path))) return order
-  const losers = await membersThatLose(context, order)
+  if (allowEmpty === true || dryRun === true || !hasPerson) return order
+  if (isAbsolute(path) && (await hasNoFiles(path))) return confirmEmpty(context, order, path)
+  if (placing?.delete === true && placing.maxDelete === undefined && order.release !== true) await confirmDelete(context, order)
+  return order
+}
+
+/** Guards against a directory without files, such as a failed build or a disk that is not mounted. */
+async function confirmEmpty(context: Context, order: SendOrder, path: string): Promise<SendOrder> {
+  // A member that has too many files to finish the check in time counts too.
+  const loses = ({ preview, error }: Receipt): boolean =>
+    (preview?.removed.count ?? 0) > 0 || (error?.code === 'delivery-timeout' && error.params['have'] === error.params['total'])
+  const losers = (await dryRunOf(context, order)).filter(loses)
   if (losers.length === 0) return order
-  const [{ askLine }, { namesText }, { timerDelayMs }] = await Promise.all([
-    import('../terminal/question.ts'),
-    import('../terminal/outcome-view.ts'),
-    import('../../agent/base/time/clock.ts'),
-  ])
-  const question = `${printable(path)} has no files, so ${namesText(losers)} would lose theirs. Deliver it anyway? [y/N] `
-  const patience = timeoutMs === 0 ? [] : [AbortSignal.timeout(timerDelayMs(timeoutMs))]
-  // A question that is not answered counts as declined. The caller checks whether Ctrl-C was the cause.
-  const answer = await askLine(question, AbortSignal.any([context.interrupted, ...patience])).catch(() => context.note('\n'))
-  if (!/^y(es)?$/i.test(answer?.trim() ?? '')) throw await failure('source-empty', { path })
+  if (!(await isConfirmed(context, order, `${printable(path)} has no files, so ${await membersOf(losers)} would lose theirs.`)))
+    throw await failure('source-empty', { path })
   return { ...order, allowEmpty: true }
 }
 
-/** Does a dry run of the order. Returns the members that would lose files, or that have too many files to finish the check in time. */
-async function membersThatLose({ api, interrupted }: Context, { id: _id, ...order }: SendOrder): Promise<string[]> {
+/** Guards against `--delete` in the directory above the one that was meant. */
+async function confirmDelete(context: Context, order: SendOrder): Promise<void> {
+  const losers = (await dryRunOf(context, order)).filter(({ preview }) => preview?.warning !== undefined)
+  if (losers.length === 0) return
+  if (!(await isConfirmed(context, order, `On ${await membersOf(losers)}, ${printable(losers[0]!.preview!.warning!)}`)))
+    throw await failure('usage', { reason: 'Nothing was delivered. --dry-run lists the removals, and --max-delete 100% allows them.' })
+}
+
+async function membersOf(receipts: readonly Receipt[]): Promise<string> {
+  return (await import('../terminal/outcome-view.ts')).namesText(receipts.map(({ member }) => member))
+}
+
+async function isConfirmed(context: Context, { timeoutMs = 0 }: SendOrder, danger: string): Promise<boolean> {
+  const [{ askLine }, { timerDelayMs }] = await Promise.all([import('../terminal/question.ts'), import('../../agent/base/time/clock.ts')])
+  const patience = timeoutMs === 0 ? [] : [AbortSignal.timeout(timerDelayMs(timeoutMs))]
+  // A question that is not answered counts as declined. The caller checks whether Ctrl-C was the cause.
+  const asking = askLine(`${danger} Deliver it anyway? [y/N] `, AbortSignal.any([context.interrupted, ...patience]))
+  return /^y(es)?$/i.test((await asking.catch(() => context.note('\n')))?.trim() ?? '')
+}
+
+/** Does a dry run of the order, and returns its receipts. */
+async function dryRunOf({ api, interrupted }: Context, { id: _id, ...order }: SendOrder): Promise<Receipt[]> {
   const body = { ...order, dryRun: true, allowEmpty: true, timeoutMs: Math.min(order.timeoutMs || Infinity, DRY_RUN_MS) }
-  const losers: string[] = []
+  const receipts: Receipt[] = []
   try {
-    for await (const event of api.lines('POST /v1/deliveries', { body, signal: interrupted })) {
-      if (event.event !== 'receipt') continue
-      const { member, preview, error } = event.receipt
-      const isStillLooking = error?.code === 'delivery-timeout' && error.params['have'] === error.params['total']
-      if ((preview?.removed.count ?? 0) > 0 || isStillLooking) losers.push(member)
-    }
+    for await (const event of api.lines('POST /v1/deliveries', { body, signal: interrupted }))
+      if (event.event === 'receipt') receipts.push(event.receipt)
   } catch (error) {
     // If the dry run is refused, the real order will be refused too, and reports the error then.
     if (!(error instanceof Failure)) throw error
   }
-  return losers
+  return receipts
 }
 
 async function hasNoFiles(directory: string): Promise<boolean> {

@@ -14,7 +14,7 @@ import { asFailure, explain, Failure, failure, hasCode, INTERRUPTED } from '../c
 import { showReleases, tellWhoRunsWhat } from '../deliveries/release-commands.ts'
 import { orderUndo, type UndoOptions } from '../deliveries/steering-commands.ts'
 import { follow, sendOrderOf, type SendOptions } from '../send/send.ts'
-import { confirmIfEmpty, refuseEmptyRelease, warnOfIdleFlags } from '../send/source-checks.ts'
+import { confirmLosses, refuseEmptyRelease, warnOfIdleFlags } from '../send/source-checks.ts'
 import { fromHome, hostSettings } from './host-settings.ts'
 import type { SshFlags } from './program-ssh.ts'
 import { closingNotes, SSH_ADVICE } from './ssh-notes.ts'
@@ -42,7 +42,7 @@ export async function sendOverSsh(
       if (cluster.history.some(({ id }) => id === given.id))
         throw await failure('usage', { reason: `Nothing was sent: the hosts already know a release ${given.id}. Use another --id.` })
       await keepKeys(given, options, context)
-      const order = await confirmIfEmpty(context, given, given.source)
+      const order = await confirmLosses(context, given, given.source)
       const id = order.id ?? newId('send', Date.now())
       return followOverSsh(context, cluster, id, { ...order, id, timeoutMs, requireAll: true })
     })

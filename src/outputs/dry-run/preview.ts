@@ -10,7 +10,7 @@ import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
 import { isOpenedUp, needsChange } from '../phases/adjusting.ts'
 import { withInner } from '../phases/inner-steps.ts'
 import { checkRoom } from '../phases/needed-room.ts'
-import { checkFeasible, checkRemovalLimit, makePlan, type Plan } from '../phases/plan.ts'
+import { checkFeasible, checkRemovalLimit, makePlan, warningOfRemovals, type Plan } from '../phases/plan.ts'
 import type { OutputRequest, Preview } from '../placing.ts'
 import type { Fingerprints } from './fingerprints.ts'
 import { PresentBytes } from './present-bytes.ts'
@@ -48,7 +48,8 @@ export function previewOutput(
 
 async function foresee(job: Job, source: PresentBytes, request: PreviewRequest): ReturnType<typeof previewOutput> {
   const plan = await makePlan(job)
-  const preview = await previewOf(job, source, plan, request)
+  const warning = request.isComparison === true ? undefined : warningOfRemovals(job, plan)
+  const preview = { ...(await previewOf(job, source, plan, request)), ...(warning !== undefined && { warning }) }
   try {
     checkRemovalLimit(job, plan)
     if (request.isComparison === true) return await checkOwner(job, job.parent).then(() => ({ preview }))

@@ -65,15 +65,34 @@ export async function isCurrent(job: Job, { steps }: Plan): Promise<boolean> {
 /**
  * Refuses a plan that removes more files and links than the order allows. A percentage is taken of the removed files plus those that stay.
  */
-export function checkRemovalLimit(job: Job, { steps, removals }: Plan): void {
+export function checkRemovalLimit(job: Job, plan: Plan): void {
   const limit = job.placing.maxDelete
   if (limit === undefined) return
+  const { removed, files } = removedShare(job, plan)
+  if (removed > amountOf(limit, files))
+    throw OutputFailure.refused({ code: 'too-many-removals', params: { path: shownPath(job, ''), removed, files, limit } })
+}
+
+/**
+ * Returns a warning if `delete` removes most of a directory that no delivery has written. With rsync, `app` without a final slash goes into
+ * a folder of its own, so such an order has probably named the directory above the one that was meant.
+ */
+export function warningOfRemovals(job: Job, plan: Plan): string | undefined {
+  if (!job.isFirst || job.placing.delete !== true || job.placing.maxDelete !== undefined || plan.removals.others.length === 0)
+    return undefined
+  const { removed, files } = removedShare(job, plan)
+  if (2 * removed <= files) return undefined
+  const advice = 'To deliver into a folder of its own, end --dest with a slash.'
+  return `--delete takes ${removed} of the ${files} files of ${shownPath(job, '')}, which Polycast has never written. ${advice}`
+}
+
+/** The files and links that a plan removes, and those plus the ones that stay. */
+function removedShare(job: Job, { steps, removals }: Plan): { removed: number; files: number } {
   const removed = removals.files.count
   let files = removed + job.unchanged.files
   for (const { entry, found } of job.old === undefined ? steps : withInner(job, steps))
     if (entry.kind !== 'directory' && found !== undefined && found.kind !== 'directory') files++
-  if (removed > amountOf(limit, files))
-    throw OutputFailure.refused({ code: 'too-many-removals', params: { path: shownPath(job, ''), removed, files, limit } })
+  return { removed, files }
 }
 
 /** Refuses a plan that this user could not finish. */

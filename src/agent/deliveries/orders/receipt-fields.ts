@@ -36,6 +36,9 @@ export const preview = z.object({
   lackingBytes: bytes.describe('bytes that are not in their place yet; fewer may travel'),
   left: optional(pathList.describe('old files that cannot be removed')),
   opened: optional(pathList.describe('files and directories that more users could read than before')),
+  warning: optional(
+    unlisted(z.string().max(8192)).describe('set if --delete would remove most of a directory that no delivery has written'),
+  ),
 })
 
 /** How a delivery ended for one member. */
