@@ -17,6 +17,9 @@ export interface Order {
   anewFrom?: number
   contentId?: string
   totalBytes?: number
+  /** Set if the content only describes images. `expectedBytes` is then their size. */
+  archive?: object
+  expectedBytes?: number
   /** `undoes` is the id of the release that the order takes back. */
   steps?: { readonly undoes?: string }
   /** For an undo: the id of the release that the members return to. Without it, each member goes back by its own history. */

@@ -301,6 +301,16 @@ test('an undo without a target fails a member that ends with another release tha
   }
 })
 
+test('a timeout of a delivery of images names their size, and not that of their description', () => {
+  const harness = new Harness(['a'], { timeoutMs: 100, totalBytes: 1300, expectedBytes: 400_000, archive: {} }).begin()
+  harness.now = 100
+  harness.coordinator.handleTimeout(100)
+  harness.give({ type: 'synced' })
+  for (const call of harness.calls) harness.give({ type: 'called', call, result: { state: 'unknown' } })
+  harness.give({ type: 'copied' })
+  assert.equal(harness.order.members['a']?.error?.params['total'], 400_000)
+})
+
 test('a timeout says that the member has not answered its offer', () => {
   const harness = new Harness(['a'], { timeoutMs: 100 })
   harness.give({ type: 'start' })

@@ -57,7 +57,8 @@ export function unconfirmedReceipt(receipt: MemberReceipt): MemberReceipt {
 export function timeoutReceipt(moment: Moment, recipient: Recipient): MemberReceipt {
   if (!recipient.isLive) return absentReceipt(moment, recipient)
   const { order, describe } = moment.options
-  const params = { timeoutMs: order.timeoutMs, have: recipient.haveBytes, total: order.totalBytes ?? 'unknown' }
+  const total = (order.archive === undefined ? order.totalBytes : order.expectedBytes) ?? 'unknown'
+  const params = { timeoutMs: order.timeoutMs, have: recipient.haveBytes, total }
   const { name, unreachedFor } = recipient
   const hint = `. Its port for deliveries does not answer (${unreachedFor}): polycast doctor ${name} says why`
   return failedReceipt(
