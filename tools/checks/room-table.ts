@@ -263,7 +263,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'distribution',
     "the mirror for container engines: registries' answers, rights, preheating (`preheat/`), images without a registry (`sending/`) (docs/specs/12-images.md)",
-    'serving membership sources data-plane calls node access contents orders config archives src/engines',
+    'serving membership sources store data-plane calls node access contents orders config archives src/engines',
   ),
   agentRoom(
     'chains',

@@ -30,7 +30,8 @@ const FILE_NAME = /^[./~]|\.(?:tar|tgz|gz|zst|xz|bz2|oci)$/i
 const ID_OR_DIGEST = /^(?:sha256:)?[0-9a-f]{6,64}$|@/
 
 /** Runs the command and returns its exit code. */
-export async function sendImage(source: string, { to, as, load, engine, from, ...flags }: ImageSendOptions): Promise<number> {
+export async function sendImage(given: string, { to, as, load, engine, from, ...flags }: ImageSendOptions): Promise<number> {
+  const { source, pick } = from === undefined ? splitPick(given) : { source: given }
   const kind = from === undefined ? await kindOf(source) : 'engine'
   // An image from an engine keeps the name that the user typed. podman calls its own builds localhost/NAME, and other engines would not
   // find them under NAME.
@@ -43,7 +44,12 @@ export async function sendImage(source: string, { to, as, load, engine, from, ..
     throw await failure('usage', { reason: 'The image and the list of hosts cannot both come from standard input.' })
   // A host without an agent has no mirror, so its engine is the only place for the image.
   const loading: Wishes['load'] = to === undefined ? 'only' : load === true || engine !== undefined ? 'also' : undefined
-  const asImage: Wishes = { ...(name !== undefined && { name }), ...(loading && { load: loading }), ...(engine && { engine }) }
+  const asImage: Wishes = {
+    ...(pick !== undefined && { pick }),
+    ...(name !== undefined && { name }),
+    ...(loading && { load: loading }),
+    ...(engine && { engine }),
+  }
   const archiveOf = (context: Context): Promise<string> =>
     kind === 'path' ? absolutePath(source, 'send') : spool(context, source, kind, from)
   if (to === undefined) return (await import('../ssh/ssh-commands.ts')).sendOverSsh(archiveOf, { ...flags, asImage })
@@ -65,6 +71,19 @@ export async function sendImage(source: string, { to, as, load, engine, from, ..
   } finally {
     context.close()
   }
+}
+
+/**
+ * Splits `PATH:TAG` or `PATH:NAME`, as skopeo writes them. `app:1` stays an image of the engine, even beside a layout called `app`, so the
+ * path must look like one.
+ */
+function splitPick(given: string): { source: string; pick?: string } {
+  if (existsSync(given)) return { source: given }
+  for (let at = given.indexOf(':'); at > 0 && at < given.length - 1; at = given.indexOf(':', at + 1)) {
+    const source = given.slice(0, at)
+    if (FILE_NAME.test(source) && existsSync(source)) return { source, pick: given.slice(at + 1) }
+  }
+  return { source: given }
 }
 
 function isReadable(path: string): Promise<boolean> {

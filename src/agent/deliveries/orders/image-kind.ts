@@ -54,9 +54,10 @@ export interface ReceivedPull {
 /** Takes the bytes so far, for the receipt. */
 export type ByteCounter = (counts: Pick<TransferProgress, 'haveBytes' | 'totalBytes' | 'receivedBytes' | 'reusedBytes'>) => void
 
-/** An archive or a layout of images. `name` replaces the names of its only image. */
+/** An archive or a layout of images. `pick` chooses among them, and `name` replaces the names of the only one. */
 export interface ImageArchive {
   readonly source: SourceName
+  readonly pick?: string | undefined
   readonly name?: string | undefined
 }
 
@@ -67,6 +68,9 @@ export interface PackedImages {
   readonly images: readonly SentImage[]
   /** The most bytes that one receiver takes. */
   readonly bytes: number
+  /** The names among `images` of charts and the like, which no engine runs. */
+  readonly artifacts: readonly string[]
+  readonly warnings: readonly string[]
 }
 
 /** The order that has sent an image. Of two orders for one name, the higher rank wins. */
@@ -93,7 +97,10 @@ export type LoadOutcome = Pick<Receipt, 'engine' | 'shadowedBy'>
 
 /** The blobs of each of these calls are not evicted until its signal aborts. */
 export interface ImageSends {
-  /** Puts the images into this node's store. Errors: usage, path-…, image-archive-…, image-name-invalid, no-space, cancelled. */
+  /**
+   * Puts the images into this node's store.
+   * Errors: usage, path-…, image-archive-…, image-name-invalid, no-space, quota-exceeded, cancelled.
+   */
   pack(archive: ImageArchive, signal: AbortSignal): Promise<PackedImages>
   /** Keeps the blobs that this node has, for a delivery that it resumes or takes over. */
   keep(contentId: string, signal: AbortSignal): Promise<void>

@@ -43,6 +43,7 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
   const isDryRun = order.placing?.dryRun === true
   const { source, lead, steps = {} } = order
   const warnings = [
+    ...(order.archive?.warnings ?? []),
     ...(order.warnings ?? []),
     ...(source.kind === 'path' && order.anewFrom !== undefined ? [READ_AGAIN] : []),
     ...absenceWarning(order, order.stopped, `Not included${order.standing === undefined ? '' : ' yet'}, because they are stopped`),

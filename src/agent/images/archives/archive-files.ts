@@ -33,8 +33,9 @@ export async function filesOfFolder(folder: string, spool: ArchiveSpool): Promis
       const real = await realpath(path)
       if (leaves(relative(top, real))) throw invalid(`${shown(name)} is a link that leaves the folder`, 'outside')
       // Opening a named pipe would wait for its writer.
-      if (!(await stat(real)).isFile()) throw invalid(`${shown(name)} is not a file`)
-      const copy = copies.get(real) ?? (await spool.add(name, bytesOf(real)))
+      const found = await stat(real)
+      if (!found.isFile()) throw invalid(`${shown(name)} is not a file`)
+      const copy = copies.get(real) ?? (await spool.add(name, found.size, bytesOf(real)))
       copies.set(real, copy)
       return copy
     } catch (error) {
@@ -53,11 +54,11 @@ export async function filesOfTar(stream: AsyncIterable<Uint8Array>, spool: Archi
   const input = new TarInput(stream, signal)
   let count = 0
   try {
-    for await (const { name: written, isFile, link, body } of unpackTar(await input.plain())) {
+    for await (const { name: written, bytes, isFile, link, body } of unpackTar(await input.plain())) {
       if (++count > MAX_ENTRIES) throw invalid(`it has more than ${MAX_ENTRIES} entries`, 'no-image')
       const name = inside(written.replace(/^\/+/, ''))
       if (FILE_SYSTEM.test(name)) throw invalid(`it is a file system and not an image, for it has ${shown(name)}`, 'no-image')
-      if (isFile) entries.set(name, await spool.add(name, body))
+      if (isFile) entries.set(name, await spool.add(name, bytes, body))
       if (link === undefined) continue
       const from = link.isSymbolic && !link.target.startsWith('/') ? `${posix.dirname(name)}/` : ''
       entries.set(name, from + link.target.slice(0, MAX_NAME_CHARACTERS))

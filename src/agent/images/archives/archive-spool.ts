@@ -23,23 +23,32 @@ export const READ_PIECE_BYTES = 1024 * 1024
 /** Configs with a long history and the lists of large archives are the longest documents, and stay far below this. */
 const MAX_DOCUMENT_BYTES = 16 * 1024 * 1024
 
+export interface SpoolOptions {
+  readonly signal?: AbortSignal | undefined
+  /** Is asked before each file is written, and rejects if so many more bytes must not be written. */
+  readonly reserve?: (bytes: number) => Promise<void>
+}
+
 export class ArchiveSpool {
   readonly #folder: string
   readonly #signal: AbortSignal | undefined
+  readonly #reserve: SpoolOptions['reserve']
   readonly #paths: string[] = []
 
-  private constructor(folder: string, signal: AbortSignal | undefined) {
+  private constructor(folder: string, { signal, reserve }: SpoolOptions) {
     this.#folder = folder
     this.#signal = signal
+    this.#reserve = reserve
   }
 
-  static async create(parent: string, signal: AbortSignal | undefined): Promise<ArchiveSpool> {
+  static async create(parent: string, options: SpoolOptions): Promise<ArchiveSpool> {
     await mkdir(parent, { recursive: true }).catch(rethrow('write-dest', parent))
-    return new ArchiveSpool(await mkdtemp(join(parent, 'image-')).catch(rethrow('write-dest', parent)), signal)
+    return new ArchiveSpool(await mkdtemp(join(parent, 'image-')).catch(rethrow('write-dest', parent)), options)
   }
 
-  /** Writes a file and hashes it on the way. A failure of `body` is thrown as it is. */
-  async add(name: string, body: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SpooledFile> {
+  /** Writes a file of the announced length, and hashes it on the way. A failure of `body` or of the reservation is thrown as it is. */
+  async add(name: string, bytes: number, body: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SpooledFile> {
+    await this.#reserve?.(bytes)
     const path = join(this.#folder, String(this.#paths.length))
     this.#paths.push(path)
     const failed = rethrow('write-dest', this.#folder)

@@ -8,10 +8,10 @@ export interface StoredManifest {
 
 export interface ImageSet {
   /**
-   * `names` are spelled as the archive has them, and are empty if it has none or only a bare tag. `digest` is that of a manifest or an
+   * `names` are spelled as the archive has them, and are empty if it has none or only bare `tags`. `digest` is that of a manifest or an
    * index in `manifests`, and no two images have the same one.
    */
-  readonly images: readonly { readonly names: readonly string[]; readonly digest: string }[]
+  readonly images: readonly { readonly names: readonly string[]; readonly tags?: readonly string[]; readonly digest: string }[]
   /** The manifests by digest, including all those that an index lists. */
   readonly manifests: ReadonlyMap<string, StoredManifest>
 }

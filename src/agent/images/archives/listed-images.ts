@@ -14,10 +14,14 @@ export interface Listed {
   readonly tag?: string | undefined
   /** The platform, as the entry states it. */
   readonly platform?: unknown
+  /** The digest, as the entry states it. */
+  readonly digest?: string
 }
 
 export interface FoundImage {
   readonly names: string[]
+  /** The bare tags of entries without a name. */
+  readonly tags: string[]
   readonly manifest: WholeManifest
 }
 
@@ -28,11 +32,23 @@ export async function imagesOf(entries: readonly Listed[], spool: ArchiveSpool):
   const images = new Map<string, FoundImage>()
   for (const group of groupsOf(entries)) {
     const manifest = await joined(group, spool)
-    const image = images.get(manifest.digest) ?? { names: [], manifest }
+    const image = images.get(manifest.digest) ?? { names: [], tags: [], manifest }
     images.set(manifest.digest, image)
-    if (group[0]?.name !== undefined) image.names.push(group[0].name)
+    const { name, tag } = group[0]!
+    if (name !== undefined) image.names.push(name)
+    else if (tag !== undefined) image.tags.push(tag)
+  }
+  // Kubernetes also lists each image under its id, which is no name to send it by.
+  for (const { names } of images.values()) {
+    const others = names.filter((name) => !/^sha256:[0-9a-f]{64}$/.test(name))
+    if (others.length > 0) names.splice(0, Infinity, ...others)
   }
   return [...images.values()]
+}
+
+/** An entry's name or tag, fit for a message. */
+export function labelOf({ name, tag }: Listed): string {
+  return (name ?? tag) === undefined ? 'an image' : shown(name ?? tag ?? '')
 }
 
 function groupsOf(entries: readonly Listed[]): Listed[][] {
@@ -49,8 +65,8 @@ function groupsOf(entries: readonly Listed[]): Listed[][] {
 }
 
 async function joined(group: readonly Listed[], spool: ArchiveSpool): Promise<WholeManifest> {
-  const { name, tag, manifest: first } = group[0]!
-  const label = (name ?? tag) === undefined ? 'an image' : shown(name ?? tag ?? '')
+  const { manifest: first } = group[0]!
+  const label = labelOf(group[0]!)
   const whole = new Map<string, { manifest: WholeManifest; platform: unknown }>()
   for (const { manifest, platform } of group) if (!('lacking' in manifest)) whole.set(manifest.digest, { manifest, platform })
   const children = [...whole.values()].map(({ manifest }) => manifest)

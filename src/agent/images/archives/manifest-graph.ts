@@ -4,7 +4,7 @@
  * others.
  */
 import { asRecord, parseJson } from '../../../core/lib/unknown-values.ts'
-import { digestOf, inlineBytes, readManifest, type Descriptor } from '../distribution/oci-manifest.ts'
+import { digestOf, inlineBytes, isImageConfig, readManifest, type Descriptor } from '../distribution/oci-manifest.ts'
 import { invalid, shown } from './archive-faults.ts'
 import type { FindFile } from './archive-files.ts'
 import type { ArchiveSpool, SpooledFile } from './archive-spool.ts'
@@ -34,14 +34,14 @@ export interface IndexEntry {
 /** The limit on the total size of all manifests, which stay in memory. */
 const MAX_MANIFESTS_BYTES = 64 * 1024 * 1024
 const MAX_NESTED_INDEXES = 8
-/** The media types of an image's config. That of an artifact may hold anything. */
-const IMAGE_CONFIG = /^application\/vnd\.(?:oci\.image\.config|docker\.container\.image)\.v1\+json$/
 
 export class ManifestGraph {
   readonly #find: FindFile
   readonly #spool: ArchiveSpool
   readonly #known = new Map<string, WholeManifest | Lack>()
   readonly #files = new Map<string, SpooledFile>()
+  /** The verified diff id of each layer. Images share layers, and verifying one in gzip means unpacking all of it. */
+  readonly #diffIds = new Map<SpooledFile, string>()
   #manifestsBytes = 0
 
   constructor(find: FindFile, spool: ArchiveSpool) {
@@ -79,7 +79,7 @@ export class ManifestGraph {
     const whole = { digest: given.digest, mediaType, bytes, blobs }
     if (manifests.length === 0) {
       const config = blobs.get(String(asRecord(document['config'])['digest']))
-      if (config !== undefined) await this.#checkPlainLayers(config, listed, blobs)
+      if (config !== undefined) await this.#checkLayers(config, listed, blobs)
       return { ...whole, config, children: [] }
     }
 
@@ -94,11 +94,11 @@ export class ManifestGraph {
   }
 
   /**
-   * Refuses a manifest whose plain layers are not those of its config, in their order. Docker 25.0.0 saves such manifests, and podman would
-   * build another file system from them under the same image id. Compressed layers are left to the engine, since each would be read again.
+   * Refuses a manifest whose layers are not those of its config, in their order. Docker 25.0.0 saves such manifests, and podman would
+   * build another file system from them under the same image id. Layers in zstd are left to the engine, since Node 20 cannot unpack them.
    */
-  async #checkPlainLayers(config: SpooledFile, [ofConfig, ...layers]: readonly Descriptor[], files: WholeManifest['blobs']): Promise<void> {
-    if (!IMAGE_CONFIG.test(ofConfig!.mediaType)) return
+  async #checkLayers(config: SpooledFile, [ofConfig, ...layers]: readonly Descriptor[], files: WholeManifest['blobs']): Promise<void> {
+    if (!isImageConfig(ofConfig!)) return
     const diffIds = asRecord(asRecord(parseJson((await this.#spool.read(config)).toString()))['rootfs'])['diff_ids']
     // Some artifacts borrow an image's config, and list no diff ids for their files.
     if (!Array.isArray(diffIds) || diffIds.length < layers.length) return
@@ -106,9 +106,13 @@ export class ManifestGraph {
       throw invalid(`its manifest lists ${layers.length} layers for ${shown(config.name)}, which has ${diffIds.length}`)
     for (const [at, { digest, mediaType }] of layers.entries()) {
       const file = files.get(digest)
-      const isPlain = file !== undefined && file.compression === undefined && mediaType.endsWith('.tar')
-      if (isPlain && !(await this.#spool.matches(file, String(diffIds[at]))))
+      const diffId = String(diffIds[at])
+      const isGzip = file?.compression === 'gzip' && /[.+]gzip$/.test(mediaType)
+      const isPlain = file?.compression === undefined && mediaType.endsWith('.tar')
+      if (file === undefined || !(isGzip || isPlain) || this.#diffIds.get(file) === diffId) continue
+      if (!(await this.#spool.matches(file, diffId, isGzip)))
         throw invalid(`its manifest and its config ${shown(config.name)} disagree on layer ${at + 1}, as in archives of docker 25.0.0`)
+      this.#diffIds.set(file, diffId)
     }
   }
 
@@ -147,7 +151,7 @@ export class ManifestGraph {
       throw invalid(`${shown(name)} is damaged: its bytes have another digest`)
     }
     const inline = inlineBytes(descriptor)
-    return inline === undefined ? undefined : await this.#spool.add(digest, [inline])
+    return inline === undefined ? undefined : await this.#spool.add(digest, inline.length, [inline])
   }
 }
 

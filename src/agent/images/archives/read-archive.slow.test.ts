@@ -125,7 +125,7 @@ test('a layout keeps its digests, and only whole names count', async (t) => {
   const set = await readAllWays(t, archive)
   assert.deepEqual(set.images, [
     { names: ['docker.io/library/app:1', 'localhost/app:2'], digest: one!.digest },
-    { names: [], digest: two!.digest },
+    { names: [], tags: ['latest'], digest: two!.digest },
     { names: [], digest: three!.digest },
   ])
   assert.equal(set.manifests.get(one!.digest)?.mediaType, OCI_MANIFEST)
@@ -202,6 +202,56 @@ test("when a layout's manifest omits or reorders the plain layers of its config,
   await refused(t, archive.list(archive.blob(OCI_MANIFEST, { config, layers: [] })), /lists 0 layers for .* which has 4/)
 })
 
+test('a layer in gzip that does not have its diff id is refused', async (t) => {
+  const archive = new SampleArchive()
+  const config = archive.blob('application/vnd.oci.image.config.v1+json', sampleImage(['right']).config)
+  const { layers } = archive.ociImage(['wrong'])
+  await refused(t, archive.list(archive.blob(OCI_MANIFEST, { config, layers })), /disagree on layer 1/)
+})
+
+test('signatures and unknown entries beside an image are left out, and a chart with its own name stays', async (t) => {
+  const archive = new SampleArchive()
+  const artifact = (configType: string, layerType: string): object =>
+    archive.blob(OCI_MANIFEST, { config: archive.blob(configType, {}), layers: [archive.blob(layerType, { layerType })] })
+  const named = (entry: object, name: string): object => ({ ...entry, annotations: { [CONTAINERD_NAME]: name } })
+  const { manifest } = archive.ociImage(['web'])
+  const signature = artifact('application/vnd.oci.image.config.v1+json', 'application/vnd.dev.cosign.simplesigning.v1+json')
+  const referrer = artifact('application/vnd.oci.empty.v1+json', 'application/vnd.dev.sigstore.bundle.v0.3+json')
+  const chart = artifact('application/vnd.cncf.helm.config.v1+json', 'application/vnd.cncf.helm.chart.content.v1.tar+gzip')
+  const unknown = ['application/xml', 'application/octet-stream'].map((type) => archive.blob(type, Buffer.from('<a/>')))
+  const ofWeb = [named(manifest, 'web:1'), named(manifest, digestOf(Buffer.of())), named(signature, 'web:1')]
+  const { images, warnings } = await read(t, archive.list(...ofWeb, referrer, named(chart, 'chart:1'), ...unknown))
+  assert.deepEqual([images.map(({ names }) => names), images[0]!.digest], [[['web:1'], ['chart:1']], manifest.digest])
+  assert.match(warnings.join(), /^The source has signatures .* 2 of them are not sent\.$/)
+})
+
+test('when an index lacks a platform, a warning names its old and its new digest', async (t) => {
+  const archive = new SampleArchive()
+  const [own, other] = [archive.ociImage(['a']).manifest, archive.ociImage(['a'], 'arm64').manifest]
+  const index = archive.index([
+    { ...own, platform: AMD64 },
+    { ...other, platform: ARM64 },
+  ])
+  archive.list({ ...index, annotations: { [CONTAINERD_NAME]: `db@${index.digest}` } })
+  assert.deepEqual((await read(t, archive)).warnings, [])
+  archive.remove(other)
+  const { images, warnings } = await read(t, archive)
+  assert.match(warnings.join(), new RegExp(`changes from ${index.digest} to ${images[0]!.digest}, because the source lacks some`))
+})
+
+test('one image is picked by its tag or its name, and a refusal lists what there is', async (t) => {
+  const archive = new SampleArchive()
+  const names = ['1.0', '2.0', 'docker.io/shop/web:2.0']
+  const manifests = names.map((name) => ({ ...archive.ociImage([name]).manifest, annotations: { [OCI_NAME]: name } }))
+  const bytes = await archive.list(...manifests).tar()
+  const picked = async (pick: string): Promise<number[]> => {
+    const { images } = await readImageArchive({ stream: piecesOf(bytes) }, temporaryDirectory(t), { pick })
+    return images.map(({ digest }) => manifests.findIndex((one) => one.digest === digest))
+  }
+  assert.deepEqual(await Promise.all(['1.0', '2.0', 'web:2.0', 'shop/web:2.0'].map(picked)), [[0], [1], [2], [2]])
+  await assert.rejects(picked('3.0'), { code: 'usage', message: /no image "3\.0"\. It has "1\.0", "2\.0", "docker/ })
+})
+
 test('a refusal names its cause', async (t) => {
   const tar = await dockerSample().tar()
   const [configName = '', layerName = ''] = dockerSample().files.keys()
@@ -260,7 +310,7 @@ test("a stream's own failure is thrown as it is, and a signal ends the wait for 
     await assert.rejects(read(t, { stream: half(() => Promise.reject(failure)) }), failure)
     const [ending, spool] = [new AbortController(), temporaryDirectory(t)]
     const stream = half(() => new Promise(() => ending.abort(failure)))
-    await assert.rejects(readImageArchive({ stream }, spool, ending.signal), failure)
+    await assert.rejects(readImageArchive({ stream }, spool, { signal: ending.signal }), failure)
     assert.deepEqual(readdirSync(spool), [])
   }
 })

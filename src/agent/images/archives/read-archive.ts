@@ -10,35 +10,52 @@
 import { asRecord, isRecord, parseJson } from '../../../core/lib/unknown-values.ts'
 import { invalid } from './archive-faults.ts'
 import { filesOfFolder, filesOfTar, type FindFile } from './archive-files.ts'
-import { ArchiveSpool } from './archive-spool.ts'
+import { ArchiveSpool, type SpoolOptions } from './archive-spool.ts'
+import { pickedFrom, withoutCompanions } from './chosen-entries.ts'
 import { DockerListing, textsIn } from './docker-listing.ts'
 import { CONTAINERD_NAME, OCI_NAME, type ImageSet, type StoredManifest } from './image-set.ts'
-import { imagesOf, type FoundImage, type Listed } from './listed-images.ts'
+import { imagesOf, labelOf, type FoundImage, type Listed } from './listed-images.ts'
 import { entriesOf, ManifestGraph, type WholeManifest } from './manifest-graph.ts'
 
 export interface ArchivedImages extends ImageSet {
   /** Every config and layer of the manifests, by digest, as a verified copy in the spool. Foreign layers may be left out. */
   readonly blobs: ReadonlyMap<string, { path: string; size: number }>
+  /** The entries that were left out, and the digests that have changed. */
+  readonly warnings: readonly string[]
+}
+
+export interface ArchiveOptions extends SpoolOptions {
+  /** Only the images with this name or tag are taken. */
+  readonly pick?: string | undefined
 }
 
 /** The most images that an archive may list. Each costs some reads and a manifest in memory. */
 const MAX_LISTED_IMAGES = 10_000
+const MAX_CHANGED_DIGESTS = 10
+/** The media types of entries that name a manifest or an index. An entry without a type is taken for one too. */
+const MANIFEST_TYPE = /^$|\.(?:manifest|index)\./
 
 /**
  * `stream` is a tar, plain or in gzip. The blobs are in a new folder below `spool`, which the caller removes; after a failure it is gone.
- * Errors: image-archive-invalid, those of reading the folder and of writing the spool, those of the stream, and the signal's reason.
+ * Errors: image-archive-invalid, usage, those of the folder, the stream, the spool and the reservation, and the signal's reason.
  */
 export async function readImageArchive(
   source: { folder: string } | { stream: AsyncIterable<Uint8Array> },
   spool: string,
-  signal?: AbortSignal,
+  options: ArchiveOptions = {},
 ): Promise<ArchivedImages> {
-  const files = await ArchiveSpool.create(spool, signal)
+  const { signal, pick } = options
+  const files = await ArchiveSpool.create(spool, options)
   try {
     const find = 'folder' in source ? await filesOfFolder(source.folder, files) : await filesOfTar(source.stream, files, signal)
-    const set = setOf(await imagesOf(await listedIn(find, files), files))
+    const listed = await listedIn(find, files)
+    const picked = pick === undefined ? listed : pickedFrom(listed, pick)
+    const sent = withoutCompanions(picked)
+    const set = setOf(await imagesOf(sent, files))
     await files.keepOnly(set.blobs.values())
-    return set
+    const count = picked.length - sent.length
+    const leftOut = count === 0 ? [] : [`The source has signatures or other artifacts beside its images. ${count} of them are not sent.`]
+    return { ...set, warnings: [...leftOut, ...changedDigests(sent, set)] }
   } catch (error) {
     await files.remove()
     throw error
@@ -71,8 +88,10 @@ async function listedIn(find: FindFile, spool: ArchiveSpool): Promise<Listed[]> 
 async function listedInLayout(index: Buffer, graph: ManifestGraph): Promise<Listed[]> {
   const document = parseJson(index.toString())
   if (!isRecord(document)) throw invalid('its index.json is damaged')
-  const count = limited([document['manifests'] ?? []].flat()).length
-  const entries = entriesOf(index)
+  // An entry of an unknown media type must cause no error (OCI image specification, "Image Index").
+  const isOfManifest = (entry: unknown): boolean => MANIFEST_TYPE.test(textsIn([asRecord(entry)['mediaType']])[0] ?? '')
+  const count = limited([document['manifests'] ?? []].flat()).filter(isOfManifest).length
+  const entries = entriesOf(index).filter(({ written }) => isOfManifest(written))
   if (entries.length < count) throw invalid('its index.json has an entry that names no manifest by its size and digest')
   const listed: Listed[] = []
   for (const { descriptor, written } of entries) {
@@ -81,7 +100,7 @@ async function listedInLayout(index: Buffer, graph: ManifestGraph): Promise<List
     if (descriptor.isAttestation === true || annotations['io.containerd.manifest.subject'] !== undefined) continue
     const [whole, tag] = [annotations[CONTAINERD_NAME], annotations[OCI_NAME]].map((text) => (isName(text) ? text : undefined))
     const name = whole ?? (/[/:]/.test(tag ?? '') ? tag : undefined)
-    listed.push({ manifest: await graph.named(descriptor), name, tag, platform: written['platform'] })
+    listed.push({ manifest: await graph.named(descriptor), name, tag, platform: written['platform'], digest: descriptor.digest })
   }
   return listed
 }
@@ -95,6 +114,17 @@ function withRepoTags(listed: readonly Listed[], items: readonly unknown[]): Lis
   })
 }
 
+/** Warns of each digest that an entry states, also in its name, and under which nothing is sent. Pods may have pinned it. */
+function changedDigests(entries: readonly Listed[], { manifests }: ImageSet): string[] {
+  const warnings = entries.flatMap((entry) => {
+    const stated = /@(sha\d+:[0-9a-f]+)$/.exec(entry.name ?? '')?.[1] ?? entry.digest
+    if (stated === undefined || manifests.has(stated) || 'lacking' in entry.manifest) return []
+    const cause = stated === entry.digest ? 'lacks some of its platforms' : 'has another manifest'
+    return `The digest of ${labelOf(entry)} changes from ${stated} to ${entry.manifest.digest}, because the source ${cause}.`
+  })
+  return [...new Set(warnings)].slice(0, MAX_CHANGED_DIGESTS)
+}
+
 function isName(text: unknown): text is string {
   return typeof text === 'string' && text !== ''
 }
@@ -104,7 +134,7 @@ function limited<T>(list: readonly T[]): readonly T[] {
   return list
 }
 
-function setOf(images: readonly FoundImage[]): ArchivedImages {
+function setOf(images: readonly FoundImage[]): Omit<ArchivedImages, 'warnings'> {
   const manifests = new Map<string, StoredManifest>()
   const blobs = new Map<string, { path: string; size: number }>()
   const add = ({ digest, mediaType, bytes, blobs: files, children }: WholeManifest): void => {
@@ -114,5 +144,9 @@ function setOf(images: readonly FoundImage[]): ArchivedImages {
     for (const child of children) add(child)
   }
   for (const { manifest } of images) add(manifest)
-  return { images: images.map(({ names, manifest }) => ({ names, digest: manifest.digest })), manifests, blobs }
+  return {
+    images: images.map(({ names, tags, manifest }) => ({ names, ...(tags.length > 0 && { tags }), digest: manifest.digest })),
+    manifests,
+    blobs,
+  }
 }

@@ -71,6 +71,20 @@ export function isSchema1(mediaType: string): boolean {
   return mediaType.includes('distribution.manifest.v1+')
 }
 
+/** Whether a blob is the config of an image. That of an artifact may hold anything. */
+export function isImageConfig({ mediaType }: Descriptor): boolean {
+  return /^application\/vnd\.(?:oci\.image\.config|docker\.container\.image)\.v1\+json$/.test(mediaType)
+}
+
+/**
+ * Whether a manifest is that of a chart, a model or a signature, which no engine runs. Some of those borrow an image's config, so the
+ * layers count too. An index is none, and neither is a manifest that does not state its media types.
+ */
+export function isArtifact({ blobs: [config, ...layers] }: OciManifest): boolean {
+  if (config === undefined || config.mediaType === '') return false
+  return !isImageConfig(config) || (layers.length > 0 && layers.every(({ mediaType }) => !/^$|\.(?:layer|rootfs)\./.test(mediaType)))
+}
+
 /** The bytes that a descriptor carries itself, if they match its digest. An empty blob always has them. */
 export function inlineBytes({ digest, size, data = '' }: Descriptor): Buffer | undefined {
   const bytes = Buffer.from(data, 'base64')

@@ -107,7 +107,7 @@ export const shownOrder = z.object({
   /** Set if the order is an image pull. */
   image: optional(orderedImage),
   /** For a delivery of images: the source and the new name as they were ordered. `source` is the content that describes the images. */
-  archive: optional(z.object({ source: text, name: optional(text) })),
+  archive: optional(z.object({ source: text, name: optional(text), pick: optional(text), warnings: optional(texts) })),
   rollout: optional(rollout),
   /** Set if the order also serves members that come later. `through` means that all initial members have a receipt. */
   standing: optional(z.enum(['beginning', 'through'])),

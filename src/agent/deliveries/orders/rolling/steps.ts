@@ -45,6 +45,7 @@ export const stepWishes = {
   asImage: optional(
     z
       .strictObject({
+        pick: optional(text.min(1).max(1024).describe('only the images with this name or tag are taken')),
         name: optional(text.min(1).max(1024).describe('replaces the names of the only image')),
         load: optional(
           z.enum(['also', 'only']).describe('each member loads them into its engine; with `only` its mirror does not serve them'),

@@ -1,4 +1,5 @@
 /** Turns an order to send the images of an archive into one for the content that describes them. */
+import { someNames } from '../../../../core/lib/quantities.ts'
 import { fail } from '../../../base/errors.ts'
 import { withoutHeaders, type SourceName } from '../../contents/source-name.ts'
 import { sourceText } from '../getting/get-run.ts'
@@ -26,10 +27,12 @@ export function checkImageOrder(order: SendOrder): void {
 export async function packImages(
   parts: { readonly images: () => Promise<ImageKind> },
   source: SourceName,
-  { asImage: { name, load } = {} }: SendOrder,
+  { asImage: { name, pick, load } = {} }: SendOrder,
   signal: AbortSignal,
 ): Promise<PackedOrder> {
-  const { contentId, images, bytes } = await (await parts.images()).sends.pack({ source, name }, signal)
+  const { contentId, images, bytes, artifacts, ...packed } = await (await parts.images()).sends.pack({ source, name, pick }, signal)
+  const isPartlyLoaded = load !== undefined && artifacts.length > 0 && artifacts.length < images.length
+  const warnings = [...packed.warnings, ...(isPartlyLoaded ? [`Not loaded, because they are not images: ${someNames(artifacts)}.`] : [])]
   const untagged = load && images.find((image) => image.name.includes('@'))
   if (untagged !== undefined) {
     const isAlone = images.every(({ digest }) => digest === untagged.digest)
@@ -41,7 +44,12 @@ export async function packImages(
     images,
     fields: {
       name: images.length === 1 ? images[0]!.name : `${images[0]!.name} and ${images.length - 1} more`,
-      archive: { source: sourceText({ source: withoutHeaders(source) }), ...(name && { name }) },
+      archive: {
+        source: sourceText({ source: withoutHeaders(source) }),
+        ...(name && { name }),
+        ...(pick && { pick }),
+        ...(warnings.length > 0 && { warnings }),
+      },
       expectedBytes: bytes,
     },
   }

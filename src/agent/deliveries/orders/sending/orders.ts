@@ -394,7 +394,8 @@ export class Orders {
     const { spare: _spare, dryRun: _dryRun, ...placing } = recorded
     if (!isSameChoice(order, choice) || !isSameHubChoice(order.hub, this.#parts.ledger.orders.get(id)?.source))
       throw fail('bad-request', { reason: `${other}, with other excluded files` })
-    const isSameName = archive === undefined ? (order.name ?? name) === name : order.asImage?.name === archive.name
+    const isSameName =
+      archive === undefined ? (order.name ?? name) === name : order.asImage?.name === archive.name && order.asImage?.pick === archive.pick
     const isSame = isSameName && (order.createDirectories === true) === createDirectories
     const { images: _images, ...wished } = steps ?? {}
     if (isSame && isDeepStrictEqual([placing, wished], [order.placing ?? {}, courseOf(order).steps ?? {}])) return delivery

@@ -6,7 +6,7 @@ import { mkdir, mkdtemp, open, rm, stat, writeFile } from 'node:fs/promises'
 import { createReadStream } from 'node:fs'
 import { join } from 'node:path'
 import { rethrow } from '../../../base/errno.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail, noRoom } from '../../../base/errors.ts'
 import { onAbort } from '../../../base/waiting.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { keyOfBytes } from '../../../deliveries/contents/blobs/blob-key.ts'
@@ -14,8 +14,10 @@ import type { BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.
 import type { ContentPublisher } from '../../../deliveries/contents/content-publisher.ts'
 import { borrowedPieces } from '../../../deliveries/contents/pieces.ts'
 import type { ImageArchive, PackedImages } from '../../../deliveries/orders/image-kind.ts'
+import { writableBytes } from '../../../transfer/store/space/free-space.ts'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import { readImageArchive } from '../../archives/read-archive.ts'
+import { isArtifact } from '../oci-manifest.ts'
 import { encodeDescription, knownManifest, manifestsBelow, MAX_DESCRIPTION_BYTES, readDescription } from './image-description.ts'
 import type { ImageDescription } from './image-description.ts'
 import { namesOf } from './sent-names.ts'
@@ -29,6 +31,8 @@ export class ImagePacking {
   readonly #parts: PackingParts
   readonly #folder: string
   readonly #emptied: Promise<void>
+  /** The bytes below the folder, of all archives together. */
+  #spooledBytes = 0
 
   /** Archives are taken apart below `folder`. The leftovers of an earlier process there are removed. */
   constructor(parts: PackingParts, folder: string) {
@@ -45,8 +49,17 @@ export class ImagePacking {
     await this.#emptied
     await mkdir(this.#folder, { recursive: true, mode: 0o700 }).catch(unwritable)
     const work = await mkdtemp(join(this.#folder, 'archive-')).catch(unwritable)
+    let reservedBytes = 0
+    // A small archive in gzip may hold more than the disk does, so each file counts against the quota before it is written.
+    const reserve = async (bytes: number): Promise<void> => {
+      reservedBytes += bytes
+      this.#spooledBytes += bytes
+      await this.#parts.dataPlane.checkQuota(this.#spooledBytes)
+      const freeBytes = await writableBytes(work).catch(unwritable)
+      if (bytes > freeBytes) throw noRoom(work, bytes, freeBytes)
+    }
     try {
-      const found = await readImageArchive(await this.#open(archive, work, signal), work, signal)
+      const found = await readImageArchive(await this.#open(archive, work, reserve, signal), work, { signal, reserve, pick: archive.pick })
       const images = namesOf(found.images, archive.name)
       const keys = new Map<string, string>()
       for (const [digest, { path, size }] of found.blobs) {
@@ -64,8 +77,10 @@ export class ImagePacking {
       await writeFile(file, bytes).catch(unwritable)
       const { ticket, sealed } = await publisher.passing(file, 'images')
       onAbort(signal, publisher.want(ticket.swarmId))
-      return { contentId: (await sealed).contentId, images, bytes: largestShare(description, images) }
+      const artifacts = images.filter(({ digest }) => isArtifact(description.manifests.get(digest)!.content)).map(({ name }) => name)
+      return { contentId: (await sealed).contentId, images, bytes: largestShare(description, images), artifacts, warnings: found.warnings }
     } finally {
+      this.#spooledBytes -= reservedBytes
       await rm(work, { recursive: true, force: true })
     }
   }
@@ -80,7 +95,12 @@ export class ImagePacking {
     }
   }
 
-  async #open({ source }: ImageArchive, work: string, signal: AbortSignal): Promise<Parameters<typeof readImageArchive>[0]> {
+  async #open(
+    { source }: ImageArchive,
+    work: string,
+    reserve: (bytes: number) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<Parameters<typeof readImageArchive>[0]> {
     const { dataPlane } = this.#parts
     if (source.kind === 'path') {
       const { path } = source
@@ -95,6 +115,7 @@ export class ImagePacking {
       throw fail('usage', { reason: "The archive of an image must be a path of the agent's machine, or a content that its store has." })
     if (content.mediaType !== TREE_MEDIA_TYPE) return { stream: copied(borrowedPieces(dataPlane, content.id, signal)) }
     const folder = join(work, 'layout')
+    await reserve(content.haveBytes)
     await dataPlane.output(content.id, folder, { roots: [work], placing: { isUnprivileged: true } }, () => undefined, signal)
     return { folder }
   }

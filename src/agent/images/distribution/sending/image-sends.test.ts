@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
+import { fail } from '../../../base/errors.ts'
 import { gate, passUntil } from '../../../base/testing/test-time.ts'
 import type { SendOrder } from '../../../deliveries/orders/order-requests.ts'
 import type { Outbound } from '../../../deliveries/orders/sending/outbound.ts'
@@ -173,4 +174,15 @@ test('where the default registry is not Docker Hub, docker gets a sent image alt
   const n1 = await start(bed, 'n1')
   await outcomeAt(bed, 'n1', await send(n1, 'sent', ['app:1']))
   assert.deepEqual([await served(n1, 'app', '1'), await served(n1, 'app', '1', `?ns=${bed.registry.host}`)], ['sent', 'registry'])
+})
+
+test('when an archive holds more than the quota, it is refused before that file is unpacked', async (t) => {
+  const origin = await start(await ImageBed.open(t), 'n1')
+  const asked: number[] = []
+  origin.node.checkQuota = async (bytes: number = 0) => {
+    if (asked.push(bytes) > 1) throw fail('quota-exceeded', { needed: bytes, quota: 1, free: 1 })
+  }
+  await assert.rejects(send(origin, 'one', ['app:1']), { code: 'quota-exceeded' })
+  const { config, layers } = sampleImage(['app:1 of one'])
+  assert.deepEqual(asked, [config.length, config.length + layers[0]!.length])
 })

@@ -8,15 +8,21 @@ import { formatImage, parseImage } from '../reference.ts'
 export function namesOf(images: ImageSet['images'], renamed: string | undefined): SentImage[] {
   const digests = [...new Set(images.map(({ digest }) => digest))]
   if (renamed !== undefined && digests.length > 1) {
-    const listed = images.flatMap(({ names }) => names).slice(0, 5)
-    throw fail('usage', { reason: `--as names one image, but the source has ${digests.length}: ${listed.join(', ') || 'all unnamed'}.` })
+    const listed = images.flatMap(({ names, tags = [] }) => [...names, ...tags]).slice(0, 5)
+    const choice = listed.length === 0 ? 'all unnamed.' : `${listed.join(', ')}. Choose one with PATH:${listed[0]}`
+    throw fail('usage', { reason: `--as names one image, but the source has ${digests.length}: ${choice}` })
   }
   const named = new Map<string, string>()
   for (const { names, digest } of images)
     for (const name of renamed === undefined ? names : [renamed]) named.set(fullName(name, digest), digest)
   const unnamed = digests.find((digest) => !images.some((one) => one.digest === digest && (renamed ?? one.names[0]) !== undefined))
   if (unnamed !== undefined) {
-    const advice = digests.length === 1 ? 'Give it one with --as NAME.' : 'Save the images by their names, and not by their ids.'
+    const tags = images.flatMap((image) => image.tags ?? []).slice(0, 5)
+    const ofSeveral =
+      tags.length === 0
+        ? 'Save the images by their names, and not by their ids.'
+        : `The source has the tags ${tags.join(', ')}. Send one at a time, with PATH:${tags[0]} --as NAME.`
+    const advice = digests.length === 1 ? 'Give it one with --as NAME.' : ofSeveral
     throw fail('usage', { reason: `The image ${unnamed.slice(0, 19)} has no name in the source. ${advice}` })
   }
   if (named.size > MAX_SENT_IMAGES)

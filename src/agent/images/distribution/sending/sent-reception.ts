@@ -11,7 +11,7 @@ import type { SentImage } from '../../../deliveries/orders/rolling/steps.ts'
 import type { SentPin, StoredImages } from '../keeping/stored-images.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
 import type { KnownManifest } from '../metadata/image-knowledge.ts'
-import { MAX_CONFIG_BYTES, platformText, type Descriptor } from '../oci-manifest.ts'
+import { isArtifact, MAX_CONFIG_BYTES, platformText, type Descriptor } from '../oci-manifest.ts'
 import { BlobGathering, type GatheringParts } from '../preheat/blob-gathering.ts'
 import { blobsOfImage } from '../preheat/image-parts.ts'
 import { ownPlatform, runsOn } from '../preheat/platforms.ts'
@@ -148,11 +148,14 @@ export class SentReception {
     return outcome
   }
 
-  async #load(images: readonly OwnImage[], wanted: NonNullable<ReceivedImages['load']>['engine']): Promise<LoadOutcome> {
+  async #load(given: readonly OwnImage[], wanted: NonNullable<ReceivedImages['load']>['engine']): Promise<LoadOutcome> {
     const [{ imageArchive }, { loadIntoEngine }] = await Promise.all([
       import('../../archives/write-archive.ts'),
       import('../../../../engines/images/load-image.ts'),
     ])
+    // An engine refuses a whole archive for one chart in it. If there is nothing else, the engine decides.
+    const real = given.filter(({ runnable }) => !isArtifact(runnable.content))
+    const images = real.length > 0 ? real : given
     const loaded = [...new Set(images.map(({ runnable }) => runnable))].map((manifest) => ({
       names: images.flatMap(({ name, runnable }) => (runnable === manifest ? name : [])),
       mediaType: manifest.mediaType,
