@@ -3,6 +3,7 @@ import { fstatSync, writeFileSync } from 'node:fs'
 import { CommanderError } from 'commander'
 import { escaped } from '../core/lib/escaped-text.ts'
 import { exactArguments } from './arguments/exact-paths.ts'
+import { warnOfRepeatedFlags } from './arguments/repeated-flags.ts'
 import { requireHash } from './hash-check.ts'
 import { createProgram } from './program.ts'
 
@@ -26,8 +27,10 @@ async function main(argv: readonly string[]): Promise<void> {
   if (isAgent) await requireHash()
   try {
     const program = await createProgram(isAgent || (argv[2] === 'help' && argv[3] === 'agent'))
-    for (const command of [program, ...program.commands, ...program.commands.flatMap((one) => one.commands)])
+    for (const command of [program, ...program.commands, ...program.commands.flatMap((one) => one.commands)]) {
       command.exitOverride().configureOutput({ outputError })
+      warnOfRepeatedFlags(command, (text) => process.stderr.write(text))
+    }
     await program.parseAsync(argv)
   } catch (error) {
     process.exitCode = await report(error, argv.includes('--json'))

@@ -4,7 +4,21 @@ import { Option } from 'commander'
 import { OPTION_NAMES, flagName, optionRow } from './options.ts'
 import type { Command } from 'commander'
 import type { RawValue } from './option-kinds.ts'
-import type { OptionRow } from './option.ts'
+import type { Kind, KindValues, OptionRow } from './option.ts'
+
+/** The kinds that have several values, so that their flags may be repeated. The compiler checks that none is missing. */
+const REPEATED_KINDS: Record<{ [K in Kind]: KindValues[K] extends readonly unknown[] ? K : never }[Kind] | 'tags', true> = {
+  'host-list': true,
+  'name-list': true,
+  'pattern-list': true,
+  'origin-list': true,
+  'path-list': true,
+  'handler-list': true,
+  'hook-list': true,
+  'upstream-list': true,
+  'upstream-names': true,
+  tags: true,
+}
 
 /**
  * Adds a flag for every option to `command`. A boolean option also gets a `--no-` flag, which can override the file and the environment.
@@ -33,7 +47,7 @@ export function readOptionFlags(command: Command): Record<string, RawValue> {
 /** How a flag is written: `--gossip-port <PORT>`. */
 export function flagText(row: OptionRow): string {
   if (row.kind === 'boolean') return `--${flagName(row)}`
-  const several = row.kind.endsWith('-list') || row.kind === 'tags'
+  const several = row.kind in REPEATED_KINDS
   return `--${flagName(row)} <${placeholderOf(row)}${several ? '...' : ''}>`
 }
 
