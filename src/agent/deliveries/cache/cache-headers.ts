@@ -86,6 +86,17 @@ export function mayBeStored(headers: IncomingHttpHeaders): boolean {
   return !directives.includes('no-store') && !directives.includes('private') && !namesIn(headers.vary).includes('*')
 }
 
+/** Whether a request forbids the cache to keep its answer. Maven since 3.9 sends `no-store` with every request, so that is no wish. */
+export function forbidsStoring(asked: RequestHeaders): boolean {
+  return namesIn(asked['cache-control']).includes('no-store') && asked['user-agent']?.startsWith('Apache-Maven/') !== true
+}
+
+/** The seconds of a directive of `Cache-Control`, if the header has it. */
+export function secondsOf(header: string | readonly string[] | undefined, directive: string): number | undefined {
+  const seconds = new RegExp(`(?:^|,)\\s*${directive}="?(\\d+)`, 'i').exec(String(header ?? ''))?.[1]
+  return seconds === undefined ? undefined : Number(seconds)
+}
+
 /** A request's values for the headers that its answer varies by, apart from credentials. */
 export function variantOf(asked: RequestHeaders, vary: string | readonly string[] | undefined): (string | undefined)[][] {
   return namesIn(vary)

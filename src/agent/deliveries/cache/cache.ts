@@ -204,8 +204,8 @@ export class Cache {
   async #standIn(exchange: Exchange, reason: string): Promise<boolean> {
     const last = await this.#standIns.find(exchange)
     if (last === undefined) return false
-    const { got, file, ageMs } = last
-    const stale = { ageMs, reason }
+    const { got, file, ageMs, earlierMs } = last
+    const stale = { ageMs, earlierMs, reason }
     const gave: Exchange['gave'] = (_, bytes) => exchange.gave('disk', bytes)
     try {
       if (file !== undefined) await this.#serveFile(exchange, { ...file, headers: headFor(exchange.target, got).headers, stale })
@@ -220,10 +220,10 @@ export class Cache {
   }
 
   /** Tells the client, the log and the metrics that `serve` gives a last answer. */
-  async #asStale({ target, response }: Exchange, { ageMs, reason }: Staleness, serve: () => Promise<void>): Promise<void> {
+  async #asStale({ target, response }: Exchange, { ageMs, earlierMs = 0, reason }: Staleness, serve: () => Promise<void>): Promise<void> {
     const { name } = target.upstream
     const text = `the upstream ${name} does not answer: this is its answer of ${Math.round(ageMs / 60_000)} min ago`
-    response.setHeader('warning', `299 - "${text}"`).setHeader('age', Math.floor(ageMs / 1000))
+    response.setHeader('warning', `299 - "${text}"`).setHeader('age', Math.floor((earlierMs + ageMs) / 1000))
     try {
       await serve()
     } finally {

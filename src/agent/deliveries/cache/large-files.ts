@@ -47,6 +47,8 @@ export interface LargeFilesParts extends Pick<Node, 'clock' | 'log'> {
 /** The age of an upstream's last answer, and the reason why it gives no new one. */
 export interface Staleness {
   readonly ageMs: number
+  /** The time in other caches before that, which counts towards `Age` (RFC 9111 §4.2.3). */
+  readonly earlierMs?: number
   readonly reason: string
 }
 

@@ -6,7 +6,7 @@
  */
 import { asPolycastError } from '../../base/errors.ts'
 import { parseRanges } from '../../base/serving/range-header.ts'
-import { forFirstBytes, isWholeRange, namesIn, without, type RequestHeaders } from './cache-headers.ts'
+import { forbidsStoring, forFirstBytes, isWholeRange, without, type RequestHeaders } from './cache-headers.ts'
 import type { Exchange } from './exchange.ts'
 import { MAX_SMALL_BYTES, type FileNaming } from './file-naming.ts'
 import type { HubAnswers } from './hub-answers.ts'
@@ -41,7 +41,7 @@ const OF_RANGES = [206, 400, 416, 501]
 
 /** Whether the cluster may bring the bytes for a request. */
 export function mayShare({ request, headers }: Exchange): boolean {
-  return request.method !== 'POST' && !namesIn(headers['cache-control']).includes('no-store') && !isShortRange(headers['range'])
+  return request.method !== 'POST' && !forbidsStoring(headers) && !isShortRange(headers['range'])
 }
 
 export class RequestRelay {

@@ -90,6 +90,35 @@ test('a last answer heeds conditions, ranges and HEAD, and a 304 renews it', asy
   assert.equal((await b.ask('/u/f', { method: 'HEAD' })).headers['content-length'], '7')
 })
 
+test("the upstream's Age counts, and stale-if-error limits a last answer", async (t) => {
+  const { upstream, b, clock, learn } = await bedOf(t, text('one', { age: '590', 'cache-control': 'max-age=600, stale-if-error=60' }))
+  await learn()
+  upstream.handler = answer(503)
+  clock.advance(60_000)
+  assert.equal((await b.ask('/u/f')).headers.age, '650')
+  assert.equal(seen(await b.ask('/u/f', { headers: { 'cache-control': 'stale-if-error=0' } })), '503')
+  clock.advance(11_000)
+  assert.equal(seen(await b.ask('/u/f')), '503')
+})
+
+test('a client that resumes another version gets no part of the last answer', async (t) => {
+  const { upstream, b, learn } = await bedOf(t, text('letters'))
+  await learn()
+  upstream.handler = answer(503)
+  const resumed = async (condition: object): Promise<string> => seen(await b.ask('/u/f', { headers: { range: 'bytes=1-3', ...condition } }))
+  assert.equal(await resumed({ 'if-match': '"other", "letters"' }), '206 ett (stale)')
+  for (const condition of [{ 'if-match': '"other"' }, { 'if-unmodified-since': new Date(0).toUTCString() }])
+    assert.equal(await resumed(condition), '503')
+})
+
+test('Maven gets last answers, although it sends no-store with every request', async (t) => {
+  const { upstream, b, learn } = await bedOf(t, text('jar'))
+  const asMaven = { headers: { 'cache-control': 'no-cache, no-store', 'user-agent': 'Apache-Maven/3.9.9 (Java 21)' } }
+  await learn('/u/f', asMaven)
+  upstream.handler = answer(503)
+  assert.equal(seen(await b.ask('/u/f', asMaven)), '200 jar (stale)')
+})
+
 test('a 401, 403 or 404 does not count as an outage, and the answer before it is not served again', async (t) => {
   const { upstream, a, b, learn } = await bedOf(t, text('one'))
   for (const status of [401, 403, 404]) {

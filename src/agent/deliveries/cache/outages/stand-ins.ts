@@ -9,7 +9,17 @@ import { hash } from 'node:crypto'
 import { parseRange } from '../../../base/serving/range-header.ts'
 import { unsignedUrl } from '../../contents/source-key.ts'
 import { readHead, writeHead, type WrittenHead } from '../written-head.ts'
-import { credentialsOf, isCredential, mayBeStored, namesIn, variantOf, without, type RequestHeaders } from '../cache-headers.ts'
+import {
+  credentialsOf,
+  forbidsStoring,
+  isCredential,
+  mayBeStored,
+  namesIn,
+  secondsOf,
+  variantOf,
+  without,
+  type RequestHeaders,
+} from '../cache-headers.ts'
 import { pathFor } from '../cache-target.ts'
 import type { Exchange } from '../exchange.ts'
 import type { FileNaming, NamedFile } from '../file-naming.ts'
@@ -26,6 +36,8 @@ export interface StandIn {
   /** For a large file, the blob that holds the body. */
   readonly file: NamedFile | undefined
   readonly ageMs: number
+  /** The answer's own `Age`: the time that it had spent in other caches. */
+  readonly earlierMs: number
 }
 
 /** The place of a request's last answer. */
@@ -108,7 +120,7 @@ export class StandIns {
   }
 
   #applies({ request, headers }: Exchange): boolean {
-    return this.#staleMs > 0 && request.method !== 'POST' && !namesIn(headers['cache-control']).includes('no-store')
+    return this.#staleMs > 0 && request.method !== 'POST' && !forbidsStoring(headers)
   }
 
   async #slotOf(exchange: Exchange, method: string, url: URL = exchange.target.url): Promise<Slot> {
@@ -173,12 +185,15 @@ export class StandIns {
     const { request, target, headers: asked } = exchange
     if (head === undefined || variant !== variantHash(exchange, head.headers)) return undefined
     if (head.next !== undefined && pathFor(target, new URL(head.next)) === undefined) return undefined
+    const earlierMs = 1000 * (/^\d{1,10}$/.test(String(head.headers['age'])) ? Number(head.headers['age']) : 0)
+    if (isTooStale(asked, head, earlierMs + ageMs) || !meetsPreconditions(asked, head)) return undefined
     const { store } = this.#replicas
     const headers = without(head.headers, ['age', 'warning'])
     const standIn = (changed: Partial<WrittenHead>, body: () => AsyncGenerator<Uint8Array, void> = noBody): StandIn => ({
       got: readHead({ ...head, headers, ...changed }, body),
       file: changed.status === 304 ? undefined : file,
       ageMs,
+      earlierMs,
     })
     if ((head.status === 200 || file !== undefined) && (hasVersion(asked, head) || hasLaterVersion(asked, head)))
       return standIn({ status: 304, headers: without(headers, ['content-length', 'content-range']) })
@@ -222,6 +237,22 @@ function factsOf(exchange: Exchange, got: UpstreamAnswer): { head: WrittenHead; 
  */
 function variantHash({ headers }: Exchange, { vary }: WrittenHead['headers']): string {
   return hash('sha256', JSON.stringify(variantOf(without(headers, ['accept', 'accept-encoding']), vary)))
+}
+
+/** Whether `stale-if-error` of the answer or of the request allows less staleness than the answer has (RFC 5861 §4). */
+function isTooStale(asked: RequestHeaders, { headers: { 'cache-control': control } }: WrittenHead, ageMs: number): boolean {
+  const allowed = secondsOf(asked['cache-control'], 'stale-if-error') ?? secondsOf(control, 'stale-if-error') ?? Infinity
+  return ageMs > 1000 * (allowed + (secondsOf(control, 's-maxage') ?? secondsOf(control, 'max-age') ?? 0))
+}
+
+/**
+ * Whether an answer is of the version that `If-Match` or `If-Unmodified-Since` demands (RFC 9110 §13.1.1 and §13.1.4). A client that
+ * resumes a file would otherwise mix two versions. Only the upstream can say 412, so the client gets the outage's error instead.
+ */
+function meetsPreconditions({ 'if-match': tags, 'if-unmodified-since': date = '' }: RequestHeaders, { headers }: WrittenHead): boolean {
+  const isOwnTag = (tag: string): boolean => tag === '*' || (tag === headers['etag'] && !tag.startsWith('W/'))
+  if (tags !== undefined) return tags.split(',').some((tag) => isOwnTag(tag.trim()))
+  return Number.isNaN(Date.parse(date)) || Date.parse(String(headers['last-modified'])) <= Date.parse(date)
 }
 
 /** Whether the client's conditions name the version of an answer (RFC 9110 §13.1.2 and §13.1.3). */
