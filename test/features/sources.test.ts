@@ -35,7 +35,7 @@ test('the proxy of the environment is used, and its password is in no log', asyn
   proxy.refuses = 407
   const refused = await agent.cli('get', server.url('/app.bin').href, '--fresh')
   assert.equal(refused.code, 1)
-  assert.match(refused.stderr, /the proxy http:\/\/127\.0\.0\.1:\d+ \(http_proxy\): it asks for a user and password/)
+  assert.match(refused.stderr, /the proxy http:\/\/127\.0\.0\.1:\d+ \(http_proxy\): it refuses the user and password/)
   assert.deepEqual(agent.logged('s3cr3t'), [])
   assert.ok(agent.logged('http_proxy').length > 0)
 })

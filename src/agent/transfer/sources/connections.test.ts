@@ -83,7 +83,7 @@ for (const scheme of ['http', 'https'] as const) {
     proxy.refuses = 403
     await fails(readAll(source), name, /HTTP 403/)
     proxy.refuses = 407
-    await fails(readAll(source), name, /HTTP 407/, /asks for a user and password/)
+    await fails(readAll(source), name, /HTTP 407/, /refuses the user and password/)
     proxy.refuses = 502
     await fails(readAll(source), name, /HTTP 502/, /2 tries/)
     assert.equal(server.requests.length, 0)

@@ -186,6 +186,8 @@ function openTunnel(socket: Socket, proxy: Proxy, url: URL, signal: AbortSignal)
       headers: { host: target, 'user-agent': 'polycast', ...authorizationFor(proxy) },
       createConnection: () => socket,
       maxHeaderSize: MAX_HEAD_BYTES,
+      // As in `send`. RFC 9110 §9.3.6 also tells a client to ignore the length and the encoding of a tunnel's answer.
+      insecureHTTPParser: true,
       signal,
     })
     request.on('error', (error) => reject(signal.aborted ? (signal.reason as Error) : error))
@@ -198,7 +200,7 @@ function openTunnel(socket: Socket, proxy: Proxy, url: URL, signal: AbortSignal)
       }
       socket.destroy()
       if (isOpen) return reject(new Error('it sends a page of its own instead'))
-      const words = `${refusalOf(statusCode)} (HTTP ${statusCode} ${statusMessage.slice(0, 100)})`
+      const words = `${refusalOf(statusCode, proxy)} (HTTP ${statusCode} ${statusMessage.slice(0, 100)})`
       reject(statusCode >= 500 ? new TransientError(words) : new Error(words))
     })
     request.end()
@@ -211,8 +213,11 @@ export function wayThrough(proxy: Proxy | undefined): string {
 }
 
 /** Explains the status of a proxy's refusal. */
-export function refusalOf(status: number): string {
-  return status === 407 ? 'it asks for a user and password, which must be given in its URL' : 'it refuses'
+export function refusalOf(status: number, proxy: Proxy | undefined): string {
+  if (status !== 407) return 'it refuses'
+  return 'proxy-authorization' in authorizationFor(proxy)
+    ? 'it refuses the user and password in its URL, or takes no Basic login'
+    : 'it asks for a user and password, which must be given in its URL'
 }
 
 function authorizationFor(proxy: Proxy | undefined): Record<string, string> {

@@ -403,7 +403,7 @@ class HttpFetch {
     const through = proxy === undefined ? '' : `, through the proxy ${proxy.name}`
     const cause = refusal === undefined ? {} : { cause: `: ${refusal.words}` }
     if (status === 404 || status === 410) throw fail('source-not-found', { url, status, ...cause })
-    if (status === 407) throw this.#error(`HTTP 407${through}: ${refusalOf(status)}`)
+    if (status === 407) throw this.#error(`HTTP 407${through}: ${refusalOf(status, proxy)}`)
     if (status === 401 || status === 403 || refusal?.isOfSigner === true)
       throw fail('source-forbidden', { url, status: proxy === undefined ? status : `${status}${through}`, ...cause })
     if (isPassing(status)) throw this.#busy(answer, cause.cause)

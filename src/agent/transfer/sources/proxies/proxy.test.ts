@@ -99,9 +99,14 @@ test("a proxy's credentials are sent to it, and appear in no message", () => {
   )
 })
 
+test("a backslash in a proxy's user is part of the name, as for curl", () => {
+  const { host, port, user } = proxyFor(new URL('http://h/'), proxySettings(NOTHING, { http_proxy: String.raw`SHOP\till:pw@proxy:3128` }))!
+  assert.deepEqual([host, port, user], ['proxy', 3128, String.raw`SHOP\till`])
+})
+
 test('a password that breaks the URL gets a hint, and is not quoted', () => {
   const problem = 'it is not a URL such as http://HOST:PORT'
-  for (const text of ['http://ann:se#same@proxy:3128', 'http://ann:se/same@proxy:3128', 'ann:se?same@proxy:3128'])
+  for (const text of ['http://ann:se#same@proxy:3128', 'http://ann:se/same@proxy:3128', 'ann:se?same@proxy:3128', 'ann:p@ss#w@proxy:3128'])
     assert.equal(parseProxy(text), `${problem}; in a password, write # as %23, / as %2F and ? as %3F`)
   assert.equal(parseProxy('http://ann:sesame@proxy:99999'), problem)
   assert.equal(proxyFor(new URL('http://h/'), proxySettings(NOTHING, { http_proxy: 'ann:se%23same@proxy:3128' }))?.password, 'se#same')

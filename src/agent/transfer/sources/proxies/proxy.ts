@@ -87,9 +87,10 @@ const KINDS: readonly Proxy['kind'][] = ['http', 'https', 'socks5', 'socks5h']
  */
 export function parseProxy(text: string): Proxy | string {
   const withScheme = /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `http://${text}`
-  const url = URL.parse(withScheme)
+  // A backslash would end the host, and the user of a Windows domain has one.
+  const url = URL.parse(withScheme.replaceAll(/\\(?=.*@)/g, '%5C'))
   const hint = /[#/?].*@/.test(withScheme.replace('://', '')) ? '; in a password, write # as %23, / as %2F and ? as %3F' : ''
-  if (url === null || url.hostname === '') return `it is not a URL such as http://HOST:PORT${hint}`
+  if (url === null || url.hostname === '' || /@.*[#/?].*@/.test(withScheme)) return `it is not a URL such as http://HOST:PORT${hint}`
   const kind = KINDS.find((one) => `${one}:` === url.protocol)
   if (kind === undefined) return `proxies of the kind ${url.protocol.slice(0, -1)} are not known, only ${KINDS.join(', ')}`
   // The URL parser drops a port that is the scheme's default.
