@@ -52,3 +52,8 @@ export function isHostName(text: string): boolean {
 
 /** The most further names of a node's API. */
 export const MAX_API_ALIASES = 16
+
+/** The option by which a TLS client names the host, for load balancers that choose by it. An address is no server name (RFC 6066 §3). */
+export function serverNameOf(host: string): { servername?: string } {
+  return isIP(host) === 0 ? { servername: host.replace(/\.$/, '') } : {}
+}

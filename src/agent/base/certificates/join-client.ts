@@ -6,7 +6,7 @@ import type { Socket } from 'node:net'
 import { connect } from 'node:tls'
 import type { SecureContext, TLSSocket } from 'node:tls'
 import { formatDuration } from '../../../core/lib/quantities.ts'
-import { formatAddress } from '../addresses.ts'
+import { formatAddress, serverNameOf } from '../addresses.ts'
 import { deserialiseError, fail, isPolycastError, type PolycastError } from '../errors.ts'
 import { explainOutermost } from '../errno.ts'
 import { onAbort, unlessAborted } from '../waiting.ts'
@@ -227,7 +227,10 @@ async function converse<Answer extends EnrolmentAnswer>(
         ? { host, port, ...(localAddress === undefined ? {} : { localAddress }) }
         : { socket: await unlessAborted(own.connect({ host, port }, over.signal), over.signal) }
     // The steps below report errors themselves.
-    const made = connect({ ...way, secureContext, ALPNProtocols: [JOIN_PROTOCOL], rejectUnauthorized: false }).on('error', () => undefined)
+    const made = connect({ ...way, ...serverNameOf(host), secureContext, ALPNProtocols: [JOIN_PROTOCOL], rejectUnauthorized: false }).on(
+      'error',
+      () => undefined,
+    )
     onAbort(over.signal, () => made.destroy(over.signal.reason as Error))
     return once(made, 'secureConnect').then(
       () => made,
@@ -253,6 +256,11 @@ async function converse<Answer extends EnrolmentAnswer>(
     if (isPolycastError(error)) throw error
     if (errorCode(error) === 'ERR_SSL_WRONG_VERSION_NUMBER')
       throw unreachable('that is no swarm port, or its agent is in no secured cluster; polycast up secures an agent', error)
+    if (errorCode(error)?.startsWith('ERR_SSL_') === true)
+      throw unreachable(
+        `something else answers TLS there, such as a web server or a firewall that inspects it (${errorCode(error)})`,
+        error,
+      )
     throw unreachable(explainOutermost(error), error)
   } finally {
     clearTimeout(timer)

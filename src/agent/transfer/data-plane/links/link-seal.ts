@@ -11,6 +11,7 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { connect, TLSSocket } from 'node:tls'
 import { encodeLinkFrame, PROTOCOL_VERSION, type LinkMessage } from '../../../../core/swarm/links/link-frames.ts'
+import { serverNameOf } from '../../../base/addresses.ts'
 import { isPolycastError } from '../../../base/errors.ts'
 import { JOIN_PROTOCOL } from '../../../base/certificates/join-protocol.ts'
 import type { Identity, TrustMaterial } from '../../../base/certificates/material.ts'
@@ -100,7 +101,7 @@ export class LinkSeal {
 
   /** Begins a connection. After `secureConnect`, `peer` returns the other end, or the reason for refusing it. */
   dial(
-    target: { readonly host: string; readonly port: number } | { readonly socket: Duplex },
+    target: { readonly host: string; readonly port: number } | { readonly socket: Duplex; readonly servername?: string },
     name: string | undefined,
     purpose: Purpose = 'link',
   ): { socket: TLSSocket; peer: () => Peer | string } {
@@ -130,14 +131,16 @@ export class LinkSeal {
 
   /**
    * Encrypts an existing connection of any kind, as its dialling side. The other end must be the member `name` (any member if `name` is
-   * undefined), and must know the purpose. Otherwise this rejects and ends the connection.
+   * undefined), and must know the purpose. Otherwise this rejects and ends the connection. `host` is where it was dialled.
    */
-  async open(raw: Duplex, name: string | undefined, purpose: Purpose, signal: AbortSignal): Promise<Sealed> {
-    const { socket, peer: examine } = this.dial({ socket: carrierOf(raw) }, name, purpose)
+  async open(raw: Duplex, name: string | undefined, purpose: Purpose, signal: AbortSignal, host?: string): Promise<Sealed> {
+    const { socket, peer: examine } = this.dial({ socket: carrierOf(raw), ...(host !== undefined && serverNameOf(host)) }, name, purpose)
     // Errors end the connection, and its user notices that.
     socket.on('error', () => undefined).once('close', () => raw.destroy())
     try {
       await once(socket, 'secureConnect', { signal }).catch((error: Error) => Promise.reject(new Error(explainSealed(error))))
+      // Every agent that encrypts chooses one of the offered protocols.
+      if (socket.alpnProtocol === false) throw new Error('something else answers TLS there, such as a firewall that inspects it')
       const peer = examine()
       if (typeof peer === 'string') throw new Error(peer)
       const { name: found } = peer.identity

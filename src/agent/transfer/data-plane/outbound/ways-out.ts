@@ -100,7 +100,7 @@ export class WaysOut {
     const isProxyFirst = address === this.#proxiedAddress
     const { socket, isProxied } = await connectOutwards(target, { proxies, caFile: this.#options.source.caFile, isProxyFirst }, signal)
     if (isProxied || isProxyFirst) this.#proxiedAddress = isProxied ? address : undefined
-    return this.#parts.seal.open(socket, name, purpose, signal)
+    return this.#parts.seal.open(socket, name, purpose, signal, target.host)
   }
 
   async #openAtSite(target: Target, name: string, signal: AbortSignal): Promise<Sealed> {
