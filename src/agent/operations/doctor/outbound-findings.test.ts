@@ -39,6 +39,12 @@ test('a node that gossips calls the live outbound members, and lists the dead on
   assert.deepEqual(called, ['on', 'on'])
 })
 
+test('an outbound member that was stopped is not well', async () => {
+  const stopped: Member = { ...outboundOf('till', 'a', 'left'), isStopped: true }
+  const { findings } = await examine(gossipOf([SEED, stopped]), ANSWERED, stopped)
+  assert.match(findings[0]!.sentence, /^till was stopped 2.* ago, and gets no delivery/)
+})
+
 test('a member that answers only small calls is not well', async () => {
   const call = (_member: Member, bytes = 0) => Promise.resolve(bytes > 1400 ? SILENT : ANSWERED)
   const { examined } = await examineThroughSeeds(gossipOf([SEED, outboundOf('on', 'a')]), undefined, call)

@@ -38,7 +38,7 @@ export async function examineThroughSeeds(
     const { name, address, gossipPort, status } = member
     const answer = isLive(member) && linkProblem === undefined ? await call(member) : undefined
     const large = answer?.result === 'answered' ? await call(member, LARGE_CALL_BYTES) : undefined
-    const isWell = large?.result === 'answered' || status === 'left'
+    const isWell = large?.result === 'answered' || (status === 'left' && member.isStopped !== true)
     const findings = isWell ? [] : [large === undefined ? unlinked(gossip, member, answer) : largeCallLost(member, large)]
     return {
       name,
@@ -96,6 +96,14 @@ function largeCallLost({ name }: Member, { reason }: PortAnswer): Finding {
 function unlinked(gossip: OutboundGossip, member: Member, answer: PortAnswer | undefined): Finding {
   if (gossip.linkProblem !== undefined) return ownLinkMissing(gossip.self, gossip.linkProblem)
   const { name, outbound } = member
+  if (member.isStopped === true)
+    return {
+      code: 'outbound-unlinked',
+      severity: 'warning',
+      sentence: `${name} was stopped ${formatDuration(gossip.goneForMs(name))} ago, and gets no delivery until it starts again.`,
+      evidence: [],
+      advice: `Start it with polycast up. If it is gone for good: polycast forget ${name}`,
+    }
   const state = answer === undefined ? `it has been listed as dead for ${formatDuration(gossip.goneForMs(name))}` : answer.reason
   if (outbound === undefined)
     return {

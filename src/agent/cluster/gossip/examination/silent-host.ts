@@ -4,7 +4,7 @@ import type { TargetObservation } from './observations.ts'
 
 /** The advice for a machine behind NAT. */
 export function natAdvice(name: string, outerAddress: string): string {
-  return `Forward the gossip port (UDP and TCP) and the swarm port (TCP) unchanged to ${name}, and set advertise: ${outerAddress} there. Or use a VPN. A machine that can only connect outwards cannot receive.`
+  return `Forward the gossip port (UDP and TCP) and the swarm port (TCP) unchanged to ${name}, and set advertise: ${outerAddress} there. Or make it an outbound member, with polycast up --outbound there.`
 }
 
 /** Undefined unless all its packets have come from another address. A host with several addresses is also heard from its own. */
