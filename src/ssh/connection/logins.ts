@@ -27,6 +27,8 @@ const RETRY = { firstMs: 250, maxMs: 4000 }
 export interface LoginSettings {
   readonly sshCommand: string
   readonly connectTimeoutMs: number
+  /** Set if a hook may run. */
+  readonly mayForwardAgent?: boolean
 }
 
 export class Logins {
@@ -72,8 +74,8 @@ export class Logins {
 
   async #logIn(target: SshTarget, signal: AbortSignal): Promise<RemoteShell> {
     signal.throwIfAborted()
-    const { sshCommand, connectTimeoutMs } = this.#settings
-    const shell = new RemoteShell(target, sshCommand)
+    const { sshCommand, connectTimeoutMs, mayForwardAgent } = this.#settings
+    const shell = new RemoteShell(target, sshCommand, mayForwardAgent)
     const cancel = awakeClock.schedule(connectTimeoutMs, () => {
       const reason = `no shell has answered within ${formatDuration(connectTimeoutMs)}${shell.lastWords && ` (${shell.lastWords})`}`
       shell.abort(fail('ssh-failed', { host: target.name, reason, variant: 'silent' }))

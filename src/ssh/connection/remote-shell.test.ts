@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -30,6 +30,20 @@ test('whatever the login script has done, scripts run in the home directory with
   assert.deepEqual(await shell.run('head -c 4', [Buffer.from('a\nb\0')]), { code: 0, output: 'a\nb\0' })
   assert.deepEqual(await shell.handOver(`sh -c 'echo broken >&2; exit 9'`), { code: 9, output: 'broken\n' })
   assert.deepEqual(await shell.run('ls'), { code: 0, output: 'args\n' })
+})
+
+test("an entry's user and port come before those of the command, and the agent is forwarded only for a hook", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'polycast-shell-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'ssh'), '#!/bin/sh\necho "$@" >"$0.args"; exec sh\n', { mode: 0o755 })
+  const sshCommand = `LOG=/var/log/ssh nice ${folder}/ssh -l other -p 22`
+  const argsWith = async (mayForwardAgent: boolean): Promise<string> => {
+    const shell = await new Logins({ sshCommand, connectTimeoutMs: 120_000, mayForwardAgent }).open(TARGET, new AbortController().signal)
+    await shell.close()
+    return readFileSync(join(folder, 'ssh.args'), 'utf8')
+  }
+  assert.match(await argsWith(false), /^-l deploy -p 2222 -l other -p 22 .* ForwardAgent=no /)
+  assert.doesNotMatch(await argsWith(true), /ForwardAgent/)
 })
 
 test('when a script leaves input unread, the shell exits instead of running that input as commands', async (t) => {

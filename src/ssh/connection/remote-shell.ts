@@ -65,15 +65,19 @@ export class RemoteShell {
   #onOutput: () => void = () => undefined
   #isLoggedIn = false
 
-  /** Starts ssh. `sshCommand` is a command line of this machine's shell, as in `GIT_SSH_COMMAND`. */
-  constructor(target: SshTarget, sshCommand: string) {
+  /**
+   * Starts ssh. `sshCommand` is a command line of this machine's shell, as in `GIT_SSH_COMMAND`. The host gets the operator's
+   * ssh agent only with `mayForwardAgent`, and only if ssh is configured so. scp never forwards it, but a hook may need it.
+   */
+  constructor(target: SshTarget, sshCommand: string, mayForwardAgent: boolean = false) {
     const { name, host, user, port } = target
     this.target = target
     this.ended = this.#end.signal
-    const login = [...(user === undefined ? [] : ['-l', user]), ...(port === undefined ? [] : ['-p', String(port)]), host]
+    const login = [...(user === undefined ? [] : ['-l', user]), ...(port === undefined ? [] : ['-p', String(port)])]
+    const options = [...SSH_OPTIONS, ...(mayForwardAgent ? [] : ['-o', 'ForwardAgent=no']), ...login]
     // ssh runs detached, in a session of its own, so it has no terminal to prompt on. BatchMode alone would not stop the prompts for a jump
     // host. Ctrl-C does not reach ssh either, so the command can still cancel its delivery.
-    this.#ssh = spawn('/bin/sh', ['-c', `exec env ${sshCommand} "$@"`, 'ssh', '-T', '-x', ...SSH_OPTIONS, ...login, 'exec sh'], {
+    this.#ssh = spawn('/bin/sh', ['-c', `exec env ${withFirst(sshCommand, login)} "$@"`, 'ssh', '-T', '-x', ...options, host, 'exec sh'], {
       detached: true,
       env: { SSH_ASKPASS_REQUIRE: 'never', ...process.env },
     })
@@ -108,13 +112,14 @@ export class RemoteShell {
 
   /**
    * Runs a script in a subshell, one at a time. The script must read exactly the bytes of `input`, because no end-of-file follows them.
+   * `onOutput` is called whenever the script prints.
    * Errors: ssh-lost.
    */
-  async run(script: string, input?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<ScriptResult> {
+  async run(script: string, input?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, onOutput?: () => void): Promise<ScriptResult> {
     this.#send(`echo ${this.#mark}:begun; (${script}\n) 2>&1${input === undefined ? ' </dev/null' : ''}`)
     await this.#until('begun')
     for await (const piece of input ?? []) await unlessAborted(new Promise((resolve) => this.#ssh.stdin.write(piece, resolve)), this.ended)
-    return this.#result()
+    return this.#result(onOutput)
   }
 
   /**
@@ -177,13 +182,13 @@ export class RemoteShell {
     this.#onOutput()
   }
 
-  async #result(): Promise<ScriptResult> {
-    const { word, output } = await this.#until(String.raw`\d+`)
+  async #result(onOutput?: () => void): Promise<ScriptResult> {
+    const { word, output } = await this.#until(String.raw`\d+`, onOutput)
     return { code: Number(word), output }
   }
 
   /** Waits for the mark with a word that matches `words`, and takes the output before it. */
-  async #until(words: string): Promise<{ word: string; output: string }> {
+  async #until(words: string, onOutput?: () => void): Promise<{ word: string; output: string }> {
     for (const line = new RegExp(`${this.#mark}:(${words})\n`); ;) {
       const found = line.exec(this.#output)
       if (found !== null) {
@@ -192,6 +197,16 @@ export class RemoteShell {
         return { word: found[1]!, output }
       }
       await unlessAborted(new Promise<void>((resolve) => (this.#onOutput = resolve)), this.ended)
+      onOutput?.()
     }
   }
+}
+
+/**
+ * Puts options directly behind the word `ssh` of a command line. ssh takes the first user and the first port that it is given, and those of
+ * a host's entry have to win. A command without that word is left as it is.
+ */
+function withFirst(sshCommand: string, options: readonly string[]): string {
+  const program = /^\s*(?:[^\s'"\\]+\s+)*?(?:[^\s'"\\=]*\/)?ssh(?=\s)/
+  return sshCommand.replace(program, (head) => [head, ...options.map(shellWord)].join(' '))
 }
