@@ -63,7 +63,7 @@ export class CacheScripts {
   /** Creates the root, and tests whether programs can run from it. Prints the output of `df`, or the reason for a failure. */
   prepare(): string {
     return `${this.#prologue()}
-mkdir -p "$root" || exit
+${MAKE_ROOT} || exit
 ${IS_PRIVATE} || { echo other users have access to it; exit 1; }
 ${CLEAN_UP}
 echo '#!/bin/sh' | cat >"$partial" && chmod 700 "$partial" || exit
@@ -148,7 +148,7 @@ cmp -s "$partial" ${name} 2>/dev/null || mv -f "$partial" ${name}`)
   }
 
   #inRoot(script: string): string {
-    return `${this.#prologue()}\nmkdir -p "$root" && ${IS_PRIVATE} && cd "$root" || exit ${EXIT.unwritten}\n${CLEAN_UP}\n${script}\n`
+    return `${this.#prologue()}\n${MAKE_ROOT} && ${IS_PRIVATE} && cd "$root" || exit ${EXIT.unwritten}\n${CLEAN_UP}\n${script}\n`
   }
 
   #prologue(): string {
@@ -156,4 +156,6 @@ cmp -s "$partial" ${name} 2>/dev/null || mv -f "$partial" ${name}`)
   }
 }
 
+/** The mode is given, because a default access control list would override the umask. */
+const MAKE_ROOT = 'mkdir -p -m 700 "$root"'
 const CLEAN_UP = `trap 'rm -f "$partial" "$partial.gz"' EXIT; trap 'exit 1' HUP INT TERM PIPE`

@@ -113,7 +113,7 @@ export class PartTransfer {
     const place = await within(systemClock, SERVE_MS, peer.serve()).catch(() => undefined)
     if (place === undefined) return undefined
     for (const address of new Set([peer.reachedAt ?? '', ...place.addresses].filter((one) => isIP(one) !== 0))) {
-      const result = await this.#shell.untimed.run(this.#scripts.download(part, address, place))
+      const result = await this.#shell.runWhileHeard('the download of the program', this.#scripts.download(part, address, place))
       if (result.code === EXIT.noBytes) continue
       peer.reachedAt = address
       return result.code === 0 ? result : undefined

@@ -5,6 +5,8 @@ import { formatDuration } from '../../core/lib/quantities.ts'
 import type { RemoteShell, ScriptResult } from '../connection/remote-shell.ts'
 
 export const STEP_MS = 60_000
+/** A download goes on printing for 15 s after it has stalled, so it fails after the time of a step too. */
+const SILENCE_MS = STEP_MS - 15_000
 
 export class TimedShell {
   readonly name: string
@@ -20,6 +22,16 @@ export class TimedShell {
   /** `step` is the subject of the error's sentence. Errors: host-unfit, ssh-lost. */
   run(step: string, script: string): Promise<ScriptResult> {
     return this.untimed.run(script).finally(this.limit(step))
+  }
+
+  /** Runs a script that may take any time, but prints something every few seconds while it makes progress. */
+  runWhileHeard(step: string, script: string): Promise<ScriptResult> {
+    let cancel = this.limit(step, SILENCE_MS)
+    const onOutput = (): void => {
+      cancel()
+      cancel = this.limit(step, SILENCE_MS)
+    }
+    return this.untimed.run(script, undefined, onOutput).finally(() => cancel())
   }
 
   /** Ends the connection unless the returned function is called in time. */
