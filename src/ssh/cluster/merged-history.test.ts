@@ -42,3 +42,14 @@ test('one host cannot make an undo bring its own content to the others', () => {
   ]
   for (const a of forgeries) assert.equal(targetOf({ a, b: honest, c: honest }), 'c1')
 })
+
+test('one host can change neither the hook nor the verdict of a release for the others', () => {
+  const hooked = release(1, { settings: { name: 'app', createDirectories: false, steps: { hook: 'restart' } } })
+  for (const forged of [release(1, { doneCount: 99 }), { ...hooked, verdict: 'failed' as const, doneCount: 99 }])
+    assert.deepEqual(merged({ a: [forged], b: [hooked], c: [hooked] }), [{ ...hooked, dest: '/srv/app' }])
+})
+
+test('hosts that came later have no vote on an earlier release, but one of three cannot invent it', () => {
+  assert.equal(targetOf({ a: [release(1), release(2)], b: [release(2)] }), 'c1')
+  assert.notEqual(targetOf({ a: [release(1), release(2)], b: [release(2)], c: [release(2)] }), 'c1')
+})
