@@ -17,6 +17,8 @@ import type { SshFlags } from './program-ssh.ts'
 const CONNECT_TIMEOUT_MS = 20_000
 /** A value that matches this pattern is treated as a file, even if the file does not exist. None of these endings is a top-level domain. */
 const FILE_NAME = /^-$|^@|^(?!.*ssh:\/\/).*\/|\.(?:txt|csv|list|lst|ini|cfg|conf|ya?ml)$/i
+/** `HOST:PATH`, as scp takes it. A URL has two slashes there. */
+const SCP_TARGET = /^([^/]+):(\/(?!\/).*|[.~].*)$/
 
 /**
  * Builds the settings from the flags. A host fails if it is not ready when Ctrl-C is pressed or `--timeout` expires.
@@ -75,6 +77,9 @@ export function fromHome(path: string): string {
 }
 
 async function listedIn(value: string): Promise<ListedHost[]> {
+  const [, host, dest] = SCP_TARGET.exec(value) ?? []
+  if (dest !== undefined && (await stat(value).catch(() => undefined)) === undefined)
+    throw await failure('usage', { reason: `--ssh takes only hosts. Write: --ssh ${host} --dest ${dest}` })
   const path = value.replace(/^@/, '').replace(/^~(?=\/)/, homedir)
   // A local directory may have the same name as a host, so a directory is not taken for a list.
   const isFile = FILE_NAME.test(value) || (await stat(path).catch(() => undefined))?.isDirectory() === false
