@@ -13,6 +13,7 @@ import { closePort } from '../host/peer-port.ts'
 import type { SitePlace } from './host-sites.ts'
 import { addToReleaseLog, readReleaseLog, type ReleaseLog } from './release-log.ts'
 import { claimState, type StateWishes } from './state-folder.ts'
+import { HOOK_TIMEOUTS_PER_SWITCH } from './switch-time.ts'
 import { startTemporaryAgent } from './temporary-agent.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -23,6 +24,12 @@ export interface AgentWishes extends StateWishes {
   readonly releaseDest: string | undefined
   readonly hooks: ReleaseLog['hooks']
   readonly hookTimeoutMs: number
+}
+
+/** The releases that a host knows, and the reasons why it does not use all of its history. */
+export interface KnownReleases {
+  readonly releases: readonly ArchivedRelease[]
+  readonly warnings: readonly string[]
 }
 
 interface Membership extends SitePlace {
@@ -39,8 +46,8 @@ let running: Agent | undefined
 let isUnfinished = false
 const writes = new Queues()
 
-/** Does the part of the start that needs no other host. Returns the releases that this host knows. Errors: host-unfit. */
-export async function prepareAgent(host: HostContext, wishes: AgentWishes): Promise<readonly ArchivedRelease[]> {
+/** Does the part of the start that needs no other host. Errors: host-unfit. */
+export async function prepareAgent(host: HostContext, wishes: AgentWishes): Promise<KnownReleases> {
   const state = await claimState(wishes)
   host.atEnd(() => state.release(isUnfinished))
   const log = wishes.releaseDest === undefined ? undefined : await readReleaseLog(wishes.releaseDest)
@@ -48,7 +55,7 @@ export async function prepareAgent(host: HostContext, wishes: AgentWishes): Prom
   // On a first release, the log entry arrives before the destination exists, so it cannot be written yet. The operator may be gone by the
   // time it can, so the host writes the entries again when its process ends.
   host.atEnd(() => keepReleases(host, releases))
-  return log?.entries ?? []
+  return { releases: log?.entries ?? [], warnings: log?.warnings ?? [] }
 }
 
 /** Starts the host's agent. If the host is alone at its site, the agent listens only on loopback. Errors: those of `startAgent`. */
@@ -88,12 +95,8 @@ export async function settleAgent(_host: HostContext, _params: null): Promise<vo
   while (running?.services.deliveries.inbounds.isPlacing === true && performance.now() < endsAt) await pause(awakeClock, SETTLE_POLL_MS)
 }
 
-/**
- * The longest wait for a switch is three hook timeouts: one for the hook, one for its second run if it fails and the release is rolled
- * back, and one for placing the files.
- */
 function settlingMs(): number {
-  return Object.keys(prepared.hooks).length === 0 ? 0 : 3 * prepared.hookTimeoutMs
+  return Object.keys(prepared.hooks).length === 0 ? 0 : HOOK_TIMEOUTS_PER_SWITCH * prepared.hookTimeoutMs
 }
 
 /** Writes the entries of this command to the log of their destination. Errors: dest-not-writable, no-space. */

@@ -19,6 +19,7 @@ import { findSites, type SitePlace } from './host-sites.ts'
 import { LostHosts } from './lost-hosts.ts'
 import { mergedHistory } from './merged-history.ts'
 import { validEntries } from './release-log.ts'
+import { HOOK_TIMEOUTS_PER_SWITCH } from './switch-time.ts'
 import { claimState, type StateFolder } from './state-folder.ts'
 
 /** The time limit for each step on a host. Pings are not enough, because a process may still answer them while its disk hangs. */
@@ -83,7 +84,12 @@ export class TemporaryCluster {
   async settle(): Promise<void> {
     const settleHost = ({ session }: ReadyHost): Promise<void> => {
       const note = (): void => this.#settings.note(`Waiting for the hook of ${session.name}; it goes on even if this command is ended.`)
-      return session.call('agent.settle', null).finally(awakeClock.schedule(NOTE_AFTER_MS, note))
+      const settling = within(
+        awakeClock,
+        HOOK_TIMEOUTS_PER_SWITCH * this.#settings.hookTimeoutMs + STEP_MS,
+        session.call('agent.settle', null),
+      )
+      return settling.finally(awakeClock.schedule(NOTE_AFTER_MS, note))
     }
     await Promise.allSettled(this.#hosts.map(settleHost))
   }
@@ -123,7 +129,8 @@ export class TemporaryCluster {
     const { relayPort, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs } = this.#settings
     const wishes = { name: session.name, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs }
     const calls = Promise.all([session.call('port.open', { port: relayPort }), session.call('agent.prepare', wishes)])
-    const [place, releases] = await step(session, calls)
+    const [place, { releases, warnings }] = await step(session, calls)
+    for (const warning of warnings) this.#settings.note(`${session.name}: ${warning}`)
     return { session, place, releases: validEntries(releases) }
   }
 

@@ -7,6 +7,7 @@ import { asRecord } from '../../core/lib/unknown-values.ts'
 import type { HostCalls } from '../host/host-calls.ts'
 import { HOST_COMMAND } from '../host/host-context.ts'
 import { Channels } from './channels.ts'
+import { HOST_ANSWERS } from './host-answers.ts'
 import { lastWords } from './login-failure.ts'
 import type { Pipes, RemoteShell, ScriptResult } from './remote-shell.ts'
 
@@ -44,7 +45,7 @@ export class HostSession {
     return 'code' in started ? started : new HostSession(shell, started)
   }
 
-  /** Errors: ssh-lost, and those of the call. */
+  /** A malformed answer ends the connection. Errors: ssh-lost, and those of the call. */
   async call<Name extends keyof HostCalls>(
     name: Name,
     params: Parameters<HostCalls[Name]>[1],
@@ -54,7 +55,11 @@ export class HostSession {
     this.#channels.tell({ id, name, params })
     const { result, error } = await unlessAborted(answer, this.shell.ended).finally(() => this.#answers.delete(id))
     if (error !== undefined) throw deserialiseError(error)
-    return result as Awaited<ReturnType<HostCalls[Name]>>
+    const { success, data } = HOST_ANSWERS[name].safeParse(result)
+    if (success) return data as Awaited<ReturnType<HostCalls[Name]>>
+    const malformed = fail('ssh-lost', { host: this.name, reason: `its answer to ${name} is malformed` })
+    this.shell.abort(malformed)
+    throw malformed
   }
 
   /** Resolves when the host's process has ended. Never rejects. */

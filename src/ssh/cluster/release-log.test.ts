@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { chmodSync, chownSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { HISTORY } from '../../outputs/release-links.ts'
+import { temporaryDirectory } from '../../outputs/testing/sample-source.ts'
+import { addToReleaseLog, readReleaseLog } from './release-log.ts'
+
+function add(dest: string, rank: number): Promise<void> {
+  const settings = { name: 'app', createDirectories: false, steps: { hook: 'then-1' } }
+  const state = { verdict: 'good', isComplete: true, isStanding: false, hasEnded: true, doneCount: 1 } as const
+  const entry = { id: `v${rank}`, rank, selector: 'all', dest, createdAt: rank, settings, ...state }
+  return addToReleaseLog(dest, { entries: [entry], hooks: { 'then-1': 'restart' } })
+}
+
+async function withOneRelease(t: TestContext): Promise<{ dest: string; file: string }> {
+  const dest = temporaryDirectory(t)
+  writeFileSync(join(dest, HISTORY), '')
+  await add(dest, 1)
+  return { dest, file: join(dest, '.polycast-orders.json') }
+}
+
+test('when other users may write the log, its entries count, and a warning says why its commands do not', async (t) => {
+  const { dest, file } = await withOneRelease(t)
+  chmodSync(file, 0o664)
+  const { entries, hooks, warnings } = await readReleaseLog(dest)
+  assert.deepEqual([entries.length, hooks], [1, {}])
+  assert.match(warnings.join(), /commands in .* are ignored, because other users may write it/)
+})
+
+for (const [cause, spoil, skip] of [
+  ['it is damaged', (file: string) => writeFileSync(file, '{"entries":['), false],
+  ['it belongs to the user 4321', (file: string) => chownSync(file, 4321, 4321), process.getuid?.() !== 0 && 'NOT RUN: it needs root'],
+] as const)
+  test(`when a log cannot be used because ${cause}, it is named, and later releases go into a second one`, { skip }, async (t) => {
+    const { dest, file } = await withOneRelease(t)
+    spoil(file)
+    const before = readFileSync(file, 'utf8')
+    await add(dest, 2)
+    const { entries, warnings } = await readReleaseLog(dest)
+    assert.deepEqual([readFileSync(file, 'utf8'), entries.map(({ id }) => id)], [before, ['v2']])
+    assert.deepEqual(warnings, [`The history in ${file} is ignored, because ${cause}.`])
+  })
