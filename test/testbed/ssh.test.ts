@@ -167,6 +167,11 @@ test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t)
     assert.equal(await hosts.must(1, 'cat /home/deploy/app/current/version'), 'three\n')
   })
 
+  await t.test('an undo runs the command of its --then', async () => {
+    await hosts.must(0, `polycast undo app --ssh web1 --then 'cp version ~/restarted'`)
+    assert.equal(await hosts.must(1, 'cat /home/deploy/restarted'), 'one\n')
+  })
+
   await t.test('when its output pipe is closed, a command still delivers, here into the home directory itself', async () => {
     await hosts.must(0, 'mkdir dots; echo set >dots/.vimrc; polycast send dots --ssh web1 --dest /home/deploy --json | true')
     assert.equal(await hosts.must(1, 'cat /home/deploy/.vimrc'), 'set\n')

@@ -60,7 +60,9 @@ function addUndo(parent: Command): void {
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')
     .option('--detach', DETACH_HELP)
   const dest = new Option('--dest <path>', 'the destination, if the release is given by its id')
-  addSshFlags(command, ['api', 'tokenFile', 'to', 'detach'], hookTimeoutFlag(), dest).action(
+  const before = new Option('--before <command>', "run this before the switch, in place of the release's command")
+  const then = new Option('--then <command>', "run this after the switch, in place of the release's command")
+  addSshFlags(command, ['api', 'tokenFile', 'to', 'detach'], before, then, hookTimeoutFlag(), dest).action(
     orOverSsh(
       withAgent(async () => (await import('./steering-commands.ts')).undo, 'handle'),
       async () => (await import('../ssh/ssh-commands.ts')).undoOverSsh,

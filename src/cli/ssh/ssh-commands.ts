@@ -20,7 +20,7 @@ import type { SshFlags } from './program-ssh.ts'
 import { closingNotes, SSH_ADVICE } from './ssh-notes.ts'
 
 type Flags = SshFlags & CommonOptions & { readonly timeout?: string }
-type Job = Pick<ClusterSettings, 'file' | 'releaseDest' | 'hooks'>
+type Job = Pick<ClusterSettings, 'file' | 'releaseDest' | 'hooks' | 'undoSteps' | 'mayForwardAgent'>
 
 /** Runs `send --ssh`. If the source takes time to prepare, `from` is a function that prepares it and returns its path. */
 export async function sendOverSsh(
@@ -34,7 +34,7 @@ export async function sendOverSsh(
       ...(await sendOrderOf(source, { ...options, to: 'all', ...(options.dest && { dest: fromHome(options.dest) }) }, context.api)),
       ...names,
     }
-    const job = { hooks, ...(await placesOf(given)) }
+    const job = { hooks, mayForwardAgent: Object.keys(hooks).length > 0, ...(await placesOf(given)) }
     await warnOfIdleFlags(context, given)
     await refuseEmptyRelease(given)
     const { newId } = await import('../../agent/deliveries/orders/ids.ts')
@@ -50,27 +50,42 @@ export async function sendOverSsh(
 }
 
 /** Runs `undo --ssh`. `what` is the destination, or the id of a release if `--dest` is given. */
-export function undoOverSsh(what: string, options: UndoOptions & Flags & { readonly dest?: string }): Promise<number> {
-  return atDestination(options.dest ?? what, options, async (context, dest, cluster, timeoutMs) => {
-    const { id } = await orderUndo(context, options.dest === undefined ? dest : what, { ...options, to: 'all', timeout: `${timeoutMs}ms` })
-    return followOverSsh(context, cluster, id)
-  })
+export async function undoOverSsh(
+  what: string,
+  options: UndoOptions & Flags & Pick<SendOptions, 'dest' | 'before' | 'then'>,
+): Promise<number> {
+  const { hooks, names: undoSteps } = await hooksOf(options)
+  // Only the hosts know whether the release has hooks.
+  return atDestination(
+    options.dest ?? what,
+    options,
+    { hooks, undoSteps, mayForwardAgent: true },
+    async (context, dest, cluster, timeoutMs) => {
+      const { id } = await orderUndo(context, options.dest === undefined ? dest : what, {
+        ...options,
+        to: 'all',
+        timeout: `${timeoutMs}ms`,
+      })
+      return followOverSsh(context, cluster, id)
+    },
+  )
 }
 
 export async function releasesOverSsh(given: string | undefined, options: Flags): Promise<number> {
   if (given === undefined)
     throw await failure('usage', { reason: '--ssh needs the destination, as in: polycast releases /srv/app --ssh hosts.txt' })
-  return atDestination(given, options, (context, dest) => showReleases(context, dest).then(() => 0))
+  return atDestination(given, options, { hooks: {} }, (context, dest) => showReleases(context, dest).then(() => 0))
 }
 
 function atDestination(
   given: string,
   flags: Flags,
+  job: Omit<Job, 'releaseDest'>,
   run: (context: Context, dest: string, cluster: TemporaryCluster, timeoutMs: number) => Promise<number>,
 ): Promise<number> {
   const releaseDest = posix.normalize(fromHome(given)).replace(/(?<=.)\/$/, '')
   return withOwnContext(flags, (context) =>
-    inCluster(context, flags, { releaseDest, hooks: {} }, (cluster, timeoutMs) =>
+    inCluster(context, flags, { ...job, releaseDest }, (cluster, timeoutMs) =>
       run(context, releaseDest, cluster, timeoutMs).catch(async (error: unknown) => {
         if (!hasCode(error, 'delivery-not-found', 'release-not-found')) throw error
         for (const one of cluster.failures.values()) context.note(explain((await asFailure(one)).body))
@@ -135,7 +150,7 @@ async function followOverSsh(context: Context, cluster: TemporaryCluster, id: st
 async function hooksOf({
   before,
   then: after,
-}: Pick<SendOptions, 'before' | 'then'>): Promise<Pick<Job, 'hooks'> & { names: Partial<SendOrder> }> {
+}: Pick<SendOptions, 'before' | 'then'>): Promise<Pick<Job, 'hooks'> & { names: NonNullable<Job['undoSteps']> }> {
   if (before?.trim() === '' || after?.trim() === '') throw await failure('usage', { reason: 'The command of --before or --then is empty.' })
   const hooks: Record<string, string> = {}
   const define = (flag: string, command: string): string => {

@@ -10,6 +10,7 @@ export const SSH_ADVICE: Readonly<Record<string, string>> = {
   'delivery-paused':
     'The other hosts have not switched. Fix the cause or raise --max-failed, and run the command again. polycast undo DEST --ssh … rolls a release back.',
   'delivery-partial': 'Fix the causes and run the command again: hosts keep what they have received.',
+  'hook-unknown': "This host does not have the release's command, as after a rebuild. Give it to the undo with --then or --before.",
   'path-not-found': 'Check the path.',
   'no-space': 'Free space there. If that is not the disk of the destination, --ssh-cache names a folder on another one.',
   'dest-not-writable': 'Hosts write as the login user. Give that user access, or log in as another one: USER@HOST.',

@@ -9,6 +9,7 @@ import { asPolycastError, fail, type PolycastError } from '../../agent/base/erro
 import { awakeClock } from '../../agent/base/time/clock.ts'
 import { onAbort, unlessAborted, within } from '../../agent/base/waiting.ts'
 import type { ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
+import type { Steps } from '../../agent/deliveries/orders/rolling/steps.ts'
 import type { HostSession } from '../connection/host-session.ts'
 import { freeName } from '../host-list.ts'
 import type { PortPlace } from '../host/peer-port.ts'
@@ -28,6 +29,8 @@ const STEP_MS = 60_000
 const NOTE_AFTER_MS = 2000
 
 export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' | 'releaseDest' | 'hooks' | 'hookTimeoutMs'> {
+  /** The names of the hooks that an undo runs in place of those in the history. */
+  readonly undoSteps?: Pick<Steps, 'hook' | 'before'>
   /** Called if the agent of this machine cannot go on. */
   readonly onFatal: (error: PolycastError) => void
 }
@@ -67,8 +70,10 @@ export class TemporaryCluster {
     failed.signal.throwIfAborted()
     for (const { target, error } of opened) if (error !== undefined) this.#lose(target.name, error)
     for (const { session } of this.#hosts) onAbort(session.shell.ended, () => this.#lose(session.name, session.shell.ended.reason))
-    if (releaseDest !== undefined)
-      this.history = mergedHistory(releaseDest, new Map(this.#hosts.map(({ session, releases }) => [session.name, releases])))
+    if (releaseDest !== undefined) {
+      const merged = mergedHistory(releaseDest, new Map(this.#hosts.map(({ session, releases }) => [session.name, releases])))
+      this.history = merged.map((entry) => withSteps(entry, this.#settings.undoSteps))
+    }
     this.sites = await findSites(
       this.#hosts.map(({ session, place }) => ({
         ...{ name: session.name, place },
@@ -158,6 +163,10 @@ export class TemporaryCluster {
     }
     await Promise.all(this.#hosts.map(tell))
   }
+}
+
+function withSteps(entry: ArchivedRelease, steps: ClusterSettings['undoSteps']): ArchivedRelease {
+  return steps === undefined ? entry : { ...entry, settings: { ...entry.settings, steps: { ...entry.settings.steps, ...steps } } }
 }
 
 /** Waits for a step of a host's start. If that fails or takes too long, the host's connection ends with the error. */
