@@ -1,6 +1,8 @@
 /**
  * Copies last answers between members (docs/specs/20-cache.md §5). A member that has got an answer tells its *replicas*, the first two
  * coordinators of its key, and they fetch it unless they have it. So it outlives that member, and others know whom to ask in an outage.
+ * The replicas are seeds if there are any. If only seeds reach an upstream, their loss is the outage, so two other members keep each answer
+ * too: the *standbys*.
  *
  * No private answer is told or given. Members of a cluster trust each other about the rest, as they do about the target of a tag.
  */
@@ -19,10 +21,19 @@ import { checked } from '../../contents/blobs/passing-blob.ts'
 import { lastAnswersOf, queryCandidates } from '../../contents/read-once/last-answers.ts'
 import { piece, PIECE_BYTES } from '../written-head.ts'
 import { AnswerStore, isBulky, keptAnswer, type AgedAnswer, type AnswerStoreParts } from './answer-store.ts'
+import { standbysAmong } from './standbys.ts'
 
-export type ReplicasParts = AnswerStoreParts & Pick<Node, 'calls'>
+export interface ReplicasParts extends AnswerStoreParts, Pick<Node, 'calls'> {
+  /** Replaces `MAX_TELLING_MEMBERS`, for tests. */
+  readonly maxTellingMembers?: number | undefined
+}
 
 const REPLICAS = 2
+/**
+ * In a cluster of up to this many live members, each tells the standbys itself, so an answer is safe even if its seed stops at once. In a
+ * larger one the seeds pass the answers on, because a standby may be too small a machine for connections from all members.
+ */
+const MAX_TELLING_MEMBERS = 100
 const MAX_TOLD_AT_ONCE = 64
 /** When more keys than this are waiting to be announced to one replica, the oldest are dropped. */
 const MAX_UNTOLD = 4096
@@ -58,7 +69,11 @@ export class AnswerReplicas {
     })
     calls.handle(CACHE_TELL, async ({ answers }, from) => {
       const now = clock.now()
-      for (const { key, version, ageMs } of staleMs > 0 ? answers : []) await this.#copy(from.name, key, version, now - ageMs)
+      const standbys = calls.self.isSeed && this.#isClusterLarge() ? this.#standbys() : []
+      for (const { key, version, ageMs } of staleMs > 0 ? answers : []) {
+        await this.#copy(from.name, key, version, now - ageMs)
+        this.#tellEach(standbys, key)
+      }
       return null
     })
   }
@@ -68,28 +83,42 @@ export class AnswerReplicas {
     return this.#untold.size > 0
   }
 
-  /** Tells the key's replicas, in the background, that this node has an answer for it. */
+  /** Tells the key's replicas and the standbys, in the background, that this node has an answer for it. */
   tell(key: string): void {
-    for (const { name } of this.#coordinatorsOf(key).slice(0, REPLICAS)) {
-      if (name === this.#parts.calls.selfName) continue
-      const untold = this.#untold.get(name) ?? new Map<string, true>()
-      remember(untold, key, true, MAX_UNTOLD)
-      if (!this.#untold.has(name)) void this.#tellAll(name, untold)
-    }
+    const { calls } = this.#parts
+    this.#tellEach(this.#coordinatorsOf(key).slice(0, REPLICAS), key)
+    if (calls.self.isSeed || (calls.seeds().length > 0 && !this.#isClusterLarge())) this.#tellEach(this.#standbys(), key)
   }
 
   /** Brings the replicas' newest answer to this node, unless it is too old. `hasOwn` is as for `lastAnswersOf`. Never rejects. */
   async fetch(key: string, hasOwn: boolean): Promise<void> {
     const { calls, clock, staleMs } = this.#parts
-    const others = this.#coordinatorsOf(key).filter(({ name }) => name !== calls.selfName)
+    const isOther = ({ name }: Member): boolean => name !== calls.selfName
+    let hasFailed = false
     const ask = async (name: string) => {
-      const last = await this.#lastAt(name, key).catch((error: unknown) => this.#note(name, error))
+      const last = await this.#lastAt(name, key).catch((error: unknown) => {
+        hasFailed = true
+        return this.#note(name, error)
+      })
       return last && { ...last, name, givenAt: clock.now() - last.ageMs }
     }
-    const found = await lastAnswersOf(clock, others, ask, hasOwn)
+    const [coordinators, standbys] = [this.#coordinatorsOf(key).filter(isOther), this.#standbys().filter(isOther)]
+    const hasSeeds = calls.seeds().length > 0
+    let found = await lastAnswersOf(clock, coordinators, ask, hasOwn, hasSeeds ? [] : standbys)
+    // A seed that has crashed counts as alive for some seconds.
+    if (hasSeeds && hasFailed && found.length === 0) found = await lastAnswersOf(clock, standbys, ask, hasOwn)
     // A mark that stands for this node's own bulky answer renews that answer, and must not replace it.
     for (const { name, version, withheld, ageMs, givenAt } of found)
       if (ageMs <= staleMs) await this.#copy(name, key, withheld ?? version, givenAt)
+  }
+
+  #tellEach(members: readonly Member[], key: string): void {
+    for (const { name } of members) {
+      if (name === this.#parts.calls.selfName) continue
+      const untold = this.#untold.get(name) ?? new Map<string, true>()
+      remember(untold, key, true, MAX_UNTOLD)
+      if (!this.#untold.has(name)) void this.#tellAll(name, untold)
+    }
   }
 
   async #tellAll(name: string, untold: Map<string, true>): Promise<void> {
@@ -133,9 +162,21 @@ export class AnswerReplicas {
   }
 
   #coordinatorsOf(key: string): Member[] {
+    return rendezvousOrder(this.#ableAmong(queryCandidates(this.#parts.calls)), key)
+  }
+
+  #standbys(): Member[] {
     const { calls } = this.#parts
-    const able = queryCandidates(calls).filter((member) => canServeAll(member) && calls.supports(member.name, 'last-answers'))
-    return rendezvousOrder(able, key)
+    return standbysAmong(this.#ableAmong([calls.self, ...calls.live()]))
+  }
+
+  #ableAmong(members: readonly Member[]): Member[] {
+    return members.filter((member) => canServeAll(member) && this.#parts.calls.supports(member.name, 'last-answers'))
+  }
+
+  #isClusterLarge(): boolean {
+    const { calls, maxTellingMembers = MAX_TELLING_MEMBERS } = this.#parts
+    return calls.live().length >= maxTellingMembers
   }
 
   /** A failed call is only logged, because the other replica or the next request makes up for it. */

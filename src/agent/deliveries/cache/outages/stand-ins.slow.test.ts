@@ -59,6 +59,28 @@ test('any member gives the last answer while the upstream is busy or broken, and
   assert.equal(seen(await b.ask('/u/f')), '503')
 })
 
+for (const [size, maxTellingMembers] of Object.entries({ small: 100, large: 2 }))
+  test(`when the only seed of a ${size} cluster is lost, and only seeds reach the upstream, all members have the last answers`, async (t) => {
+    const [cluster, server] = [await clusterFor(t), await serverFor(t)]
+    const beds: CacheBed[] = []
+    for (const name of ['seed', ...'abcdefgh'])
+      beds.push(await cacheFor(t, { u: server.url('/') }, {}, { cluster, name, viaSeeds: ['u'], maxTellingMembers }))
+    const [seed, reader, early, ...others] = beds as [CacheBed, CacheBed, CacheBed, ...CacheBed[]]
+    const paths = ['/1', '/2', '/3', '/4']
+    for (const path of paths) server.on(path, text(path))
+    const answersAt = (bed: CacheBed): Promise<string[]> => Promise.all(paths.map(async (path) => seen(await bed.ask(`/u${path}`))))
+    await answersAt(reader)
+    for (const bed of [reader, seed]) await bed.told()
+    const toStandbys = cluster.nodes.calls.filter((call) => /^\w+>\w cache.tell/.test(call))
+    assert.deepEqual([...new Set(toStandbys.map((call) => call.split('>')[0]))], [size === 'small' ? 'a' : 'seed'])
+    const expected = paths.map((path) => `200 ${path} (stale)`)
+    cluster.nodes.crash([...cluster.nodes.nodes.values()].find(({ name }) => name === 'seed')!)
+    assert.deepEqual(await answersAt(early), expected, 'while the seed still counts as alive')
+    cluster.nodes.setStatus('seed', 'dead')
+    reader.crash()
+    for (const bed of others) assert.deepEqual(await answersAt(bed), expected)
+  })
+
 test('a member waits for a slow replica only if it has no answer of its own', async (t) => {
   const { upstream, nodes, a, b, clock, learn } = await bedOf(t, text('one'))
   await learn()

@@ -66,6 +66,7 @@ export interface MemberOptions {
   readonly name?: string
   readonly staleMs?: number
   readonly viaSeeds?: readonly string[]
+  readonly maxTellingMembers?: number
 }
 
 export const STALE_MS = 3_600_000
@@ -90,7 +91,7 @@ export async function cacheFor(
   t: TestContext,
   upstreams: Record<string, string | URL>,
   source: HttpSourceOptions = {},
-  { cluster, name = 'a', staleMs = STALE_MS, viaSeeds = [] }: MemberOptions = {},
+  { cluster, name = 'a', staleMs = STALE_MS, viaSeeds = [], maxTellingMembers }: MemberOptions = {},
 ): Promise<CacheBed> {
   const { nodes, clock, supplies } = cluster ?? (await clusterFor(t))
   const node = await nodes.start(name, name.startsWith('seed') ? { role: 'seed' } : {})
@@ -106,7 +107,12 @@ export async function cacheFor(
   const keep = (fields: object): void => void ('logCode' in fields && logCodes.push(String(fields.logCode)))
   const log = { debug: keep, info: keep, warn: keep, error: keep }
   const shared = { calls, clock, log, staleMs, freeBytes: async () => disk.freeBytes }
-  const replicas = startReplicas({ ...shared, dataDirectory: node.disk.directory, freeBytes: async () => disk.freeForAnswers })
+  const replicas = startReplicas({
+    ...shared,
+    maxTellingMembers,
+    dataDirectory: node.disk.directory,
+    freeBytes: async () => disk.freeForAnswers,
+  })
   const cache = await startCache({
     ...shared,
     replicas,

@@ -19,18 +19,20 @@ export function queryCandidates(calls: Calls): Member[] {
 
 /**
  * The last answers that the first coordinators give, the newest first. A slow coordinator is left out only if there is an answer without
- * it, from another one or from this node (`hasOwn`). `ask` must have a timeout, and must not reject.
+ * it, from another one or from this node (`hasOwn`). `ask` must have a timeout, and must not reject. `others` are asked too.
  */
 export async function lastAnswersOf<Last extends { readonly ageMs: number }>(
   clock: Pick<Clock, 'schedule'>,
   coordinators: readonly Member[],
   ask: (name: string) => Promise<Last | undefined>,
   hasOwn: boolean,
+  others: readonly Member[] = [],
 ): Promise<Last[]> {
+  const names = new Set([...coordinators.slice(0, MAX_ASKED), ...others].map(({ name }) => name))
   const answers: Last[] = []
   const answered = new AbortController()
   const all = Promise.all(
-    coordinators.slice(0, MAX_ASKED).map(async ({ name }) => {
+    [...names].map(async (name) => {
       const answer = await ask(name)
       if (answer === undefined) return
       answers.push(answer)
