@@ -26,11 +26,21 @@ const DESCRIPTIVE = new RegExp(
     'via|forwarded|x-forwarded-(?:for|host|port|proto)|x-real-ip',
     // Ids of requests and traces. The hub's client sends X-Amzn-Trace-Id.
     'x-(?:request|correlation|amzn-trace)-id|traceparent|tracestate|baggage|sentry-trace|uber-trace-id|x-cloud-trace-context',
+    // Ids that CI systems and build scripts add.
+    'x-(?:ci-)?(?:build|job|pipeline|run|workflow|trace|span)-(?:id|number)',
     'b3|x-b3-(?:traceid|spanid|parentspanid|sampled|flags)|x-datadog-(?:trace-id|parent-id|sampling-priority|origin|tags)',
     // The hub's client, cargo, Maven and npm.
     'x-hf-download-counter|cargo-protocol|cache-store|expires',
     'npm-(?:auth-type|command|in-ci|scope|session)|pacote-(?:version|req-type|pkg-id|integrity)',
   ].join('|')})$`,
+)
+/** The user agents of the tools that install packages and models. */
+const INSTALLER = new RegExp(
+  `(?:^|\\s)(?:${[
+    'pip|uv|poetry|pdm|conda|(?:lib|micro)?mamba|pixi|hf_hub|npm|pnpm|yarn|bun|deno|Apache-Maven|Gradle|cargo|Go-http-client',
+    'APT-HTTP|libdnf5?|urlgrabber|ZYpp|libfetch|pacman|RubyGems|bundler|Composer|NuGet',
+  ].join('|')})[/ ]`,
+  'i',
 )
 
 /** The headers of a client's request, for the upstream. */
@@ -89,6 +99,11 @@ export function mayBeStored(headers: IncomingHttpHeaders): boolean {
 /** Whether a request forbids the cache to keep its answer. Maven since 3.9 sends `no-store` with every request, so that is no wish. */
 export function forbidsStoring(asked: RequestHeaders): boolean {
   return namesIn(asked['cache-control']).includes('no-store') && asked['user-agent']?.startsWith('Apache-Maven/') !== true
+}
+
+/** Whether a request comes from a package manager, or from the hub's client. */
+export function isOfInstaller(asked: RequestHeaders): boolean {
+  return INSTALLER.test(asked['user-agent'] ?? '')
 }
 
 /** The seconds of a directive of `Cache-Control`, if the header has it. */

@@ -141,9 +141,21 @@ test('Maven gets last answers, although it sends no-store with every request', a
   assert.equal(seen(await b.ask('/u/f', asMaven)), '200 jar (stale)')
 })
 
-test('a 401, 403 or 404 does not count as an outage, and the answer before it is not served again', async (t) => {
+test("s-maxage and a request's no-cache forbid a last answer, except to package managers and with stale-if-error", async (t) => {
+  const { upstream, b, clock, learn } = await bedOf(t, text('one', { 'cache-control': 'max-age=0, s-maxage=60' }))
+  await learn()
+  upstream.handler = answer(503)
+  const ask = async (headers: Record<string, string>): Promise<string> => seen(await b.ask('/u/f', { headers }))
+  assert.deepEqual([await ask({}), await ask({ 'cache-control': 'no-cache' })], ['200 one (stale)', '503'])
+  clock.advance(61_000)
+  assert.deepEqual([await ask({}), await ask({ 'cache-control': 'no-cache, stale-if-error=60' })], ['503', '200 one (stale)'])
+  for (const agent of ['Apache-Maven/3.8.7 (Java 17)', 'pip/23.0.1 {}', 'Debian APT-HTTP/1.3 (2.6.1)', 'libdnf (Rocky Linux 9)'])
+    assert.equal(await ask({ 'cache-control': 'no-cache', 'user-agent': agent }), '200 one (stale)', agent)
+})
+
+test('a 401, 403, 404 or 451 does not count as an outage, and the answer before it is not served again', async (t) => {
   const { upstream, a, b, learn } = await bedOf(t, text('one'))
-  for (const status of [401, 403, 404]) {
+  for (const status of [401, 403, 404, 451]) {
     upstream.handler = text('one')
     await learn()
     await b.ask('/u/f')
@@ -190,7 +202,7 @@ test('an answer that needed credentials stays on its node, and goes only to thos
   assert.equal(seen(await b.ask('/u/f', own)), '200 for all (stale)')
 })
 
-test('a header of any unknown name counts as a credential, and the ids of requests and traces do not', async (t) => {
+test('a header of any unknown name counts as a credential, and the ids of requests, builds and traces do not', async (t) => {
   const { upstream, a, b, learn, told } = await bedOf(t, answer(503))
   for (const name of ['x-jwt', 'cf-access-jwt-assertion', 'x-signature', 'npm-otp']) {
     const own = { headers: { [name]: 'own' } }
@@ -203,7 +215,7 @@ test('a header of any unknown name counts as a credential, and the ids of reques
   }
   assert.equal(told(), 0)
   upstream.handler = text('for all')
-  await learn('/u/f', { headers: { 'npm-session': '1', 'x-request-id': '2', 'x-amzn-trace-id': '3', traceparent: '4' } })
+  await learn('/u/f', { headers: { 'npm-session': '1', 'x-request-id': '2', 'x-amzn-trace-id': '3', traceparent: '4', 'x-build-id': '5' } })
   upstream.handler = answer(503)
   assert.equal(seen(await b.ask('/u/f')), '200 for all (stale)')
 })

@@ -1,9 +1,10 @@
 /**
  * Decides which answers of upstreams are kept, and which of them may stand in for an upstream that is down (docs/specs/20-cache.md §5).
  *
- * It departs from RFC 9111 in two ways. `no-cache` and `must-revalidate` do not count, because most indexes have one of them and the
- * operator has chosen `stale-tags`. And the hub's description of a large file is kept despite `no-store`, which is meant for its signed
- * redirect.
+ * It departs from RFC 9111 in three ways. An answer's `no-cache` and `must-revalidate` do not count, because most indexes have one of them
+ * and the operator has chosen `stale-tags`. For package managers, `s-maxage` and the request's `no-cache` do not count either: mirrors of
+ * packages send the first by habit, and Maven the second. And the hub's description of a large file is kept despite `no-store`, which is
+ * meant for its signed redirect.
  */
 import { hash } from 'node:crypto'
 import { parseRange } from '../../../base/serving/range-header.ts'
@@ -13,6 +14,7 @@ import {
   credentialsOf,
   forbidsStoring,
   isCredential,
+  isOfInstaller,
   mayBeStored,
   namesIn,
   secondsOf,
@@ -54,7 +56,7 @@ type Bring = (key: string) => Promise<void>
  * The statuses of the answers that are kept. Refusals are among them, because a refusal invalidates the answer before it, and makes clients
  * go on to another URL or to a login.
  */
-const KEPT_STATUSES = [200, 401, 403, 404, 410]
+const KEPT_STATUSES = [200, 401, 403, 404, 410, 451]
 /** The most media types of a request that are looked up one by one. Each lookup costs a call to the replicas. */
 const MAX_TYPES = 8
 /**
@@ -239,10 +241,16 @@ function variantHash({ headers }: Exchange, { vary }: WrittenHead['headers']): s
   return hash('sha256', JSON.stringify(variantOf(without(headers, ['accept', 'accept-encoding']), vary)))
 }
 
-/** Whether `stale-if-error` of the answer or of the request allows less staleness than the answer has (RFC 5861 §4). */
+/**
+ * Whether the request or the answer forbids an answer of this age. `stale-if-error` says how stale it may be (RFC 5861 §4). Without that,
+ * `s-maxage` allows no staleness, and a request with `no-cache` takes only what the upstream confirms (RFC 9111 §5.2.2.10 and §5.2.1.4).
+ */
 function isTooStale(asked: RequestHeaders, { headers: { 'cache-control': control } }: WrittenHead, ageMs: number): boolean {
-  const allowed = secondsOf(asked['cache-control'], 'stale-if-error') ?? secondsOf(control, 'stale-if-error') ?? Infinity
-  return ageMs > 1000 * (allowed + (secondsOf(control, 's-maxage') ?? secondsOf(control, 'max-age') ?? 0))
+  const isStrict = !isOfInstaller(asked)
+  const [wanted, sharedAge] = [secondsOf(asked['cache-control'], 'stale-if-error'), secondsOf(control, 's-maxage')]
+  if (isStrict && wanted === undefined && namesIn(asked['cache-control']).includes('no-cache')) return true
+  const allowed = wanted ?? secondsOf(control, 'stale-if-error') ?? (isStrict && sharedAge !== undefined ? 0 : Infinity)
+  return ageMs > 1000 * (allowed + (sharedAge ?? secondsOf(control, 'max-age') ?? 0))
 }
 
 /**
