@@ -10,7 +10,8 @@ import { invalid, shown } from './archive-faults.ts'
 import type { FindFile } from './archive-files.ts'
 import type { ArchiveSpool, SpooledFile } from './archive-spool.ts'
 import { DOCKER_MANIFEST, OCI_MANIFEST } from './image-set.ts'
-import { madeManifest, type WholeManifest } from './manifest-graph.ts'
+import type { Listed } from './listed-images.ts'
+import { madeManifest } from './manifest-graph.ts'
 
 /** Docker's media types are used wherever possible, because podman ignores a config's HEALTHCHECK under an OCI manifest. */
 const DOCKER_TYPES = {
@@ -36,11 +37,16 @@ export class DockerListing {
     this.#spool = spool
   }
 
-  /** The manifest for one item of the list. */
-  async manifestOf(item: Readonly<Record<string, unknown>>): Promise<WholeManifest> {
+  /** The manifest for one item of the list, with a warning if its config was changed after it was saved. */
+  async manifestOf(item: Readonly<Record<string, unknown>>): Promise<Pick<Listed, 'manifest' | 'warning'>> {
     const config = await this.#config(item['Config'])
     const rootfs = asRecord(parseJson((await this.#spool.read(config)).toString()))['rootfs']
-    if (rootfs === undefined) throw invalid(`${shown(config.name)} is not the config of an image`)
+    // A config can be verified only by its file name, in which all common tools put its digest. Docker does not check that, so people
+    // edit a config and keep its name.
+    const hex = /(?:^|[/:])([0-9a-f]{64})(?:\.json)?$/.exec(String(item['Config']))?.[1]
+    const isChanged = hex !== undefined && config.digest !== `sha256:${hex}`
+    if (rootfs === undefined)
+      throw invalid(`${shown(config.name)} ${isChanged ? 'is damaged: its bytes have another digest' : 'is not the config of an image'}`)
     const diffIds = textsIn(asRecord(rootfs)['diff_ids'])
     const names = textsIn(item['Layers'])
     if (names.length !== diffIds.length)
@@ -55,16 +61,16 @@ export class DockerListing {
       config: { mediaType: types.config, digest: config.digest, size: config.size },
       layers: layers.map((one) => ('path' in one ? { mediaType: types.layer(one.compression), digest: one.digest, size: one.size } : one)),
     })
-    return { ...manifest, config, blobs: new Map([config, ...files].map((file) => [file.digest, file])) }
+    return {
+      manifest: { ...manifest, config, blobs: new Map([config, ...files].map((file) => [file.digest, file])) },
+      warning: isChanged ? `The config of the image ${hex.slice(0, 12)} was edited or damaged. Its id is now ${config.digest}.` : undefined,
+    }
   }
 
   async #config(name: unknown): Promise<SpooledFile> {
     if (typeof name !== 'string') throw invalid('manifest.json lists an image without a config')
     const file = await this.#find(name)
     if (file === undefined) throw invalid(`it lacks the config ${shown(name)}`)
-    // A config can be verified only by its file name, in which all common tools put its digest.
-    const hex = /(?:^|[/:])([0-9a-f]{64})(?:\.json)?$/.exec(name)?.[1]
-    if (hex !== undefined && file.digest !== `sha256:${hex}`) throw invalid(`${shown(name)} is damaged: its bytes have another digest`)
     return file
   }
 

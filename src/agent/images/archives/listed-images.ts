@@ -12,10 +12,14 @@ export interface Listed {
   readonly name?: string | undefined
   /** A bare tag. It does not name the image, but entries with the same tag are grouped like those with the same name. */
   readonly tag?: string | undefined
+  /** The name that zarf has written, which counts only if the entry gets no other. */
+  readonly baseName?: string | undefined
   /** The platform, as the entry states it. */
   readonly platform?: unknown
   /** The digest, as the entry states it. */
   readonly digest?: string
+  /** For the user, if the entry is sent. */
+  readonly warning?: string | undefined
 }
 
 export interface FoundImage {
@@ -40,10 +44,15 @@ export async function imagesOf(entries: readonly Listed[], spool: ArchiveSpool):
   }
   // Kubernetes also lists each image under its id, which is no name to send it by.
   for (const { names } of images.values()) {
-    const others = names.filter((name) => !/^sha256:[0-9a-f]{64}$/.test(name))
+    const others = names.filter((name) => !isImageId(name))
     if (others.length > 0) names.splice(0, Infinity, ...others)
   }
   return [...images.values()]
+}
+
+/** Whether a name is only the id of an image. */
+export function isImageId(name: string): boolean {
+  return /^sha256:[0-9a-f]{64}$/.test(name)
 }
 
 /** An entry's name or tag, fit for a message. */

@@ -99,14 +99,15 @@ export class ManifestGraph {
    */
   async #checkLayers(config: SpooledFile, [ofConfig, ...layers]: readonly Descriptor[], files: WholeManifest['blobs']): Promise<void> {
     if (!isImageConfig(ofConfig!)) return
-    const diffIds = asRecord(asRecord(parseJson((await this.#spool.read(config)).toString()))['rootfs'])['diff_ids']
-    // Some artifacts borrow an image's config, and list no diff ids for their files.
-    if (!Array.isArray(diffIds) || diffIds.length < layers.length) return
-    if (diffIds.length > layers.length)
+    const document = asRecord(parseJson((await this.#spool.read(config)).toString()))
+    const diffIds: unknown[] = [asRecord(document['rootfs'])['diff_ids'] ?? []].flat()
+    // Some artifacts borrow the media type of an image's config, and list no diff ids for their files.
+    if (diffIds.length < layers.length && !isForEngines(document, layers)) return
+    if (diffIds.length !== layers.length)
       throw invalid(`its manifest lists ${layers.length} layers for ${shown(config.name)}, which has ${diffIds.length}`)
     for (const [at, { digest, mediaType }] of layers.entries()) {
       const file = files.get(digest)
-      const diffId = String(diffIds[at])
+      const diffId = typeof diffIds[at] === 'string' ? diffIds[at] : ''
       const isGzip = file?.compression === 'gzip' && /[.+]gzip$/.test(mediaType)
       const isPlain = file?.compression === undefined && mediaType.endsWith('.tar')
       if (file === undefined || !(isGzip || isPlain) || this.#diffIds.get(file) === diffId) continue
@@ -173,6 +174,11 @@ export function madeManifest(document: { readonly mediaType: string; readonly [k
 
 export function descriptorFor({ mediaType, digest, bytes }: WholeManifest): Descriptor {
   return { mediaType, digest, size: bytes.length }
+}
+
+/** Whether a config names a system that engines run on, and all layers are those of a file system. */
+function isForEngines({ os }: Readonly<Record<string, unknown>>, layers: readonly Descriptor[]): boolean {
+  return (os === 'linux' || os === 'windows') && layers.every(({ mediaType }) => /\.(?:layer|rootfs)\..*\btar\b/.test(mediaType))
 }
 
 /** The mirror sends a manifest's type as a header, so it must be well-formed (RFC 6838 §4.2). */

@@ -209,6 +209,39 @@ test('a layer in gzip that does not have its diff id is refused', async (t) => {
   await refused(t, archive.list(archive.blob(OCI_MANIFEST, { config, layers })), /disagree on layer 1/)
 })
 
+test('an image with too few diff ids is refused, and an artifact that borrows the type of its config is not', async (t) => {
+  const archive = new SampleArchive()
+  const { layers } = archive.ociImage(['a', 'b'])
+  const withConfig = (document: object): SampleArchive =>
+    archive.list(archive.blob(OCI_MANIFEST, { config: archive.blob('application/vnd.oci.image.config.v1+json', document), layers }))
+  await refused(t, withConfig(sampleImage(['a']).config), /lists 2 layers for .* which has 1/)
+  for (const rootfs of [undefined, { diff_ids: null }, { diff_ids: [] }]) await refused(t, withConfig({ ...AMD64, rootfs }), /which has 0/)
+  for (const document of [{}, { os: '', rootfs: { diff_ids: [] } }]) assert.equal((await read(t, withConfig(document))).blobs.size, 3)
+})
+
+test('a config that was edited under its old file name is taken as docker takes it, with a warning', async (t) => {
+  const archive = new SampleArchive()
+  const item = archive.dockerImage(sampleImage(['a']), ['app:1'])
+  assert.deepEqual((await read(t, archive.put('manifest.json', [item]))).warnings, [])
+  const edited = sampleImage(['a'], 'arm64').config
+  assert.match((await read(t, archive.put(item.Config, edited))).warnings.join(), new RegExp(`edited .* is now ${digestOf(edited)}`))
+})
+
+test('the names that older versions of BuildKit and zarf write are read, and a real base image gives no name', async (t) => {
+  const archive = new SampleArchive()
+  const { manifest } = archive.ociImage(['a'])
+  const base = { 'org.opencontainers.image.base.name': 'docker.io/library/alpine:3' }
+  const namesBy = async (annotations: object, entry = manifest): Promise<[readonly string[], number]> => {
+    const { images, warnings } = await read(t, archive.list({ ...entry, annotations }))
+    return [images.flatMap(({ names }) => names), warnings.length]
+  }
+  assert.deepEqual(await namesBy({ [CONTAINERD_NAME]: 'app:1,shop/app:latest', [OCI_NAME]: '1' }), [['app:1', 'shop/app:latest'], 0])
+  assert.deepEqual(await namesBy(base), [['docker.io/library/alpine:3'], 1])
+  assert.deepEqual(await namesBy({ ...base, [OCI_NAME]: 'app:1' }), [['app:1'], 0])
+  assert.deepEqual(await namesBy({ ...base, 'org.opencontainers.image.base.digest': manifest.digest }), [[], 0])
+  assert.deepEqual(await namesBy(base, archive.blob(OCI_INDEX, { manifests: [manifest], annotations: base })), [[], 0])
+})
+
 test('signatures and unknown entries beside an image are left out, and a chart with its own name stays', async (t) => {
   const archive = new SampleArchive()
   const artifact = (configType: string, layerType: string): object =>

@@ -20,7 +20,7 @@ import { entriesOf, ManifestGraph, type WholeManifest } from './manifest-graph.t
 export interface ArchivedImages extends ImageSet {
   /** Every config and layer of the manifests, by digest, as a verified copy in the spool. Foreign layers may be left out. */
   readonly blobs: ReadonlyMap<string, { path: string; size: number }>
-  /** The entries that were left out, and the digests that have changed. */
+  /** The entries that were left out, the digests that have changed, and the names that were guessed. */
   readonly warnings: readonly string[]
 }
 
@@ -31,7 +31,9 @@ export interface ArchiveOptions extends SpoolOptions {
 
 /** The most images that an archive may list. Each costs some reads and a manifest in memory. */
 const MAX_LISTED_IMAGES = 10_000
-const MAX_CHANGED_DIGESTS = 10
+const MAX_ENTRY_WARNINGS = 10
+const BASE_NAME = 'org.opencontainers.image.base.name'
+const BASE_DIGEST = 'org.opencontainers.image.base.digest'
 /** The media types of entries that name a manifest or an index. An entry without a type is taken for one too. */
 const MANIFEST_TYPE = /^$|\.(?:manifest|index)\./
 
@@ -55,7 +57,8 @@ export async function readImageArchive(
     await files.keepOnly(set.blobs.values())
     const count = picked.length - sent.length
     const leftOut = count === 0 ? [] : [`The source has signatures or other artifacts beside its images. ${count} of them are not sent.`]
-    return { ...set, warnings: [...leftOut, ...changedDigests(sent, set)] }
+    const ofEntries = new Set([...changedDigests(sent, set), ...sent.flatMap(({ warning }) => warning ?? [])])
+    return { ...set, warnings: [...leftOut, ...[...ofEntries].slice(0, MAX_ENTRY_WARNINGS)] }
   } catch (error) {
     await files.remove()
     throw error
@@ -68,7 +71,7 @@ async function listedIn(find: FindFile, spool: ArchiveSpool): Promise<Listed[]> 
   const inLayout = index === undefined ? [] : await listedInLayout(await spool.read(index), graph)
   const file = await find('manifest.json')
   const items = file === undefined ? undefined : parseJson((await spool.read(file)).toString())
-  if (inLayout.length > 0) return Array.isArray(items) ? withRepoTags(inLayout, limited(items)) : inLayout
+  if (inLayout.length > 0) return withBaseNames(Array.isArray(items) ? withRepoTags(inLayout, limited(items)) : inLayout)
   if (file === undefined) {
     if (index !== undefined) throw invalid('its index.json lists no image')
     throw invalid('it has neither manifest.json nor index.json at its top', 'no-image')
@@ -78,9 +81,9 @@ async function listedIn(find: FindFile, spool: ArchiveSpool): Promise<Listed[]> 
   const docker = new DockerListing(find, spool)
   const listed: Listed[] = []
   for (const item of limited(items).map(asRecord)) {
-    const manifest = await docker.manifestOf(item)
+    const entry = await docker.manifestOf(item)
     const names = limited(textsIn(item['RepoTags']))
-    listed.push(...(names.length === 0 ? [{ manifest }] : names.map((name) => ({ manifest, name }))))
+    listed.push(...(names.length === 0 ? [entry] : names.map((name) => ({ ...entry, name }))))
   }
   return listed
 }
@@ -99,10 +102,36 @@ async function listedInLayout(index: Buffer, graph: ManifestGraph): Promise<List
     // Attestations and signatures that are listed beside an image are not images themselves.
     if (descriptor.isAttestation === true || annotations['io.containerd.manifest.subject'] !== undefined) continue
     const [whole, tag] = [annotations[CONTAINERD_NAME], annotations[OCI_NAME]].map((text) => (isName(text) ? text : undefined))
+    const manifest = await graph.named(descriptor)
     const name = whole ?? (/[/:]/.test(tag ?? '') ? tag : undefined)
-    listed.push({ manifest: await graph.named(descriptor), name, tag, platform: written['platform'], digest: descriptor.digest })
+    const baseName = (name ?? tag) === undefined ? nameByZarf(annotations, manifest) : undefined
+    const entry = { manifest, tag, baseName, platform: written['platform'], digest: descriptor.digest }
+    // Older versions of BuildKit write all names of an image into one annotation, with commas between them.
+    const names = limited(name?.split(',').filter(isName) ?? [])
+    listed.push(...(names.length === 0 ? [entry] : names.map((one) => ({ ...entry, name: one }))))
+    limited(listed)
   }
   return listed
+}
+
+/**
+ * Older versions of zarf put an image's own name into the annotation for its base image. A real base must not name the image, which would
+ * then hide it. Builders state a base in the manifest too, or together with its digest, and zarf does neither.
+ */
+function nameByZarf(annotations: Readonly<Record<string, unknown>>, manifest: Listed['manifest']): string | undefined {
+  const name = annotations[BASE_NAME]
+  if (!isName(name) || annotations[BASE_DIGEST] !== undefined || 'lacking' in manifest) return undefined
+  const statesBase = ({ bytes, children }: WholeManifest): boolean =>
+    asRecord(asRecord(parseJson(Buffer.from(bytes).toString()))['annotations'])[BASE_NAME] === name || children.some(statesBase)
+  return statesBase(manifest) ? undefined : name
+}
+
+/** Gives the entries that have no name from anywhere else the one that zarf has written. */
+function withBaseNames(listed: readonly Listed[]): Listed[] {
+  const warning = `Images without a name have got the one in their annotation ${BASE_NAME}, where zarf writes it.`
+  return listed.map((entry) =>
+    entry.name === undefined && entry.baseName !== undefined ? { ...entry, name: entry.baseName, warning } : entry,
+  )
 }
 
 /** Gives the entries without a name the names that `manifest.json` has for their configs. */
@@ -116,13 +145,12 @@ function withRepoTags(listed: readonly Listed[], items: readonly unknown[]): Lis
 
 /** Warns of each digest that an entry states, also in its name, and under which nothing is sent. Pods may have pinned it. */
 function changedDigests(entries: readonly Listed[], { manifests }: ImageSet): string[] {
-  const warnings = entries.flatMap((entry) => {
+  return entries.flatMap((entry) => {
     const stated = /@(sha\d+:[0-9a-f]+)$/.exec(entry.name ?? '')?.[1] ?? entry.digest
     if (stated === undefined || manifests.has(stated) || 'lacking' in entry.manifest) return []
     const cause = stated === entry.digest ? 'lacks some of its platforms' : 'has another manifest'
     return `The digest of ${labelOf(entry)} changes from ${stated} to ${entry.manifest.digest}, because the source ${cause}.`
   })
-  return [...new Set(warnings)].slice(0, MAX_CHANGED_DIGESTS)
 }
 
 function isName(text: unknown): text is string {

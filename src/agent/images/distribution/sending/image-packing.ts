@@ -20,7 +20,7 @@ import { readImageArchive } from '../../archives/read-archive.ts'
 import { isArtifact } from '../oci-manifest.ts'
 import { encodeDescription, knownManifest, manifestsBelow, MAX_DESCRIPTION_BYTES, readDescription } from './image-description.ts'
 import type { ImageDescription } from './image-description.ts'
-import { namesOf } from './sent-names.ts'
+import { namesOf, warningsOfIds } from './sent-names.ts'
 
 export interface PackingParts extends Pick<Node, 'dataPlane'> {
   readonly supply: BlobSupply
@@ -78,7 +78,8 @@ export class ImagePacking {
       const { ticket, sealed } = await publisher.passing(file, 'images')
       onAbort(signal, publisher.want(ticket.swarmId))
       const artifacts = images.filter(({ digest }) => isArtifact(description.manifests.get(digest)!.content)).map(({ name }) => name)
-      return { contentId: (await sealed).contentId, images, bytes: largestShare(description, images), artifacts, warnings: found.warnings }
+      const warnings = [...found.warnings, ...warningsOfIds(found.images, archive.name)]
+      return { contentId: (await sealed).contentId, images, bytes: largestShare(description, images), artifacts, warnings }
     } finally {
       this.#spooledBytes -= reservedBytes
       await rm(work, { recursive: true, force: true })

@@ -186,3 +186,10 @@ test('when an archive holds more than the quota, it is refused before that file 
   const { config, layers } = sampleImage(['app:1 of one'])
   assert.deepEqual(asked, [config.length, config.length + layers[0]!.length])
 })
+
+test('an image that is named only by its id is sent with a warning, unless it gets a name', async (t) => {
+  const origin = await start(await ImageBed.open(t), 'n1')
+  const names = [`sha256:${'0'.repeat(64)}`]
+  assert.match(String((await send(origin, 'one', names)).info().warnings), /only by its id, .* --as NAME/)
+  assert.equal((await send(origin, 'two', names, { asImage: { name: 'app:1' } })).info().warnings, undefined)
+})

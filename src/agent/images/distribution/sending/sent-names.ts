@@ -2,6 +2,7 @@
 import { fail } from '../../../base/errors.ts'
 import { MAX_SENT_IMAGES, type SentImage } from '../../../deliveries/orders/rolling/steps.ts'
 import type { ImageSet } from '../../archives/image-set.ts'
+import { isImageId } from '../../archives/listed-images.ts'
 import { formatImage, parseImage } from '../reference.ts'
 
 /** One entry for each name, in its full form. `renamed` replaces the names of the only image. Errors: usage, image-name-invalid. */
@@ -28,6 +29,13 @@ export function namesOf(images: ImageSet['images'], renamed: string | undefined)
   if (named.size > MAX_SENT_IMAGES)
     throw fail('usage', { reason: `The source has ${named.size} names, and one delivery takes up to ${MAX_SENT_IMAGES}. Split it.` })
   return Array.from(named, ([name, digest]) => ({ name, digest }))
+}
+
+/** Warns of the images whose only name is their id, as Kubernetes lists them. An id reads as a tag of the repository `sha256`. */
+export function warningsOfIds(images: ImageSet['images'], renamed: string | undefined): string[] {
+  const [id] = renamed === undefined ? images.flatMap(({ names }) => names).filter(isImageId) : []
+  if (id === undefined) return []
+  return [`The source names an image only by its id, so it is sent as docker.io/library/${id}. Give it a name with --as NAME.`]
 }
 
 /** A name without a tag means `latest`, as in docker. One with only a digest gets the digest under which the image is sent. */
