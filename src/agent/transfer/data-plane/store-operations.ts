@@ -25,7 +25,7 @@ type StoreOperationsHost = TransferParts & { readonly waits: TransferWaits; read
 const RECHECK_MS = 1000
 
 /** The operations that the store does alone. */
-type OfStore = Pick<Store, 'contents' | 'pin' | 'unpin' | 'setImageBase' | 'remove' | 'gc' | 'verify' | 'checkQuota'>
+type OfStore = Pick<Store, 'contents' | 'pin' | 'unpin' | 'setImageBase' | 'remove' | 'gc' | 'verify' | 'checkQuota' | 'checkGrowth'>
 
 export class StoreOperations extends Forwarder<OfStore> {
   readonly #host: StoreOperationsHost

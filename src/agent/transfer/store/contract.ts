@@ -129,6 +129,11 @@ export interface Store {
   quotaBytes(): number
   /** Rejects with `quota-exceeded` if a new content of this length would be refused now. Nothing is evicted. */
   checkQuota(totalBytes: number): Promise<void>
+  /**
+   * Rejects with `no-space` if files of unknown length beside the store must not grow by `moreBytes`, to `totalBytes`. As for a content,
+   * that is so if less than `keepFree` would be left, and less than they take. Nothing is evicted.
+   */
+  checkGrowth(totalBytes: number, moreBytes: number): Promise<void>
   /** Whether contents of images would be evicted if the disk got full. */
   canEvictImages(): boolean
   /** Whether work is running that no caller waits for, such as the checks after the start. */

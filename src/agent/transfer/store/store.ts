@@ -367,6 +367,10 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     return this.#room.quotaBytes
   }
 
+  checkGrowth(totalBytes: number, moreBytes: number): Promise<void> {
+    return this.#room.checkGrowth(totalBytes, moreBytes)
+  }
+
   async checkQuota(totalBytes: number): Promise<void> {
     this.#room.checkQuota(storedBytes(totalBytes, Math.ceil(totalBytes / averageChunkBytes(totalBytes))))
   }

@@ -250,6 +250,10 @@ export class FakeNode implements DataPlane {
     return Promise.resolve()
   }
 
+  checkGrowth(): Promise<void> {
+    return Promise.resolve()
+  }
+
   checkMemory(): Promise<void> {
     return Promise.resolve()
   }

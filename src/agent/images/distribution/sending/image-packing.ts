@@ -49,17 +49,21 @@ export class ImagePacking {
     await this.#emptied
     await mkdir(this.#folder, { recursive: true, mode: 0o700 }).catch(unwritable)
     const work = await mkdtemp(join(this.#folder, 'archive-')).catch(unwritable)
-    let reservedBytes = 0
-    // A small archive in gzip may hold more than the disk does, so each file counts against the quota before it is written.
+    let [reservedBytes, knownBytes] = [0, Infinity]
+    // A small archive in gzip may hold more than the disk does, so each file counts against the quota before it is written. Beyond the
+    // archive's own length, the files also count as a content of unknown length, which `keep-free` limits.
     const reserve = async (bytes: number): Promise<void> => {
       reservedBytes += bytes
       this.#spooledBytes += bytes
       await this.#parts.dataPlane.checkQuota(this.#spooledBytes)
+      if (reservedBytes > knownBytes) await this.#parts.dataPlane.checkGrowth(this.#spooledBytes, bytes)
       const freeBytes = await writableBytes(work).catch(unwritable)
       if (bytes > freeBytes) throw noRoom(work, bytes, freeBytes)
     }
     try {
-      const found = await readImageArchive(await this.#open(archive, work, reserve, signal), work, { signal, reserve, pick: archive.pick })
+      const source = await this.#open(archive, work, reserve, signal)
+      if ('stream' in source) knownBytes = source.bytes
+      const found = await readImageArchive(source, work, { signal, reserve, pick: archive.pick })
       const images = namesOf(found.images, archive.name)
       const keys = new Map<string, string>()
       for (const [digest, { path, size }] of found.blobs) {
@@ -101,7 +105,7 @@ export class ImagePacking {
     work: string,
     reserve: (bytes: number) => Promise<void>,
     signal: AbortSignal,
-  ): Promise<Parameters<typeof readImageArchive>[0]> {
+  ): Promise<{ folder: string } | { stream: AsyncIterable<Uint8Array>; bytes: number }> {
     const { dataPlane } = this.#parts
     if (source.kind === 'path') {
       const { path } = source
@@ -109,12 +113,13 @@ export class ImagePacking {
       if (found.isDirectory()) return { folder: path }
       // Opening a pipe could wait for ever.
       if (!found.isFile()) throw fail('usage', { reason: `${path} is neither a file nor a directory.` })
-      return { stream: fileBytes(path) }
+      return { stream: fileBytes(path), bytes: found.size }
     }
     const content = source.kind === 'id' ? await dataPlane.content(source.id) : undefined
     if (content?.state !== 'complete')
       throw fail('usage', { reason: "The archive of an image must be a path of the agent's machine, or a content that its store has." })
-    if (content.mediaType !== TREE_MEDIA_TYPE) return { stream: copied(borrowedPieces(dataPlane, content.id, signal)) }
+    if (content.mediaType !== TREE_MEDIA_TYPE)
+      return { stream: copied(borrowedPieces(dataPlane, content.id, signal)), bytes: content.haveBytes }
     const folder = join(work, 'layout')
     await reserve(content.haveBytes)
     await dataPlane.output(content.id, folder, { roots: [work], placing: { isUnprivileged: true } }, () => undefined, signal)

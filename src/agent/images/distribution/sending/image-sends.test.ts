@@ -1,8 +1,9 @@
 /** Sent images on the fake cluster: which order gives a name its image, and how sends, pins and removals affect each other. */
 import assert from 'node:assert/strict'
-import { writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
+import { gzipSync } from 'node:zlib'
 import { fail } from '../../../base/errors.ts'
 import { gate, passUntil } from '../../../base/testing/test-time.ts'
 import type { SendOrder } from '../../../deliveries/orders/order-requests.ts'
@@ -185,6 +186,15 @@ test('when an archive holds more than the quota, it is refused before that file 
   await assert.rejects(send(origin, 'one', ['app:1']), { code: 'quota-exceeded' })
   const { config, layers } = sampleImage(['app:1 of one'])
   assert.deepEqual(asked, [config.length, config.length + layers[0]!.length])
+})
+
+test('keep-free limits an archive in gzip, whose unpacked length is unknown, and no plain one', async (t) => {
+  const origin = await start(await ImageBed.open(t), 'n1')
+  origin.node.checkGrowth = () => Promise.reject(fail('no-space', { path: 'store', variant: 'keep-free' }))
+  await send(origin, 'plain', ['app:1'])
+  const source = join(origin.node.disk.directory, 'plain.tar')
+  await writeFile(`${source}.gz`, gzipSync(await readFile(source)))
+  await assert.rejects(send(origin, 'packed', ['app:1'], { source: `${source}.gz` }), { code: 'no-space', message: /keep-free/ })
 })
 
 test('an image that is named only by its id is sent with a warning, unless it gets a name', async (t) => {

@@ -52,6 +52,7 @@ const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
     const { bytes, ticket, contentId } = await published(pair, 'ahead')
     const [dest, abort] = [join(pair.directory, 'ahead-out'), new AbortController()]
     await pair.b.checkQuota(BYTES)
+    await pair.b.checkGrowth(BYTES, BYTES)
     await pair.b.lookAhead(dest, 'order')
     const { done } = pair.b.fetch(ticket, { dest, orderId: 'order' })
     const staging = pair.b.stageEarly(ticket.swarmId, dest, {}, abort.signal)

@@ -115,6 +115,13 @@ export class Room {
     this.#victimsFor(bytes)
   }
 
+  /** See `Store.checkGrowth`. */
+  async checkGrowth(totalBytes: number, moreBytes: number): Promise<void> {
+    const { directory } = this.#options
+    const leftBytes = (await diskSpace(directory).catch(rethrow('data-dir', directory))).freeBytes - moreBytes
+    if (leftBytes < Math.min(this.#wantedFreeBytes, totalBytes)) throw fail('no-space', { path: directory, variant: 'keep-free' })
+  }
+
   /** Whether a content needs more than all of a quota in bytes, so that no eviction could make room for it. */
   canNeverHold(content: Content): boolean {
     return this.#isFirm && content.wantedBytes() > this.quotaBytes
