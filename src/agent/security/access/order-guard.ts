@@ -51,8 +51,7 @@ const DAY_MS = 86_400_000
 /** How long a signed command is valid. It is short to limit replays, but allows for clocks that differ by minutes. */
 const MAX_COMMAND_AGE_MS = 15 * 60_000
 
-const ORDER_ELSEWHERE =
-  'Create such a token on a seed: polycast token create --role deliver. The option orders-from of a machine decides whether it accepts orders from members that are not seeds.'
+const ORDERS_FROM = 'The option orders-from of a machine decides whether it accepts orders from members that are not seeds.'
 const WIDER_TOKEN =
   'Name other members or another destination, or take a token that allows this: a seed makes it by polycast token create --role deliver.'
 const WITHOUT_DESTINATIONS = 'Use a token without --dest. A seed makes one: polycast token create --role deliver --to SELECTOR'
@@ -143,7 +142,7 @@ export class OrderGuard {
         `it is for ${signature.selector.slice(0, 200)}, and this machine is not`,
         'Give the order again if its tags have changed.',
       )
-    if (identity.role === 'node' || identity.role === 'seed') this.#checkMember(identity, words.origin, self)
+    if (identity.role === 'node' || identity.role === 'seed') this.#checkMember(identity, words.origin, self, words.kind === 'command')
     else checkLimits(identity, self, words.placing)
     if ((words.kind === 'image' || 'images' in (words.steps ?? {})) && identity.destinations !== undefined)
       throw refusal(self, `${identity.name} may deliver files, and no images`, WIDER_TOKEN)
@@ -189,7 +188,7 @@ export class OrderGuard {
   #checkSteering(signer: Identity, from: string, self: Member, order: SteeredOrder): void {
     const { name, role } = signer
     if (role === 'node' || role === 'seed') {
-      if (name !== order.origin || name !== from) this.#checkMember(signer, from, self)
+      if (name !== order.origin || name !== from) this.#checkMember(signer, from, self, true)
     } else if (!maySteer(signer, identityIn(order.signed))) {
       const { advice } = ERRORS['role-too-small'].variants['other-holder']
       throw refusal(self, `${name} has not ordered this delivery, or had other limits then`, advice)
@@ -206,18 +205,22 @@ export class OrderGuard {
 
   /**
    * A seed may order anything, since it could issue itself any certificate. Another node may give orders only to itself, unless this node
-   * accepts orders from members.
+   * accepts orders from members. `isCommand` is as for `notFromMembers`.
    */
-  #checkMember({ name, role }: Identity, origin: string, self: Member): void {
+  #checkMember({ name, role }: Identity, origin: string, self: Member, isCommand: boolean): void {
     if (name !== origin) throw refusal(self, `${origin} gives it, and ${name} has signed it`, `Find out what runs on ${origin}.`)
     if (role === 'seed' || name === self.name || this.#options.takesFromMembers()) return
-    throw notFromMembers(self, name)
+    throw notFromMembers(self, name, isCommand)
   }
 }
 
-/** The refusal of an order that a member has signed, although it is not a seed. */
-export function notFromMembers(receiver: Member, signer: string): PolycastError {
-  return refusal(receiver, `${signer} is not a seed: run the command on one, or with a token (POLYCAST_TOKEN)`, ORDER_ELSEWHERE)
+/**
+ * The refusal of an order that a member has signed, although it is not a seed. A command, which changes an image or controls the order of
+ * another, needs a token of the role admin.
+ */
+export function notFromMembers(receiver: Member, signer: string, isCommand: boolean = false): PolycastError {
+  const advice = `Create such a token on a seed: polycast token create --role ${isCommand ? 'admin' : 'deliver'}. ${ORDERS_FROM}`
+  return refusal(receiver, `${signer} is not a seed: run the command on one, or with a token (POLYCAST_TOKEN)`, advice)
 }
 
 function mustBeSigned({ origin }: OrderWords, signature: OrderSignature | undefined, self: Member): asserts signature is OrderSignature {
