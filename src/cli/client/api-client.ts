@@ -3,6 +3,7 @@ import { request as httpRequest } from 'node:http'
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Readable } from 'node:stream'
 import { text as readText } from 'node:stream/consumers'
+import type { ErrorBody } from '../../agent/base/errors.ts'
 import type { ErrorReply } from '../../agent/api/http/schemas/schemas.ts'
 import { Failure, failure } from './failure.ts'
 import { isOwnHost, tokenNearby } from './token.ts'
@@ -243,7 +244,7 @@ export class ApiClient {
     const text = await readText(response).catch(() => '') // An answer that is cut off is no agent's.
     try {
       const { error } = JSON.parse(text) as ErrorReply
-      if (typeof error.code === 'string') return new Failure(error)
+      if (typeof error.code === 'string') return new Failure(withOlderAgent(error, this.url))
     } catch {
       // Not an agent's answer, which is reported below.
     }
@@ -261,6 +262,14 @@ export function targetOf(route: RouteName, { path = {}, query = {} }: AnyRequest
   const pairs = Object.entries(query).flatMap(([name, value]) => [value ?? []].flat().map((one): [string, string] => [name, String(one)]))
   const pathname = route.replace(/^\w+ /, '').replace(/\{(\w+)\}/g, (_, name: string) => encodeURIComponent(path[name]!))
   return pairs.length === 0 ? pathname : `${pathname}?${new URLSearchParams(pairs).toString()}`
+}
+
+/** An agent refuses the fields of a request that only a later version knows. This gives that refusal words for the user of a command. */
+function withOlderAgent(error: ErrorBody, url: string): ErrorBody {
+  const fields = error.code === 'bad-request' ? /Unrecognized keys?: ("[^"]+"(?:, "[^"]+")*)/.exec(error.message)?.[1] : undefined
+  if (fields === undefined) return error
+  const message = `The agent at ${url} is an older version than this command, and does not know ${fields}.`
+  return { ...error, message, advice: 'Upgrade that agent, ask a newer one with --api, or leave out what it does not know.' }
 }
 
 type BeginRequest = (url: string, options: RequestOptions, answer: (response: IncomingMessage) => void) => ClientRequest
