@@ -157,17 +157,21 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom('threads', 'starts worker threads, carries calls between them, and ends those that hang'),
   agentRoom('monitoring', 'the log, and the table of metrics', 'threads'),
-  agentRoom('network', "the machine's interfaces, and the address that other members are told"),
+  agentRoom(
+    'network',
+    "the machine's interfaces, the address that other members are told, dialling, and the words for a failed connection",
+  ),
   agentRoom('serving', 'parts of every HTTP server here: listening, checks of the caller, bodies, ranges'),
   agentRoom(
     'certificates',
     "a secured cluster's authority, certificates and revocations, and the protocol of joining (docs/specs/15-trust.md)",
+    'network',
   ),
   agentRoom('tar', 'writes and reads tar and tar.gz as a stream'),
   agentRoom(
     'sources',
     'reads files, http(s), FTP (`ftp/`), S3 (`s3/`) and hubs (`hub/`), large ones side by side (`ranges/`), through proxies too (`proxies/`); `kinds/` has a row for each scheme',
-    'threads',
+    'threads network',
   ),
   agentRoom(
     'store',
@@ -212,7 +216,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'etcd',
     'decisions that all nodes see in one order, where the option `catalog` names an etcd (docs/operating/sources.md#the-catalog)',
-    'sources',
+    'network',
   ),
   agentRoom(
     'access',

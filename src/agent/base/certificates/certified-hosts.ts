@@ -10,7 +10,7 @@ import { awakeClock } from '../time/clock.ts'
 import { within } from '../waiting.ts'
 import { isHostName, isLoopback, MAX_API_ALIASES } from '../addresses.ts'
 
-/** A renewal may take 5 s in all. */
+/** A member waits 5 s for the answer to its renewal. */
 const LOOKUP_MS = 1500
 
 /** Returns the addresses of a host name; none if it is unknown. */

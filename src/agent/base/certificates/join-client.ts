@@ -8,7 +8,9 @@ import type { SecureContext, TLSSocket } from 'node:tls'
 import { formatDuration } from '../../../core/lib/quantities.ts'
 import { formatAddress, serverNameOf } from '../addresses.ts'
 import { deserialiseError, fail, isPolycastError, type PolycastError } from '../errors.ts'
-import { explainOutermost } from '../errno.ts'
+import { explainFailure } from '../network/connection-failure.ts'
+import { dialHost } from '../network/dial.ts'
+import { SilenceTimer } from '../time/silence-timer.ts'
 import { onAbort, unlessAborted } from '../waiting.ts'
 import { CLOCK_TOLERANCE_MS, issue, makeAuthority } from './certificates.ts'
 import type { ClusterState } from './cluster-state.ts'
@@ -26,6 +28,8 @@ import { errorCode } from '../../../core/lib/unknown-values.ts'
 const MAX_ANSWER_CHARACTERS = 8 * 1024 * 1024
 /** When a load balancer picks a dead seed, it resets the connection. The next one goes to another seed, so the handshake is retried. */
 const MAX_HANDSHAKES = 3
+/** Ends a conversation with a peer that is never silent for long, but never finishes. */
+const MAX_CONVERSATION_MS = 120_000
 
 /** The address of a seed's port for deliveries. */
 export interface SwarmPlace {
@@ -42,7 +46,8 @@ interface Way {
   readonly tried: (place: SwarmPlace) => string
 }
 
-let wayOut: Way | undefined
+const DIRECT: Way = { connect: dialHost, tried: () => '' }
+let wayOut = DIRECT
 
 /** Sets how this thread connects to seeds from now on. It is used on machines that may need a proxy. */
 export function useWayOut(way: Way): void {
@@ -208,29 +213,27 @@ function checkMember(shown: X509Certificate | undefined, greeting: Greeting, mat
 }
 
 async function converse<Answer extends EnrolmentAnswer>(
-  { host, port, localAddress }: SwarmPlace,
+  place: SwarmPlace,
   secureContext: SecureContext,
   ask: (greeting: Greeting, seed: X509Certificate | undefined) => EnrolmentRequest,
   signal?: AbortSignal,
 ): Promise<Answer> {
+  const { host, port, localAddress } = place
   const unreachable = (reason: string, cause?: unknown): Error =>
     fail('seed-unreachable', { address: formatAddress(host, port), reason }, cause)
   const over = new AbortController()
-  const own = localAddress === undefined ? wayOut : undefined
-  const silence = `no answer within ${formatDuration(CONVERSATION_MS)}${own?.tried({ host, port }) ?? ''}`
-  const timer = setTimeout(() => over.abort(unreachable(silence)), CONVERSATION_MS)
+  const way = localAddress === undefined ? wayOut : DIRECT
+  const silence = new SilenceTimer(CONVERSATION_MS)
+  onAbort(silence.signal, () => over.abort(unreachable(`no answer within ${formatDuration(CONVERSATION_MS)}${way.tried(place)}`)))
+  const timer = setTimeout(() => over.abort(unreachable(`no end within ${formatDuration(MAX_CONVERSATION_MS)}`)), MAX_CONVERSATION_MS)
   const unlisten = onAbort(signal, () => over.abort(unreachable('the question was withdrawn')))
   let socket: TLSSocket | undefined
   const shakeHands = async (left: number): Promise<TLSSocket> => {
-    const way =
-      own === undefined
-        ? { host, port, ...(localAddress === undefined ? {} : { localAddress }) }
-        : { socket: await unlessAborted(own.connect({ host, port }, over.signal), over.signal) }
+    const raw = await unlessAborted(way.connect(place, over.signal), over.signal)
+    silence.hear()
+    const made = connect({ socket: raw, ...serverNameOf(host), secureContext, ALPNProtocols: [JOIN_PROTOCOL], rejectUnauthorized: false })
     // The steps below report errors themselves.
-    const made = connect({ ...way, ...serverNameOf(host), secureContext, ALPNProtocols: [JOIN_PROTOCOL], rejectUnauthorized: false }).on(
-      'error',
-      () => undefined,
-    )
+    made.on('error', () => undefined)
     onAbort(over.signal, () => made.destroy(over.signal.reason as Error))
     return once(made, 'secureConnect').then(
       () => made,
@@ -243,8 +246,9 @@ async function converse<Answer extends EnrolmentAnswer>(
   }
   try {
     socket = await shakeHands(MAX_HANDSHAKES)
+    silence.hear()
     if (socket.alpnProtocol !== JOIN_PROTOCOL) throw unreachable('that is not the swarm port of an agent')
-    const lines = jsonLines(socket, MAX_ANSWER_CHARACTERS)
+    const lines = jsonLines(socket, MAX_ANSWER_CHARACTERS, () => silence.hear())
     const greeting = (await lines.next()).value as Greeting | undefined
     if (greeting === undefined) throw unreachable('it has ended the connection')
     socket.write(jsonLine(ask(greeting, socket.getPeerX509Certificate())))
@@ -253,17 +257,10 @@ async function converse<Answer extends EnrolmentAnswer>(
     if ('error' in answer) throw deserialiseError(answer.error)
     return answer as Answer
   } catch (error) {
-    if (isPolycastError(error)) throw error
-    if (errorCode(error) === 'ERR_SSL_WRONG_VERSION_NUMBER')
-      throw unreachable('that is no swarm port, or its agent is in no secured cluster; polycast up secures an agent', error)
-    if (errorCode(error)?.startsWith('ERR_SSL_') === true)
-      throw unreachable(
-        `something else answers TLS there, such as a web server or a firewall that inspects it (${errorCode(error)})`,
-        error,
-      )
-    throw unreachable(explainOutermost(error), error)
+    throw isPolycastError(error) ? error : unreachable(explainFailure(error, 'seed'), error)
   } finally {
     clearTimeout(timer)
+    silence.stop()
     unlisten()
     socket?.destroy()
   }

@@ -67,5 +67,5 @@ export type EnrolmentAnswer =
   | { readonly trial: ReachTrial }
   | { readonly error: ErrorBody }
 
-/** The timeout for the whole conversation. */
+/** The timeout for each step of the conversation. */
 export const CONVERSATION_MS = 5000

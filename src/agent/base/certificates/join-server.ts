@@ -27,14 +27,20 @@ export async function serveJoin(socket: TLSSocket, issuer: Issuer, desk: JoinDes
   try {
     const greeting: Greeting = { now: now(), authorities: await issuer.authorities(), seenAddress: addressOf(socket), knowsOutbound: true }
     socket.write(jsonLine(greeting))
-    answer = await answerRequest(socket, issuer, desk)
+    answer = await answerRequest(socket, issuer, desk, () => timer.refresh())
+    timer.refresh()
   } catch (error) {
     answer = { error: serialiseError(error) }
   }
   socket.end(jsonLine(answer))
 }
 
-async function answerRequest(socket: TLSSocket, issuer: Issuer, { admit, tryReach }: JoinDesk): Promise<EnrolmentAnswer> {
+async function answerRequest(
+  socket: TLSSocket,
+  issuer: Issuer,
+  { admit, tryReach }: JoinDesk,
+  onRequest: () => void,
+): Promise<EnrolmentAnswer> {
   const certificate = socket.getPeerX509Certificate()
   const address = addressOf(socket)
   const request = await jsonLines(socket, MAX_REQUEST_CHARACTERS)
@@ -43,6 +49,7 @@ async function answerRequest(socket: TLSSocket, issuer: Issuer, { admit, tryReac
       ({ value }) => value as Partial<Record<string, unknown>> | null | undefined,
       () => undefined,
     )
+  onRequest()
   if (certificate === undefined || certificate.publicKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
     throw fail('bad-request', { reason: 'a request for a certificate must present a P-256 key' })
   if (request?.['type'] === 'renew') return { enrolment: await issuer.renew(certificate, address, renewalWish(request), admit) }

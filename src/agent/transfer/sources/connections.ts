@@ -9,11 +9,10 @@ import http, { type ClientRequest } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { SecureContext } from 'node:tls'
-import { lookup } from 'node:dns/promises'
 import { formatAddress } from '../../base/addresses.ts'
+import { dial, dialHost } from '../../base/network/dial.ts'
 import { unlessAborted } from '../../base/waiting.ts'
 import { allowedAddresses, refuseLiteral, type AllowAddress } from './address-filter.ts'
-import { dial } from './dial.ts'
 import { ofProxy, toldFailure, TransientError } from './network-failure.ts'
 import { proxyFor, type Proxy, type ProxySettings } from './proxies/proxy.ts'
 import { secure, type SourceTls } from './source-tls.ts'
@@ -148,8 +147,7 @@ export class Connections {
       : (await unlessAborted(allowedAddresses(bareHost(url.hostname), allowAddress), signal))[0]!.address
     let isReached = false
     try {
-      const addresses = await unlessAborted(lookup(proxy.host, { all: true }), signal)
-      const plain = await dial(addresses, proxy.port, { signal })
+      const plain = await dialHost(proxy, signal)
       const socket = proxy.kind === 'https' ? await secure(plain, proxy.host, await trust(), signal) : plain
       isReached = true
       if (isSocks(proxy)) await openSocks(socket, { host, port: portOf(url), user: proxy.user, password: proxy.password }, signal)

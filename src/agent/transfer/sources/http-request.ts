@@ -9,7 +9,8 @@ import { fail, type PolycastError } from '../../base/errors.ts'
 import { cancelledBy } from './cancel.ts'
 import { wayThrough, type Connections } from './connections.ts'
 import { decodePercent, redirectTarget, showUrl } from './location.ts'
-import { explainFailure, sourceFailure, TransientError } from './network-failure.ts'
+import { explainFailure } from '../../base/network/connection-failure.ts'
+import { sourceFailure, TransientError } from './network-failure.ts'
 import type { Proxy } from './proxies/proxy.ts'
 
 /** The wait for the head of an answer is counted in steps. A pause of this process then takes one step, and is not blamed on the server. */

@@ -1,6 +1,6 @@
 /** Failures on the way to a source: which of them are worth a retry, and how they are worded. */
 import { fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
-import { explainErrno } from '../../base/errno.ts'
+import { explainFailure } from '../../base/network/connection-failure.ts'
 import { AddressRefusedError } from './address-filter.ts'
 
 /** A failure that a retry may overcome, such as a network fault or a server that restarts. */
@@ -60,12 +60,4 @@ const TLS_CODE = /CERT|CRL|^ERR_(?:TLS|SSL|OSSL)_|^UNABLE_TO_|^INVALID_(?:CA|PUR
 export function isTlsOrProxyFault(error: unknown): boolean {
   if (!(error instanceof Error)) return false
   return OF_PROXY.has(error) || TLS_CODE.test(String((error as NodeJS.ErrnoException).code)) || isTlsOrProxyFault(error.cause)
-}
-
-/** Describes a failure in words, followed by its errno. */
-export function explainFailure(error: unknown): string {
-  const { code, message } = error as NodeJS.ErrnoException
-  if (code?.startsWith('HPE_') === true) return `it does not speak HTTP as it should (${message})`
-  if (code !== undefined && /^E[A-Z_]+$/.test(code) && !code.startsWith('ERR_')) return explainErrno(code)
-  return message
 }

@@ -1,6 +1,8 @@
 /** Starts TLS on a connection to a source or a proxy. It checks the other end's certificate, and names the authority if that is unknown. */
-import { isIP, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { connect, type ConnectionOptions, type SecureContext, type TLSSocket } from 'node:tls'
+import { serverNameOf } from '../../base/addresses.ts'
+import { explainFailure, isPlainText } from '../../base/network/connection-failure.ts'
 import { unlessAborted } from '../../base/waiting.ts'
 import type { ProxySettings } from './proxies/proxy.ts'
 
@@ -43,7 +45,7 @@ export async function secure(
     secureContext,
     ...(isVerified ? {} : { rejectUnauthorized: false }),
     ...protocol,
-    ...(isIP(host) === 0 ? { servername: host } : {}),
+    ...serverNameOf(host),
   })
   let issuer = ''
   // Runs before Node checks the certificate. After a refusal the connection is gone, and the issuer's name with it.
@@ -56,16 +58,10 @@ export async function secure(
   })
   await unlessAborted(connected, signal).catch((error: NodeJS.ErrnoException) => {
     secured.destroy()
-    if (isPlainText(error)) throw new Error('it seems to speak plain http, and not https (wrong version number)', { cause: error })
+    if (isPlainText(error)) throw new Error(explainFailure(error), { cause: error })
     throw UNKNOWN_AUTHORITY.has(error.code ?? '') ? new Error(unknownAuthority(issuer, error.message), { cause: error }) : error
   })
   return secured
-}
-
-/** Whether a handshake has failed because the other end speaks without TLS. The code depends on the version of OpenSSL. */
-export function isPlainText(error: unknown): boolean {
-  const { code } = (error ?? {}) as NodeJS.ErrnoException
-  return code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'ERR_SSL_PACKET_LENGTH_TOO_LONG'
 }
 
 function unknownAuthority(issuer: string, message: string): string {

@@ -16,6 +16,7 @@ import { isPolycastError } from '../../../base/errors.ts'
 import { JOIN_PROTOCOL } from '../../../base/certificates/join-protocol.ts'
 import type { Identity, TrustMaterial } from '../../../base/certificates/material.ts'
 import { hasSeedRole, PeerCheck } from '../../../base/certificates/peer-check.ts'
+import { explainFailure, FOREIGN_TLS, isPlainText } from '../../../base/network/connection-failure.ts'
 import { awakeClock, type Clock } from '../../../base/time/clock.ts'
 import { remember } from '../../../base/remember.ts'
 
@@ -31,8 +32,6 @@ const ANONYMOUS: LinkMessage = {
 }
 const NOT_ENCRYPTED =
   'deliveries of this cluster are encrypted; polycast token create, on a seed of it, prints the command that lets a machine in'
-const PLAIN_PEER =
-  'its agent does not encrypt deliveries, and this cluster does; polycast token create, on a seed, prints the command for that machine'
 /** The timeout of an incoming handshake. */
 const HANDSHAKE_MS = 15_000
 /** The time allowed for sending the reason of a refusal. */
@@ -138,9 +137,11 @@ export class LinkSeal {
     // Errors end the connection, and its user notices that.
     socket.on('error', () => undefined).once('close', () => raw.destroy())
     try {
-      await once(socket, 'secureConnect', { signal }).catch((error: Error) => Promise.reject(new Error(explainSealed(error))))
+      await once(socket, 'secureConnect', { signal }).catch((error: unknown) => {
+        throw new Error(explainFailure(error, purpose === 'standing' ? 'seed' : 'member'))
+      })
       // Every agent that encrypts chooses one of the offered protocols.
-      if (socket.alpnProtocol === false) throw new Error('something else answers TLS there, such as a firewall that inspects it')
+      if (socket.alpnProtocol === false) throw new Error(FOREIGN_TLS)
       const peer = examine()
       if (typeof peer === 'string') throw new Error(peer)
       const { name: found } = peer.identity
@@ -172,7 +173,7 @@ export class LinkSeal {
       socket.once('secure', () => resolve(undefined))
       socket.on('error', (problem) => {
         // TLS has sent nothing yet, and the raw connection is still open.
-        if (isOfPlainPeer(problem)) endWith(raw, ANONYMOUS, { type: 'bye', reason: NOT_ENCRYPTED })
+        if (isPlainText(problem)) endWith(raw, ANONYMOUS, { type: 'bye', reason: NOT_ENCRYPTED })
         resolve(problem)
       })
       socket.once('close', () => resolve(new Error('it ended before the connection was encrypted')))
@@ -180,7 +181,7 @@ export class LinkSeal {
     cancelTimeout()
     if (error === undefined) return this.#visitBy(socket)
     if (raw.bytesRead === 0) return undefined
-    return isOfPlainPeer(error) ? 'it does not use encryption' : explainSealed(error)
+    return isPlainText(error) ? 'it does not use encryption' : explainFailure(error, 'member')
   }
 
   #visitBy(socket: TLSSocket): Visit {
@@ -198,23 +199,12 @@ export function refuse(socket: Socket, reason: string): void {
   endWith(socket, { type: 'bye', reason })
 }
 
-/** Explains why an encrypted connection could not be established. */
-export function explainSealed(error: Error & { readonly reason?: string }): string {
-  if (isOfPlainPeer(error)) return PLAIN_PEER
-  // The rest of OpenSSL's message is about its own source code.
-  return error.reason === undefined ? error.message : `the connection could not be encrypted (${error.reason})`
-}
-
 /**
  * When TLS runs inside a connection that is already encrypted, this hides the descriptor.
  * Otherwise a link would mistake the bytes of the outer connection for those of its own TLS records.
  */
 function carrierOf(raw: Duplex): Duplex {
   return raw instanceof TLSSocket ? Duplex.from({ readable: raw, writable: raw }).on('error', () => undefined) : raw
-}
-
-function isOfPlainPeer(error: Error & { readonly code?: string }): boolean {
-  return error.code === 'ERR_SSL_WRONG_VERSION_NUMBER'
 }
 
 function endWith(socket: Socket, ...messages: LinkMessage[]): void {

@@ -22,7 +22,8 @@ import type { RateLimit } from '../rates/rate-limit.ts'
 import { openDataPort } from './data-port.ts'
 import { Link, type DetachedConnection, type Hello, type LinkOptions, type LinkOwner } from './link.ts'
 import { LinkRates } from './link-rates.ts'
-import { explainSealed, LinkSeal, refuse, type Sealed } from './link-seal.ts'
+import { explainFailure } from '../../../base/network/connection-failure.ts'
+import { LinkSeal, refuse, type Sealed } from './link-seal.ts'
 import { acceptInto, dialInto, sealedInto, type Intake } from './link-sockets.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
 import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
@@ -308,7 +309,7 @@ export class Links {
       const intake: Intake = { link: undefined, onRead: this.#onRead }
       const sealed = this.seal?.dial(target, name)
       const own = (socket = sealed?.socket ?? dialInto(target, intake))
-      own.once('error', (error) => giveUp(sealed === undefined ? error.message : explainSealed(error), error))
+      own.once('error', (error) => giveUp(explainFailure(error, 'member'), error))
       own.once('connect', () => {
         onConnect?.()
         if (sealed === undefined) intake.link = this.#link(own, other, ends)

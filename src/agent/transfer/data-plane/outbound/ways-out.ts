@@ -5,14 +5,14 @@
  * The addresses that the operator gave come first, since they may be the only ones that a firewall or a proxy lets through.
  * The one that has led to a seed is the member's entrance. Through it, that seed splices a connection to any member that cannot be dialled.
  */
-import { once } from 'node:events'
-import { connect } from 'node:net'
 import { formatAddress, isUnspecified, parseAddress } from '../../../base/addresses.ts'
 import { readGiven, readSeedPlaces } from '../../../base/certificates/seed-places.ts'
 import { TrustFiles } from '../../../base/certificates/trust-files.ts'
-import { explainOutermost } from '../../../base/errno.ts'
 import { firstWay } from '../../../base/first-way.ts'
+import { explainFailure } from '../../../base/network/connection-failure.ts'
+import { dialHost } from '../../../base/network/dial.ts'
 import { lanMark } from '../../../base/network/lan-mark.ts'
+import { SilenceTimer } from '../../../base/time/silence-timer.ts'
 import { connectOutwards, waysTried } from '../../sources/proxies/tunnel.ts'
 import type { OutboundSettings, WorkerOptions } from '../data-plane-protocol.ts'
 import type { Purpose, Sealed } from '../links/link-seal.ts'
@@ -23,7 +23,7 @@ import { requestSplice } from './splices.ts'
 
 /** The time that a way has before the next one is tried as well. It covers the proxy's late start, and a handshake on a long line. */
 const HEAD_START_MS = 2000
-/** The timeout for trying one address of a seed. */
+/** An address of a seed is given up if the connection, or the handshake after it, takes this long. */
 const SEED_MS = 10_000
 /** A machine at the same site answers within this time. */
 const LAN_MS = 1500
@@ -50,16 +50,18 @@ export class WaysOut {
     if (targets.length === 0) throw new Error('it knows the address of no seed; give one with polycast up --join')
     const first = failures % targets.length
     const ways = [...targets.slice(first), ...targets.slice(0, first)].map((target) => async (ended: AbortSignal) => {
-      const late = AbortSignal.timeout(SEED_MS)
+      const late = new SilenceTimer(SEED_MS)
       try {
-        const sealed = await this.#open(target, undefined, 'standing', AbortSignal.any([ended, late]))
+        const sealed = await this.#open(target, undefined, 'standing', AbortSignal.any([ended, late.signal]), late)
         if (sealed.peer.identity.role === 'seed') return { ...sealed, target }
         sealed.socket.destroy()
         throw new Error(`${sealed.peer.identity.name} is no seed`)
       } catch (error) {
         const silence = `no answer within ${SEED_MS / 1000} s${waysTried(target, this.#settings.proxies)}`
-        const reason = late.aborted ? silence : explainOutermost(error)
+        const reason = late.signal.aborted ? silence : explainFailure(error, 'seed')
         throw new Error(`${formatAddress(target.host, target.port)}: ${reason}`, { cause: error })
+      } finally {
+        late.stop()
       }
     })
     const found = await firstWay(ways, { headStartMs: HEAD_START_MS, signal, discard })
@@ -94,19 +96,18 @@ export class WaysOut {
     return (signal) => firstWay(ways, { headStartMs: HEAD_START_MS, signal, discard })
   }
 
-  async #open(target: Target, name: string | undefined, purpose: Purpose, signal: AbortSignal): Promise<Sealed> {
+  async #open(target: Target, name: string | undefined, purpose: Purpose, signal: AbortSignal, silence?: SilenceTimer): Promise<Sealed> {
     const address = formatAddress(target.host, target.port)
     const { proxies } = this.#settings
     const isProxyFirst = address === this.#proxiedAddress
     const { socket, isProxied } = await connectOutwards(target, { proxies, caFile: this.#options.source.caFile, isProxyFirst }, signal)
+    silence?.hear()
     if (isProxied || isProxyFirst) this.#proxiedAddress = isProxied ? address : undefined
     return this.#parts.seal.open(socket, name, purpose, signal, target.host)
   }
 
   async #openAtSite(target: Target, name: string, signal: AbortSignal): Promise<Sealed> {
-    const socket = connect({ ...target, noDelay: true })
-    await once(socket, 'connect', { signal: AbortSignal.any([signal, AbortSignal.timeout(LAN_MS)]) }).catch((error: unknown) => {
-      socket.destroy()
+    const socket = await dialHost(target, AbortSignal.any([signal, AbortSignal.timeout(LAN_MS)])).catch((error: unknown) => {
       throw new Error(`it does not answer at ${formatAddress(target.host, target.port)}`, { cause: error })
     })
     return this.#parts.seal.open(socket, name, 'link', signal)

@@ -4,9 +4,10 @@
  * Earlier attempts go on meanwhile, because an answer over a slow link may take longer than the delay. (Node's own implementation abandons
  * each address but the last after 250 ms.)
  */
+import { lookup } from 'node:dns/promises'
 import { connect, type Socket } from 'node:net'
-import { onAbort } from '../../base/waiting.ts'
-import { systemClock, type Clock } from '../../base/time/clock.ts'
+import { onAbort, unlessAborted } from '../waiting.ts'
+import { systemClock, type Clock } from '../time/clock.ts'
 
 /** An address of the name that is connected to. */
 export interface Address {
@@ -26,14 +27,25 @@ const HEAD_START_MS = 250
 export interface DialOptions {
   /** Gives up and closes everything. */
   readonly signal: AbortSignal
+  /** The address to connect from; by default the system chooses. */
+  readonly localAddress?: string | undefined
   readonly clock?: Clock
   /** Begins to connect to one address; for tests. */
   readonly open?: (address: string, port: number) => Socket
 }
 
+/** Resolves a host, and dials its addresses. Rejects like `dial`, or with the error of the lookup. */
+export async function dialHost(
+  { host, port, localAddress }: { readonly host: string; readonly port: number } & Pick<DialOptions, 'localAddress'>,
+  signal: AbortSignal,
+): Promise<Socket> {
+  // Name resolution cannot be stopped, so only the wait for it ends.
+  return dial(await unlessAborted(lookup(host, { all: true }), signal), port, { signal, localAddress })
+}
+
 /** Connects to the first address that answers. Rejects with the first failure when all have failed, or with the signal's reason. */
 export function dial(addresses: readonly Address[], port: number, options: DialOptions): Promise<Socket> {
-  const { signal, clock = systemClock, open = openSocket } = options
+  const { signal, localAddress, clock = systemClock, open = (address) => openSocket(address, port, localAddress) } = options
   const waiting = inTurns(addresses)
   const attempts = new Set<Attempt>()
   let failure: Error | undefined
@@ -80,8 +92,8 @@ export function dial(addresses: readonly Address[], port: number, options: DialO
   })
 }
 
-function openSocket(host: string, port: number): Socket {
-  return connect({ host, port, noDelay: true, keepAlive: true })
+function openSocket(host: string, port: number, localAddress: string | undefined): Socket {
+  return connect({ host, port, noDelay: true, keepAlive: true, ...(localAddress !== undefined && { localAddress }) })
 }
 
 /** Interleaves the address families, starting with that of the first address (RFC 8305 §4). So a broken family costs only one attempt. */

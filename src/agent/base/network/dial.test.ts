@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { createServer, Socket, type AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { ManualClock } from '../../base/testing/manual-clock.ts'
-import { dial, type Address } from './dial.ts'
+import { ManualClock } from '../testing/manual-clock.ts'
+import { dial, dialHost, type Address } from './dial.ts'
 
 const FOUR: Address = { address: '10.0.0.1', family: 4 }
 const FOUR_B: Address = { address: '10.0.0.2', family: 4 }
@@ -67,13 +67,13 @@ test('a signal ends all attempts', async () => {
   await assert.rejects(dial([FOUR], 80, { ...options, open: () => assert.fail('nothing is opened') }), /not wanted/)
 })
 
-test('a real connection has no listener left that is not its own', async (t) => {
+test('a real connection to a name comes from the given address, and has no listener left that is not its own', async (t) => {
   const server = createServer((socket) => t.after(() => socket.destroy()))
   t.after(() => server.close())
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  const socket = await dial([{ address: '127.0.0.1', family: 4 }], (server.address() as AddressInfo).port, {
-    signal: new AbortController().signal,
-  })
+  const { port } = server.address() as AddressInfo
+  const socket = await dialHost({ host: 'localhost', port, localAddress: '127.0.0.1' }, t.signal)
   t.after(() => socket.destroy())
   assert.equal(socket.listenerCount('error'), 0)
+  await assert.rejects(dialHost({ host: '127.0.0.1', port, localAddress: '192.0.2.1' }, t.signal), { code: 'EADDRNOTAVAIL' })
 })
