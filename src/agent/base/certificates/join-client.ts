@@ -109,6 +109,8 @@ export async function requestState(place: SwarmPlace, material: TrustMaterial): 
 export interface ReachAnswer extends ReachTrial {
   /** The name of the member that has tried them. */
   readonly member: string
+  /** Whether that member has shown a seed's certificate. */
+  readonly isSeed: boolean
   /** The source address of this machine's connection, as that member sees it. */
   readonly seenAddress?: string | undefined
   readonly knowsOutbound?: true | undefined
@@ -126,7 +128,8 @@ export async function requestReach(
   let met!: Omit<ReachAnswer, keyof ReachTrial>
   const ask = (greeting: Greeting, shown: X509Certificate | undefined): EnrolmentRequest => {
     checkClock(place, greeting)
-    met = { member: checkMember(shown, greeting, material).name, seenAddress: greeting.seenAddress, knowsOutbound: greeting.knowsOutbound }
+    const { name, role } = checkMember(shown, greeting, material)
+    met = { member: name, isSeed: role === 'seed', seenAddress: greeting.seenAddress, knowsOutbound: greeting.knowsOutbound }
     return { type: 'reach', isNameOnly }
   }
   const { trial } = await converse<{ trial: ReachTrial }>(place, new PeerCheck(material).context(), ask, signal)

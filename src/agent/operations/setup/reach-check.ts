@@ -1,6 +1,6 @@
 /**
- * Checks that the running agent can get a delivery. Another member has to list it, and to reach its ports by new connections. Seeds are
- * asked first, since most deliveries start there, and a neighbour behind the same NAT or firewall proves less.
+ * Checks that the running agent can get a delivery. Another member has to list it, and to reach its ports by new connections. That
+ * member is a seed unless all seeds are away, since most deliveries start there.
  */
 import { formatAddress, isLoopback } from '../../base/addresses.ts'
 import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
@@ -12,7 +12,7 @@ import { readMaterial } from '../../base/certificates/read-material.ts'
 import { apiOf, hostFacts } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
 import { examineMember, findAgent, listMembers } from './local-agent.ts'
-import { judgeReach, type OwnSide } from './reach-verdict.ts'
+import { hearWitnesses, judgeReach, type Finding, type OwnSide } from './reach-verdict.ts'
 
 const POLL_MS = 250
 /** A machine that has just started is known to the members within this time. */
@@ -45,14 +45,9 @@ export interface Reach {
   /** The member that has reached this machine. */
   readonly reachedBy?: string
   readonly problem?: PolycastError
-  /** Set if a member that this machine has reached cannot connect back to it, and that member supports outbound members. */
+  /** Set if a seed that this machine has reached cannot connect back to it, and that seed supports outbound members. */
   readonly isUndialled?: boolean
 }
-
-/** One member's answer. `isFinding` is false if it gave none, or has not heard of this machine yet. */
-type Finding =
-  | { readonly reachedBy: string }
-  | { readonly problem: PolycastError; readonly isFinding: boolean; readonly isUndialled?: boolean }
 
 /** Rejects only if `signal` aborts. */
 export async function checkReach(order: ReachOrder, signal: AbortSignal): Promise<Reach> {
@@ -67,7 +62,7 @@ export async function checkReach(order: ReachOrder, signal: AbortSignal): Promis
     const finding: Finding =
       self === undefined
         ? { problem: fail('agent-not-started', { reason: `it no longer answers at ${apiOf(config)}`, log }), isFinding: false }
-        : await askMembers(order, { ...self, interfaces, file }, others, signal)
+        : await askMembers(order, { ...self, interfaces, file }, members, signal)
     signal.throwIfAborted()
     const tookMs = performance.now() - startedAt
     if ('reachedBy' in finding) {
@@ -109,24 +104,22 @@ export async function checkEntrances({ dataDirectory }: AgentConfig, places: rea
     .map(({ host, port }) => `No seed of this cluster answers at ${formatAddress(host, port)}. Check --join. Earlier addresses are kept.`)
 }
 
-async function askMembers(order: ReachOrder, own: OwnSide, others: readonly Member[], signal: AbortSignal): Promise<Finding> {
-  const some = (isSeed: boolean): Asked[] =>
-    others
-      .filter((member) => member.isSeed === isSeed)
+async function askMembers(order: ReachOrder, own: OwnSide, members: readonly Member[], signal: AbortSignal): Promise<Finding> {
+  const some = (isWanted: (member: Member) => boolean): Asked[] =>
+    members
+      .filter((member) => member.name !== own.name && member.swarmPort !== 0 && isWanted(member))
       .toSorted(() => Math.random() - 0.5)
       .slice(0, MAX_ASKED)
       .map(({ name, address, swarmPort }) => ({ name, host: address, port: swarmPort }))
   const isOwn = ({ host, port }: SwarmPlace): boolean =>
     port === own.swarmPort && (isLoopback(host) || [own.address, ...own.interfaces].includes(host))
-  const remembered = order.mayBeAlone ? [] : order.seeds.filter((place) => !isOwn(place)).slice(0, MAX_ASKED)
-  const unmet: Finding[] = []
-  for (const group of others.length === 0 ? [remembered] : [some(true), some(false)]) {
-    const findings = await askAll(order.config, own, group, signal)
-    const best = findings.find((one) => 'reachedBy' in one) ?? findings.find((one) => 'problem' in one && one.isFinding)
-    if (best !== undefined) return best
-    unmet.push(...findings)
-  }
-  return unmet.find((one) => 'problem' in one && one.isUndialled === true) ?? unmet[0] ?? notMet(own, 'it knows the address of none')
+  const live = some(({ isSeed, status }) => isSeed && (status === 'alive' || status === 'suspect'))
+  const isNew = (place: SwarmPlace): boolean => !isOwn(place) && !live.some(({ host, port }) => host === place.host && port === place.port)
+  const stored = order.mayBeAlone ? [] : order.seeds.filter(isNew).slice(0, MAX_ASKED)
+  const neighbours = some(({ isSeed, status }) => !isSeed && status === 'alive')
+  const asking = (group: readonly Asked[]) => () => askAll(order.config, own, group, signal)
+  const finding = await hearWitnesses({ liveSeeds: asking(live), storedSeeds: asking(stored), neighbours: asking(neighbours) })
+  return finding ?? notMet(own, 'it knows the address of none')
 }
 
 interface Asked extends SwarmPlace {
@@ -151,12 +144,13 @@ async function ask(config: AgentConfig, own: OwnSide, asked: Asked, signal: Abor
     // The agent may have renewed its certificate since the last round.
     const answer = await requestReach(asked, (await readMaterial(config.dataDirectory))!, { isNameOnly: false, signal })
     if (answer.member === own.name) return notMet(own, 'it knows no address but its own')
+    if (asked.name === undefined && !answer.isSeed) return notMet(own, `${answer.member} is no seed`)
     const problem = judgeReach(own, answer)
     if (problem === undefined) return { reachedBy: answer.member }
     return {
       problem,
       isFinding: problem.code !== 'members-not-met',
-      isUndialled: problem.code !== 'name-in-use' && answer.knowsOutbound === true,
+      isUndialled: problem.code !== 'name-in-use' && answer.isSeed && answer.knowsOutbound === true,
     }
   } catch (raw) {
     const error = asPolycastError(raw)
