@@ -34,6 +34,8 @@ export interface AgentOptions {
   readonly onFatal: (error: PolycastError) => void
   /** Called when a client tells the node to leave. The owner must then stop it. */
   readonly onLeave: () => void
+  /** Called when the node has marked itself as an outbound member. The owner must then stop it, and start a new one. */
+  readonly onRestart?: () => void
   readonly temporary?: TemporaryParts
 }
 

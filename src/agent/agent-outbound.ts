@@ -1,9 +1,10 @@
-/** Sets up an agent's part in standing links: as an outbound member, or as a seed of outbound members (docs/specs/22-outbound.md). */
+/** Sets up an agent as an outbound member, as a member that may have to become one, or as their seed (docs/specs/22-outbound.md). */
 import type { AgentContext } from './agent-context.ts'
 import type { TrustMaterial } from './base/certificates/material.ts'
 import { readOutboundMark } from './base/certificates/outbound-mark.ts'
 import { hasSeedRole } from './base/certificates/peer-check.ts'
 import { fail } from './base/errors.ts'
+import type { ReachWatch } from './operations/setup/reach-watch.ts'
 import type { GossipClient } from './cluster/gossip/gossip-client.ts'
 import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
 import type { OutboundSettings } from './transfer/data-plane/data-plane-protocol.ts'
@@ -27,6 +28,12 @@ export async function outboundSettings(
   const { openWayOut, proxiesOfAgent } = await import('./operations/setup/way-out.ts')
   const { proxies } = openWayOut(proxiesOfAgent(config, mark, process.env), config.caFile)
   return { proxies, site: config.outboundSite }
+}
+
+/** Starts to watch whether seeds can dial this member of a secured cluster. With `outbound: auto`, the watch may restart the agent. */
+export async function watchReach({ config, log, closing, onRestart }: AgentContext, gossip: GossipClient): Promise<ReachWatch> {
+  const { startReachWatch } = await import('./operations/setup/start-reach-watch.ts')
+  return startReachWatch({ config, gossip, log: log('agent'), closing, restart: config.outbound === 'auto' ? onRestart : undefined })
 }
 
 /** Connects gossip, which decides about standing links, with the data plane, which has their connections. */

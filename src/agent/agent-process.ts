@@ -1,6 +1,7 @@
 /** `polycast agent`: a node as a process of its own, from its configuration to its exit code. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { isatty } from 'node:tty'
+import type { Worker } from 'node:worker_threads'
 import { changesOf } from './operations/config/changes.ts'
 import type { RawValue } from './operations/config/option-kinds.ts'
 import { configFileOf, loadConfig } from './operations/config/load.ts'
@@ -81,18 +82,31 @@ export async function runAgent(options: RunOptions): Promise<number> {
   if (resolved.origins.name.source === 'default' && config.name === 'localhost')
     log.warn({ logCode: 'name-is-localhost' }, 'this node is called localhost, which is unlikely to be unique; set the option name')
   let running = resolved
-  const agent = await startAgent({
-    config,
-    gossipThread,
-    isAddressGiven: resolved.origins.advertise.source !== 'default',
-    version: options.version,
-    log,
-    logRing,
-    logTally,
-    support: () => supportData(running, recentLines.all),
-    onFatal: ended.end,
-    onLeave: () => ended.end('leave'),
-  })
+  let restart = (): void => undefined
+  const start = (thread: Worker): Promise<Agent> =>
+    startAgent({
+      config: running.config,
+      gossipThread: thread,
+      isAddressGiven: resolved.origins.advertise.source !== 'default',
+      version: options.version,
+      log,
+      logRing,
+      logTally,
+      support: () => supportData(running, recentLines.all),
+      onFatal: ended.end,
+      onLeave: () => ended.end('leave'),
+      onRestart: () => restart(),
+    })
+  let agent = await start(gossipThread)
+  // The restart stays within this process, so it works with any service manager and with none. Reloads and the end wait for it.
+  let restarted: Promise<void> = Promise.resolve()
+  restart = () => {
+    restarted = (async () => {
+      await agent.stop()
+      agent = await start(startGossipThread())
+      log.info({ ...agent.info.addresses }, 'ready again')
+    })().catch((error: unknown) => ended.end(asPolycastError(error)))
+  }
   const { gossip, swarm, http } = agent.info.addresses
   process.stdout.write(`ready name=${config.name} gossip=${gossip} swarm=${swarm} http=http://${http}\n`)
   log.info({ ...agent.info.addresses, data: config.dataDirectory, config: configFileOf(inputs), version: options.version }, 'ready')
@@ -102,6 +116,7 @@ export async function runAgent(options: RunOptions): Promise<number> {
   limitGarbage()
   options.onReady()
   hangups.follow(async () => {
+    await restarted
     manager.reloading()
     reopen(output, log)
     running = await reload(running, load, agent, log)
@@ -109,6 +124,8 @@ export async function runAgent(options: RunOptions): Promise<number> {
   })
   const why = await ended.promise
   manager.stopping()
+  restart = () => undefined
+  await restarted
   if (why === 'SIGTERM') await drain(agent, running.config, manager, log)
   if (typeof why === 'string') log.info({ reason: why }, 'stopping')
   else log.fatal({ logCode: 'agent-failed', err: why }, 'stopping: the node cannot continue')

@@ -18,7 +18,7 @@ import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
 import type { MulticastReach } from './deliveries/orders/sending/outbound.ts'
 import { serveDoctor } from './operations/doctor/doctor-service.ts'
 import type { DoctorTrust } from './operations/doctor/introductions.ts'
-import { fail } from './base/errors.ts'
+import { fail, serialiseError } from './base/errors.ts'
 import { fromErrno } from './base/errno.ts'
 import type { GossipClient } from './cluster/gossip/gossip-client.ts'
 import type { EventHandlers } from './cluster/gossip/handlers/handlers.ts'
@@ -48,7 +48,8 @@ import { AgentServers, type ServedParts } from './agent-servers.ts'
 import { openAgentServices } from './agent-services.ts'
 import type { AgentServices } from './agent-services.ts'
 import { AgentTrust, openAccess, orApiToken } from './agent-trust.ts'
-import { connectStandingLinks, outboundSettings } from './agent-outbound.ts'
+import { connectStandingLinks, outboundSettings, watchReach } from './agent-outbound.ts'
+import type { ReachWatch } from './operations/setup/reach-watch.ts'
 
 /** A running node. */
 export interface Agent {
@@ -106,6 +107,8 @@ class RunningAgent implements Agent {
   #services: AgentServices | undefined
   /** Set only in a secured cluster. */
   #trust: AgentTrust | undefined
+  /** Set only on a member of a secured cluster that others dial. */
+  #reachWatch: ReachWatch | undefined
   #handlers: EventHandlers | undefined
   #serfRpc: SerfRpcServer | undefined
   #readiness: Readiness = { status: 'not-ready', reason: 'it is starting' }
@@ -226,6 +229,7 @@ class RunningAgent implements Agent {
     const isExpectingMembers = hasBefore || join.length > 0 || isOutbound
     this.#resolveJoined(isExpectingMembers ? gossip.met(delay(MEETING_MS, undefined, { ref: false })) : undefined)
     await joinCluster(context, gossip, join)
+    if (this.#trust !== undefined && !isOutbound) this.#reachWatch = await watchReach(context, gossip)
   }
 
   /** Opens the services, and the HTTP servers for them. */
@@ -238,7 +242,11 @@ class RunningAgent implements Agent {
     const context = this.#context
     const { dataDirectory } = context.config
     const doctorTrust = async (): Promise<DoctorTrust> => (await import('./operations/doctor/own-trust.ts')).ownTrust(dataDirectory)
-    const machine = { blockages: () => context.threads.blockages, directories: () => [dataDirectory, ...this.#destRoots] }
+    const machine = {
+      blockages: () => context.threads.blockages,
+      directories: () => [dataDirectory, ...this.#destRoots],
+      reachProblem: () => this.#reachWatch?.problem,
+    }
     const doctor = serveDoctor(gossip, dataPlane, machine, access && doctorTrust)
     const hooks = new ShellHooks(() => ({
       hooks: context.config.hooks,
@@ -261,7 +269,13 @@ class RunningAgent implements Agent {
       agent: () => this.info,
       status: async () => {
         const fullDisk = await (await import('./operations/doctor/full-disks.ts')).fullDiskAmong(machine.directories())
-        return { transfers: this.countTransfers(), ...(fullDisk && { fullDisk }), logCodes: context.logTally.codes() }
+        const problem = machine.reachProblem()
+        return {
+          transfers: this.countTransfers(),
+          ...(fullDisk && { fullDisk }),
+          ...(problem && { reachProblem: serialiseError(problem) }),
+          logCodes: context.logTally.codes(),
+        }
       },
       tryPort: (address, name, timeoutMs) => dataPlane.tryPort(address, name, timeoutMs),
       readiness: () => {

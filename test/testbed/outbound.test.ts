@@ -10,7 +10,7 @@ import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
-import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
+import type { AgentInfo, AgentStatus } from '#src/agent/api/http/schemas/schemas.js'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import { Cluster, hashOf, MAIN, MIB, receiptOf, sampleBytes, sha256, until, watchCli } from '../testing/cluster.ts'
 import type { CliResult, RunningCli } from '../testing/cluster.ts'
@@ -20,7 +20,7 @@ import { needs } from '../testing/shell.ts'
 import { Lan } from './testing/lan.ts'
 import { GATEWAY, Site } from './testing/nat-site.ts'
 
-const [SHOP, OFFICE, BALANCER] = [2, 3, 4]
+const [SHOP, OFFICE, BALANCER, DEPOT] = [2, 3, 4, 5]
 const CONTENT_BYTES = 8 * MIB
 const SAYS_OUTBOUND = /It is an outbound member: it needs no open port, and is reached through the seed h[01]\./
 
@@ -73,7 +73,7 @@ function start([program = '', ...args]: readonly string[], variables: NodeJS.Pro
 }
 
 test('machines that only connect outwards', async (t) => {
-  const lan = Lan.up({ prefix: 'outbound', hosts: 5 })
+  const lan = Lan.up({ prefix: 'outbound', hosts: 6 })
   t.after(() => lan.down())
   const cluster = await Cluster.open(t)
   const [shop, office] = [new Site(lan, SHOP), new Site(lan, OFFICE)]
@@ -121,18 +121,29 @@ test('machines that only connect outwards', async (t) => {
     await h0.must(['seed', 'add', 'h1'])
   })
 
-  await t.test('behind NAT, the printed join command makes an outbound member, unless --no-outbound is given', async () => {
+  await t.test('behind NAT, up or the agent makes an outbound member, unless --no-outbound is given', async () => {
     const refusedFirst = async (): Promise<string> => {
       const { code, stderr } = await desk.run([...joining(desk), '--no-outbound'])
       assert.match(stderr, /NAT/)
+      await until('its agent knows that too', async () => 'reachProblem' in (await askDistantApi<AgentStatus>(desk, 'GET', '/v1/status')))
+      assert.match((await desk.run(['status'])).stdout, /problem: This machine is behind NAT/)
       assert.deepEqual([code, (await desk.listed('desk'))?.outbound], [3, undefined])
       return await desk.must(joining(desk))
     }
-    const outputs = await Promise.all([
-      refusedFirst(),
-      till.must(joining(till)),
-      kiosk.must(joining(kiosk, `${lan.address(BALANCER)}:9000`)),
-    ])
+    /** A machine joins where it can be dialled. Its agent is then started behind NAT, without up. */
+    const shipped = async (): Promise<void> => {
+      const [before, moved] = [new Machine(cluster, 'moved', lan.launcher(DEPOT)), behind(shop, 'moved', '192.168.1.14')]
+      assert.match(await before.must(joining(before)), /reaches its ports/)
+      await before.must(['down'])
+      const agent = moved.run(['agent'])
+      await until('it is an outbound member', async () => (await h0.listed('moved'))?.outbound !== undefined)
+      await deliver('shipped', h0, [moved])
+      await moved.must(['down'])
+      const { code, stderr } = await agent
+      assert.deepEqual([code, stderr.match(/became-outbound/g)?.length], [0, 1], stderr)
+    }
+    const joins = Promise.all([refusedFirst(), till.must(joining(till)), kiosk.must(joining(kiosk, `${lan.address(BALANCER)}:9000`))])
+    const [outputs] = await Promise.all([joins, shipped()])
     for (const output of outputs) assert.match(output, SAYS_OUTBOUND)
     assert.match(await till.must(joining(till)), /runs here already[^]*It is an outbound member/)
   })

@@ -310,7 +310,7 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom(
     'setup',
-    '`polycast up`: finds a cluster, secures the machine, starts its agent as a service or in the background, and has a member try its ports',
+    '`polycast up`: finds a cluster, secures the machine, starts its agent as a service or in the background, and has a seed try its ports. The running agent repeats that trial',
     'network membership certificates sources store multicast doctor access config trust http startup',
   ),
   agentRoom(

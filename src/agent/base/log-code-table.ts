@@ -186,6 +186,18 @@ export const LOG_CODES = {
   },
 
   // Members and the network.
+  'not-reached': {
+    level: 'warn',
+    meaning: 'This member reaches a seed, but no seed can dial it. So it gets no deliveries. The line has the reason.',
+    advice: 'Open its ports, or run polycast up here, which makes it an outbound member.',
+    page: 'docs/operating/branches.md',
+  },
+  'became-outbound': {
+    level: 'warn',
+    meaning: 'This machine is behind NAT, where no seed can dial it. So its agent has made it an outbound member.',
+    advice: 'Nothing, if the machine is meant to be there. polycast up --no-outbound makes it an ordinary member again.',
+    page: 'docs/operating/branches.md',
+  },
   'standing-link-down': {
     level: 'warn',
     meaning: 'This outbound member has lost its link to a seed, or cannot make one. It keeps trying. The line has the reason.',

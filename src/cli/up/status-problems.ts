@@ -10,7 +10,13 @@ const CERTIFICATE_MARGIN_MS = 7 * 86_400_000
 const RECENT_MS = 15 * 60_000
 const MAX_LOG_CODES = 3
 /** These log codes are skipped, because `status` reports their cause as a separate problem for as long as it lasts. */
-const SAID_OTHERWISE: ReadonlySet<string> = new Set(['member-dead', 'machine-retired', 'join-unanswered', 'standing-link-down'])
+const SAID_OTHERWISE: ReadonlySet<string> = new Set([
+  'member-dead',
+  'machine-retired',
+  'join-unanswered',
+  'standing-link-down',
+  'not-reached',
+])
 
 type Problem = Status['problems'][number]
 
@@ -64,6 +70,7 @@ function* agentProblems({ info, own, members }: Answers, isSecured: boolean, now
   if (info.isRetired === true) yield problem('retired', 'This machine is retired, and stays out of the cluster.', returnAdvice(isSecured))
   else if (info.linkProblem !== undefined)
     yield problem('no-standing-link', `This outbound member has no link to a seed: ${info.linkProblem}.`, 'Run: polycast doctor')
+  if (own?.reachProblem !== undefined) yield problem(own.reachProblem.code, own.reachProblem.message, own.reachProblem.advice)
   const end = members.find(({ name }) => name === info.name)?.certificateExpiresAt ?? Infinity
   if (end - now < CERTIFICATE_MARGIN_MS) {
     const advice = 'The agent renews it at a seed, so check that it reaches one: polycast doctor'

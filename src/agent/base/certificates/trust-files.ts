@@ -22,6 +22,7 @@ export type TrustFile =
   | 'given-seeds'
   | 'address'
   | 'outbound'
+  | 'ordinary'
   | 'key-holders'
   | 'authority.key'
   | 'tokens'

@@ -162,6 +162,11 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     return asMember(this.#members.get(this.#options.worker.name)!)
   }
 
+  /** It rises when this node changes its tags, or refutes that it is suspect or dead. */
+  get incarnation(): number {
+    return this.#members.get(this.#options.worker.name)!.incarnation
+  }
+
   /** Whether this node was retired in an earlier run, and still stays away. */
   get isRetired(): boolean {
     return this.#options.worker.retirement !== undefined && !this.#hasReturned

@@ -78,7 +78,7 @@ export const ADDRESS_OPTIONS = {
     choices: ['auto', 'on', 'off'],
     default: 'auto',
     summary: 'whether this member only connects outwards, as behind NAT',
-    doc: 'An outbound member keeps one link to the swarm port of a seed, and is reached through it. It needs no open port and no UDP. With auto, polycast up decides, and makes a machine one if no member can dial it. on and off decide outright. It needs a secured cluster, and a seed cannot be one. docs/operating/branches.md has details.',
+    doc: 'An outbound member keeps one link to the swarm port of a seed, and is reached through it. It needs no open port and no UDP. With auto, polycast up makes a machine one if no seed can dial it, and the running agent does so if it has been moved behind NAT. on and off decide outright. It needs a secured cluster, and a seed cannot be one. docs/operating/branches.md has details.',
   },
   outboundSite: {
     key: 'outbound-site',

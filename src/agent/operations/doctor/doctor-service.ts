@@ -8,13 +8,13 @@ import type { DoctorTrust } from './introductions.ts'
 export function serveDoctor(
   gossip: GossipClient,
   dataPlane: AgentDataPlane,
-  { blockages, directories }: Pick<OwnTroubles, 'blockages'> & { readonly directories: () => readonly string[] },
+  { directories, ...troubles }: Omit<OwnTroubles, 'fullDisk'> & { readonly directories: () => readonly string[] },
   trust?: () => Promise<DoctorTrust>,
 ): () => Promise<Doctor> {
   let loading: Promise<Doctor> | undefined
   const load = async (): Promise<Doctor> => {
     const [{ Doctor }, { fullDiskAmong }] = await Promise.all([import('./doctor.ts'), import('./full-disks.ts')])
-    return new Doctor(gossip, dataPlane, { blockages, fullDisk: () => fullDiskAmong(directories()) }, trust)
+    return new Doctor(gossip, dataPlane, { ...troubles, fullDisk: () => fullDiskAmong(directories()) }, trust)
   }
   const doctor = (): Promise<Doctor> => (loading ??= load())
   gossip.onConsultation((query) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { fail } from '../../base/errors.ts'
+import { fail, type PolycastError } from '../../base/errors.ts'
 import type { LinkRate, PortAnswer } from '../../transfer/data-plane/data-plane.ts'
 import type { QueryReply } from '../../cluster/gossip/events/roll-call.ts'
 import type { IncomingQuery, QueryOptions } from '../../cluster/gossip/gossip.ts'
@@ -32,6 +32,7 @@ class Ward {
   /** The reason why this node's thread for transfers cannot start. */
   failure: Error | undefined
   fullDisk: { path: string; freeBytes: number } | undefined
+  reachProblem: PolycastError | undefined
   readonly tried: string[] = []
   readonly asked: string[][] = []
   readonly responses: { id: number; payload: Uint8Array }[] = []
@@ -61,7 +62,7 @@ class Ward {
           return this.ports.get(name) ?? ANSWERED
         },
       },
-      { blockages: () => [], fullDisk: () => Promise.resolve(this.fullDisk) },
+      { blockages: () => [], fullDisk: () => Promise.resolve(this.fullDisk), reachProblem: () => this.reachProblem },
     )
   }
 
@@ -104,6 +105,13 @@ test('a member whose port is closed is not well, though gossip reaches it', asyn
   )
   assert.deepEqual(ward.tried, ['web1 10.0.0.2:7947', 'web4 10.0.0.3:7947'])
   assert.deepEqual(examined[2]!.deliveries, { port: 7947, to: SILENT, from: ANSWERED })
+})
+
+test('a node that lists nobody is not well if its agent has found that no seed can dial it', async () => {
+  const ward = new Ward(['kiosk'])
+  ward.reachProblem = fail('members-not-met', { name: 'kiosk', gossipPort: 7946, reason: 'hq has not heard of it' })
+  const [finding] = (await ward.doctor.examine()).examined[0]!.findings
+  assert.deepEqual([finding?.code, finding?.severity, finding?.sentence], ['inbound-blocked', 'problem', ward.reachProblem.message])
 })
 
 test('when a member is too old to ask or does not answer, it counts as well, and the result is unknown', async () => {

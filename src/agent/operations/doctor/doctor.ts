@@ -26,7 +26,7 @@ import {
   type ToldRate,
 } from './consultation.ts'
 import { diskFindings } from './full-disks.ts'
-import { closedToAll, isClosedToAll, portFindings, threadBlocked, transfersDown } from './port-findings.ts'
+import { closedToAll, isClosedToAll, notReached, portFindings, threadBlocked, transfersDown } from './port-findings.ts'
 import type { FullExamination, FullReport, LinkSpeed, PortTrial } from './report.ts'
 import { INTEREST_MS, machineSpeeds, slowLinks } from './slow-links.ts'
 import { lastYielded, withoutYielded } from './yielded-links.ts'
@@ -66,6 +66,8 @@ export interface OwnTroubles {
   /** An error for each thread that is blocked in a system call. */
   readonly blockages: () => readonly PolycastError[]
   readonly fullDisk: () => Promise<FullDisk | undefined>
+  /** The reason why no seed can dial this node, if the agent has found one. */
+  readonly reachProblem?: () => PolycastError | undefined
 }
 
 export class Doctor {
@@ -103,7 +105,11 @@ export class Doctor {
     // Gossip may still remember a member from before it became outbound. Its entry is replaced by the examination through the seeds.
     const others = report.examined.filter(({ name }) => examined.every((one) => one.name !== name))
     const whole = { ...report, examined: [...others, ...examined], skipped: report.skipped + skipped }
-    return standing === undefined ? whole : withStanding(whole, standing)
+    const judged = standing === undefined ? whole : withStanding(whole, standing)
+    // A node that no seed can dial may list only neighbours or nobody, and then the examination finds nothing.
+    const isWell = judged.examined.every(({ findings }) => findings.every(({ severity }) => severity !== 'problem'))
+    const problem = isWell ? this.#own.reachProblem?.() : undefined
+    return problem === undefined ? judged : withOwnFindings(judged, [notReached(problem)])
   }
 
   /** The report that stands in for gossip's, if this node or the target does not gossip. */
@@ -315,7 +321,7 @@ function batchesOf(names: readonly string[]): string[][] {
   return batches
 }
 
-function withOwnFindings(report: DoctorReport, own: readonly Finding[]): DoctorReport {
+function withOwnFindings<Report extends DoctorReport>(report: Report, own: readonly Finding[]): Report {
   return {
     ...report,
     examined: report.examined.map((one) => (one.status === 'self' ? { ...one, findings: [...one.findings, ...own] } : one)),

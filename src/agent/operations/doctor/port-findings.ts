@@ -40,6 +40,11 @@ export function closedToAll(self: PortOwner, tried: readonly { readonly name: st
   }
 }
 
+/** The finding that no seed can dial this node, as the agent's own watch has found. */
+export function notReached({ code, message, advice }: PolycastError): Finding {
+  return { code: code === 'behind-nat' ? code : 'inbound-blocked', severity: 'problem', sentence: message, evidence: [], advice }
+}
+
 /** The finding that a node's thread for transfers cannot start. It explains why its port does not answer. */
 export function transfersDown(name: string, reason: string, advice = `Run polycast doctor on ${name}, or read its agent's log.`): Finding {
   return { code: 'transfers-down', severity: 'problem', sentence: `${name} can neither send nor receive. ${reason}`, evidence: [], advice }

@@ -22,6 +22,7 @@ import { prepareEntry } from './join-machine.ts'
 import { checkPorts, findAgent, isReady, joinSeeds, setTags, stopAgent, whileLocked, type LocalAgent } from './local-agent.ts'
 import { checkFitness, checkOwner, examineMachine, tagsIn, type Machine } from './machine-state.ts'
 import type { Operator, UpWish } from './operator.ts'
+import { changeOrdinaryMark } from './ordinary-mark.ts'
 import { checkEntrances, checkLink, checkReach } from './reach-check.ts'
 import { joinAnew, secureMachine, showToken, type Secured } from './secure-machine.ts'
 import { findStanding, type Standing } from './own-standing.ts'
@@ -75,6 +76,7 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   if (agent?.isSecured !== true || agent.dataDirectory !== config.dataDirectory) return first
   // A seed of an earlier version accepts a seed token even from an outbound machine, so the result is checked here too.
   if (wish.outbound === true && agent.isSeed) throw fail('outbound-impossible', { reason: 'it is a seed' })
+  if (wish.outbound !== undefined) await changeOrdinaryMark(config.dataDirectory, { isWanted: !wish.outbound })
   const isOutbound = agent.outbound !== undefined
   const outbound = !agent.isSeed && (wish.outbound ?? (isOutbound || (isUndialled === true && config.outbound === 'auto')))
   if (outbound === isOutbound && hasOldProxy !== true) return first

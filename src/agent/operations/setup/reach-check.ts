@@ -12,6 +12,7 @@ import { readMaterial } from '../../base/certificates/read-material.ts'
 import { apiOf, hostFacts } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
 import { examineMember, findAgent, listMembers } from './local-agent.ts'
+import { changeOrdinaryMark } from './ordinary-mark.ts'
 import { hearWitnesses, judgeReach, type Finding, type OwnSide } from './reach-verdict.ts'
 
 const POLL_MS = 250
@@ -24,6 +25,8 @@ const LONE_SEED_MS = 2000
 /** How long to wait for a standing link. If the machine used to gossip, a seed accepts its link only after gossip lists it as gone. */
 const MAX_LINKING_MS = 25_000
 const MAX_ASKED = 3
+/** The agent leaves the decision to this command for so long after a fault. If both restarted it, they would get in each other's way. */
+const HOLD_MS = 60_000
 
 export interface ReachOrder {
   readonly config: AgentConfig
@@ -72,6 +75,9 @@ export async function checkReach(order: ReachOrder, signal: AbortSignal): Promis
     }
     const isAlone = self !== undefined && others.length === 0 && order.mayBeAlone && !finding.isFinding
     if (isAlone && (!order.isRestarted || tookMs > LONE_SEED_MS)) return { members }
+    // If the mark cannot be written, the agent cannot write that of an outbound member either.
+    if (finding.isFinding && finding.isUndialled === true)
+      await changeOrdinaryMark(config.dataDirectory, { heldUntil: Date.now() + HOLD_MS }).catch(() => undefined)
     faults = finding.isFinding ? faults + 1 : 0
     if ((faults > 1 && tookMs > CONFIRM_MS) || tookMs > MAX_MEETING_MS)
       return { members, problem: finding.problem, isUndialled: finding.isUndialled === true }

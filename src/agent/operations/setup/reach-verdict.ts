@@ -26,8 +26,8 @@ export interface Witnesses {
 }
 
 /**
- * Returns the answer that counts, or undefined if there is nobody to ask. A neighbour may be behind the same NAT or firewall, so it is asked
- * only if no seed answers and none is listed as live.
+ * Returns the answer that counts, or undefined if there is nobody to ask. A neighbour may be behind the same NAT or firewall, so it is
+ * asked only if no seed answers and none is listed as live.
  */
 export async function hearWitnesses({ liveSeeds, storedSeeds, neighbours }: Witnesses): Promise<Finding | undefined> {
   const best = (findings: readonly Finding[]): Finding | undefined =>

@@ -216,6 +216,8 @@ export const agentStatus = answer('AgentStatus', 'The load and the troubles of t
   fullDisk: optional(
     z.object({ path: text, freeBytes: z.number() }).describe('the data directory or a root of destinations, if its disk is full'),
   ),
+  /** On a member of a secured cluster: why no seed can dial it. */
+  reachProblem: optional(errorBody),
   logCodes: z
     .array(z.object({ level: text, code: text, lines: z.int(), ageMs: z.number().describe('the time since the last line') }))
     .describe('the warnings and errors in the log since the start'),
