@@ -7,6 +7,7 @@
  * For a content id all members are asked in parallel, seeds first, and the first that has it is taken. An owner that lacks the current
  * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
  */
+import { isLoopback } from '../../base/addresses.ts'
 import { within } from '../../base/waiting.ts'
 import { isConnectionRefused } from '../../base/errno.ts'
 import type { Caller, Ticket } from '../../transfer/data-plane/data-plane.ts'
@@ -16,6 +17,8 @@ import type { Callee } from '../../cluster/calls/member-calls.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { IGNORE_FILE } from '../../base/source-choice.ts'
 import type { Node } from '../../cluster/node/node.ts'
+import { leadsToLoopback } from '../../transfer/sources/address-filter.ts'
+import { bareHost } from '../../transfer/sources/location.ts'
 import { findKind, kindOf, SCHEMES } from '../../transfer/sources/kinds/source-kinds.ts'
 import { CONTENT_OPEN, CONTENT_SEALED, MAX_AVOIDED } from './content-messages.ts'
 import type { OpenParams, OpenResult, SealedResult } from './content-messages.ts'
@@ -73,7 +76,7 @@ const SEALED_TIMEOUT_MS = 40_000
 /** Whether a member may have the content found for an id or an id prefix: not at all, as one of a chosen few, or like any member. */
 export type MayHave = (found: OpenResult, asked: string, member: string, fixedTags?: Caller['fixedTags']) => 'no' | 'private' | 'open'
 
-interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'closing'> {
+interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'closing' | 'isSecured'> {
   readonly publisher: ContentPublisher
   readonly listings: Listings
   readonly urlResolver: UrlResolver
@@ -214,7 +217,7 @@ export class ContentLocator {
     return { name: provider.name, state: isReading ? 'reading' : 'whole', stillMs: { reading: 0, whole: PROBE_EVERY_MS }, ask }
   }
 
-  /** Opens a URL at another node. Undefined if that owner is too old for it. */
+  /** Opens a URL at another node. Undefined if that owner is too old for it, or does not read it for this node. */
   async #openAt(owner: Member, source: UrlSource, options: UrlOptions): Promise<Opened | undefined> {
     const { calls, publisher } = this.#parts
     const answer = await this.#askOwner(owner, source, options)
@@ -285,7 +288,7 @@ export class ContentLocator {
   }
 
   async #serveOpen(params: OpenParams, { name: caller, hasSeedRole, fixedTags }: Caller): Promise<OpenResult | null> {
-    if (params.url !== undefined) return this.#serveUrl(params.url, params, caller)
+    if (params.url !== undefined) return this.#serveUrl(params.url, params, { name: caller, hasSeedRole })
     if (params.id === undefined) throw fail('bad-request', { reason: 'content.open needs a url or an id' })
     const found = await this.#held(params.id)
     const own = found && this.#parts.mayHave?.(found, params.id, caller, fixedTags)
@@ -297,14 +300,28 @@ export class ContentLocator {
     return access === 'private' ? { ...found, isPrivate: true } : found
   }
 
-  async #serveUrl(url: string, params: OpenParams, caller: string): Promise<OpenResult> {
+  /** Answers null for a URL that this node does not read for the caller. The caller then asks the next owner, or reads the URL itself. */
+  async #serveUrl(url: string, params: OpenParams, from: { name: string; hasSeedRole: boolean | undefined }): Promise<OpenResult | null> {
+    const { calls, isSecured } = this.#parts
+    // If this node is bound to loopback, so are all members that can dial it.
+    const isOnThisMachine = isLoopback(calls.self.address) && calls.member(from.name)?.outbound === undefined
+    if (!isSecured || from.hasSeedRole === true || isOnThisMachine) return this.#readFor(from.name, url, params, false)
+    if (calls.self.isSenderOnly === true || namesLoopback(url)) return null
+    return this.#readFor(from.name, url, params, true).catch((error: unknown) => {
+      if (isPolycastError(error, 'source-refused') && leadsToLoopback(String(error.params['address']))) return null
+      throw error
+    })
+  }
+
+  async #readFor(caller: string, url: string, params: OpenParams, refusesLoopback: boolean): Promise<OpenResult> {
     const { urlResolver, time } = this.#parts
     const unsupported = (reason: string): Error => fail('source-unsupported', { url: loggable(url), reason })
     // Other nodes must not read this machine's files.
     if (findKind(url) === undefined)
       throw unsupported(`${SEED_FETCHES} ${SCHEMES.slice(0, -1).join(':, ')}: and ${SCHEMES.at(-1)}: for others`)
     const { headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0, avoid, takesRules = false } = params
-    const source: UrlSource = { kind: 'url', url, headers, key: kindOf(url).isProvedByListing ? undefined : key }
+    const filter = refusesLoopback && { refusesLoopback }
+    const source: UrlSource = { kind: 'url', url, headers, key: kindOf(url).isProvedByListing ? undefined : key, ...filter }
     const content = await urlResolver.publish(
       source,
       { isFresh, mayBeStale, since: time.now() - ageMs },
@@ -348,6 +365,11 @@ export class ContentLocator {
     if (running !== undefined && closing.aborted) throw fail('shutting-down', {})
     return { state: running === undefined ? 'unknown' : 'running' }
   }
+}
+
+function namesLoopback(url: string): boolean {
+  const host = URL.canParse(url) && kindOf(url).lister === undefined ? bareHost(new URL(url).hostname) : ''
+  return leadsToLoopback(host) || /(^|\.)localhost\.?$/.test(host)
 }
 
 function openedAt(provider: Callee, answer: OpenResult): Opened {

@@ -99,8 +99,9 @@ export class ContentPublisher {
    * from an earlier version. Errors: source-…, hub-….
    */
   async url(source: UrlSource, held?: string, unfinished?: Unfinished, isFresh = false): Promise<Publication | undefined> {
-    const whole = await this.#parts.listings.inputOf(source, held, isFresh)
-    if (whole === undefined) return undefined
+    const listed = await this.#parts.listings.inputOf(source, held, isFresh)
+    if (listed === undefined) return undefined
+    const whole = source.refusesLoopback === true ? { ...listed, refusesLoopback: true } : listed
     const input = unfinished === undefined ? whole : { ...whole, parts: unfinished.parts, partsVersion: unfinished.version }
     return this.#publishIfChanged(input, held, {})
   }

@@ -8,6 +8,7 @@
 import type { LookupAddress } from 'node:dns'
 import { lookup } from 'node:dns/promises'
 import { BlockList, isIP } from 'node:net'
+import { isLoopback, isUnspecified } from '../../base/addresses.ts'
 import { bareHost } from './location.ts'
 
 /** Decides on one resolved address (IPv4 or IPv6, as text). */
@@ -52,6 +53,16 @@ for (const { address, bits } of METADATA_6) METADATA.addSubnet(address, bits, 'i
 export function allowAllButMetadata(address: string): boolean {
   const family = isIP(address)
   return family !== 0 && !METADATA.check(address, family === 4 ? 'ipv4' : 'ipv6')
+}
+
+/** Whether a connection to this address stays on this machine without naming it. Linux takes 0.0.0.0 and :: for loopback. */
+export function leadsToLoopback(address: string): boolean {
+  return isLoopback(address) || isUnspecified(address)
+}
+
+/** The filter for a source that another machine has named. Services on loopback are meant for this machine alone. */
+export function allowForOthers(address: string): boolean {
+  return allowAllButMetadata(address) && !leadsToLoopback(address)
 }
 
 /** Throws AddressRefusedError if a URL's host is a refused IP address. A proxy would connect to it without any check. */

@@ -28,7 +28,7 @@ export class S3Sources {
     const prefixes = new S3Prefixes(this.#parts, (params) => asker.sign(params))
     return {
       open: (source, order) => asker.open(source, order),
-      list: ({ url }, held) => prefixes.list(url, held),
+      list: ({ url, refusesLoopback }, held) => prefixes.list(url, held, refusesLoopback),
       needsRules: (url) => prefixes.needsRules(url),
     }
   }

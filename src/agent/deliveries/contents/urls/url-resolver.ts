@@ -176,6 +176,8 @@ export class UrlResolver {
     return this.#reads.readOnce(readKeyOf(question), {
       share: async (last) => {
         if (last.askedAt < since || (isFresh && !last.isFresh)) return undefined
+        // Only a request under the same filter of addresses says whether the source is allowed.
+        if (source.refusesLoopback !== last.source.refusesLoopback) return undefined
         const isSameAsker = last.source.url === source.url && isDeepStrictEqual(last.source.headers, source.headers)
         const mustProve = !isSameAsker && (this.#parts.mustProve || isProvedByListing(source))
         try {

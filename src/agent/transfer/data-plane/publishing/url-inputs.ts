@@ -108,6 +108,7 @@ class UrlOpening {
       onRetry: () => host.counts['source.retries']++,
       headers: input.headers ?? {},
       tls: input.tls,
+      refusesLoopback: input.refusesLoopback,
     }
     this.#firstSignal = AbortSignal.any([order.signal, this.#first.signal])
   }
@@ -306,7 +307,7 @@ class UrlOpening {
   #download(plan: DownloadPlan): DownloadedBytes {
     const { settings } = this.#host
     const options = {
-      settings: { ...settings, tls: this.#input.tls },
+      settings: { ...settings, tls: this.#input.tls, refusesLoopback: this.#input.refusesLoopback },
       retrying: withDefaults(this.#http),
       maxConnections: settings.maxConnections,
       limit: this.#limit,

@@ -17,6 +17,8 @@ export interface UrlSource {
   readonly s3?: S3Access
   /** For an `hf://` URL: the order's settings. Its token is among the headers. */
   readonly hub?: Omit<HubAccess, 'token'>
+  /** Another machine has named the source, so neither it nor a redirect may lead to this machine's loopback. */
+  readonly refusesLoopback?: boolean | undefined
 }
 
 /** The fields that an order gives beside its URL. */
