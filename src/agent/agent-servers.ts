@@ -86,6 +86,8 @@ function apiParts(context: AgentContext, { gossip, services, access, doctor, own
     images: () => images.images(),
     mirrorRequests: (from, containing) => images.requests.since(from, containing),
     live: () => live.open(),
+    steer: async (order, token) =>
+      (await import('./security/trust/steering.ts')).steer({ gossip, calls: node.calls, clock: systemClock }, order, token),
     leave: context.onLeave,
     support: context.support,
     joined: () => context.joined,

@@ -72,6 +72,10 @@ export class AgentTrust {
       import('./security/trust/reach-trial.ts'),
     ])
     serveReachTrials(calls, gossip, dataPlane)
+    calls.handleOnceLoaded(['seed.steer'], async () => {
+      const { serveSteering } = await import('./security/trust/steering.ts')
+      serveSteering({ gossip, calls, clock: systemClock }, () => renewer.issuer.material())
+    })
     const { dataDirectory } = context.config
     const renewer = new CertificateRenewer({
       ...{ dataDirectory, dataPlane, calls, gossip, clock: systemClock, log: context.log('agent') },
@@ -97,6 +101,9 @@ export class AgentTrust {
 
   async start(material: TrustMaterial): Promise<void> {
     this.renewer.serve()
+    this.#parts.gossip.manageKeys(async (operation, key) =>
+      (await this.office()).changeKeys(await this.#parts.gossip.ringKeys(), operation, key),
+    )
     await this.renewer.start(material)
     publishCertificate(this.#parts)
   }
@@ -121,8 +128,7 @@ export class AgentTrust {
     const { TokenUses } = await import('./security/trust/token-uses.ts')
     const uses = new TokenUses(node)
     access.api.onUse((serial) => void uses.note(serial))
-    const { tombstoneTimeoutMs } = context.config
-    const fleet = new LiveFleet({ gossip, dataPlane, renewer, calls, clock: systemClock, log: context.log('agent'), tombstoneTimeoutMs })
+    const fleet = new LiveFleet({ gossip, dataPlane, renewer, calls, clock: systemClock, log: context.log('agent') })
     const tokens = new Tokens(records, renewer.issuer, fleet)
     await tokens.start(context.joined, hasBefore)
     tokens.serve(calls)

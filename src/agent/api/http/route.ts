@@ -17,6 +17,8 @@ import type { NotedRequests } from '../../../core/lib/mirror/mirror-requests.ts'
 import type { Images } from '../../images/distribution/images.ts'
 import type { Live } from '../../live/loading/live-service.ts'
 import type { SeedChanges } from '../../security/trust/seed-changes.ts'
+import type { SteeringOrder } from '../../security/trust/steering.ts'
+import type { KeyReport } from '../../cluster/gossip/gossip-schemas.ts'
 import type { TrustOffice } from '../../security/trust/trust-office.ts'
 import type { AgentInfo, AgentStatus, Readiness, SupportData } from './schemas/schemas.ts'
 import type { WhyService } from '../../operations/why/why-service.ts'
@@ -44,6 +46,8 @@ export interface ApiParts {
   trust(): Promise<TrustOffice>
   /** Loaded on first use. */
   seeds(): Promise<Pick<SeedChanges, 'carryOut'>>
+  /** Carries out an order here, or at a seed if that needs one and `token` is given. */
+  steer(order: SteeringOrder, token: ApiCaller['signer']): Promise<KeyReport | null>
   /** Makes the agent leave the cluster and stop; returns at once. */
   leave(): void
   agent(): AgentInfo

@@ -14,6 +14,8 @@ import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
 import { matches, parseSelector } from '../membership/selector.ts'
 import { pause } from '../../base/waiting.ts'
 import { PROTOCOL } from '../membership/protocol.ts'
+import { isKey } from '../../../core/gossip/codec/keyring.ts'
+import type { KeyOperation } from '../../../core/gossip/serf/internal-queries.ts'
 import { DEFAULT_SERF_LIMITS } from '../../../core/gossip/serf/serf-types.ts'
 import type { ReachEntry } from '../../../core/multicast/reach/reach-types.ts'
 import { WorkerThread } from '../../base/threads/worker-thread.ts'
@@ -107,6 +109,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   #largeEvents: LargeEvents | undefined
   #carrier: { readonly carrier: PayloadCarrier; readonly maxBytes: number } | undefined
   readonly #reported: ReportedEvents
+  #manageKeys: Parameters<GossipClient['manageKeys']>[0] | undefined
   #cancelRejoin: () => void = () => undefined
   /** The members of the previous run, with their addresses. */
   #before: readonly FormerMember[] = []
@@ -211,8 +214,8 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     return this.#memberEvents.add(listener)
   }
 
-  /** Calls back when a command at this node prunes a name that is not listed. No member event reports that. */
-  onPruneOfUnlisted(listener: (name: string) => void): () => void {
+  /** Calls back when a command at this node prunes a name. Unlike a member event, that cannot be forged. */
+  onPrune(listener: (name: string) => void): () => void {
     return this.#prunes.add(listener)
   }
 
@@ -336,9 +339,12 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   }
 
   async forget(name: string, { isPrune }: { isPrune: boolean }): Promise<void> {
+    const { self } = this
+    if (name !== self.name && (isPrune || self.outbound !== undefined))
+      this.#requireSeed(isPrune ? 'prune members' : 'retire members for it')
     // A prune is sent even for a member that is already forgotten here, since others may have missed it.
     if (!isPrune && !this.#members.has(name)) throw fail('member-not-found', { name })
-    if (!this.#members.has(name)) this.#prunes.call(name)
+    if (isPrune) this.#prunes.call(name)
     await this.#call('forget', name, isPrune)
   }
 
@@ -429,8 +435,21 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
 
   async keys(operation: 'install' | 'use' | 'remove' | 'list', key?: Uint8Array): Promise<KeyReport> {
     if (this.#options.worker.keyFile === undefined) throw fail('gossip-not-encrypted', {})
+    if (operation !== 'list') this.#requireSeed('change the keys of gossip')
+    if (operation !== 'list' && key !== undefined && isKey(key)) await this.#manageKeys?.(operation, key)
     const members = this.gossipMembers().filter(({ status }) => status !== 'left')
     return changeKeys(operation, key, members, (name, payload, onReply, signal) => this.query(name, payload, {}, onReply, signal))
+  }
+
+  /** Sets the function that changes the keys of a secured cluster. The query of `keys` then only confirms that, and tells Serf agents. */
+  manageKeys(change: (operation: KeyOperation, key: Uint8Array) => Promise<void>): void {
+    this.#manageKeys = change
+  }
+
+  /** Errors: seed-needed. */
+  #requireSeed(doing: string): void {
+    const { name, isSeed } = this.self
+    if (this.#options.worker.isSecured && !isSeed) throw fail('seed-needed', { name, doing })
   }
 
   // ---- state ----

@@ -77,7 +77,8 @@ export function asMember({
     ...(isStopped && { isStopped }),
     tags: own,
     incarnation,
-    isSeed: isSeedBy(own),
+    // An outbound member chooses its own tags, and can never be a seed.
+    isSeed: outbound === undefined && isSeedBy(own),
     protocol,
     ...(outbound && { outbound }),
   }

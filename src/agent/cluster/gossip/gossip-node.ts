@@ -192,6 +192,7 @@ export class GossipNode {
         generation,
         wallClockMs: Date.now() < EARLIEST_CLOCK_MS ? undefined : Date.now(),
         keyring: this.#keyring,
+        areKeysManaged: this.#options.isSecured,
         snapshot,
         isOutbound,
         maxStandingLinks,
@@ -577,7 +578,6 @@ export class GossipNode {
   }
 
   forget(node: string, isPrune: boolean): void {
-    this.#requireCluster()
     this.#order({ type: 'force-leave', node, isPrune })
   }
 
@@ -644,7 +644,7 @@ export class GossipNode {
     return this.#lanKeyring?.keys ?? []
   }
 
-  /** Replaces the keys of this node alone, the primary one first, if gossip is encrypted. Queries change them on all members. */
+  /** Replaces the keys of this node alone, the primary one first, if gossip is encrypted. */
   replaceKeys(keys: readonly Uint8Array[]): void {
     const before = this.#keyring?.keys
     if (before === undefined || (before.length === keys.length && before.every((key, index) => equalBytes(key, keys[index]!)))) return

@@ -1,12 +1,11 @@
 /** Changes the keys of gossip on all members by Serf's queries, and sums up their answers. */
 import { decodeSerfMessage, encodeSerfMessage } from '../../../core/gossip/codec/serf-codec.ts'
 import { isKey } from '../../../core/gossip/codec/keyring.ts'
+import { KEY_QUERIES } from '../../../core/gossip/serf/internal-queries.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
 import { fail } from '../../base/errors.ts'
 import type { QueryReply } from './events/roll-call.ts'
 import type { GossipMember, KeyReport } from './gossip-schemas.ts'
-
-const QUERIES = { install: '_serf_install-key', use: '_serf_use-key', remove: '_serf_remove-key', list: '_serf_list-keys' } as const
 
 /**
  * Asks all members and counts their answers.
@@ -15,7 +14,7 @@ const QUERIES = { install: '_serf_install-key', use: '_serf_use-key', remove: '_
  * @param ask sends a query, and resolves at its timeout or when `signal` aborts, which happens once all have answered
  */
 export async function changeKeys(
-  operation: keyof typeof QUERIES,
+  operation: keyof typeof KEY_QUERIES,
   key: Uint8Array | undefined,
   members: readonly Pick<GossipMember, 'name' | 'status'>[],
   ask: (name: string, payload: Uint8Array, onReply: (reply: QueryReply) => void, signal: AbortSignal) => Promise<unknown>,
@@ -50,6 +49,6 @@ export async function changeKeys(
     for (const one of answer.keys) keys[one] = (keys[one] ?? 0) + 1
     if (answer.primaryKey !== '') primaryKeys[answer.primaryKey] = (primaryKeys[answer.primaryKey] ?? 0) + 1
   }
-  await ask(QUERIES[operation], payload, onReply, all.signal)
+  await ask(KEY_QUERIES[operation], payload, onReply, all.signal)
   return { members: awaited.size + responses, responses, errors, absent: [...absent], messages, keys, primaryKeys }
 }

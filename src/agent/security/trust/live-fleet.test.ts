@@ -6,18 +6,21 @@ import { Listeners } from '../../base/listeners.ts'
 import { LiveFleet, type LiveFleetParts } from './live-fleet.ts'
 import type { MachineNames } from './machine-names.ts'
 
-function fleetOf(): { fleet: LiveFleet; events: Listeners<object>; retired: string[] } {
-  const [events, retired] = [new Listeners<object>(), [] as string[]]
+function fleetOf(): { fleet: LiveFleet; events: Listeners<object>; prunes: Listeners<string>; retired: string[] } {
+  const [events, prunes, retired] = [new Listeners<object>(), new Listeners<string>(), [] as string[]]
   const nothing = (): undefined => undefined
   const parts = {
     renewer: { issuer: { isSeed: async () => true, inTurn: async () => undefined, signedState: async () => ({}) }, tell: nothing },
-    gossip: { forget: async (name: string) => retired.push(name), onMemberEvent: events.add.bind(events), onPruneOfUnlisted: nothing },
+    gossip: {
+      forget: async (name: string) => retired.push(name),
+      onMemberEvent: events.add.bind(events),
+      onPrune: prunes.add.bind(prunes),
+    },
     calls: { handle: nothing, live: () => [], member: (name: string) => ({ isStopped: name === 'stopped' }) },
     clock: new ManualClock(),
     log: { debug: nothing, info: nothing },
-    tombstoneTimeoutMs: Infinity,
   }
-  return { fleet: new LiveFleet(parts as unknown as LiveFleetParts), events, retired }
+  return { fleet: new LiveFleet(parts as unknown as LiveFleetParts), events, prunes, retired }
 }
 
 test('a stopped member is retired when another machine takes its name', async () => {
@@ -26,10 +29,11 @@ test('a stopped member is retired when another machine takes its name', async ()
   assert.deepEqual(retired, ['stopped'])
 })
 
-test('a stopped member that is forgotten before tombstone-timeout was not pruned, and keeps its name', async () => {
-  const { fleet, events } = fleetOf()
+test('a name is freed by a prune at this seed, and not by gossip, which any member can forge', async () => {
+  const { fleet, events, prunes } = fleetOf()
   const firstPruned = new Promise((notePruned) => fleet.serve({ notePruned } as unknown as MachineNames))
   events.call({ change: 'reaped', member: { name: 'stopped', status: 'left', isStopped: true, changedAt: 0 } })
-  events.call({ change: 'reaped', member: { name: 'pruned', status: 'left', changedAt: 0 } })
+  events.call({ change: 'reaped', member: { name: 'forged', status: 'left', changedAt: 0 } })
+  prunes.call('pruned')
   assert.equal(await firstPruned, 'pruned')
 })

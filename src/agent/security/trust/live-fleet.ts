@@ -16,13 +16,11 @@ import { swarmAddressOf } from '../../cluster/membership/member.ts'
 
 export interface LiveFleetParts {
   readonly renewer: Pick<CertificateRenewer, 'issuer' | 'apply' | 'tell'>
-  readonly gossip: Pick<GossipClient, 'forget' | 'goneForMs' | 'members' | 'onMemberEvent' | 'onPruneOfUnlisted'>
+  readonly gossip: Pick<GossipClient, 'forget' | 'goneForMs' | 'members' | 'onMemberEvent' | 'onPrune'>
   readonly dataPlane: Pick<AgentDataPlane, 'tryPort'>
   readonly calls: Pick<Calls, 'call' | 'handle' | 'member' | 'live' | 'selfName'>
   readonly clock: Clock
   readonly log: Pick<CodedLog, 'debug' | 'info'>
-  /** Gossip drops a retired member by itself after this time. A member that is dropped earlier must have been pruned. */
-  readonly tombstoneTimeoutMs: number
 }
 
 /** The longest wait for another member during a join, which may take 5 s in all. */
@@ -42,9 +40,9 @@ export class LiveFleet implements Fleet {
     return this.#parts.calls.selfName
   }
 
-  /** Starts to answer other seeds, and to tell `names` of members that are pruned or come back. */
+  /** Starts to answer other seeds, and to tell `names` of members that come back, or that this seed prunes. */
   serve(names: MachineNames): void {
-    const { calls, gossip, clock, renewer, log, tombstoneTimeoutMs } = this.#parts
+    const { calls, gossip, clock, renewer, log } = this.#parts
     calls.handle(TRUST_GROUPS, async () => true)
     const note = (member: string, work: Promise<void>): void =>
       void work.catch((error: unknown) => log.debug({ member, reason: asPolycastError(error).message }, 'a change of a name is not noted'))
@@ -52,11 +50,9 @@ export class LiveFleet implements Fleet {
       const now = clock.now()
       if (await renewer.issuer.isSeed()) await names.notePruned(name, now)
     }
-    gossip.onPruneOfUnlisted((name) => note(name, notePruned(name)))
-    gossip.onMemberEvent(({ change, member: { name, status, isStopped, changedAt } }) => {
-      const isRetired = status === 'left' && isStopped !== true
+    gossip.onPrune((name) => note(name, notePruned(name)))
+    gossip.onMemberEvent(({ change, member: { name } }) => {
       if (change === 'joined') note(name, names.noteJoined(name))
-      else if (change === 'reaped' && isRetired && clock.now() - changedAt < tombstoneTimeoutMs) note(name, notePruned(name))
     })
   }
 

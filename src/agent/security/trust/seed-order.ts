@@ -1,16 +1,16 @@
-/** Signs a change of seeds with an admin token, so that a plain member can pass it on to a seed (docs/specs/15-trust.md §7). */
+/** Signs an order that only seeds carry out with an admin token, so that a plain member can pass it on (docs/specs/15-trust.md §7). */
 import { sign, verify, X509Certificate } from 'node:crypto'
 import { fail } from '../../base/errors.ts'
 import type { Credential } from '../access/access-token.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import { PeerCheck } from '../../base/certificates/peer-check.ts'
 
-export interface SeedOrder {
-  readonly action: 'add' | 'remove'
+export interface SeedOrder<Action extends string = 'add' | 'remove'> {
+  readonly action: Action
   readonly name: string
 }
 
-export interface SignedSeedOrder extends SeedOrder {
+export interface SignedSeedOrder<Action extends string = 'add' | 'remove'> extends SeedOrder<Action> {
   /** Ms since 1970. */
   readonly at: number
   /** The token's certificate, PEM. */
@@ -23,12 +23,17 @@ export interface SignedSeedOrder extends SeedOrder {
 const MAX_AGE_MS = 15 * 60_000
 
 /** `via` is the member that passes the order on. */
-export function signSeedOrder(order: SeedOrder, via: string, { certificate, key }: Credential, at: number): SignedSeedOrder {
+export function signSeedOrder<Action extends string>(
+  order: SeedOrder<Action>,
+  via: string,
+  { certificate, key }: Credential,
+  at: number,
+): SignedSeedOrder<Action> {
   return { ...order, at, certificate: certificate.toString(), signature: sign('sha256', textOf(order, via, at), key).toString('base64') }
 }
 
 /** Errors: token-refused, role-too-small. */
-export function checkSeedOrder(order: SignedSeedOrder, via: string, material: TrustMaterial, now: number): void {
+export function checkSeedOrder(order: SignedSeedOrder<string>, via: string, material: TrustMaterial, now: number): void {
   const certificate = signerOf(order, via)
   if (certificate === undefined) throw fail('token-refused', { reason: 'it has not signed this order' })
   const identity = new PeerCheck(material).examine(certificate, now)
@@ -38,7 +43,7 @@ export function checkSeedOrder(order: SignedSeedOrder, via: string, material: Tr
   if (Math.abs(now - order.at) > MAX_AGE_MS) throw fail('token-refused', { reason: `the clocks of ${via} and of the seed differ` })
 }
 
-function signerOf(order: SignedSeedOrder, via: string): X509Certificate | undefined {
+function signerOf(order: SignedSeedOrder<string>, via: string): X509Certificate | undefined {
   try {
     const certificate = new X509Certificate(order.certificate)
     return verify('sha256', textOf(order, via, order.at), certificate.publicKey, Buffer.from(order.signature, 'base64'))
@@ -49,6 +54,6 @@ function signerOf(order: SignedSeedOrder, via: string): X509Certificate | undefi
   }
 }
 
-function textOf({ action, name }: SeedOrder, via: string, at: number): Buffer {
+function textOf({ action, name }: SeedOrder<string>, via: string, at: number): Buffer {
   return Buffer.from(JSON.stringify(['polycast seed order 1', action, name, via, at]))
 }

@@ -1,5 +1,7 @@
 /** The operator's commands at a secured seed: tokens, revocations, and replacing the authority (docs/operating/security.md). */
 import { createPublicKey, randomBytes, X509Certificate } from 'node:crypto'
+import { Keyring } from '../../../core/gossip/codec/keyring.ts'
+import { KEY_CHANGES, type KeyOperation } from '../../../core/gossip/serf/internal-queries.ts'
 import { readAccessToken, writeAccessToken } from '../access/access-token.ts'
 import { checkLimitsOf, limitsIn } from '../access/token-limits.ts'
 import { fail } from '../../base/errors.ts'
@@ -164,6 +166,16 @@ export class TrustOffice {
       removedTokens,
       validTokens: await this.#tokens.valid(),
     }
+  }
+
+  /**
+   * Applies an operation to `ring`, the gossip keys in use here, and gives the result to all members. An impossible operation changes
+   * nothing; the members' answers to the query that follows name the reason.
+   */
+  async changeKeys(ring: readonly Uint8Array[], operation: KeyOperation, key: Uint8Array): Promise<void> {
+    const changed = new Keyring(ring)
+    if (KEY_CHANGES[operation](changed, key) !== undefined) return
+    await this.#change((state) => ({ ...state, gossipKeys: changed.keys.map((one) => Buffer.from(one).toString('base64')) }))
   }
 
   /**

@@ -33,7 +33,7 @@ const REFUSAL_TEXTS: Readonly<Record<RefusalCause, (seed: string, detail: string
 }
 
 /** The parts of the `GossipMachine` that an outbound member uses. */
-export interface MemberHost extends Omit<OutboundHost, 'serf' | 'state' | 'forget'> {
+export interface MemberHost extends Omit<OutboundHost, 'serf' | 'state'> {
   readonly serf: Pick<OutboundHost['serf'], 'self' | 'handle'>
   readonly state: Pick<OutboundHost['state'], 'foreignEntries'>
 }

@@ -141,7 +141,7 @@ for (const [end, status, keptMs] of [
     assertChanges(cluster, 'a', ['joined', end === 'crash' ? 'failed' : 'left', 'reaped', 'joined'])
   })
 
-for (const at of ['s1', 'plain', 'b'])
+for (const at of ['s1', 'plain'])
   test(`${at} retires a failed member, and prunes it`, () => {
     const cluster = clusterOf('forget')
     cluster.kill('a')
@@ -156,6 +156,17 @@ for (const at of ['s1', 'plain', 'b'])
     for (const node of ['s1', 's2', 'plain']) assert.equal(cluster.machine(node).state.generationOf('a'), 0)
     assert.deepEqual(cluster.eventsOf('rejected'), [])
   })
+
+test('an outbound member cannot have another member forgotten, even with the message of 0.4.0', () => {
+  const cluster = clusterOf('no word')
+  cluster.kill('a')
+  cluster.run(GRACE_MS + 2 * SECOND)
+  cluster.input('b', { type: 'force-leave', node: 'a', isPrune: true })
+  cluster.tellSeed('b', Uint8Array.of(5, 1, 0x61, 1))
+  cluster.run(2 * SECOND)
+  assertListed(cluster, 'a', 'failed')
+  assertListed(cluster, 'b', 'alive at s2', ['s1'])
+})
 
 test('a live member that is forgotten comes back', () => {
   const cluster = clusterOf('forget live')

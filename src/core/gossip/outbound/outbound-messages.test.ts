@@ -73,7 +73,6 @@ const ofMember: fc.Arbitrary<OutboundMessage> = fc.oneof(
   shape({ type: is('update'), listing: listingBytes }),
   shape({ type: is('put'), entry }),
   shape({ type: is('more') }),
-  shape({ type: is('forget'), name, isPrune: fc.boolean() }),
   shape({ type: is('spread'), bytes: payload }),
   shape({ type: is('response'), asker: name, bytes: payload }),
 )

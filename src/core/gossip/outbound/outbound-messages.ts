@@ -6,7 +6,7 @@
  *    2 update   = lengthBytes listing
  *    3 put      = entry
  *    4 more
- *    5 forget   = text name, u8 isPrune
+ *    5 is ignored. Members of 0.4.0 send it to have another member forgotten.
  *   from the seed
  *    6 welcome  = text seed, text site, text seenAddress, varint eventTime, varint queryTime
  *    7 refusal  = u8 cause, text detail
@@ -53,7 +53,6 @@ export type OutboundMessage =
   | { readonly type: 'put'; readonly entry: ForeignEntry }
   /** Asks for the next page of rows. */
   | { readonly type: 'more' }
-  | { readonly type: 'forget'; readonly name: string; readonly isPrune: boolean }
   | {
       readonly type: 'welcome'
       readonly seed: string
@@ -73,7 +72,7 @@ export type OutboundMessage =
   /** A reply to a query, in Serf's encoding. */
   | { readonly type: 'response'; readonly asker: string; readonly bytes: Uint8Array }
 
-const TYPES = ['hello', 'update', 'put', 'more', 'forget', 'welcome', 'refusal', 'rows', 'page-end', 'spread', 'response'] as const
+const TYPES = ['hello', 'update', 'put', 'more', undefined, 'welcome', 'refusal', 'rows', 'page-end', 'spread', 'response'] as const
 const MAX_PAYLOAD_BYTES = 128 * 1024
 const MAX_DETAIL_BYTES = 1024
 /**
@@ -102,10 +101,6 @@ export function encodeOutboundMessage(message: OutboundMessage): Uint8Array {
       writeEntry(out, message.entry)
       break
     case 'more':
-      break
-    case 'forget':
-      out.text(message.name)
-      out.u8(Number(message.isPrune))
       break
     case 'welcome':
       for (const text of [message.seed, message.site, message.seenAddress]) out.text(text)
@@ -155,8 +150,6 @@ function read(type: OutboundMessage['type'], input: Reader): OutboundMessage {
       return { type, entry: readEntry(input) }
     case 'more':
       return { type }
-    case 'forget':
-      return { type, name: name(), isPrune: input.u8() === 1 }
     case 'welcome':
       return { type, seed: name(), site: name(), seenAddress: name(), eventTime: input.varint(), queryTime: input.varint() }
     case 'refusal':

@@ -47,10 +47,6 @@ export class OutboundPart {
       name: options.node,
       wallOffsetMs: options.wallClockMs === undefined ? 0 : options.wallClockMs - now,
       report: (change, member) => this.#report(change, member),
-      forget: (node, isPrune, at) => {
-        const input = { type: 'force-leave', node, isPrune } as const
-        if (!this.takesInput(input, at)) machine.serf.handle(input, at)
-      },
     }
     this.roster = new Roster(host, { ...SERF_TIMES, ...options.times })
     if (options.isOutbound === true)
@@ -95,7 +91,6 @@ export class OutboundPart {
     if (input.type === 'join') own?.start(now)
     if (input.type !== 'force-leave' || input.node === this.#name) return own !== undefined && input.type === 'join'
     const { node: name, isPrune } = input
-    own?.send({ type: 'forget', name, isPrune })
     if (this.roster.member(name) !== undefined)
       vouching!.rewrite(name, { status: 'left', isStopped: false, isPruned: isPrune, changedAt: now }, now)
     return own !== undefined

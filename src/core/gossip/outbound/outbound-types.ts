@@ -44,5 +44,4 @@ export interface OutboundHost {
   report(change: ListingChange, member: SerfMember): void
   /** Delivers a payload of the trees here. With `isForAll`, the trees also carry it to the other members that gossip. */
   deliver(payload: Uint8Array, isForAll: boolean, now: number): void
-  forget(name: string, isPrune: boolean, now: number): void
 }

@@ -10,7 +10,7 @@ import { isWireError } from '../../wire/wire-error.ts'
 import { DEFAULT_BROADCAST_SETTINGS } from '../broadcast/broadcast-types.ts'
 import { decodeSerfMessage, encodeSerfMessage } from '../codec/serf-codec.ts'
 import type { Query, QueryResponse } from '../codec/serf-messages.ts'
-import { CONFLICT_QUERY } from '../serf/internal-queries.ts'
+import { CONFLICT_QUERY, isKeyQuery, KEY_QUERIES } from '../serf/internal-queries.ts'
 import type { SerfMember } from '../serf/serf-types.ts'
 import type { ForeignEntry } from '../state/state-types.ts'
 import type { Row } from './cluster-view.ts'
@@ -192,8 +192,6 @@ export class Vouching {
         return message.entry.key === VOUCHED_KEY ? undefined : this.#write(held, [message.entry], now)
       case 'more':
         return this.#feed!.sendPage(held.link)
-      case 'forget':
-        return this.#host.forget(message.name, message.isPrune, now)
       case 'spread':
         return this.#spreadFor(held, message.bytes, now)
       case 'response':
@@ -229,7 +227,7 @@ export class Vouching {
 
   /**
    * Spreads a member's event, query or notice. A query gets this seed's endpoint, so that its replies come here. A payload that other nodes
-   * would refuse is dropped.
+   * would refuse is dropped, and so is a change of keys, which older agents would carry out.
    */
   #spreadFor({ link, name }: Held, payload: Uint8Array, now: number): void {
     if (payload.length > DEFAULT_BROADCAST_SETTINGS.maxPayloadBytes) return
@@ -242,7 +240,7 @@ export class Vouching {
     const message = decodeSerfMessage(payload)
     if (isWireError(message)) return
     if (message.type === 'user-event') this.#host.deliver(payload, true, now)
-    if (message.type !== 'query') return
+    if (message.type !== 'query' || (message.name !== KEY_QUERIES.list && isKeyQuery(message))) return
     const { address, port } = this.#host.serf.self()
     this.#askers.set(`${message.time} ${message.id}`, name)
     if (this.#askers.size > MAX_ASKED) this.#askers.delete(this.#askers.keys().next().value!)

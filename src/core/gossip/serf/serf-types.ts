@@ -169,6 +169,8 @@ export interface SerfOptions extends Omit<SwimOptions, 'meta' | 'layer' | 'isPee
   readonly tags: ReadonlyMap<string, string>
   /** The encryption keys, which queries can change. Undefined if the cluster does not encrypt. */
   readonly keyring: Keyring | undefined
+  /** Only the caller changes the keys. A query that asks for a change succeeds only if the ring shows it already. */
+  readonly areKeysManaged?: boolean
   /** The lines of the snapshot of an earlier run. */
   readonly snapshot?: readonly string[]
   /** Whether a snapshot that ends with a leave is still used. */

@@ -66,6 +66,11 @@ export class VirtualOutboundCluster extends VirtualGossipCluster {
     }
   }
 
+  /** Sends any bytes over a member's link, as a thief could. */
+  tellSeed(label: string, bytes: Uint8Array): void {
+    for (const link of this.#linksOf(label)) this.#send(label, link, bytes)
+  }
+
   /** The other members, as a node has reported them. */
   listed(label: string): Map<string, SerfMember> {
     const { serf, outbound } = this.machine(label)

@@ -78,18 +78,18 @@ export const GOSSIP_ROUTES = [
     role: 'admin',
     summary: 'Retire a dead or stopped member',
     description:
-      'It counts as one that left, on all nodes, and is not expected any more; with `prune` it is forgotten at once, and need not be known here.',
+      'It counts as one that left, on all nodes, and is not expected any more; with `prune` it is forgotten at once, and need not be known here. In a secured cluster `prune` needs a seed or an admin token, and so does any use at an outbound member.',
     pathParams: NAME_PARAM,
     body: forgetOrder,
     responses: { 200: json('The others are told.', done) },
-    errors: ['member-not-found', 'member-alive'],
-    async handle({ parts, path, body }) {
+    errors: ['member-not-found', 'member-alive', 'seed-needed'],
+    async handle({ parts, path, body, caller }) {
       const listed = parts.gossip.gossipMembers().find(({ name }) => name === path.name)
       if (listed?.status === 'alive' && !listed.isSuspect && (await isRunning(parts, listed.name)))
         throw fail('member-alive', { name: listed.name })
       // With `prune`, the name is not looked up, so the others can be told to forget a member that this node has already forgotten.
       const name = body.prune === true ? path.name : memberOf(parts.gossip, path.name).name
-      await parts.gossip.forget(name, { isPrune: body.prune === true })
+      await parts.steer({ action: body.prune === true ? 'prune' : 'forget', name }, caller.signer)
       return DONE
     },
   }),
@@ -164,15 +164,15 @@ export const GOSSIP_ROUTES = [
     needsMembers: true,
     summary: 'Change the keys of gossip on all members',
     description:
-      'To change the key: install the new one, use it, remove the old one, each once all members have answered the step before without an error.',
+      'To change the key: install the new one, use it, remove the old one, each once all members have answered the step before without an error. In a secured cluster at a seed, or anywhere with an admin token.',
     body: keyOrder,
     responses: { 200: json("The members' answers; some may have failed.", keyReport) },
-    errors: ['gossip-not-encrypted'],
-    async handle({ parts, body }) {
+    errors: ['gossip-not-encrypted', 'seed-needed'],
+    async handle({ parts, body, caller }) {
       const key = Buffer.from(body.key, 'base64')
       // The message never holds the key, because errors are logged and shown.
       if (!KEY_BYTES.includes(key.length)) throw fail('bad-request', { reason: `a key has 16, 24 or 32 bytes, this one ${key.length}` })
-      return ok(await parts.gossip.keys(body.operation, key))
+      return ok(await parts.steer({ action: `${body.operation}-key`, name: key.toString('base64') }, caller.signer))
     },
   }),
   route({

@@ -9,6 +9,8 @@ import type { LinkSpeed } from '../../../operations/doctor/report.ts'
 import { machineSpeeds } from '../../../operations/doctor/slow-links.ts'
 import type { AgentAccess } from '../../../security/access/agent-access.ts'
 import { BroughtContents } from '../../../security/access/brought-contents.ts'
+import { systemClock } from '../../../base/time/clock.ts'
+import { steer } from '../../../security/trust/steering.ts'
 import { testSeeds } from '../../../security/trust/testing/test-seeds.ts'
 import { WhyService } from '../../../operations/why/why-service.ts'
 import { BoardService } from '../../../operations/board/board-service.ts'
@@ -121,6 +123,7 @@ export class TestApi {
         mirrorRequests: (from, containing) => images.service.requests.since(from, containing),
         live,
         trust: () => (office ??= testOffice(node.disk.directory, api.gossip, api.bed.of(name).records)),
+        steer: (order, token) => steer({ gossip: api.gossip, calls: api.bed.of(name).calls, clock: systemClock }, order, token),
         seeds: testSeeds(api.bed.cluster, api.bed.of(name)),
         leave: () => {
           api.leaves++
