@@ -28,7 +28,8 @@ const JOIN_WAIT_MS = 200
 /** The first pause after a failed attempt to join, ms. */
 const JOIN_RETRY_MS = 500
 
-export interface GossipParts extends Pick<GossipWorkerOptions, 'retirement' | 'isOutbound'>, Pick<StartGossipOptions, 'onReturn'> {
+export interface GossipParts
+  extends Pick<GossipWorkerOptions, 'retirement' | 'isOutbound' | 'isLimited'>, Pick<StartGossipOptions, 'onReturn'> {
   readonly dataPlane: AgentDataPlane
   readonly ownTags: OwnTags
   readonly advertise: string | undefined
@@ -39,7 +40,7 @@ export interface GossipParts extends Pick<GossipWorkerOptions, 'retirement' | 'i
 
 /** Creates the client, which is not started yet. */
 export function createGossip(context: AgentContext, parts: GossipParts): GossipClient {
-  const { dataPlane, ownTags, advertise, access, applyTags, retirement, onReturn, isOutbound = false } = parts
+  const { dataPlane, ownTags, advertise, access, applyTags, retirement, onReturn, isOutbound = false, isLimited = false } = parts
   const { config, onFatal } = context
   const log = context.log('gossip')
   const gossip = new GossipClient({
@@ -50,7 +51,9 @@ export function createGossip(context: AgentContext, parts: GossipParts): GossipC
       ...gossipSettings(config, { advertise, tags: ownTags.all, swarmPort: dataPlane.swarmPort, isSecured: access !== undefined }),
       retirement,
       isOutbound,
-      isPortClosed: context.temporary !== undefined,
+      isPortClosed: context.temporary !== undefined || isLimited,
+      // Multicast is sealed with the keys of gossip, which a limited member lacks.
+      ...(isLimited && { isLimited, keyFile: undefined, multicast: undefined }),
     },
     onReturn,
     keepTags: async (tags) => {

@@ -1,11 +1,13 @@
 /** Sets up an agent as an outbound member, as a member that may have to become one, or as their seed (docs/specs/22-outbound.md). */
 import type { AgentContext } from './agent-context.ts'
+import type { AgentTrust } from './agent-trust.ts'
 import type { TrustMaterial } from './base/certificates/material.ts'
 import { readOutboundMark } from './base/certificates/outbound-mark.ts'
-import { hasSeedRole } from './base/certificates/peer-check.ts'
+import { hasSeedRole, ownLimits } from './base/certificates/peer-check.ts'
 import { fail } from './base/errors.ts'
 import type { ReachWatch } from './operations/setup/reach-watch.ts'
 import type { GossipClient } from './cluster/gossip/gossip-client.ts'
+import { TagGate } from './security/trust/tag-gate.ts'
 import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
 import type { OutboundSettings } from './transfer/data-plane/data-plane-protocol.ts'
 import { NO_PROXIES } from './transfer/sources/proxies/proxy.ts'
@@ -24,7 +26,9 @@ export async function outboundSettings(
     throw fail('outbound-impossible', { reason: material === undefined ? 'it is in no secured cluster' : 'it is a seed' })
   }
   const mark = await readOutboundMark(config.dataDirectory)
-  if (config.outbound === 'off' || (config.outbound === 'auto' && mark === undefined)) return undefined
+  const isChosen = config.outbound === 'on' || (config.outbound === 'auto' && mark !== undefined)
+  // A limited member has no key of gossip, so it has no other way.
+  if (!isChosen && ownLimits(material) === undefined) return undefined
   const { openWayOut, proxiesOfAgent } = await import('./operations/setup/way-out.ts')
   const { proxies } = openWayOut(proxiesOfAgent(config, mark, process.env), config.caFile)
   return { proxies, site: config.outboundSite }
@@ -37,10 +41,21 @@ export async function watchReach({ config, log, closing, onRestart }: AgentConte
 }
 
 /** Connects gossip, which decides about standing links, with the data plane, which has their connections. */
-export function connectStandingLinks({ log }: AgentContext, dataPlane: AgentDataPlane, gossip: GossipClient): void {
-  dataPlane.standing.add((input) => gossip.tellStanding(input))
+export function connectStandingLinks(
+  { log }: AgentContext,
+  dataPlane: AgentDataPlane,
+  gossip: GossipClient,
+  trust: () => AgentTrust | undefined,
+): void {
+  const gate = new TagGate({
+    givenTags: async (name) => trust()?.givenTags(name) ?? Promise.reject(fail('overloaded', { reason: 'it is starting' })),
+    pass: (event) => gossip.tellStanding(event),
+    close: (link, reason) => dataPlane.tellStanding({ type: 'standing-close', link, reason }),
+  })
+  dataPlane.standing.add((event) => gate.take(event))
   gossip.standing.add((output) => {
-    if (output.type !== 'standing') dataPlane.tellStanding(output)
+    if (output.type === 'standing-retagged') trust()?.renewer.renewSoon()
+    else if (output.type !== 'standing') dataPlane.tellStanding(output)
     else if (output.problem === undefined) log('gossip').info({ ...gossip.self.outbound }, 'this outbound member has a link to a seed')
     else
       log('gossip').warn({ logCode: 'standing-link-down', reason: output.problem }, 'this outbound member has no link to a seed; retrying')

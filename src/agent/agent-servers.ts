@@ -4,6 +4,7 @@ import { BroughtContents } from './security/access/brought-contents.ts'
 import { formatAddress, isLoopback, parseListenAddress } from './base/addresses.ts'
 import { systemClock } from './base/time/clock.ts'
 import type { Doctor } from './operations/doctor/doctor.ts'
+import { rightsFindings } from './operations/doctor/rights-findings.ts'
 import { seedFindings } from './operations/doctor/seed-findings.ts'
 import type { GossipClient } from './cluster/gossip/gossip-client.ts'
 import { startHttpServer } from './api/http/api-server.ts'
@@ -15,7 +16,7 @@ import type { ApiParts } from './api/http/route.ts'
 import { unseenFindings } from './operations/doctor/outbound-findings.ts'
 
 /** The parts of the API that the agent itself provides. */
-type OwnParts = Pick<ApiParts, 'status' | 'agent' | 'readiness' | 'trust' | 'seeds' | 'setRates' | 'metrics' | 'tryPort'>
+type OwnParts = Pick<ApiParts, 'status' | 'agent' | 'readiness' | 'trust' | 'seeds' | 'setRates' | 'metrics' | 'tryPort' | 'limits'>
 
 export interface ServedParts {
   readonly gossip: GossipClient
@@ -96,7 +97,13 @@ function apiParts(context: AgentContext, { gossip, services, access, doctor, own
     doctor: async (target) => ({
       ...(await (await doctor()).examine(target)),
       ...(target === undefined && access !== undefined && gossip.linkProblem === undefined
-        ? { cluster: [...seedFindings(gossip.members()), ...unseenFindings(gossip.members())] }
+        ? {
+            cluster: [
+              ...seedFindings(gossip.members()),
+              ...unseenFindings(gossip.members()),
+              ...(gossip.self.isSeed ? rightsFindings(gossip.members()) : []),
+            ],
+          }
         : {}),
     }),
     rates: () => context.config,

@@ -8,7 +8,7 @@ import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
 import { fail } from './base/errors.ts'
 import type { GossipClient } from './cluster/gossip/gossip-client.ts'
 import type { TrustMaterial } from './base/certificates/material.ts'
-import { hasSeedRole } from './base/certificates/peer-check.ts'
+import { fixedTags, hasSeedRole, ownLimits } from './base/certificates/peer-check.ts'
 import type { Tokens } from './security/trust/tokens.ts'
 import type { CertificateRenewer } from './security/trust/certificate-renewer.ts'
 import type { TrustOffice } from './security/trust/trust-office.ts'
@@ -45,6 +45,8 @@ export interface TrustParts {
   readonly gossip: GossipClient
   readonly node: Node
   readonly onSeedRole: (isSeed: boolean) => Promise<void>
+  /** Called on a limited member with the tags of each new certificate. */
+  readonly onGivenTags: (tags: Readonly<Record<string, string>>) => void
 }
 
 export class AgentTrust {
@@ -83,6 +85,7 @@ export class AgentTrust {
       onMaterial: (material) => {
         access.use(material)
         publishCertificate(parts)
+        if (ownLimits(material) !== undefined) parts.onGivenTags(fixedTags(material))
       },
       onSeedRole,
       api: () => {
@@ -106,6 +109,12 @@ export class AgentTrust {
     )
     await this.renewer.start(material)
     publishCertificate(this.#parts)
+  }
+
+  /** The tags that a seed has given a limited member since it joined. Errors: overloaded. */
+  async givenTags(name: string): ReturnType<Tokens['givenTags']> {
+    if (this.#tokens === undefined) throw fail('overloaded', { reason: 'it is starting' })
+    return (await this.#tokens).givenTags(name)
   }
 
   /** Errors: overloaded. */

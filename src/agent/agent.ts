@@ -34,11 +34,12 @@ import type { OwnTags } from './operations/startup/own-tags.ts'
 import { ShellHooks } from './deliveries/releases/hooks.ts'
 import { checkDirectory } from './operations/startup/directory-checks.ts'
 import { tellOpenSecrets } from './operations/startup/secret-files.ts'
-import { fixedTags, hasSeedRole } from './base/certificates/peer-check.ts'
+import { fixedTags, hasSeedRole, ownLimits } from './base/certificates/peer-check.ts'
 import { prepareTrust } from './base/certificates/prepare-trust.ts'
 import { readMaterial } from './base/certificates/read-material.ts'
 import { serveSeedChanges } from './security/trust/serve-seed-changes.ts'
 import { dataPlaneSettings } from './operations/config/worker-settings.ts'
+import type { MemberLimits } from './base/rights/member-limits.ts'
 import { onAbort, pause } from './base/waiting.ts'
 import type { AgentContext, AgentOptions, StoppedPart } from './agent-context.ts'
 import { STOP_ORDER } from './agent-context.ts'
@@ -103,6 +104,8 @@ class RunningAgent implements Agent {
   #dataPlane: AgentDataPlane | undefined
   #directory: OwnDirectory | undefined
   #ownTags: OwnTags | undefined
+  /** Set on a limited member. */
+  #limits: MemberLimits | undefined
   #gossip: GossipClient | undefined
   #services: AgentServices | undefined
   /** Set only in a secured cluster. */
@@ -178,7 +181,9 @@ class RunningAgent implements Agent {
     await tellOpenSecrets(config, log('agent'))
     const seeds = await prepareTrust(config.dataDirectory)
     const material = temporary?.material ?? (await readMaterial(config.dataDirectory))
-    const certified = material && { hasSeedRole: hasSeedRole(material), fixed: fixedTags(material) }
+    const limits = (this.#limits = material && ownLimits(material))
+    const limitedAs = limits && config.name
+    const certified = material && { hasSeedRole: hasSeedRole(material), fixed: fixedTags(material), limitedAs }
     const directory = (this.#directory = await OwnDirectory.look(config, log('agent'), certified))
     const ownTags = (this.#ownTags = directory.tags)
     const advertise = context.isAddressGiven || !isUnspecified(config.bind) ? config.advertise : undefined
@@ -202,9 +207,19 @@ class RunningAgent implements Agent {
     const retirement = await directory.retirement(access !== undefined)
     const onReturn = (): Promise<void> => directory.setRetired(false)
     const isOutbound = outbound !== undefined
-    const gossipParts = { dataPlane, ownTags, advertise, access, applyTags, retirement, onReturn, isOutbound }
+    const gossipParts = {
+      dataPlane,
+      ownTags,
+      advertise,
+      access,
+      applyTags,
+      retirement,
+      onReturn,
+      isOutbound,
+      isLimited: limits !== undefined,
+    }
     const gossip = (this.#gossip = createGossip(context, gossipParts))
-    connectStandingLinks(context, dataPlane, gossip)
+    connectStandingLinks(context, dataPlane, gossip, () => this.#trust)
     const relay = createReachRelay(context, dataPlane, gossip)
     const services = await this.#serve(dataPlane, gossip, relay, access)
     // The handlers start before gossip, so that they miss no event.
@@ -259,14 +274,17 @@ class RunningAgent implements Agent {
     if (context.temporary?.host !== undefined) return services
     const { node, deliveries } = services
     const announce = (isSeed: boolean): Promise<void> => this.#announceSeed(isSeed)
+    // If gossip's worker has ended, `onFatal` reports that.
+    const onGivenTags = (tags: OwnTags['all']): void => void gossip.replaceTags(async () => this.#ownTags!.fix(tags)).catch(() => undefined)
     if (access !== undefined && context.temporary === undefined)
-      this.#trust = await AgentTrust.open(context, { access, dataPlane, gossip, node, onSeedRole: announce })
+      this.#trust = await AgentTrust.open(context, { access, dataPlane, gossip, node, onSeedRole: announce, onGivenTags })
     const trust = this.#trust
     const { calls, records } = node
     const ordersOfSeed = (): string[] => deliveries.outbounds.needingSeedRole()
     const isHandedTo = (seed: string): Promise<boolean> => deliveries.cluster.leadership.isHandedTo(seed)
     const own: ServedParts['own'] = {
       agent: () => this.info,
+      limits: this.#limits,
       status: async () => {
         const fullDisk = await (await import('./operations/doctor/full-disks.ts')).fullDiskAmong(machine.directories())
         const problem = machine.reachProblem()

@@ -858,11 +858,22 @@ export const ERRORS = {
   'seeds-outdated': {
     message: 'These seeds run a version that does not know groups: {names}.',
     advice: 'Upgrade their agents, and run this again.',
+    variants: { limited: { message: 'These seeds run a version that would give limited members all rights: {names}.' } },
     status: 409,
   },
   'tag-fixed': {
     message: 'The tag {tag} was set by the token that this machine has joined with, and cannot be changed.',
     advice: 'To give the machine other tags, delete trust/ in its data directory and join with a token that sets them, under another name.',
+    status: 403,
+  },
+  'member-limited': {
+    message: '{name} is a limited member, and may not {doing}.',
+    advice: 'A limited member only receives. Run the command at a seed, or send it there with --api and a token.',
+    details: ['flag'],
+    variants: {
+      token: { advice: 'To allow that, revoke the machine, and join it again with a token from: polycast token create --limited {flag}' },
+      tags: { advice: 'A seed changes its tags: polycast tags --member {name} --set KEY=VALUE' },
+    },
     status: 403,
   },
   'tag-not-certified': {

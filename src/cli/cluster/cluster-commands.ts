@@ -33,12 +33,20 @@ export async function forget(context: Context, name: string, options: { readonly
 export interface TagsOptions {
   readonly set?: readonly string[]
   readonly delete?: readonly string[]
+  readonly member?: string
 }
 
 /** Runs `tags`: prints them all, after the change if there is one. */
 export async function tags(context: Context, options: TagsOptions): Promise<void> {
   const body = await changeOf(options)
-  const result = await (body === undefined ? context.api.json('GET /v1/tags') : context.api.json('PUT /v1/tags', { body }))
+  const { member: name } = options
+  if (name !== undefined && body === undefined)
+    throw await failure('usage', { reason: '--member needs --set or --delete. polycast members shows the tags of all.' })
+  const result = await (body === undefined
+    ? context.api.json('GET /v1/tags')
+    : name === undefined
+      ? context.api.json('PUT /v1/tags', { body })
+      : context.api.json('PUT /v1/members/{name}/tags', { path: { name }, body }))
   context.report(result, () => formatLines(Object.entries(result.tags).map(([key, value]) => `${key}=${value}`)))
 }
 

@@ -16,6 +16,7 @@ export function addCluster(program: Command): void {
   apiCommand(program, 'tags', 'show or change the tags of this node; changes persist')
     .option('--set <key=value>', 'set a tag; may be repeated', collect)
     .option('--delete <key>', 'remove a tag; may be repeated', collect)
+    .option('--member <name>', 'on a seed: change the tags of this limited member instead')
     .action(withAgent(async () => (await import('./cluster-commands.ts')).tags))
   apiCommand(program, 'rate', 'show or change the bandwidth limits of this node')
     .option('--upload <rate>', 'such as 20mbit, 10MB or the timetable "08:00,10MB 18:00,off"; 0 is no limit')

@@ -25,7 +25,11 @@ function addTokens(program: Command): void {
   apiCommand(token, 'create', 'create a token; for a machine, print the command that joins it')
     .addHelpText(
       'before',
-      examples('polycast token create', 'polycast token create --role deliver --name ci --to role=web --dest /srv/app --ttl 30d'),
+      examples(
+        'polycast token create',
+        'polycast token create --limited --tag role=till',
+        'polycast token create --role deliver --name ci --to role=web --dest /srv/app --ttl 30d',
+      ),
     )
     .optionsGroup('All tokens:')
     .option('--role <role>', 'node (the default) or seed for machines; admin, deliver, read or live for users of the API')
@@ -34,7 +38,13 @@ function addTokens(program: Command): void {
     .optionsGroup('Tokens for machines:')
     .option('--uses <n>', 'admit this many machines; any number by default')
     .option('--group [name]', 'let its machines take the names of those of the group that have left or are dead')
-    .option('--tag <key=value>', 'with --group: give its machines a tag that they cannot change; may be repeated', collect)
+    .option('--tag <key=value>', 'with --group or --limited: give its machines a tag that they cannot change; may be repeated', collect)
+    .option('--limited', 'its machines only receive: no gossip key, no events, and nothing of other sites')
+    .option(
+      '--allow <service>',
+      'with --limited: images or cache; seeds ask registries or upstreams for its machines; may be repeated',
+      collect,
+    )
     .optionsGroup('Limits of the role deliver:')
     .option('--to <selector>', `with --role deliver: only to these members: ${SELECTOR_HELP}`, oneSelector)
     .option('--dest <dir>', 'with --role deliver: only below this directory; may be repeated', collect)
@@ -44,11 +54,11 @@ function addTokens(program: Command): void {
       'with --to or --dest: it may also deliver this name of the catalog, such as app:*; may be repeated',
       collect,
     )
-    .optionsGroup('Limits of the role live:')
-    .option('--publish <pattern>', 'for the role live: it may publish on these topics, such as metrics/**; may be repeated', collect)
-    .option('--subscribe <pattern>', 'for the role live: it may read these topics; may be repeated', collect)
-    .option('--send-stream <name>', 'for the role live: it may send this stream, such as cam1 or cam*; may be repeated', collect)
-    .option('--play-stream <name>', 'for the role live: it may play this stream; may be repeated', collect)
+    .optionsGroup('Topics and streams, for the role live or with --limited:')
+    .option('--publish <pattern>', 'it may publish on these topics, such as metrics/**; may be repeated', collect)
+    .option('--subscribe <pattern>', 'it may read these topics; may be repeated', collect)
+    .option('--send-stream <name>', 'it may send this stream, such as cam1 or cam*; may be repeated', collect)
+    .option('--play-stream <name>', 'it may play this stream; may be repeated', collect)
     .action(withAgent(async () => (await import('./trust-commands.ts')).createToken))
   apiCommand(token, 'ls', 'list the tokens of all seeds, with their limits and last use').action(
     withAgent(async () => (await import('./token-list.ts')).listTokens),

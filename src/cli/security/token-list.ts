@@ -39,13 +39,14 @@ function lastUseText({ lastUsedAt, lastUsedOn, serial, limits, usedBy }: ListedT
   return usedBy.length > 0 || (serial !== undefined && limits === undefined) ? 'unknown' : 'never'
 }
 
-function limitsText({ role, limits, group, tags = {} }: ListedToken): string {
-  if (group !== undefined)
-    return [
-      group.includes('=') ? '--group' : `--group ${group}`,
-      ...Object.entries(tags).map(([key, value]) => `--tag ${key}=${value}`),
-    ].join(' ')
-  if (limits === undefined) return role === 'deliver' ? 'unknown' : ''
+function limitsText({ role, limits, group, tags = {}, memberLimits }: ListedToken): string {
+  if (role === 'deliver' && limits === undefined) return 'unknown'
+  const given: TokenLimits = limits ?? memberLimits ?? {}
   const keys = Object.keys(FLAGS) as (keyof TokenLimits)[]
-  return keys.flatMap((key) => [limits[key] ?? []].flat().map((value) => `${FLAGS[key]} ${value}`)).join(' ')
+  return [
+    ...(memberLimits === undefined ? [] : ['--limited', ...(memberLimits.services ?? []).map((service) => `--allow ${service}`)]),
+    ...(group === undefined ? [] : [group.includes('=') ? '--group' : `--group ${group}`]),
+    ...Object.entries(tags).map(([key, value]) => `--tag ${key}=${value}`),
+    ...keys.flatMap((key) => [given[key] ?? []].flat().map((value) => `${FLAGS[key]} ${value}`)),
+  ].join(' ')
 }

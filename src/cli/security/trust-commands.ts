@@ -28,6 +28,8 @@ export interface TokenOptions {
   readonly uses?: string
   readonly group?: string | true
   readonly tag?: string[]
+  readonly limited?: boolean
+  readonly allow?: string[]
   readonly ttl?: string
   readonly to?: string
   readonly dest?: string[]
@@ -42,7 +44,11 @@ export interface TokenOptions {
 /** Runs `token create`. The last line is the command for machines, or the token itself. */
 export async function createToken(context: Context, options: TokenOptions): Promise<void> {
   const { name, uses, ttl, to, dest, publish, subscribe, sendStream: sendStreams, playStream: playStreams } = options
-  const { role = (publish ?? subscribe ?? sendStreams ?? playStreams) === undefined ? undefined : 'live' } = options
+  const isLive = options.limited !== true && (publish ?? subscribe ?? sendStreams ?? playStreams) !== undefined
+  const { role = isLive ? 'live' : undefined } = options
+  const services = options.allow?.flatMap((list) => list.toLowerCase().split(','))
+  if (services?.some((service) => service !== 'images' && service !== 'cache') === true)
+    throw await failure('usage', { reason: '--allow takes images or cache.' })
   const lifetimeMs = await milliseconds('--ttl', ttl)
   if (lifetimeMs !== undefined && (lifetimeMs < 1000 || lifetimeMs > MAX_TTL_DAYS * 86_400_000))
     throw await failure('usage', { reason: `--ttl can be at least 1s and at most ${MAX_TTL_DAYS}d.` })
@@ -56,6 +62,8 @@ export async function createToken(context: Context, options: TokenOptions): Prom
     uses: uses === undefined ? undefined : Number(uses),
     group: options.group === true ? '' : options.group,
     tags: options.tag && (await tagsOf('--tag', options.tag)),
+    isLimited: options.limited,
+    services: services as TokenOrder['services'],
     lifetimeMs,
     to,
     destinations: dest,

@@ -47,6 +47,7 @@ export type GossipInput =
       readonly payload: Uint8Array
       readonly canCoalesce: boolean
       readonly wantsReport: boolean
+      readonly sender?: string | undefined
     }
   /** Send bytes to all other Polycast nodes, by the trees only. A notice is not an event. Versions without notices just pass it on. */
   | { readonly type: 'notice'; readonly bytes: Uint8Array }
@@ -57,6 +58,8 @@ export type GossipInput =
   /** Set a key of this node's state. `state.check` tells beforehand whether that is allowed. */
   | { readonly type: 'set-state'; readonly key: string; readonly value: Uint8Array; readonly ttlMs: number | undefined }
   | { readonly type: 'remove-state'; readonly key: string }
+  /** Write new tags into the record of a limited member. That ends its link, so that its seed checks its tags again. */
+  | { readonly type: 'retag'; readonly node: string; readonly tags: ReadonlyMap<string, string> }
 
 export type GossipOutput =
   | Exclude<SerfOutput, { type: 'extension' | 'spread' }>
@@ -138,14 +141,14 @@ export class GossipMachine {
   handle(input: GossipInput, now: number): void {
     switch (input.type) {
       case 'event': {
-        const { event, name, payload, canCoalesce, wantsReport } = input
+        const { event, name, payload, canCoalesce, wantsReport, sender } = input
         if (wantsReport && !this.broadcast.canReport) {
           const reason = 'too many event reports are in progress: wait for one to finish, or send the event without a report'
           this.#outputs.push({ type: 'rejected', input: 'event', reason, query: undefined })
           break
         }
         this.#sending = { event, wantsReport }
-        this.serf.handle({ type: 'event', name, payload, canCoalesce }, now)
+        this.serf.handle({ type: 'event', name, payload, canCoalesce, sender }, now)
         break
       }
       case 'notice': {
@@ -163,6 +166,9 @@ export class GossipMachine {
         break
       case 'remove-state':
         this.state.handle({ type: 'remove', key: input.key }, now)
+        break
+      case 'retag':
+        this.outbound.vouching?.rewrite(input.node, { tags: input.tags }, now)
         break
       case 'standing-opened':
       case 'standing-message':

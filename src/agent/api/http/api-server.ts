@@ -13,6 +13,7 @@ import { systemClock, type Clock } from '../../base/time/clock.ts'
 import type { CodedLog } from '../../base/coded-log.ts'
 import { OPERATOR } from '../../security/access/api-access.ts'
 import type { ApiAccess, ApiCaller } from '../../security/access/api-access.ts'
+import { beyondLimits } from '../../base/rights/member-limits.ts'
 import { asPolycastError, fail, serialiseError } from '../../base/errors.ts'
 import type { PolycastError } from '../../base/errors.ts'
 import type { ErrorReply } from './schemas/schemas.ts'
@@ -176,6 +177,7 @@ async function answer(
     const caller = route.readsPaths === true ? await judgedByUser(admitted, request) : admitted
     const query = check(route.query, Object.fromEntries(url.searchParams), 'its query')
     const body = route.bodyTypes === undefined ? check(route.body, await readJson(request, route.maxBodyBytes), 'its body') : undefined
+    if (route.beyondLimits !== undefined && parts.limits !== undefined) throw beyondLimits(parts.gossip.self.name, route.beyondLimits)
     if (route.needsMembers === true) await options.parts.joined()
     isHandling = route.role !== 'none'
     const checked = { path, query, body, parts, caller, play, playerToken }

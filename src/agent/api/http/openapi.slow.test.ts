@@ -264,6 +264,12 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
     await api.ask('PUT', '/v1/tags', { body: { set: { zone: 'eu' }, remove: ['role'] } }),
     await api.ask('PUT', '/v1/tags', { body: { set: { name: 'x' } } }),
   ],
+  async changeMemberTags(api) {
+    const { members } = api.bed.cluster
+    members.set('till', { ...members.get('n2')!, name: 'till', outbound: { seed: 'n1', site: 'shop', seenAddress: '', isLimited: true } })
+    const change = (name: string) => api.ask('PUT', `/v1/members/${name}/tags`, { body: { set: { shop: '1' } } })
+    return [await change('till'), await change('n2'), await change('none')]
+  },
   listKeys: async (api) => [await api.ask('GET', '/v1/keys')],
   async changeKeys(api) {
     const key = Buffer.alloc(32, 1).toString('base64')

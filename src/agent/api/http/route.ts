@@ -12,6 +12,7 @@ import type { Deliveries } from '../../deliveries/orders/deliveries.ts'
 import type { Uploads } from '../../deliveries/orders/uploading/uploads.ts'
 import type { FullReport } from '../../operations/doctor/report.ts'
 import type { ErrorCode } from '../../base/error-table.ts'
+import type { MemberLimits } from '../../base/rights/member-limits.ts'
 import type { Gossip } from '../../cluster/gossip/gossip.ts'
 import type { NotedRequests } from '../../../core/lib/mirror/mirror-requests.ts'
 import type { Images } from '../../images/distribution/images.ts'
@@ -29,6 +30,8 @@ import type { S3Sources } from '../../deliveries/contents/s3/s3-sources.ts'
 export interface ApiParts {
   readonly dataPlane: DataPlane
   readonly gossip: Gossip
+  /** Set on a limited member. Its seeds enforce the limits; the API only explains them. */
+  readonly limits?: MemberLimits | undefined
   readonly deliveries: Deliveries
   readonly s3: Pick<S3Sources, 'renewKeys'>
   readonly catalog: CatalogParts
@@ -124,6 +127,8 @@ export interface Route {
   readonly isForPlayers?: true
   /** The token may also come in the URL or by Basic login. */
   readonly takesPlayerToken?: true
+  /** A limited member refuses the route. The text says what it may not do. */
+  readonly beyondLimits?: string
   /** The route involves other members, so just after a start it waits until they are known. */
   readonly needsMembers?: true
   readonly tag:

@@ -63,7 +63,7 @@ export function issue(authority: Authority, grant: Grant): string {
   const { publicKey, owner, now, lifetimeMs = CERTIFICATE_LIFETIME_MS, addresses = [], hosts = [] } = grant
   const aliases = hosts.filter((host) => isIP(host) === 0 && host !== owner.name.toLowerCase())
   const all = [...new Set([...addresses, ...hosts])]
-  const limits = limitsUri(owner.role, owner)
+  const limits = limitsUri(owner)
   const names = [
     // Ordinary TLS clients check the host against these names.
     ...[owner.name, ...aliases].filter(isHostName).map((name) => encode(0x82, Buffer.from(name))),

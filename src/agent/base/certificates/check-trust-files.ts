@@ -8,6 +8,7 @@ import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { errnoOf, fromErrno } from '../errno.ts'
 import { fail } from '../errors.ts'
 import { readKeyFile } from '../keys/gossip-key-file.ts'
+import { identityOf } from './peer-check.ts'
 import { pemsOf } from './read-material.ts'
 import { TrustFiles, type TrustFile } from './trust-files.ts'
 
@@ -39,7 +40,7 @@ export async function checkTrustFiles(dataDirectory: string, { isAgent }: { read
   if (!own.checkPrivateKey(parse('node.key', createPrivateKey)))
     throw damage('node.key', 'it is not the key of the certificate in node.pem')
   parse('authorities.pem', firstCertificate)
-  if (!isAgent) parse('gossip-keys', () => readKeyFile(files.path('gossip-keys')))
+  if (!isAgent && identityOf(own)?.memberLimits === undefined) parse('gossip-keys', () => readKeyFile(files.path('gossip-keys')))
   if (texts.get('authority.key') !== undefined) parse('authority.key', createPrivateKey)
   return true
 }

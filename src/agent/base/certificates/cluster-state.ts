@@ -54,6 +54,11 @@ export async function readState(files: TrustFiles): Promise<ClusterState> {
   }
 }
 
+/** The state as a limited member gets it. */
+export function withoutKeys(state: ClusterState): ClusterState {
+  return { ...state, gossipKeys: [] }
+}
+
 /** @param key an authority's private key, PEM */
 export function signState(state: ClusterState, key: string): SignedState {
   const text = JSON.stringify(state)

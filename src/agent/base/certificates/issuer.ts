@@ -4,11 +4,12 @@
  */
 import { createPrivateKey, createPublicKey, hash, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
+import { isDeepStrictEqual } from 'node:util'
 import { fail } from '../errors.ts'
 import { issue, issuedAt } from './certificates.ts'
 import type { Authority, Grant } from './certificates.ts'
 import { hostsOf, isOwnAddress, normalHost, provenHosts } from './certified-hosts.ts'
-import { readState, signState } from './cluster-state.ts'
+import { readState, signState, withoutKeys } from './cluster-state.ts'
 import type { ClusterState, SignedState } from './cluster-state.ts'
 import { noteKeyHolders } from './key-holders.ts'
 import type { Identity, Role, TrustMaterial } from './material.ts'
@@ -51,6 +52,8 @@ export interface Application {
   readonly certifiedAt?: number | undefined
   /** The machine is a plain member already. Only a seed token changes anything for it, so no other token is checked or used up. */
   readonly isMember?: boolean | undefined
+  /** The machine is a limited member that renews its certificate without a token. The answer has its tags, if a seed has changed them. */
+  readonly asksForTags?: boolean | undefined
   /** The machine is to be an outbound member, so a seed token is refused. */
   readonly isOutbound?: boolean | undefined
 }
@@ -69,6 +72,7 @@ export interface Admission {
   readonly name: string
   readonly role: Role
   readonly tags?: Identity['tags']
+  readonly memberLimits?: Identity['memberLimits']
 }
 
 /** Decides about a machine, together with the other seeds (tokens.ts). Errors: those of `Tokens.admit`, overloaded. */
@@ -142,10 +146,13 @@ export class Issuer {
    */
   async renew(shown: X509Certificate, address: string, { hosts, secret, isOutbound }: RenewalWish = {}, admit?: Admit): Promise<Enrolment> {
     const authority = await this.authority()
-    const owner = await this.memberOf(shown)
-    const { name } = owner
+    const certified = await this.memberOf(shown)
+    const { name } = certified
+    const question = { secretHash: '', wish: name, keyHash: keyHashOf(shown), asksForTags: true }
+    const { tags = certified.tags } = (certified.memberLimits && (await admit?.(question))) ?? {}
+    const owner = { ...certified, tags }
     const grant = { publicKey: shown.publicKey, owner, addresses: [address] }
-    const isOld = isDue(shown, authority.certificate, this.#now())
+    const isOld = isDue(shown, authority.certificate, this.#now()) || !isDeepStrictEqual(tags, certified.tags)
     // A seed updates the hosts in its certificate itself, so they are kept as they are here.
     if (owner.role === 'seed') return this.#enrolment(authority, { ...grant, addresses: [], hosts: hostsOf(shown) }, isOld)
     if (secret !== undefined && admit !== undefined) {
@@ -171,7 +178,7 @@ export class Issuer {
 
   /** Issues a seed's certificate to the member `name`, which has shown its present one. Errors: as `renew`. */
   async promote(shown: X509Certificate, name: string, address: string): Promise<Enrolment> {
-    const owner = await this.memberOf(shown)
+    const { memberLimits: _limits, ...owner } = await this.memberOf(shown)
     if (owner.name !== name) throw fail('certificate-foreign', { name })
     return this.#enrolment(await this.authority(), { publicKey: shown.publicKey, owner: { ...owner, role: 'seed' }, addresses: [address] })
   }
@@ -316,7 +323,7 @@ export class Issuer {
     const certificate = isNew ? issue(authority, { ...grant, addresses, now: await this.#timeFor(grant.owner.name) }) : undefined
     return {
       certificate: certificate && [certificate, ...bridges].join(''),
-      state: await this.signedState(undefined, grant.owner.role === 'seed' ? 'seed' : 'node'),
+      state: await this.signedState(grant.owner.memberLimits && withoutKeys, grant.owner.role === 'seed' ? 'seed' : 'node'),
       seeds: await readSeedPlaces(this.files),
       authorityKey: grant.owner.role === 'seed' ? authority.key : undefined,
     }

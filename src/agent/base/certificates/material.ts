@@ -1,4 +1,5 @@
 /** A node's certificates and key as plain values that threads can exchange, and the identity that a certificate states. */
+import type { LiveLimits, MemberLimits } from '../rights/member-limits.ts'
 
 export interface TrustMaterial {
   /** PEM, the newest first. */
@@ -29,25 +30,23 @@ export interface Identity extends TokenLimits {
   readonly serial: string
   /** For a member: the tags that its join token has set. The member cannot change them. */
   readonly tags?: Readonly<Record<string, string>> | undefined
+  /** Set for a limited member. It has no other tags than those above. */
+  readonly memberLimits?: MemberLimits | undefined
 }
 
-/** The limits of an access token. Its certificate holds them. */
-export interface TokenLimits {
+/** The limits of an access token. Its certificate holds them. Those of topics and streams are for the role `live`. */
+export interface TokenLimits extends LiveLimits {
   /** For the role `deliver`: the allowed receivers (a selector) and destination directories. Undefined allows all. */
   readonly to?: string | undefined
   readonly destinations?: readonly string[] | undefined
   /** For a token with one of these two: the users and groups that it may give files to, and the catalog's names that it may deliver. */
   readonly owners?: readonly string[] | undefined
   readonly contents?: readonly string[] | undefined
-  /** For the role `live`: patterns of topics and streams. Undefined allows none. */
-  readonly publish?: readonly string[] | undefined
-  readonly subscribe?: readonly string[] | undefined
-  readonly sendStreams?: readonly string[] | undefined
-  readonly playStreams?: readonly string[] | undefined
 }
 
-/** The roles that have limits, with their fields. */
+/** The roles that have limits, with their fields. `limited` stands for a limited member, whose role is `node`. */
 export const LIMITS_OF_ROLE = {
   deliver: ['to', 'destinations', 'owners', 'contents'],
   live: ['publish', 'subscribe', 'sendStreams', 'playStreams'],
+  limited: ['services', 'publish', 'subscribe', 'sendStreams', 'playStreams'],
 } as const

@@ -111,9 +111,9 @@ export function identityOf(certificate: X509Certificate): Identity | undefined {
   const role = ROLES.find((one) => one === unit)
   if (typeof name !== 'string' || role === undefined) return undefined
   const identity = { name, role, serial: certificate.serialNumber.toLowerCase() }
-  if (isMember(identity)) return withTags(identity, certificate.subjectAltName ?? '')
-  const limits = readLimits(role, certificate.subjectAltName ?? '')
-  return limits && { ...identity, ...limits }
+  const names = certificate.subjectAltName ?? ''
+  const limits = readLimits(role, names)
+  return limits && { ...(isMember(identity) ? withTags(identity, names) : identity), ...limits }
 }
 
 /** Whether a node's own certificate is that of a seed. */
@@ -124,6 +124,11 @@ export function hasSeedRole({ certificate }: Pick<TrustMaterial, 'certificate'>)
 /** The tags that a node's own certificate fixes. */
 export function fixedTags({ certificate }: Pick<TrustMaterial, 'certificate'>): Readonly<Record<string, string>> {
   return identityOf(new X509Certificate(certificate))?.tags ?? {}
+}
+
+/** The limits in a node's own certificate; undefined for a full member. */
+export function ownLimits({ certificate }: Pick<TrustMaterial, 'certificate'>): Identity['memberLimits'] {
+  return identityOf(new X509Certificate(certificate))?.memberLimits
 }
 
 function isMember({ role }: Identity): boolean {

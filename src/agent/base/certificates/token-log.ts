@@ -3,6 +3,7 @@
  * starts (tokens.ts). Files from earlier versions also hold uses and removals. Secrets are stored only as hashes.
  */
 import { createHash } from 'node:crypto'
+import type { MemberLimits } from '../rights/member-limits.ts'
 import type { Role, TokenLimits } from './material.ts'
 import type { TrustFiles } from './trust-files.ts'
 
@@ -18,6 +19,8 @@ export interface MadeToken {
   readonly group?: string | undefined
   /** The tags that its machines get, and cannot change. */
   readonly tags?: Readonly<Record<string, string>> | undefined
+  /** Set if its machines are limited members. */
+  readonly memberLimits?: MemberLimits | undefined
   /** The hash of the authority that it depends on. Tokens of earlier versions lack it. */
   readonly authority?: string | undefined
   /** Ms since 1970. */

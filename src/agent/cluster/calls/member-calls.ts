@@ -6,7 +6,7 @@ import type { CodedLog } from '../../base/coded-log.ts'
 import { onAbort } from '../../base/waiting.ts'
 import type { Caller, CallOptions, DataPlane, Ticket } from '../../transfer/data-plane/data-plane.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
-import { swarmAddressOf, type Member } from '../membership/member.ts'
+import { isLimited, swarmAddressOf, type Member } from '../membership/member.ts'
 import type { MemberView } from '../membership/membership.ts'
 import { hasFeature, type Feature } from '../membership/protocol.ts'
 import { checked } from './call-fields.ts'
@@ -133,7 +133,17 @@ export class Calls {
 
   /** The member of a name, this node included. */
   member(name: string): Member | undefined {
-    return name === this.selfName ? this.#membership.self : (this.#members.get(name) ?? this.#forgotten.get(name))
+    return name === this.selfName ? this.#membership.self : (this.#members.get(name) ?? this.#forgotten.get(name) ?? this.#unseen(name))
+  }
+
+  /**
+   * A limited member is not told of the outbound members of other sites, but one of them may send it a delivery. So it takes an unknown
+   * name for such a member. Its seed refuses the calls if that is wrong.
+   */
+  #unseen(name: string): Member | undefined {
+    const { self } = this.#membership
+    if (!isLimited(self) || name === '') return undefined
+    return { ...self, name, address: '', tags: {}, outbound: { seed: '', site: '', seenAddress: '' } }
   }
 
   /** Whether a member was pruned, or has timed out. */

@@ -3,17 +3,18 @@
  * Each subject lists its calls in one table, at the end of its file of messages.
  */
 import type { z } from 'zod'
+import type { CallName } from '../../base/rights/call-rights.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
 export interface NodeCall<Params, Result> {
   /** The name on the wire. */
-  readonly name: string
+  readonly name: CallName
   /** The called node checks the parameters with it. */
   readonly params: z.ZodType<Params>
   /** The caller checks the answer with it. */
   readonly result: z.ZodType<Result>
 }
 
-export function nodeCall<Params extends z.ZodType, Result extends z.ZodType>(name: string, params: Params, result: Result) {
+export function nodeCall<Params extends z.ZodType, Result extends z.ZodType>(name: CallName, params: Params, result: Result) {
   return { name, params, result } as NodeCall<Inferred<Params>, Inferred<Result>>
 }

@@ -45,7 +45,8 @@ import type { FormerMember, GossipOwner, GossipWorkerEvent, GossipWorkerOptions,
 import { Queues } from '../../base/queues.ts'
 import { Forwarder } from '../../base/threads/forwarder.ts'
 import type { GossipMember, KeyReport } from './gossip-schemas.ts'
-import type { StandingInput, StandingOutput } from '../../../core/gossip/outbound/outbound-types.ts'
+import { beyondLimits, type StandingEvent } from '../../base/rights/member-limits.ts'
+import type { StandingOutput } from '../../../core/gossip/outbound/outbound-types.ts'
 
 const DECIDED_POLL_MS = 100
 
@@ -75,7 +76,7 @@ const MAX_REJOINS = 16
 /** The methods of the worker that other code may call as they are. */
 type Direct = Pick<
   GossipNode,
-  'explain' | 'coordinate' | 'doctor' | 'gossipStats' | 'tryPorts' | 'reachWanted' | 'ringKeys' | 'replaceKeys'
+  'explain' | 'coordinate' | 'doctor' | 'gossipStats' | 'tryPorts' | 'reachWanted' | 'ringKeys' | 'replaceKeys' | 'retag'
 >
 
 /** One node's gossip, as its main thread sees it. */
@@ -138,7 +139,9 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
       protocol: PROTOCOL,
       changedAt: Date.now(),
       lastRttMs: undefined,
-      ...(options.worker.isOutbound === true && { outbound: { seed: '', site: '', seenAddress: '' } }),
+      ...(options.worker.isOutbound === true && {
+        outbound: { seed: '', site: '', seenAddress: '', ...(options.worker.isLimited === true && { isLimited: true }) },
+      }),
     })
     this.#reported = new ReportedEvents({
       clock: systemClock,
@@ -181,7 +184,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   }
 
   /** Passes an event of a standing link to the worker. A link that opens before gossip has started is closed. */
-  tellStanding(input: StandingInput): void {
+  tellStanding(input: StandingEvent): void {
     if (this.#thread !== undefined) this.#thread.remote.tell('standing', input)
     else if (input.type === 'standing-opened') this.standing.call({ type: 'standing-close', link: input.link, reason: 'it is starting' })
   }
@@ -434,10 +437,11 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   }
 
   async keys(operation: 'install' | 'use' | 'remove' | 'list', key?: Uint8Array): Promise<KeyReport> {
+    if (this.#options.worker.isLimited === true) throw beyondLimits(this.self.name, 'see or change the keys of gossip')
     if (this.#options.worker.keyFile === undefined) throw fail('gossip-not-encrypted', {})
     if (operation !== 'list') this.#requireSeed('change the keys of gossip')
     if (operation !== 'list' && key !== undefined && isKey(key)) await this.#manageKeys?.(operation, key)
-    const members = this.gossipMembers().filter(({ status }) => status !== 'left')
+    const members = this.gossipMembers().filter(({ status, outbound }) => status !== 'left' && outbound?.isLimited !== true)
     return changeKeys(operation, key, members, (name, payload, onReply, signal) => this.query(name, payload, {}, onReply, signal))
   }
 
@@ -561,6 +565,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
       case 'standing-send':
       case 'standing-close':
       case 'standing-dial':
+      case 'standing-retagged':
         return this.standing.call(message)
       case 'log':
         return this.#options.log(...message.entry)

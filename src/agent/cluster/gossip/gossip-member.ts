@@ -24,7 +24,14 @@ export function memberOf(member: SerfMember, changedAt: number): GossipMember {
     isPolycast,
     changedAt: Math.round(changedAt),
     lastRttMs,
-    ...(outbound && { outbound: { seed: outbound.seed, site: outbound.site, seenAddress: outbound.seenAddress } }),
+    ...(outbound && {
+      outbound: {
+        seed: outbound.seed,
+        site: outbound.site,
+        seenAddress: outbound.seenAddress,
+        ...(outbound.isLimited && { isLimited: true }),
+      },
+    }),
   }
 }
 

@@ -59,7 +59,8 @@ import type {
 } from './gossip-protocol.ts'
 import type { EventReport } from './gossip.ts'
 import type { DoctorReport } from './examination/findings.ts'
-import type { StandingInput } from '../../../core/gossip/outbound/outbound-types.ts'
+import { beyondLimits, type StandingEvent } from '../../base/rights/member-limits.ts'
+import { LimitedLinks } from './link-rights.ts'
 import { RosterFile } from './roster-file.ts'
 
 /** The start of 2025. A clock that shows less has not been set since boot, and is not used. */
@@ -103,6 +104,8 @@ export class GossipNode {
   #reach: ReachService | undefined
   readonly #senders: SenderTable = new SenderTable()
   readonly #doctor: Doctor
+  /** Created with the first link of a limited member. */
+  #limitedLinks: LimitedLinks | undefined
   #discovery: Discovery | undefined
   #ownAddress: OwnAddress | undefined
   #retirement: GossipWorkerOptions['retirement']
@@ -174,7 +177,7 @@ export class GossipNode {
   /** Listens and starts the machine. Rejects with `address-in-use`, `address-unusable` or `data-dir-unusable`. */
   async start(): Promise<GossipReady> {
     const { name, profile, swarmPort, tags, reconnectTimeoutMs, tombstoneTimeoutMs } = this.#options
-    const { isOutbound = false, maxStandingLinks } = this.#options
+    const { isOutbound = false, isLimited, maxStandingLinks } = this.#options
     const port = this.#options.isPortClosed === true ? 0 : await this.#sockets.start()
     const snapshot = this.#readSnapshot()
     const ownAddress = await this.#findAddress(snapshot)
@@ -195,6 +198,7 @@ export class GossipNode {
         areKeysManaged: this.#options.isSecured,
         snapshot,
         isOutbound,
+        isLimited,
         maxStandingLinks,
         savedRoster: snapshot.length > 0 && this.#options.isSecured ? this.#rosterFile?.read() : undefined,
         times: { ...(profile === 'serf' ? CLASSIC_SERF_TIMES : SERF_TIMES), reconnectTimeoutMs, tombstoneTimeoutMs },
@@ -400,6 +404,7 @@ export class GossipNode {
       case 'standing-send':
       case 'standing-close':
       case 'standing-dial':
+      case 'standing-retagged':
       case 'standing':
         return this.#outbox.post(output)
       case 'recalled':
@@ -443,6 +448,7 @@ export class GossipNode {
       }
       case 'changed': {
         const { node, key, value, generation, version } = output
+        this.#limitedLinks?.note(node, key, value)
         return this.#outbox.post({ type: 'state', change: { node, key, value, generation, version } })
       }
       case 'key-change':
@@ -497,8 +503,9 @@ export class GossipNode {
     if (outbound === undefined || this.#options.isOutbound === true) this.#reach?.membersChanged()
   }
 
-  /** Errors: no-standing-link. */
+  /** Checks that an event or a query would reach the others. Errors: member-limited, no-standing-link. */
   #requireCluster(): void {
+    if (this.#options.isLimited === true) throw beyondLimits(this.#options.name, 'send events or queries')
     const { own } = this.#running.outbound
     if (own?.canSend === false) throw fail('no-standing-link', { reason: own.problem! })
   }
@@ -506,6 +513,7 @@ export class GossipNode {
   /** Asks these nodes, or all, when they last heard this one. */
   async #consult(nodes: readonly string[] | undefined, timeoutMs: number): Promise<ReadonlyMap<string, AnsweredQuery>> {
     const answers = new Map<string, AnsweredQuery>()
+    if (this.#options.isLimited === true) return answers
     const allAnswered = new AbortController()
     const onReply = (reply: QueryReply): void => {
       if (reply.type === 'response') answers.set(reply.from, { payload: reply.payload, at: this.#clock.now() })
@@ -549,10 +557,25 @@ export class GossipNode {
   }
 
   /** Handles an event of a standing link. A link that opens before the start, or while this node is retired, is closed. */
-  standing(input: StandingInput): void {
-    if (input.type === 'standing-opened' && (this.#driver === undefined || this.#retirement !== undefined))
+  standing(input: StandingEvent): void {
+    if (input.type !== 'standing-opened') return this.#handle(input)
+    if (this.#driver === undefined || this.#retirement !== undefined)
       return this.#outbox.post({ type: 'standing-close', link: input.link, reason: `${this.#options.name} is in no cluster at present` })
-    this.#handle(input)
+    const { limited, ...opened } = input
+    this.#handle(limited === undefined ? opened : { ...opened, limited: this.#limited().rightsOf(input.name, limited) })
+  }
+
+  #limited(): LimitedLinks {
+    if (this.#limitedLinks !== undefined) return this.#limitedLinks
+    const [links, { state }] = [(this.#limitedLinks = new LimitedLinks()), this.#running]
+    for (const { node } of state.nodes()) for (const { key, value } of state.entries(node)) links.note(node, key, value)
+    return links
+  }
+
+  /** Writes new tags into the record of a limited member. */
+  retag(node: string, tags: Readonly<Record<string, string>>): void {
+    const swarmPort = Number(this.#running.outbound.roster.member(node)?.tags.get(POLYCAST_TAG))
+    this.#order({ type: 'retag', node, tags: tagsOf(tags, swarmPort) })
   }
 
   endRetirement(): void {
@@ -588,7 +611,7 @@ export class GossipNode {
   event(order: OutgoingEvent): Promise<EventReport> | undefined {
     this.#requireCluster()
     const event = this.#nextEvent++
-    this.#order({ type: 'event', event, ...order })
+    this.#order({ type: 'event', event, ...order, sender: this.#options.isSecured ? this.#options.name : undefined })
     if (!order.wantsReport) return undefined
     // The state machine delivers this node's own events locally first, so the last event is the event that was just sent.
     const time = this.#lastEventTime

@@ -44,6 +44,7 @@ export interface GossipWorkerOptions {
   readonly discovery: DiscoverySettings | undefined
   /** This node does not gossip, and has a standing link to a seed instead. */
   readonly isOutbound?: boolean
+  readonly isLimited?: boolean
   /** The node does not listen, because all its gossip travels on standing links. */
   readonly isPortClosed?: boolean
   /** The most outbound members that this node takes as a seed. */

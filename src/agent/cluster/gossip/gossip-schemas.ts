@@ -13,6 +13,7 @@ export const outbound = optional(
       seed: text.describe('the seed through which it is reached, or was last; empty before its first link'),
       site: text.describe('the same for all members behind one router'),
       seenAddress: text.describe('the address that its link comes from'),
+      isLimited: optional(z.literal(true).describe('it is a limited member, which only receives')),
     })
     .describe('it only connects outwards, and its address counts only at its own site'),
 )

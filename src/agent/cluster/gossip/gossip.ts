@@ -32,6 +32,8 @@ export interface UserEventRecord {
   readonly canCoalesce: boolean
   /** Set if the event was sent only to some members. `time` then comes from the Lamport clock of queries. */
   readonly isAimed?: boolean
+  /** The member that has sent it, if the event says so. */
+  readonly sender?: string | undefined
 }
 
 /** An event that came without its payload, which could not be fetched. */
@@ -118,6 +120,8 @@ export interface Gossip extends Membership {
   changeTags(change: TagsChange): Promise<Readonly<Record<string, string>>>
   /** Retires a failed or stopped member. With `isPrune` all members forget it at once, even if it is unknown here. */
   forget(name: string, options: { readonly isPrune: boolean }): Promise<void>
+  /** On a seed: lists a limited member with new tags. */
+  retag(name: string, tags: Readonly<Record<string, string>>): Promise<void>
   /** Why a member is not alive; undefined if it is alive or unknown. */
   explain(name: string): Promise<Verdict | undefined>
 

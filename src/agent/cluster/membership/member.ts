@@ -33,7 +33,7 @@ export interface Member {
   /** Its protocol number (`protocol.ts`). */
   readonly protocol: number
   /** Set if the member only connects outwards. Its `address` is then valid only within its own site. */
-  readonly outbound?: { readonly seed: string; readonly site: string; readonly seenAddress: string }
+  readonly outbound?: { readonly seed: string; readonly site: string; readonly seenAddress: string; readonly isLimited?: true }
   /** Set for a dead member that cannot come back, such as a host whose ssh has failed. */
   readonly loss?: ErrorBody
   /** The member takes no deliveries, like the operator's machine of a command over ssh. */
@@ -51,6 +51,11 @@ export function swarmAddressOf({ name, address, swarmPort, outbound }: Member): 
  */
 export function canServeAll({ outbound }: Member): boolean {
   return outbound === undefined
+}
+
+/** Whether a member only receives. Other members ask it for nothing that they would have to believe. */
+export function isLimited(member: Member | undefined): boolean {
+  return member?.outbound?.isLimited === true
 }
 
 /** Whether these tags announce a seed: by role=seed, or by seed=yes beside another role. Agents of all versions read seeds this way. */

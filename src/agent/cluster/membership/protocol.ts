@@ -31,6 +31,8 @@ const FEATURES = {
   'last-answers': 4,
   /** If its option `cache-via-seeds` is set, it asks the cache's upstreams on behalf of other members. */
   'cache-via-seeds': 4,
+  /** It keeps limited members to their rights. */
+  'limited-members': 5,
 } as const
 
 /** An ability that older agents lack. */

@@ -2,19 +2,20 @@
  * Finds the member from which to fetch a content. This module has both sides of `content.open` and `content.sealed`.
  *
  * The read coordinator of a URL is a seed, called its owner (read-once/). It reads the source itself, for all nodes. Without a seed that
- * answers, this node reads the source.
+ * answers, this node reads the source. A limited member always does.
  *
  * For a content id all members are asked in parallel, seeds first, and the first that has it is taken. An owner that lacks the current
  * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
  */
 import { isLoopback } from '../../base/addresses.ts'
+import { beyondLimits } from '../../base/rights/member-limits.ts'
 import { within } from '../../base/waiting.ts'
 import { isConnectionRefused } from '../../base/errno.ts'
 import type { Caller, Ticket } from '../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
 import { refusesScheme, SEED_FETCHES } from '../../cluster/calls/compat/error-texts.ts'
 import type { Callee } from '../../cluster/calls/member-calls.ts'
-import type { Member } from '../../cluster/membership/member.ts'
+import { isLimited, type Member } from '../../cluster/membership/member.ts'
 import { IGNORE_FILE } from '../../base/source-choice.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { leadsToLoopback } from '../../transfer/sources/address-filter.ts'
@@ -95,7 +96,7 @@ export class ContentLocator {
   constructor(parts: Parts) {
     const { calls, clock } = parts
     this.#parts = parts
-    this.#owners = new Coordinators(calls, () => calls.seeds(), Infinity)
+    this.#owners = new Coordinators(calls, () => (isLimited(calls.self) ? [] : calls.seeds()), Infinity)
     this.#searches = new SharedSearches(clock)
     calls.handle(CONTENT_OPEN, (params, from) => this.#serveOpen(params, from))
     calls.handle(CONTENT_SEALED, ({ swarmId }) => this.#serveSealed(swarmId))
@@ -287,7 +288,8 @@ export class ContentLocator {
     return { ...opened, warnings, rules }
   }
 
-  async #serveOpen(params: OpenParams, { name: caller, hasSeedRole, fixedTags }: Caller): Promise<OpenResult | null> {
+  async #serveOpen(params: OpenParams, { name: caller, hasSeedRole, fixedTags, limits }: Caller): Promise<OpenResult | null> {
+    if (params.url !== undefined && limits !== undefined) throw beyondLimits(caller, 'have another member read a URL')
     if (params.url !== undefined) return this.#serveUrl(params.url, params, { name: caller, hasSeedRole })
     if (params.id === undefined) throw fail('bad-request', { reason: 'content.open needs a url or an id' })
     const found = await this.#held(params.id)
@@ -296,6 +298,7 @@ export class ContentLocator {
     const access = own === 'no' && params.isForSource === true && hasSeedRole === true ? 'private' : own
     // A member without access gets the same answer as for a content that is not here.
     if (found === null || access === 'no') return null
+    if (access === 'open' && limits !== undefined) return null
     if (access === 'open' && (await this.#isForImages(found.ticket.swarmId))) return null
     return access === 'private' ? { ...found, isPrivate: true } : found
   }
@@ -303,10 +306,10 @@ export class ContentLocator {
   /** Answers null for a URL that this node does not read for the caller. The caller then asks the next owner, or reads the URL itself. */
   async #serveUrl(url: string, params: OpenParams, from: { name: string; hasSeedRole: boolean | undefined }): Promise<OpenResult | null> {
     const { calls, isSecured } = this.#parts
-    // If this node is bound to loopback, so are all members that can dial it.
-    const isOnThisMachine = isLoopback(calls.self.address) && calls.member(from.name)?.outbound === undefined
-    if (!isSecured || from.hasSeedRole === true || isOnThisMachine) return this.#readFor(from.name, url, params, false)
-    if (calls.self.isSenderOnly === true || namesLoopback(url)) return null
+    if (calls.self.isSenderOnly === true) return null
+    // If this node is bound to loopback, every caller comes from this machine.
+    if (!isSecured || from.hasSeedRole === true || isLoopback(calls.self.address)) return this.#readFor(from.name, url, params, false)
+    if (namesLoopback(url)) return null
     return this.#readFor(from.name, url, params, true).catch((error: unknown) => {
       if (isPolycastError(error, 'source-refused') && leadsToLoopback(String(error.params['address']))) return null
       throw error

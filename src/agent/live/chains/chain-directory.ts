@@ -19,7 +19,7 @@ import {
   type ChainKind,
   type Head,
 } from './chain-messages.ts'
-import { canServeAll } from '../../cluster/membership/member.ts'
+import { canServeAll, isLimited } from '../../cluster/membership/member.ts'
 
 /** A chain of some node. */
 export interface Listed {
@@ -113,6 +113,11 @@ export class Directory {
   /** The other nodes that listen to a chain; also those that are down. */
   listeners(named: Named): string[] {
     return [...this.#patterns[named.kind].keys()].filter((node) => node !== this.#calls.selfName && this.listens(node, named))
+  }
+
+  /** The listeners that are up and can be asked for batches. A limited member could invent some, so it is left out. */
+  witnesses(named: Named): string[] {
+    return this.listeners(named).filter((node) => this.isUp(node) && !isLimited(this.#calls.member(node)))
   }
 
   /** The nodes that may hold a copy of a topic's retained values, the likeliest first. This node may be among them. */

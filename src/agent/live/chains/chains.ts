@@ -180,6 +180,11 @@ export class Chains {
     return used.slice(0, MAX_FIGURES).map((chain) => chain.figures())
   }
 
+  /** The chain of an epoch, if this node publishes, reads or holds it. */
+  known(epoch: string): Listed | undefined {
+    return this.#all.get(epoch) ?? this.#held.get(epoch)
+  }
+
   /** Answers `chain.read`. */
   async read({ epoch, where }: ReadParams): Promise<ReadResult | null> {
     const copy = this.#all.has(epoch) ? undefined : this.#held.get(epoch)

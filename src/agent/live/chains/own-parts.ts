@@ -1,8 +1,8 @@
 /** The parts of a chain that this node publishes: begins them, rolls them over, forgets old ones, and finds them again after a crash. */
-import { hash, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { EMPTY_TIP, encodeBatch, laterTip, tipAfter, type Batch, type Tip } from '../../../core/live/batch.ts'
-import { CHAIN_DIGITS } from '../../../core/live/position.ts'
 import { isFull, partsToForget, type Lifetimes, type Retention } from '../../../core/live/retention.ts'
+import { chainId } from '../../base/rights/member-limits.ts'
 import type { ChainHost, Stored } from './chain.ts'
 import { batchesOf, type Head, type SharedPart } from './chain-messages.ts'
 import { keyOf, type Named } from './chain-directory.ts'
@@ -227,5 +227,5 @@ export class OwnParts {
 }
 
 function newEpoch({ calls }: OwnHost, named: Named): string {
-  return hash('sha256', `${calls.selfName}\n${keyOf(named)}`).slice(0, CHAIN_DIGITS) + randomBytes(4).toString('hex')
+  return chainId(calls.selfName, keyOf(named)) + randomBytes(4).toString('hex')
 }

@@ -11,7 +11,7 @@ import { WindowBudget } from './window.ts'
 /** A replica that has batch 1 and lacks batch 0, whose publisher is down. */
 function replicaWithGap(t: TestContext, clock: ManualClock, goneForMs: () => number): Replica {
   const calls = { selfName: 'b', goneForMs }
-  const directory = { isUp: () => false, replicas: () => [], listeners: () => [] }
+  const directory = { isUp: () => false, replicas: () => [], witnesses: () => [] }
   const host = { clock, time: clock, calls, directory, budget: new WindowBudget(), received: { push: 0 } } as unknown as ChainHost
   const replica = new Replica(host, 'a', { kind: 'topic', name: 'T', tip: EMPTY_TIP, parts: [] } as unknown as Head)
   t.after(() => replica.close())

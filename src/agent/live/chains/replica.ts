@@ -301,7 +301,7 @@ export class Replica extends Chain {
   /** The other listeners that are up, from a random one on. */
   #listeners(): string[] {
     const { directory } = this.host
-    const all = directory.listeners(this.head).filter((node) => node !== this.publisher && directory.isUp(node))
+    const all = directory.witnesses(this.head).filter((node) => node !== this.publisher)
     const first = Math.floor(Math.random() * all.length)
     return [...all.slice(first), ...all.slice(0, first)]
   }

@@ -30,7 +30,7 @@ export function isAwaited({ directory, calls }: ChainHost, name: string): boolea
 /** Asks the nodes that may hold a chain's last pieces for its next segment, unless its head tells. Never rejects. */
 export async function askForSegments({ directory, calls, log }: ChainHost, { publisher, head }: Listed): Promise<Numbering[]> {
   if (!hasUntoldSegments(head)) return []
-  const listeners = directory.listeners(head).filter((node) => directory.isUp(node))
+  const listeners = directory.witnesses(head)
   const nodes = new Set([calls.selfName, ...(directory.isUp(publisher) ? [publisher] : []), ...listeners.slice(0, LISTENERS_ASKED)])
   const ask = (name: string): Promise<Numbering | null> =>
     calls.call({ name }, CHAIN_SEGMENTS, { epoch: head.epoch }, { timeoutMs: ANSWER_MS }).catch((error: unknown) => {

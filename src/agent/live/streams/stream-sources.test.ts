@@ -32,7 +32,7 @@ function nodeB(t: TestContext, lost?: { head: object; ask: (listener: string) =>
   ]
   const log = { debug: () => undefined, info: () => undefined, warn: ({ logCode }: { logCode: string }) => warnings.push(logCode) }
   const calls = { selfName: 'b', call: ({ name }: { name: string }) => lost!.ask(name) }
-  const host = { clock, log, calls, directory: { heads, find, isUp: (node: string) => node !== 'lost', listeners: () => ['c', 'd'] } }
+  const host = { clock, log, calls, directory: { heads, find, isUp: (node: string) => node !== 'lost', witnesses: () => ['c', 'd'] } }
   const sources = new Sources({ host, own: () => Promise.resolve(chain) } as unknown as Chains)
   const connect = (options: Partial<SourceOptions> = {}) => {
     const input = new PassThrough()

@@ -28,7 +28,11 @@ export class OwnDirectory {
   }
 
   /** `certified` is given in a secured cluster. Never rejects. */
-  static async look(config: AgentConfig, log: Logger, certified?: Pick<OwnTagsOptions, 'hasSeedRole' | 'fixed'>): Promise<OwnDirectory> {
+  static async look(
+    config: AgentConfig,
+    log: Logger,
+    certified?: Pick<OwnTagsOptions, 'hasSeedRole' | 'fixed' | 'limitedAs'>,
+  ): Promise<OwnDirectory> {
     const { dataDirectory, name, tags: configured } = config
     const original = await findOriginal(dataDirectory, await describeOwner(dataDirectory, name))
     const tags = await OwnTags.read({

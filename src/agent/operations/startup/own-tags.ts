@@ -37,6 +37,8 @@ export interface OwnTagsOptions {
   readonly hasSeedRole?: boolean | undefined
   /** The tags in the node's certificate. Neither the configuration nor a command changes them. */
   readonly fixed?: Tags | undefined
+  /** On a limited member: its name. It has no other tags than the fixed ones. */
+  readonly limitedAs?: string | undefined
   readonly log: LogFunction
 }
 
@@ -44,6 +46,7 @@ export class OwnTags {
   readonly #options: OwnTagsOptions
   #configured: Tags
   #hasSeedRole: boolean | undefined
+  #fixed: Tags
   #changes: ReadonlyMap<string, Change> = new Map()
   /** The text of the file, as far as it is known. */
   #kept = ''
@@ -52,6 +55,7 @@ export class OwnTags {
     this.#options = options
     this.#configured = options.configured
     this.#hasSeedRole = options.hasSeedRole
+    this.#fixed = options.fixed ?? {}
   }
 
   /** Reads the changes of earlier runs. Writes nothing, because another agent may still be using the directory. Never rejects. */
@@ -85,10 +89,12 @@ export class OwnTags {
 
   /**
    * Stores the complete set of tags after a command. A seed that gets another role keeps its mark. Errors, after which nothing has changed:
-   * tag-fixed, seed-not-by-tag, bad-request, those of the disk.
+   * member-limited, tag-fixed, seed-not-by-tag, bad-request, those of the disk.
    */
   async change(tags: Tags): Promise<void> {
-    for (const [tag, value] of Object.entries(this.#options.fixed ?? {})) if (tags[tag] !== value) throw fail('tag-fixed', { tag })
+    const { limitedAs: name } = this.#options
+    if (name !== undefined) throw fail('member-limited', { name, doing: 'change its tags', variant: 'tags' })
+    for (const [tag, value] of Object.entries(this.#fixed)) if (tags[tag] !== value) throw fail('tag-fixed', { tag })
     const before = this.all
     const isSeed = isSeedBy(before)
     const changes = this.#changesTo(tags, isSeed)
@@ -96,6 +102,12 @@ export class OwnTags {
     const isMarkKept = ['role', 'seed'].some((key) => after[key] === before[key] && after[key] !== tags[key])
     if (isSeed ? isMarkKept : isSeedBy(tags)) throw fail('seed-not-by-tag', { action: isSeed ? 'remove' : 'add' })
     await this.#store(changes)
+  }
+
+  /** Takes the tags of a limited member's new certificate, and returns all tags. */
+  fix(tags: Tags): Tags {
+    this.#fixed = tags
+    return this.all
   }
 
   /** Makes this node a seed, or a plain member. Errors: bad-request if the mark does not fit, those of the disk. */
@@ -110,14 +122,15 @@ export class OwnTags {
     const changes = new Map<string, Change>()
     for (const key of new Set([...Object.keys(base), ...Object.keys(wanted)])) {
       const [value, configured] = [wanted[key] ?? null, base[key] ?? null]
-      if (value !== configured && !Object.hasOwn(this.#options.fixed ?? {}, key)) changes.set(key, { value, configured })
+      if (value !== configured && !Object.hasOwn(this.#fixed, key)) changes.set(key, { value, configured })
     }
     return changes
   }
 
   #announced(changes: ReadonlyMap<string, Change>): Tags {
+    if (this.#options.limitedAs !== undefined) return this.#fixed
     const configured = this.#configured
-    const { [SEED_KEY]: appointed, ...tags } = { ...merge(storedForm(configured, isSeedBy(configured)), changes), ...this.#options.fixed }
+    const { [SEED_KEY]: appointed, ...tags } = { ...merge(storedForm(configured, isSeedBy(configured)), changes), ...this.#fixed }
     // An earlier version has stored the mark itself if a command set it.
     const isSeed = this.#hasSeedRole ?? (appointed !== undefined || isSeedBy(tags))
     return withSeedMark(configured['seed'] === 'yes' ? { ...tags, seed: 'yes' } : tags, isSeed)

@@ -1,26 +1,18 @@
 /** The rules that follow from the limits of an access token (docs/specs/14-access.md §2). */
 import { hash } from 'node:crypto'
 import { userInfo } from 'node:os'
-import { covers, patternProblem, streamProblem } from '../../../core/live/topic-names.ts'
+import { patternProblem, streamProblem } from '../../../core/live/topic-names.ts'
 import { fail } from '../../base/errors.ts'
 import type { PolycastError } from '../../base/errors.ts'
+import { allowsLive, isNamedBy, LIVE_WORDS, type LiveAction } from '../../base/rights/member-limits.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { matches, parseSelector } from '../../cluster/membership/selector.ts'
 import type { Placing } from '../../transfer/data-plane/output-request.ts'
 import { LIMITS_OF_ROLE } from '../../base/certificates/material.ts'
 import type { Identity, Role, TokenLimits } from '../../base/certificates/material.ts'
 
-/** The things that a token with the role live can be allowed to do. */
-export type LiveAction = (typeof LIMITS_OF_ROLE.live)[number]
-
 /** The set-uid and set-gid bits. */
 const SET_ID = 0o6000
-const LIVE_WORDS: Readonly<Record<LiveAction, { readonly doing: string; readonly flag: string }>> = {
-  publish: { doing: 'publish on', flag: '--publish' },
-  subscribe: { doing: 'subscribe to', flag: '--subscribe' },
-  sendStreams: { doing: 'send the stream', flag: '--send-stream' },
-  playStreams: { doing: 'play the stream', flag: '--play-stream' },
-}
 
 /** Whether a token may deliver only to some members or directories. Such a token also takes only some contents, and sets no owner. */
 export function isLimited({ to, destinations }: TokenLimits): boolean {
@@ -55,7 +47,7 @@ export function limitsIn(fields: TokenLimits): TokenLimits {
 }
 
 /** Refuses limits that are malformed, or that a token of this role cannot have. Errors: bad-request, selector-invalid. */
-export function checkLimitsOf(role: Role, limits: TokenLimits): void {
+export function checkLimitsOf(role: Role | 'limited', limits: TokenLimits): void {
   const refuse = (reason: string): PolycastError => fail('bad-request', { reason })
   const has = (keys: readonly (keyof TokenLimits)[]): boolean => keys.some((key) => limits[key] !== undefined)
   if (limits.to !== undefined) parseSelector(limits.to)
@@ -63,7 +55,8 @@ export function checkLimitsOf(role: Role, limits: TokenLimits): void {
     throw refuse('only a token with the role deliver can be limited to members and destinations, or be allowed owners and contents')
   if (has(['owners', 'contents']) && !isLimited(limits))
     throw refuse('a token without --to and --dest may set every owner and take every content')
-  if (role !== 'live' && has(LIMITS_OF_ROLE.live)) throw refuse('only a token with the role live can be limited to topics and streams')
+  if (role !== 'live' && role !== 'limited' && has(LIMITS_OF_ROLE.live))
+    throw refuse('only a token with the role live can be limited to topics and streams, or one for limited members')
   if (role === 'live' && !has(LIMITS_OF_ROLE.live))
     throw refuse('a token with the role live needs --publish, --subscribe, --send-stream or --play-stream')
   const { publish = [], subscribe = [], sendStreams = [], playStreams = [], contents = [] } = limits
@@ -98,9 +91,7 @@ export function forbiddenRights(identity: Identity, { mode = '0', owner, group }
 
 /** Whether a caller's limits allow an action on a topic, a pattern of topics, or a stream. Only the role live has such limits. */
 export function mayDo(identity: Identity | undefined, action: LiveAction, name: string): boolean {
-  if (identity?.role !== 'live') return true
-  const isMatch = action === 'publish' || action === 'subscribe' ? covers : isNamedBy
-  return identity[action]?.some((pattern) => isMatch(pattern, name)) === true
+  return identity?.role !== 'live' || allowsLive(identity, action, name)
 }
 
 /** Errors: token-limited, unless `mayDo`. */
@@ -110,11 +101,6 @@ export function mustBeAllowed(identity: Identity | undefined, action: LiveAction
   const allowed = identity[action] === undefined ? '' : `, only ${identity[action].join(', ')}`
   const hint = `A seed makes a token that allows it: polycast token create --role live ${flag} PATTERN`
   throw fail('token-limited', { name: identity.name, limit: `may not ${doing} ${JSON.stringify(name.slice(0, 200))}${allowed}`, hint })
-}
-
-/** A `*` at the end of the pattern stands for any text. */
-function isNamedBy(pattern: string, name: string): boolean {
-  return pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern
 }
 
 function ownUserName(): string | undefined {

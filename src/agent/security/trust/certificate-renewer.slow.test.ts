@@ -71,7 +71,13 @@ class Members {
   office(name: string): TrustOffice {
     const gossipMembers = (): GossipMember[] =>
       this.#members.map((one) => ({ ...one, isPolycast: one.name !== 'serf', status: 'alive' }) as unknown as GossipMember)
-    const gossip = { self: this.#members[0]!, members: () => [...this.#members], gossipMembers, forget: async () => undefined }
+    const gossip = {
+      self: this.#members[0]!,
+      members: () => [...this.#members],
+      gossipMembers,
+      forget: async () => undefined,
+      retag: async () => undefined,
+    }
     const renewer = this.renewers.get(name)!
     return new TrustOffice(renewer, new Tokens(this.#records, renewer.issuer, fakeFleet(renewer.issuer, name)), gossip, 2)
   }

@@ -13,9 +13,9 @@ import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client
 import { asPolycastError, isPolycastError } from '../../base/errors.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import { hostsOf, normalHost } from '../../base/certificates/certified-hosts.ts'
-import { isSeedBy } from '../../cluster/membership/member.ts'
-import { adoptState, openState, readState } from '../../base/certificates/cluster-state.ts'
-import type { SignedState } from '../../base/certificates/cluster-state.ts'
+import { isLimited, isSeedBy } from '../../cluster/membership/member.ts'
+import { adoptState, openState, readState, withoutKeys } from '../../base/certificates/cluster-state.ts'
+import type { ClusterState, SignedState } from '../../base/certificates/cluster-state.ts'
 import { Issuer } from '../../base/certificates/issuer.ts'
 import { requestRenewal, type SwarmPlace } from '../../base/certificates/join-client.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
@@ -24,7 +24,7 @@ import { keepEnrolment } from './secure-node.ts'
 import { allSeedPlaces, keepSeedPlaces, readGiven } from '../../base/certificates/seed-places.ts'
 import type { SeedPlace } from '../../base/certificates/seed-places.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
-import { TRUST_TELL, type Spread } from './trust-messages.ts'
+import { TRUST_NEWS, TRUST_TELL, type Spread } from './trust-messages.ts'
 
 export interface CertificateRenewerOptions {
   readonly dataDirectory: string
@@ -49,6 +49,8 @@ export interface CertificateRenewerOptions {
 
 /** The number of members that one node tells directly. */
 const FAN_OUT = 8
+/** The most limited members that a seed calls at a time. */
+const MAX_TOLD_AT_ONCE = 256
 const TELL_TIMEOUT_MS = 5000
 /** The interval between checks for renewal. It is shorter while this node sees no other member, since it may have missed a change. */
 const UPKEEP_MS = 15 * 60_000
@@ -91,6 +93,10 @@ export class CertificateRenewer {
       const { missing, behind } = await this.tell(state, names)
       return { missing, behind: (await this.#isBehind()) ? [gossip.self.name, ...behind] : behind }
     })
+    calls.handle(TRUST_NEWS, async ({ state }) => {
+      await this.adopt(state)
+      return { isBehind: await this.#isBehind() }
+    })
   }
 
   /** Starts the periodic renewal, with the material that the node was started with. Gossip must be running. Never rejects. */
@@ -131,6 +137,38 @@ export class CertificateRenewer {
     if (newest === before[0]) return
     const isSeed = await this.issuer.isSeed()
     this.#scheduleUpkeep(isSeed ? 0 : Math.random() * RENEWAL_SPREAD_MS * this.#options.gossip.members().length)
+  }
+
+  /** On a seed: tells the named members of a change. Limited members are told directly, and without the keys of gossip. */
+  async announce(state: SignedState, names: readonly string[]): Promise<Spread> {
+    const limited = new Set(this.#options.gossip.members().flatMap((member) => (isLimited(member) ? member.name : [])))
+    const [full, others] = await Promise.all([
+      this.tell(
+        state,
+        names.filter((name) => !limited.has(name)),
+      ),
+      this.#tellLimited(
+        state,
+        names.filter((name) => limited.has(name)),
+      ),
+    ])
+    return { missing: [...full.missing, ...others.missing], behind: [...full.behind, ...others.behind] }
+  }
+
+  async #tellLimited(signed: SignedState, names: string[]): Promise<Spread> {
+    const spread = { missing: [] as string[], behind: [] as string[] }
+    if (names.length === 0) return spread
+    const state = await this.issuer.signedState(() => withoutKeys(JSON.parse(signed.state) as ClusterState))
+    const tellNext = async (): Promise<void> => {
+      for (let name = names.pop(); name !== undefined; name = names.pop()) {
+        const answer = await this.#options.calls
+          .call({ name }, TRUST_NEWS, { state }, { timeoutMs: TELL_TIMEOUT_MS })
+          .catch(() => undefined)
+        if (answer?.isBehind !== false) spread[answer === undefined ? 'missing' : 'behind'].push(name)
+      }
+    }
+    await Promise.all(Array.from({ length: MAX_TOLD_AT_ONCE }, tellNext))
+    return spread
   }
 
   /** Tells the named members along a tree. If one does not answer, this node tells that member's share itself. */

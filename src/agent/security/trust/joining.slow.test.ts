@@ -121,11 +121,12 @@ async function materialOf(directory: string, name: string): Promise<TrustMateria
   return material
 }
 
-const aloneAs = (name: string): Pick<Gossip, 'self' | 'members' | 'gossipMembers'> & { forget: () => Promise<void> } => ({
+const aloneAs = (name: string): Pick<Gossip, 'self' | 'members' | 'gossipMembers'> & Record<'forget' | 'retag', () => Promise<void>> => ({
   self: { name, address: '127.0.0.9', gossipPort: 1, swarmPort: 2, status: 'alive', tags: {}, incarnation: 1, protocol: 0, isSeed: true },
   members: () => [],
   gossipMembers: () => [],
   forget: () => Promise.resolve(),
+  retag: () => Promise.resolve(),
 })
 
 const failsWith =

@@ -10,7 +10,7 @@ function fleetOf(): { fleet: LiveFleet; events: Listeners<object>; prunes: Liste
   const [events, prunes, retired] = [new Listeners<object>(), new Listeners<string>(), [] as string[]]
   const nothing = (): undefined => undefined
   const parts = {
-    renewer: { issuer: { isSeed: async () => true, inTurn: async () => undefined, signedState: async () => ({}) }, tell: nothing },
+    renewer: { issuer: { isSeed: async () => true, inTurn: async () => undefined, signedState: async () => ({}) }, announce: nothing },
     gossip: {
       forget: async (name: string) => retired.push(name),
       onMemberEvent: events.add.bind(events),

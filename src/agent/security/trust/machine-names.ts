@@ -48,6 +48,9 @@ const PRUNED = 'pruned'
 /** The key of the group that the name's holder has entered after it joined. */
 const ADOPTED = 'adopted'
 const adoption = z.object({ who: z.string(), group: z.string() })
+/** The key of the tags that a seed has given the name's holder, which is a limited member. */
+const TAGS = 'tags'
+const givenTags = z.object({ who: z.string(), tags: z.record(z.string(), z.string()) })
 /** A machine that has just got a name keeps it for this long, even if its agent has not started yet. */
 export const STARTING_MS = 120_000
 
@@ -103,6 +106,22 @@ export class MachineNames {
       if (holder === undefined || groupOf(holder, records) !== undefined) return
       await this.#records.write(subjectOf(name), [{ key: ADOPTED, value: { who: holder.who, group } }])
     })
+  }
+
+  /** Records new tags for a name's holder. They end when the name passes on. Errors: those of the disk. */
+  async giveTags(name: string, tags: Readonly<Record<string, string>>): Promise<void> {
+    const subject = subjectOf(name)
+    const who = (await this.claims(name)).at(-1)?.who ?? ''
+    await this.#records.write(subject, [{ key: TAGS, value: { who, tags } }], quorum(this.#records, subject))
+  }
+
+  /** The result of the last `giveTags` for a name's present holder. Errors: overloaded. */
+  async givenTags(name: string, withinMs: number): Promise<Readonly<Record<string, string>> | undefined> {
+    const subject = subjectOf(name)
+    const { records, from } = await this.#records.read(subject, { ...quorum(this.#records, subject), withinMs })
+    if (from.length === 0) throw fail('overloaded', { reason: `no seed that knows the tags of ${name} answers` })
+    const given = givenTags.safeParse(valueOf(records.get(TAGS))).data
+    return given?.who === (claimsOf(records).at(-1)?.who ?? '') ? given.tags : undefined
   }
 
   async #give({ own: asked, token, certifiedAt, silent }: NameRequest): Promise<void> {

@@ -72,6 +72,7 @@ export interface Invitation {
   readonly lifetimeMs?: number | undefined
   readonly group?: string | undefined
   readonly tags?: Readonly<Record<string, string>> | undefined
+  readonly memberLimits?: MadeToken['memberLimits']
 }
 
 /** Makes a token by which machines join. `keep` is given its terms and the hash of its secret. Errors: not-a-seed, data-dir-unusable. */

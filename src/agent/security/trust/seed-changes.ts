@@ -11,7 +11,8 @@ import { pause } from '../../base/waiting.ts'
 import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { NodeCall } from '../../cluster/calls/node-call.ts'
-import type { Member } from '../../cluster/membership/member.ts'
+import { isLimited, type Member } from '../../cluster/membership/member.ts'
+import { hasFeature } from '../../cluster/membership/protocol.ts'
 import type { Credential } from '../access/access-token.ts'
 import type { Enrolment } from '../../base/certificates/issuer.ts'
 import { readKeyHolders } from '../../base/certificates/key-holders.ts'
@@ -75,6 +76,8 @@ export class SeedChanges {
     const { calls } = this.#parts
     const member = this.#member(name, 'Start its agent, and run the command again.')
     const before = await this.#status(name)
+    if (!hasFeature(member.protocol, 'limited-members') && calls.live().some(isLimited))
+      throw fail('seeds-outdated', { names: name, variant: 'limited' })
     if (!before.isSeed) {
       const enrolment = await this.#enrolmentOf(member, before)
       await (name === calls.selfName ? this.own.accept(enrolment) : this.#order(name, SEED_APPOINT, { enrolment }))

@@ -14,7 +14,7 @@ import type { ListedToken, MadeToken } from '../../base/certificates/token-log.t
 import { ROLES } from '../../base/certificates/material.ts'
 import { readRevocations } from '../../base/certificates/revocations.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
-import { LIMIT_FIELDS } from '../access/limits-schema.ts'
+import { LIMIT_FIELDS, memberLimits } from '../access/limits-schema.ts'
 import { lastUseOf, lastUses } from './token-uses.ts'
 import { claimedNames, claimRecord, claimsOf, makeClaim, quorum, reservation } from './claims.ts'
 import type { Claim } from './claims.ts'
@@ -47,6 +47,7 @@ const madeToken: z.ZodType<MadeToken> = z.object({
   uses: z.exactOptional(z.number()),
   group: z.exactOptional(z.string()),
   tags: z.exactOptional(z.record(z.string(), z.string())),
+  memberLimits: z.exactOptional(memberLimits),
   authority: z.exactOptional(z.string()),
   createdAt: z.number(),
   expiresAt: z.number(),
@@ -60,6 +61,8 @@ const MADE = 'made'
  * certificate without the group's tags.
  */
 const MADE_FOR_GROUP = 'made-for-group'
+/** The record key for a token of limited members, for the same reason. */
+const MADE_LIMITED = 'made-limited'
 const REMOVED = 'removed'
 /** A key prefix, followed by the name of a member that has shown the token without using it. */
 const SHOWN = 'shown/'
@@ -116,7 +119,7 @@ export class Tokens {
   /** Stores a token; a join token comes with the hash of its secret. Returns the nodes that have stored it. */
   async add(made: MadeToken, secretHash?: string): Promise<readonly string[]> {
     const [by] = await Promise.all([
-      this.#write(subjectOf(made, secretHash), { key: made.group === undefined ? MADE : MADE_FOR_GROUP, value: made }),
+      this.#write(subjectOf(made, secretHash), { key: keyOf(made), value: made }),
       // Reserve the name of an access token, so that no machine can get it while the token is valid.
       secretHash === undefined && made.name !== undefined
         ? this.#write(`machine/${made.name}`, reservation(made.name, made.createdAt))
@@ -191,7 +194,9 @@ export class Tokens {
    * Decides whether to admit a machine, and in which role.
    * Errors: join-token-refused, outbound-impossible, bad-request, those of `MachineNames`.
    */
-  async admit({ secretHash, wish, keyHash, certifiedName, certifiedAt, isMember, isOutbound }: Application): Promise<Admission> {
+  async admit(application: Application): Promise<Admission> {
+    const { secretHash, wish, keyHash, certifiedName, certifiedAt, isMember, isOutbound } = application
+    if (application.asksForTags === true) return { name: wish, role: 'node', tags: await this.givenTags(wish) }
     await this.#joined
     const subject = `token/${secretHash}`
     const { records, from } = await this.#records.read(subject, { ...quorum(this.#records, subject), withinMs: SILENT_MS })
@@ -233,7 +238,14 @@ export class Tokens {
       await giveUseBack?.()
       throw error
     }
+    if (token.memberLimits !== undefined) return { name, role, tags: tags ?? {}, memberLimits: token.memberLimits }
     return tags === undefined ? { name, role } : { name, role, tags }
+  }
+
+  /** The tags that a seed has given a limited member since it joined. Errors: overloaded. */
+  async givenTags(name: string): Promise<Admission['tags']> {
+    await this.#joined
+    return this.names.givenTags(name, SILENT_MS)
   }
 
   /** The member has shown that it knows the token, so the token must end if the member is revoked. */
@@ -310,8 +322,12 @@ function subjectOf({ id }: MadeToken, secretHash: string | undefined): string {
   return `token/${secretHash ?? id}`
 }
 
+function keyOf({ group, memberLimits: limits }: MadeToken): string {
+  return limits !== undefined ? MADE_LIMITED : group === undefined ? MADE : MADE_FOR_GROUP
+}
+
 function tokenOf(records: Subject): MadeToken | undefined {
-  return madeToken.safeParse(valueOf(records.get(MADE) ?? records.get(MADE_FOR_GROUP))).data
+  return madeToken.safeParse(valueOf(records.get(MADE) ?? records.get(MADE_FOR_GROUP) ?? records.get(MADE_LIMITED))).data
 }
 
 function isKnownTo(name: string, { token, records }: UsedToken): boolean {

@@ -1,6 +1,6 @@
 /** The shapes of tokens, revocations and authorities in the HTTP API. All other code imports only the types. */
 import { z } from 'zod'
-import { LIMIT_FIELDS } from '../access/limits-schema.ts'
+import { LIMIT_FIELDS, memberLimits, services } from '../access/limits-schema.ts'
 import { ROLES } from '../../base/certificates/material.ts'
 import type { ListedToken } from '../../base/certificates/token-log.ts'
 import { optional, text, time } from '../../base/api-fields.ts'
@@ -27,7 +27,9 @@ export const tokenOrder = request('TokenOrder', 'A token that is to be made.', {
         'its machines may take the names of machines of this group that have left or are dead; empty for the group of all tokens with the same tags',
       ),
   ),
-  tags: optional(tags.describe('for a group: its machines get these tags, and cannot change them')),
+  tags: optional(tags.describe('for a group or limited members: its machines get these tags, and cannot change them')),
+  isLimited: optional(z.boolean().describe('its machines are limited members, which only receive')),
+  services,
   ...LIMIT_FIELDS,
 })
 
@@ -47,6 +49,7 @@ const listedToken: z.ZodType<ListedToken> = answer('Token', 'A token that a seed
   uses: optional(z.int()),
   group: optional(text),
   tags: optional(tags.describe('the tags that its machines cannot change')),
+  memberLimits: optional(memberLimits.describe('set if its machines are limited members')),
   authority: optional(text.describe('SHA-256 of the certificate of the authority that it depends on')),
   createdAt: time,
   expiresAt: time,

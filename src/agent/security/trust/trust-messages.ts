@@ -4,6 +4,7 @@ import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
 import type { Admission, Application } from '../../base/certificates/issuer.ts'
 import { ADMIT, TRY_REACH, type ReachQuestion, type ReachTrial } from '../../base/certificates/join-protocol.ts'
 import { ROLES } from '../../base/certificates/material.ts'
+import { memberLimits } from '../access/limits-schema.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
 const names = z.array(z.string())
@@ -17,8 +18,13 @@ const spread = z.object({
   behind: names,
 })
 
+const state = z.object({ state: z.string(), signature: z.string() })
+
 /** Passes a change on. It carries the signed state and the names of the members still to be told. */
-export const TRUST_TELL = nodeCall('trust.tell', z.object({ state: z.object({ state: z.string(), signature: z.string() }), names }), spread)
+export const TRUST_TELL = nodeCall('trust.tell', z.object({ state, names }), spread)
+
+/** Tells a limited member of a change. Its state has no keys of gossip, and it passes nothing on. */
+export const TRUST_NEWS = nodeCall('trust.news', z.object({ state }), z.object({ isBehind: z.boolean() }))
 
 export const TRUST_ADMIT: NodeCall<Application, Admission> = nodeCall(
   ADMIT,
@@ -28,10 +34,16 @@ export const TRUST_ADMIT: NodeCall<Application, Admission> = nodeCall(
     keyHash: z.string(),
     certifiedName: z.string().optional(),
     isMember: z.boolean().optional(),
+    asksForTags: z.boolean().optional(),
     isOutbound: z.boolean().optional(),
     certifiedAt: z.number().optional(),
   }),
-  z.object({ name: z.string(), role: z.enum(ROLES), tags: z.record(z.string(), z.string()).optional() }),
+  z.object({
+    name: z.string(),
+    role: z.enum(ROLES),
+    tags: z.record(z.string(), z.string()).optional(),
+    memberLimits: memberLimits.optional(),
+  }),
 )
 
 export const TRUST_TRY_REACH: NodeCall<ReachQuestion, ReachTrial> = nodeCall(

@@ -6,8 +6,9 @@ import { readAccessToken, writeAccessToken } from '../access/access-token.ts'
 import { checkLimitsOf, limitsIn } from '../access/token-limits.ts'
 import { fail } from '../../base/errors.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
-import { isSeedBy, tagsProblem } from '../../cluster/membership/member.ts'
-import type { Member } from '../../cluster/membership/member.ts'
+import { changedTags, isLimited, isSeedBy, tagsProblem } from '../../cluster/membership/member.ts'
+import type { Member, TagsChange } from '../../cluster/membership/member.ts'
+import { hasFeature } from '../../cluster/membership/protocol.ts'
 import { makeAuthority, makeKey, vouch } from '../../base/certificates/certificates.ts'
 import { adoptState } from '../../base/certificates/cluster-state.ts'
 import type { ClusterState } from '../../base/certificates/cluster-state.ts'
@@ -25,7 +26,7 @@ import type { Spread } from './trust-messages.ts'
 import type { NewToken, Revoked, Rotated, TokenOrder } from './trust-api.ts'
 
 type Keep = (made: MadeToken, secretHash?: string) => Promise<void>
-type Gossip = Pick<GossipClient, 'self' | 'members' | 'gossipMembers' | 'forget'>
+type Gossip = Pick<GossipClient, 'self' | 'members' | 'gossipMembers' | 'forget' | 'retag'>
 
 /** The most bridges to earlier authorities that are kept. */
 const MAX_BRIDGES = 8
@@ -59,10 +60,10 @@ export class TrustOffice {
   async #makeToken(order: TokenOrder, keep: Keep): Promise<NewToken> {
     const { role = 'node', name, uses, lifetimeMs } = order
     if (name !== undefined) checkName(name)
-    checkLimitsOf(role, order)
+    const limited = this.#limitedBy(order)
     const group = await this.#groupOf(order)
     if (role === 'node' || role === 'seed') {
-      const made = await invite(this.#renewer.issuer, { role, name, uses, lifetimeMs, ...group }, keep)
+      const made = await invite(this.#renewer.issuer, { role, name, uses, lifetimeMs, ...group, ...limited }, keep)
       const others = this.#otherSeeds().filter(({ status }) => status === 'alive')
       const seeds = [{ ...this.#gossip.self, swarmPort: this.#swarmPort }, ...others].slice(0, MAX_NAMED_SEEDS)
       const places = seeds.map(({ address: host, swarmPort: port }) => ({ host, port }))
@@ -78,19 +79,36 @@ export class TrustOffice {
     )
   }
 
-  /** The terms of a group's token. Errors: bad-request, seeds-outdated. */
-  async #groupOf({ role = 'node', name, group, tags = {} }: TokenOrder): Promise<Pick<MadeToken, 'group' | 'tags'>> {
+  /** Checks the limits of any token, and returns those for limited members. Errors: bad-request, selector-invalid, seeds-outdated. */
+  #limitedBy(order: TokenOrder): Pick<MadeToken, 'memberLimits'> {
+    const { role = 'node', isLimited: isAsked = false, services } = order
+    if (isAsked ? role !== 'node' : services !== undefined)
+      throw fail('bad-request', { reason: isAsked ? 'a token for limited members has the role node' : '--allow needs --limited' })
+    checkLimitsOf(isAsked ? 'limited' : role, order)
+    if (!isAsked) return {}
+    // A seed that is down counts too, because it may come back.
+    const expected = this.#otherSeeds().filter(({ status, isStopped }) => status !== 'left' || isStopped)
+    const names = expected.flatMap(({ name, protocol }) => (hasFeature(protocol, 'limited-members') ? [] : name))
+    if (names.length > 0) throw fail('seeds-outdated', { names: names.join(', '), variant: 'limited' })
+    return { memberLimits: { ...limitsIn(order), ...(services && { services: [...new Set(services)] }) } }
+  }
+
+  /** The tags and the group of a join token. Errors: bad-request, seeds-outdated. */
+  async #groupOf({
+    role = 'node',
+    name,
+    group,
+    tags = {},
+    isLimited: isForLimited,
+  }: TokenOrder): Promise<Pick<MadeToken, 'group' | 'tags'>> {
     const pairs = Object.entries(tags).map(([key, value]) => `${key}=${value}`)
     if (group === undefined && pairs.length === 0) return {}
-    const problem =
-      group === undefined
-        ? 'only the token of a group can set tags: add --group'
-        : (role !== 'node' && (role !== 'seed' || pairs.length > 0)) || name !== undefined
-          ? 'the token of a group has the role node or seed, and no name; one for seeds sets no tags'
-          : isSeedBy(tags)
-            ? 'no tag makes a machine a seed'
-            : tagsProblem(tags)
-    if (problem !== undefined) throw fail('bad-request', { reason: problem })
+    const refuse = (reason: string): Error => fail('bad-request', { reason })
+    if (group === undefined && isForLimited !== true) throw refuse('only the token of a group can set tags: add --group, or --limited')
+    if (group !== undefined && ((role !== 'node' && (role !== 'seed' || pairs.length > 0)) || name !== undefined))
+      throw refuse('the token of a group has the role node or seed, and no name; one for seeds sets no tags')
+    checkGivenTags(tags)
+    if (group === undefined) return { tags }
     const outdated = await this.#tokens.seedsWithoutGroups()
     if (outdated.length > 0) throw fail('seeds-outdated', { names: outdated.join(', ') })
     return { group: group || pairs.toSorted().join() || DEFAULT_GROUP, ...(pairs.length === 0 ? {} : { tags }) }
@@ -101,6 +119,22 @@ export class TrustOffice {
     const choices = wish === undefined ? [role, `${role}-token`] : [wish]
     for (const name of choices) if (!(await this.#tokens.names.isHeld(name))) return name
     throw fail('name-reserved', { name: choices[0]!, reason: 'a machine has it', hint: 'Give the token another name with --name.' })
+  }
+
+  /**
+   * Changes the tags of a limited member, whether it runs or not, and returns them all. Errors: not-a-seed, member-not-found, bad-request.
+   */
+  async changeTags(name: string, change: TagsChange): Promise<Member['tags']> {
+    await this.#renewer.issuer.authority()
+    const member = this.#gossip.members().find((one) => one.name === name)
+    if (member === undefined) throw fail('member-not-found', { name: name.slice(0, 200) })
+    if (!isLimited(member))
+      throw fail('bad-request', { reason: `${name} is no limited member, and sets its own tags: run polycast tags there` })
+    const tags = changedTags((await this.#tokens.givenTags(name)) ?? member.tags, change)
+    checkGivenTags(tags)
+    await this.#tokens.names.giveTags(name, tags)
+    await this.#gossip.retag(name, tags)
+    return tags
   }
 
   /** The revoked names, each with the time of its last revocation. Every member knows them. */
@@ -275,6 +309,12 @@ export class TrustOffice {
     })
     const members = this.#gossip.gossipMembers().filter(({ isPolycast, status }) => isPolycast && status === 'alive')
     const names = members.map(({ name }) => name).filter((name) => name !== this.#gossip.self.name && !except.includes(name))
-    return this.#renewer.tell(signed, names)
+    return this.#renewer.announce(signed, names)
   }
+}
+
+/** Errors: bad-request. */
+function checkGivenTags(tags: Member['tags']): void {
+  const reason = isSeedBy(tags) ? 'no tag makes a machine a seed' : tagsProblem(tags)
+  if (reason !== undefined) throw fail('bad-request', { reason })
 }

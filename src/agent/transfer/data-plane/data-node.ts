@@ -15,6 +15,7 @@ import type { Store, StoreEvent } from '../store/contract.ts'
 import { openStore } from '../store/store.ts'
 import type { Remote } from '../../base/threads/thread-port.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
+import { ownLimits } from '../../base/certificates/peer-check.ts'
 import { blake3 } from './blake3.ts'
 import type { NodeParts } from './node-parts.ts'
 import { Findings } from './multicast/network-findings.ts'
@@ -104,7 +105,7 @@ export class DataNode {
   constructor(options: NodeSettings, owner: Remote<DataNodeOwner>, timeouts: Clock = monotonicClock) {
     this.#options = { ...options }
     this.#owner = owner
-    this.places = new MemberPlaces(options.trust !== undefined)
+    this.places = new MemberPlaces(options.trust !== undefined, options.trust !== undefined && ownLimits(options.trust) !== undefined)
     const node = (this.#node = this.#makeParts(timeouts))
     const askSelf: AskSelf = (...call) => owner.call('serve', ...call, { name: options.name, address: node.address(), hasSeedRole: true })
     this.#strangers = new Strangers(options.dataDirectory, askSelf, node.log)

@@ -8,7 +8,7 @@ import type { StoreLimits } from '../store/contract.ts'
 import type { RangeSettings } from '../sources/ranges/range-reader.ts'
 import type { Caller } from './plane-types.ts'
 import type { SavedState } from './rest/saved-state.ts'
-import type { StandingInput } from '../../../core/gossip/outbound/outbound-types.ts'
+import type { StandingEvent } from '../../base/rights/member-limits.ts'
 import type { ProxySettings } from '../sources/proxies/proxy.ts'
 import { outboundAddress } from '../../../core/lib/outbound-address.ts'
 import { formatAddress } from '../../base/addresses.ts'
@@ -105,7 +105,7 @@ export interface DataNodeOwner {
   /** Answers a call of another node. */
   serve(method: string, params: unknown, from: Caller): Promise<unknown>
   /** Passes news of a standing link to gossip. */
-  tellGossip(input: StandingInput): void
+  tellGossip(input: StandingEvent): void
   readonly log: LogFunction
   readonly holdMemory: ThreadClaims['hold']
   readonly releaseMemory: ThreadClaims['release']

@@ -1,6 +1,7 @@
 /** The values that the main thread and the data plane's thread exchange. Other folders import the types from `data-plane.ts`. */
 import type { Priority, Yielding } from '../../../core/lib/priority.ts'
 import type { SourceTls } from '../sources/source-tls.ts'
+import type { MemberLimits } from '../../base/rights/member-limits.ts'
 import type { SourceChoice } from '../../base/source-choice.ts'
 import type { Listing, SignObjects } from '../sources/kinds/listed-source.ts'
 
@@ -196,6 +197,8 @@ export interface Caller {
   hasSeedRole?: boolean
   /** The tags in the caller's certificate. They take precedence over the tags that it announces. */
   fixedTags?: Readonly<Record<string, string>>
+  /** Set if the caller's certificate is that of a limited member. */
+  limits?: MemberLimits
 }
 
 /**

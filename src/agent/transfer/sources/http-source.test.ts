@@ -667,6 +667,15 @@ test('a redirect to an address that is refused is not followed: nothing is sent 
   assert.equal(forbidden.requests.length, 0)
 })
 
+for (const host of ['127.0.0.1', 'localhost', '0.0.0.0', '[::ffff:127.0.0.1]'])
+  test(`a source that another machine has named cannot be at ${host}`, async (t) => {
+    const server = await serverFor(t, serve({ bytes: BYTES }))
+    const url = server.url(PATH)
+    url.hostname = host
+    await rejectsWith(createHttpSource(url, { refusesLoopback: true }).open({ signal: new AbortController().signal }), 'source-refused')
+    assert.equal(server.requests.length, 0)
+  })
+
 test('a name that resolves to addresses that are not allowed is refused', async (t) => {
   const server = await serverFor(t, serve({ bytes: BYTES }))
   const url = server.url(PATH)

@@ -33,7 +33,7 @@ import {
   type Kind,
 } from './msgpack-kinds.ts'
 import { MsgpackReader } from './msgpack.ts'
-import type { ConflictResponse, Coordinate, LeaveIntent, QueryFilter, SerfMessage, SerfState } from './serf-messages.ts'
+import type { ConflictResponse, Coordinate, LeaveIntent, QueryFilter, SerfMessage, SerfState, UserEvent } from './serf-messages.ts'
 
 /** The first byte of a Serf message. */
 export const SERF_TYPES = {
@@ -104,7 +104,12 @@ const STATE = struct<Omit<SerfState, 'type'>>({
   stoppedMembers: named('StoppedMembers', optional(list(FAILED_MEMBER, MAX_STATUS_TIMES))),
   retiredMembers: named('RetiredMembers', optional(list(NAME, MAX_STATUS_TIMES))),
 })
-const USER_EVENT = struct({ time: TIME, ...EVENT, canCoalesce: named('CC', BOOLEAN) })
+const USER_EVENT = struct<Omit<UserEvent, 'type'>>({
+  time: TIME,
+  ...EVENT,
+  canCoalesce: named('CC', BOOLEAN),
+  sender: named('Sender', optional(NAME)),
+})
 const OF_QUERY = { time: TIME, id: named('ID', U32), flags: named('Flags', U32), payload: EVENT.payload }
 const QUERY = struct({
   ...OF_QUERY,
@@ -191,8 +196,10 @@ function read(type: number, reader: MsgpackReader, bytes: Uint8Array): SerfMessa
       return { type: 'join', ...JOIN.read(reader) }
     case SERF_TYPES.pushPull:
       return { type: 'push-pull', ...STATE.read(reader) }
-    case SERF_TYPES.userEvent:
-      return { type: 'user-event', ...USER_EVENT.read(reader) }
+    case SERF_TYPES.userEvent: {
+      const { sender, ...event } = USER_EVENT.read(reader)
+      return sender === undefined ? { type: 'user-event', ...event } : { type: 'user-event', ...event, sender }
+    }
     case SERF_TYPES.query:
       return { type: 'query', ...QUERY.read(reader) }
     case SERF_TYPES.queryResponse:

@@ -29,6 +29,8 @@ export interface UserEvent {
   readonly payload: Uint8Array
   /** Of several events with this name, only the last one needs to be handled. */
   readonly canCoalesce: boolean
+  /** Polycast's own field, which Serf and older agents skip. A push/pull does not carry it. */
+  readonly sender?: string | undefined
 }
 
 /** A query is for the members that match all its filters. */

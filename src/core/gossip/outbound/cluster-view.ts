@@ -45,6 +45,10 @@ export class ClusterView {
     return [...this.#buckets[bucket]!.values()]
   }
 
+  rowsOfNode(node: string): Row[] {
+    return [LISTING_ROW, SEED_ROW].flatMap((key) => this.rowsOf(bucketOf({ node, key }))).filter((row) => row.node === node)
+  }
+
   /** A node's state. */
   stateOf(node: string): Map<string, Uint8Array> {
     const rows = this.rowsOf(bucketOf({ node, key: STATE_ROW })).filter((row) => row.node === node && row.key.startsWith(STATE_ROW))
@@ -62,6 +66,11 @@ export class ClusterView {
     this.hashes[bucket] = (this.hashes[bucket]! ^ hashOf(id, before) ^ hashOf(id, row.value)) >>> 0
     return true
   }
+}
+
+/** The hash of a bucket that has exactly these rows. */
+export function hashOfRows(rows: readonly Row[]): number {
+  return rows.reduce((sum, row) => (sum ^ hashOf(idOf(row), row.value)) >>> 0, 0)
 }
 
 function hashOf(id: string, value: Uint8Array | undefined): number {

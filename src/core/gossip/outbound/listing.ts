@@ -3,7 +3,7 @@
  *
  *   listing = lengthBytes address, u16 port, lengthBytes tags, u8 status, u8 flags, varint incarnation, lengthBytes versions,
  *             varint goneAt, [ text site, text seenAddress, varint start ]
- *   flags: 1 suspect, 2 stopped, 4 pruned, 8 outbound (the last three fields follow)
+ *   flags: 1 suspect, 2 stopped, 4 pruned, 8 outbound (the last three fields follow), 16 limited
  *   vouched = lengthBytes listing, text seed
  *
  * Later versions may append fields to both.
@@ -28,7 +28,7 @@ export interface Listing extends SerfMember {
 }
 
 const STATUSES: readonly SerfStatus[] = ['alive', 'leaving', 'left', 'failed']
-const [SUSPECT, STOPPED, PRUNED, OUTBOUND] = [1, 2, 4, 8]
+const [SUSPECT, STOPPED, PRUNED, OUTBOUND, LIMITED] = [1, 2, 4, 8, 16]
 const VERSIONS_BYTES = 6
 
 export function isUp({ status }: SerfMember): boolean {
@@ -46,7 +46,8 @@ export function encodeListing(member: Listing, wallOffsetMs: number): Uint8Array
   out.u16(member.port)
   out.lengthBytes(encodeTags(member.tags))
   out.u8(STATUSES.indexOf(member.status))
-  out.u8((isSuspect ? SUSPECT : 0) | (isStopped ? STOPPED : 0) | (isPruned === true ? PRUNED : 0) | (outbound ? OUTBOUND : 0))
+  const kind = outbound === undefined ? 0 : outbound.isLimited === true ? OUTBOUND | LIMITED : OUTBOUND
+  out.u8((isSuspect ? SUSPECT : 0) | (isStopped ? STOPPED : 0) | (isPruned === true ? PRUNED : 0) | kind)
   out.varint(member.incarnation)
   out.lengthBytes(Uint8Array.from(member.versions ?? []))
   out.varint(isUp(member) ? 0 : Math.min(Number.MAX_SAFE_INTEGER, Math.max(0, Math.round(member.changedAt + wallOffsetMs))))
@@ -76,7 +77,7 @@ export function decodeListing(name: string, bytes: Uint8Array, seed: string, wal
     versions: versions.length === VERSIONS_BYTES ? ([...versions] as unknown as ProtocolVersions) : undefined,
     changedAt: status === 'alive' || status === 'leaving' ? now : Math.min(now, goneAt - wallOffsetMs),
     ...((flags & PRUNED) !== 0 && { isPruned: true }),
-    ...(outbound && { outbound }),
+    ...(outbound && { outbound: (flags & LIMITED) === 0 ? outbound : { ...outbound, isLimited: true } }),
   }
 }
 

@@ -29,6 +29,7 @@ const REFUSAL_TEXTS: Readonly<Record<RefusalCause, (seed: string, detail: string
   full: (seed, limit) => `the seed ${seed} has ${limit} outbound members, which is its limit (max-outbound-members)`,
   gossiping: (seed) => `the seed ${seed} knows a live member of this name that gossips`,
   'name-conflict': (_seed, address) => `another machine has this name, and connects from ${address}`,
+  tags: (seed) => `the seed ${seed} has other tags for this member, which is getting them with a new certificate`,
   other: (seed, detail) => `the seed ${seed} refuses: ${detail}`,
 }
 
@@ -60,10 +61,10 @@ export class OutboundMember {
   #problem: string | undefined = 'it has not dialled a seed yet'
 
   /** `start` grows with each start of the node. */
-  constructor(host: MemberHost, mirror: Mirror, start: number, random: Random) {
+  constructor(host: MemberHost, mirror: Mirror, start: number, random: Random, isLimited: boolean = false) {
     this.#host = host
     this.#random = random
-    this.#place = { seed: '', site: '', seenAddress: '', start }
+    this.#place = { seed: '', site: '', seenAddress: '', start, ...(isLimited && { isLimited }) }
     this.mirror = mirror
   }
 
@@ -174,6 +175,7 @@ export class OutboundMember {
       case 'refusal': {
         const reason = REFUSAL_TEXTS[message.cause](this.#link!.seed, message.detail)
         this.#close(reason, now)
+        if (message.cause === 'tags') this.#host.emit({ type: 'standing-retagged' })
         if (message.cause !== 'name-conflict') return
         this.#end()
         return this.#host.emit({ type: 'conflict-lost', reason: message.detail })

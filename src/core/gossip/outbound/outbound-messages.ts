@@ -33,9 +33,9 @@ import { MAX_LISTING_BYTES } from './listing.ts'
 
 /**
  * Why a seed refuses a link. `full`: the seed is at its limit. `gossiping`: a member that gossips has the same name. `name-conflict`:
- * another outbound member has the same name.
+ * another outbound member has the same name. `tags`: a limited member announces other tags than it was given.
  */
-export const REFUSALS = ['other', 'full', 'gossiping', 'name-conflict'] as const
+export const REFUSALS = ['other', 'full', 'gossiping', 'name-conflict', 'tags'] as const
 export type RefusalCause = (typeof REFUSALS)[number]
 
 export type OutboundMessage =

@@ -19,6 +19,8 @@ export const DEFAULT_MAX_STANDING_LINKS = 5000
 export interface OutboundOptions {
   /** This node does not gossip. It begins to dial seeds at the input `join`. */
   readonly isOutbound?: boolean
+  /** This node is a limited member. Its seed enforces that; the node only shows it in its own record. */
+  readonly isLimited?: boolean | undefined
   /** The most outbound members that this node takes as a seed. Further ones are refused, and try other seeds. */
   readonly maxStandingLinks?: number | undefined
   /** `Roster.saved` of an earlier run. */
@@ -50,7 +52,7 @@ export class OutboundPart {
     }
     this.roster = new Roster(host, { ...SERF_TIMES, ...options.times })
     if (options.isOutbound === true)
-      this.own = new OutboundMember(host, new ViewMirror(host), options.generation, options.random.fork('outbound'))
+      this.own = new OutboundMember(host, new ViewMirror(host), options.generation, options.random.fork('outbound'), options.isLimited)
     else this.vouching = new Vouching(host, this.roster, options.maxStandingLinks ?? DEFAULT_MAX_STANDING_LINKS)
     this.vouching?.recall(options.savedRoster ?? [], now)
   }

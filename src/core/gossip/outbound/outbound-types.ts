@@ -2,7 +2,7 @@
 import type { SerfMachine } from '../serf/serf.ts'
 import type { SerfMember } from '../serf/serf-types.ts'
 import type { StateMachine } from '../state/state-machine.ts'
-import type { StateOutput } from '../state/state-types.ts'
+import type { ForeignEntry, StateOutput } from '../state/state-types.ts'
 import type { ListingChange } from './listing.ts'
 
 /** A member without a standing link counts as failed after this time, which is enough to notice a lost seed and reach the next one. */
@@ -14,11 +14,32 @@ export const HEARTBEAT_MS: Readonly<Record<'member' | 'seed', number>> = { membe
 /** The first byte of an extension, and of a notice among the payloads of the trees. No message of Serf begins with it. */
 export const EXTENSION = 0x50
 
-export type StandingInput =
+/** The rights of a limited member on its link. Its seed's driver makes them of the member's certificate. */
+export interface LinkRights {
+  /** The tags that the member must announce, apart from Polycast's own. */
+  readonly tags: Readonly<Record<string, string>>
+  /** Whether it is told this key of other members' state. */
+  sees(key: string): boolean
+  /** The entry as it may stand in the member's own state; undefined if it may not. */
+  allowed(entry: ForeignEntry): ForeignEntry | undefined
+  /** Whether it gets this notice, and whether it may send it. */
+  hears(notice: Uint8Array): boolean
+  mayNotify(notice: Uint8Array): boolean
+}
+
+/** `Limited` is what an opened link says of a limited member. */
+export type StandingInput<Limited = LinkRights> =
   /**
    * A link with the node `name` has opened. On a seed, `mark` is the link's remote address. On a member, it identifies the member's LAN.
    */
-  | { readonly type: 'standing-opened'; readonly link: number; readonly name: string; readonly mark: string; readonly site?: string }
+  | {
+      readonly type: 'standing-opened'
+      readonly link: number
+      readonly name: string
+      readonly mark: string
+      readonly site?: string
+      readonly limited?: Limited
+    }
   | { readonly type: 'standing-message'; readonly link: number; readonly bytes: Uint8Array }
   /** A link has ended. If `link` is not set, all links have ended or a dial has failed. */
   | { readonly type: 'standing-closed'; readonly link?: number; readonly reason: string }
@@ -30,6 +51,8 @@ export type StandingOutput =
   | { readonly type: 'standing-dial'; readonly failures: number }
   /** This outbound member has a link and knows the cluster. If `problem` is set, it has lost the link or cannot get one. */
   | { readonly type: 'standing'; readonly problem: string | undefined }
+  /** A seed has changed this limited member's tags, and refuses it until it announces them. */
+  | { readonly type: 'standing-retagged' }
 
 export interface OutboundHost {
   readonly name: string

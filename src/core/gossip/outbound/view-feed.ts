@@ -8,10 +8,11 @@
  */
 import { equalBytes, utf8Encode } from '../../lib/bytes.ts'
 import type { SerfMember } from '../serf/serf-types.ts'
-import { bucketOf, ClusterView, idOf, LISTING_ROW, SEED_ROW, STATE_ROW, type Row } from './cluster-view.ts'
+import { bucketOf, ClusterView, hashOfRows, idOf, LISTING_ROW, SEED_ROW, STATE_ROW, type Row } from './cluster-view.ts'
 import { encodeListing, VOUCHED_KEY } from './listing.ts'
 import { encodeOutboundMessage } from './outbound-messages.ts'
 import { GRACE_MS, type OutboundHost } from './outbound-types.ts'
+import { PartialViews, type Audience } from './partial-views.ts'
 
 /** A page ends after the bucket that takes it past this size. Likewise, a message ends after the row that takes it past this size. */
 const PAGE_BYTES = 256 * 1024
@@ -31,6 +32,9 @@ export class ViewFeed {
   readonly #view: ClusterView = new ClusterView()
   /** The buckets that each link still lacks. */
   readonly #links: Map<number, number[]> = new Map()
+  /** The links of limited members, which get only a part of the view. */
+  readonly #audiences: Map<number, Audience> = new Map()
+  readonly #partial: PartialViews = new PartialViews(this.#view)
   /** The changes that have not been sent to the links yet. */
   readonly #untold: Map<string, Row> = new Map()
   /** Caches the encoded messages of each bucket that a link has needed, until the bucket changes. */
@@ -56,6 +60,7 @@ export class ViewFeed {
   /** Updates a member's rows. `member` is undefined if it has been forgotten. */
   memberChanged(node: string, member: SerfMember | undefined): void {
     const row = { node, generation: 0, version: 0 }
+    this.#partial.memberChanged(node, member, this.#audiences.size > 0)
     this.#set({ ...row, key: LISTING_ROW, value: member && encodeListing(member, this.#host.wallOffsetMs) })
     const seedRow = { ...row, key: SEED_ROW, value: member?.outbound && utf8Encode(member.outbound.seed) }
     const before = this.#view.get(node, SEED_ROW)
@@ -73,16 +78,20 @@ export class ViewFeed {
    * Begins to feed a link whose member has buckets with these hashes. The pages may contain changes that the next batch repeats, which does
    * no harm.
    */
-  add(link: number, hashes: readonly number[]): void {
+  add(link: number, hashes: readonly number[], audience?: Audience): void {
+    const hashOf = (bucket: number): number =>
+      audience === undefined ? this.#view.hashes[bucket]! : hashOfRows(this.#partial.rowsOf(bucket, audience))
     this.#links.set(
       link,
-      [...hashes.keys()].filter((bucket) => hashes[bucket] !== this.#view.hashes[bucket]),
+      [...hashes.keys()].filter((bucket) => hashes[bucket] !== hashOf(bucket)),
     )
+    if (audience !== undefined) this.#audiences.set(link, audience)
     this.sendPage(link)
   }
 
   remove(link: number): void {
     this.#links.delete(link)
+    this.#audiences.delete(link)
   }
 
   sendPage(link: number): void {
@@ -90,14 +99,19 @@ export class ViewFeed {
     const send = (bytes: Uint8Array): void => this.#host.emit({ type: 'standing-send', links: [link], bytes })
     for (let pageBytes = 0; pageBytes < PAGE_BYTES && lacking.length > 0;) {
       const bucket = lacking.pop()!
-      const messages = this.#encoded.get(bucket) ?? messagesOf(this.#view.rowsOf(bucket), bucket)
-      this.#encoded.set(bucket, messages)
-      for (const bytes of messages) {
+      for (const bytes of this.#messagesOfBucket(bucket, this.#audiences.get(link))) {
         send(bytes)
         pageBytes += bytes.length
       }
     }
     send(encodeOutboundMessage({ type: 'page-end', isLast: lacking.length === 0 }))
+  }
+
+  #messagesOfBucket(bucket: number, audience: Audience | undefined): Uint8Array[] {
+    if (audience !== undefined) return messagesOf(this.#partial.rowsOf(bucket, audience), bucket)
+    const messages = this.#encoded.get(bucket) ?? messagesOf(this.#view.rowsOf(bucket), bucket)
+    this.#encoded.set(bucket, messages)
+    return messages
   }
 
   nextDeadline(): number {
@@ -111,9 +125,19 @@ export class ViewFeed {
     this.#toldAt = now
     this.#takeMoves(now)
     if (this.#untold.size === 0) return
-    const { links } = this
-    for (const bytes of messagesOf([...this.#untold.values()], undefined)) this.#host.emit({ type: 'standing-send', links, bytes })
+    const changes = [...this.#untold.values()]
     this.#untold.clear()
+    this.#tell(
+      this.links.filter((link) => !this.#audiences.has(link)),
+      changes,
+    )
+    const rowsFor = this.#partial.batch(changes)
+    for (const [link, audience] of this.#audiences) this.#tell([link], rowsFor(audience))
+  }
+
+  #tell(links: readonly number[], rows: readonly Row[]): void {
+    if (links.length === 0 || rows.length === 0) return
+    for (const bytes of messagesOf(rows, undefined)) this.#host.emit({ type: 'standing-send', links, bytes })
   }
 
   #takeMoves(now: number): void {

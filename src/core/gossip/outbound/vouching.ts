@@ -14,9 +14,10 @@ import { CONFLICT_QUERY, isKeyQuery, KEY_QUERIES } from '../serf/internal-querie
 import type { SerfMember } from '../serf/serf-types.ts'
 import type { ForeignEntry } from '../state/state-types.ts'
 import type { Row } from './cluster-view.ts'
+import { hasGivenTags, hearingOf, maySpread, SITE_TAG } from './limited-links.ts'
 import { decodeListing, decodeVouched, encodeVouched, isUp, VOUCHED_KEY, type Listing } from './listing.ts'
 import { decodeOutboundMessage, encodeOutboundMessage, type OutboundMessage, type RefusalCause } from './outbound-messages.ts'
-import { EXTENSION, GRACE_MS, type OutboundHost, type StandingInput } from './outbound-types.ts'
+import { EXTENSION, GRACE_MS, type LinkRights, type OutboundHost, type StandingInput } from './outbound-types.ts'
 import { RecentPayloads } from './recent-payloads.ts'
 import type { Roster } from './outbound-roster.ts'
 import { ViewFeed } from './view-feed.ts'
@@ -38,6 +39,8 @@ interface Held {
   readonly link: number
   readonly name: string
   readonly seenAddress: string
+  /** Set for a limited member. */
+  readonly rights: LinkRights | undefined
   /** `place` and `generation` are set when the hello arrives. */
   place?: NonNullable<SerfMember['outbound']>
   generation?: number
@@ -95,7 +98,7 @@ export class Vouching {
 
   handle(input: StandingInput, now: number): void {
     if (input.type === 'standing-opened') {
-      const held = { link: input.link, name: input.name, seenAddress: input.mark }
+      const held = { link: input.link, name: input.name, seenAddress: input.mark, rights: input.limited }
       this.#links.set(held.link, held)
       return void this.#ungreeted.set(held, now + HELLO_WITHIN_MS)
     }
@@ -157,7 +160,16 @@ export class Vouching {
     if (this.#roster.size === 0) return
     const bytes = payload()
     if (lastsMs > 0) this.#recent.add(bytes, now, lastsMs)
-    const links = this.#feed?.links.filter((link) => link !== this.#noticeLink) ?? []
+    this.#spreadTo(this.#feed?.links.filter((link) => link !== this.#noticeLink) ?? [], bytes)
+  }
+
+  #spreadTo(all: readonly number[], bytes: Uint8Array): void {
+    let hears: ReturnType<typeof hearingOf> | undefined
+    const links = all.filter((link) => {
+      const { name, rights } = this.#links.get(link)!
+      const member = rights && this.#roster.member(name)
+      return rights === undefined || (member !== undefined && (hears ??= hearingOf(bytes))(member, rights))
+    })
     if (links.length > 0) this.#send(links, { type: 'spread', bytes })
   }
 
@@ -189,7 +201,7 @@ export class Vouching {
         return member && this.#write(held, [this.#entryOf({ ...member, changedAt: now, outbound: held.place! })], now)
       }
       case 'put':
-        return message.entry.key === VOUCHED_KEY ? undefined : this.#write(held, [message.entry], now)
+        return this.#write(held, allowedEntries(held, [message.entry]), now)
       case 'more':
         return this.#feed!.sendPage(held.link)
       case 'spread':
@@ -203,12 +215,15 @@ export class Vouching {
 
   #greet(held: Held, { listing, lan, missedMs, hashes, entries }: Extract<OutboundMessage, { type: 'hello' }>, now: number): void {
     const { name: seed, serf, state, wallOffsetMs } = this.#host
-    const { link, name, seenAddress } = held
+    const { link, name, seenAddress, rights } = held
     const [member, gossiping, earlier] = [this.#listingIn(held, listing, now), serf.member(name), this.#byName.get(name)]
     if (member === undefined) return
     if (gossiping !== undefined && isUp(gossiping)) return this.#refuse(held, 'gossiping', '', now)
     if (earlier === undefined && this.#byName.size >= this.#maxLinks) return this.#refuse(held, 'full', String(this.#maxLinks), now)
-    const place = { seed, seenAddress, start: member.outbound!.start, site: member.outbound!.site || siteOf(lan, seenAddress) }
+    const { start, site: claimed } = member.outbound!
+    // A limited member is told of the others at its site. It could name any site, so the address of its link always counts too.
+    const site = rights === undefined ? claimed || siteOf(lan, seenAddress) : (rights.tags[SITE_TAG] ?? siteOf(claimed || lan, seenAddress))
+    const place = { seed, seenAddress, start, site, ...(rights && { isLimited: true as const }) }
     if (earlier !== undefined) this.#replace(earlier, place, now)
     held.place = place
     held.generation = this.#generationAfter(Math.max(Math.floor(now + wallOffsetMs), state.generationOf(name)))
@@ -216,21 +231,22 @@ export class Vouching {
     this.#ungreeted.delete(held)
     this.#byName.set(name, held)
     this.#unlinked.delete(name)
-    this.#write(held, [this.#entryOf({ ...member, outbound: place }), ...entries.filter(({ key }) => key !== VOUCHED_KEY)], now)
+    this.#write(held, [this.#entryOf({ ...member, outbound: place }), ...allowedEntries(held, entries)], now)
     if (!this.#links.has(link)) return
     this.#send([link], { type: 'welcome', ...place, ...serf.clocks() })
     // The roster comes last, so that an outbound member's record replaces any record from a time when it gossiped.
     this.#feed ??= new ViewFeed(this.#host, [...serf.members(), ...this.#roster.members()], now)
-    this.#feed.add(link, hashes)
-    for (const bytes of missedMs === 0 ? [] : this.#recent.since(now - missedMs, now)) this.#send([link], { type: 'spread', bytes })
+    this.#feed.add(link, hashes, rights && { site, sees: (key) => rights.sees(key) })
+    for (const bytes of missedMs === 0 ? [] : this.#recent.since(now - missedMs, now)) this.#spreadTo([link], bytes)
   }
 
   /**
-   * Spreads a member's event, query or notice. A query gets this seed's endpoint, so that its replies come here. A payload that other nodes
+   * Spreads a member's event, query or notice. Events and queries get the member's name. A query also gets this seed's endpoint,
+   * so that its replies come here. A payload that other nodes
    * would refuse is dropped, and so is a change of keys, which older agents would carry out.
    */
-  #spreadFor({ link, name }: Held, payload: Uint8Array, now: number): void {
-    if (payload.length > DEFAULT_BROADCAST_SETTINGS.maxPayloadBytes) return
+  #spreadFor({ link, name, rights }: Held, payload: Uint8Array, now: number): void {
+    if (payload.length > DEFAULT_BROADCAST_SETTINGS.maxPayloadBytes || (rights !== undefined && !maySpread(payload, rights))) return
     if (payload[0] === EXTENSION) {
       this.#noticeLink = link
       this.#host.deliver(payload, true, now)
@@ -239,7 +255,10 @@ export class Vouching {
     }
     const message = decodeSerfMessage(payload)
     if (isWireError(message)) return
-    if (message.type === 'user-event') this.#host.deliver(payload, true, now)
+    if (message.type === 'user-event') {
+      const named = encodeSerfMessage({ ...message, sender: name })
+      if (named.length <= DEFAULT_BROADCAST_SETTINGS.maxPayloadBytes) this.#host.deliver(named, true, now)
+    }
     if (message.type !== 'query' || (message.name !== KEY_QUERIES.list && isKeyQuery(message))) return
     const { address, port } = this.#host.serf.self()
     this.#askers.set(`${message.time} ${message.id}`, name)
@@ -259,11 +278,12 @@ export class Vouching {
     serf.handle({ type: 'pass-response', to: to.name, response }, now)
   }
 
-  /** Decodes a listing that a member has sent. If it cannot be read, closes the link and returns undefined. */
+  /** Decodes a listing that a member has sent. If it cannot be read or has forbidden tags, closes the link and returns undefined. */
   #listingIn(held: Held, bytes: Uint8Array, now: number): Listing | undefined {
     const member = decodeListing(held.name, bytes, this.#host.name, this.#host.wallOffsetMs, now)
-    if (member?.outbound !== undefined) return member
-    this.#close(held, 'its record is not understood', now)
+    if (member?.outbound === undefined) this.#close(held, 'its record is not understood', now)
+    else if (held.rights !== undefined && !hasGivenTags(member, held.rights)) this.#refuse(held, 'tags', '', now)
+    else return member
     return undefined
   }
 
@@ -323,6 +343,11 @@ export class Vouching {
   #send(links: readonly number[], message: OutboundMessage): void {
     this.#host.emit({ type: 'standing-send', links, bytes: encodeOutboundMessage(message) })
   }
+}
+
+/** The entries that a member may put into its own state. Only seeds write its record. */
+function allowedEntries({ rights }: Held, entries: readonly ForeignEntry[]): ForeignEntry[] {
+  return entries.flatMap((entry) => (entry.key === VOUCHED_KEY ? [] : rights === undefined ? entry : (rights.allowed(entry) ?? [])))
 }
 
 /**

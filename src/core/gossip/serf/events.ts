@@ -40,10 +40,17 @@ export class Events {
   }
 
   /** Sends an event of this member. Returns the reason why it was not sent, or undefined. */
-  publish({ name, payload, canCoalesce }: Extract<SerfInput, { type: 'event' }>): string | undefined {
+  publish({ name, payload, canCoalesce, sender }: Extract<SerfInput, { type: 'event' }>): string | undefined {
     const problem = this.#problem(name, payload)
     if (problem !== undefined) return problem
-    const event: UserEvent = { type: 'user-event', time: this.#state.eventClock.next(), name, payload: copyBytes(payload), canCoalesce }
+    const event: UserEvent = {
+      type: 'user-event',
+      time: this.#state.eventClock.next(),
+      name,
+      payload: copyBytes(payload),
+      canCoalesce,
+      ...(sender !== undefined && { sender }),
+    }
     const bytes = encodeSerfMessage(event)
     this.#admit(event)
     this.#state.emit({ type: 'spread', bytes })

@@ -293,6 +293,31 @@ test('keys are installed, used and removed at all members', () => {
   assert.deepEqual(list.keys, ['AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI='])
 })
 
+test('a query changes no managed key, and succeeds only where the change has been made already', () => {
+  const [first, second] = [new Uint8Array(16).fill(1), new Uint8Array(32).fill(2)]
+  const cluster = new VirtualSerfCluster('managed keys')
+  const rings = [new Keyring([first, second]), new Keyring([first])]
+  for (const [index, keyring] of rings.entries()) cluster.add(`n${index}`, { keyring, areKeysManaged: true })
+  cluster.join('n1', 'n0')
+  cluster.run(3000)
+  const confirming = (name: string): string[] => {
+    const before = cluster.eventsOf('query-response').length
+    cluster.input('n0', query(0, `_serf_${name}`, { payload: encodeSerfMessage({ type: 'key-request', key: second }), timeoutMs: 2000 }))
+    cluster.run(3000)
+    const answers = cluster.eventsOf('query-response').slice(before)
+    assert.equal(answers.length, 2)
+    return answers.flatMap(({ output }) => {
+      const answer = decodeSerfMessage(output.payload)
+      return !isWireError(answer) && answer.type === 'key-response' && answer.isOk ? output.from : []
+    })
+  }
+  assert.deepEqual(['install-key', 'use-key', 'remove-key'].map(confirming), [['n0'], [], ['n1']])
+  assert.deepEqual(
+    rings.map(({ keys }) => keys),
+    [[first, second], [first]],
+  )
+})
+
 test('of two by one name, the one that most do not know by it is told to stop', () => {
   const cluster = serfClusterOf(5, 'name')
   const first = cluster.host('n4')

@@ -39,6 +39,8 @@ export interface OutboundPlace {
   readonly site: string
   /** The address that its link comes from. */
   readonly seenAddress: string
+  /** Its seed lets it only receive (docs/specs/22-outbound.md §7). */
+  readonly isLimited?: true
   /** Grows with each start of its agent. */
   readonly start: number
 }
@@ -78,7 +80,13 @@ export type SerfInput =
   /** This member has a new endpoint. */
   | { readonly type: 'move'; readonly endpoint: Endpoint }
   /** Send an event to all members. */
-  | { readonly type: 'event'; readonly name: string; readonly payload: Uint8Array; readonly canCoalesce: boolean }
+  | {
+      readonly type: 'event'
+      readonly name: string
+      readonly payload: Uint8Array
+      readonly canCoalesce: boolean
+      readonly sender?: string | undefined
+    }
   /** Send a query to all members that match the filters. `query` is the caller's own number for it. */
   | {
       readonly type: 'query'

@@ -3,6 +3,7 @@
  * Hosts are known by a label, which is the node's name unless two machines share one.
  */
 import type { GossipInput, GossipOptions, GossipOutput } from '../gossip-machine.ts'
+import type { LinkRights } from '../outbound/outbound-types.ts'
 import type { SerfMember } from '../serf/serf-types.ts'
 import { VirtualGossipCluster } from './virtual-gossip-cluster.ts'
 
@@ -22,6 +23,8 @@ export class VirtualOutboundCluster extends VirtualGossipCluster {
   readonly ways: Map<string, readonly string[]> = new Map()
   /** The public address of each outbound member. */
   readonly addresses: Map<string, string> = new Map()
+  /** The rights of the limited members, as their seeds would find them for a new link. */
+  readonly rights: Map<string, LinkRights> = new Map()
   /** The bytes that seeds have sent to each outbound member. */
   readonly fedBytes: Map<string, number> = new Map()
   /** Sees each message that arrives at an outbound member, before that member does. */
@@ -110,7 +113,14 @@ export class VirtualOutboundCluster extends VirtualGossipCluster {
     const link = this.#nextLink++
     this.#links.set(link, { id: link, member, seed, isSilent: false })
     const { name } = this.machine(member).serf.self()
-    this.input(seed, { type: 'standing-opened', link, name, mark: this.addresses.get(member) ?? '203.0.113.1' })
+    const limited = this.rights.get(member)
+    this.input(seed, {
+      type: 'standing-opened',
+      link,
+      name,
+      mark: this.addresses.get(member) ?? '203.0.113.1',
+      ...(limited && { limited }),
+    })
     this.input(member, { type: 'standing-opened', link, name: seed, mark: 'router' })
   }
 

@@ -73,6 +73,7 @@ export const IMAGE_ROUTES = [
     path: '/v1/image-pulls',
     operationId: 'pullImage',
     role: 'admin',
+    beyondLimits: 'give orders',
     needsMembers: true,
     summary: 'Bring an image to the stores of the members of a selector',
     description:

@@ -49,6 +49,7 @@ export const ORDER_ROUTES = [
     path: '/v1/deliveries',
     operationId: 'send',
     role: 'deliver',
+    beyondLimits: 'give orders',
     readsPaths: true,
     needsMembers: true,
     summary: 'Deliver a content to the members of a selector',
@@ -207,6 +208,7 @@ export const ORDER_ROUTES = [
     path: '/v1/deliveries/{id}/undo',
     operationId: 'undoDelivery',
     role: 'deliver',
+    beyondLimits: 'give orders',
     needsMembers: true,
     summary: 'Take a release back',
     description:

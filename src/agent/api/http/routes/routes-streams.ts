@@ -6,7 +6,8 @@ import { afterGap, END_PACKET, END_PACKET_HEADER } from '../../../../core/live/t
 import { formatAddress } from '../../../base/addresses.ts'
 import { fail, type PolycastError } from '../../../base/errors.ts'
 import type { Screen } from '../../../live/streams/viewer.ts'
-import { mayDo, mustBeAllowed } from '../../../security/access/token-limits.ts'
+import { mayDo } from '../../../security/access/token-limits.ts'
+import { requireLive } from '../live-rights.ts'
 import { channelList } from '../channel-list.ts'
 import { beginEndless } from '../endless-answer.ts'
 import { isOpen, requireOpen } from '../play-listener.ts'
@@ -97,7 +98,7 @@ function sourceRoute<Method extends 'PUT' | 'POST'>(method: Method, operationId:
     responses: { 200: json('The source has ended.', sentStream) },
     errors: ['stream-invalid', 'stream-taken', 'stream-unreadable', 'stream-unplayable', 'too-many-topics', 'no-space', 'quota-exceeded'],
     handle: async ({ parts, path, query, raw, response, caller, closed }) => {
-      mustBeAllowed(caller.signer?.identity, 'sendStreams', path.name)
+      requireLive({ parts, caller }, 'sendStreams', path.name)
       const isPaced = query.paced === 'true'
       const options = {
         keepMs: Math.max(MIN_KEEP_MS, durationOf('keep', query.keep ?? '10m')),
@@ -141,7 +142,7 @@ async function play({
   const [, name, segment, kind] = /^([^~]+)(?:~(\d{1,15}))?\.(ts|m3u8)$/.exec(path.file) ?? []
   if (name === undefined) throw fail('bad-request', { reason: 'it asks for none of NAME.ts, NAME.m3u8 and channels.m3u' })
   requireOpen(rules, 'streams', name)
-  mustBeAllowed(caller.signer?.identity, 'playStreams', name)
+  requireLive({ parts, caller }, 'playStreams', name)
   if (kind === 'm3u8') {
     const { forwarded, 'x-forwarded-for': client = forwarded, 'user-agent': program } = raw.headers
     const player = [raw.socket.remoteAddress, client, program].join(' ').slice(0, 300)

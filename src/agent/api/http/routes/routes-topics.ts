@@ -4,7 +4,8 @@ import { RECORDS_TYPE, WORKER_RECORDS_TYPE } from '../../../../core/live/message
 import { fail } from '../../../base/errors.ts'
 import type { Writer } from '../../../live/topics/writers.ts'
 import type { ApiCaller } from '../../../security/access/api-access.ts'
-import { holderOf, mayDo, mustBeAllowed } from '../../../security/access/token-limits.ts'
+import { holderOf, mayDo } from '../../../security/access/token-limits.ts'
+import { requireLive } from '../live-rights.ts'
 import { requireOpen } from '../play-listener.ts'
 import { json, lines, routesOf, DONE, ok } from '../route.ts'
 import type { RouteRequest } from '../route.ts'
@@ -90,7 +91,7 @@ export const TOPIC_ROUTES = [
     responses: { 200: json('They are written.', published) },
     errors: ['topic-invalid', 'message-too-long', 'too-many-topics', 'no-space', 'quota-exceeded'],
     handle: async ({ parts, path, query, raw, caller }) => {
-      mustBeAllowed(caller.signer?.identity, 'publish', path.topic)
+      requireLive({ parts, caller }, 'publish', path.topic)
       const options = { ttlMs: query.ttl === undefined ? 0 : durationOf('ttl', query.ttl), wantsReport: query.report === 'true' }
       const writer = writerOf(raw.headers['polycast-writer'])
       const records = await readRecords(raw, { key: query.key ?? '', lines: query.lines === 'true' })
@@ -133,6 +134,7 @@ export const TOPIC_ROUTES = [
     hasSlashes: true,
     operationId: 'clearTopic',
     role: 'admin',
+    beyondLimits: 'clear retained values',
     summary: 'Clear the retained values of a topic, whichever nodes have published them',
     description: 'Subscribers with `last` or `last-per-key` no longer begin with them. The history stays.',
     pathParams: TOPIC,
@@ -182,7 +184,7 @@ async function subscribe({
   const patterns = [path.topic, ...new URL(raw.url!, 'http://localhost').searchParams.getAll('also')]
   for (const pattern of patterns) {
     requireOpen(play, 'topics', pattern)
-    mustBeAllowed(caller.signer?.identity, 'subscribe', pattern)
+    requireLive({ parts, caller }, 'subscribe', pattern)
   }
   const isLastPerKey = query['last-per-key'] === 'true'
   if ([last, from, since].filter((one) => one !== undefined).length + Number(isLastPerKey) > 1)

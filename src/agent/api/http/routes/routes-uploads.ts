@@ -27,6 +27,7 @@ export const UPLOAD_ROUTES = [
     path: '/v1/uploads',
     operationId: 'beginUpload',
     role: 'deliver',
+    beyondLimits: 'give orders',
     needsMembers: true,
     summary: "Begin to upload the caller's file or directory",
     description:

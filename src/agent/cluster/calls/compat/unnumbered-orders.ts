@@ -23,7 +23,7 @@ export function isUnnumbered(flag: string): flag is UnnumberedFlag {
 }
 
 /** The oldest call whose agents all know these flags. */
-export function offerCallOf(flags: readonly string[]): string {
+export function offerCallOf(flags: readonly string[]): (typeof OFFER_CALLS)[number] {
   return OFFER_CALLS.findLast((call) => FLAGS[call].some((flag) => flags.includes(flag))) ?? 'delivery.offer'
 }
 

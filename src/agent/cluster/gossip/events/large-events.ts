@@ -172,7 +172,13 @@ export class LargeEvents {
       return
     }
     if (this.#closing.signal.aborted) return
-    deliver({ name: content.name, payload, time: event.time, canCoalesce: event.canCoalesce })
+    deliver({
+      name: content.name,
+      payload,
+      time: event.time,
+      canCoalesce: event.canCoalesce,
+      ...(event.sender !== undefined && { sender: event.sender }),
+    })
     this.#acknowledge(content, true)
   }
 

@@ -175,7 +175,7 @@ export class ReportedEvents {
       })
       return { result: 'lost', reason }
     }
-    const event: UserEventRecord = { name, payload, time, canCoalesce, isAimed: true }
+    const event: UserEventRecord = { name, payload, time, canCoalesce, isAimed: true, sender: from }
     deliver(event)
     return aimed.wantsReport === true ? this.#outcomes.of(event) : { result: 'received' }
   }

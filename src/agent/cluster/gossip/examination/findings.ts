@@ -39,6 +39,8 @@ const FINDING_CODES = [
   'node-slow',
   'outbound-unlinked',
   'outbound-unseen',
+  'outbound-unlimited',
+  'limits-unknown',
   'packets-lost',
   'path-blocked',
   'plain-there',

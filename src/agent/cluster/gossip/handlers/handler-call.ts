@@ -1,4 +1,7 @@
-/** The environment and standard input of a handler. They are as in Serf, with a `POLYCAST_` variable for each `SERF_` one. */
+/**
+ * The environment and standard input of a handler. They are as in Serf, with a `POLYCAST_` variable for each `SERF_` one,
+ * and `POLYCAST_SENDER`.
+ */
 import type { EventKey } from './event-filter.ts'
 import type { MemberBurst } from './coalescer.ts'
 import type { IncomingQuery, UserEventRecord } from '../gossip.ts'
@@ -38,12 +41,13 @@ export function handlerEnvironment(event: HandlerEvent, self: Pick<Member, 'name
     environment[`SERF_${key}`] = clean
     environment[`POLYCAST_${key}`] = clean
   }
-  return environment
+  const sender = event.type === 'user' ? event.event.sender : event.type === 'query' ? event.query.from : undefined
+  return sender === undefined ? environment : { ...environment, POLYCAST_SENDER: sender.replaceAll('\0', '') }
 }
 
 /** Whether a variable of the environment was put there by `handlerEnvironment`. */
 export function isHandlerVariable(name: string): boolean {
-  return /^POLYCAST_(EVENT|SELF_NAME|SELF_ROLE|TAG_[A-Z0-9_]+|USER_EVENT|USER_LTIME|QUERY_NAME|QUERY_LTIME)$/.test(name)
+  return /^POLYCAST_(EVENT|SENDER|SELF_NAME|SELF_ROLE|TAG_[A-Z0-9_]+|USER_EVENT|USER_LTIME|QUERY_NAME|QUERY_LTIME)$/.test(name)
 }
 
 /** The standard input: a line for each member, or the payload, which always ends with a newline. */

@@ -75,6 +75,11 @@ export abstract class FakeNodeGossip implements Gossip {
 
   readonly noted: { event: UserEventRecord; outcome: Promise<HandlerOutcome> }[] = []
 
+  /** The fakes have no standing links, which new tags would end. */
+  retag(): Promise<void> {
+    return Promise.resolve()
+  }
+
   noteOutcome(event: UserEventRecord, outcome: Promise<HandlerOutcome>): void {
     this.noted.push({ event, outcome })
   }

@@ -22,7 +22,7 @@ import type {
   BlobStatus,
   StatusParams,
 } from './blob-messages.ts'
-import { canServeAll } from '../../../cluster/membership/member.ts'
+import { canServeAll, isLimited } from '../../../cluster/membership/member.ts'
 
 /** How many of a digest's coordinators are told which node reads it, so that one of them can replace another. */
 const TOLD_COORDINATORS = 3
@@ -54,7 +54,10 @@ export class BlobCalls {
     this.coordinators = new Coordinators(parts.calls, () => this.members().filter(canServeAll), MAX_SILENT)
   }
 
-  /** Asks the read coordinator. If none answers, this node reads the registry itself. Errors: cancelled. */
+  /**
+   * Asks the read coordinator. This node reads the registry itself if none answers, or if it is limited and nobody has the blob.
+   * Errors: cancelled.
+   */
   async ask(params: AskParams, signal: AbortSignal): Promise<AskResult> {
     const { calls, log } = this.#parts
     const answer = await this.coordinators.ask(
@@ -66,7 +69,8 @@ export class BlobCalls {
         log.debug({ member: name, reason: asPolycastError(error).message }, 'the read coordinator of a blob does not answer')
       },
     )
-    return answer ?? { state: params.mayRead ? 'read' : 'none' }
+    if (answer !== undefined && (answer.state !== 'none' || !isLimited(calls.self))) return answer
+    return { state: params.mayRead ? 'read' : 'none' }
   }
 
   /** Tells the first coordinators that this node is about to read a blob. Returns another location of the blob, if one knows it. */

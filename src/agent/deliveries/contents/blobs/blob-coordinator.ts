@@ -5,6 +5,7 @@
 import { deserialiseError, fail, serialiseError, type PolycastError } from '../../../base/errors.ts'
 import { remember } from '../../../base/remember.ts'
 import { within } from '../../../base/waiting.ts'
+import { isLimited } from '../../../cluster/membership/member.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { Reads, type Lease, type ReadPolicy } from '../read-once/read-once.ts'
 import { isFault } from '../../../../core/delivery/fault.ts'
@@ -58,7 +59,10 @@ export class BlobCoordinator {
   /** Registers the handlers of the coordinator's calls. */
   serve(): void {
     const { calls } = this.#parts
-    calls.handle(BLOB_ASK, (params, from) => this.#ask(params, from.name))
+    calls.handle(BLOB_ASK, (params, { name, limits }) =>
+      // A limited member learns who has a blob. It never reads for others, and its word about the blob does not count.
+      this.#ask(limits === undefined ? params : { digest: params.digest, mayRead: false }, name),
+    )
     calls.handle(BLOB_BEGIN, (params, from) => this.#begin(params, from.name))
   }
 
@@ -88,8 +92,8 @@ export class BlobCoordinator {
       known: async () => {
         const whole = register.whole(digest)
         const offer = whole && (await holders.find(digest, whole, lost?.giver))
-        if (offer !== undefined) register.noteHolder(digest, offer, from)
-        else if (whole !== undefined) this.#of(digest).gone = whole.contentId
+        if (offer !== undefined && !isLimited(this.#parts.calls.member(from))) register.noteHolder(digest, offer, from)
+        if (offer === undefined && whole !== undefined) this.#of(digest).gone = whole.contentId
         if (offer === undefined) await this.#resume(digest)
         return offer
       },

@@ -6,6 +6,8 @@
  */
 import type { Node } from '../../../cluster/node/node.ts'
 import { fail } from '../../../base/errors.ts'
+import { beyondLimits } from '../../../base/rights/member-limits.ts'
+import { isLimited } from '../../../cluster/membership/member.ts'
 import { compareBallots } from '../../../../core/lib/ballot.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
 import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
@@ -69,6 +71,7 @@ export class Lookup {
 
   async #index(id: string | undefined): Promise<Found[]> {
     const { calls, records, listing } = this.#parts
+    if (isLimited(calls.self)) throw beyondLimits(calls.selfName, "see the cluster's deliveries")
     const others = records.replicas.all().filter(({ name }) => name !== calls.selfName)
     const ask = async (name: string): Promise<[string, readonly Listed[]]> => [
       name,

@@ -37,7 +37,7 @@ const FORGOTTEN_MS = 600_000
 /**
  * The errors for a part of a public image with which the origin may help. It may reach the registry, have a login, or have other upstreams.
  */
-const UNREACHABLE = ['registry-failed', 'source-failed']
+const UNREACHABLE = ['registry-failed', 'source-failed', 'member-limited']
 const FORBIDDEN = ['image-forbidden', 'source-forbidden']
 const MISSING = ['image-not-found', 'source-not-found']
 

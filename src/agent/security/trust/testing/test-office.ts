@@ -13,7 +13,8 @@ export async function testOffice(directory: string, gossip: Gossip, records: Rec
   const dataDirectory = join(directory, 'secured')
   await beginCluster(dataDirectory, gossip.self.name, { host: '127.0.0.1', gossipPort: 1, swarmPort: 2 })
   const renewer = testRenewer(dataDirectory, gossip)
-  return new TrustOffice(renewer, new Tokens(records, renewer.issuer, fakeFleet(renewer.issuer, gossip.self.name)), gossip, 2)
+  const tokens = new Tokens(records, renewer.issuer, fakeFleet(renewer.issuer, gossip.self.name))
+  return new TrustOffice(renewer, tokens, gossip, 2)
 }
 
 /** A renewer whose calls to members fail, so that its answers list the members that a change did not reach. */

@@ -2,6 +2,7 @@
  * The rules of every call, whether it goes over a link or to this node itself: its timeout, the demands on the called node's certificate,
  * and what the handler learns from the caller's certificate.
  */
+import { checkMayAnswer } from '../../../base/rights/call-rights.ts'
 import { fail } from '../../../base/errors.ts'
 import { onAbort, unlessAborted } from '../../../base/waiting.ts'
 import type { Identity } from '../../../base/certificates/material.ts'
@@ -37,7 +38,7 @@ export async function makeCall(
   try {
     const { name, identity, send } = await unlessAborted(reach(abort.signal), abort.signal)
     isReached = true
-    checkCalled(name, identity, demands)
+    checkCalled(name, identity, { method, ...demands })
     return await send(abort.signal)
   } finally {
     clearTimeout(timer)
@@ -45,19 +46,21 @@ export async function makeCall(
   }
 }
 
-/** Errors: not-a-seed, tag-not-certified. */
+/** Errors: not-a-seed, tag-not-certified, member-limited. */
 export function checkCalled(
   name: string,
   identity: Identity | undefined,
-  demands: Pick<CallOptions, 'needsSeedRole' | 'allowedTags'>,
+  demands: Pick<OutgoingCall, 'method' | 'needsSeedRole' | 'allowedTags'>,
 ): void {
+  checkMayAnswer(name, identity?.memberLimits, demands.method)
   if (demands.needsSeedRole === true && identity?.role !== 'seed') throw fail('not-a-seed', { name, variant: 'call' })
   checkFixedTags(name, identity?.tags, demands.allowedTags)
 }
 
 /** A node as the handler of its call sees it. */
 export function callerOf(name: string, address: string, identity: Identity | undefined): Caller {
-  return { name, address, ...(identity?.role === 'seed' && { hasSeedRole: true }), ...(identity?.tags && { fixedTags: identity.tags }) }
+  const { role, tags, memberLimits: limits } = identity ?? {}
+  return { name, address, ...(role === 'seed' && { hasSeedRole: true }), ...(tags && { fixedTags: tags }), ...(limits && { limits }) }
 }
 
 /** Refuses a member whose certificate has a tag that a call does not allow. Errors: tag-not-certified. */

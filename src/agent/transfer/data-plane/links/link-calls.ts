@@ -11,6 +11,7 @@ import { Reader } from '../../../../core/wire/reader.ts'
 import { Writer } from '../../../../core/wire/writer.ts'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import { systemClock, type Clock } from '../../../base/time/clock.ts'
+import { checkMayMake } from '../../../base/rights/call-rights.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
 import { deserialiseError, fail, serialiseError } from '../../../base/errors.ts'
 import type { Caller } from '../plane-types.ts'
@@ -100,7 +101,10 @@ export class LinkCalls {
       const from = callerOf(link.name, link.remote!.address, link.peer?.identity)
       const maxRunning = method === FORWARD_CALL || from.hasSeedRole === true ? MAX_FORWARDED_PER_LINK : MAX_RUNNING_PER_LINK
       if ((this.#running.get(link) ?? 0) >= maxRunning) return link.close('it has too many calls running')
-      void this.#serve(link, id, meant, () => this.#handler(method, params, from, link))
+      void this.#serve(link, id, meant, () => {
+        checkMayMake(from.name, from.limits, method)
+        return this.#handler(method, params, from, link)
+      })
       return
     }
     const isResult = input.u8() === 1

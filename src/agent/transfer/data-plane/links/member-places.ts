@@ -24,10 +24,13 @@ const PATIENCE_MS = 5_000
 
 export class MemberPlaces {
   readonly #isOn: boolean
+  readonly #isLimited: boolean
   readonly #places: Map<string, MemberPlace> = new Map()
   readonly #noted: Listeners<void> = new Listeners()
 
-  constructor(isOn: boolean) {
+  /** With `isLimited`, this node is a limited member, and is not told of the outbound members of other sites. */
+  constructor(isOn: boolean, isLimited: boolean = false) {
+    this.#isLimited = isLimited
     this.#isOn = isOn
   }
 
@@ -48,8 +51,11 @@ export class MemberPlaces {
 
   /** Finds a member by its last known address. If several have that address, any one of them is returned. */
   byAddress(address: string): MemberPlace | undefined {
-    const named = this.#places.get(outboundName(address) ?? '')
+    const name = outboundName(address)
+    const named = this.#places.get(name ?? '')
     if (named?.address === address) return named
+    // Such an address leads only through a seed, which knows whether it is a member's.
+    if (name !== undefined && this.#isLimited) return { name, address, outbound: { seed: '', site: '', lanAddress: '', isLive: true } }
     for (const place of this.#places.values()) if (place.address === address) return place
     return undefined
   }

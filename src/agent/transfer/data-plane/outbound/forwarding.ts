@@ -1,7 +1,9 @@
 /**
  * Carries calls from and to outbound members (docs/specs/22-outbound.md §5). A call goes over the standing link, and the seeds pass it on.
- * The first seed adds the caller's identity, and the last seed checks the called member's certificate. Only seeds are trusted to do either.
+ * The first seed adds the caller's identity and checks its rights, and the last seed checks the called member's certificate.
+ * Only seeds are trusted to do either.
  */
+import { checkMayMake } from '../../../base/rights/call-rights.ts'
 import { fail } from '../../../base/errors.ts'
 import { systemClock } from '../../../base/time/clock.ts'
 import { pause, within } from '../../../base/waiting.ts'
@@ -63,6 +65,7 @@ export class Forwarding {
     if (typeof call.member !== 'string' || typeof call.method !== 'string' || call.method === FORWARD_CALL || !(call.timeoutMs >= 0))
       throw fail('bad-request', { reason: 'a forwarded call is not understood' })
     const { from = sender, hops = 0 } = sender.hasSeedRole === true ? call : {}
+    checkMayMake(from.name, from.limits, call.method)
     if (call.member === name) return serve(call.method, call.params, from)
     if (!isSeed()) throw fail('member-unreachable', { address: call.member, reason: `${name} is no seed, and passes on no calls` })
     return this.call({ ...call, timeoutMs: Math.min(call.timeoutMs, MAX_TIMEOUT_MS), from, hops: hops + 1 })

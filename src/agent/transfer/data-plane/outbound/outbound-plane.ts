@@ -5,7 +5,7 @@
  * Calls from and to an outbound member go through seeds. Chunks travel on an ordinary link, which the outbound side dials, either because
  * it needs one or because it is asked to. Two outbound members at the same site dial each other. Otherwise they meet at a seed.
  */
-import type { StandingInput } from '../../../../core/gossip/outbound/outbound-types.ts'
+import type { StandingEvent } from '../../../base/rights/member-limits.ts'
 import { isOutboundAddress, outboundAddress } from '../../../../core/lib/outbound-address.ts'
 import type { TrustMaterial } from '../../../base/certificates/material.ts'
 import { hasSeedRole } from '../../../base/certificates/peer-check.ts'
@@ -33,7 +33,7 @@ const HELLO_POLL_MS = 10
 export interface OutboundHost extends Pick<OutboundParts, 'places' | 'links' | 'calls' | 'serve'> {
   readonly options: WorkerOptions & { readonly trust: TrustMaterial }
   readonly self: () => Hello
-  readonly tellGossip: (input: StandingInput) => void
+  readonly tellGossip: (input: StandingEvent) => void
   readonly now: () => number
 }
 

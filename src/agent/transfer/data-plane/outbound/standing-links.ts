@@ -3,7 +3,8 @@
  * (docs/specs/22-outbound.md §2). They carry calls and gossip's messages, and never chunks. So no delivery delays a call.
  */
 import { copyBytes } from '../../../../core/lib/bytes.ts'
-import { HEARTBEAT_MS, type StandingInput, type StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
+import { HEARTBEAT_MS, type StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
+import type { StandingEvent } from '../../../base/rights/member-limits.ts'
 import { FRAME_TYPES } from '../../../../core/swarm/frames.ts'
 import { LinksMachine } from '../../../../core/swarm/links/links-machine.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
@@ -26,12 +27,12 @@ export interface StandingHost {
   readonly self: () => Hello
   readonly seal: LinkSeal
   readonly calls: LinkCalls
-  readonly tellGossip: (input: StandingInput) => void
+  readonly tellGossip: (input: StandingEvent) => void
   readonly now: () => number
 }
 
 /** These fields are documented at gossip's input `standing-opened`. */
-export type Marks = Pick<Extract<StandingInput, { type: 'standing-opened' }>, 'mark' | 'site'>
+export type Marks = Pick<Extract<StandingEvent, { type: 'standing-opened' }>, 'mark' | 'site'>
 
 export class StandingLinks {
   readonly #host: StandingHost
@@ -80,7 +81,8 @@ export class StandingLinks {
   /** Turns a connection into a standing link, and tells gossip after the hello. Rejects with the reason if the connection ends first. */
   add({ socket, peer }: Sealed, side: keyof typeof HEARTBEAT_MS, marks: Marks): Promise<void> {
     const { self, calls, tellGossip, now } = this.#host
-    const { name } = peer.identity
+    const { name, tags = {}, memberLimits } = peer.identity
+    const limited = memberLimits && { limited: { tags, limits: memberLimits } }
     const id = this.#nextId++
     return new Promise((resolve, reject) => {
       const link = new Link(socket, {
@@ -91,7 +93,7 @@ export class StandingLinks {
           if (link.name !== name) return link.close(`its certificate belongs to ${name}, not to ${link.name}`)
           this.#byId.set(id, { link, writer: new GossipWriter(link) })
           this.#byName.set(name, link)
-          tellGossip({ type: 'standing-opened', link: id, name, ...marks })
+          tellGossip({ type: 'standing-opened', link: id, name, ...marks, ...limited })
           resolve()
         },
         onClose: (_link, reason) => {

@@ -10,7 +10,8 @@
  */
 import type { Worker } from 'node:worker_threads'
 import { isDeepStrictEqual } from 'node:util'
-import type { StandingInput, StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
+import type { StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
+import type { StandingEvent } from '../../../base/rights/member-limits.ts'
 import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 import { Listeners } from '../../../base/listeners.ts'
 import type { OutboundPlane } from '../outbound/outbound-plane.ts'
@@ -76,7 +77,7 @@ const AT_REST: Partial<Record<keyof StoreOperations, (saved: SavedState, swarmId
 /** The thread, its settings, and the operations on its contents. */
 export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitOf'>> {
   /** The news of standing links, for gossip. */
-  readonly standing: Listeners<StandingInput> = new Listeners()
+  readonly standing: Listeners<StandingEvent> = new Listeners()
   /** The outputs of gossip in this turn, which go to the thread in one message. */
   readonly #linkOutputs: LinkOutput[] = []
   readonly #options: PlaneThreadOptions
@@ -252,7 +253,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
   }
 
   /** Carries out an output of gossip that concerns standing links. A resting thread has no standing links. */
-  tellStanding(output: Exclude<StandingOutput, { type: 'standing' }>): void {
+  tellStanding(output: Exclude<StandingOutput, { type: 'standing' | 'standing-retagged' }>): void {
     const planeOf = (thread: Thread) => thread.part('outbound') as unknown as Remote<OutboundPlane>
     if (output.type !== 'standing-dial') {
       if (this.#linkOutputs.push(output) > 1) return

@@ -1,0 +1,45 @@
+/** A seed reads no URL on its own loopback for a member. The member reads such a URL itself. */
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { fail } from '../../base/errors.ts'
+import type { Member } from '../../cluster/membership/member.ts'
+import { OrderGuard } from '../../security/access/order-guard.ts'
+import { TrustFixture } from '../../security/access/testing/trust-fixture.ts'
+import { Bed } from './testing/test-bed.ts'
+
+const URL_A = 'http://intranet.test/page'
+
+/** Lets a member get a URL. Returns the inputs that the seed and the member have tried to read. */
+async function readings(t: TestContext, url: string, failureAtSeed?: Error): Promise<string[]> {
+  const bed = await Bed.open(t, [])
+  const [trust, tried] = [new TrustFixture(bed.clock.now()), [] as string[]]
+  bed.cluster.members.set('seed', { name: 'seed', address: '10.0.0.1', incarnation: 0 } as Member)
+  bed.cluster.seedRoles.add('seed')
+  bed.cluster.source(url, Buffer.from('page'))
+  for (const role of ['seed', 'node'] as const) {
+    bed.guards.set(role, new OrderGuard(trust.material(role, role), { now: () => bed.clock.now(), takesFromMembers: () => false }))
+    await bed.start(role, { role })
+    const node = bed.node(role)
+    const publish = node.publish.bind(node)
+    node.publish = (input, options) => {
+      tried.push(`${role}${'refusesLoopback' in input ? ' without loopback' : ''}`)
+      return role === 'seed' && failureAtSeed !== undefined ? Promise.reject(failureAtSeed) : publish(input, options)
+    }
+  }
+  await bed.of('node').get({ source: url }).done
+  return tried
+}
+
+test("a seed reads a member's URL under the filter that refuses loopback", async (t) => {
+  assert.deepEqual(await readings(t, URL_A), ['seed without loopback'])
+})
+
+for (const host of ['127.0.0.1:8080', 'localhost', '[::1]', '0.0.0.0'])
+  test(`a member reads a URL at ${host} itself`, async (t) => {
+    assert.deepEqual(await readings(t, `http://${host}/page`), ['node'])
+  })
+
+test('a member reads a URL itself if it leads to loopback at the seed', async (t) => {
+  const refusal = fail('source-refused', { url: URL_A, address: '127.0.1.1' })
+  assert.deepEqual(await readings(t, URL_A, refusal), ['seed without loopback', 'node'])
+})
