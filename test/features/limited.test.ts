@@ -101,6 +101,9 @@ test('limited members only receive', async (all) => {
       await ok(hq, 'token', 'ls'),
       /--limited --allow cache --allow images --tag role=till --publish sales\/\* --subscribe prices\/\*\*/,
     )
+    assert.match(await ok(hq, 'members'), /^b1 .* limited +role=till\n(?:.*\n)*laptop .* full/m)
+    const again = await runCli('join', hq.swarm, '--token', token, '--data', laptop.dataDirectory)
+    assert.match(again.stderr, /it makes limited members, and laptop is a full member/)
     // On a busy machine the doctor finds agents that were held up, so its exit code says nothing here.
     const [ofSeed, ofTill] = await Promise.all([hq.cli('doctor'), a1.cli('doctor'), ok(a1, 'status')])
     assert.match(ofSeed.stdout, /not limited: laptop\n/)

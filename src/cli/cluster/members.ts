@@ -72,12 +72,15 @@ function detailed(list: readonly ListedMember[]): string {
   return withOutbound(list, ['NAME', 'STATUS', 'KIND', 'ADDRESS', '>GOSSIP', '>SWARM', '>INCARNATION', '>RTT', 'CHANGED', 'TAGS'], rows)
 }
 
-/** Adds two columns before the last one, if there are outbound members. */
+/** Adds columns before the last one, if there are outbound members. */
 function withOutbound(list: readonly ListedMember[], head: readonly string[], rows: readonly string[][]): string {
   if (list.every(({ outbound }) => outbound === undefined)) return formatTable(head, rows)
-  const more = list.map(({ outbound }) => [outbound?.seed || '-', outbound?.site || '-'])
+  const names = ['THROUGH', 'SITE', ...(list.some(({ outbound }) => outbound?.isLimited === true) ? ['RIGHTS'] : [])]
+  const more = list.map(({ outbound }) =>
+    [outbound?.seed || '-', outbound?.site || '-', outbound?.isLimited === true ? 'limited' : 'full'].slice(0, names.length),
+  )
   return formatTable(
-    head.toSpliced(-1, 0, 'THROUGH', 'SITE'),
+    head.toSpliced(-1, 0, ...names),
     rows.map((row, at) => row.toSpliced(-1, 0, ...more[at]!)),
   )
 }

@@ -87,7 +87,9 @@ function stateLines(result: UpResult, { name, pid, isService, outbound }: NonNul
     problem !== undefined || outcome === 'begun'
       ? []
       : outbound !== undefined
-        ? [`It is an outbound member: it needs no open port, and is reached through the seed ${outbound.seed}.`]
+        ? [
+            `It is ${outbound.isLimited === true ? 'a limited member, which only receives' : 'an outbound member'}: it needs no open port, and is reached through the seed ${outbound.seed}.`,
+          ]
         : [reachedBy === undefined ? 'No other member is running, so none has tried its ports.' : `${reachedBy} reaches its ports.`]
   if (outcome === 'unchanged') {
     const change = isChanged ? '' : ' Nothing was changed.'

@@ -52,8 +52,8 @@ export interface Application {
   readonly certifiedAt?: number | undefined
   /** The machine is a plain member already. Only a seed token changes anything for it, so no other token is checked or used up. */
   readonly isMember?: boolean | undefined
-  /** The machine is a limited member that renews its certificate without a token. The answer has its tags, if a seed has changed them. */
-  readonly asksForTags?: boolean | undefined
+  /** The machine is a limited member already. If it shows no token, the answer has the tags that a seed has given it since it joined. */
+  readonly isLimited?: boolean | undefined
   /** The machine is to be an outbound member, so a seed token is refused. */
   readonly isOutbound?: boolean | undefined
 }
@@ -148,7 +148,7 @@ export class Issuer {
     const authority = await this.authority()
     const certified = await this.memberOf(shown)
     const { name } = certified
-    const question = { secretHash: '', wish: name, keyHash: keyHashOf(shown), asksForTags: true }
+    const question = { secretHash: '', wish: name, keyHash: keyHashOf(shown), isLimited: true }
     const { tags = certified.tags } = (certified.memberLimits && (await admit?.(question))) ?? {}
     const owner = { ...certified, tags }
     const grant = { publicKey: shown.publicKey, owner, addresses: [address] }
@@ -163,6 +163,7 @@ export class Issuer {
         certifiedName: name,
         certifiedAt: issuedAt(shown),
         isMember: true,
+        isLimited: owner.memberLimits !== undefined,
         isOutbound,
       }
       if ((await admit(application)).role === 'seed') return this.promote(shown, name, address)

@@ -195,8 +195,8 @@ export class Tokens {
    * Errors: join-token-refused, outbound-impossible, bad-request, those of `MachineNames`.
    */
   async admit(application: Application): Promise<Admission> {
-    const { secretHash, wish, keyHash, certifiedName, certifiedAt, isMember, isOutbound } = application
-    if (application.asksForTags === true) return { name: wish, role: 'node', tags: await this.givenTags(wish) }
+    const { secretHash, wish, keyHash, certifiedName, certifiedAt, isMember, isLimited, isOutbound } = application
+    if (secretHash === '') return { name: wish, role: 'node', tags: await this.givenTags(wish) }
     await this.#joined
     const subject = `token/${secretHash}`
     const { records, from } = await this.#records.read(subject, { ...quorum(this.#records, subject), withinMs: SILENT_MS })
@@ -208,6 +208,9 @@ export class Tokens {
           await this.names.adopt(wish, token.group)
         await this.#noteShown(subject, wish)
       }
+      // The operator must not believe that the machine has lost its rights. Only a revocation takes the gossip key from it.
+      if (token?.memberLimits !== undefined && isLimited !== true)
+        throw refusal(`it makes limited members, and ${wish} is a full member; run polycast revoke ${wish} at a seed, and make a new token`)
       return { name: wish, role: 'node' }
     }
     if (token === undefined || records.has(REMOVED)) throw refusal('it was removed, or no seed that answers has heard of it')

@@ -34,7 +34,7 @@ export const TRUST_ADMIT: NodeCall<Application, Admission> = nodeCall(
     keyHash: z.string(),
     certifiedName: z.string().optional(),
     isMember: z.boolean().optional(),
-    asksForTags: z.boolean().optional(),
+    isLimited: z.boolean().optional(),
     isOutbound: z.boolean().optional(),
     certifiedAt: z.number().optional(),
   }),
