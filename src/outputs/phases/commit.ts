@@ -43,8 +43,8 @@ export class Commit {
   readonly #sweep: Sweep
   readonly #lock: OutputLock
   readonly #homes: Set<string> = new Set()
-  /** The stamps of the entries that batches have renamed. */
-  readonly #renamed: Map<Step, Stamp> = new Map()
+  /** 1 for each file that a batch has renamed, by its index. Its new stamp has then replaced the staged one. */
+  readonly #isRenamed: Uint8Array
   /** The entries that were moved out of the way and could not be removed. */
   #stranded: string[] = []
   #hasChanged = false
@@ -57,6 +57,7 @@ export class Commit {
     this.#removals = removals
     this.#staging = staging
     this.#sweep = new Sweep(job, removals)
+    this.#isRenamed = new Uint8Array(job.entries.count)
   }
 
   /** Carries out the plan. If the destination fails after it has already been changed, the error is `dest-unfinished`. */
@@ -180,7 +181,11 @@ export class Commit {
       const { count, rows } = await batchesOf(this.#job, steps.length)('rename', base, renames, false)
       const looks = new Looks(rows)
       this.#hasChanged ||= count > 0
-      for (const [row, step] of some.slice(0, count).entries()) if (looks.isFile(row)) this.#renamed.set(step, looks.recordedAt(row)!)
+      for (const [row, { index }] of some.slice(0, count).entries()) {
+        if (!looks.isFile(row)) continue
+        this.#staging.stamps.copy(index, looks, row)
+        this.#isRenamed[index] = 1
+      }
       return count
     }
     if (steps.length >= MIN_BATCH_ENTRIES) return inBatchesOr(this.#job, steps, batch, one)
@@ -372,7 +377,7 @@ export class Commit {
    * The stamp of a written file at its final path, if it is known. Renaming a file changes its ctime, but renaming its directory does not.
    */
   #finalStamp(step: Step): Stamp | undefined {
-    return step.below.includes('/') ? this.#staging.stamps.recordedAt(step.index) : this.#renamed.get(step)
+    return step.below.includes('/') || this.#isRenamed[step.index] === 1 ? this.#staging.stamps.recordedAt(step.index) : undefined
   }
 
   #look({ home, below }: Step): Promise<Stamp | undefined> {

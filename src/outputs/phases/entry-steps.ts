@@ -10,6 +10,7 @@
  */
 import * as fs from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import type { TreeEntry } from '../../core/content/tree.ts'
 import { closing } from '../disk/closing.ts'
 import { needsChange } from './adjusting.ts'
@@ -20,7 +21,7 @@ import { Directory, isWithin, readLink, type Roots } from '../disk/directory.ts'
 import { checkKind } from '../early-checks.ts'
 import { about, errnoName, notWritable, OutputFailure, TAKEN_FOR_ANOTHER } from '../failures.ts'
 import { pathIn, shownPath, splitPath, type Job, type Step } from '../job.ts'
-import { isSame, lookAt, type Look } from '../disk/look.ts'
+import { isSame, lookAt, type Look, type Stamp } from '../disk/look.ts'
 import type { Looks } from '../disk/looks.ts'
 import { nativePath } from '../native-path.ts'
 import { forEachOf, isTurnDue } from '../parallel.ts'
@@ -38,6 +39,8 @@ import { findOneName, foldedPath } from '../spelling.ts'
 
 const LOOKS_AT_A_TIME = 16
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
+/** The last result of `shared`. */
+let lastRights: Rights | undefined
 
 /** Where an entry gets its place. */
 export interface Place {
@@ -291,14 +294,26 @@ function planByRecord(job: Job, { entry, index, offset }: PlannedEntry, place: P
     home: place.home,
     below: place.below,
     action: isRight ? 'keep' : 'make',
-    rights: rightsOver(job, entry, found),
-    found,
-    record: { kind: 'file', mode: entry.mode, rangeId, checksum: isRight ? ours.checksum : undefined },
+    rights: shared(rightsOver(job, entry, found)),
+    found: isUntouched ? withTextsOf(ours.stamp, found) : found,
+    // The range id of new bytes is made again when it is recorded, so that an update of many files need not hold it.
+    record: { kind: 'file', mode: entry.mode, rangeId: isRight ? rangeId : undefined, checksum: isRight ? ours.checksum : undefined },
     isInTheWay: false,
     isChangedHere: known.length > 0 && ours === undefined,
     isKnown: isRight && ours.mode === entry.mode,
     mark: markOf(job, ours),
   }
+}
+
+/** Returns the rights of the previous call if they are equal. Most files of an update have the same ones. */
+function shared(rights: Rights): Rights {
+  if (lastRights === undefined || !isDeepStrictEqual(lastRights, rights)) lastRights = rights
+  return lastRights
+}
+
+/** The same look, which holds the strings of an equal stamp in place of its own. That saves a tenth of the memory of a step. */
+function withTextsOf({ inode, mtimeNs, ctimeNs }: Stamp, { kind, bytes, mode, uid, gid, dev, links }: Look): Look {
+  return { kind, bytes, inode, mtimeNs, ctimeNs, mode, uid, gid, dev, links }
 }
 
 async function planFile(

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { limitGarbage } from './garbage-limit.ts'
+import { ManualClock } from '../testing/manual-clock.ts'
+import { gate } from '../testing/test-time.ts'
+import { limitGarbage, withLittleGarbage } from './garbage-limit.ts'
 
 function watch(maxBytes: number) {
   const thread = { bytes: 5, liveBytes: 5, collections: 0, look: undefined as (() => void) | undefined, later: () => undefined as void }
@@ -32,4 +34,24 @@ test('a thread collects when its buffers have grown by the limit, and again afte
 
 test('with ample memory a thread is not watched', () => {
   assert.equal(watch(2 ** 30).thread.look, undefined)
+})
+
+test('while work with many objects runs, the heap is collected each time that it has grown by the limit', async () => {
+  const [clock, [ended, end]] = [new ManualClock(), gate()]
+  let [bytes, collections] = [5, 0]
+  const collect = async (): Promise<void> => {
+    collections++
+    bytes -= 2
+  }
+  const done = withLittleGarbage(() => ended, { bytes: () => bytes, collect }, 10, clock)
+  const grow = async (moreBytes: number): Promise<number> => {
+    bytes += moreBytes
+    clock.advance(1000)
+    await nextTurn()
+    return collections
+  }
+  assert.deepEqual([await grow(9), await grow(1), await grow(9), await grow(1)], [0, 1, 1, 2])
+  end()
+  await done
+  assert.equal(await grow(100), 2)
 })

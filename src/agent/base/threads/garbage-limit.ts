@@ -25,6 +25,7 @@ const SHARE = 1 / 8
  * again this long after its work.
  */
 const LATER_MS = 1000
+const HEAP_LOOK_MS = 50
 
 const OWN_BUFFERS: ThreadBuffers = {
   bytes: () => getHeapStatistics().external_memory,
@@ -32,6 +33,8 @@ const OWN_BUFFERS: ThreadBuffers = {
   // Work of any kind causes collections of the young generation.
   whileBusy: (look) => new PerformanceObserver((list) => list.getEntries().some(isMinor) && look()).observe({ type: 'gc' }),
 }
+
+const OWN_OBJECTS = { bytes: () => getHeapStatistics().used_heap_size, collect: () => OWN_BUFFERS.collect() }
 
 /** Starts to watch this thread. With ample memory it does nothing. */
 export function limitGarbage(
@@ -58,6 +61,34 @@ export function limitGarbage(
     if (bytes - leastBytes >= maxBytes) void collect()
     else if (bytes - ownBytes >= maxBytes) cancelLater = clock.schedule(LATER_MS, () => void collect())
   })
+}
+
+/**
+ * Runs work that fills most of the memory with objects. V8 lets a heap double between two collections, which would get the process killed.
+ * So this thread's heap is collected whenever it has grown by `maxBytes`.
+ */
+export async function withLittleGarbage<T>(
+  work: () => Promise<T>,
+  heap: Pick<ThreadBuffers, 'bytes' | 'collect'> = OWN_OBJECTS,
+  maxBytes: number = SHARE * spareMemoryBytes(),
+  clock: Pick<Clock, 'schedule'> = systemClock,
+): Promise<T> {
+  let [leastBytes, isOver] = [heap.bytes(), false]
+  const look = async (): Promise<void> => {
+    if (heap.bytes() - leastBytes >= maxBytes) {
+      await heap.collect()
+      leastBytes = Infinity
+    }
+    leastBytes = Math.min(leastBytes, heap.bytes())
+    if (!isOver) cancel = clock.schedule(HEAP_LOOK_MS, () => void look())
+  }
+  let cancel = clock.schedule(HEAP_LOOK_MS, () => void look())
+  try {
+    return await work()
+  } finally {
+    isOver = true
+    cancel()
+  }
 }
 
 function isMinor(entry: PerformanceEntry): boolean {

@@ -6,6 +6,7 @@ import { MIN_EARLY_FILE_BYTES } from '../../store/content-output.ts'
 import { listBytes, requireMemoryForChanges } from '../../../base/directory-memory.ts'
 import { Reservation } from '../../../base/memory/reservation.ts'
 import { spareMemoryBytes } from '../../../base/process-limits.ts'
+import { withLittleGarbage } from '../../../base/threads/garbage-limit.ts'
 import { systemClock } from '../../../base/time/clock.ts'
 import { within } from '../../../base/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
@@ -58,8 +59,9 @@ export class OutputMemory {
     const changes = await this.#changesAt(dest, stored, entries, request)
     const memory = this.#take(stored.id) ?? new Reservation(this.#host.budget, 'finishing')
     try {
-      await memory.run(() => memory.need(writingBytes(knownBytes) + listBytes(entries, changes)), signal)
-      return await write()
+      const neededBytes = writingBytes(knownBytes) + listBytes(entries, changes)
+      await memory.run(() => memory.need(neededBytes), signal)
+      return await (changes > 0 && neededBytes > spareMemoryBytes() ? withLittleGarbage(write) : write())
     } finally {
       memory.release()
     }
@@ -78,7 +80,7 @@ export class OutputMemory {
         { manifest, encodedTree: await stored.readBytes(0, manifest.treeBytes), hash: blake3 },
         request,
       )
-      requireMemoryForChanges(dest, entries, changes)
+      requireMemoryForChanges(dest, { entries, changes, treeBytes: manifest.treeBytes })
       return changes
     } finally {
       await record.close()

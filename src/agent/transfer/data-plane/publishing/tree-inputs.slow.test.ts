@@ -325,9 +325,9 @@ test('a receiver refuses more changes in place than its memory can hold, but tak
   for (let index = 0; index < FILES; index++) bed.write(index, FILE_BYTES + 1)
   const { ticket, contentId } = await bed.publish()
   await bed.fetch(ticket)
-  t.mock.method(os, 'totalmem', () => 8 * 2000 * 1000)
-  await until(() => maxEntriesInMemory() === 4000)
-  const refusal = { code: 'too-little-memory', message: /would change or remove 1100 entries .* allows 723/ }
+  t.mock.method(os, 'totalmem', () => 8 * 1000 * 1000)
+  await until(() => maxEntriesInMemory() === 2000)
+  const refusal = { code: 'too-little-memory', message: /would change or remove 1100 entries .* allows 650/ }
   await assert.rejects(bed.output(contentId), refusal)
   assert.equal((await contents.output(contentId, bed.dest, { overwrite: true, placing: { replace: true } })).files?.written, FILES)
 })
