@@ -22,7 +22,7 @@ import { forceVerdict, programWithoutJudge } from '../testing/forced-verdicts.ts
 import { knowsPublishers, messagesIn, missedIn, publish, subscribe } from '../testing/topic-lines.ts'
 import { Minio, REGION, skipWithoutMinio } from './testing/minio.ts'
 import { upgradeInPlace } from './testing/upgrade-in-place.ts'
-import { programOf, SECOND_BUILD, skipWithout, VERSION_0_1, VERSION_0_2, VERSION_0_3 } from './testing/released-programs.ts'
+import { programOf, SECOND_BUILD, skipWithout, VERSION_0_1, VERSION_0_2, VERSION_0_3, VERSION_0_4 } from './testing/released-programs.ts'
 
 test('old and new agents deliver to each other, and share events, state and departures', { skip: skipWithout(VERSION_0_1) }, async (t) => {
   const cluster = await Cluster.open(t)
@@ -125,7 +125,7 @@ for (const [situation, slowNames] of [
 ] as const)
   test(`agents of all releases go on when ${situation}`, { skip: skipWithout(VERSION_0_1) }, async (t) => {
     const cluster = await Cluster.open(t)
-    const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3]
+    const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3, VERSION_0_4]
     const main = await programWithoutJudge()
     // The rates are so low that neither slow peer finishes before its limit is lifted.
     const rates: Record<string, string[]> = {

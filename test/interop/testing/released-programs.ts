@@ -9,6 +9,7 @@ export const VERSION_0_1 = 'fa99943'
 export const VERSION_0_2 = '4762cadf'
 export const SECOND_BUILD = '80253fad'
 export const VERSION_0_3 = 'c1785888'
+export const VERSION_0_4 = '38dd63f0'
 const ROOT = path.join(import.meta.dirname, '../../../..')
 
 export function skipWithout(commit: string): string | false {
