@@ -1,6 +1,4 @@
 /** A host's side of a temporary cluster: an outbound member whose way to its seed leads through the ssh session. */
-import { once } from 'node:events'
-import { createServer, type AddressInfo } from 'node:net'
 import { resolve } from 'node:path'
 import type { Agent } from '../../agent/agent.ts'
 import type { TrustMaterial } from '../../agent/base/certificates/material.ts'
@@ -11,6 +9,7 @@ import type { ArchivedRelease } from '../../agent/deliveries/orders/destinations
 import type { HostContext } from '../host/host-context.ts'
 import { closePort } from '../host/peer-port.ts'
 import type { SitePlace } from './host-sites.ts'
+import { openOwnEntrance } from './own-entrance.ts'
 import { addToReleaseLog, readReleaseLog, type ReleaseLog } from './release-log.ts'
 import { claimState, type StateWishes } from './state-folder.ts'
 import { HOOK_TIMEOUTS_PER_SWITCH } from './switch-time.ts'
@@ -62,9 +61,7 @@ export async function prepareAgent(host: HostContext, wishes: AgentWishes): Prom
 export async function startHostAgent(host: HostContext, { site, address = LOOPBACK, port, material, now }: Membership): Promise<void> {
   const { name, dataDirectory, hooks, hookTimeoutMs } = prepared
   const clockOffsetMs = now - Date.now()
-  const server = createServer({ noDelay: true }, host.carry)
-  await Promise.all([once(server.listen(0, LOOPBACK), 'listening'), closePort()])
-  const entrance = { host: LOOPBACK, port: (server.address() as AddressInfo).port }
+  const [{ server: _server, ...entrance }] = await Promise.all([openOwnEntrance(host.carry), closePort()])
   const agent = await startTemporaryAgent({
     flags: {
       ...{ name, data: dataDirectory, bind: address, 'swarm-port': String(port) },
