@@ -6,10 +6,11 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, get, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import { isIP, type AddressInfo } from 'node:net'
+import { isIP, type AddressInfo, type Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { firstWay } from '../../agent/base/first-way.ts'
 import { isSameSecret } from '../../agent/base/keys/same-secret.ts'
+import { SharedPlaces } from '../../agent/base/network/shared-places.ts'
 import type { HostContext } from './host-context.ts'
 
 export interface PortPlace {
@@ -62,7 +63,11 @@ async function listen(port: number): Promise<{ server: Server; place: PortPlace 
     if (answer === undefined) response.destroy()
     else answer(response)
   })
-  server.maxConnections = MAX_CONNECTIONS
+  const places = new SharedPlaces<Socket>(MAX_CONNECTIONS, 'newest')
+  server.on('connection', (socket: Socket) => {
+    socket.once('close', () => places.free(socket))
+    places.take(socket, socket.remoteAddress)?.destroy()
+  })
   await once(server.listen(port), 'listening')
   return { server, place: { addresses: ownAddresses(), port: (server.address() as AddressInfo).port, secret } }
 }

@@ -28,6 +28,7 @@ import { acceptInto, dialInto, sealedInto, type Intake } from './link-sockets.ts
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
 import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
 import type { Strangers } from './strangers.ts'
+import { Visitors } from './visitors.ts'
 import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 
 export interface LinksOptions {
@@ -72,8 +73,6 @@ interface Dial {
 }
 
 const MAX_LINKS = 16_384
-/** The most connections that are not identified yet. The oldest makes room for a new one, since members need only milliseconds. */
-const MAX_VISITORS = 2048
 /** How long a known node has to answer when another connection claims its name. */
 export const RIVAL_MS = 2000
 /** How often the certificates of open links are examined again, because they may expire. */
@@ -95,8 +94,7 @@ export class Links {
   readonly rates: LinkRates = new LinkRates()
   /** Set on a secured node. */
   readonly seal: LinkSeal | undefined
-  /** Accepted connections whose purpose is not known yet, oldest first. */
-  readonly #visitors: Set<Socket> = new Set()
+  readonly #visitors: Visitors = new Visitors()
   readonly #examining: NodeJS.Timeout | undefined
   #server: Server | undefined
   /** Wakes the machine. */
@@ -252,7 +250,7 @@ export class Links {
   close(): void {
     this.#server?.close()
     clearInterval(this.#examining)
-    for (const visitor of this.#visitors) visitor.destroy()
+    this.#visitors.close()
     for (const link of this.#all) link.close('the agent is shutting down')
     this.#timer.stop()
   }
@@ -349,16 +347,14 @@ export class Links {
   async #receive(socket: Socket, seal: LinkSeal, ends: LinkEnds): Promise<void> {
     const { strangers } = this.#options
     const from = socket.remoteAddress ?? 'an unknown address'
-    const [oldest] = this.#visitors
-    if (this.#visitors.size >= MAX_VISITORS) oldest?.destroy()
-    this.#visitors.add(socket)
-    const visit = await seal.accept(socket)
-    this.#visitors.delete(socket)
+    const visit = await this.#visitors.receive(socket, () => seal.accept(socket))
     if (visit === undefined) return
     if (typeof visit === 'string') strangers.noteRefused(from, visit)
     else if (visit.type === 'link') this.#linkSealed(visit.socket, { peer: visit.peer }, ends)
-    else if (visit.type === 'join') void strangers.serve(visit.socket)
-    else this.#options.onOutbound(visit.type, visit)
+    else if (visit.type === 'join') {
+      void strangers.serve(visit.socket)
+      if (visit.socket.destroyed) this.#visitors.slowDown(from)
+    } else this.#options.onOutbound(visit.type, visit)
   }
 
   /** Ends links whose peer is no longer trusted, or whose keys have reached their limit. New links are dialled when needed. */

@@ -6,11 +6,15 @@ import type { TLSSocket } from 'node:tls'
 import type { Admission, Issuer } from '../../../base/certificates/issuer.ts'
 import type { ReachTrial } from '../../../base/certificates/join-protocol.ts'
 import type { LogFunction } from '../../../base/coded-log.ts'
+import { SharedPlaces } from '../../../base/network/shared-places.ts'
 import { systemClock } from '../../../base/time/clock.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
 
-/** Machines that may ask at the same time. */
-const MAX_APPLICANTS = 512
+/**
+ * Machines that may ask at the same time. Beyond that, the address with the most of them loses its newest, since the older ones may be
+ * about to get their certificates.
+ */
+export const MAX_APPLICANTS = 512
 /** At most one line about refusals is logged in this time. */
 const REFUSALS_MS = 10_000
 
@@ -21,7 +25,7 @@ export class Strangers {
   readonly #dataDirectory: string
   readonly #ask: AskSelf
   #issuer: Issuer | undefined
-  #count = 0
+  readonly #applicants: SharedPlaces<TLSSocket> = new SharedPlaces(MAX_APPLICANTS, 'newest')
   readonly #lines: Throttle
   /** The number of refused connections since the last line, and the last of them. */
   #refused = { connections: 0, from: '', reason: '' }
@@ -37,7 +41,7 @@ export class Strangers {
 
   /** Whether a machine is being served, or a line is still to be logged. */
   get isBusy(): boolean {
-    return this.#count + this.#refused.connections > 0
+    return this.#applicants.size + this.#refused.connections > 0
   }
 
   noteRefused(from: string, reason: string): void {
@@ -45,16 +49,17 @@ export class Strangers {
     this.#lines.poke()
   }
 
-  /** Takes a connection that was accepted for `JOIN_PROTOCOL`. */
+  /** Takes a connection that was accepted for `JOIN_PROTOCOL`. One that gets no place is destroyed at once. */
   async serve(socket: TLSSocket): Promise<void> {
-    if (this.#count >= MAX_APPLICANTS) return void socket.destroy()
-    this.#count++
-    socket.once('close', () => this.#count--)
+    socket.once('close', () => this.#applicants.free(socket))
+    this.#applicants.take(socket, socket.remoteAddress)?.destroy()
+    if (socket.destroyed) return
     const [{ serveJoin }, { Issuer }, { ADMIT, TRY_REACH }] = await Promise.all([
       import('../../../base/certificates/join-server.ts'),
       import('../../../base/certificates/issuer.ts'),
       import('../../../base/certificates/join-protocol.ts'),
     ])
+    if (socket.destroyed) return
     this.#issuer ??= new Issuer(this.#dataDirectory)
     await serveJoin(socket, this.#issuer, {
       admit: (application) => this.#ask(ADMIT, application) as Promise<Admission>,
