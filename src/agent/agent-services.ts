@@ -101,6 +101,7 @@ async function openDeliveries(
     multicast,
     guard: access?.orders,
     decisions,
+    isLogin: temporary?.host !== undefined,
     earlierReleases: temporary?.earlierReleases,
     s3: s3Settings(config),
     observer: deliveryObserver(context.metrics),

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { chmodSync, chownSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, chownSync, copyFileSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { HISTORY } from '../../outputs/release-links.ts'
@@ -41,3 +41,27 @@ for (const [cause, spoil, skip] of [
     assert.deepEqual([readFileSync(file, 'utf8'), entries.map(({ id }) => id)], [before, ['v2']])
     assert.deepEqual(warnings, [`The history in ${file} is ignored, because ${cause}.`])
   })
+
+test(
+  "in a group's destination, the entries of other logins count, and no commands are shared",
+  { skip: process.getuid?.() !== 0 && 'NOT RUN: it needs root' },
+  async (t) => {
+    const { dest, file } = await withOneRelease(t)
+    chmodSync(dest, 0o2775)
+    await add(dest, 2)
+    const [own, others] = [0, 4321].map((uid) => join(dest, `.polycast-orders-${uid}.group.json`)) as [string, string]
+    assert.doesNotMatch(readFileSync(own, 'utf8'), /restart/)
+    assert.deepEqual([statSync(own).mode & 0o777, statSync(file).mode & 0o777], [0o640, 0o600])
+    const read = async (): Promise<unknown[]> => {
+      const { entries, hooks, warnings } = await readReleaseLog(dest)
+      return [entries.length, hooks, warnings.length]
+    }
+    copyFileSync(file, others)
+    chownSync(file, 4321, 4321)
+    assert.deepEqual(await read(), [0, {}, 2], "a file with another user's number is named, and not used")
+    chownSync(others, 4321, 4321)
+    assert.deepEqual(await read(), [2, {}, 0])
+    chmodSync(dest, 0o2777)
+    assert.deepEqual(await read(), [0, {}, 1], 'a directory that is open to all has no group')
+  },
+)

@@ -1,9 +1,11 @@
 /**
  * The file `DEST/.polycast-orders.json` on a host: the releases and undos that were ordered over ssh, and the commands of their hooks
  * (docs/specs/23-ssh.md §6). It takes the place of a cluster's records, so that any operator can undo a release.
+ *
+ * If a group shares the destination, each login also keeps its entries without their commands in a file that the others can read (§7).
  */
 import { constants, existsSync } from 'node:fs'
-import { open } from 'node:fs/promises'
+import { lstat, open, readdir, type FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errnoOf, explainError, rethrow } from '../../agent/base/errno.ts'
 import { fail } from '../../agent/base/errors.ts'
@@ -11,10 +13,17 @@ import { archivedRelease, type ArchivedRelease } from '../../agent/deliveries/or
 import { historyOf } from '../../core/delivery/destination/release-history.ts'
 import { asRecord, parseJson } from '../../core/lib/unknown-values.ts'
 import { closing } from '../../outputs/disk/closing.ts'
+import { sharingGroupOf, showToGroup } from '../../agent/deliveries/releases/sharing-group.ts'
 import { writeAside } from '../../outputs/disk/write-aside.ts'
 import { HISTORY } from '../../outputs/release-links.ts'
 
 const LOG_NAME = '.polycast-orders'
+/** The name of a login's entries for its group. The number is its user id. */
+const GROUP_LOG = /^\.polycast-orders-(\d+)\.group\.json$/
+/** The most logins whose entries are read, and the largest file of one. The entries must fit into one message to the operator. */
+const MAX_LOGINS = 256
+const MAX_GROUP_LOG_BYTES = 2 * 1024 * 1024
+const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
 
 export interface ReleaseLog {
   readonly entries: readonly ArchivedRelease[]
@@ -29,22 +38,60 @@ export interface FoundLog extends ReleaseLog {
   readonly warnings: readonly string[]
 }
 
-/**
- * Reads the log of a destination. The commands in it run as this user, so they are dropped if another user could have written them. A file
- * that is damaged or belongs to another user is never overwritten: this user then keeps a second one beside it.
- */
+/** Reads the log of a destination, with the entries of the group's other logins. The commands are only ever this user's own. */
 export async function readReleaseLog(dest: string): Promise<FoundLog> {
-  const usual = await readFrom(join(dest, `${LOG_NAME}.json`))
+  const others = await readOthersEntries(dest)
+  const own = await readOwnLog(dest, others.users)
+  const entries = historyOf(new Map([...others.entries, ...own.entries].map((entry) => [entry.id, entry])).values())
+  return { ...own, entries, warnings: [...own.warnings, ...others.warnings] }
+}
+
+/**
+ * The commands in a log run as this user, so they are dropped if another user could have written them. A file that is damaged or belongs to
+ * another user is never overwritten: this user then keeps a second one beside it. No warning is needed if that user is one of `sharing`.
+ */
+async function readOwnLog(dest: string, sharing: readonly number[] = []): Promise<FoundLog> {
+  const path = join(dest, `${LOG_NAME}.json`)
+  const usual = await readFrom(path)
   if (!('fault' in usual)) return usual
   const second = await readFrom(join(dest, `${LOG_NAME}-${process.getuid?.()}.json`))
   if ('fault' in second) return { entries: [], hooks: {}, path: undefined, warnings: [usual.fault, second.fault] }
-  return { ...second, warnings: [usual.fault, ...second.warnings] }
+  const owner = (await lstat(path).catch(() => undefined))?.uid
+  return owner !== undefined && sharing.includes(owner) ? second : { ...second, warnings: [usual.fault, ...second.warnings] }
+}
+
+async function readOthersEntries(dest: string): Promise<{ entries: ArchivedRelease[]; users: number[]; warnings: string[] }> {
+  const found = { entries: [] as ArchivedRelease[], users: [] as number[], warnings: [] as string[] }
+  // A destination that cannot be listed has no entries for this user. A write to it reports the cause.
+  const names = (await sharingGroupOf(dest)) === undefined ? [] : await readdir(dest).catch(() => [])
+  for (const name of names.filter((one) => GROUP_LOG.test(one)).slice(0, MAX_LOGINS)) {
+    const [path, user] = [join(dest, name), Number(GROUP_LOG.exec(name)![1])]
+    if (user === process.getuid?.()) continue
+    const read = async (file: FileHandle): Promise<ArchivedRelease[]> => {
+      const stats = await file.stat()
+      if (stats.uid !== user) throw new Error(`it belongs to the user ${stats.uid}`)
+      const { entries } = asRecord(stats.isFile() && stats.size <= MAX_GROUP_LOG_BYTES && parseJson(await file.readFile('utf8')))
+      if (!Array.isArray(entries)) throw new Error('it is damaged')
+      return validEntries(entries)
+    }
+    try {
+      found.entries.push(...(await closing(open(path, READ_FLAGS), read)))
+      found.users.push(user)
+    } catch (error) {
+      found.warnings.push(ignoredFor(path, explainError(error)))
+    }
+  }
+  return found
+}
+
+function ignoredFor(path: string, reason: string): string {
+  return `The history in ${path} is ignored, because ${reason}.`
 }
 
 async function readFrom(path: string): Promise<FoundLog | { readonly fault: string }> {
-  const ignored = (reason: string): { fault: string } => ({ fault: `The history in ${path} is ignored, because ${reason}.` })
+  const ignored = (reason: string): { fault: string } => ({ fault: ignoredFor(path, reason) })
   try {
-    return await closing(open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK), async (file) => {
+    return await closing(open(path, READ_FLAGS), async (file) => {
       const { uid, mode } = await file.stat()
       if (uid !== process.getuid?.()) return ignored(`it belongs to the user ${uid}`)
       const { entries, hooks } = asRecord(parseJson(await file.readFile('utf8')))
@@ -66,12 +113,20 @@ export function validEntries(entries: unknown): ArchivedRelease[] {
 /** Adds entries, or replaces those with the same ids. A destination without releases is left alone. Errors: dest-not-writable, no-space. */
 export async function addToReleaseLog(dest: string, added: ReleaseLog): Promise<void> {
   if (!existsSync(join(dest, HISTORY))) return
-  const { path, warnings, ...before } = await readReleaseLog(dest)
+  const { path, warnings, ...before } = await readOwnLog(dest)
   if (path === undefined) throw fail('dest-not-writable', { path: dest, reason: warnings.join(' ').slice(0, -1) })
   const entries = historyOf(new Map([...before.entries, ...added.entries].map((entry) => [entry.id, entry])).values())
   const used = new Set(entries.flatMap(({ settings: { steps } }) => [steps?.hook, steps?.before]))
   const hooks = Object.fromEntries(Object.entries({ ...before.hooks, ...added.hooks }).filter(([name]) => used.has(name)))
-  const text = JSON.stringify({ entries: validEntries(entries), hooks })
+  const log = { entries: validEntries(entries), hooks }
+  const text = JSON.stringify(log)
   if (text === JSON.stringify(before)) return
+  // The group's file comes first. If it fails, this user's own log still differs, so the next call tries both again.
+  if ((await sharingGroupOf(dest)) !== undefined) {
+    const shown = join(dest, `${LOG_NAME}-${process.getuid?.()}.group.json`)
+    const fill = (file: FileHandle): Promise<void> =>
+      showToGroup(file).then(() => file.writeFile(`${JSON.stringify({ entries: log.entries })}\n`))
+    await writeAside(shown, fill).catch(rethrow('write-dest', shown))
+  }
   await writeAside(path, (file) => file.writeFile(`${text}\n`)).catch(rethrow('write-dest', path))
 }

@@ -71,6 +71,8 @@ export interface DeliveriesOptions {
   guard?: OrderGuard | undefined
   /** The client of etcd, if the option catalog names one. */
   decisions?: Decisions | undefined
+  /** The node serves a login over ssh, which may share a destination with the other logins of its group. */
+  isLogin?: boolean | undefined
   /** Releases that were ordered before this cluster began. */
   earlierReleases?: (() => History) | undefined
 }
@@ -133,6 +135,7 @@ export class Deliveries {
       destRoots,
       dataDirectory,
       guard: options.guard,
+      isLogin: options.isLogin,
       maxInbound: options.maxInbound ?? DEFAULT_MAX_INBOUND,
       callTimeoutMs,
     })

@@ -127,7 +127,10 @@ export function addSwitch(history: History, next: Switch): void {
     for (const result of [hook, rollbackHook]) if (result !== undefined) result.output = ''
 }
 
-/** Checks a history that was read. Folders are removed by these names, so each must be one plain name of the agent's pattern. */
+/**
+ * Checks a history that was read. Folders are removed by these names, so each must be one plain name of the agent's pattern.
+ * Files are moved by the shared paths, so those must not lead out of their folder.
+ */
 export const historySchema: LazySchema<History> = lazySchema((z) => {
   const count = z.number().int().min(0)
   const folder = z.string().regex(/^[0-9a-f]{1,12}(-\d+)?$/)
@@ -156,7 +159,7 @@ export const historySchema: LazySchema<History> = lazySchema((z) => {
         files: count.optional(),
         missingWhenLeft: count.optional(),
         alteredByHooks: z.array(z.string()).optional(),
-        shared: z.array(z.string()).optional(),
+        shared: z.array(z.string().refine((path) => !path.split('/').includes('..'))).optional(),
       }),
     ),
     staged: z.array(z.object({ deliveryId: z.string(), folder, isWritten: z.boolean(), files, members: z.array(z.string()).optional() })),

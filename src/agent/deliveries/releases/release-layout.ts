@@ -9,6 +9,9 @@
  *
  * DEST is opened once and checked against the roots. All writes and removals go through the opened directory and follow no link, so a
  * link that somebody swaps in leads them nowhere. Only `shared` may be a link, to a directory below the roots.
+ *
+ * Over ssh, the logins of one group may share DEST (docs/specs/23-ssh.md §7). The group can then read the history, and add to the folders
+ * at the top. A release's own folder keeps the rights of its source, so it stays its login's alone.
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join, relative, resolve, sep } from 'node:path'
@@ -24,6 +27,8 @@ import type { LockOwner } from '../../../outputs/placing.ts'
 import { CURRENT, HISTORY, RELEASES } from '../../../outputs/release-links.ts'
 import { remove, removeIfEmpty } from '../../../outputs/removal.ts'
 import { NOT_ORDERED, type OrderedRights } from '../../../outputs/disk/rights.ts'
+import { sharingGroupOf, showToGroup } from './sharing-group.ts'
+import { writeAside } from '../../../outputs/disk/write-aside.ts'
 import { fail } from '../../base/errors.ts'
 import { errnoOf, explainError } from '../../base/errno.ts'
 import { replaceFile } from '../../transfer/store/disk/files.ts'
@@ -36,7 +41,7 @@ export const SHARED = 'shared'
 const NEXT = '.polycast-current'
 /** The limits of history.ts keep the file far below this. */
 const MAX_HISTORY_BYTES = 4 * 1024 * 1024
-const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
+const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 
 /** The text of the link that leads to a folder. It is relative, so DEST can be moved or mounted elsewhere. */
 export function linkTo(folder: string): string {
@@ -49,18 +54,24 @@ export class Layout {
   readonly path: string
   readonly #dest: Directory
   readonly #roots: readonly string[]
+  /** The id of the group whose logins share DEST. */
+  readonly #group: number | undefined
   #lock: DestinationLock | undefined
 
-  private constructor(dest: Directory, roots: readonly string[]) {
+  private constructor(dest: Directory, roots: readonly string[], group: number | undefined) {
+    this.#group = group
     this.#roots = roots
     this.#dest = dest
     this.path = dest.real
   }
 
-  /** Opens a destination. Returns undefined if there is no directory at the path. */
-  static async open(path: string, roots: readonly string[]): Promise<Layout | undefined> {
+  /** Opens a destination. Returns undefined if there is no directory at the path. `isLogin`: this process serves a login over ssh. */
+  static async open(path: string, roots: readonly string[], isLogin: boolean = false): Promise<Layout | undefined> {
     try {
-      return await inParent(path, roots, async (parent, name) => new Layout(await parent.child(name), roots))
+      return await inParent(path, roots, async (parent, name) => {
+        const dest = await parent.child(name)
+        return new Layout(dest, roots, isLogin ? await sharingGroupOf(dest.at('.')) : undefined)
+      })
     } catch (error) {
       if (errnoOf(error) === 'ENOENT' || errnoOf(error) === 'ENOTDIR') return undefined
       throw error
@@ -116,10 +127,35 @@ export class Layout {
     }
   }
 
-  /** Replaces the history durably. Only the agent's user may read it, since it holds the output of hooks. */
+  /** Replaces the history durably. It holds the output of hooks, so only the agent's user and a group that shares DEST may read it. */
   async writeHistory(history: History): Promise<void> {
     await this.#lock?.confirm()
-    await replaceFile(this.#dest.textAt(HISTORY), Buffer.from(`${JSON.stringify(history, undefined, 1)}\n`))
+    const [path, bytes] = [this.#dest.textAt(HISTORY), Buffer.from(`${JSON.stringify(history, undefined, 1)}\n`)]
+    if (this.#group === undefined) return replaceFile(path, bytes)
+    await writeAside(path, (file) => showToGroup(file).then(() => file.writeFile(bytes)))
+    await this.#dest.sync()
+  }
+
+  /** The folders of a history that belong to other logins of the group. Root may change them all, so it is told of none. */
+  async othersFolders({ folders }: History): Promise<Set<string>> {
+    const others = new Set<string>()
+    if (this.#group === undefined || process.getuid?.() === 0 || (await lookAt(this.#dest.at(RELEASES)))?.kind !== 'directory')
+      return others
+    await this.#inReleases(async (releases) => {
+      for (const { name } of folders) {
+        const found = await lookAt(releases.at(name))
+        if (found !== undefined && found.uid !== process.getuid?.()) others.add(name)
+      }
+    })
+    return others
+  }
+
+  /** Whether this user may change the entries of a folder. */
+  mayWrite(folder: string): Promise<boolean> {
+    return this.#inReleases((releases) => fs.promises.access(releases.at(folder), fs.constants.W_OK)).then(
+      () => true,
+      () => false,
+    )
   }
 
   /** The text of the link `current`, or undefined if it is missing or not a link. */
@@ -182,8 +218,9 @@ export class Layout {
     return this.#inReleases(async (releases) => (await lookAt(releases.at(folder)))?.kind)
   }
 
-  makeReleases(): Promise<void> {
-    return makeDirectory(this.#dest, RELEASES, NOT_ORDERED)
+  async makeReleases(): Promise<void> {
+    await makeDirectory(this.#dest, RELEASES, NOT_ORDERED)
+    await this.#openToGroup(RELEASES)
   }
 
   /** Makes the folder for a single file. An empty one is made anew: a crash may have come before it got its rights. */
@@ -220,9 +257,34 @@ export class Layout {
       if (parent === this.#dest && name === SHARED && (await lookAt(parent.at(name)))?.kind === 'symlink')
         return closing(this.#followShared(), (child) => enter(child, rest))
       await makeDirectory(parent, name, rights)
+      if (parent === this.#dest) await this.#openToGroup(name)
       return closing(parent.child(name), (child) => enter(child, rest))
     }
     return enter(this.#dest, path.split('/'))
+  }
+
+  /** Lets the group add entries to one of this user's directories at the top, if the group may enter it. */
+  async #openToGroup(name: string): Promise<void> {
+    if (this.#group === undefined) return
+    await closing(fs.promises.open(this.#dest.at(name), O_RDONLY | O_DIRECTORY | O_NOFOLLOW), async (directory) => {
+      const { uid, gid, mode } = await directory.stat()
+      if (uid === process.getuid?.() && gid === this.#group && (mode & 0o070) === 0o050) await directory.chmod((mode & 0o7777) | 0o2020)
+    }).catch(() => undefined) // This login's own work does not need it, and another login's error names the directory.
+  }
+
+  /**
+   * Whether another login of the group may have made the link `shared` to reach a place that it cannot write itself, such as this user's
+   * `.ssh`. That login also chooses the shared paths and the files of its releases.
+   */
+  async #isLure(target: Directory): Promise<boolean> {
+    if (this.#group === undefined) return false
+    // The link may be replaced after it was followed, so the owner and the text must be those of one and the same link.
+    const link = await lookAt(this.#dest.at(SHARED))
+    const real = await realPath(this.#dest.textAt(SHARED)).catch(() => undefined)
+    const again = await lookAt(this.#dest.at(SHARED))
+    if (link?.kind !== 'symlink' || real !== target.real || again?.inode !== link.inode || again.ctimeNs !== link.ctimeNs) return true
+    const { uid, gid, mode } = await fs.promises.stat(target.at('.'))
+    return ![0, process.getuid?.(), uid].includes(link.uid) && (gid !== this.#group || (mode & 0o020) === 0)
   }
 
   async #followShared(): Promise<Directory> {
@@ -240,8 +302,10 @@ export class Layout {
     })
     const { real } = shared
     const isAmongReleases = isWithin(real, this.path) || isWithin(join(this.path, RELEASES), real)
-    if (roots.has(real) && !isAmongReleases) return shared
+    const isLure = await this.#isLure(shared).catch(() => true)
+    if (roots.has(real) && !isAmongReleases && !isLure) return shared
     await shared.close()
+    if (isLure) throw refusal(`another user has made it, and it leads to ${real}, which the group may not write`)
     throw refusal(`it leads to ${real}, ${isAmongReleases ? 'where releases are removed' : `which is not below ${this.#roots.join(', ')}`}`)
   }
 

@@ -126,11 +126,15 @@ export function contentPath(folder: string, { isTree, name }: Pick<ReleaseOrder,
 
 /**
  * The folder that the history has for an order's content, in the form that the order asks for. An undo takes any form, because the orders
- * of version 0.2 do not tell theirs.
+ * of version 0.2 do not tell theirs. Only an undo takes the folder of another login, since this one could not repair it.
  */
-export function folderFor({ history }: Site, order: ReleaseOrder): Folder | undefined {
+export function folderFor({ history, othersFolders }: Site, order: ReleaseOrder): Folder | undefined {
   const form = formOf(order)
-  const same = history.folders.filter(({ contentId }) => contentId === order.contentId)
+  // A hook may give the folder to another user between the staging and the switch.
+  const staged = history.staged.find(({ deliveryId }) => deliveryId === order.deliveryId)?.folder
+  const isOwn = ({ name }: Folder): boolean => !othersFolders.has(name) || name === staged
+  const all = history.folders.filter(({ contentId }) => contentId === order.contentId)
+  const same = [...all.filter(isOwn), ...all.filter((one) => !isOwn(one) && one.isWhole && order.undoes !== undefined)]
   return same.find((one) => one.form === form) ?? (order.undoes === undefined ? undefined : same.findLast(({ isWhole }) => isWhole))
 }
 

@@ -61,10 +61,16 @@ const DEFAULT_KEEP = 3
 
 /** The releases of a node. Errors of all methods: dest-…, no-space, release-in-the-way, release-history-unreadable. */
 export class Releases {
-  readonly #parts: Omit<Site, 'layout' | 'history'>
+  readonly #parts: Omit<Site, 'layout' | 'history' | 'othersFolders'>
+  readonly #isLogin: boolean
   readonly #turns: Turns = new Turns()
 
-  constructor({ hooks, log, writer }: Pick<Site, 'hooks' | 'log' | 'writer'>, records: DeliveredRecords) {
+  /** `isLogin`: this process serves a login over ssh, which may share a destination with the other logins of its group. */
+  constructor(
+    { hooks, log, writer, isLogin }: Pick<Site, 'hooks' | 'log' | 'writer'> & { readonly isLogin?: boolean | undefined },
+    records: DeliveredRecords,
+  ) {
+    this.#isLogin = isLogin === true
     this.#parts = { hooks, log, writer, records }
   }
 
@@ -272,10 +278,13 @@ export class Releases {
 
   /** Opens the destination and runs `work` on it. `work` gets undefined if the directory does not exist. */
   async #at<T>(place: ReleasePlace, work: (site: Site | undefined) => Promise<T>, isLocking: boolean = false): Promise<T> {
-    const layout = await worded(place, Layout.open(place.path, place.roots))
+    const layout = await worded(place, Layout.open(place.path, place.roots, this.#isLogin))
     try {
       if (isLocking) await layout?.lock(this.#parts.writer, place.onWait)
-      return await worded(place, work(layout && { ...this.#parts, layout, history: await layout.readHistory() }))
+      if (layout === undefined) return await worded(place, work(undefined))
+      const history = await layout.readHistory()
+      const othersFolders = await worded(place, layout.othersFolders(history))
+      return await worded(place, work({ ...this.#parts, layout, history, othersFolders }))
     } finally {
       await layout?.close()
     }

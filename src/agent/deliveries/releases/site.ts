@@ -15,6 +15,8 @@ export interface Site {
   readonly records: DeliveredRecords
   /** This member. Others may share the destination. */
   readonly writer: LockOwner
+  /** The folders that other logins of a group had made when the call began. */
+  readonly othersFolders: ReadonlySet<string>
 }
 
 /** Whether another member that shares the destination has made a switch. */

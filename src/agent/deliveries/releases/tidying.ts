@@ -16,6 +16,8 @@ export async function tidy(site: Site): Promise<void> {
   try {
     await layout.removeLeftovers()
     const needed = await neededFolders(site)
+    // Another login's folder is left for that login's next release, unless this one may remove it.
+    for (const name of site.othersFolders) if (!needed.has(name) && !(await layout.mayWrite(name))) needed.add(name)
     const going = history.folders.filter(({ name }) => !needed.has(name))
     if (going.length === 0) return
     // The folders are marked in the history before they are removed, so that nothing switches to a half-removed folder.

@@ -31,6 +31,8 @@ export interface ReceivingParts {
   readonly destRoots: readonly string[]
   readonly dataDirectory: string
   readonly writer: LockOwner
+  /** See `DeliveriesOptions`. */
+  readonly isLogin?: boolean | undefined
   readonly callTimeoutMs: number
   /** Set in a secured cluster. */
   readonly guard?: OrderGuard | undefined

@@ -29,7 +29,7 @@ export class Bed {
   readonly #host: SampleHost
 
   /** Beds with different names are members that share the destination. */
-  constructor(directory: string, name: string = '') {
+  constructor(directory: string, name: string = '', isLogin: boolean = false) {
     const root = join(directory, 'root')
     fs.mkdirSync(root, { recursive: true })
     this.place = { path: join(root, 'app'), roots: [root] }
@@ -47,7 +47,7 @@ export class Bed {
     const quiet = (): void => undefined
     const warn = (_fields: object, message: string): void => void this.warnings.push(message)
     this.releases = new Releases(
-      { hooks, log: { debug: quiet, info: quiet, warn, error: warn }, writer: lockOwnerOf(name, directory) },
+      { hooks, log: { debug: quiet, info: quiet, warn, error: warn }, writer: lockOwnerOf(name, directory), isLogin },
       new DeliveredRecords(join(directory, `records${name}`)),
     )
   }
