@@ -159,7 +159,15 @@ export class TemporaryCluster {
     const tell = async ({ session }: ReadyHost): Promise<void> => {
       if (entries.length === 0 || session.shell.ended.aborted) return
       const keeping = session.call('releases.keep', entries).catch((error: unknown) => onFailure(session.name, asPolycastError(error)))
-      await within(awakeClock, STEP_MS, keeping)
+      const late = fail('ssh-lost', { host: session.name, reason: `it has not answered for ${STEP_MS / 1000} s` })
+      if (
+        (await within(
+          awakeClock,
+          STEP_MS,
+          keeping.then(() => true),
+        )) === undefined
+      )
+        onFailure(session.name, late)
     }
     await Promise.all(this.#hosts.map(tell))
   }

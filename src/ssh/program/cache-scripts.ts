@@ -11,6 +11,7 @@ import type { Part } from './program-parts.ts'
 /** Exit codes of the scripts. */
 export const EXIT = { unwritten: 1, wrongHash: 3, noBytes: 4, runtimeFailed: 5 } as const
 
+const BLOCK_BYTES = 64 * 1024
 const CONNECT_SECONDS = 2
 const STALL_SECONDS = 15
 /** How long to wait for the first byte when the download tool has no connect timeout of its own. */
@@ -140,11 +141,17 @@ rm -rf ${names?.join(' ') ?? './*'}; cd /; rmdir "$root"`)
     const isCompressed = this.fileOf(part) !== name
     return this.#inRoot(`keep() { tee "$1" || echo unwritten >&5; }
 found=$({ ${source} | ${isCompressed ? 'keep "$partial.gz" | gzip -dc 2>/dev/null |' : ''}
-  head -c ${content.length + 1} | keep "$partial" | ${this.#hasher}; } 5>&1)
+  ${this.#atMost(content.length + 1)} | keep "$partial" | ${this.#hasher}; } 5>&1)
 case $found in *unwritten*) exit ${EXIT.unwritten} ;; *${sha256}*) ;; *) [ -s "$partial" ] || exit ${EXIT.noBytes}; exit ${EXIT.wrongHash} ;; esac
 ${isCompressed ? `mv -f "$partial.gz" ${name}.gz &&` : ''} chmod 700 "$partial" || exit
 # Another host with this home may run the file already, and NFS would take it from under that process.
 cmp -s "$partial" ${name} 2>/dev/null || mv -f "$partial" ${name}`)
+  }
+
+  /** A filter that keeps a lying source from filling the disk. It passes on at least `bytes`, and less than one block more. */
+  #atMost(bytes: number): string {
+    if (this.#reader === READERS.head) return `head -c ${bytes}`
+    return `dd bs=${BLOCK_BYTES} count=${Math.ceil(bytes / BLOCK_BYTES)} iflag=fullblock 2>/dev/null`
   }
 
   #inRoot(script: string): string {

@@ -41,6 +41,8 @@ const YIELD_MS = 10_000
  * several hosts share.
  */
 const STALL_MS = 300_000
+/** A download has the time of a stall, plus that of its unpacked bytes at this speed, or at half of `--rate` if that is lower. */
+const MIN_DOWNLOAD_BYTES_PER_SEC = 50_000
 /** The speed of ssh is judged after this time. */
 const MEASURING_MS = 1000
 
@@ -112,8 +114,10 @@ export class PartTransfer {
     // If the serving host has failed, its own receipt reports the error.
     const place = await within(systemClock, SERVE_MS, peer.serve()).catch(() => undefined)
     if (place === undefined) return undefined
+    const bytesPerSec = Math.min(MIN_DOWNLOAD_BYTES_PER_SEC, this.#means.pace.bytesPerSec / 2)
+    const limitMs = STALL_MS + (1000 * part.content.length) / bytesPerSec
     for (const address of new Set([peer.reachedAt ?? '', ...place.addresses].filter((one) => isIP(one) !== 0))) {
-      const result = await this.#shell.runWhileHeard('the download of the program', this.#scripts.download(part, address, place))
+      const result = await this.#shell.runWhileHeard('the download of the program', this.#scripts.download(part, address, place), limitMs)
       if (result.code === EXIT.noBytes) continue
       peer.reachedAt = address
       return result.code === 0 ? result : undefined

@@ -16,6 +16,11 @@ export class SendingPace {
     this.#limit = new RateLimit(rateBytesPerSec, () => performance.now())
   }
 
+  /** Infinity without a limit. */
+  get bytesPerSec(): number {
+    return this.#limit.bytesPerSec
+  }
+
   /** Yields the bytes of `source` in small pieces, delayed as the rate limit requires. */
   async *pieces(source: AsyncIterable<Buffer> | Iterable<Buffer>): AsyncIterable<Buffer> {
     const pieceBytes = Math.min(MAX_PIECE_BYTES, Math.ceil(this.#limit.bytesPerSec / MIN_PIECES_PER_SEC))

@@ -24,14 +24,20 @@ export class TimedShell {
     return this.untimed.run(script).finally(this.limit(step))
   }
 
-  /** Runs a script that may take any time, but prints something every few seconds while it makes progress. */
-  runWhileHeard(step: string, script: string): Promise<ScriptResult> {
+  /**
+   * Runs a long script that prints something every few seconds while it makes progress. `limitMs` ends one that prints without progress,
+   * since all other hosts wait for it.
+   */
+  runWhileHeard(step: string, script: string, limitMs: number): Promise<ScriptResult> {
     let cancel = this.limit(step, SILENCE_MS)
     const onOutput = (): void => {
       cancel()
       cancel = this.limit(step, SILENCE_MS)
     }
-    return this.untimed.run(script, undefined, onOutput).finally(() => cancel())
+    return this.untimed
+      .run(script, undefined, onOutput)
+      .finally(() => cancel())
+      .finally(this.limit(step, limitMs))
   }
 
   /** Ends the connection unless the returned function is called in time. */
