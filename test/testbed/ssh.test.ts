@@ -106,10 +106,39 @@ test('each failing host reports its cause, and a host with closed ports gets its
     assert.doesNotMatch(await hosts.must(1, 'ls -A /srv'), /polycast/)
   })
 
-  await t.test('an unknown host key is refused', async () => {
-    const result = await hosts.polycast('send', name, '--ssh', 'web2', '--json', '--ssh-command', 'ssh -o UserKnownHostsFile=/dev/null')
-    assert.equal(receiptsOf(result, 3)['web2']!.error!.params['variant'], 'host-key')
+  await t.test("an unknown host key is refused and named, and ssh's configuration breaks no session", async () => {
+    const awkward = ['LogLevel QUIET', 'StdinNull yes', 'SessionType none', 'ForkAfterAuthentication yes', 'RemoteCommand top']
+    const shared = ['ControlMaster auto', 'ControlPersist 10m', 'ControlPath /tmp/master-%n']
+    const config = ['IgnoreUnknown UseKeychain', 'UseKeychain yes', ...awkward, ...shared, 'Host web2', 'UserKnownHostsFile /dev/null']
+    await hosts.must(0, `mkdir -p ~/.ssh; echo '${config.join('\n')}' >~/.ssh/config; echo small >small`)
+    const { web1, web2 } = receiptsOf(
+      await hosts.polycast('send', 'small', '--ssh', 'web1,web2', '--dest', '/srv/', '--json', ...PATIENT),
+      3,
+    )
+    assert.deepEqual([web1!.status, web2!.error!.params['variant']], ['done', 'host-key'])
+    assert.doesNotMatch(await hosts.must(0, 'ls /tmp'), /master/)
   })
+})
+
+test("logins of one group share a destination's releases, and run none of each other's commands", NEEDS_SSHD, async (t) => {
+  const before = `echo web:x:2100:deploy,other >>/etc/group; install -d -m 2775 -g web /srv/app
+    printf '#!/bin/sh\\numask 077; exec sh "$@"\\n' >/opt/login; chmod +x /opt/login; sed -i '/^deploy/s,/bin/sh,/opt/login,' /etc/passwd`
+  const hosts = await open(t, 'sshteam', { before })
+  const as = (user: string, ...args: string[]): Promise<CliResult> => hosts.polycast(...args, '--ssh', `${user}@web1`, '--json', ...PATIENT)
+  const release = async (user: string, version: string, ...args: string[]): Promise<CliResult> => {
+    await hosts.must(0, `mkdir -p app; echo ${version} >app/version`)
+    return as(user, 'send', 'app', '--dest', '/srv/app', '--release', ...args)
+  }
+  const state = (): Promise<string> => hosts.must(1, 'cd /srv/app; cat current/version /home/*/ran; stat -c %U releases/* | sort')
+
+  receiptsOf(await release('deploy', 'one', '--shared', 'logs/', '--then', 'echo deploy $(id -un) >>~/ran'), 0)
+  const second = await release('other', 'two', '--shared', 'logs/')
+  assert.equal(second.stderr, '')
+  receiptsOf(second, 0)
+  assert.equal(receiptsOf(await as('other', 'undo', '/srv/app'), 3)['web1']!.error!.code, 'hook-unknown')
+  receiptsOf(await as('other', 'undo', '/srv/app', '--then', 'echo other $(id -un) >>~/ran'), 0)
+  assert.equal(await state(), 'one\ndeploy deploy\nother other\ndeploy\nother\n')
+  assert.equal(await hosts.must(1, `find /srv/app -type f -perm /044 -exec grep -l 'id -un' {} + || :`), '')
 })
 
 test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t) => {

@@ -9,13 +9,14 @@ const MAX_CHARACTERS = 500
 /** The first match decides. A jump host's refusal is followed by a line about a closed connection, so `dropped` comes last. */
 const CAUSES = [
   ['host-key', /Host key verification failed/],
-  ['login', /Permission denied \(|Too many authentication failures/],
+  ['login', /Permission denied(?: \(|, please try again)|Too many authentication failures/],
   ['unreachable', /Could not resolve|connect to host|open failed/],
   ['dropped', /_exchange_identification|Connection (?:closed|reset) by/],
 ] as const
 
 export function loginFailure(host: string, code: number | null, output: string): PolycastError {
-  const reason = lastWords(output) || `it ended with ${code ?? 'a signal'}, and gave no reason`
+  const reason =
+    lastWords(output) || `it ended with ${code ?? 'a signal'}, and gave no reason${code === SSH_FAILED ? ', as with ssh -q' : ''}`
   const other = code === SSH_FAILED ? undefined : /^env: /m.test(output) ? 'local' : 'no-shell'
   const variant = CAUSES.find(([, pattern]) => pattern.test(output))?.[0] ?? other
   return fail('ssh-failed', { host, reason, ...(variant && { variant }) })

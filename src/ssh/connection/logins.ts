@@ -9,6 +9,7 @@ import { backoffMs } from '../../core/lib/backoff.ts'
 import { formatDuration } from '../../core/lib/quantities.ts'
 import type { SshTarget } from '../host-list.ts'
 import { RemoteShell } from './remote-shell.ts'
+import { groupsKnownBy } from './ssh-options.ts'
 
 const MAX_AT_ONCE = 8
 /**
@@ -72,16 +73,24 @@ export class Logins {
     for (; this.#running + 1 <= this.#atOnce && this.#waiting.length > 0; this.#running++) this.#waiting.shift()!()
   }
 
-  async #logIn(target: SshTarget, signal: AbortSignal): Promise<RemoteShell> {
+  /** Each login finds out for itself which options ssh knows, since the words that tell may come from the host. */
+  async #logIn(target: SshTarget, signal: AbortSignal, knownGroups?: number): Promise<RemoteShell> {
     signal.throwIfAborted()
     const { sshCommand, connectTimeoutMs, mayForwardAgent } = this.#settings
-    const shell = new RemoteShell(target, sshCommand, mayForwardAgent)
+    const wishes = { mayForwardAgent, knownGroups }
+    const shell = new RemoteShell(target, sshCommand, wishes)
     const cancel = awakeClock.schedule(connectTimeoutMs, () => {
       const reason = `no shell has answered within ${formatDuration(connectTimeoutMs)}${shell.lastWords && ` (${shell.lastWords})`}`
       shell.abort(fail('ssh-failed', { host: target.name, reason, variant: 'silent' }))
     })
     const unlisten = onAbort(signal, () => shell.abort(signal.reason))
-    await shell.logIn().finally(cancel).finally(unlisten)
-    return shell
+    try {
+      await shell.logIn().finally(cancel).finally(unlisten)
+      return shell
+    } catch (error) {
+      const fewer = groupsKnownBy(shell.lastWords, wishes)
+      if (fewer === undefined) throw error
+      return this.#logIn(target, signal, fewer)
+    }
   }
 }

@@ -7,6 +7,7 @@ import type { PolycastError } from '../../agent/base/errors.ts'
 import { whenAborted } from '../../agent/base/waiting.ts'
 import { shellWord } from '../../core/lib/escaped-text.ts'
 import { Logins } from './logins.ts'
+import { sshOptions } from './ssh-options.ts'
 
 const TARGET = { name: 'web1', host: 'web1', user: 'deploy', port: 2222 }
 
@@ -44,6 +45,25 @@ test("an entry's user and port come before those of the command, and the agent i
   }
   assert.match(await argsWith(false), /^-l deploy -p 2222 -l other -p 22 .* ForwardAgent=no /)
   assert.doesNotMatch(await argsWith(true), /ForwardAgent/)
+})
+
+test('an ssh that refuses the options of later versions is started again without them', async (t) => {
+  const refusing = (names: string): string =>
+    `for word; do case $word in ${names}) echo "command-line: line 0: Bad configuration option: \${word%=*}" | tr A-Z a-z >&2; exit 255; esac; done`
+  for (const [names, left] of [
+    ['StdinNull=*', ['RemoteCommand']],
+    ['StdinNull=*|RemoteCommand=*', null],
+  ] as const) {
+    const { folder, opening } = logIn(t, `${refusing(names)}; echo "$@" >args; exec sh`)
+    await opening
+    assert.deepEqual(readFileSync(join(folder, 'args'), 'utf8').match(/RemoteCommand|StdinNull|SessionType|ForkAfter/g), left)
+  }
+  await assert.rejects(logIn(t, 'echo Bad configuration option: remotecommand >&2; exit 255').opening, { code: 'ssh-failed' })
+})
+
+test('sshpass may answer the question for a password', () => {
+  assert.ok(sshOptions('sshpass -e ssh', {}).includes('BatchMode=no'))
+  assert.ok(sshOptions('ssh -i sshpass.key', {}).includes('BatchMode=yes'))
 })
 
 test('when a script leaves input unread, the shell exits instead of running that input as commands', async (t) => {

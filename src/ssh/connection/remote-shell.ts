@@ -17,16 +17,7 @@ import { unlessAborted, within } from '../../agent/base/waiting.ts'
 import { shellWord } from '../../core/lib/escaped-text.ts'
 import type { SshTarget } from '../host-list.ts'
 import { lastWords, loginFailure } from './login-failure.ts'
-
-/** scp passes the first three options too. ssh takes the first value of an option, so those in `--ssh-command` win. */
-const SSH_OPTIONS = [
-  'ClearAllForwardings=yes',
-  'PermitLocalCommand=no',
-  'RemoteCommand=none',
-  'BatchMode=yes',
-  'ServerAliveInterval=10',
-  'ServerAliveCountMax=4',
-].flatMap((option) => ['-o', option])
+import { sshOptions, type OptionWishes } from './ssh-options.ts'
 
 /**
  * A background loop that writes a byte every second. Without traffic, the host's TCP would not notice a lost connection, and the shell
@@ -65,16 +56,13 @@ export class RemoteShell {
   #onOutput: () => void = () => undefined
   #isLoggedIn = false
 
-  /**
-   * Starts ssh. `sshCommand` is a command line of this machine's shell, as in `GIT_SSH_COMMAND`. The host gets the operator's
-   * ssh agent only with `mayForwardAgent`, and only if ssh is configured so. scp never forwards it, but a hook may need it.
-   */
-  constructor(target: SshTarget, sshCommand: string, mayForwardAgent: boolean = false) {
+  /** Starts ssh. `sshCommand` is a command line of this machine's shell, as in `GIT_SSH_COMMAND`. */
+  constructor(target: SshTarget, sshCommand: string, wishes: OptionWishes = {}) {
     const { name, host, user, port } = target
     this.target = target
     this.ended = this.#end.signal
     const login = [...(user === undefined ? [] : ['-l', user]), ...(port === undefined ? [] : ['-p', String(port)])]
-    const options = [...SSH_OPTIONS, ...(mayForwardAgent ? [] : ['-o', 'ForwardAgent=no']), ...login]
+    const options = [...sshOptions(sshCommand, wishes), ...login]
     // ssh runs detached, in a session of its own, so it has no terminal to prompt on. BatchMode alone would not stop the prompts for a jump
     // host. Ctrl-C does not reach ssh either, so the command can still cancel its delivery.
     this.#ssh = spawn('/bin/sh', ['-c', `exec env ${withFirst(sshCommand, login)} "$@"`, 'ssh', '-T', '-x', ...options, host, 'exec sh'], {
