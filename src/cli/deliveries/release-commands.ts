@@ -23,7 +23,7 @@ export async function tellWhoRunsWhat(context: Context, { id, isRelease, isDryRu
   const groups = new Map<string, string[]>()
   for (const { name, state, contentId, path } of asked.filter((member) => selected.has(member.name))) {
     const release = releases.findLast((one) => contentId !== undefined && one.contentId === contentId)
-    const what = state === 'unknown' ? 'no answer' : state === 'none' ? 'no release' : release ? `${release.name} (${release.id})` : path!
+    const what = state === 'unknown' ? 'unknown' : state === 'none' ? 'no release' : release ? `${release.name} (${release.id})` : path!
     if (!groups.has(what)) groups.set(what, [])
     groups.get(what)!.push(name)
   }

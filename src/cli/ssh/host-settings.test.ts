@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { SendingPace } from '../../ssh/program/sending-pace.ts'
 import { Context } from '../client/context.ts'
-import { fromHome, hostSettings } from './host-settings.ts'
+import { fromHome, hostSettings, warnOfTilde } from './host-settings.ts'
 
 async function namesOf(...ssh: string[]): Promise<string[]> {
   const context = await Context.overSsh({}, {})
@@ -52,4 +52,19 @@ test('while hosts wait for the program, the status line counts the bytes that we
 
 test('a tilde and a dot mean the home directory on the host', () => {
   assert.deepEqual(['~', '.', '~/app', '~app', '/srv/~'].map(fromHome), ['./', './', './app', '~app', '/srv/~'])
+})
+
+test("a line of /etc/hosts and another user's tilde keep their meaning, and get a warning", async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'polycast-hosts-'))
+  const context = await Context.overSsh({}, {})
+  t.after(() => Promise.all([rm(folder, { recursive: true }), context.close()]))
+  const notes: string[] = []
+  t.mock.method(context, 'note', (text: string) => notes.push(text))
+  for (const line of ['10.0.0.1 web1', '10.0.0.1 10.0.0.2', 'web1 web2']) {
+    await writeFile(join(folder, 'hosts'), line)
+    assert.equal((await hostSettings(context, { ssh: [join(folder, 'hosts')] })).targets.length, 2)
+  }
+  for (const dest of ['~deploy/app', '~/app', '~', undefined]) warnOfTilde(context, dest)
+  assert.equal(notes.length, 2)
+  assert.match(notes.join(''), /10.0.0.1 and web1 in .* count as separate hosts[^]*~deploy is taken as a name/)
 })

@@ -1,5 +1,6 @@
 /** Turns the flags about ssh into the settings of `openHosts`. */
 import { stat } from 'node:fs/promises'
+import { isIP } from 'node:net'
 import { homedir } from 'node:os'
 import { onAbort } from '../../agent/base/waiting.ts'
 import { targetsOf, type ListedHost } from '../../ssh/host-list.ts'
@@ -28,7 +29,7 @@ export async function hostSettings(context: Context, flags: SshFlags & { timeout
   const { fail } = await import('../../agent/base/errors.ts')
   const { ssh = [], sshCommand = 'ssh' } = flags
   if (sshCommand.trim() === '') throw await failure('usage', { reason: '--ssh-command is empty.' })
-  const targets = targetsOf((await Promise.all(ssh.map(listedIn))).flat())
+  const targets = targetsOf((await Promise.all(ssh.map((value) => listedIn(context, value)))).flat())
   const timeoutMs = (await milliseconds('--timeout', flags.timeout)) || Infinity
   const over = new AbortController()
   onAbort(context.interrupted, () => over.abort(fail('cancelled', { reason: 'Ctrl-C' })))
@@ -76,7 +77,14 @@ export function fromHome(path: string): string {
   return path.replace(/^~(?:\/+|$)/, './').replace(/^\.$/, './')
 }
 
-async function listedIn(value: string): Promise<ListedHost[]> {
+/** scp takes `~deploy` for that user's home. Here it is a name like any other. */
+export function warnOfTilde(context: Context, dest: string = ''): void {
+  const [name] = /^~[^/]+/.exec(dest) ?? []
+  if (name !== undefined)
+    context.note(`polycast: ${printable(name)} is taken as a name in the login's home. For another user's home, give its full path.\n`)
+}
+
+async function listedIn(context: Context, value: string): Promise<ListedHost[]> {
   const [, host, dest] = SCP_TARGET.exec(value) ?? []
   if (dest !== undefined && (await stat(value).catch(() => undefined)) === undefined)
     throw await failure('usage', { reason: `--ssh takes only hosts. Write: --ssh ${host} --dest ${dest}` })
@@ -86,5 +94,9 @@ async function listedIn(value: string): Promise<ListedHost[]> {
   const name = !isFile ? '--ssh' : path === '-' ? 'standard input' : path
   const lines = await entriesInList(isFile ? await readInputFile(path) : Buffer.from(value), name)
   if (lines.length === 0) throw await failure('usage', { reason: `${isFile ? `The list ${name}` : name} has no hosts.` })
+  const [first = '', ...rest] = lines[0]!.entries
+  // A line of /etc/hosts names one machine twice.
+  if (isFile && lines.length === 1 && isIP(first) !== 0 && rest.length > 0 && rest.every((entry) => isIP(entry) === 0))
+    context.note(`polycast: ${printable(`${first} and ${rest.join(', ')} in ${name}`)} count as separate hosts.\n`)
   return lines.flatMap(({ entries, where }) => entries.map((entry) => ({ entry, where: isFile ? where : name })))
 }

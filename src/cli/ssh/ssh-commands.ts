@@ -15,7 +15,8 @@ import { showReleases, tellWhoRunsWhat } from '../deliveries/release-commands.ts
 import { orderUndo, type UndoOptions } from '../deliveries/steering-commands.ts'
 import { follow, sendOrderOf, type SendOptions } from '../send/send.ts'
 import { confirmLosses, refuseEmptyRelease, warnOfIdleFlags } from '../send/source-checks.ts'
-import { fromHome, hostSettings } from './host-settings.ts'
+import { namesText } from '../terminal/outcome-view.ts'
+import { fromHome, hostSettings, warnOfTilde } from './host-settings.ts'
 import type { SshFlags } from './program-ssh.ts'
 import { closingNotes, SSH_ADVICE } from './ssh-notes.ts'
 
@@ -35,6 +36,7 @@ export async function sendOverSsh(
       ...names,
     }
     const job = { hooks, mayForwardAgent: Object.keys(hooks).length > 0, ...(await placesOf(given)) }
+    warnOfTilde(context, options.dest)
     await warnOfIdleFlags(context, given)
     await refuseEmptyRelease(given)
     const { newId } = await import('../../agent/deliveries/orders/ids.ts')
@@ -74,7 +76,12 @@ export async function undoOverSsh(
 export async function releasesOverSsh(given: string | undefined, options: Flags): Promise<number> {
   if (given === undefined)
     throw await failure('usage', { reason: '--ssh needs the destination, as in: polycast releases /srv/app --ssh hosts.txt' })
-  return atDestination(given, options, { hooks: {} }, (context, dest) => showReleases(context, dest).then(() => 0))
+  return atDestination(given, options, { hooks: {} }, async (context, dest, { failures }) => {
+    await showReleases(context, dest)
+    if (failures.size > 0)
+      context.note(`polycast: ${namesText([...failures.keys()])} could not be asked, so this list may be incomplete.\n`)
+    return 0
+  })
 }
 
 function atDestination(

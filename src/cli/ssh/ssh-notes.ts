@@ -1,4 +1,5 @@
 /** The advice at the end of a delivery over ssh. */
+import type { ErrorBody } from '../../agent/base/errors.ts'
 import type { DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import { appendTo } from '../../core/lib/multimaps.ts'
 import type { SitePlace } from '../../ssh/cluster/host-sites.ts'
@@ -10,7 +11,10 @@ export const SSH_ADVICE: Readonly<Record<string, string>> = {
   'delivery-paused':
     'The other hosts have not switched. Fix the cause or raise --max-failed, and run the command again. polycast undo DEST --ssh … rolls a release back.',
   'delivery-partial': 'Fix the causes and run the command again: hosts keep what they have received.',
-  'hook-unknown': "This host does not have the release's command, as after a rebuild. Give it to the undo with --then or --before.",
+  'hook-unknown':
+    "This login does not have the release's command, as after a rebuild or a colleague's release. Give it to the undo with --then or --before.",
+  'release-history-unreadable':
+    'If it belongs to another login, share the destination: chgrp GROUP DEST, chmod 2775 DEST, and one more release by that login. Remove only a damaged file.',
   'path-not-found': 'Check the path.',
   'no-space': 'Free space there. If that is not the disk of the destination, --ssh-cache names a folder on another one.',
   'dest-not-writable': 'Hosts write as the login user. Give that user access, or log in as another one: USER@HOST.',
@@ -24,8 +28,7 @@ export function closingNotes({ members }: DeliveryInfo, sites: ReadonlyMap<strin
   const cures = new Map<string, string[]>()
   const bySite = new Map<string, number[]>()
   for (const { name, receipt } of members) {
-    const { code = '', advice = '' } = receipt?.error ?? {}
-    const cure = ADVISED.test(code) ? advice : SSH_ADVICE[code]
+    const cure = receipt?.error && cureOf(receipt.error)
     if (cure !== undefined) appendTo(cures, cure, name)
     if (receipt !== undefined && receipt.receivedBytes > 0) appendTo(bySite, sites.get(name)?.site ?? name, receipt.receivedBytes)
   }
@@ -41,4 +44,12 @@ export function closingNotes({ members }: DeliveryInfo, sites: ReadonlyMap<strin
     `polycast: ${cause}, so ${copies.length} copies went through ssh.`,
     `  With one TCP port open between the hosts and named by --relay-port, this machine would send ${least} instead of ${sent}.`,
   ])
+}
+
+function cureOf({ code, advice, params }: ErrorBody): string | undefined {
+  // A hook's name is its flag and the hash of its command.
+  const [, flag] = (code === 'hook-failed' && /^(before|then)-/.exec(String(params['name']))) || []
+  if (flag === undefined) return ADVISED.test(code) ? advice : SSH_ADVICE[code]
+  const isLate = String(params['problem']).startsWith('ran longer')
+  return `${params['name']} is the command of --${flag}.${isLate ? ' --hook-timeout allows it more time.' : ''}`
 }
