@@ -1,4 +1,5 @@
 /** Finds the user of the program at the other end of a TCP connection within this machine, in Linux's tables of sockets (proc_net(5)). */
+import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { endianness } from 'node:os'
@@ -27,6 +28,15 @@ export async function readSocketUsers(): Promise<SocketUsers> {
   // A table is missing on other systems, and without IPv6.
   const tables = await Promise.all(['tcp', 'tcp6'].map((name) => readFile(`/proc/net/${name}`, 'latin1').catch(() => '')))
   return socketUsersIn(tables.join('\n'))
+}
+
+/** As `readSocketUsers`, for IPv4 sockets alone. A long table takes hundreds of reads, and here none of them waits for the event loop. */
+export function readSocketUsersSync(): SocketUsers {
+  try {
+    return socketUsersIn(readFileSync('/proc/net/tcp', 'latin1'))
+  } catch {
+    return socketUsersIn('') // The table is missing on other systems.
+  }
 }
 
 export function socketUsersIn(table: string): SocketUsers {
