@@ -469,7 +469,7 @@ test('a content that grows beyond the quota is refused at that point, and remove
 test('files of unknown length may take the space to keep free only while they are smaller than the space left', async (context) => {
   const directory = temporaryDirectory(context)
   const { store } = await openSample(context, directory, { limits: { keepFree: 100 * BLOCK_BYTES } })
-  const disk = { ...fs.statfsSync(directory), bsize: BLOCK_BYTES, frsize: BLOCK_BYTES, blocks: 1000, bfree: 150, bavail: 150 }
+  const disk = Object.assign(fs.statfsSync(directory), { bsize: BLOCK_BYTES, frsize: BLOCK_BYTES, blocks: 1000, bfree: 150, bavail: 150 })
   context.mock.method(fs.promises, 'statfs', async () => disk)
   await store.checkGrowth(500 * BLOCK_BYTES, 50 * BLOCK_BYTES)
   await store.checkGrowth(75 * BLOCK_BYTES, 75 * BLOCK_BYTES)

@@ -63,7 +63,7 @@ for (const [size, maxTellingMembers] of Object.entries({ small: 100, large: 2 })
   test(`when the only seed of a ${size} cluster is lost, and only seeds reach the upstream, all members have the last answers`, async (t) => {
     const [cluster, server] = [await clusterFor(t), await serverFor(t)]
     const beds: CacheBed[] = []
-    for (const name of ['seed', ...'abcdefgh'])
+    for (const name of 'seed a b c d e f g h'.split(' '))
       beds.push(await cacheFor(t, { u: server.url('/') }, {}, { cluster, name, viaSeeds: ['u'], maxTellingMembers }))
     const [seed, reader, early, ...others] = beds as [CacheBed, CacheBed, CacheBed, ...CacheBed[]]
     const paths = ['/1', '/2', '/3', '/4']
