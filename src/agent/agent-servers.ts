@@ -94,18 +94,17 @@ function apiParts(context: AgentContext, { gossip, services, access, doctor, own
     joined: () => context.joined,
     decided: (selector) => gossip.decided(selector),
     isStopping: () => context.closing.aborted,
-    doctor: async (target) => ({
-      ...(await (await doctor()).examine(target)),
-      ...(target === undefined && access !== undefined && gossip.linkProblem === undefined
-        ? {
-            cluster: [
-              ...seedFindings(gossip.members()),
-              ...unseenFindings(gossip.members()),
-              ...(gossip.self.isSeed ? rightsFindings(gossip.members()) : []),
-            ],
-          }
-        : {}),
-    }),
+    doctor: async (target) => {
+      const report = await (await doctor()).examine(target)
+      // A machine that is revoked or has no link lists all others as dead, which says nothing about the cluster.
+      const isCutOff = gossip.linkProblem !== undefined || report.examined[0]?.findings[0]?.code === 'revoked'
+      if (target !== undefined || access === undefined || isCutOff) return report
+      const members = gossip.members()
+      return {
+        ...report,
+        cluster: [...seedFindings(members), ...unseenFindings(members), ...(gossip.self.isSeed ? rightsFindings(members) : [])],
+      }
+    },
     rates: () => context.config,
     openapi: async () => {
       const { openapiDocument } = await import('./api/http/openapi.ts')
