@@ -144,7 +144,7 @@ test('limited members only receive', async (all) => {
     assert.deepEqual(await get(a1, `/v2/team/app/blobs/${digestOf(layers[1]!)}`), layers[1])
     assert.match(await (await askMirror(b1, '/v2/team/app/manifests/1')).text(), /b1 is a limited member/)
     const viaCache = async (till: Agent): Promise<string> => {
-      const { addresses } = (await till.api('GET', '/v1/agent')) as { addresses: { cache: string } }
+      const { addresses } = await till.api<{ addresses: { cache: string } }>('GET', '/v1/agent')
       return (await fetch(`http://${addresses.cache}/site/index`)).text()
     }
     assert.match(await viaCache(a1), /^page \d/)

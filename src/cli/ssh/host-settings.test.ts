@@ -57,7 +57,8 @@ test('a tilde and a dot mean the home directory on the host', () => {
 test("a line of /etc/hosts and another user's tilde keep their meaning, and get a warning", async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'polycast-hosts-'))
   const context = await Context.overSsh({}, {})
-  t.after(() => Promise.all([rm(folder, { recursive: true }), context.close()]))
+  t.after(() => context.close())
+  t.after(() => rm(folder, { recursive: true }))
   const notes: string[] = []
   t.mock.method(context, 'note', (text: string) => notes.push(text))
   for (const line of ['10.0.0.1 web1', '10.0.0.1 10.0.0.2', 'web1 web2']) {

@@ -145,6 +145,7 @@ function toldOf(output: GossipOutput): SimOutput | undefined {
     case 'standing':
     case 'standing-close':
     case 'standing-dial':
+    case 'standing-retagged':
     case 'standing-send':
       return undefined
   }
