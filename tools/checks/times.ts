@@ -41,6 +41,7 @@ const ESTIMATES: Readonly<Record<string, number>> = {
   'test/interop/streams': 60,
   'test/smoke/deliver': 60,
   'test/features/outbound': 80,
+  'test/features/limited': 80,
   'test/interop/dashboard': 70,
   'test/features/stopping': 70,
   'test/features/releases': 70,

@@ -97,9 +97,11 @@ class Members {
         call: async ({ name: member }, call, params) => {
           this.calls.set(member, (this.calls.get(member) ?? 0) + 1)
           if (this.down.has(member)) throw fail('member-unreachable', { address: member, reason: 'it is down' })
-          return call.result.parse(await this.handlers.get(member)!(call.params.parse(JSON.parse(JSON.stringify(params)))))
+          return call.result.parse(
+            await this.handlers.get(`${member} ${call.name}`)!(call.params.parse(JSON.parse(JSON.stringify(params)))),
+          )
         },
-        handle: (_call, handler) => void this.handlers.set(self.name, handler as Handler),
+        handle: (call, handler) => void this.handlers.set(`${self.name} ${call.name}`, handler as Handler),
       },
       clock: new ManualClock(Date.now()),
       log: { debug: () => undefined, info: () => undefined, warn: () => undefined },
@@ -134,7 +136,7 @@ test('a revocation reaches all members that live, by way of each other, and neve
 test('members take changes from whoever has them, and only those that an authority of theirs has signed', async (t) => {
   const members = await Members.open(t, ['s', 'n1'])
   const before = await members.state('n1')
-  const tell = (state: unknown): Promise<unknown> => members.handlers.get('n1')!({ state, names: [] })
+  const tell = (state: unknown): Promise<unknown> => members.handlers.get('n1 trust.tell')!({ state, names: [] })
   const later = { ...before, changedAt: before.changedAt + 1, gossipKeys: [Buffer.alloc(32).toString('base64')] }
   const stranger = makeAuthority(Date.now())
   await assert.rejects(tell(signState(later, stranger.key)), /not issued by this cluster/)
