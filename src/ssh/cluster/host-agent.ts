@@ -61,7 +61,7 @@ export async function prepareAgent(host: HostContext, wishes: AgentWishes): Prom
 export async function startHostAgent(host: HostContext, { site, address = LOOPBACK, port, material, now }: Membership): Promise<void> {
   const { name, dataDirectory, hooks, hookTimeoutMs } = prepared
   const clockOffsetMs = now - Date.now()
-  const [{ server: _server, ...entrance }] = await Promise.all([openOwnEntrance(host.carry), closePort()])
+  const [{ entrance }] = await Promise.all([openOwnEntrance(dataDirectory, host.carry), closePort()])
   const agent = await startTemporaryAgent({
     flags: {
       ...{ name, data: dataDirectory, bind: address, 'swarm-port': String(port) },

@@ -14,6 +14,7 @@ import { fail, isPolycastError } from '../../agent/base/errors.ts'
 import { lockDirectory, type DirectoryLock } from '../../agent/transfer/store/lock.ts'
 import { freeBytes } from '../../agent/transfer/store/space/free-space.ts'
 import { isPrivate, machineName, makePrivate, userCache } from '../private-folder.ts'
+import { ENTRANCE } from './own-entrance.ts'
 
 const FOLDER = `polycast-state-${process.getuid?.()}`
 /** The most commands of one user that may use a machine at once. */
@@ -24,7 +25,7 @@ const SPARE_BYTES = 1024 * 1024
  * The entries of the data directory that hold the orders and members of an earlier command. They are removed, because that command's
  * cluster is gone and its orders must not resume.
  */
-const OF_ONE_CLUSTER = ['catalog', 'records', 'gossip', 'api-token']
+const OF_ONE_CLUSTER = ['catalog', 'records', 'gossip', 'api-token', ENTRANCE]
 
 export interface StateWishes {
   readonly name: string

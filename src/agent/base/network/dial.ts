@@ -43,6 +43,11 @@ export async function dialHost(
   return dial(await unlessAborted(lookup(host, { all: true }), signal), port, { signal, localAddress })
 }
 
+/** Connects to a Unix socket. Rejects like `dial`. */
+export function dialPath(path: string, signal: AbortSignal): Promise<Socket> {
+  return dial([{ address: path, family: 0 }], 0, { signal, open: () => connect(path) })
+}
+
 /** Connects to the first address that answers. Rejects with the first failure when all have failed, or with the signal's reason. */
 export function dial(addresses: readonly Address[], port: number, options: DialOptions): Promise<Socket> {
   const { signal, localAddress, clock = systemClock, open = (address) => openSocket(address, port, localAddress) } = options

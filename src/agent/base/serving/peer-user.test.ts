@@ -3,11 +3,10 @@ import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { endianness } from 'node:os'
 import test from 'node:test'
-import { hasOwnRights, socketUsersIn, type SocketUsers } from './peer-user.ts'
+import { hasOwnRights, peerUserIn } from './peer-user.ts'
 
 const row = (from: string, to: string, state: string, uid: number): string =>
   `   1: ${from} ${to} ${state} 00000000:00000000 00:00000000 00000000  ${uid}        0 4711 1`
-const peerUserIn = (table: string, ends: Parameters<SocketUsers['ofPeer']>[0]): number | undefined => socketUsersIn(table).ofPeer(ends)
 
 test("the peer's user is that of the open socket with exactly its two ends", { skip: endianness() !== 'LE' }, () => {
   const ends = { remoteAddress: '::ffff:127.0.0.1', remotePort: 0xc000, localAddress: '::ffff:127.0.0.1', localPort: 0x1f0c }

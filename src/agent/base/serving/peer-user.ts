@@ -1,5 +1,4 @@
 /** Finds the user of the program at the other end of a TCP connection within this machine, in Linux's tables of sockets (proc_net(5)). */
-import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { endianness } from 'node:os'
@@ -9,48 +8,23 @@ type Ends = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'loca
 
 /** The kernel shows a socket that its program has closed as root's, so only this state counts. */
 const ESTABLISHED = '01'
-const LISTENING = '0A'
-
-/** The users of this machine's sockets at one moment. Each method returns a user id, or undefined if there is no such socket. */
-export interface SocketUsers {
-  /** The user of the socket whose own end is the peer's. */
-  readonly ofPeer: (socket: Ends) => number | undefined
-  readonly ofListener: (address: string, port: number) => number | undefined
-}
 
 /** Whether the peer runs as root or as this process's user, and so can read the same files. False where that cannot be found out. */
 export async function hasOwnRights(socket: Ends): Promise<boolean> {
-  const uid = (await readSocketUsers()).ofPeer(socket)
+  // A table is missing on other systems, and without IPv6.
+  const tables = await Promise.all(['tcp', 'tcp6'].map((name) => readFile(`/proc/net/${name}`, 'latin1').catch(() => '')))
+  const uid = peerUserIn(tables.join('\n'), socket)
   return uid !== undefined && (uid === 0 || uid === process.getuid?.())
 }
 
-export async function readSocketUsers(): Promise<SocketUsers> {
-  // A table is missing on other systems, and without IPv6.
-  const tables = await Promise.all(['tcp', 'tcp6'].map((name) => readFile(`/proc/net/${name}`, 'latin1').catch(() => '')))
-  return socketUsersIn(tables.join('\n'))
-}
-
-/** As `readSocketUsers`, for IPv4 sockets alone. A long table takes hundreds of reads, and here none of them waits for the event loop. */
-export function readSocketUsersSync(): SocketUsers {
-  try {
-    return socketUsersIn(readFileSync('/proc/net/tcp', 'latin1'))
-  } catch {
-    return socketUsersIn('') // The table is missing on other systems.
-  }
-}
-
-export function socketUsersIn(table: string): SocketUsers {
-  const users = new Map<string, number>()
+/** The user id of the socket whose own end is the peer's. */
+export function peerUserIn(table: string, { remoteAddress, remotePort, localAddress, localPort }: Ends): number | undefined {
+  const [theirs, ours] = [formsOf(remoteAddress, remotePort), formsOf(localAddress, localPort)]
   for (const line of table.split('\n')) {
     const [, from = '', to = '', state, , , , uid] = line.trim().split(/\s+/)
-    if (state === ESTABLISHED || state === LISTENING) users.set(state === LISTENING ? from : `${from} ${to}`, Number(uid))
+    if (state === ESTABLISHED && theirs.includes(from) && ours.includes(to)) return Number(uid)
   }
-  const firstOf = (keys: readonly string[]): number | undefined => keys.map((key) => users.get(key)).find((uid) => uid !== undefined)
-  return {
-    ofPeer: ({ remoteAddress, remotePort, localAddress, localPort }) =>
-      firstOf(formsOf(remoteAddress, remotePort).flatMap((theirs) => formsOf(localAddress, localPort).map((ours) => `${theirs} ${ours}`))),
-    ofListener: (address, port) => firstOf(formsOf(address, port)),
-  }
+  return undefined
 }
 
 /** An address and port as the tables write them. An IPv4 address also appears mapped into IPv6. */

@@ -60,7 +60,12 @@ export interface OutboundSettings {
   /** The name of the member's site; empty if the site should be detected. */
   readonly site: string
   /** If set, the member reaches its seed only through this address, such as the near end of an ssh session. */
-  readonly entrance?: { readonly host: string; readonly port: number }
+  readonly entrance?: {
+    readonly host: string
+    readonly port: number
+    /** A Unix socket, which takes the place of the port. */
+    readonly path?: string
+  }
 }
 
 /** Everything that a thread of the data plane is given at its start. */

@@ -10,7 +10,7 @@ import { readGiven, readSeedPlaces } from '../../../base/certificates/seed-place
 import { TrustFiles } from '../../../base/certificates/trust-files.ts'
 import { firstWay } from '../../../base/first-way.ts'
 import { explainFailure } from '../../../base/network/connection-failure.ts'
-import { dialHost } from '../../../base/network/dial.ts'
+import { dialHost, dialPath } from '../../../base/network/dial.ts'
 import { lanMark } from '../../../base/network/lan-mark.ts'
 import { SilenceTimer } from '../../../base/time/silence-timer.ts'
 import { connectOutwards, waysTried } from '../../sources/proxies/tunnel.ts'
@@ -28,7 +28,7 @@ const SEED_MS = 10_000
 /** A machine at the same site answers within this time. */
 const LAN_MS = 1500
 
-type Target = { readonly host: string; readonly port: number }
+type Target = NonNullable<OutboundSettings['entrance']>
 
 export class WaysOut {
   readonly #parts: OutboundParts
@@ -97,6 +97,7 @@ export class WaysOut {
   }
 
   async #open(target: Target, name: string | undefined, purpose: Purpose, signal: AbortSignal, silence?: SilenceTimer): Promise<Sealed> {
+    if (target.path !== undefined) return this.#parts.seal.open(await dialPath(target.path, signal), name, purpose, signal)
     const address = formatAddress(target.host, target.port)
     const { proxies } = this.#settings
     const isProxyFirst = address === this.#proxiedAddress
