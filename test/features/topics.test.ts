@@ -272,7 +272,8 @@ test('three agents and their topics', async (all) => {
   await all.test('a worker that was away is told of the jobs that went with their topic', async (t) => {
     await publish(a, 'removed', 'first')
     await shell(t, b, 'polycast sub removed --as away --from 0 --count 1')
-    await publish(a, 'removed?lines=true', '2\n3')
+    // The report waits for the calls that carry the jobs. One that came after the removal would still bring them to `b`.
+    await publish(a, 'removed?lines=true&report=true', '2\n3')
     await shell(t, a, 'polycast topic rm removed')
     await knowsPublishers(b, 'removed', 0)
     const { lines } = await subscribe(t, b, 'removed?as=away')
