@@ -16,8 +16,15 @@ import { turnsOf } from './turns.ts'
 /** A test file beside the code with this ending costs too much for the quick tier. */
 export const SLOW_SUFFIX = '.slow.test.ts'
 
-/** The agents of these files fill two cores. Beside other tests they would starve, and take their peers for lost. */
-const ALONE = ['test/faults/blobs.test.ts']
+/** These files run with no other test beside them. */
+export const ALONE: readonly string[] = [
+  // Its agents fill two cores. Beside other tests they would starve, and take their peers for lost.
+  'test/faults/blobs.test.ts',
+  // A writer that loses the CPU in the middle of a write looks like one that rewrites its file, and such a source is refused.
+  'test/features/live-directory.test.ts',
+  // A multicast session expels a receiver that lags for 250 ms, and not even a high priority rules that out on a full machine.
+  ...['multicast', 'multicast-hostile', 'multicast-networks'].map((name) => `test/testbed/${name}.test.ts`),
+]
 
 /**
  * If no test of a process ends for this long, the process is taken to hang. A limit on its total time would not work, because that time

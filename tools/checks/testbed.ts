@@ -3,7 +3,7 @@ import path from 'node:path'
 import { runChild } from './child.ts'
 import { addResults, type Context, type PartResult } from './part.ts'
 import { isCommand } from './programs.ts'
-import { findTestFiles, runEach } from './test-files.ts'
+import { ALONE, findTestFiles, runEach } from './test-files.ts'
 
 const COMMANDS = ['ip', 'tc', 'nft', 'nsenter', 'ping', 'curl']
 
@@ -24,9 +24,12 @@ export function runTestbedShared(context: Context): Promise<PartResult> {
  */
 export function runTestbedTimed(context: Context): Promise<PartResult> {
   const files = findTestFiles(context, 'test/testbed').filter((file) => !isPatient(file))
+  const urgent: Context = { ...context, priority: 'high', expectedMs: () => Infinity }
   return whereItCan(context, files, async () => {
-    const results: PartResult[] = []
-    for (const file of files) results.push(await runEach({ ...context, priority: 'high', expectedMs: () => Infinity }, [file]))
+    // The files that run alone ask for their turns together. Later on, each would have to wait for the longest tests to end.
+    const alone = files.filter((file) => ALONE.includes(file))
+    const results: PartResult[] = alone.length === 0 ? [] : [await runEach(urgent, alone)]
+    for (const file of files) if (!alone.includes(file)) results.push(await runEach(urgent, [file]))
     return addResults(results)
   })
 }
