@@ -61,6 +61,8 @@ export class Directory {
   readonly #vouched: Map<string, Map<string, Listed>> = new Map()
   /** Members whose version has no chains. */
   readonly unable = new OutdatedMembers((node) => this.nodes.call(node))
+  /** Whether the publisher has said that it removed this epoch. The part that remembers such removals sets this. */
+  isRemoved: (epoch: string) => boolean = () => false
 
   constructor({ gossip, calls, clock, log }: { gossip: ChainGossip; calls: Calls; clock: Clock; log: ServiceLog }) {
     this.#gossip = gossip
@@ -88,11 +90,14 @@ export class Directory {
     this.#set(keyOf(named), undefined)
   }
 
-  /** The listed chain of a head that its publisher has sent directly, which is quicker than gossip. */
-  heard(publisher: string, head: Head): Listed {
+  /**
+   * The listed chain of a head that its publisher has sent directly, which is quicker than gossip. Such a call may also be slower than the
+   * news of the chain's removal. It then lists nothing, because no later change would take the chain off the list again.
+   */
+  heard(publisher: string, head: Head): Listed | undefined {
     const key = `${publisher}\n${keyOf(head)}`
-    if (!this.#listed.has(key)) this.#list(publisher, keyOf(head), head)
-    return this.#listed.get(key)!
+    if (!this.#listed.has(key) && !this.isRemoved(head.epoch)) this.#list(publisher, keyOf(head), head)
+    return this.#listed.get(key)
   }
 
   /** Listens to a pattern until the returned function is called. */

@@ -262,7 +262,9 @@ export class Chains {
   }
 
   #hear(params: PushParams, publisher: string): Replica {
-    const replica = this.copyOf(this.host.directory.heard(publisher, params.head))
+    const listed = this.host.directory.heard(publisher, params.head)
+    if (listed === undefined) throw fail('topic-not-found', { topic: params.head.name })
+    const replica = this.copyOf(listed)
     if (!(replica instanceof Replica) || replica.publisher !== publisher || replica.head.epoch !== params.head.epoch)
       throw fail('overloaded', { reason: `it has not heard yet that ${params.head.name} has restarted` })
     const { clearedBelow = 0 } = params.head

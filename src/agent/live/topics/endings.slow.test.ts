@@ -21,6 +21,16 @@ test('each epoch that has come and gone while a worker was away is told, once', 
   ])
 })
 
+for (const arrival of ['before', 'after'] as const)
+  test(`a call that arrives ${arrival} the news of its topic's removal does not bring the topic back`, async () => {
+    const cluster = new JobCluster()
+    await cluster.work()
+    cluster.publish('jobs/a', 2)
+    cluster.removeDuringCall('jobs/a', arrival)
+    await cluster.work()
+    assert.deepEqual([rangesOf(cluster), cluster.done.size], [[['jobs/a', 1, 2, 'gone']], 0])
+  })
+
 test('of very many epochs of one topic, the oldest are told as one open range', async () => {
   const cluster = new JobCluster()
   await cluster.work()

@@ -87,6 +87,7 @@ export class Endings {
     )
     for (const one of saved) this.#note(one.state === 'listed' ? { ...one, state: 'unlisted' } : one, one.notedAt)
     for (const listed of directory.find('topic', '**')) this.#headChanged({ ...listed, isGone: false })
+    directory.isRemoved = (epoch) => this.#find(epoch)?.lastSeq !== undefined
     directory.heads.add((listed) => this.#headChanged(listed))
     directory.nodes.add((node) => (calls.isForgotten(node) ? this.#forgotten(node) : undefined))
     gossip.follow((state) => this.#stateChanged(state))
@@ -219,6 +220,9 @@ export class Endings {
       const others = newest.earlier?.filter((other) => other !== known) ?? []
       this.#note({ ...newest, earlier: earlierOf([...others, one].toSorted((a, b) => a.at - b.at)) })
     }
+    const listed = this.#host.directory.listed(publisher, { kind: 'topic', name: one.topic })
+    // A late call may have listed the epoch again after its head had left the node state.
+    if (listed?.head.epoch === one.epoch) this.#host.directory.doubt(listed)
     if (known === undefined && (!isNewest || (this.listed(one.epoch)?.epoch ?? one.epoch) !== one.epoch))
       for (const observer of [...this.observers]) observer.cameLate?.(ending)
   }

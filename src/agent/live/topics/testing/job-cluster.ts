@@ -69,8 +69,16 @@ export class JobCluster {
 
   remove(name: string): void {
     const head = this.lose(name)
-    if (head !== undefined)
-      this.#publisher.named.endings.removed({ head, tip: head.tip, now: () => this.#clock.now(), publisher: 'publisher' })
+    if (head !== undefined) this.#tellRemoval(head)
+  }
+
+  /** Removes a topic while a call with its head is on the way. The call arrives before or after the publisher's word of the removal. */
+  removeDuringCall(name: string, arrival: 'before' | 'after'): void {
+    const head = this.lose(name)!
+    const arrive = (): unknown => this.#reader!.host.directory.heard('publisher', head)
+    if (arrival === 'before') arrive()
+    this.#tellRemoval(head)
+    if (arrival === 'after') arrive()
   }
 
   /** Ends a topic without a word about its last message. */
@@ -185,6 +193,10 @@ export class JobCluster {
     meanwhile()
     subscription.end()
     return last
+  }
+
+  #tellRemoval(head: Head): void {
+    this.#publisher.named.endings.removed({ head, tip: head.tip, now: () => this.#clock.now(), publisher: 'publisher' })
   }
 
   #spread(key: string, value: Uint8Array | undefined): void {
