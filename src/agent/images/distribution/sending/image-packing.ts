@@ -27,6 +27,9 @@ export interface PackingParts extends Pick<Node, 'dataPlane'> {
   readonly publisher: Pick<ContentPublisher, 'passing' | 'want'>
 }
 
+/** Images shrink to about a third in gzip, and zeros to a thousandth. */
+const MAX_USUAL_RATIO = 50
+
 export class ImagePacking {
   readonly #parts: PackingParts
   readonly #folder: string
@@ -49,20 +52,20 @@ export class ImagePacking {
     await this.#emptied
     await mkdir(this.#folder, { recursive: true, mode: 0o700 }).catch(unwritable)
     const work = await mkdtemp(join(this.#folder, 'archive-')).catch(unwritable)
-    let [reservedBytes, knownBytes] = [0, Infinity]
-    // A small archive in gzip may hold more than the disk does, so each file counts against the quota before it is written. Beyond the
-    // archive's own length, the files also count as a content of unknown length, which `keep-free` limits.
+    let [reservedBytes, usualBytes] = [0, Infinity]
+    // A small archive in gzip may hold more than the disk does, so each file counts against the quota before it is written. If the archive
+    // grows more than images do, its files also count as a content of unknown length, which `keep-free` limits.
     const reserve = async (bytes: number): Promise<void> => {
       reservedBytes += bytes
       this.#spooledBytes += bytes
       await this.#parts.dataPlane.checkQuota(this.#spooledBytes)
-      if (reservedBytes > knownBytes) await this.#parts.dataPlane.checkGrowth(this.#spooledBytes, bytes)
+      if (reservedBytes > usualBytes) await this.#parts.dataPlane.checkGrowth(this.#spooledBytes, bytes)
       const freeBytes = await writableBytes(work).catch(unwritable)
       if (bytes > freeBytes) throw noRoom(work, bytes, freeBytes)
     }
     try {
       const source = await this.#open(archive, work, reserve, signal)
-      if ('stream' in source) knownBytes = source.bytes
+      if ('stream' in source) usualBytes = MAX_USUAL_RATIO * source.bytes
       const found = await readImageArchive(source, work, { signal, reserve, pick: archive.pick })
       const images = namesOf(found.images, archive.name)
       const keys = new Map<string, string>()

@@ -1,6 +1,6 @@
 /** Sent images on the fake cluster: which order gives a name its image, and how sends, pins and removals affect each other. */
 import assert from 'node:assert/strict'
-import { readFile, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import { gzipSync } from 'node:zlib'
@@ -188,13 +188,16 @@ test('when an archive holds more than the quota, it is refused before that file 
   assert.deepEqual(asked, [config.length, config.length + layers[0]!.length])
 })
 
-test('keep-free limits an archive in gzip, whose unpacked length is unknown, and no plain one', async (t) => {
+test('keep-free limits an archive in gzip only if it grows far more than images do', async (t) => {
   const origin = await start(await ImageBed.open(t), 'n1')
   origin.node.checkGrowth = () => Promise.reject(fail('no-space', { path: 'store', variant: 'keep-free' }))
-  await send(origin, 'plain', ['app:1'])
-  const source = join(origin.node.disk.directory, 'plain.tar')
-  await writeFile(`${source}.gz`, gzipSync(await readFile(source)))
-  await assert.rejects(send(origin, 'packed', ['app:1'], { source: `${source}.gz` }), { code: 'no-space', message: /keep-free/ })
+  const sendPacked = async (build: string, text: string): Promise<Delivery> => {
+    const [archive, source] = [new SampleArchive(), join(origin.node.disk.directory, `${build}.tar.gz`)]
+    await writeFile(source, gzipSync(await archive.put('manifest.json', [archive.dockerImage(sampleImage([text]), ['app:1'])]).tar()))
+    return send(origin, build, ['app:1'], { source })
+  }
+  await sendPacked('usual', Array.from({ length: 20_000 }, (_, line) => `line ${line}\n`).join(''))
+  await assert.rejects(sendPacked('zeros', '\0'.repeat(1_000_000)), { code: 'no-space', message: /keep-free/ })
 })
 
 test('an image that is named only by its id is sent with a warning, unless it gets a name', async (t) => {
