@@ -1,9 +1,4 @@
-/**
- * Keeps a running node in its secured cluster: it renews the node's certificate, adopts the changes that seeds make, and passes them on.
- *
- * A change spreads along a tree. Each member tells a few others, and gives each of them a share of the remaining members to tell. The
- * change is signed, so no member can alter it. A member that misses it, because it was off, asks a seed at its next start and periodically.
- */
+/** Keeps a running node in its secured cluster: it renews the node's certificate, and adopts the changes that seeds make. */
 import { createPublicKey, X509Certificate } from 'node:crypto'
 import { watch, type FSWatcher } from 'node:fs'
 import type { CodedLog } from '../../base/coded-log.ts'
@@ -13,9 +8,8 @@ import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client
 import { asPolycastError, isPolycastError } from '../../base/errors.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import { hostsOf, normalHost } from '../../base/certificates/certified-hosts.ts'
-import { isLimited, isSeedBy } from '../../cluster/membership/member.ts'
-import { adoptState, openState, readState, withoutKeys } from '../../base/certificates/cluster-state.ts'
-import type { ClusterState, SignedState } from '../../base/certificates/cluster-state.ts'
+import { isSeedBy } from '../../cluster/membership/member.ts'
+import { adoptState, openState, readState, type SignedState } from '../../base/certificates/cluster-state.ts'
 import { Issuer } from '../../base/certificates/issuer.ts'
 import { requestRenewal, type SwarmPlace } from '../../base/certificates/join-client.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
@@ -24,7 +18,8 @@ import { keepEnrolment } from './secure-node.ts'
 import { allSeedPlaces, keepSeedPlaces, readGiven } from '../../base/certificates/seed-places.ts'
 import type { SeedPlace } from '../../base/certificates/seed-places.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
-import { TRUST_NEWS, TRUST_TELL, type Spread } from './trust-messages.ts'
+import { ChangeSpreader } from './change-spreader.ts'
+import { TRUST_NEWS, TRUST_TELL } from './trust-messages.ts'
 
 export interface CertificateRenewerOptions {
   readonly dataDirectory: string
@@ -47,11 +42,6 @@ export interface CertificateRenewerOptions {
   readonly api: () => { readonly bind?: string | undefined; readonly names: readonly string[] }
 }
 
-/** The number of members that one node tells directly. */
-const FAN_OUT = 8
-/** The most limited members that a seed calls at a time. */
-const MAX_TOLD_AT_ONCE = 256
-const TELL_TIMEOUT_MS = 5000
 /** The interval between checks for renewal. It is shorter while this node sees no other member, since it may have missed a change. */
 const UPKEEP_MS = 15 * 60_000
 const LONELY_UPKEEP_MS = 30_000
@@ -68,6 +58,7 @@ const NOTE_MS = 1000
 
 export class CertificateRenewer {
   readonly issuer: Issuer
+  readonly spreader: ChangeSpreader
   readonly #options: CertificateRenewerOptions
   #cancelUpkeep: () => void = () => undefined
   #isClosed = false
@@ -83,6 +74,7 @@ export class CertificateRenewer {
   constructor(options: CertificateRenewerOptions) {
     this.#options = options
     this.issuer = new Issuer(options.dataDirectory, () => options.clock.now())
+    this.spreader = new ChangeSpreader({ ...options, issuer: this.issuer })
   }
 
   /** Starts to accept changes from other members. */
@@ -90,7 +82,7 @@ export class CertificateRenewer {
     const { calls, gossip } = this.#options
     calls.handle(TRUST_TELL, async ({ state, names }) => {
       await this.adopt(state)
-      const { missing, behind } = await this.tell(state, names)
+      const { missing, behind } = await this.spreader.tell(state, names)
       return { missing, behind: (await this.#isBehind()) ? [gossip.self.name, ...behind] : behind }
     })
     calls.handle(TRUST_NEWS, async ({ state }) => {
@@ -137,64 +129,6 @@ export class CertificateRenewer {
     if (newest === before[0]) return
     const isSeed = await this.issuer.isSeed()
     this.#scheduleUpkeep(isSeed ? 0 : Math.random() * RENEWAL_SPREAD_MS * this.#options.gossip.members().length)
-  }
-
-  /** On a seed: tells the named members of a change. Limited members are told directly, and without the keys of gossip. */
-  async announce(state: SignedState, names: readonly string[]): Promise<Spread> {
-    const limited = new Set(this.#options.gossip.members().flatMap((member) => (isLimited(member) ? member.name : [])))
-    const [full, others] = await Promise.all([
-      this.tell(
-        state,
-        names.filter((name) => !limited.has(name)),
-      ),
-      this.#tellLimited(
-        state,
-        names.filter((name) => limited.has(name)),
-      ),
-    ])
-    return { missing: [...full.missing, ...others.missing], behind: [...full.behind, ...others.behind] }
-  }
-
-  async #tellLimited(signed: SignedState, names: string[]): Promise<Spread> {
-    const spread = { missing: [] as string[], behind: [] as string[] }
-    if (names.length === 0) return spread
-    const state = await this.issuer.signedState(() => withoutKeys(JSON.parse(signed.state) as ClusterState))
-    const tellNext = async (): Promise<void> => {
-      for (let name = names.pop(); name !== undefined; name = names.pop()) {
-        const answer = await this.#options.calls
-          .call({ name }, TRUST_NEWS, { state }, { timeoutMs: TELL_TIMEOUT_MS })
-          .catch(() => undefined)
-        if (answer?.isBehind !== false) spread[answer === undefined ? 'missing' : 'behind'].push(name)
-      }
-    }
-    await Promise.all(Array.from({ length: MAX_TOLD_AT_ONCE }, tellNext))
-    return spread
-  }
-
-  /** Tells the named members along a tree. If one does not answer, this node tells that member's share itself. */
-  async tell(state: SignedState, names: readonly string[]): Promise<Spread> {
-    const { gossip, calls, log } = this.#options
-    const wanted = new Set(names)
-    const members = gossip.members().filter(({ name }) => wanted.has(name))
-    // Seeds come first, so that they are told directly: no member in between can keep a revocation from them.
-    const known = members.toSorted((a, b) => Number(b.isSeed) - Number(a.isSeed)).map(({ name }) => name)
-    for (const name of known) wanted.delete(name)
-    const groups = Array.from({ length: Math.min(FAN_OUT, known.length) }, (_, index) => known.filter((_one, at) => at % FAN_OUT === index))
-    const told = await Promise.all(
-      groups.map(async ([first = '', ...others]): Promise<Spread> => {
-        try {
-          return await calls.call({ name: first }, TRUST_TELL, { state, names: others }, { timeoutMs: TELL_TIMEOUT_MS })
-        } catch (error) {
-          log.debug({ member: first, reason: asPolycastError(error).message }, 'a member was not told of a change of the cluster')
-          const { missing, behind } = await this.tell(state, others)
-          return { missing: [first, ...missing], behind }
-        }
-      }),
-    )
-    return {
-      missing: [...wanted, ...told.flatMap(({ missing }) => missing)],
-      behind: told.flatMap(({ behind }) => behind),
-    }
   }
 
   /** Makes all parts of this node use the present contents of its trust files. */

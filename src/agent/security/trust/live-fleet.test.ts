@@ -10,7 +10,10 @@ function fleetOf(): { fleet: LiveFleet; events: Listeners<object>; prunes: Liste
   const [events, prunes, retired] = [new Listeners<object>(), new Listeners<string>(), [] as string[]]
   const nothing = (): undefined => undefined
   const parts = {
-    renewer: { issuer: { isSeed: async () => true, inTurn: async () => undefined, signedState: async () => ({}) }, announce: nothing },
+    renewer: {
+      issuer: { isSeed: async () => true, inTurn: async () => undefined, signedState: async () => ({}) },
+      spreader: { announce: nothing },
+    },
     gossip: {
       forget: async (name: string) => retired.push(name),
       onMemberEvent: events.add.bind(events),

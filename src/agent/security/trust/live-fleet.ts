@@ -15,7 +15,7 @@ import { TRUST_GROUPS } from './trust-messages.ts'
 import { swarmAddressOf } from '../../cluster/membership/member.ts'
 
 export interface LiveFleetParts {
-  readonly renewer: Pick<CertificateRenewer, 'issuer' | 'apply' | 'announce'>
+  readonly renewer: Pick<CertificateRenewer, 'issuer' | 'apply' | 'spreader'>
   readonly gossip: Pick<GossipClient, 'forget' | 'goneForMs' | 'members' | 'onMemberEvent' | 'onPrune'>
   readonly dataPlane: Pick<AgentDataPlane, 'tryPort'>
   readonly calls: Pick<Calls, 'call' | 'handle' | 'member' | 'live' | 'selfName'>
@@ -105,7 +105,7 @@ export class LiveFleet implements Fleet {
       const revocations = [...untold].flatMap(([name, at]) => replacement(name, at))
       const signed = await renewer.issuer.signedState((state) => ({ ...state, revocations }))
       const members = calls.live().filter(({ name, swarmPort }) => swarmPort > 0 && !untold.has(name))
-      await renewer.announce(
+      await renewer.spreader.announce(
         signed,
         members.map(({ name }) => name),
       )

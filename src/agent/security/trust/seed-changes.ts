@@ -16,6 +16,7 @@ import { hasFeature } from '../../cluster/membership/protocol.ts'
 import type { Credential } from '../access/access-token.ts'
 import type { Enrolment } from '../../base/certificates/issuer.ts'
 import { readKeyHolders } from '../../base/certificates/key-holders.ts'
+import { askSeeds } from './ask-seeds.ts'
 import { SEED_APPOINT, SEED_COPY, SEED_ORDER, SEED_RESIGN, SEED_STATUS, type SeedChange, type SeedStatus } from './seed-messages.ts'
 import { checkSeedOrder, signSeedOrder, type SeedOrder, type SignedSeedOrder } from './seed-order.ts'
 import { SeedRole, STATUS_TIMEOUT_MS, type SeedParts } from './seed-role.ts'
@@ -47,20 +48,13 @@ export class SeedChanges {
     const signed = signSeedOrder(order, calls.selfName, token, this.#clock.now())
     const isChanged = calls.member(order.name)?.isSeed !== (order.action === 'add')
     const seeds = calls.seeds().toSorted((a, b) => Number(a.name === order.name) - Number(b.name === order.name))
-    let last: unknown = fail('seed-change-refused', { name: order.name, reason: 'no seed is alive', hint: 'Start one first.' })
-    // Each seed is asked twice, because the first answer is lost if one of the two nodes changes its role.
-    for (const { name } of seeds.flatMap((seed) => [seed, seed])) {
-      try {
-        const change = await calls
-          .call({ name }, SEED_ORDER, signed, { timeoutMs: 2 * CHANGE_TIMEOUT_MS, needsSeedRole: true })
-          .catch(ifTooOld(SEED_ORDER, (error) => void (last = error)))
-        if (change !== undefined) return { ...change, isChanged: change.isChanged || isChanged }
-      } catch (error) {
-        if (!isPolycastError(error, 'member-unreachable') && !isPolycastError(error, 'not-a-seed')) throw error
-        last = error
-      }
-    }
-    throw last
+    const change = await askSeeds(calls, SEED_ORDER, signed, {
+      // Each seed is asked twice, because the first answer is lost if one of the two nodes changes its role.
+      seeds: seeds.flatMap((seed) => [seed, seed]),
+      timeoutMs: 2 * CHANGE_TIMEOUT_MS,
+      withoutSeeds: fail('seed-change-refused', { name: order.name, reason: 'no seed is alive', hint: 'Start one first.' }),
+    })
+    return { ...change, isChanged: change.isChanged || isChanged }
   }
 
   /** Carries out an order that the member `via` has passed on. Errors: as `remove`, not-secured, token-refused, role-too-small. */
@@ -141,7 +135,7 @@ export class SeedChanges {
       throw fail('seed-change-refused', { name, reason: `${calls.selfName} lacks the newest authority's key`, hint: 'Use another seed.' })
     const enrolment = await renewer.issuer.promote(new X509Certificate(certificate), name, address)
     const others = calls.live().flatMap((one) => (one.isSeed ? one.name : []))
-    await renewer.tell(enrolment.state, others)
+    await renewer.spreader.tell(enrolment.state, others)
     return enrolment
   }
 

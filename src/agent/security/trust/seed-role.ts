@@ -20,7 +20,7 @@ export interface SeedParts {
   readonly calls: Pick<Calls, 'call' | 'live' | 'member' | 'seeds' | 'self' | 'selfName'>
   readonly records: Pick<Records, 'replicas' | 'level' | 'dropForeign' | 'takenOver'>
   /** Undefined in a cluster that is not secured. */
-  readonly renewer: Pick<CertificateRenewer, 'issuer' | 'apply' | 'renewSoon' | 'tell'> | undefined
+  readonly renewer: Pick<CertificateRenewer, 'issuer' | 'apply' | 'renewSoon' | 'spreader'> | undefined
   /** The ids of this node's unfinished orders that receivers accept only from a seed. */
   readonly ordersOfSeed: () => readonly string[]
   /** Whether a new seed could take over this node's standing orders. */

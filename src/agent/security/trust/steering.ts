@@ -6,12 +6,12 @@ import { z } from 'zod'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import { isPolycastError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time/clock.ts'
-import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import { keyReport, type KeyReport } from '../../cluster/gossip/gossip-schemas.ts'
 import type { Gossip } from '../../cluster/gossip/gossip.ts'
 import type { Credential } from '../access/access-token.ts'
+import { askSeeds } from './ask-seeds.ts'
 import { checkSeedOrder, signSeedOrder, type SeedOrder } from './seed-order.ts'
 
 const action = z.enum(['forget', 'prune', 'install-key', 'use-key', 'remove-key'])
@@ -35,26 +35,13 @@ export interface SteeringParts {
 /** Carries out an order from the API. Only an order about keys has a result. Errors: seed-needed, and those of gossip. */
 export async function steer(parts: SteeringParts, order: SteeringOrder, token: Credential | undefined): Promise<KeyReport | null> {
   const { calls, clock } = parts
-  let last: unknown
   try {
     return await carryOut(parts, order)
   } catch (error) {
     if (token === undefined || !isPolycastError(error, 'seed-needed')) throw error
-    last = error
+    const signed = signSeedOrder(order, calls.selfName, token, clock.now())
+    return askSeeds(calls, SEED_STEER, signed, { seeds: calls.seeds(), timeoutMs: TIMEOUT_MS, withoutSeeds: error })
   }
-  const signed = signSeedOrder(order, calls.selfName, token, clock.now())
-  for (const { name } of calls.seeds()) {
-    try {
-      const report = await calls
-        .call({ name }, SEED_STEER, signed, { timeoutMs: TIMEOUT_MS, needsSeedRole: true })
-        .catch(ifTooOld(SEED_STEER, (error) => void (last = error)))
-      if (report !== undefined) return report
-    } catch (error) {
-      if (!isPolycastError(error, 'member-unreachable') && !isPolycastError(error, 'not-a-seed')) throw error
-      last = error
-    }
-  }
-  throw last
 }
 
 /** Answers the orders that members pass on. */

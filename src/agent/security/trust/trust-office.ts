@@ -309,7 +309,7 @@ export class TrustOffice {
     })
     const members = this.#gossip.gossipMembers().filter(({ isPolycast, status }) => isPolycast && status === 'alive')
     const names = members.map(({ name }) => name).filter((name) => name !== this.#gossip.self.name && !except.includes(name))
-    return this.#renewer.announce(signed, names)
+    return this.#renewer.spreader.announce(signed, names)
   }
 }
 
