@@ -168,11 +168,6 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     return asMember(this.#members.get(this.#options.worker.name)!)
   }
 
-  /** It rises when this node changes its tags, or refutes that it is suspect or dead. */
-  get incarnation(): number {
-    return this.#members.get(this.#options.worker.name)!.incarnation
-  }
-
   /** Whether this node was retired in an earlier run, and still stays away. */
   get isRetired(): boolean {
     return this.#options.worker.retirement !== undefined && !this.#hasReturned
@@ -344,7 +339,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   async forget(name: string, { isPrune }: { isPrune: boolean }): Promise<void> {
     const { self } = this
     if (name !== self.name && (isPrune || self.outbound !== undefined))
-      this.#requireSeed(isPrune ? 'prune members' : 'retire members for it')
+      this.#requireSeed(isPrune ? 'prune members' : 'retire members on behalf of an outbound member')
     // A prune is sent even for a member that is already forgotten here, since others may have missed it.
     if (!isPrune && !this.#members.has(name)) throw fail('member-not-found', { name })
     if (isPrune) this.#prunes.call(name)

@@ -18,7 +18,6 @@ const MAX_ASKED = 3
 interface WatchedGossip {
   readonly self: Member
   readonly isRetired: boolean
-  readonly incarnation: number
   members(): readonly Member[]
 }
 
@@ -54,12 +53,12 @@ export function startReachWatch({ config: { dataDirectory }, gossip, log, closin
 }
 
 function viewOf(gossip: WatchedGossip): GossipView | undefined {
-  const { name, address, gossipPort, swarmPort, isSeed } = gossip.self
+  const { name, address, gossipPort, swarmPort, isSeed, incarnation } = gossip.self
   if (isSeed || gossip.isRetired) return undefined
   const members = gossip.members()
   return {
     own: { name, address, gossipPort, swarmPort, interfaces: listAddresses().map((one) => one.address), file: 'its configuration file' },
-    incarnation: gossip.incarnation,
+    incarnation,
     memberCount: members.length,
     hasLiveSeed: members.some((member) => member.isSeed && member.status === 'alive'),
   }
