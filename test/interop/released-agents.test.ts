@@ -15,6 +15,7 @@ import { SampleArchive, sampleImage } from '#src/agent/images/archives/testing/s
 import { MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
 import { MIN_LANE_CONTENT_BYTES } from '#src/agent/transfer/data-plane/lanes/content-lanes.js'
+import { casesOf, sampled } from '#src/core/lib/testing/sampling.js'
 import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import { Cluster, hashOf, MIB, receiptOf, runCli, sampleBytes, sampleText, sha256, until, type Agent } from '../testing/cluster.ts'
 import { FtpServer } from '#src/agent/transfer/sources/ftp/testing/ftp-server.js'
@@ -23,6 +24,9 @@ import { knowsPublishers, messagesIn, missedIn, publish, subscribe } from '../te
 import { Minio, REGION, skipWithoutMinio } from './testing/minio.ts'
 import { upgradeInPlace } from './testing/upgrade-in-place.ts'
 import { programOf, SECOND_BUILD, skipWithout, VERSION_0_1, VERSION_0_2, VERSION_0_3, VERSION_0_4 } from './testing/released-programs.ts'
+
+/** Each version has to be built first. So a sample has only the oldest and the newest one. */
+const RELEASED = [VERSION_0_1, VERSION_0_4, VERSION_0_2, SECOND_BUILD, VERSION_0_3].slice(0, casesOf(5, 2))
 
 test('old and new agents deliver to each other, and share events, state and departures', { skip: skipWithout(VERSION_0_1) }, async (t) => {
   const cluster = await Cluster.open(t)
@@ -95,15 +99,17 @@ test('old and new agents deliver to each other, and share events, state and depa
   )
 })
 
-test('agents before 0.3 get plain bytes while later ones get compressed ones', { skip: skipWithout(VERSION_0_1) }, async (t) => {
+test(sampled('agents before 0.3 get plain bytes while later ones get compressed ones'), { skip: skipWithout(VERSION_0_1) }, async (t) => {
   const cluster = await Cluster.open(t)
-  const commits: Record<string, string> = { old1: VERSION_0_1, old2: VERSION_0_2, old3: SECOND_BUILD, last: VERSION_0_3 }
-  const agents = await cluster.startAll(['new1', 'old1', 'new2', 'old2', 'old3', 'last'], (name) => ({
+  const agents = await cluster.startAll(['new1', 'new2', ...RELEASED], (name) => ({
     flags: ['--upload-rate', '20MB'],
-    ...(name in commits && { main: programOf(commits[name]!) }),
+    ...(RELEASED.includes(name) && { main: programOf(name) }),
   }))
-  const [new1, , new2, , old3, last] = agents as [Agent, Agent, Agent, Agent, Agent, Agent]
-  for (const [sender, ...flags] of [[new1], [new1, '--no-compress'], [old3], [last]] as const) {
+  const [new1, new2, ...old] = agents as [Agent, Agent, ...Agent[]]
+  const isPlain = ({ name }: Agent): boolean => [VERSION_0_1, VERSION_0_2, SECOND_BUILD].includes(name)
+  const later = old.filter((agent) => !isPlain(agent))
+  const oldSenders = old.filter(({ name }) => name !== VERSION_0_1 && name !== VERSION_0_2)
+  for (const [sender, ...flags] of [[new1], [new1, '--no-compress'], ...oldSenders.map((agent) => [agent] as const)] as const) {
     const dest = `${sender.name}${flags.join()}`
     const bytes = sampleText(dest, 6 * MIB)
     const sent = await sender.cli('send', await cluster.file(dest, bytes), '--to', 'all', '--id', dest, ...flags)
@@ -111,11 +117,12 @@ test('agents before 0.3 get plain bytes while later ones get compressed ones', {
     const delivery = await sender.delivery(dest)
     for (const member of agents.filter((agent) => agent !== sender)) {
       assert.equal(await hashOf(member.received(dest)), sha256(bytes))
-      if (member.name.startsWith('old') || flags.length > 0) assert.equal(receiptOf(delivery, member.name).wireBytes, undefined)
+      if (isPlain(member) || flags.length > 0) assert.equal(receiptOf(delivery, member.name).wireBytes, undefined)
     }
   }
-  const alone = await new1.send(await cluster.file('alone', sampleText('alone', MIB)), { selector: 'name=new2,name=last' })
-  for (const { name } of [new2, last]) assert.ok(receiptOf(alone, name).wireBytes! < MIB, name)
+  const selector = [new2, ...later].map(({ name }) => `name=${name}`).join()
+  const alone = await new1.send(await cluster.file('alone', sampleText('alone', MIB)), { selector })
+  for (const { name } of [new2, ...later]) assert.ok(receiptOf(alone, name).wireBytes! < MIB, name)
   for (const agent of [new1, new2]) assert.equal(await agent.metric('polycast_swarm_dropped_peers_total'), 0)
 })
 
@@ -123,9 +130,8 @@ for (const [situation, slowNames] of [
   ['one peer is slow', ['slow']],
   ['slow peers turn the trees into a mesh', ['slow', 'less-slow']],
 ] as const)
-  test(`agents of all releases go on when ${situation}`, { skip: skipWithout(VERSION_0_1) }, async (t) => {
+  test(sampled(`agents of all releases go on when ${situation}`), { skip: skipWithout(VERSION_0_1) }, async (t) => {
     const cluster = await Cluster.open(t)
-    const released = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3, VERSION_0_4]
     const main = await programWithoutJudge()
     // The rates are so low that neither slow peer finishes before its limit is lifted.
     const rates: Record<string, string[]> = {
@@ -133,8 +139,8 @@ for (const [situation, slowNames] of [
       slow: ['--download-rate', '32KiB'],
       'less-slow': ['--download-rate', '128KiB'],
     }
-    const [origin, ...old] = (await cluster.startAll(['origin', ...slowNames, ...released], (name) =>
-      released.includes(name)
+    const [origin, ...old] = (await cluster.startAll(['origin', ...slowNames, ...RELEASED], (name) =>
+      RELEASED.includes(name)
         ? { main: programOf(name) }
         : { flags: [...rates[name]!, '--no-multicast'], ...(name === 'origin' && { main }) },
     )) as [Agent, ...Agent[]]
@@ -235,10 +241,10 @@ test('releases of version 0.2 are undone beside its agents, and after the upgrad
   assert.match((await old[1]!.cli('releases', 'app')).stdout, /^v3 .* undone .*\nv2 .* undone .*\nv1 .* good, desired [^]*^2 of 2 members/m)
 })
 
-for (const commit of [SECOND_BUILD, VERSION_0_3])
-  test(`the data directories of ${commit} go on delivering after an upgrade and a chown -R`, { skip: skipWithout(commit) }, (t) =>
-    upgradeInPlace(t, programOf(commit)),
-  )
+// test/packages/earlier-releases.test.ts does the same with the releases before it.
+test('the data directories of 0.4.0 go on delivering after an upgrade and a chown -R', { skip: skipWithout(VERSION_0_4) }, (t) =>
+  upgradeInPlace(t, programOf(VERSION_0_4)),
+)
 
 test('the exclusion rules of an S3 prefix hold beside 0.2 agents', { skip: skipWithout(VERSION_0_2) || skipWithoutMinio }, async (t) => {
   const cluster = await Cluster.open(t)
