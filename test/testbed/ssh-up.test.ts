@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
-import type { HostReport } from '#src/ssh/install/install-hosts.js'
+import type { HostReport } from '#src/ssh/operator/install/install-hosts.js'
 import { NEEDS_SSHD, SshHosts } from './testing/ssh-hosts.ts'
 
 async function up(hosts: SshHosts, list: string, ...flags: string[]): Promise<HostReport[]> {

@@ -324,10 +324,21 @@ export const ROOMS: readonly Room[] = [
     mayImport: [...AGENT_GROUND, 'src/agent'],
   },
   {
-    folder: 'src/ssh',
-    about:
-      'reaches hosts that have only sshd (docs/specs/23-ssh.md). `connection/`: logins, shells and channels; `program/`: brings Polycast to a host; `host/`: its process there; `cluster/`: the temporary cluster of one command; `install/`: `polycast up --ssh`',
+    folder: 'src/ssh/shared',
+    about: 'the parts of `--ssh` that run on both machines: a remote shell, calls and channels, and the temporary agent with its folders',
     mayImport: ['src/core', 'src/outputs', 'src/agent'],
+  },
+  {
+    folder: 'src/ssh/host',
+    about: "runs on a host that has the program: its process, which answers the operator's calls; `install/`: its side of `up --ssh`",
+    mayImport: ['src/core', 'src/outputs', 'src/agent', 'src/ssh/shared'],
+  },
+  {
+    folder: 'src/ssh/operator',
+    about:
+      "runs on the operator's machine (docs/specs/23-ssh.md). `program/`: brings Polycast to a host; `cluster/`: the temporary cluster of one command; `install/`: `polycast up --ssh`",
+    mayImport: ['src/core', 'src/outputs', 'src/agent', 'src/ssh/shared'],
+    mayImportTypesOf: ['src/ssh/host'],
   },
   {
     folder: 'src/dashboard/model',

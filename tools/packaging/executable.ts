@@ -4,7 +4,7 @@
  */
 import { chmod, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { fetchPinned } from '#src/ssh/program/pinned-packages.js'
+import { fetchPinned } from '#src/ssh/operator/program/pinned-packages.js'
 import { withNote } from './elf-note.ts'
 import { filesBelow, putFile, readJson } from './file-tree.ts'
 import type { Manifest } from './npm-package.ts'

@@ -9,7 +9,7 @@ import path from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { fileOf, packArchive } from '#src/agent/base/tar/tar-gzip.js'
-import { NODE_VERSION } from '#src/ssh/program/pinned-packages.js'
+import { NODE_VERSION } from '#src/ssh/operator/program/pinned-packages.js'
 import { putFile } from './file-tree.ts'
 import { runtimeFor } from './runtime.ts'
 

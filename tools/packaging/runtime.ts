@@ -5,7 +5,7 @@
 import { hash } from 'node:crypto'
 import { mkdir, readFile } from 'node:fs/promises'
 import path from 'node:path'
-import { fetchPackage, NODE_HASHES, NODE_VERSION } from '#src/ssh/program/pinned-packages.js'
+import { fetchPackage, NODE_HASHES, NODE_VERSION } from '#src/ssh/operator/program/pinned-packages.js'
 import { putFile } from './file-tree.ts'
 import { keptFolder } from './kept-folder.ts'
 import { downloadNode, nodeSite, NodeSiteUnavailable } from './official-node.ts'

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { SendingPace } from '../../ssh/program/sending-pace.ts'
+import { SendingPace } from '../../ssh/shared/sending-pace.ts'
 import { Context } from '../client/context.ts'
 import { fromHome, hostSettings, warnOfTilde } from './host-settings.ts'
 

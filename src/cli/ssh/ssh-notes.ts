@@ -2,7 +2,7 @@
 import type { ErrorBody } from '../../agent/base/errors.ts'
 import type { DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import { appendTo } from '../../core/lib/multimaps.ts'
-import type { SitePlace } from '../../ssh/cluster/host-sites.ts'
+import type { SitePlace } from '../../ssh/host/peer-port.ts'
 import { formatBytes, formatLines } from '../terminal/formatting.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 

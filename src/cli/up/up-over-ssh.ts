@@ -1,8 +1,8 @@
-/** `polycast up --ssh`: asks this machine's agent for its cluster, and prints the report. The work is done in ssh/install. */
+/** `polycast up --ssh`: asks this machine's agent for its cluster, and prints the report. The work is done in ssh/operator/install. */
 import type { UpWish } from '../../agent/operations/setup/operator.ts'
-import type { FleetWish } from '../../ssh/install/fleet-setup.ts'
-import type { Change } from '../../ssh/install/host-member.ts'
-import { installHosts, type HostReport } from '../../ssh/install/install-hosts.ts'
+import type { FleetWish } from '../../ssh/operator/install/fleet-setup.ts'
+import type { Change } from '../../ssh/host/install/host-member.ts'
+import { installHosts, type HostReport } from '../../ssh/operator/install/install-hosts.ts'
 import { readInput } from '../arguments/payload-input.ts'
 import { withContext, type Context } from '../client/context.ts'
 import { asFailure, explain, failure, hasCode, INTERRUPTED } from '../client/failure.ts'

@@ -1,18 +1,14 @@
 /** The calls that a host's process answers. Each loads its code at its first use. Params and results are JSON. */
-import type * as MemberAgent from '../cluster/host-agent.ts'
-import type * as HostCache from '../program/host-cache.ts'
-import type * as Install from '../install/install-calls.ts'
+import type * as MemberAgent from './host-agent.ts'
+import type * as HostCache from './host-cache.ts'
+import type { InstallCalls } from './install/install-calls.ts'
 import type * as PeerPort from './peer-port.ts'
 
-export interface HostCalls {
+export interface HostCalls extends InstallCalls {
   'program.use': typeof HostCache.useProgram
   'program.serve': typeof HostCache.serveProgram
   'port.open': typeof PeerPort.openPort
   'port.probe': typeof PeerPort.probePorts
-  'install.inspect': typeof Install.inspectHost
-  'install.up': typeof Install.bringUpHost
-  'install.members': typeof Install.membersAtHost
-  'install.token': typeof Install.tokenAtHost
   'agent.prepare': typeof MemberAgent.prepareAgent
   'agent.start': typeof MemberAgent.startHostAgent
   'agent.settle': typeof MemberAgent.settleAgent
@@ -20,16 +16,16 @@ export interface HostCalls {
 }
 
 export const HOST_CALLS: { readonly [Name in keyof HostCalls]: () => Promise<HostCalls[Name]> } = {
-  'program.use': async () => (await import('../program/host-cache.ts')).useProgram,
-  'program.serve': async () => (await import('../program/host-cache.ts')).serveProgram,
+  'program.use': async () => (await import('./host-cache.ts')).useProgram,
+  'program.serve': async () => (await import('./host-cache.ts')).serveProgram,
   'port.open': async () => (await import('./peer-port.ts')).openPort,
   'port.probe': async () => (await import('./peer-port.ts')).probePorts,
-  'install.inspect': async () => (await import('../install/install-calls.ts')).inspectHost,
-  'install.up': async () => (await import('../install/install-calls.ts')).bringUpHost,
-  'install.members': async () => (await import('../install/install-calls.ts')).membersAtHost,
-  'install.token': async () => (await import('../install/install-calls.ts')).tokenAtHost,
-  'agent.prepare': async () => (await import('../cluster/host-agent.ts')).prepareAgent,
-  'agent.start': async () => (await import('../cluster/host-agent.ts')).startHostAgent,
-  'agent.settle': async () => (await import('../cluster/host-agent.ts')).settleAgent,
-  'releases.keep': async () => (await import('../cluster/host-agent.ts')).keepReleases,
+  'install.inspect': async () => (await import('./install/install-calls.ts')).inspectHost,
+  'install.up': async () => (await import('./install/install-calls.ts')).bringUpHost,
+  'install.members': async () => (await import('./install/install-calls.ts')).membersAtHost,
+  'install.token': async () => (await import('./install/install-calls.ts')).tokenAtHost,
+  'agent.prepare': async () => (await import('./host-agent.ts')).prepareAgent,
+  'agent.start': async () => (await import('./host-agent.ts')).startHostAgent,
+  'agent.settle': async () => (await import('./host-agent.ts')).settleAgent,
+  'releases.keep': async () => (await import('./host-agent.ts')).keepReleases,
 }

@@ -2,9 +2,9 @@
 import { explainOutermost } from '../../agent/base/errno.ts'
 import { serialiseError } from '../../agent/base/errors.ts'
 import { awakeClock } from '../../agent/base/time/clock.ts'
-import { Channels } from '../connection/channels.ts'
+import { Channels } from '../shared/channels.ts'
 import { HOST_CALLS, type HostCalls } from './host-calls.ts'
-import type { HostContext } from './host-context.ts'
+import type { HostContext } from '../shared/host-context.ts'
 
 /**
  * The time limit for each shutdown step. When a step exceeds it, the process kills itself, because even `process.exit` would wait for a

@@ -11,7 +11,13 @@ import { networkInterfaces } from 'node:os'
 import { firstWay } from '../../agent/base/first-way.ts'
 import { isSameSecret } from '../../agent/base/keys/same-secret.ts'
 import { SharedPlaces } from '../../agent/base/network/shared-places.ts'
-import type { HostContext } from './host-context.ts'
+import type { HostContext } from '../shared/host-context.ts'
+
+export interface SitePlace {
+  readonly site: string
+  /** The address at which the other hosts of the site reach this host; undefined if the host is alone at its site. */
+  readonly address: string | undefined
+}
 
 export interface PortPlace {
   /** The address at which ssh has reached the host, and then those of its interfaces. */

@@ -1,0 +1,102 @@
+/** A host's side of a temporary cluster: an outbound member whose way to its seed leads through the ssh session. */
+import { resolve } from 'node:path'
+import type { Agent } from '../../agent/agent.ts'
+import type { TrustMaterial } from '../../agent/base/certificates/material.ts'
+import { Queues } from '../../agent/base/queues.ts'
+import { awakeClock } from '../../agent/base/time/clock.ts'
+import { pause } from '../../agent/base/waiting.ts'
+import type { ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
+import type { HostContext } from '../shared/host-context.ts'
+import { closePort, type SitePlace } from './peer-port.ts'
+import { openOwnEntrance } from '../shared/own-entrance.ts'
+import { addToReleaseLog, readReleaseLog, type ReleaseLog } from '../shared/release-log.ts'
+import { claimState, type StateWishes } from '../shared/state-folder.ts'
+import { HOOK_TIMEOUTS_PER_SWITCH } from '../shared/switch-time.ts'
+import { startTemporaryAgent } from '../shared/temporary-agent.ts'
+
+const LOOPBACK = '127.0.0.1'
+const SETTLE_POLL_MS = 50
+
+export interface AgentWishes extends StateWishes {
+  /** The destination of a release or an undo. */
+  readonly releaseDest: string | undefined
+  readonly hooks: ReleaseLog['hooks']
+  readonly hookTimeoutMs: number
+}
+
+/** The releases that a host knows, and the reasons why it does not use all of its history. */
+export interface KnownReleases {
+  readonly releases: readonly ArchivedRelease[]
+  readonly warnings: readonly string[]
+}
+
+interface Membership extends SitePlace {
+  readonly port: number
+  readonly material: TrustMaterial
+  /** The operator's clock. */
+  readonly now: number
+}
+
+/** The settings of this process's only agent. The hooks include those of earlier releases, because an undo runs them. */
+let prepared: AgentWishes & { readonly dataDirectory: string }
+let releases: readonly ArchivedRelease[] = []
+let running: Agent | undefined
+let isUnfinished = false
+const writes = new Queues()
+
+/** Does the part of the start that needs no other host. Errors: host-unfit. */
+export async function prepareAgent(host: HostContext, wishes: AgentWishes): Promise<KnownReleases> {
+  const state = await claimState(wishes)
+  host.atEnd(() => state.release(isUnfinished))
+  const log = wishes.releaseDest === undefined ? undefined : await readReleaseLog(wishes.releaseDest)
+  prepared = { ...wishes, hooks: { ...log?.hooks, ...wishes.hooks }, dataDirectory: state.dataDirectory }
+  // On a first release, the log entry arrives before the destination exists, so it cannot be written yet. The operator may be gone by the
+  // time it can, so the host writes the entries again when its process ends.
+  host.atEnd(() => keepReleases(host, releases))
+  return { releases: log?.entries ?? [], warnings: log?.warnings ?? [] }
+}
+
+/** Starts the host's agent. If the host is alone at its site, the agent listens only on loopback. Errors: those of `startAgent`. */
+export async function startHostAgent(host: HostContext, { site, address = LOOPBACK, port, material, now }: Membership): Promise<void> {
+  const { name, dataDirectory, hooks, hookTimeoutMs } = prepared
+  const clockOffsetMs = now - Date.now()
+  const [{ entrance }] = await Promise.all([openOwnEntrance(dataDirectory, host.carry), closePort()])
+  const agent = await startTemporaryAgent({
+    flags: {
+      ...{ name, data: dataDirectory, bind: address, 'swarm-port': String(port) },
+      // A relative destination begins in the home directory, as for scp.
+      'dest-root': [process.cwd(), '/'],
+      hook: Object.entries(hooks).map((hook) => hook.join('=')),
+      'hook-timeout': `${hookTimeoutMs}ms`,
+    },
+    temporary: { material, host: { entrance, site, clockOffsetMs } },
+    version: host.version,
+    onFatal: host.crash,
+  })
+  host.atEnd(() => agent.stop())
+  host.atEnd(async () => {
+    const contents = await agent.services.node.dataPlane.contents()
+    isUnfinished = contents.length > 0 && contents.every(({ state }) => state !== 'complete')
+  })
+  running = agent
+  host.atEnd(() => settleAgent(host, null), settlingMs())
+}
+
+/**
+ * If the agent is switching to a release that has a hook, waits until it has finished. An interrupted switch would leave an unchecked
+ * release in use, or a service half restarted.
+ */
+export async function settleAgent(_host: HostContext, _params: null): Promise<void> {
+  const endsAt = performance.now() + settlingMs()
+  while (running?.services.deliveries.inbounds.isPlacing === true && performance.now() < endsAt) await pause(awakeClock, SETTLE_POLL_MS)
+}
+
+function settlingMs(): number {
+  return Object.keys(prepared.hooks).length === 0 ? 0 : HOOK_TIMEOUTS_PER_SWITCH * prepared.hookTimeoutMs
+}
+
+/** Writes the entries of this command to the log of their destination. Errors: dest-not-writable, no-space. */
+export async function keepReleases(_host: HostContext, entries: readonly ArchivedRelease[]): Promise<void> {
+  releases = entries
+  for (const entry of entries) await writes.run('', () => addToReleaseLog(resolve(entry.dest), { entries: [entry], hooks: prepared.hooks }))
+}

@@ -1,0 +1,192 @@
+/**
+ * The cluster of one command (docs/specs/23-ssh.md). Its seed runs inside the command and listens on loopback. Each host is an outbound
+ * member that lives as long as its ssh connection. The command then gives its order to the seed's API, as it would to any agent.
+ */
+import { connect } from 'node:net'
+import type { Agent } from '../../../agent/agent.ts'
+import { parseAddress } from '../../../agent/base/addresses.ts'
+import { asPolycastError, fail, type PolycastError } from '../../../agent/base/errors.ts'
+import { awakeClock } from '../../../agent/base/time/clock.ts'
+import { onAbort, unlessAborted, within } from '../../../agent/base/waiting.ts'
+import type { ArchivedRelease } from '../../../agent/deliveries/orders/destinations/archived-release.ts'
+import type { Steps } from '../../../agent/deliveries/orders/rolling/steps.ts'
+import type { HostSession } from '../host-session.ts'
+import { freeName } from '../../shared/host-list.ts'
+import type { PortPlace, SitePlace } from '../../host/peer-port.ts'
+import { openHosts, type HostSettings } from '../open-hosts.ts'
+import { ClusterKeys } from './cluster-keys.ts'
+import type { AgentWishes } from '../../host/host-agent.ts'
+import { findSites } from './host-sites.ts'
+import { LostHosts } from './lost-hosts.ts'
+import { mergedHistory } from './merged-history.ts'
+import { validEntries } from '../../shared/release-log.ts'
+import { HOOK_TIMEOUTS_PER_SWITCH } from '../../shared/switch-time.ts'
+import { claimState, type StateFolder } from '../../shared/state-folder.ts'
+
+/** The time limit for each step on a host. Pings are not enough, because a process may still answer them while its disk hangs. */
+const STEP_MS = 60_000
+/** If a host takes longer than this to settle, the operator is told which host the command is waiting for. */
+const NOTE_AFTER_MS = 2000
+
+export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' | 'releaseDest' | 'hooks' | 'hookTimeoutMs'> {
+  /** The names of the hooks that an undo runs in place of those in the history. */
+  readonly undoSteps?: Pick<Steps, 'hook' | 'before'>
+  /** Called if the agent of this machine cannot go on. */
+  readonly onFatal: (error: PolycastError) => void
+}
+
+interface ReadyHost {
+  readonly session: HostSession
+  readonly place: PortPlace
+  readonly releases: readonly ArchivedRelease[]
+}
+
+export class TemporaryCluster {
+  /** The site and address of each host that was prepared successfully. */
+  sites: ReadonlyMap<string, SitePlace> = new Map()
+  /** The releases that the hosts knew at the start. */
+  history: readonly ArchivedRelease[] = []
+  /** The hosts that could not be started, or were lost. */
+  readonly failures: Map<string, PolycastError> = new Map()
+  readonly #settings: ClusterSettings
+  readonly #keys = new ClusterKeys()
+  readonly #lost = new LostHosts()
+  readonly #joins = new Map<string, () => void>()
+  #hosts: readonly ReadyHost[] = []
+  #state: StateFolder | undefined
+  #seed: Agent | undefined
+
+  constructor(settings: ClusterSettings) {
+    this.#settings = settings
+  }
+
+  /** Resolves with the URL of the API once each host is a member or has failed. `close` must follow in any case. */
+  async open(): Promise<string> {
+    const { releaseDest, signal } = this.#settings
+    const failed = new AbortController()
+    const opening = openHosts({ ...this.#settings, signal: AbortSignal.any([signal, failed.signal]) }, (session) => this.#prepare(session))
+    const [opened] = await Promise.all([opening, this.#startSeed().catch((error: unknown) => failed.abort(error))])
+    this.#hosts = opened.flatMap((host) => (host.session === undefined ? [] : host.prepared))
+    failed.signal.throwIfAborted()
+    for (const { target, error } of opened) if (error !== undefined) this.#lose(target.name, error)
+    for (const { session } of this.#hosts) onAbort(session.shell.ended, () => this.#lose(session.name, session.shell.ended.reason))
+    if (releaseDest !== undefined) {
+      const merged = mergedHistory(releaseDest, new Map(this.#hosts.map(({ session, releases }) => [session.name, releases])))
+      this.history = merged.map((entry) => withSteps(entry, this.#settings.undoSteps))
+    }
+    this.sites = await findSites(
+      this.#hosts.map(({ session, place }) => ({
+        ...{ name: session.name, place },
+        // If the call fails, the error is reported in the host's receipt, so it can be ignored here.
+        probe: (places) => step(session, session.call('port.probe', places), signal).catch(() => []),
+      })),
+    )
+    await Promise.allSettled(this.#hosts.map((host) => step(host.session, this.#join(host), signal)))
+    return `http://${this.#seed!.info.addresses.http}`
+  }
+
+  /** Waits for the hosts that are in the middle of a switch. Never rejects. */
+  async settle(): Promise<void> {
+    const settleHost = ({ session }: ReadyHost): Promise<void> => {
+      const note = (): void => this.#settings.note(`Waiting for the hook of ${session.name}; it goes on even if this command is ended.`)
+      const settling = within(
+        awakeClock,
+        HOOK_TIMEOUTS_PER_SWITCH * this.#settings.hookTimeoutMs + STEP_MS,
+        session.call('agent.settle', null),
+      )
+      return settling.finally(awakeClock.schedule(NOTE_AFTER_MS, note))
+    }
+    await Promise.allSettled(this.#hosts.map(settleHost))
+  }
+
+  /** Ends the hosts' processes and this machine's agent. */
+  async close(): Promise<void> {
+    await this.#shareReleases((name, { message }) =>
+      this.#settings.note(`${name} could not record the release for a later undo: ${message}`),
+    )
+    await Promise.all([this.#seed?.stop(), ...this.#hosts.map(({ session }) => session.close())])
+    await this.#state?.release()
+  }
+
+  async #startSeed(): Promise<void> {
+    const { targets, version, isCleaning, onFatal } = this.#settings
+    const name = freeName('operator', new Set(targets.map((target) => target.name)))
+    this.#state = await claimState({ name: 'this machine', cacheFolder: undefined, isCleaning })
+    const { startTemporaryAgent } = await import('../../shared/temporary-agent.ts')
+    this.#seed = await startTemporaryAgent({
+      flags: { name, data: this.#state.dataDirectory, seed: 'true', bind: '127.0.0.1', 'swarm-port': '0' },
+      temporary: {
+        material: this.#keys.issue(name, 'seed'),
+        membership: (gossip) => this.#lost.over(gossip),
+        earlierReleases: () => this.history,
+      },
+      version,
+      onFatal,
+    })
+    const { calls, records } = this.#seed.services.node
+    calls.onChange((member) => this.#joins.get(member.name)?.())
+    // The hosts learn of a release as it begins, so that it can be undone even if this command is killed. Failures are ignored here,
+    // because `close` tries again and reports them.
+    records.onChange((subject) => subject.startsWith('destination/') && void this.#shareReleases(() => undefined))
+  }
+
+  async #prepare(session: HostSession): Promise<ReadyHost> {
+    const { relayPort, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs } = this.#settings
+    const wishes = { name: session.name, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs }
+    const calls = Promise.all([session.call('port.open', { port: relayPort }), session.call('agent.prepare', wishes)])
+    const [place, { releases, warnings }] = await step(session, calls)
+    for (const warning of warnings) this.#settings.note(`${session.name}: ${warning}`)
+    return { session, place, releases: validEntries(releases) }
+  }
+
+  async #join({ session, place }: ReadyHost): Promise<void> {
+    const { name } = session
+    const seed = parseAddress(this.#seed!.info.addresses.swarm, 0)!
+    session.connect = () => connect({ ...seed, noDelay: true })
+    const joined = new Promise<void>((resolve) => this.#joins.set(name, resolve))
+    const port = place.port === this.#settings.relayPort ? place.port : 0
+    await session.call('agent.start', { ...this.sites.get(name)!, port, material: this.#keys.issue(name, 'node'), now: Date.now() })
+    await joined
+  }
+
+  #lose(name: string, error: PolycastError): void {
+    this.failures.set(name, error)
+    this.#lost.add(name, error)
+  }
+
+  async #shareReleases(onFailure: (host: string, error: PolycastError) => void): Promise<void> {
+    const entries = this.#seed?.services.deliveries.destinations.ownReleases() ?? []
+    const tell = async ({ session }: ReadyHost): Promise<void> => {
+      if (entries.length === 0 || session.shell.ended.aborted) return
+      const keeping = session.call('releases.keep', entries).catch((error: unknown) => onFailure(session.name, asPolycastError(error)))
+      const late = fail('ssh-lost', { host: session.name, reason: `it has not answered for ${STEP_MS / 1000} s` })
+      if (
+        (await within(
+          awakeClock,
+          STEP_MS,
+          keeping.then(() => true),
+        )) === undefined
+      )
+        onFailure(session.name, late)
+    }
+    await Promise.all(this.#hosts.map(tell))
+  }
+}
+
+function withSteps(entry: ArchivedRelease, steps: ClusterSettings['undoSteps']): ArchivedRelease {
+  return steps === undefined ? entry : { ...entry, settings: { ...entry.settings, steps: { ...entry.settings.steps, ...steps } } }
+}
+
+/** Waits for a step of a host's start. If that fails or takes too long, the host's connection ends with the error. */
+async function step<T>({ name, shell }: HostSession, work: Promise<T>, signal?: AbortSignal): Promise<T> {
+  const reason = `its agent has not started within ${STEP_MS / 1000} s`
+  const cancel = awakeClock.schedule(STEP_MS, () => shell.abort(fail('ssh-lost', { host: name, reason })))
+  try {
+    return await unlessAborted(work, signal)
+  } catch (error) {
+    shell.abort(asPolycastError(error))
+    throw error
+  } finally {
+    cancel()
+  }
+}
