@@ -22,3 +22,14 @@ test('flags that gather their values may be repeated', async () => {
   assert.deepEqual(await flagsWarnedOf('send', ...['--exclude', '--shared', '--ssh'].flatMap((flag) => twice(flag))), [])
   assert.deepEqual(await flagsWarnedOf('agent', ...['--cache-via-seeds', '--join', '--name'].flatMap((flag) => twice(flag))), ['--name'])
 })
+
+test('the warning of a flag that takes a list mentions the comma', async () => {
+  const command = (await createProgram(false)).commands.find((one) => one.name() === 'up')!
+  const warnings: string[] = []
+  warnOfRepeatedFlags(command, (text) => warnings.push(text))
+  command.parseOptions([...twice('--join'), ...twice('--token')])
+  assert.deepEqual(
+    warnings.map((text) => text.split('last counts')[1]),
+    ['; to give several, write --join A,B with a comma\n', '\n'],
+  )
+})

@@ -5,10 +5,11 @@ import type { Command, Option } from 'commander'
 export function warnOfRepeatedFlags(command: Command, warn: (text: string) => void): void {
   for (const option of command.options.filter((one) => takesOneValue(command, one))) {
     const values = new Set<string>()
+    const advice = option.description.includes('comma-separated') ? `; to give several, write --${option.name()} A,B with a comma` : ''
     command.on(`option:${option.name()}`, (value: string) => {
       // The values are not shown, because they may be secrets.
       if (!values.has(value) && values.add(value).size === 2)
-        warn(`polycast: --${option.name()} takes one value and is given several, so only the last counts\n`)
+        warn(`polycast: --${option.name()} takes one value and is given several, so only the last counts${advice}\n`)
     })
   }
 }

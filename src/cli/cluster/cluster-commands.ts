@@ -1,6 +1,6 @@
 /** `polycast join`, `leave`, `forget`, `tags`, `rtt`: this node in its cluster. */
 import type { TagsChange } from '../../agent/cluster/membership/member.ts'
-import { tagsOf } from '../arguments/tag-pairs.ts'
+import { tagsChangeOf } from '../arguments/tag-pairs.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { formatRtt, printable, formatLines } from '../terminal/formatting.ts'
@@ -38,7 +38,7 @@ export interface TagsOptions {
 
 /** Runs `tags`: prints them all, after the change if there is one. */
 export async function tags(context: Context, options: TagsOptions): Promise<void> {
-  const body = await changeOf(options)
+  const body = await changeOf(context, options)
   const { member: name } = options
   if (name !== undefined && body === undefined)
     throw await failure('usage', { reason: '--member needs --set or --delete. polycast members shows the tags of all.' })
@@ -50,9 +50,9 @@ export async function tags(context: Context, options: TagsOptions): Promise<void
   context.report(result, () => formatLines(Object.entries(result.tags).map(([key, value]) => `${key}=${value}`)))
 }
 
-async function changeOf(options: TagsOptions): Promise<TagsChange | undefined> {
+async function changeOf(context: Context, options: TagsOptions): Promise<TagsChange | undefined> {
   if (options.set === undefined && options.delete === undefined) return undefined
-  return { set: await tagsOf('--set', options.set ?? []), remove: [...(options.delete ?? [])] }
+  return tagsChangeOf(options.set ?? [], options.delete ?? [], (text) => context.note(text))
 }
 
 /** Runs `rtt`. */

@@ -5,6 +5,7 @@ import { DEFAULT_API } from '../client/api-client.ts'
 import { Context } from '../client/context.ts'
 import { explain, INTERRUPTED } from '../client/failure.ts'
 import { readInput } from '../arguments/payload-input.ts'
+import { warnOfRepeatedKeys } from '../arguments/tag-pairs.ts'
 import { count, formatTime, printable } from '../terminal/formatting.ts'
 import { askLine } from '../terminal/question.ts'
 
@@ -15,6 +16,8 @@ export async function up({ json = false, ...flags }: UpWish & { readonly json?: 
   const context = await Context.open({ api: DEFAULT_API, json })
   const declined = new AbortController()
   const signal = AbortSignal.any([context.interrupted, declined.signal])
+  const pairs = wish.tag?.flatMap((word) => word.split(',')) ?? []
+  warnOfRepeatedKeys('--tag', pairs, (text) => context.note(text))
   try {
     const { bringUp } = await import('../../agent/operations/setup/bring-up.ts')
     const hasTerminal = process.stdin.isTTY && process.stderr.isTTY && !json && flags.token !== '-'
