@@ -86,6 +86,7 @@ function reportOf(result: UpResult, wish: UpWish): string {
 
 function stateLines(result: UpResult, { name, pid, isService, outbound }: NonNullable<UpResult['agent']>, isChanged: boolean): string[] {
   const { outcome, members = 1, log, reachedBy, problem } = result
+  const untried = `No other member ${members > 1 ? 'can be dialled' : 'is running'}, so none has tried its ports.`
   const reach =
     problem !== undefined || outcome === 'begun'
       ? []
@@ -93,7 +94,7 @@ function stateLines(result: UpResult, { name, pid, isService, outbound }: NonNul
         ? [
             `It is ${outbound.isLimited === true ? 'a limited member, which only receives' : 'an outbound member'}: it needs no open port, and is reached through the seed ${outbound.seed}.`,
           ]
-        : [reachedBy === undefined ? 'No other member is running, so none has tried its ports.' : `${reachedBy} reaches its ports.`]
+        : [reachedBy === undefined ? untried : `${reachedBy} reaches its ports.`]
   if (outcome === 'unchanged') {
     const change = isChanged ? '' : ' Nothing was changed.'
     return [`The agent ${name} runs here already, as ${isService ? 'the service' : `process ${pid}`}.${change}`, ...reach]

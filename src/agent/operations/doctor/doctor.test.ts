@@ -107,6 +107,13 @@ test('a member whose port is closed is not well, though gossip reaches it', asyn
   assert.deepEqual(examined[2]!.deliveries, { port: 7947, to: SILENT, from: ANSWERED })
 })
 
+test('when gossip still lists a member that has become outbound, that member is not asked to try the port of this node', async () => {
+  const ward = new Ward(['s1', 'web1', 'till1'])
+  ward.members[2] = { ...ward.members[2]!, outbound: { seed: 's1', site: 'shop', seenAddress: '203.0.113.7' } }
+  await ward.doctor.examine()
+  assert.deepEqual(ward.asked, [['web1']])
+})
+
 test('a node that lists nobody is not well if its agent has found that no seed can dial it', async () => {
   const ward = new Ward(['kiosk'])
   ward.reachProblem = fail('members-not-met', { name: 'kiosk', gossipPort: 7946, reason: 'hq has not heard of it' })

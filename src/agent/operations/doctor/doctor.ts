@@ -138,6 +138,8 @@ export class Doctor {
     const tried = report.examined.flatMap(({ name, status, findings }) => {
       const member = members.get(name)
       const isExplained = findings.some(({ code }) => EXPLAINED.includes(code))
+      // Gossip may still list a member that has become outbound. Such a member is examined through its seed, and tries nobody's port.
+      if (member?.outbound !== undefined) return []
       return status !== 'alive' || member === undefined || member.swarmPort === 0 || isExplained ? [] : [member]
     })
     // Other members may know the target's speed even if this node has sent it nothing.

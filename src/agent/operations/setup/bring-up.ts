@@ -53,7 +53,7 @@ export interface UpResult {
   readonly members?: number
   /** The seeds that the agent knows, whether they are alive or not. */
   readonly seeds?: readonly string[]
-  /** The member that has reached the agent's ports, or the seed of an outbound member. Absent on the only seed, if no other member runs. */
+  /** The member that has reached the agent's ports, or an outbound member's seed. Absent on the only seed, if it can dial no member. */
   readonly reachedBy?: string
   /** The reason why the machine cannot get a delivery, or lacks its tags. The agent is left running. */
   readonly problem?: ErrorBody

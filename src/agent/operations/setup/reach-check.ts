@@ -1,6 +1,6 @@
 /**
  * Checks that the running agent can get a delivery. Another member has to list it, and to reach its ports by new connections. That
- * member is a seed unless all seeds are away, since most deliveries start there.
+ * member is a seed unless all seeds are away, since most deliveries start there. It is never an outbound member, which nobody can dial.
  */
 import { formatAddress, isLoopback } from '../../base/addresses.ts'
 import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
@@ -61,7 +61,7 @@ export async function checkReach(order: ReachOrder, signal: AbortSignal): Promis
     signal.throwIfAborted()
     const members = await listMembers(config)
     const self = members.find((member) => member.name === name)
-    const others = members.filter((member) => member !== self && member.status === 'alive' && member.swarmPort !== 0)
+    const others = members.filter((member) => member !== self && member.status === 'alive' && canTryPorts(member))
     const finding: Finding =
       self === undefined
         ? { problem: fail('agent-not-started', { reason: `it no longer answers at ${apiOf(config)}`, log }), isFinding: false }
@@ -110,10 +110,15 @@ export async function checkEntrances({ dataDirectory }: AgentConfig, places: rea
     .map(({ host, port }) => `No seed of this cluster answers at ${formatAddress(host, port)}. Check --join. Earlier addresses are kept.`)
 }
 
+/** Whether a member can be asked to try this machine's ports. The address of an outbound member is valid only within its own site. */
+function canTryPorts({ swarmPort, outbound }: Member): boolean {
+  return swarmPort !== 0 && outbound === undefined
+}
+
 async function askMembers(order: ReachOrder, own: OwnSide, members: readonly Member[], signal: AbortSignal): Promise<Finding> {
   const some = (isWanted: (member: Member) => boolean): Asked[] =>
     members
-      .filter((member) => member.name !== own.name && member.swarmPort !== 0 && isWanted(member))
+      .filter((member) => member.name !== own.name && canTryPorts(member) && isWanted(member))
       .toSorted(() => Math.random() - 0.5)
       .slice(0, MAX_ASKED)
       .map(({ name, address, swarmPort }) => ({ name, host: address, port: swarmPort }))
