@@ -193,7 +193,7 @@ test('machines that only connect outwards', async (t) => {
 
     assert.match(await laptop.must(line, { HTTPS_PROXY: `http://clerk:sesame@${GATEWAY}:3128` }), SAYS_OUTBOUND)
     const moved = await laptop.run(['up'], { HTTPS_PROXY: `http://${GATEWAY}:3129` })
-    assert.match(moved.stdout + moved.stderr, /The proxy has changed[^]*:443: [^]*proxy http:\/\/192\.168\.1\.1:3129/)
+    assert.match(moved.stdout + moved.stderr, /the earlier ones are kept[^]*:443: [^]*proxy http:\/\/192\.168\.1\.1:3129/)
     assert.match(await laptop.must(['up'], { HTTPS_PROXY: `http://clerk:sesame@${GATEWAY}:3128` }), SAYS_OUTBOUND)
     await laptop.must(['down'])
     assert.match(await laptop.must(['up']), SAYS_OUTBOUND)

@@ -44,9 +44,11 @@ interface Way {
   readonly connect: (place: SwarmPlace, signal: AbortSignal) => Promise<Socket>
   /** Describes the routes that were tried. The text is appended to the message that the seed did not answer. */
   readonly tried: (place: SwarmPlace) => string
+  /** Describes a proxy that is set but was not tried. The text is appended to any reason why no connection was made. */
+  readonly untried: (place: SwarmPlace) => string
 }
 
-const DIRECT: Way = { connect: dialHost, tried: () => '' }
+const DIRECT: Way = { connect: dialHost, tried: () => '', untried: () => '' }
 let wayOut = DIRECT
 
 /** Sets how this thread connects to seeds from now on. It is used on machines that may need a proxy. */
@@ -150,23 +152,31 @@ export interface Introduction {
 }
 
 /** Introduces this machine to any member, and changes nothing. Undefined if no agent of a secured cluster answers. */
-export async function introduce(place: SwarmPlace, material: TrustMaterial): Promise<Introduction | undefined> {
+export function introduce(place: SwarmPlace, material: TrustMaterial): Promise<Introduction | undefined> {
+  // The callers find the cause of a silence by other means.
+  return requestIntroduction(place, material).catch(() => undefined)
+}
+
+/** Like `introduce`, but rejects if no agent of a secured cluster answers. Errors: seed-unreachable. */
+export async function requestIntroduction(place: SwarmPlace, material: TrustMaterial, signal?: AbortSignal): Promise<Introduction> {
   const check = new PeerCheck(material)
   let met: Introduction | undefined
+  const ask = ({ now, seenAddress }: Greeting, shown: X509Certificate | undefined): EnrolmentRequest => {
+    const identity = check.examine(shown, now)
+    const name = identity instanceof Error ? String(identity.params['name']) : identity.name
+    met = { name, aheadMs: now - Date.now(), seenAddress, itsFault: identity instanceof Error ? identity : undefined }
+    if (identity instanceof Error) throw identity
+    return { type: 'state' }
+  }
   try {
-    await converse(place, check.context(), ({ now, seenAddress }, shown) => {
-      const identity = check.examine(shown, now)
-      const name = identity instanceof Error ? String(identity.params['name']) : identity.name
-      met = { name, aheadMs: now - Date.now(), seenAddress, itsFault: identity instanceof Error ? identity : undefined }
-      if (identity instanceof Error) throw identity
-      return { type: 'state' }
-    })
-    return met
+    await converse(place, check.context(), ask, signal)
+    return met!
   } catch (error) {
+    if (met === undefined) throw error
     // Only a `certificate-` error means that this machine's certificate was refused. A member that accepts the certificate may still refuse
     // the request, because it gives its state only to a seed.
-    const isRefused = isPolycastError(error) && error !== met?.itsFault && error.code.startsWith('certificate-')
-    return met && isRefused ? { ...met, ownFault: error } : met
+    const isRefused = isPolycastError(error) && error !== met.itsFault && error.code.startsWith('certificate-')
+    return isRefused ? { ...met, ownFault: error } : met
   }
 }
 
@@ -222,15 +232,17 @@ async function converse<Answer extends EnrolmentAnswer>(
   signal?: AbortSignal,
 ): Promise<Answer> {
   const { host, port, localAddress } = place
-  const unreachable = (reason: string, cause?: unknown): Error =>
-    fail('seed-unreachable', { address: formatAddress(host, port), reason }, cause)
-  const over = new AbortController()
   const way = localAddress === undefined ? wayOut : DIRECT
+  let socket: TLSSocket | undefined
+  const unreachable = (reason: string, cause?: unknown): Error => {
+    const untried = socket === undefined ? way.untried(place) : ''
+    return fail('seed-unreachable', { address: formatAddress(host, port), reason: reason + untried }, cause)
+  }
+  const over = new AbortController()
   const silence = new SilenceTimer(CONVERSATION_MS)
   onAbort(silence.signal, () => over.abort(unreachable(`no answer within ${formatDuration(CONVERSATION_MS)}${way.tried(place)}`)))
   const timer = setTimeout(() => over.abort(unreachable(`no end within ${formatDuration(MAX_CONVERSATION_MS)}`)), MAX_CONVERSATION_MS)
   const unlisten = onAbort(signal, () => over.abort(unreachable('the question was withdrawn')))
-  let socket: TLSSocket | undefined
   const shakeHands = async (left: number): Promise<TLSSocket> => {
     const raw = await unlessAborted(way.connect(place, over.signal), over.signal)
     silence.hear()

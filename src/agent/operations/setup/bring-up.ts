@@ -18,12 +18,13 @@ import type { AgentConfig } from '../config/options.ts'
 import { logFileIn } from '../startup/background-log.ts'
 import { MAX_START_MS, startInBackground } from './background-agent.ts'
 import { chooseCluster, givenPlaces } from './cluster-choice.ts'
+import { checkEntrances, chooseWayOut } from './entrance-check.ts'
 import { prepareEntry } from './join-machine.ts'
 import { checkPorts, findAgent, isReady, joinSeeds, setTags, stopAgent, whileLocked, type LocalAgent } from './local-agent.ts'
 import { checkFitness, checkOwner, examineMachine, tagsIn, type Machine } from './machine-state.ts'
 import type { Operator, UpWish } from './operator.ts'
 import { changeOrdinaryMark } from './ordinary-mark.ts'
-import { checkEntrances, checkLink, checkReach } from './reach-check.ts'
+import { checkLink, checkReach } from './reach-check.ts'
 import { joinAnew, secureMachine, showToken, type Secured } from './secure-machine.ts'
 import { findStanding, type Standing } from './own-standing.ts'
 import { installService, SERVICE_LOG, startService } from './systemd-unit.ts'
@@ -31,7 +32,7 @@ import type { AgentInfo } from '../../api/http/schemas/schemas.ts'
 import { readOutboundMark, writeOutboundMark } from '../../base/certificates/outbound-mark.ts'
 import { hasSeedRole } from '../../base/certificates/peer-check.ts'
 import { readMaterial } from '../../base/certificates/read-material.ts'
-import { markOf, openWayOut, proxiesOfCommand, type WayOut } from './way-out.ts'
+import { hasOtherProxy, markOf, type WayOut } from './way-out.ts'
 
 const POLL_MS = 100
 /** An agent usually starts or stops within this time. */
@@ -68,9 +69,7 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   const { config } = machine
   if (wish.outbound !== undefined && config.outbound === (wish.outbound ? 'off' : 'on'))
     throw fail('usage', { reason: `The option outbound is ${config.outbound} (${machine.origins.outbound.where}). Change it there.` })
-  // If this user may not read the mark, the error is reported later, when the secrets in the same folder cannot be read either.
-  const mark = await readOutboundMark(config.dataDirectory).catch(() => undefined)
-  const wayOut = openWayOut(proxiesOfCommand(config, mark, process.env), config.caFile)
+  const wayOut = await chooseWayOut(config, wish, operator)
   const { isUndialled, hasOldProxy, ...first } = await startOnce(wish, machine, wayOut, operator)
   const { agent, problem } = first
   if (agent?.isSecured !== true || agent.dataDirectory !== config.dataDirectory) return first
@@ -155,11 +154,11 @@ function refuseOutbound(config: AgentConfig, wish: UpWish, reason: string): void
  * Returns whether an existing mark had other proxy settings.
  */
 async function markMachine({ dataDirectory }: AgentConfig, { outbound }: Pick<UpWish, 'outbound'>, wayOut: WayOut): Promise<boolean> {
-  const [before, mark] = [await readOutboundMark(dataDirectory), markOf(wayOut)]
+  const before = await readOutboundMark(dataDirectory)
   const isMarked = before !== undefined
   const isWanted = !hasSeedRole((await readMaterial(dataDirectory))!) && (outbound ?? (isMarked || wayOut.isProxied()))
-  if (isWanted || isMarked) await writeOutboundMark(dataDirectory, isWanted ? mark : undefined)
-  return isMarked && (before.proxy !== mark.proxy || (mark.proxy !== '' && before.noProxy !== mark.noProxy))
+  if (isWanted || isMarked) await writeOutboundMark(dataDirectory, isWanted ? markOf(wayOut) : undefined)
+  return isMarked && hasOtherProxy(before, wayOut)
 }
 
 /** Sets the tags of the running agent, and has a member try its ports. */

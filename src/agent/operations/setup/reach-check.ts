@@ -7,7 +7,7 @@ import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
 import { awakeClock } from '../../base/time/clock.ts'
 import { pause } from '../../base/waiting.ts'
 import type { Member } from '../../cluster/membership/member.ts'
-import { introduce, requestReach, type SwarmPlace } from '../../base/certificates/join-client.ts'
+import { requestReach, type SwarmPlace } from '../../base/certificates/join-client.ts'
 import { readMaterial } from '../../base/certificates/read-material.ts'
 import { apiOf, hostFacts } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
@@ -99,15 +99,6 @@ export async function checkLink({ config, log }: ReachOrder, signal: AbortSignal
         : fail('no-standing-link', { reason: linkProblem })
     return { members: await listMembers(config), problem }
   }
-}
-
-/** A warning for each address at which no member of this cluster answers. A standing link hides such a fault until the link is lost. */
-export async function checkEntrances({ dataDirectory }: AgentConfig, places: readonly SwarmPlace[]): Promise<string[]> {
-  const material = (await readMaterial(dataDirectory))!
-  const answers = await Promise.all(places.map(async (place) => ({ ...place, met: await introduce(place, material) })))
-  return answers
-    .filter(({ met }) => met === undefined || met.itsFault !== undefined)
-    .map(({ host, port }) => `No seed of this cluster answers at ${formatAddress(host, port)}. Check --join. Earlier addresses are kept.`)
 }
 
 /** Whether a member can be asked to try this machine's ports. The address of an outbound member is valid only within its own site. */

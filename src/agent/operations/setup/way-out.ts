@@ -1,8 +1,9 @@
 /** Lets this process reach seeds through a proxy, where it cannot reach them directly. */
 import { useWayOut } from '../../base/certificates/join-client.ts'
 import type { OutboundMark } from '../../base/certificates/outbound-mark.ts'
+import { dialHost } from '../../base/network/dial.ts'
 import { proxySettings, type ProxyOptions, type ProxySettings } from '../../transfer/sources/proxies/proxy.ts'
-import { connectOutwards, waysTried } from '../../transfer/sources/proxies/tunnel.ts'
+import { connectOutwards, proxyUntried, waysTried } from '../../transfer/sources/proxies/tunnel.ts'
 
 export interface WayOut {
   readonly proxies: ProxySettings
@@ -32,19 +33,25 @@ export function proxiesOfCommand(options: ProxyOptions, mark: OutboundMark | und
 /** Makes this thread's conversations with seeds try the proxy too. `caFile` is for a proxy that speaks HTTPS. */
 export function openWayOut(proxies: ProxySettings, caFile: string): WayOut {
   const ways = new Set<boolean>()
-  if (proxies.https.url !== '')
-    useWayOut({
-      tried: (place) => waysTried(place, proxies),
-      connect: async (place, signal) => {
-        const { socket, isProxied } = await connectOutwards(place, { proxies, caFile }, signal)
-        ways.add(isProxied)
-        return socket
-      },
-    })
+  useWayOut({
+    tried: (place) => waysTried(place, proxies),
+    untried: (place) => proxyUntried(place, proxies),
+    connect: async (place, signal) => {
+      if (proxies.https.url === '') return dialHost(place, signal)
+      const { socket, isProxied } = await connectOutwards(place, { proxies, caFile }, signal)
+      ways.add(isProxied)
+      return socket
+    },
+  })
   return { proxies, isProxied: () => ways.has(true) && !ways.has(false) }
 }
 
 /** Returns the outbound mark that stores these proxy settings. */
 export function markOf({ proxies }: WayOut): OutboundMark {
   return { proxy: proxies.https.url, noProxy: proxies.exceptions }
+}
+
+/** Whether a way out has other proxy settings than a mark has stored. */
+export function hasOtherProxy({ proxy, noProxy }: OutboundMark, { proxies }: WayOut): boolean {
+  return proxy !== proxies.https.url || (proxy !== '' && noProxy !== proxies.exceptions)
 }

@@ -69,6 +69,17 @@ export function waysTried({ host, port }: Place, proxies: ProxySettings): string
   return name === undefined ? '' : `, directly or through the proxy ${name}`
 }
 
+/** Explains why a proxy that is set is not tried for a host, to end a message that the host was not reached. Otherwise it is empty. */
+export function proxyUntried({ host, port }: Place, proxies: ProxySettings): string {
+  const server = new URL(`https://${formatAddress(host, port)}`)
+  const https = proxies.https.url === '' ? proxies.http : proxies.https
+  // Without exceptions, a proxy is left out only if none is set, or if the host is this machine.
+  const name = proxyName(server, { ...proxies, https, exceptions: '' })
+  if (name === undefined || proxyName(server, proxies) !== undefined) return ''
+  const cause = https === proxies.https ? `NO_PROXY or no-proxy exempts ${host}` : 'seeds are reached only through that of HTTPS_PROXY'
+  return `; the proxy ${name} was not tried, because ${cause}`
+}
+
 function proxyName(server: URL, proxies: ProxySettings): string | undefined {
   try {
     return proxyFor(server, proxies)?.name
