@@ -105,12 +105,18 @@ test('a machine that is revoked in the middle of a delivery is out, and the othe
   await secured.seed.api('DELETE', `/v1/deliveries/${id}`)
   await secured.seed.ended(id)
   assert.notEqual(await receipt('n2'), 'done')
+  const statusNamesRevocation = async (): Promise<boolean> => {
+    const { code, stdout } = await n2.cli('status')
+    return code === 3 && /\n\nproblem: The certificate of n2 was revoked\.\n {2}To readmit .*\n$/.test(stdout)
+  }
+  await until('status on n2 names the revocation, and nothing else', statusNamesRevocation)
   await n2.end('SIGTERM')
   await n2.start()
   await until('n2 is told why it stays outside', () => n2.logged('certificate-revoked').length > 0)
   const examined = await n2.cli('doctor')
   assert.match(examined.stdout, /^n2 .* n2 was revoked: .*\[revoked\]\n(.*\n){3,5}$/)
   assert.equal(examined.code, 3)
+  await until('status names it after a restart too', statusNamesRevocation)
   await until('nobody waits for it', async () =>
     (await secured.seed.members()).every(({ name, status }) => name !== 'n2' || status !== 'alive'),
   )

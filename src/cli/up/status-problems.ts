@@ -28,6 +28,8 @@ export async function problemsOf(answers: Answers, cluster: NonNullable<Status['
     import('../../agent/operations/doctor/full-disks.ts'),
   ])
   const { info, members, own } = answers
+  // A machine that is shut out lists all others as silent or dead, which says nothing about the cluster.
+  if (own?.refusal !== undefined) return [problem(own.refusal.code, own.refusal.message, own.refusal.advice)]
   const isSecured = members.some(({ name, certificateExpiresAt }) => name === info.name && certificateExpiresAt !== undefined)
   const seesCluster = info.isRetired !== true && info.linkProblem === undefined
   const findings = [

@@ -1,4 +1,4 @@
-/** `polycast status`: this agent, its cluster and their problems, on one screen. It sends nothing to other members, so it ends at once. */
+/** `polycast status`: this agent, its cluster and their problems, on one screen. It examines no other member, so it ends within seconds. */
 import type { ListedMember } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { OwnAgent } from '../../agent/operations/setup/bring-down.ts'
 import { Context, type CommonOptions } from '../client/context.ts'

@@ -4,7 +4,7 @@ import { readValue, Refusal } from '../../../operations/config/option-kinds.ts'
 import { optionRow, type OptionName } from '../../../operations/config/options.ts'
 import { limitsAt, RATE_OPTIONS, type RateSettings } from '../../../operations/config/timed-rates.ts'
 import type { TimedRate } from '../../../operations/config/timetable.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail, serialiseError } from '../../../base/errors.ts'
 import { json, routesOf, ok } from '../route.ts'
 import { agentInfo, agentStatus, health, rates, ratesChange, readiness, supportData, type Rates } from '../schemas/schemas.ts'
 
@@ -31,8 +31,14 @@ export const NODE_ROUTES = [
     role: 'read',
     tag: 'cluster',
     summary: 'The load and the troubles of this node',
+    description:
+      'A member of a secured cluster that misses other members first asks the seeds whether it was revoked. That takes up to 2 s.',
     responses: { 200: json('Its readiness, its transfers, a full disk, and the codes in its log.', agentStatus) },
-    handle: async ({ parts }) => ok({ readiness: parts.readiness(), ...(await parts.status()) }),
+    async handle({ parts }) {
+      const { findOwnRefusal } = await import('../../../operations/doctor/own-refusal.ts')
+      const refusal = await findOwnRefusal(parts.agent().dataDirectory, parts.gossip.self, parts.gossip.members())
+      return ok({ readiness: parts.readiness(), ...(await parts.status()), ...(refusal && { refusal: serialiseError(refusal) }) })
+    },
   }),
   route({
     method: 'GET',

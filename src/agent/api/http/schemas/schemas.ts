@@ -218,6 +218,8 @@ export const agentStatus = answer('AgentStatus', 'The load and the troubles of t
   ),
   /** On a member of a secured cluster: why no seed can dial it. */
   reachProblem: optional(errorBody),
+  /** On a member of a secured cluster: why the seeds have shut it out, such as a revocation. */
+  refusal: optional(errorBody),
   logCodes: z
     .array(z.object({ level: text, code: text, lines: z.int(), ageMs: z.number().describe('the time since the last line') }))
     .describe('the warnings and errors in the log since the start'),
