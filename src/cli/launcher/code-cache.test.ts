@@ -64,3 +64,19 @@ test('an eager cache has the functions that were never called, and leaves the fl
   assert.equal(eager, `${lazy}.eager`)
   assert.ok(readFileSync(path.join(folder, eager)).length > 5 * readFileSync(path.join(folder, lazy!)).length)
 })
+
+test('a process that needs a new chunk also saves the functions that it has called in a cached one', (t) => {
+  const folder = folderOf(t)
+  const source = `() => [${Array.from({ length: 200 }, (_, at) => `a.b${at}`).join()}]`
+  const savedBytes = (isCalled: boolean, ...others: string[]): number => {
+    const cache = new CodeCache([folder], 'one')
+    const run = cache.compile('chunk', source, { filename: String(Math.random()) }).runInNewContext({ a: {} }) as () => unknown
+    if (isCalled) run()
+    for (const name of others) cache.compile(name, '0', {})
+    cache.save()
+    return readFileSync(path.join(folder, readdirSync(folder).toSorted()[0]!)).length
+  }
+  const first = savedBytes(false)
+  assert.equal(savedBytes(true), first)
+  assert.ok(savedBytes(true, 'other') > 2 * first)
+})

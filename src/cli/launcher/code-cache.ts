@@ -3,6 +3,9 @@
  * a few seconds later, when the functions of a start have been compiled. An eager cache has all functions, so that the first transfer
  * need not compile any. The cache is never needed: after any failure, the source is used.
  *
+ * Any other cache has only the functions that had run when it was saved. A process that needs a new chunk does a new kind of work, which
+ * calls further functions of the cached chunks too. So its main thread saves all of its chunks again when it exits.
+ *
  * V8 runs cached code unchecked. So each file has a checksum, which also covers the build and the version of Node. And the cache is only
  * in a folder that belongs to this user alone.
  */
@@ -10,21 +13,31 @@ import { accessSync, constants, lstatSync, mkdirSync, readFileSync, renameSync, 
 import path from 'node:path'
 import { cachedDataVersionTag, setFlagsFromString } from 'node:v8'
 import { Script, type ScriptOptions } from 'node:vm'
-import { threadId } from 'node:worker_threads'
+import { isMainThread, threadId } from 'node:worker_threads'
 import { crc32 } from 'node:zlib'
 
 const SAVED_AFTER_MS = 2000
 const SUM_BYTES = 4
 
+interface Compiled {
+  readonly file: string
+  readonly tag: number
+  readonly script: Script
+}
+
 export class CodeCache {
   readonly #folder: string | undefined
   readonly #firstSum: number
   readonly #isEager: boolean
-  readonly #unsaved: { readonly file: string; readonly tag: number; readonly script: Script }[] = []
+  readonly #unsaved: Compiled[] = []
+  /** All chunks, where they may be saved again. A worker is ended without an event, so it keeps none. */
+  readonly #loaded: Compiled[] | undefined
+  #hasMissed = false
 
   /** The cache is in the first of the folders that is fit for it, or off. `build` tells this code from all other. */
   constructor(folders: readonly string[], build: string, isEager = false) {
     this.#isEager = isEager
+    this.#loaded = isMainThread && !isEager ? [] : undefined
     this.#folder = folders.find((folder) => make(folder) && isPrivate(folder))
     this.#firstSum = crc32(`${build} ${process.version} ${process.arch}`)
   }
@@ -37,16 +50,19 @@ export class CodeCache {
     const file = path.join(this.#folder, `${name}.${tag}${this.#isEager ? '.eager' : ''}`)
     const cachedData = this.#read(file)
     const cached = cachedData && new Script(source, { ...options, cachedData })
-    if (cached !== undefined && cached.cachedDataRejected !== true) return cached
-    const script = this.#isEager ? compileEagerly(source, options) : (cached ?? new Script(source, options))
+    const isHit = cached !== undefined && cached.cachedDataRejected !== true
+    const script = this.#isEager && !isHit ? compileEagerly(source, options) : (cached ?? new Script(source, options))
+    this.#loaded?.push({ file, tag, script })
+    if (isHit) return script
+    this.#hasMissed = true
     const delayMs = this.#isEager ? 0 : SAVED_AFTER_MS
-    if (this.#unsaved.push({ file, tag, script }) === 1) setTimeout(() => this.save(), delayMs).unref()
+    if (this.#unsaved.push({ file, tag, script }) === 1) setTimeout(() => this.#write(this.#unsaved.splice(0)), delayMs).unref()
     return script
   }
 
-  /** Saves the chunks that were compiled from their source. */
+  /** Call this when the thread exits. It writes nothing if all chunks came from the cache. */
   save(): void {
-    for (const { file, tag, script } of this.#unsaved.splice(0)) if (tag === cachedDataVersionTag()) this.#write(file, script)
+    if (this.#hasMissed) this.#write(this.#loaded ?? this.#unsaved)
   }
 
   #read(file: string): Buffer | undefined {
@@ -61,7 +77,11 @@ export class CodeCache {
     }
   }
 
-  #write(file: string, script: Script): void {
+  #write(chunks: readonly Compiled[]): void {
+    for (const { file, tag, script } of chunks) if (tag === cachedDataVersionTag()) this.#writeFile(file, script)
+  }
+
+  #writeFile(file: string, script: Script): void {
     if (!isPrivate(this.#folder!)) return
     const staged = `${file}-${process.pid}-${threadId}`
     const code = script.createCachedData()
