@@ -13,6 +13,8 @@ export interface TrustMaterial {
   readonly revokedNames?: ReadonlyMap<string, number>
   /** By name, ms since 1970: members' certificates issued up to that time belong to an earlier holder of the name. */
   readonly replacedNames?: ReadonlyMap<string, number>
+  /** The cluster lives for one command. Each member has its only authority from the start, so no handshake has to show it. */
+  readonly isTemporary?: boolean
 }
 
 /**

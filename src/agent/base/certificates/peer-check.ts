@@ -35,9 +35,11 @@ export class PeerCheck {
 
   /** The TLS context for this node's incoming and outgoing connections: TLS 1.3 only, with the node's certificate. */
   context(): SecureContext {
-    const { authorities, certificate, key } = this.#material
+    const { authorities, certificate, key, isTemporary = false } = this.#material
     this.#context ??= createSecureContext({
-      ca: [...authorities],
+      // `examine` verifies the peer, so TLS needs the authorities only to show them. Unless this list is empty, Node first parses
+      // all of its own root certificates, which takes about 70 ms.
+      ca: isTemporary ? [] : [...authorities],
       cert: certificate,
       key,
       minVersion: 'TLSv1.3',
@@ -116,19 +118,27 @@ export function identityOf(certificate: X509Certificate): Identity | undefined {
   return limits && { ...(isMember(identity) ? withTags(identity, names) : identity), ...limits }
 }
 
+let lastOwn: { readonly certificate: string; readonly identity: Identity | undefined } | undefined
+
+/** The identity in a node's own certificate, PEM. The last one is kept, because a start asks for it many times and parsing is slow. */
+export function ownIdentity(certificate: string): Identity | undefined {
+  if (lastOwn?.certificate !== certificate) lastOwn = { certificate, identity: identityOf(new X509Certificate(certificate)) }
+  return lastOwn.identity
+}
+
 /** Whether a node's own certificate is that of a seed. */
 export function hasSeedRole({ certificate }: Pick<TrustMaterial, 'certificate'>): boolean {
-  return identityOf(new X509Certificate(certificate))?.role === 'seed'
+  return ownIdentity(certificate)?.role === 'seed'
 }
 
 /** The tags that a node's own certificate fixes. */
 export function fixedTags({ certificate }: Pick<TrustMaterial, 'certificate'>): Readonly<Record<string, string>> {
-  return identityOf(new X509Certificate(certificate))?.tags ?? {}
+  return ownIdentity(certificate)?.tags ?? {}
 }
 
 /** The limits in a node's own certificate; undefined for a full member. */
 export function ownLimits({ certificate }: Pick<TrustMaterial, 'certificate'>): Identity['memberLimits'] {
-  return identityOf(new X509Certificate(certificate))?.memberLimits
+  return ownIdentity(certificate)?.memberLimits
 }
 
 function isMember({ role }: Identity): boolean {

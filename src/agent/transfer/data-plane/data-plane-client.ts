@@ -2,7 +2,6 @@
  * The main thread's end of the data plane: the calls that need more than forwarding to its thread.
  * `rest/` starts and ends the thread. Calls that a stuck thread has lost are repeated in the next one, where that is safe.
  */
-import { X509Certificate } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { Worker } from 'node:worker_threads'
@@ -12,7 +11,7 @@ import { handOver, lend, type Remote } from '../../base/threads/thread-port.ts'
 import { systemClock } from '../../base/time/clock.ts'
 import { unlessAborted, within } from '../../base/waiting.ts'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
-import { identityOf } from '../../base/certificates/peer-check.ts'
+import { ownIdentity } from '../../base/certificates/peer-check.ts'
 import type {
   Caller,
   CallOptions,
@@ -224,7 +223,7 @@ export class AgentDataPlane extends PlaneThread {
       () => undefined,
     )
     const { self, settings } = this
-    const identity = settings.trust && identityOf(new X509Certificate(settings.trust.certificate))
+    const identity = settings.trust && ownIdentity(settings.trust.certificate)
     const from = callerOf(self.name, self.address, identity)
     return {
       name: self.name,

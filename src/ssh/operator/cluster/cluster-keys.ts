@@ -15,6 +15,6 @@ export class ClusterKeys {
   issue(name: string, role: 'seed' | 'node'): TrustMaterial {
     const key = makeKey()
     const certificate = issue(this.#authority, { ...VALIDITY, publicKey: createPublicKey(key), owner: { name, role } })
-    return { authorities: [this.#authority.certificate], certificate, key, revoked: [] }
+    return { authorities: [this.#authority.certificate], certificate, key, revoked: [], isTemporary: true }
   }
 }
