@@ -57,7 +57,7 @@ export class AgentServers {
       return server
     }
     const guards = access && { access: access.api, ...(!isLoopback(httpBind) && { context: access.context }) }
-    this.#api = await listen('HTTP API', { host: httpBind, port: httpPort, ...guards })
+    this.#api = await listen('HTTP API', { host: httpBind, port: httpPort, isTemporary: context.temporary !== undefined, ...guards })
     const monitoring = parseListenAddress(metricsBind)
     if (monitoring !== undefined) {
       const { port } = await listen('monitoring', { ...monitoring, isForMonitoring: true })

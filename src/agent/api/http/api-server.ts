@@ -28,7 +28,7 @@ import { readJson } from '../../base/serving/request-body.ts'
 import { RefusedSources } from './refused-sources.ts'
 import type { ApiParts, RouteReply } from './route.ts'
 import type { Router } from './router.ts'
-import { ROUTE_STAGES, stagedRouters } from './routes/route-stages.ts'
+import { ROUTE_STAGES, stagedRouters, TEMPORARY_STAGES } from './routes/route-stages.ts'
 import { sealedPort } from './sealed-port.ts'
 import { answerUpgrades, UpgradableRequest } from './upgrade.ts'
 import { listen } from '../../base/serving/listen.ts'
@@ -42,6 +42,8 @@ export interface HttpServerOptions {
   readonly isForMonitoring?: boolean
   /** The server answers other machines, but only the streams and topics that these rules open. */
   readonly play?: PlayRules
+  /** The agent lives for one command, so the routes of orders are loaded first. */
+  readonly isTemporary?: boolean
   /** Asks for tokens. Without it every caller is taken for the operator. */
   readonly access?: ApiAccess
   /** Gives this node's current certificate, with which other machines are answered over TLS. */
@@ -122,10 +124,10 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   }
 }
 
-function routersOf({ isForMonitoring = false, play }: HttpServerOptions): (pathname: string) => Promise<Router> {
+function routersOf({ isForMonitoring = false, isTemporary = false, play }: HttpServerOptions): (pathname: string) => Promise<Router> {
   if (play !== undefined) return stagedRouters(ROUTE_STAGES, (route) => route.isForPlayers === true)
   if (isForMonitoring) return stagedRouters(ROUTE_STAGES.slice(0, 1), (route) => route.isForMonitoring === true)
-  return stagedRouters(ROUTE_STAGES, () => true)
+  return stagedRouters(isTemporary ? TEMPORARY_STAGES : ROUTE_STAGES, () => true)
 }
 
 async function answer(

@@ -12,6 +12,9 @@ export const ROUTE_STAGES: readonly (() => Promise<readonly Route[]>)[] = [
   async () => (await import('./routes.ts')).ROUTES,
 ]
 
+/** The stages of an agent that lives for one command, which asks it for little more than an order. */
+export const TEMPORARY_STAGES: typeof ROUTE_STAGES = [async () => (await import('./routes-orders.ts')).ORDER_ROUTES, ...ROUTE_STAGES]
+
 /** Makes a function that gives the router for a path: of the first stage that has the path, or else of the last one. */
 export function stagedRouters(stages: typeof ROUTE_STAGES, isServed: (route: Route) => boolean): (pathname: string) => Promise<Router> {
   const routers: Router[] = []
