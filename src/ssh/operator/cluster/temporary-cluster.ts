@@ -16,7 +16,7 @@ import type { PortPlace, SitePlace } from '../../host/peer-port.ts'
 import { openHosts, type HostSettings } from '../open-hosts.ts'
 import { ClusterKeys } from './cluster-keys.ts'
 import type { AgentWishes } from '../../host/host-agent.ts'
-import { findSites } from './host-sites.ts'
+import { findSites, type ProbedHost } from './host-sites.ts'
 import { LostHosts } from './lost-hosts.ts'
 import { mergedHistory } from './merged-history.ts'
 import { validEntries } from '../../shared/release-log.ts'
@@ -37,7 +37,8 @@ export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' 
 
 interface ReadyHost {
   readonly session: HostSession
-  readonly place: PortPlace
+  /** Undefined if the command has only this host, which then needs no port for others. */
+  readonly place: PortPlace | undefined
   readonly releases: readonly ArchivedRelease[]
 }
 
@@ -74,13 +75,7 @@ export class TemporaryCluster {
       const merged = mergedHistory(releaseDest, new Map(this.#hosts.map(({ session, releases }) => [session.name, releases])))
       this.history = merged.map((entry) => withSteps(entry, this.#settings.undoSteps))
     }
-    this.sites = await findSites(
-      this.#hosts.map(({ session, place }) => ({
-        ...{ name: session.name, place },
-        // If the call fails, the error is reported in the host's receipt, so it can be ignored here.
-        probe: (places) => step(session, session.call('port.probe', places), signal).catch(() => []),
-      })),
-    )
+    this.sites = await this.#findSites()
     await Promise.allSettled(this.#hosts.map((host) => step(host.session, this.#join(host), signal)))
     return `http://${this.#seed!.info.addresses.http}`
   }
@@ -131,12 +126,25 @@ export class TemporaryCluster {
   }
 
   async #prepare(session: HostSession): Promise<ReadyHost> {
-    const { relayPort, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs } = this.#settings
+    const { targets, relayPort, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs } = this.#settings
     const wishes = { name: session.name, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs }
-    const calls = Promise.all([session.call('port.open', { port: relayPort }), session.call('agent.prepare', wishes)])
+    const opening = targets.length > 1 ? session.call('port.open', { port: relayPort }) : undefined
+    const calls = Promise.all([opening, session.call('agent.prepare', wishes)])
     const [place, { releases, warnings }] = await step(session, calls)
     for (const warning of warnings) this.#settings.note(`${session.name}: ${warning}`)
     return { session, place, releases: validEntries(releases) }
+  }
+
+  async #findSites(): Promise<Map<string, SitePlace>> {
+    const probed: ProbedHost[] = []
+    for (const { session, place } of this.#hosts) {
+      if (place === undefined) return new Map([[session.name, { site: 'site-0', address: undefined }]])
+      // If the call fails, the error is reported in the host's receipt, so it can be ignored here.
+      const probe: ProbedHost['probe'] = (places) =>
+        step(session, session.call('port.probe', places), this.#settings.signal).catch(() => [])
+      probed.push({ name: session.name, place, probe })
+    }
+    return findSites(probed)
   }
 
   async #join({ session, place }: ReadyHost): Promise<void> {
@@ -144,7 +152,7 @@ export class TemporaryCluster {
     const seed = parseAddress(this.#seed!.info.addresses.swarm, 0)!
     session.connect = () => connect({ ...seed, noDelay: true })
     const joined = new Promise<void>((resolve) => this.#joins.set(name, resolve))
-    const port = place.port === this.#settings.relayPort ? place.port : 0
+    const port = place?.port === this.#settings.relayPort ? place.port : 0
     await session.call('agent.start', { ...this.sites.get(name)!, port, material: this.#keys.issue(name, 'node'), now: Date.now() })
     await joined
   }
