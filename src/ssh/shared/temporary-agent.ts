@@ -1,6 +1,7 @@
 /** Runs an agent inside this process, for the length of one command. It reads no configuration file, and no variable of Polycast. */
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
+import { z } from 'zod'
 import type { TemporaryParts } from '../../agent/agent-context.ts'
 import { startAgent, type Agent } from '../../agent/agent.ts'
 import type { PolycastError } from '../../agent/base/errors.ts'
@@ -36,6 +37,8 @@ export interface TemporaryOptions {
  * Errors: those of the configuration and of `startAgent`.
  */
 export async function startTemporaryAgent({ flags, ...options }: TemporaryOptions): Promise<Agent> {
+  // zod compiles a function for each schema at its first use, which pays off only over many more messages than one command has.
+  z.config({ jitless: true })
   const { config } = await loadConfig({ file: '', flags: { ...FLAGS, ...flags }, environment: {}, isSecuring: true })
   // Errors in writing the log, such as a full disk, are ignored so that they do not fail the delivery.
   const destination = createWriteStream(join(config.dataDirectory, 'agent.log')).on('error', () => undefined)
