@@ -52,6 +52,7 @@ export function createGossip(context: AgentContext, parts: GossipParts): GossipC
       retirement,
       isOutbound,
       isPortClosed: context.temporary !== undefined || isLimited,
+      ...(context.temporary && { generationFile: undefined }),
       // Multicast is sealed with the keys of gossip, which a limited member lacks.
       ...(isLimited && { isLimited, keyFile: undefined, multicast: undefined }),
     },

@@ -83,7 +83,7 @@ async function openDeliveries(
   const { config, temporary } = context
   const membership = temporary?.membership?.(gossip) ?? gossip
   const { openServices } = await import('./deliveries/orders/node-services.ts')
-  const machine = { dataDirectory: config.dataDirectory, clock: systemClock, uptime: systemUptime }
+  const machine = { dataDirectory: config.dataDirectory, clock: systemClock, uptime: systemUptime, isTemporary: temporary !== undefined }
   const defaultPriority = () => context.config.priority
   const node = { ...machine, dataPlane, membership, defaultPriority, log: context.log('deliveries'), joined: context.joined }
   return openServices(node, {

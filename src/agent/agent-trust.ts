@@ -22,7 +22,7 @@ export async function openAccess(context: AgentContext, material: TrustMaterial)
   if (!(await keepMemoryFromCoreFiles()))
     context.log('agent').warn({ logCode: 'core-files-allowed' }, 'a core file of this agent would hold its keys; ulimit -c 0 prevents one')
   const { host } = context.temporary ?? {}
-  if (host === undefined) await makeApiToken(dataDirectory)
+  if (host === undefined) await makeApiToken(dataDirectory, { isDurable: context.temporary === undefined })
   if (context.config.isSeed !== hasSeedRole(material))
     context
       .log('agent')

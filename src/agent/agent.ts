@@ -193,6 +193,7 @@ class RunningAgent implements Agent {
       semiSpaceBytes: config.workerSemiSpaceBytes,
       log: logFunctionOf(log('data-plane')),
       onCrash: context.onFatal,
+      isTemporary: temporary !== undefined,
     })
     // This module is slow to load, so it loads while the data plane's thread starts.
     void import('./deliveries/orders/node-services.ts')
@@ -201,7 +202,8 @@ class RunningAgent implements Agent {
     // A timetable may have reached its next entry while the data plane started.
     if (LIMITS.some((name) => typeof config[name] !== 'number')) await this.#setLimits(config)
     onAbort(context.closing, () => this.#stopTimetables?.())
-    await directory.take()
+    // The owner is recorded to recognise copied orders and tags, and a temporary agent leaves none.
+    if (temporary === undefined) await directory.take()
     const access = material && (await openAccess(context, material))
     const applyTags = (): Promise<void> => this.#setLimits(context.config)
     const retirement = await directory.retirement(access !== undefined)

@@ -97,7 +97,7 @@ async function lockSlot(place: string): Promise<{ slot: string; lock: DirectoryL
 
 function tryLock(slot: string): Promise<DirectoryLock | undefined> {
   // Losing this lock needs no handler: the agent holds its own lock in the data directory, and stops if it loses that one.
-  return lockDirectory(slot, () => undefined).catch((error: unknown) =>
+  return lockDirectory(slot, () => undefined, { isDurable: false }).catch((error: unknown) =>
     isPolycastError(error, 'data-dir-locked') ? undefined : Promise.reject(error),
   )
 }

@@ -44,6 +44,7 @@ export class RecordLog {
   /** The records whose write has failed, if they are to be written later. */
   #unwritten: Buffer | undefined
   #isClosed = false
+  #isSyncing = true
   #records: (() => Iterable<unknown>) | undefined
   #minLongBytes = MIN_LONG_BYTES
   /** The length at which the log is rewritten. */
@@ -116,6 +117,11 @@ export class RecordLog {
     this.#unwritten = NO_BYTES
   }
 
+  /** Makes appends, `sync` and `close` wait only for the operating system. This is for a log that no later process reads. */
+  skipSyncs(): void {
+    this.#isSyncing = false
+  }
+
   /** The length of the file, without queued records. */
   get bytes(): number {
     return this.#bytes
@@ -175,7 +181,7 @@ export class RecordLog {
     this.#isClosed = true
     await this.#running
     try {
-      if (this.#doubt === undefined) await this.#file.sync()
+      if (this.#isSyncing && this.#doubt === undefined) await this.#file.sync()
     } finally {
       await this.#file.close()
     }
@@ -198,7 +204,7 @@ export class RecordLog {
         if (this.#doubt !== undefined || this.#bytes > this.#longBytes) await this.#shorten()
         await this.#write(batch.flatMap(({ frame }) => frame ?? []))
         for (const { isDurable, resolve } of batch) if (!isDurable) resolve()
-        if (batch.some(({ isDurable }) => isDurable)) await this.#orDoubt(this.#file.datasync())
+        if (this.#isSyncing && batch.some(({ isDurable }) => isDurable)) await this.#orDoubt(this.#file.datasync())
         for (const { resolve } of batch) resolve()
       } catch (error) {
         for (const { reject } of batch) reject(this.#named(error))

@@ -331,6 +331,7 @@ export class GossipNode {
 
   #generation(): number {
     const { generationFile } = this.#options
+    if (generationFile === undefined) return Date.now()
     try {
       return nextGeneration(generationFile, Date.now(), (error) =>
         this.#log('warn', 'the number of this start cannot be noted', {

@@ -31,8 +31,8 @@ export interface GossipWorkerOptions {
   readonly encryption: 'required' | 'sent' | 'understood'
   /** The file that records the members, for a start without an address to join; undefined for none. */
   readonly snapshotFile: string | undefined
-  /** The file that holds the generation of the last start. */
-  readonly generationFile: string
+  /** The file that holds the generation of the last start; undefined for a node that starts only once. */
+  readonly generationFile: string | undefined
   /** How long a failed member is retried, and how long one that left is remembered. */
   readonly reconnectTimeoutMs: number
   readonly tombstoneTimeoutMs: number

@@ -20,6 +20,8 @@ export interface Node {
   readonly time: SteadyTime
   readonly log: ServiceLog
   readonly isSecured: boolean
+  /** The node lives for one command. Its orders and records end with it, so they are not synced. */
+  readonly isTemporary?: boolean
   /** The option `priority`, which a reload may change. */
   readonly defaultPriority: () => Priority
   /** Resolves when the other members are known, or the wait for them has timed out. */

@@ -77,6 +77,11 @@ export class RecordStore {
     return store
   }
 
+  /** See `RecordLog.skipSyncs`. */
+  skipSyncs(): void {
+    this.#log.skipSyncs()
+  }
+
   get isEmpty(): boolean {
     return this.#bytes === 0
   }

@@ -33,6 +33,8 @@ export interface RecordsParts {
   readonly time: SteadyTime
   readonly log: ServiceLog
   readonly isSecured: boolean
+  /** The records end with this process, so they are not synced. */
+  readonly isTemporary?: boolean
 }
 
 /** One record to write. */
@@ -113,7 +115,9 @@ export class Records {
 
   /** Opens the log at a path, and declares the calls. Errors: data-dir-unusable, no-space. */
   static async open(path: string, parts: RecordsParts): Promise<Records> {
-    return new Records(parts, await RecordStore.open(path))
+    const store = await RecordStore.open(path)
+    if (parts.isTemporary === true) store.skipSyncs()
+    return new Records(parts, store)
   }
 
   /** Levels this node with the other replicas; to be called once the members are known. Resolves after that round, and never rejects. */

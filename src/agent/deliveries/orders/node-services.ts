@@ -23,6 +23,7 @@ export async function openServices(
 ): Promise<NodeServices> {
   const closing = new AbortController()
   const ledger = await Ledger.open(join(given.dataDirectory, 'catalog'))
+  if (given.isTemporary === true) ledger.skipSyncs()
   const node = await openNode({ ...given, timeMark: ledger.time, closing: closing.signal, isSecured: options.guard !== undefined })
   const mayHave = node.isSecured ? mayHaveBy(ledger, node.calls) : undefined
   const contents = await Contents.open(node, { known: ledger, mayHave, s3: options.s3 })

@@ -21,7 +21,7 @@ export function apiTokenFile(dataDirectory: string): string {
 }
 
 /** Creates the token file unless it exists. The file gets the owner of the data directory. Errors: data-dir-unusable, no-space. */
-export async function makeApiToken(dataDirectory: string): Promise<void> {
+export async function makeApiToken(dataDirectory: string, { isDurable = true }: { isDurable?: boolean } = {}): Promise<void> {
   const path = apiTokenFile(dataDirectory)
   const draft = `${path}.${randomBytes(6).toString('hex')}`
   try {
@@ -30,7 +30,7 @@ export async function makeApiToken(dataDirectory: string): Promise<void> {
     try {
       await file.chmod(OWNER_AND_GROUP)
       await file.writeFile(`${PREFIX}${randomBytes(TOKEN_BYTES).toString('base64url')}\n`)
-      await file.sync()
+      if (isDurable) await file.sync()
       const { uid, gid } = await stat(dataDirectory)
       if (process.getuid?.() === 0) await chown(draft, uid, gid)
       // A hard link makes the whole token appear at once, and does not replace a token that another process has just created.

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { isPolycastError } from '../../base/errors.ts'
-import { lockDirectory, type LockTimes } from './lock.ts'
+import { lockDirectory, type LockOptions } from './lock.ts'
 import { temporaryDirectory } from './testing/store-fixture.ts'
 
 const LOCKED = (error: unknown): boolean => isPolycastError(error, 'data-dir-locked') && error.params['pid'] === process.pid
@@ -27,7 +27,7 @@ function isUnlocked(directory: string): boolean {
   return fs.readdirSync(directory).every((name) => name === 'reserve')
 }
 
-async function isTakenOver(directory: string, times?: LockTimes): Promise<boolean> {
+async function isTakenOver(directory: string, times?: Partial<LockOptions>): Promise<boolean> {
   const lock = await lockDirectory(directory, noLoss, times)
   lock.release()
   return isUnlocked(directory)

@@ -39,10 +39,13 @@ interface Holder {
   readonly nonce: string
 }
 
-/** How often a holder shows that it lives, and how long a holder that cannot be looked up is watched. */
-export interface LockTimes {
+export interface LockOptions {
+  /** How often a holder shows that it lives. */
   heartbeatMs: number
+  /** How long a holder that cannot be looked up is watched. */
   foreignMs: number
+  /** Whether the lock file is synced. If not, a power loss may leave it empty, and it then counts as dead. */
+  isDurable: boolean
 }
 
 /** A file that is there to be removed when the disk is full. */
@@ -51,7 +54,7 @@ const RESERVE_BYTES = 64 * 1024
 /** An upper bound on the size of a lock file. */
 const MAX_LOCK_BYTES = 1024
 
-const TIMES: LockTimes = { heartbeatMs: 2_000, foreignMs: 7_000 }
+const DEFAULTS: LockOptions = { heartbeatMs: 2_000, foreignMs: 7_000, isDurable: true }
 /** An untouched lock is old after this many heartbeats. */
 const OLD_HEARTBEATS = 30
 /** A half-written lock is whole after this time. */
@@ -73,11 +76,12 @@ export interface DirectoryLock {
  * Rejects with `data-dir-locked`, which names the holder's process id. `onLost` is called when another opener took the lock
  * over all the same (this process was stopped for long, or somebody removed the file): nothing may be written from then on.
  */
-export async function lockDirectory(directory: string, onLost: () => void, times: LockTimes = TIMES): Promise<DirectoryLock> {
+export async function lockDirectory(directory: string, onLost: () => void, given: Partial<LockOptions> = {}): Promise<DirectoryLock> {
+  const options = { ...DEFAULTS, ...given }
   const path = join(directory, 'lock')
   const self = describeSelf(directory)
-  await acquire(directory, 'lock', self, times)
-  keepReserve(directory)
+  await acquire(directory, 'lock', self, options)
+  keepReserve(directory, options)
   let isHeld = true
   const lose = (): void => {
     if (!isHeld) return
@@ -88,7 +92,7 @@ export async function lockDirectory(directory: string, onLost: () => void, times
   let beating: Promise<void> = Promise.resolve()
   const timer = setInterval(() => {
     beating = beat(path, self).then((isOurs) => (isOurs ? undefined : lose()))
-  }, times.heartbeatMs).unref()
+  }, options.heartbeatMs).unref()
   return {
     release() {
       if (!isHeld) return
@@ -132,20 +136,20 @@ async function beat(path: string, self: Holder): Promise<boolean> {
 }
 
 /** Takes the lock file `name`; on return it is this opener's. */
-async function acquire(directory: string, name: string, self: Holder, times: LockTimes): Promise<void> {
+async function acquire(directory: string, name: string, self: Holder, options: LockOptions): Promise<void> {
   const path = join(directory, name)
   for (;;) {
-    if (publish(directory, path, self, 'new')) return
+    if (publish(directory, path, self, 'new', options)) return
     const bytes = await readWhole(path)
     if (bytes === undefined) continue // released between the two calls
     const holder = parseHolder(bytes)
-    if (holder !== undefined && (await isAlive(path, holder, self, times)))
+    if (holder !== undefined && (await isAlive(path, holder, self, options)))
       throw fail('data-dir-locked', { path: directory, pid: holder.pid })
     // The lock is dead. One that does not parse was left by a power loss, because nobody publishes an incomplete lock.
     const guard = `lock.failover-${holder?.nonce ?? createHash('sha256').update(bytes).digest('hex').slice(0, 16)}`
-    await acquire(directory, guard, self, times)
+    await acquire(directory, guard, self, options)
     try {
-      if (readIfThere(path)?.equals(bytes) === true) return void publish(directory, path, self, 'instead')
+      if (readIfThere(path)?.equals(bytes) === true) return void publish(directory, path, self, 'instead', options)
     } finally {
       releaseFile(join(directory, guard), self)
     }
@@ -153,10 +157,10 @@ async function acquire(directory: string, name: string, self: Holder, times: Loc
 }
 
 /** Writes `self` to a temporary file and gives it the name `path`. False if `how` is `new` and the name is taken. */
-function publish(directory: string, path: string, self: Holder, how: 'new' | 'instead'): boolean {
+function publish(directory: string, path: string, self: Holder, how: 'new' | 'instead', { isDurable }: LockOptions): boolean {
   const aside = join(directory, `lock.new-${self.nonce}`)
   try {
-    writeAside(aside, directory, self)
+    writeAside(aside, directory, self, isDurable)
     if (how === 'instead') fs.renameSync(aside, path)
     else fs.linkSync(aside, path)
     return true
@@ -165,15 +169,15 @@ function publish(directory: string, path: string, self: Holder, how: 'new' | 'in
     // Over a network, the reply to a successful link may be lost. The retry then finds the name taken (open(2), O_EXCL).
     if (errorCode(error) === 'EEXIST') return fs.statSync(aside).nlink === 2
     if (!NO_LINKS.has(errorCode(error))) throw error
-    return createWithoutLinks(path, self)
+    return createWithoutLinks(path, self, isDurable)
   } finally {
     fs.rmSync(aside, { force: true })
   }
 }
 
-function createWithoutLinks(path: string, self: Holder): boolean {
+function createWithoutLinks(path: string, self: Holder, isDurable: boolean): boolean {
   try {
-    writeSynced(path, textOf(self), 'wx')
+    write(path, textOf(self), isDurable, 'wx')
     return true
   } catch (error) {
     if (errorCode(error) === 'EEXIST') return false
@@ -188,33 +192,33 @@ function textOf(holder: Holder): string {
 /**
  * Writes the temporary lock file. On a full disk the reserve makes room, because nobody can free space through an agent that cannot start.
  */
-function writeAside(aside: string, directory: string, self: Holder): void {
+function writeAside(aside: string, directory: string, self: Holder, isDurable: boolean): void {
   const text = textOf(self)
   try {
-    writeSynced(aside, text)
+    write(aside, text, isDurable)
   } catch (error) {
     if (errorCode(error) !== 'ENOSPC' && errorCode(error) !== 'EDQUOT') throw error
     fs.rmSync(join(directory, RESERVE), { force: true })
-    writeSynced(aside, text)
+    write(aside, text, isDurable)
   }
 }
 
-function writeSynced(path: string, text: string | Uint8Array, flags: string = 'w'): void {
+function write(path: string, text: string | Uint8Array, isDurable: boolean, flags: string = 'w'): void {
   const fd = fs.openSync(path, flags, 0o644)
   try {
     fs.writeFileSync(fd, text)
-    fs.fsyncSync(fd)
+    if (isDurable) fs.fsyncSync(fd)
   } finally {
     fs.closeSync(fd)
   }
 }
 
 /** Recreates the reserve if it was used up, unless the disk is still full. */
-function keepReserve(directory: string): void {
+function keepReserve(directory: string, { isDurable }: LockOptions): void {
   const path = join(directory, RESERVE)
   if (fs.existsSync(path)) return
   try {
-    writeSynced(path, Buffer.alloc(RESERVE_BYTES, 1))
+    write(path, Buffer.alloc(RESERVE_BYTES, 1), isDurable)
   } catch {
     fs.rmSync(path, { force: true }) // a full disk: the next start tries again
   }
@@ -224,7 +228,7 @@ function releaseFile(path: string, self: Holder): void {
   if (readHolder(path)?.nonce === self.nonce) fs.rmSync(path, { force: true })
 }
 
-async function isAlive(path: string, holder: Holder, self: Holder, times: LockTimes): Promise<boolean> {
+async function isAlive(path: string, holder: Holder, self: Holder, options: LockOptions): Promise<boolean> {
   if (holder.bootId === self.bootId && holder.pidNamespace === self.pidNamespace) {
     if (!isProcess(holder)) return false
     if (holder.directory === self.directory) return true
@@ -233,11 +237,11 @@ async function isAlive(path: string, holder: Holder, self: Holder, times: LockTi
     // On one device, another inode is another directory. Another device number proves nothing: a disk that is mounted twice may have two.
     if (device === ownDevice && inode !== ownInode) return false
   }
-  return isTouched(path, times)
+  return isTouched(path, options)
 }
 
 /** Whether somebody writes the lock file while it is watched. */
-async function isTouched(path: string, { heartbeatMs, foreignMs }: LockTimes): Promise<boolean> {
+async function isTouched(path: string, { heartbeatMs, foreignMs }: LockOptions): Promise<boolean> {
   const before = touchedAt(path)
   if (before === undefined) return false
   const isOld = before.agoMs > OLD_HEARTBEATS * heartbeatMs

@@ -3,7 +3,7 @@ import * as fs from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fromErrno } from '../../base/errno.ts'
 import { openJournal, readJournal } from './journal.ts'
-import { lockDirectory, type DirectoryLock } from './lock.ts'
+import { lockDirectory, type DirectoryLock, type LockOptions } from './lock.ts'
 
 export interface StoreClaim {
   readonly lock: DirectoryLock
@@ -13,14 +13,14 @@ export interface StoreClaim {
 
 /**
  * Locks a data directory, and makes its store if there is none. Rejects with the errors of `openStore`.
- * For `onLost` see `lockDirectory`.
+ * For `onLost` and `options` see `lockDirectory`.
  */
-export async function claimStore(given: string, onLost: () => void): Promise<StoreClaim> {
+export async function claimStore(given: string, onLost: () => void, options?: Partial<LockOptions>): Promise<StoreClaim> {
   const directory = resolve(given)
   let lock: DirectoryLock | undefined
   try {
     await fs.promises.mkdir(directory, { recursive: true, mode: 0o755 })
-    lock = await lockDirectory(directory, onLost)
+    lock = await lockDirectory(directory, onLost, options)
     return { lock, isEmpty: await prepareIfEmpty(directory) }
   } catch (error) {
     lock?.release()

@@ -51,6 +51,11 @@ export class Ledger implements KnownContents {
     return ledger
   }
 
+  /** See `RecordLog.skipSyncs`. */
+  skipSyncs(): void {
+    this.#log.skipSyncs()
+  }
+
   get orders(): ReadonlyMap<string, OrderRecord> {
     return this.#state.orders
   }

@@ -52,9 +52,11 @@ export interface StartOptions {
   readonly onCrash: (error: PolycastError) => void
   /** Times the thread's rest and its watch. */
   readonly clock?: Clock
+  /** The node lives for one command, so its lock is not synced. */
+  readonly isTemporary?: boolean
 }
 
-type PlaneThreadOptions = Required<StartOptions> & { readonly spawn: () => Worker; readonly serve: DataNodeOwner['serve'] }
+type PlaneThreadOptions = StartOptions & { readonly clock: Clock; readonly spawn: () => Worker; readonly serve: DataNodeOwner['serve'] }
 type Thread = WorkerThread<DataNode>
 
 /** A thread that was started only to maintain the store is asked to wind down after this time. */
@@ -282,7 +284,7 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
       const { trustedAuthorities } = await import('../../sources/authorities.ts')
       await trustedAuthorities({ caFile: source.caFile, given: [], environment: process.env })
     }
-    const { lock, isEmpty } = await claimStore(dataDirectory, () => this.#lockLost())
+    const { lock, isEmpty } = await claimStore(dataDirectory, () => this.#lockLost(), { isDurable: this.#options.isTemporary !== true })
     this.#lock = lock
     if (isEmpty) this.#saved = INITIAL_STATE
     if (!this.#isHosted) return
