@@ -27,11 +27,11 @@ export function deliveryObserver(metrics: LazyMetrics): NonNullable<DeliveriesOp
   }
 }
 
-export function imageObserver(metrics: LazyMetrics, board: BoardService): Parameters<typeof startImages>[0]['observer'] {
+export function imageObserver(metrics: LazyMetrics, board: BoardService | undefined): Parameters<typeof startImages>[0]['observer'] {
   return {
     answered: (kind, status) => metrics.add('polycast_mirror_requests_total', 1, { kind, code: String(status) }),
     gave: (from, bytes) => {
-      board.countEngineBytes(bytes)
+      board?.countEngineBytes(bytes)
       metrics.add('polycast_mirror_bytes_total', bytes, { from })
     },
     gaveBlob: (firstMs, lastMs) => {

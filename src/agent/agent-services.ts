@@ -38,11 +38,15 @@ export interface ServiceParts {
   readonly httpPort: () => number
 }
 
-export interface AgentServices extends NodeServices {
+/** The services that a member needs to take deliveries. Some deliveries are of images. */
+export interface ReceiverServices extends NodeServices {
+  readonly images: ImageService
+}
+
+export interface AgentServices extends ReceiverServices {
   readonly decisions: Decisions | undefined
   /** Returns the upload service, which is opened on the first call. */
   readonly uploads: () => Promise<Uploads>
-  readonly images: ImageService
   readonly cache: CacheService | undefined
   readonly live: LiveService
   readonly board: BoardService
@@ -55,7 +59,6 @@ export async function openAgentServices(context: AgentContext, parts: ServicePar
   const { dataPlane, gossip, access, destRoots } = parts
   const decisions = decisionsOf(config, context.closing)
   const services = await openDeliveries(context, parts, decisions, async () => (await images.images()).kind)
-  context.onStop('deliveries', () => services.close())
   const { node, contents, deliveries } = services
   let opening: Promise<Uploads> | undefined
   const uploads = (): Promise<Uploads> =>
@@ -66,12 +69,18 @@ export async function openAgentServices(context: AgentContext, parts: ServicePar
   const board = new BoardService(observed)
   if (hadUploads(config.dataDirectory)) await uploads()
   const images = await startMirror(context, services, access, board)
-  context.onStop('mirror of images', () => images.close(config.shutdownTimeoutMs / 2))
   const cache = await startHttpCache(context, services, board)
   context.onStop('cache', () => cache?.close(config.shutdownTimeoutMs / 4))
   const live = createLive(context, dataPlane, gossip, node)
   context.onStop('topics and streams', () => live.close())
   return { ...services, decisions, uploads, images, cache, live, board, why: new WhyService(observed) }
+}
+
+/** As `openAgentServices`, for a host of a temporary cluster. */
+export async function openReceiverServices(context: AgentContext, parts: ServiceParts): Promise<ReceiverServices> {
+  const services = await openDeliveries(context, parts, undefined, async () => (await images.images()).kind)
+  const images = await startMirror(context, services, parts.access, undefined)
+  return { ...services, images }
 }
 
 async function openDeliveries(
@@ -86,7 +95,7 @@ async function openDeliveries(
   const machine = { dataDirectory: config.dataDirectory, clock: systemClock, uptime: systemUptime, isTemporary: temporary !== undefined }
   const defaultPriority = () => context.config.priority
   const node = { ...machine, dataPlane, membership, defaultPriority, log: context.log('deliveries'), joined: context.joined }
-  return openServices(node, {
+  const services = await openServices(node, {
     destRoots,
     hooks,
     images,
@@ -106,18 +115,20 @@ async function openDeliveries(
     s3: s3Settings(config),
     observer: deliveryObserver(context.metrics),
   })
+  context.onStop('deliveries', () => services.close())
+  return services
 }
 
-function startMirror(
+async function startMirror(
   context: AgentContext,
   { node: { dataPlane, calls }, contents, deliveries }: NodeServices,
   access: AgentAccess | undefined,
-  board: BoardService,
+  board: BoardService | undefined,
 ): Promise<ImageService> {
   const { config } = context
   // Registries can order deliveries through the preheat port, so by default it needs the same token as the API.
   const preheatKeyFile = orApiToken(context, access, config.preheatKeyFile)
-  return startImages({
+  const images = await startImages({
     address: config.mirror,
     config: { ...config, preheatKeyFile },
     guard: access?.orders,
@@ -130,6 +141,8 @@ function startMirror(
     log: context.log('images'),
     observer: imageObserver(context.metrics, board),
   })
+  context.onStop('mirror of images', () => images.close(config.shutdownTimeoutMs / 2))
+  return images
 }
 
 /** Starts the cache. If no upstream is configured, returns undefined, and the node only stores last answers for other members. */

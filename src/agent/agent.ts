@@ -9,13 +9,11 @@ import { mkdir } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { followTimetables, RATE_OPTIONS } from './operations/config/timed-rates.ts'
-import type { AgentAccess } from './security/access/agent-access.ts'
 import { formatAddress, isUnspecified } from './base/addresses.ts'
 import { systemClock, awakeClock } from './base/time/clock.ts'
 import type { AgentConfig } from './operations/config/options.ts'
 import { startDataPlane } from './transfer/data-plane/data-plane-client.ts'
 import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
-import type { MulticastReach } from './deliveries/orders/sending/outbound.ts'
 import { serveDoctor } from './operations/doctor/doctor-service.ts'
 import type { DoctorTrust } from './operations/doctor/introductions.ts'
 import { fail, serialiseError } from './base/errors.ts'
@@ -46,8 +44,8 @@ import { STOP_ORDER } from './agent-context.ts'
 import { createGossip, createReachRelay, joinCluster, serveSerfRpc, handlerSettings, startHandlers } from './agent-gossip.ts'
 import { renderMetrics } from './agent-metrics.ts'
 import { AgentServers, type ServedParts } from './agent-servers.ts'
-import { openAgentServices } from './agent-services.ts'
-import type { AgentServices } from './agent-services.ts'
+import { openAgentServices, openReceiverServices } from './agent-services.ts'
+import type { AgentServices, ReceiverServices, ServiceParts } from './agent-services.ts'
 import { AgentTrust, openAccess, orApiToken } from './agent-trust.ts'
 import { connectStandingLinks, outboundSettings, watchReach } from './agent-outbound.ts'
 import type { ReachWatch } from './operations/setup/reach-watch.ts'
@@ -55,7 +53,7 @@ import type { ReachWatch } from './operations/setup/reach-watch.ts'
 /** A running node. */
 export interface Agent {
   readonly info: AgentInfo
-  readonly services: AgentServices
+  readonly services: ReceiverServices
   /**
    * Applies a new configuration, which may differ only in the options marked as live. Errors: dest-not-writable, config-invalid;
    * nothing has changed then.
@@ -107,7 +105,8 @@ class RunningAgent implements Agent {
   /** Set on a limited member. */
   #limits: MemberLimits | undefined
   #gossip: GossipClient | undefined
-  #services: AgentServices | undefined
+  /** A host of a temporary cluster has only the services of a receiver. */
+  #services: (ReceiverServices & Partial<AgentServices>) | undefined
   /** Set only in a secured cluster. */
   #trust: AgentTrust | undefined
   /** Set only on a member of a secured cluster that others dial. */
@@ -170,7 +169,7 @@ class RunningAgent implements Agent {
     }
   }
 
-  get services(): AgentServices {
+  get services(): ReceiverServices {
     return this.#services!
   }
 
@@ -223,9 +222,11 @@ class RunningAgent implements Agent {
     const gossip = (this.#gossip = createGossip(context, gossipParts))
     connectStandingLinks(context, dataPlane, gossip, () => this.#trust)
     const relay = createReachRelay(context, dataPlane, gossip)
-    const services = await this.#serve(dataPlane, gossip, relay, access)
+    const parts = this.#serviceParts({ dataPlane, gossip, multicast: relay, access })
+    this.#services = temporary?.host === undefined ? await this.#serve(parts) : await openReceiverServices(context, parts)
+    const services = this.#services
     // The handlers start before gossip, so that they miss no event.
-    this.#handlers = startHandlers(context, gossip, this.#commandEnvironment)
+    if (temporary === undefined) this.#handlers = startHandlers(context, gossip, this.#commandEnvironment)
     gossip.carryPayloads(services.deliveries.payloads, config.eventPayloadLimitBytes)
     gossip.onMoved((address) => {
       // If the worker has ended, `onFatal` reports that.
@@ -237,7 +238,7 @@ class RunningAgent implements Agent {
     if (!isUnspecified(gossip.self.address)) await dataPlane.setAddress(gossip.self.address)
     if (config.multicast) relay.start()
     await services.start()
-    await services.live.start()
+    await services.live?.start()
     if (material !== undefined) await this.#trust?.start(material)
     // Serf's RPC is as powerful as the API, so by default it needs the same token.
     this.#serfRpc = await serveSerfRpc(context, gossip, orApiToken(context, access, config.serfRpcAuthKeyFile))
@@ -249,14 +250,21 @@ class RunningAgent implements Agent {
     if (this.#trust !== undefined && !isOutbound) this.#reachWatch = await watchReach(context, gossip)
   }
 
-  /** Opens the services, and the HTTP servers for them. */
-  async #serve(
-    dataPlane: AgentDataPlane,
-    gossip: GossipClient,
-    multicast: MulticastReach,
-    access: AgentAccess | undefined,
-  ): Promise<AgentServices> {
+  #serviceParts(given: Pick<ServiceParts, 'dataPlane' | 'gossip' | 'multicast' | 'access'>): ServiceParts {
     const context = this.#context
+    const hooks = new ShellHooks(() => ({
+      hooks: context.config.hooks,
+      timeoutMs: context.config.hookTimeoutMs,
+      environment: this.#commandEnvironment,
+    }))
+    context.onStop('hooks', () => hooks.close())
+    return { ...given, hooks, destRoots: this.#destRoots, httpPort: () => this.#servers.apiPort }
+  }
+
+  /** Opens all services, and the HTTP servers for them. */
+  async #serve(parts: ServiceParts): Promise<AgentServices> {
+    const context = this.#context
+    const { dataPlane, gossip, access } = parts
     const { dataDirectory } = context.config
     const doctorTrust = async (): Promise<DoctorTrust> => (await import('./operations/doctor/own-trust.ts')).ownTrust(dataDirectory)
     const machine = {
@@ -265,15 +273,7 @@ class RunningAgent implements Agent {
       reachProblem: () => this.#reachWatch?.problem,
     }
     const doctor = serveDoctor(gossip, dataPlane, machine, access && doctorTrust)
-    const hooks = new ShellHooks(() => ({
-      hooks: context.config.hooks,
-      timeoutMs: context.config.hookTimeoutMs,
-      environment: this.#commandEnvironment,
-    }))
-    context.onStop('hooks', () => hooks.close())
-    const parts = { dataPlane, gossip, multicast, access, hooks, destRoots: this.#destRoots, httpPort: () => this.#servers.apiPort }
     const services = (this.#services = await openAgentServices(context, parts))
-    if (context.temporary?.host !== undefined) return services
     const { node, deliveries } = services
     const announce = (isSeed: boolean): Promise<void> => this.#announceSeed(isSeed)
     // If gossip's worker has ended, `onFatal` reports that.
