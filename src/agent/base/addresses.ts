@@ -1,21 +1,27 @@
 /** Classifies, formats and parses addresses that are given as text. */
 
-import { BlockList, isIP } from 'node:net'
+import { BlockList, isIP, isIPv4 } from 'node:net'
 
 const LOOPBACK = new BlockList()
 LOOPBACK.addSubnet('127.0.0.0', 8, 'ipv4')
 LOOPBACK.addAddress('::1', 'ipv6')
 LOOPBACK.addSubnet('::ffff:127.0.0.0', 104, 'ipv6')
 
+/** As `isIP`, but a host name is not matched against Node's pattern for IPv6, which takes 10 to 20 ms to compile. */
+export function familyOf(text: string): number {
+  if (text.includes(':')) return isIP(text)
+  return isIPv4(text) ? 4 : 0
+}
+
 /** True for an IP address that only this machine reaches; false for host names. */
 export function isLoopback(address: string): boolean {
-  const family = isIP(address)
+  const family = familyOf(address)
   return family !== 0 && LOOPBACK.check(address, family === 4 ? 'ipv4' : 'ipv6')
 }
 
 /** True for 0.0.0.0 and ::, every address of the machine. */
 export function isUnspecified(address: string): boolean {
-  return isIP(address) !== 0 && /^(0\.0\.0\.0|[0:]+(ffff:(0\.0\.0\.0|0+:0+))?)$/i.test(address)
+  return familyOf(address) !== 0 && /^(0\.0\.0\.0|[0:]+(ffff:(0\.0\.0\.0|0+:0+))?)$/i.test(address)
 }
 
 /** `127.0.0.1:7946`, or `[::1]:7946`. */
@@ -55,5 +61,5 @@ export const MAX_API_ALIASES = 16
 
 /** The option by which a TLS client names the host, for load balancers that choose by it. An address is no server name (RFC 6066 §3). */
 export function serverNameOf(host: string): { servername?: string } {
-  return isIP(host) === 0 ? { servername: host.replace(/\.$/, '') } : {}
+  return familyOf(host) === 0 ? { servername: host.replace(/\.$/, '') } : {}
 }

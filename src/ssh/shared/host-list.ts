@@ -5,7 +5,7 @@
  *     range = "[" span *("," span) "]"                   anywhere in an entry, as in Slurm and pdsh
  *     span  = number [("-" | ":") number]                leading zeros set the width
  */
-import { isIPv6 } from 'node:net'
+import { familyOf } from '../../agent/base/addresses.ts'
 import { fail } from '../../agent/base/errors.ts'
 
 /** Each host costs an ssh process and some descriptors here. Larger fleets are better served by agents. */
@@ -80,11 +80,11 @@ function numbersOf(span: string, where: string): string[] {
 
 function loginOf(text: string): Login | undefined {
   const { user, place = '' } = ENTRY.exec(text)?.groups ?? {}
-  if (isIPv6(place)) return { user, host: place, port: undefined }
+  if (familyOf(place) === 6) return { user, host: place, port: undefined }
   const { name, address = '', port } = PLACE.exec(place)?.groups ?? {}
   // known_hosts writes a host with a port as `[web1]:2222`, so that form is accepted. A plain `[web1]` is a section heading, and is
   // refused.
-  const host = name ?? (isIPv6(address) || (port !== undefined && /^\w[\w.-]*$/.test(address)) ? address : undefined)
+  const host = name ?? (familyOf(address) === 6 || (port !== undefined && /^\w[\w.-]*$/.test(address)) ? address : undefined)
   if (host === undefined || Number(port) === 0 || Number(port) > 65_535) return undefined
   return { user, host, port: port === undefined ? undefined : Number(port) }
 }
