@@ -47,6 +47,8 @@ export interface TemporaryParts {
   readonly material: TrustMaterial
   /** Set on a host, which is an outbound member without an API. The offset turns its clock into the operator's. */
   readonly host?: Required<Pick<OutboundSettings, 'entrance' | 'site'>> & { readonly clockOffsetMs: number }
+  /** Runs the data plane in the main thread. */
+  readonly isSingleThreaded: boolean
   /** Gives the members that deliveries see. */
   readonly membership?: (gossip: MemberView) => MemberView
   readonly earlierReleases?: DeliveriesOptions['earlierReleases']

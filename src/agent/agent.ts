@@ -193,6 +193,7 @@ class RunningAgent implements Agent {
       log: logFunctionOf(log('data-plane')),
       onCrash: context.onFatal,
       isTemporary: temporary !== undefined,
+      isInMainThread: temporary?.isSingleThreaded === true,
     })
     // This module is slow to load, so it loads while the data plane's thread starts.
     void import('./deliveries/orders/node-services.ts')

@@ -58,7 +58,7 @@ export async function prepareAgent(host: HostContext, wishes: AgentWishes): Prom
 
 /** Starts the host's agent. If the host is alone at its site, the agent listens only on loopback. Errors: those of `startAgent`. */
 export async function startHostAgent(host: HostContext, { site, address = LOOPBACK, port, material, now }: Membership): Promise<void> {
-  const { name, dataDirectory, hooks, hookTimeoutMs } = prepared
+  const { name, dataDirectory, file, hooks, hookTimeoutMs } = prepared
   const clockOffsetMs = now - Date.now()
   const [{ entrance }] = await Promise.all([openOwnEntrance(dataDirectory, host.carry), closePort()])
   const agent = await startTemporaryAgent({
@@ -70,6 +70,7 @@ export async function startHostAgent(host: HostContext, { site, address = LOOPBA
       'hook-timeout': `${hookTimeoutMs}ms`,
     },
     temporary: { material, host: { entrance, site, clockOffsetMs } },
+    fileBytes: file?.bytes,
     version: host.version,
     onFatal: host.crash,
   })

@@ -24,10 +24,18 @@ const FLAGS = {
   ...{ discovery: 'false', multicast: 'false', snapshot: 'false', 'rest-after': '0', quota: '2%' },
 }
 
+/**
+ * A command that delivers one file up to this size starts no thread for the data plane. The thread's start would take more CPU than
+ * the bytes do, and they hold up the main thread only briefly.
+ */
+const MAX_SINGLE_THREADED_BYTES = 4 * 1024 * 1024
+
 export interface TemporaryOptions {
   /** As for `polycast agent`. */
   readonly flags: Readonly<Record<string, RawValue>>
-  readonly temporary: TemporaryParts
+  readonly temporary: Omit<TemporaryParts, 'isSingleThreaded'>
+  /** The size of the file that the command delivers; undefined if it does anything else. */
+  readonly fileBytes: number | undefined
   readonly version: string
   readonly onFatal: (error: PolycastError) => void
 }
@@ -36,7 +44,7 @@ export interface TemporaryOptions {
  * Starts the agent. It logs to `agent.log` in the data directory, replacing the log of the previous run.
  * Errors: those of the configuration and of `startAgent`.
  */
-export async function startTemporaryAgent({ flags, ...options }: TemporaryOptions): Promise<Agent> {
+export async function startTemporaryAgent({ flags, temporary, fileBytes = Infinity, ...options }: TemporaryOptions): Promise<Agent> {
   // zod compiles a function for each schema at its first use, which pays off only over many more messages than one command has.
   z.config({ jitless: true })
   const { config } = await loadConfig({ file: '', flags: { ...FLAGS, ...flags }, environment: {}, isSecuring: true })
@@ -44,6 +52,7 @@ export async function startTemporaryAgent({ flags, ...options }: TemporaryOption
   const destination = createWriteStream(join(config.dataDirectory, 'agent.log')).on('error', () => undefined)
   const agent = await startAgent({
     ...{ ...options, config, isAddressGiven: true, logRing: new LogRing(), logTally: new LogTally() },
+    temporary: { ...temporary, isSingleThreaded: fileBytes <= MAX_SINGLE_THREADED_BYTES },
     // Gossip has no probes to answer in time here, so it needs no thread of its own.
     gossipThread: serveHere<GossipWorkerOptions, GossipOwner>(
       (settings, owner) => new GossipNode(settings, (events) => owner.tell('receive', events)),

@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { Worker } from 'node:worker_threads'
 import type { Priority } from '../../../core/lib/priority.ts'
 import { asPolycastError, fail } from '../../base/errors.ts'
+import { serveHere } from '../../base/threads/serve-thread.ts'
 import { handOver, lend, type Remote } from '../../base/threads/thread-port.ts'
 import { systemClock } from '../../base/time/clock.ts'
 import { unlessAborted, within } from '../../base/waiting.ts'
@@ -34,7 +35,7 @@ import { PlaneThread, repeatIfStuck, type StartOptions } from './rest/plane-thre
 import type { BegunContent, NextPiece } from './publishing/publishing.ts'
 import type { UploadIntake } from './uploads/upload-intake.ts'
 import { ownPass } from './links/swarm-passes.ts'
-import type { WorkerLimits } from './data-plane-protocol.ts'
+import type { DataNodeOwner, NodeSettings, WorkerLimits } from './data-plane-protocol.ts'
 
 /** For this long after the start, an incoming call waits for its method to be declared. */
 const START_MS = 5000
@@ -45,9 +46,21 @@ type Handler = (params: unknown, from: Caller) => Promise<unknown>
 
 /** Starts the data plane. Errors: `data-dir-locked`, `address-in-use`, …. */
 export async function startDataPlane(options: StartOptions): Promise<AgentDataPlane> {
-  const dataPlane = new AgentDataPlane(options)
+  const dataPlane = new AgentDataPlane(options, options.isInMainThread === true ? await spawnerHere() : undefined)
   await dataPlane.open()
   return dataPlane
+}
+
+async function spawnerHere(): Promise<() => Worker> {
+  const { DataNode } = await import('./data-node.ts')
+  return () => serveHere<NodeSettings, DataNodeOwner>((settings, owner) => new DataNode(settings, owner))
+}
+
+function spawnWorker({ semiSpaceBytes }: StartOptions): Worker {
+  return new Worker(new URL('./data-plane.worker.js', import.meta.url), {
+    name: 'data',
+    resourceLimits: { maxYoungGenerationSizeMb: Math.max(1, Math.round((3 * semiSpaceBytes) / 2 ** 20)) },
+  })
 }
 
 /** The data plane of a running agent. */
@@ -60,12 +73,7 @@ export class AgentDataPlane extends PlaneThread {
   readonly #startedAt: number = performance.now()
   #nextId = 1
 
-  constructor(options: StartOptions) {
-    const spawn = (): Worker =>
-      new Worker(new URL('./data-plane.worker.js', import.meta.url), {
-        name: 'data',
-        resourceLimits: { maxYoungGenerationSizeMb: Math.max(1, Math.round((3 * options.semiSpaceBytes) / 2 ** 20)) },
-      })
+  constructor(options: StartOptions, spawn: () => Worker = () => spawnWorker(options)) {
     super({ ...options, clock: options.clock ?? systemClock, spawn, serve: (...call) => this.#serve(...call) })
   }
 

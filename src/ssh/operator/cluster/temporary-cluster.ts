@@ -104,7 +104,7 @@ export class TemporaryCluster {
   }
 
   async #startSeed(): Promise<void> {
-    const { targets, version, isCleaning, onFatal } = this.#settings
+    const { targets, version, file, isCleaning, onFatal } = this.#settings
     const name = freeName('operator', new Set(targets.map((target) => target.name)))
     this.#state = await claimState({ name: 'this machine', cacheFolder: undefined, isCleaning })
     const { startTemporaryAgent } = await import('../../shared/temporary-agent.ts')
@@ -115,6 +115,7 @@ export class TemporaryCluster {
         membership: (gossip) => this.#lost.over(gossip),
         earlierReleases: () => this.history,
       },
+      fileBytes: file?.bytes,
       version,
       onFatal,
     })

@@ -54,6 +54,8 @@ export interface StartOptions {
   readonly clock?: Clock
   /** The node lives for one command, so its lock is not synced. */
   readonly isTemporary?: boolean
+  /** Runs the data plane without a thread of its own. It is not watched then, and `restMs` must be 0. */
+  readonly isInMainThread?: boolean
 }
 
 type PlaneThreadOptions = StartOptions & { readonly clock: Clock; readonly spawn: () => Worker; readonly serve: DataNodeOwner['serve'] }
@@ -322,7 +324,8 @@ export class PlaneThread extends Forwarder<Omit<StoreOperations, 'read' | 'waitO
         holdMemory: claims.hold.bind(claims),
         releaseMemory: claims.release.bind(claims),
       }
-      const watched = { watch: { stallTimeoutMs: settings.stallTimeoutMs, clock }, onStuck: () => this.#replace(claims), onCrash }
+      const watch = { watch: { stallTimeoutMs: settings.stallTimeoutMs, clock }, onStuck: () => this.#replace(claims) }
+      const watched = { onCrash, ...(this.#options.isInMainThread !== true && watch) }
       const thread: Thread = new WorkerThread(this.#spare.take(), { name: 'data', settings, owner, ...watched })
       this.#thread = thread
       void thread.exited.then(() => {
