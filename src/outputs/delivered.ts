@@ -31,6 +31,8 @@ export interface DeliveredEntry extends GivenMode {
   readonly rangeId?: string | undefined
   /** For a file: the checksum of its bytes (file-bytes.ts), if the output has seen them. */
   readonly checksum?: number | undefined
+  /** For a file that came the direct way of `--ssh`: the start of a hash that the host's own tools can compute. */
+  readonly hash?: string | undefined
   /** For a symbolic link: its target. */
   readonly target?: string | undefined
   /** The change that the output was about to make: write the entry, replace one that was changed locally, or remove it. */
@@ -100,6 +102,16 @@ export function matchesStamp(entry: DeliveredEntry, found: Look, target?: string
   return entry.kind !== 'symlink' || entry.target === target
 }
 
+/**
+ * The paths that stay in the record so that a later order can remove them: the `staying` ones, which were excluded or could not be
+ * removed, and the directories above them.
+ */
+export function lingeringPaths(staying: readonly string[]): Set<string> {
+  const paths = new Set<string>()
+  for (const one of staying) for (let path = one; path !== '' && !paths.has(path); path = path.replace(/\/?[^/]*$/, '')) paths.add(path)
+  return paths
+}
+
 /** The records of one agent. */
 export class DeliveredRecords {
   readonly #directory: string
@@ -123,17 +135,7 @@ export class DeliveredRecords {
   async open(dest: string): Promise<OpenRecord | undefined> {
     const unwritten = this.#unwritten.get(dest)
     const bytes = unwritten === undefined ? await openBytes(join(this.#directory, nameOf(dest))) : inMemory(unwritten)
-    if (bytes === undefined) return undefined
-    try {
-      const first = await bytes.read(0)
-      const start = first.indexOf(NEWLINE) + 1
-      const head = JSON.parse(first.toString('utf8', 0, start)) as RecordHead & { dest: string; count: number }
-      if (head.dest === dest) return new OpenRecord(bytes, head, start)
-    } catch {
-      // It is half a file, or has another format.
-    }
-    await bytes.close()
-    return undefined
+    return bytes && openRecord(bytes, dest)
   }
 
   /**
@@ -294,6 +296,29 @@ export class OpenRecord {
   }
 }
 
+/** Reads the record of `dest` from the bytes of its file. Undefined if they cannot be trusted. */
+export async function parseRecord(bytes: Buffer, dest: string): Promise<Delivered | undefined> {
+  return (await openRecord(inMemory(bytes), dest))?.parse()
+}
+
+/** The file of a record with these lines, each from `formatLine`. */
+export function formatRecord(dest: string, head: RecordHead, lines: readonly string[]): string {
+  return headLine(dest, head, lines.length).toString() + [...lines, ''].join('\n')
+}
+
+async function openRecord(bytes: RecordBytes, dest: string): Promise<OpenRecord | undefined> {
+  try {
+    const first = await bytes.read(0)
+    const start = first.indexOf(NEWLINE) + 1
+    const head = JSON.parse(first.toString('utf8', 0, start)) as RecordHead & { dest: string; count: number }
+    if (head.dest === dest) return new OpenRecord(bytes, head, start)
+  } catch {
+    // It is half a file, or has another format.
+  }
+  await bytes.close()
+  return undefined
+}
+
 /** Undefined if the file cannot be opened. */
 async function openBytes(path: string): Promise<RecordBytes | undefined> {
   const handle = await fs.promises.open(path, 'r').catch(() => undefined)
@@ -332,12 +357,13 @@ type Row = [path: string, kind: DeliveredEntry['kind'], mode: number, mark: Mark
 
 /** New fields go to the end of a line, where an earlier version ignores them. */
 export function formatLine(path: string, entry: DeliveredEntry): string {
-  const { kind, mode, mark, stamp, rangeId, checksum, target, givenMode, ownMode } = entry
+  const { kind, mode, mark, stamp, rangeId, checksum, hash, target, givenMode, ownMode } = entry
   // In an array, JSON writes undefined as null.
   const row: unknown[] = [path, kind, mode, mark]
   if (kind === 'symlink') row.push(target ?? '')
   if (kind === 'file') row.push(stamp?.bytes, stamp?.inode, stamp?.mtimeNs, stamp?.ctimeNs, rangeId, checksum)
   if (kind === 'file' || kind === 'directory') row.push(givenMode, ownMode)
+  if (kind === 'file' && hash !== undefined) row.push(hash)
   return JSON.stringify(row)
 }
 
@@ -355,7 +381,22 @@ function parseLine(line: string, start: number, end: number): RecordLine | undef
     const target = kind === 'symlink' ? String(row[4]) : undefined
     const modes = kind === 'file' ? 10 : 4
     const [checksum, givenMode, ownMode] = [numberOf(row[9]), numberOf(row[modes]), numberOf(row[modes + 1])]
-    return { path: row[0], kind, mode: row[2], mark: row[3] ?? undefined, stamp, rangeId, checksum, target, givenMode, ownMode, start, end }
+    const hash = typeof row[12] === 'string' ? row[12] : undefined
+    return {
+      path: row[0],
+      kind,
+      mode: row[2],
+      mark: row[3] ?? undefined,
+      stamp,
+      rangeId,
+      checksum,
+      hash,
+      target,
+      givenMode,
+      ownMode,
+      start,
+      end,
+    }
   } catch {
     return undefined
   }

@@ -1,5 +1,6 @@
 /** Spared paths: an output leaves them untouched, with everything in them. Newer deliveries wrote them, or they are excluded. */
-import type { Delivered } from './delivered.ts'
+import type { Delivered, DeliveredEntry } from './delivered.ts'
+import type { Job } from './job.ts'
 import type { Entries } from './phases/planned-entries.ts'
 import type { Placing } from './placing.ts'
 import { Selection } from './selection.ts'
@@ -35,4 +36,20 @@ export function spareEntries(entries: Entries, spared: readonly string[]): void 
 export function deliveredButSpared(before: Delivered | undefined, spared: readonly string[]): Delivered | undefined {
   if (before === undefined || spared.length === 0) return before
   return { ...before, entries: new Map([...before.entries].filter(([path]) => !isSpared(spared, path))) }
+}
+
+/** The recorded entries that the content does not name: those that the order excludes, and the others. */
+export function findUnnamed({
+  before,
+  entries: named,
+  placing,
+}: Pick<Job, 'before' | 'placing'> & { readonly entries: Pick<Entries, 'find'> }): Record<'dropped' | 'excluded', Delivered['entries']> {
+  const dropped = new Map([...(before?.entries ?? [])].filter(([path]) => named.find(path) === undefined))
+  const excluded = new Map<string, readonly DeliveredEntry[]>()
+  for (const [path, entries] of dropped) {
+    if (!entries.some(({ kind }) => isExcluded(placing, path, kind === 'directory' || kind === 'entered'))) continue
+    excluded.set(path, entries)
+    dropped.delete(path)
+  }
+  return { dropped, excluded }
 }

@@ -16,6 +16,11 @@ export class Mounts {
     return new Mounts((await readTable('self')).map(({ point }) => point))
   }
 
+  /** `table` is the text of another machine's file, read as Latin-1. */
+  static of(table: string): Mounts {
+    return new Mounts(parseTable(table).map(({ point }) => point))
+  }
+
   /** Whether something is mounted at a real path: a directory, or a single file. */
   has(real: string): boolean {
     return this.#points.has(real)
@@ -63,8 +68,13 @@ interface Mount {
   readonly point: string
 }
 
-/** Reads the mount table of a process, which is empty if the process is gone. Blanks and backslashes in it are escaped in octal. */
+/** Reads the mount table of a process, which is empty if the process is gone. */
 async function readTable(pid: string): Promise<Mount[]> {
+  return parseTable(await readFile(`/proc/${pid}/mountinfo`, 'latin1').catch(() => ''))
+}
+
+/** Blanks and backslashes in a table are escaped in octal. */
+function parseTable(table: string): Mount[] {
   const pathOf = (field: string): string =>
     pathFromBytes(
       Buffer.from(
@@ -72,8 +82,7 @@ async function readTable(pid: string): Promise<Mount[]> {
         'latin1',
       ),
     )
-  const lines = (await readFile(`/proc/${pid}/mountinfo`, 'latin1').catch(() => '')).split('\n')
-  return lines.flatMap((line) => {
+  return table.split('\n').flatMap((line) => {
     const [, , device = '', root = '', point] = line.split(' ')
     return point === undefined ? [] : { device, root: pathOf(root), point: pathOf(point) }
   })

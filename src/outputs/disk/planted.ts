@@ -13,11 +13,20 @@ import { MAX_LINKS } from '../release-links.ts'
 import { readLink } from './directory.ts'
 import { isOwn, STICKY } from './permissions.ts'
 
+/** A machine, as far as this rule has to know it. */
+export interface Owners {
+  isOwn(entry: { readonly uid: number }): boolean
+  ofDirectory(path: string): Promise<{ readonly mode: number; readonly uid: number }>
+}
+
+const THIS_MACHINE: Owners = { isOwn, ofDirectory: (path) => fs.promises.stat(nativePath(path)) }
+
 /** Refuses an entry with this owner if it may have been planted. No directory of `path` may be a link. */
-export async function checkNotPlanted(path: string, uid: number): Promise<void> {
+export async function checkNotPlanted(path: string, uid: number, owners: Owners = THIS_MACHINE): Promise<void> {
+  const isTrusted = (one: number): boolean => one === 0 || owners.isOwn({ uid: one })
   if (isTrusted(uid)) return
   for (let [below, owner] = [path, uid]; below !== dirname(below); below = dirname(below)) {
-    const parent = await fs.promises.stat(nativePath(dirname(below)))
+    const parent = await owners.ofDirectory(dirname(below))
     if ((parent.mode & STICKY) !== 0 && !isTrusted(owner) && owner !== parent.uid)
       throw notWritable(path, `it belongs to the user ${uid}, and other users can create names in ${dirname(below)}`)
     owner = parent.uid
@@ -42,8 +51,4 @@ export async function trustedRealPath(path: string): Promise<string> {
     names.unshift(...target.split(sep))
   }
   return real
-}
-
-function isTrusted(uid: number): boolean {
-  return uid === 0 || isOwn({ uid })
 }

@@ -28,10 +28,15 @@ export interface OrderedRights {
 export const NOT_ORDERED: OrderedRights = { mode: undefined, uid: undefined, gid: undefined, umask: 0 }
 
 /** Resolves the ordered user and group. An unknown name gives an error about `path`. */
-export async function orderedRights(placing: Placing, umask: number, path: string): Promise<OrderedRights> {
+export async function orderedRights(
+  placing: Placing,
+  umask: number,
+  path: string,
+  idOf: typeof findAccount = findAccount,
+): Promise<OrderedRights> {
   const find = async (database: 'passwd' | 'group', name: string | undefined, noun: string): Promise<number | undefined> => {
     if (name === undefined) return undefined
-    const number = await findAccount(database, name)
+    const number = await idOf(database, name)
     if (number === undefined) throw notWritable(path, `this machine has no ${noun} ${name}`)
     return number
   }

@@ -7,10 +7,10 @@ import { shownPath, type Job, type OutputHost } from '../job.ts'
 import { atDestination, withJob } from '../open-job.ts'
 import { isTurnDue } from '../parallel.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
-import { isOpenedUp, needsChange } from '../phases/adjusting.ts'
 import { withInner } from '../phases/inner-steps.ts'
 import { checkRoom } from '../phases/needed-room.ts'
 import { checkFeasible, checkRemovalLimit, makePlan, warningOfRemovals, type Plan } from '../phases/plan.ts'
+import { PreviewLists } from '../phases/step-counts.ts'
 import type { OutputRequest, Preview } from '../placing.ts'
 import type { Fingerprints } from './fingerprints.ts'
 import { PresentBytes } from './present-bytes.ts'
@@ -70,28 +70,15 @@ async function checkOwner(job: Job, directory: Directory): Promise<void> {
 }
 
 async function previewOf(job: Job, source: PresentBytes, { steps, removals }: Plan, request: PreviewRequest): Promise<Preview> {
-  const [written, replaced, adjusted, left] = [new PathTally(), new PathTally(), new PathTally(), new PathTally(MAX_LEFT_BYTES)]
-  const opened = new PathTally(MAX_LEFT_BYTES)
-  let [unchanged, lackingBytes] = [0, 0]
+  const [sorted, left] = [new PreviewLists(job), new PathTally(MAX_LEFT_BYTES)]
+  let lackingBytes = 0
   for (const step of withInner(job, steps)) {
     const { entry, index, offset, found, action } = step
     if (isTurnDue(index)) await new Promise(setImmediate)
-    const path = entry.path || (request.name ?? job.name)
-    if (isOpenedUp(step) && request.isComparison !== true) opened.add(path)
-    if (entry.kind === 'directory') continue
-    if (action !== 'keep') {
-      ;(found === undefined || found.kind === 'directory' ? written : replaced).add(path)
+    sorted.add(step, entry.path || (request.name ?? job.name), request.isComparison)
+    if (entry.kind !== 'directory' && action !== 'keep')
       lackingBytes += found?.kind === 'file' ? await source.lacking(offset, entry.bytes) : entry.bytes
-    } else if (needsChange(job, step)) adjusted.add(path)
-    else unchanged++
   }
   for (const path of request.isComparison === true ? [] : [...removals.stuck, ...removals.stranded]) left.add(path)
-  const lists = { written: written.list(), replaced: replaced.list(), adjusted: adjusted.list(), removed: removals.files }
-  return {
-    ...lists,
-    unchanged,
-    lackingBytes,
-    ...(left.count > 0 && { left: left.list() }),
-    ...(opened.count > 0 && { opened: opened.list() }),
-  }
+  return { ...sorted.lists, removed: removals.files, lackingBytes, ...(left.count > 0 && { left: left.list() }) }
 }

@@ -8,13 +8,13 @@ import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { closing } from '../disk/closing.ts'
 import { Looks } from '../disk/looks.ts'
 import type { OutputLock } from '../locks/output-lock.ts'
-import { isOpenedUp, isTime, needsChange } from './adjusting.ts'
+import { isTime, needsChange } from './adjusting.ts'
 import { checksumOf, writeInto, writeSynced } from '../file-bytes.ts'
-import { findDelivered, formatLine, type DeliveredEntry } from '../delivered.ts'
+import { formatLine, lingeringPaths, type DeliveredEntry } from '../delivered.ts'
 import type { Directory, Base } from '../disk/directory.ts'
 import { exchange } from '../disk/name-exchange.ts'
 import { about, disturbed, errnoName, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
-import { batchesOf, shownPath, splitPath, type Job, type Step } from '../job.ts'
+import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
 import { lookAt, type Look, type Stamp } from '../disk/look.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
 import { isOwn } from '../disk/permissions.ts'
@@ -27,6 +27,7 @@ import type { Removals } from './removals.ts'
 import { setOwnerOfLink, setRights, setTime, setTimeAt } from '../disk/rights.ts'
 import { finishFile, type Staging } from './staging.ts'
 import { inBatchesOr, listFiles, type StepPlace } from './step-batches.ts'
+import { countSteps } from './step-counts.ts'
 import { Sweep } from './sweep.ts'
 
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
@@ -130,28 +131,16 @@ export class Commit {
   /** Counts the files by outcome, including those that an interrupted output had written. */
   #count(): PlacedFiles {
     const job = this.#job
-    const [left, opened] = [new PathTally(MAX_LEFT_BYTES), new PathTally(MAX_LEFT_BYTES)]
-    let [kept, found, changedHere] = [0, 0, 0]
-    for (const step of job.old === undefined ? this.#steps : withInner(job, this.#steps)) {
-      const { entry, action, mark } = step
-      if (isOpenedUp(step)) opened.add(entry.path || job.name)
-      if (entry.kind === 'directory') continue
-      if (action === 'keep' ? mark === 'changed' : step.isChangedHere) changedHere++
-      if (action !== 'keep' || mark !== undefined || needsChange(job, step)) continue
-      kept++
-      if (findDelivered(job.before?.entries.get(entry.path) ?? [], step.found!, entry.target) === undefined) found++
-    }
+    const counts = countSteps(job, job.old === undefined ? this.#steps : withInner(job, this.#steps))
     const { count, directories } = sizeOf(job, this.#steps)
+    const left = new PathTally(MAX_LEFT_BYTES)
     for (const path of [...this.#sweep.left, ...this.#stranded]) left.add(path)
-    const written = count - directories - kept
     return {
-      written,
-      unchanged: kept + job.unchanged.files,
+      ...counts,
+      written: count - directories - counts.unchanged,
+      unchanged: counts.unchanged + job.unchanged.files,
       removed: this.#removals.displacedCount + this.#removals.resumedCount + this.#sweep.removed,
-      changedHere,
       ...(left.count > 0 && { left: left.list() }),
-      ...(opened.count > 0 && { opened: opened.list() }),
-      ...(found > 0 && { found }),
       ...(job.warnings.length > 0 && { warnings: job.warnings }),
     }
   }
@@ -338,22 +327,11 @@ export class Commit {
     }
     const { excluded, dropped } = this.#removals
     for (const [path, known] of excluded) for (const entry of known) lines.push(formatLine(path, entry))
-    for (const path of isBegun ? dropped.keys() : this.#lingering()) {
+    for (const path of isBegun ? dropped.keys() : lingeringPaths([...this.#sweep.left, ...excluded.keys()])) {
       for (const entry of dropped.get(path) ?? []) lines.push(formatLine(path, { ...entry, mark: isBegun ? 'removed' : undefined }))
       if (lines.length >= LINES_AT_A_TIME) yield take()
     }
     yield take()
-  }
-
-  /**
-   * The paths that stay in the record so that a later order can remove them: entries that could not be removed, excluded entries, and the
-   * directories above both.
-   */
-  #lingering(): Set<string> {
-    const paths = new Set<string>()
-    for (const staying of [...this.#sweep.left, ...this.#removals.excluded.keys()])
-      for (let path = staying; path !== '' && !paths.has(path); [path] = splitPath(path)) paths.add(path)
-    return paths
   }
 
   #recordOf(step: Step, stamp: Stamp | undefined, isBegun: boolean): DeliveredEntry | undefined {
@@ -363,8 +341,8 @@ export class Commit {
     const rangeId = entry.kind === 'file' ? (record.rangeId ?? this.#job.source.rangeId(offset, entry.bytes)) : undefined
     const staged = this.#staging.checksums[step.index]!
     const checksum = record.checksum ?? (staged < 0 ? undefined : staged)
-    const { kind, mode, target } = record
-    return { kind, mode, stamp, rangeId, checksum, target, mark, givenMode: rights.mode, ownMode: rights.ownMode }
+    const { kind, mode, hash, target } = record
+    return { kind, mode, stamp, rangeId, checksum, hash, target, mark, givenMode: rights.mode, ownMode: rights.ownMode }
   }
 
   /** The stamp to record for a file, if it is known without a look at the disk. */

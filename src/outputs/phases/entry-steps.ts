@@ -10,43 +10,45 @@
  */
 import * as fs from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { isDeepStrictEqual } from 'node:util'
-import type { TreeEntry } from '../../core/content/tree.ts'
 import { closing } from '../disk/closing.ts'
-import { needsChange } from './adjusting.ts'
 import { IN_DOUBT, MIN_BATCH_ENTRIES, REPLACEABLE } from '../disk/file-batches.ts'
 import { checksumIfEqual } from '../file-bytes.ts'
-import { findDelivered, type DeliveredEntry, type Mark } from '../delivered.ts'
+import { findDelivered, type DeliveredEntry } from '../delivered.ts'
 import { Directory, isWithin, readLink, type Roots } from '../disk/directory.ts'
 import { checkKind } from '../early-checks.ts'
-import { about, errnoName, notWritable, OutputFailure, TAKEN_FOR_ANOTHER } from '../failures.ts'
+import { about, errnoName, notWritable, TAKEN_FOR_ANOTHER } from '../failures.ts'
 import { pathIn, shownPath, splitPath, type Job, type Step } from '../job.ts'
-import { isSame, lookAt, type Look, type Stamp } from '../disk/look.ts'
+import { isSame, lookAt, type Look } from '../disk/look.ts'
 import type { Looks } from '../disk/looks.ts'
 import { nativePath } from '../native-path.ts'
 import { forEachOf, isTurnDue } from '../parallel.ts'
 import { inspectFiles } from './inspection.ts'
 import type { PlannedEntry } from './planned-entries.ts'
+import {
+  asFound,
+  checkMayReplace,
+  holdsOwnFiles,
+  keepDirectory,
+  keepLink,
+  keptWith,
+  makeInstead,
+  makeNew,
+  mayStay,
+  NOUNS,
+  planByRecord,
+  type Place,
+} from './step-rules.ts'
 import { lookAtEntries } from './unchanged.ts'
 import { findStaying, type MayGo } from '../removal.ts'
 import { compareWithRecord } from '../local-changes.ts'
 import { STICKY, unlinkingIn } from '../disk/permissions.ts'
 import { checkNotPlanted, trustedRealPath } from '../disk/planted.ts'
 import { checkNoReleaseLink, MAX_LINKS } from '../release-links.ts'
-import { hasGivenMode, rightsFor, type Rights } from '../disk/rights.ts'
 import { isExcluded, isSpared } from '../spared.ts'
 import { findOneName, foldedPath } from '../spelling.ts'
 
 const LOOKS_AT_A_TIME = 16
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
-/** The last result of `shared`. */
-let lastRights: Rights | undefined
-
-/** Where an entry gets its place. */
-export interface Place {
-  readonly home: string
-  readonly below: string
-}
 
 /** A step for each planned entry, in their order. The entries below a new directory are the inner ones of its step. */
 export async function planSteps(job: Job): Promise<Step[]> {
@@ -125,19 +127,6 @@ function planByLook(job: Job, planned: PlannedEntry, place: Place, found: Look |
   return step.action === 'keep' && mayStay(job, step) ? step : undefined
 }
 
-/** The step for a file that was read, and has the right bytes. */
-function keptWith(step: Step, checksum: number | undefined): Step {
-  return { ...step, action: 'keep', record: step.record && { ...step.record, checksum } }
-}
-
-/**
- * Whether a file with the right bytes may stay. If it needs other rights or times and has other hard links, it is written again, so that
- * the change does not affect those links.
- */
-function mayStay(job: Job, step: Step): boolean {
-  return step.found?.links === 1 || !needsChange(job, step)
-}
-
 /** Refuses two names of the content that the file system treats as one. This check needs an existing file; otherwise staging finds it. */
 async function checkSpellings(job: Job, steps: readonly Step[]): Promise<void> {
   const known = new Map<string, Place>()
@@ -182,138 +171,12 @@ async function planOne(job: Job, planned: PlannedEntry, directory: Directory, pl
   }
   if (found.kind === entry.kind) {
     if (found.kind === 'directory') return keepDirectory(job, planned, place, found, known)
-    if (found.kind === 'symlink' && target === entry.target)
-      return { ...makeNew(job, planned, place, found), action: 'keep', isKnown: ours !== undefined, mark: markOf(job, ours) }
+    if (found.kind === 'symlink' && target === entry.target) return keepLink(job, planned, place, found, ours)
     if (found.kind === 'file') return planFile(job, planned, directory, place, found, known)
   }
   if (found.kind === 'directory') await checkCanGo(job, planned, directory, name, found)
   if (job.mounts.has(path)) throw notWritable(path, `something is mounted there, and the source has a ${NOUNS[entry.kind]} of that name`)
-  const isInTheWay = found.kind === 'directory' || entry.kind === 'directory'
-  return { ...makeNew(job, planned, place, found), isInTheWay, isChangedHere: known.length > 0 && ours === undefined }
-}
-
-/**
- * Refuses an entry that may not be replaced. A directory replaces a file only if a delivery wrote that file, or if the order removes the
- * machine's files anyway. For the destination itself `delete` is not enough: naming the file was probably a mistake.
- */
-function checkMayReplace(job: Job, { entry }: PlannedEntry, path: string, found: Look, isDelivered: boolean): void {
-  if (entry.path === '' && !job.mayReplace) throw OutputFailure.refused({ code: 'dest-exists', params: { path } })
-  if (found.kind !== 'file' || entry.kind !== 'directory' || isDelivered || job.placing.replace === true) return
-  if (entry.path !== '' && (job.placing.delete === true || job.isRelease)) return
-  throw notWritable(path, 'there is a file of this machine, and the source is a directory')
-}
-
-const NOUNS: Readonly<Record<TreeEntry['kind'], string>> = { file: 'file', directory: 'directory', symlink: 'symbolic link' }
-
-/** A step that creates an entry, in a free place or in place of `found`. */
-export function makeNew(
-  job: Job,
-  { entry, index, offset }: PlannedEntry,
-  { home, below }: Place,
-  found: Look | undefined,
-  rights: Rights = newRights(job, entry, found),
-): Step {
-  const record = { kind: entry.kind, mode: entry.mode, target: entry.target }
-  // The fields are written out, because spreading objects takes most of the time for thousands of steps.
-  return {
-    entry,
-    index,
-    offset,
-    inner: 0,
-    home,
-    below,
-    action: 'make',
-    rights,
-    found,
-    record,
-    isInTheWay: false,
-    isChangedHere: false,
-    isKnown: false,
-    mark: undefined,
-  }
-}
-
-/** The rights of an entry that is created. Only a link keeps the owner of the one that it replaces. */
-export function newRights(job: Job, { kind, mode }: TreeEntry, found?: Look): Rights {
-  const before = kind === 'symlink' && found?.kind === 'symlink' ? found : undefined
-  return rightsFor(job.rights, kind === 'directory' ? 'directory' : 'file', mode, before)
-}
-
-/** The mark that an interrupted output of the same content recorded for an existing entry. */
-function markOf({ before, source }: Job, ours: DeliveredEntry | undefined): Mark | undefined {
-  return before?.isBegun === true && before.content === source.id ? ours?.mark : undefined
-}
-
-/** A directory that a delivery made follows the source's rights; one of the machine's own stays as it is. */
-function keepDirectory(job: Job, planned: PlannedEntry, place: Place, found: Look, known: readonly DeliveredEntry[]): Step {
-  const kept: Step = { ...makeNew(job, planned, place, found), action: 'keep' }
-  const record = known.find(({ kind }) => kind === 'directory')
-  if (record === undefined) return { ...kept, rights: asFound(found), record, isKnown: true }
-  const rights = rightsOver(job, planned.entry, found)
-  return {
-    ...kept,
-    rights,
-    isKnown: record.mode === planned.entry.mode && record.givenMode === rights.mode && record.ownMode === rights.ownMode,
-  }
-}
-
-/** The rights of a file or directory that takes the place of `found`, which is of the same kind. */
-export function rightsOver(
-  { rights, before, attributes }: Pick<Job, 'rights' | 'before' | 'attributes'>,
-  { path, mode }: TreeEntry,
-  found: Look,
-): Rights {
-  const kind = found.kind === 'directory' ? 'directory' : 'file'
-  const known = before?.entries.get(path)?.filter((entry) => entry.kind === kind) ?? []
-  // After an interrupted output the record has the old bits and the new ones.
-  const delivered = known.find((entry) => hasGivenMode(kind, found.mode, entry)) ?? known[0]
-  // A file from a URL has no mode of its own, and the default mode must not make a private file readable.
-  const isDefault = path === '' && attributes === undefined
-  const last = delivered && (isDefault ? { mode: delivered.mode } : delivered)
-  if (path !== '' || kind === 'file') return rightsFor(rights, kind, mode, found, last)
-  // The destination itself loses no bits. Sources are often made by `mktemp -d`, and must not close a directory that was open to all.
-  const widened = (mode | found.mode) & 0o777
-  return rightsFor(rights, kind, widened, found, { ...last, mode: widened })
-}
-
-function asFound({ mode, uid, gid }: Look): Rights {
-  return { mode, uid, gid, isModeOrdered: false, isOwnerOrdered: false }
-}
-
-/** The step for a file that is there. It is kept if the record shows that it has the right bytes. */
-function planByRecord(job: Job, { entry, index, offset }: PlannedEntry, place: Place, found: Look, known: readonly DeliveredEntry[]): Step {
-  const ours = findDelivered(known, found)
-  const rangeId = job.source.rangeId(offset, entry.bytes)
-  const isUntouched = ours?.stamp !== undefined && isSame(found, ours.stamp, job.before?.at ?? 0)
-  const isRight = rangeId !== undefined && ours?.rangeId === rangeId && isUntouched && found.bytes === entry.bytes
-  return {
-    entry,
-    index,
-    offset,
-    inner: 0,
-    home: place.home,
-    below: place.below,
-    action: isRight ? 'keep' : 'make',
-    rights: shared(rightsOver(job, entry, found)),
-    found: isUntouched ? withTextsOf(ours.stamp, found) : found,
-    // The range id of new bytes is made again when it is recorded, so that an update of many files need not hold it.
-    record: { kind: 'file', mode: entry.mode, rangeId: isRight ? rangeId : undefined, checksum: isRight ? ours.checksum : undefined },
-    isInTheWay: false,
-    isChangedHere: known.length > 0 && ours === undefined,
-    isKnown: isRight && ours.mode === entry.mode,
-    mark: markOf(job, ours),
-  }
-}
-
-/** Returns the rights of the previous call if they are equal. Most files of an update have the same ones. */
-function shared(rights: Rights): Rights {
-  if (lastRights === undefined || !isDeepStrictEqual(lastRights, rights)) lastRights = rights
-  return lastRights
-}
-
-/** The same look, which holds the strings of an equal stamp in place of its own. That saves a tenth of the memory of a step. */
-function withTextsOf({ inode, mtimeNs, ctimeNs }: Stamp, { kind, bytes, mode, uid, gid, dev, links }: Look): Look {
-  return { kind, bytes, inode, mtimeNs, ctimeNs, mode, uid, gid, dev, links }
+  return makeInstead(job, planned, place, found, known.length > 0 && ours === undefined)
 }
 
 async function planFile(
@@ -372,11 +235,7 @@ async function checksumIfRight(
 async function checkCanGo(job: Job, { entry }: PlannedEntry, parent: Directory, name: string, found: Look): Promise<void> {
   const path = join(parent.real, name)
   const staying = await findStaying(parent, name, found, mayGoWith(job, entry.path, path))
-  if (staying === undefined) return
-  throw notWritable(
-    path,
-    `it is a directory with files of this machine (${staying}), and the source has a ${NOUNS[entry.kind]} of that name`,
-  )
+  if (staying !== undefined) throw holdsOwnFiles(path, entry, staying)
 }
 
 /**

@@ -5,7 +5,7 @@
 import type { TreeEntry } from '../../core/content/tree.ts'
 import type { Rights } from '../disk/rights.ts'
 import { pathBelow, type Job, type Step } from '../job.ts'
-import { makeNew, newRights } from './entry-steps.ts'
+import { makeNew, newRights } from './step-rules.ts'
 import { stepOverOld } from './whole-directory.ts'
 
 /** The steps with their inner ones, in the content's order or backwards. With `kind`, only those of that kind. */

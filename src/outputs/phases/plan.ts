@@ -3,6 +3,7 @@
  * run, the check for room and the commit use the same plan, so they cannot disagree.
  *
  *   entry-steps.ts        a step for each entry of the content
+ *   step-rules.ts         the rules for a step, which need no disk
  *   inspection.ts         checks many existing files at once, for those steps
  *   inner-steps.ts        the steps below a new directory, which are made on demand
  *   whole-directory.ts    the steps for a directory that is replaced in one step
@@ -10,10 +11,9 @@
  *   permission-checks.ts  refuses steps that this user may not take
  *   needed-room.ts        refuses steps that do not fit on their disk
  */
-import { amountOf } from '../../core/lib/amount.ts'
 import { findDelivered } from '../delivered.ts'
 import { Looks } from '../disk/looks.ts'
-import { notWritable, OutputFailure } from '../failures.ts'
+import { notWritable } from '../failures.ts'
 import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
 import { needsChange } from './adjusting.ts'
 import { planSteps } from './entry-steps.ts'
@@ -21,6 +21,7 @@ import { withInner } from './inner-steps.ts'
 import { checkPermissions } from './permission-checks.ts'
 import { planRemovals, type Removals } from './removals.ts'
 import { inBatches } from './step-batches.ts'
+import { checkRemovedShare, removedShare, warningOfShare, type RemovedShare } from './step-counts.ts'
 import { planWhole } from './whole-directory.ts'
 
 export interface Plan {
@@ -62,37 +63,19 @@ export async function isCurrent(job: Job, { steps }: Plan): Promise<boolean> {
   return isSame
 }
 
-/**
- * Refuses a plan that removes more files and links than the order allows. A percentage is taken of the removed files plus those that stay.
- */
+/** Refuses a plan that removes more files and links than the order allows. */
 export function checkRemovalLimit(job: Job, plan: Plan): void {
-  const limit = job.placing.maxDelete
-  if (limit === undefined) return
-  const { removed, files } = removedShare(job, plan)
-  if (removed > amountOf(limit, files))
-    throw OutputFailure.refused({ code: 'too-many-removals', params: { path: shownPath(job, ''), removed, files, limit } })
+  checkRemovedShare(job.placing, shownPath(job, ''), () => shareOf(job, plan))
 }
 
-/**
- * Returns a warning if `delete` removes most of a directory that no delivery has written. With rsync, `app` without a final slash goes into
- * a folder of its own, so such an order has probably named the directory above the one that was meant.
- */
+/** Returns a warning if `delete` removes most of a directory that no delivery has written. */
 export function warningOfRemovals(job: Job, plan: Plan): string | undefined {
-  if (!job.isFirst || job.placing.delete !== true || job.placing.maxDelete !== undefined || plan.removals.others.length === 0)
-    return undefined
-  const { removed, files } = removedShare(job, plan)
-  if (2 * removed <= files) return undefined
-  const advice = 'To deliver into a folder of its own, end --dest with a slash.'
-  return `--delete takes ${removed} of the ${files} files of ${shownPath(job, '')}, which Polycast has never written. ${advice}`
+  const isSuspect = job.isFirst && plan.removals.others.length > 0
+  return isSuspect ? warningOfShare(job.placing, shownPath(job, ''), () => shareOf(job, plan)) : undefined
 }
 
-/** The files and links that a plan removes, and those plus the ones that stay. */
-function removedShare(job: Job, { steps, removals }: Plan): { removed: number; files: number } {
-  const removed = removals.files.count
-  let files = removed + job.unchanged.files
-  for (const { entry, found } of job.old === undefined ? steps : withInner(job, steps))
-    if (entry.kind !== 'directory' && found !== undefined && found.kind !== 'directory') files++
-  return { removed, files }
+function shareOf(job: Job, { steps, removals }: Plan): RemovedShare {
+  return removedShare(job.old === undefined ? steps : withInner(job, steps), removals.files.count, job.unchanged.files)
 }
 
 /** Refuses a plan that this user could not finish. */

@@ -14,7 +14,7 @@ import { PathTally } from '../path-tally.ts'
 import type { PathList } from '../placing.ts'
 import { isInRelease } from '../release-links.ts'
 import { ALL_MAY_GO, foreseeRemoval, type MayGo } from '../removal.ts'
-import { isExcluded } from '../spared.ts'
+import { findUnnamed } from '../spared.ts'
 import { foldedPath, isRespelled, type Respelling } from '../spelling.ts'
 import { isInStage, isLockName } from '../stage-name.ts'
 import { mayGoWith } from './entry-steps.ts'
@@ -210,16 +210,4 @@ class RemovalSearch {
     }
     return entries.pathAt(index)
   }
-}
-
-/** The recorded entries that the content does not name. */
-function findUnnamed({ before, entries: named, placing }: Job): Pick<Removals, 'dropped' | 'excluded'> {
-  const dropped = new Map([...(before?.entries ?? [])].filter(([path]) => named.find(path) === undefined))
-  const excluded = new Map<string, readonly DeliveredEntry[]>()
-  for (const [path, entries] of dropped) {
-    if (!entries.some(({ kind }) => isExcluded(placing, path, kind === 'directory' || kind === 'entered'))) continue
-    excluded.set(path, entries)
-    dropped.delete(path)
-  }
-  return { dropped, excluded }
 }
