@@ -6,7 +6,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { formatDuration } from '../../../core/lib/quantities.ts'
-import { fail } from '../../base/errors.ts'
+import { fail, type PolycastError } from '../../base/errors.ts'
 import { runScript } from '../../base/script.ts'
 import type { ScriptEnd } from '../../base/script.ts'
 import { anchored } from './hook-command.ts'
@@ -45,7 +45,7 @@ export interface HookSettings {
   readonly environment: Readonly<Record<string, string | undefined>>
 }
 
-const MAX_OUTPUT_BYTES = 4096
+export const MAX_OUTPUT_BYTES = 4096
 
 /** Hooks that a shell runs. The settings are read at each use, so a reloaded configuration holds at once. */
 export class ShellHooks implements Hooks {
@@ -129,14 +129,24 @@ function variablesOf(call: HookCall): Record<string, string> {
   return Object.fromEntries(fields.map((field) => [HOOK_VARIABLES[field], call[field] ?? '']))
 }
 
-function problemOf({ result, exitCode, killedBy, reason }: ScriptEnd, timeoutMs: number): string {
+/** The error of a plain delivery whose hook has failed; undefined if it has not. */
+export function failureOfPlain({ name, problem }: HookResult, path: string): PolycastError | undefined {
+  const outcome = `the new content stays at ${path}, because only a release can be switched back`
+  return problem === undefined ? undefined : fail('hook-failed', { name, problem, outcome })
+}
+
+/** Says how a hook has failed, in words that follow its name. */
+export function problemOf(
+  { result, exitCode, killedBy, reason }: Pick<ScriptEnd, 'result'> & Partial<ScriptEnd>,
+  timeoutMs: number,
+): string {
   if (result === 'timed-out') return `ran longer than ${timeoutMs % 1000 === 0 ? `${timeoutMs / 1000} s` : formatDuration(timeoutMs)}`
   if (killedBy !== undefined) return `was ended by ${killedBy}`
   return exitCode === undefined || exitCode < 0 ? `could not be started: ${reason}` : `exited with ${exitCode}`
 }
 
 /** The end of an output as text, beginning with a whole character. */
-function lastText(output: Uint8Array): string {
+export function lastText(output: Uint8Array): string {
   // Invalid UTF-8 bytes grow when they are replaced, so the output is decoded first and cut afterwards.
   const bytes = Buffer.from(Buffer.from(output).toString())
   let start = Math.max(0, bytes.length - MAX_OUTPUT_BYTES)

@@ -17,7 +17,7 @@ export async function sparingSource(order: SendOrder, agent: AgentInfo): Promise
   // A selector looks at name and tags, and at whether the member has a port for deliveries.
   const self: Member = { ...agent, address: '', gossipPort: 0, swarmPort: 1, status: 'alive', incarnation: 0, protocol: 0 }
   if (!isReceiver(selector, self, agent.name, order.here)) return order
-  const { wantedPath } = await import('../../../agent/deliveries/orders/receiving/destination.ts')
+  const { wantedPath } = await import('../../../agent/deliveries/orders/receiving/wanted-path.ts')
   const { dest = '', name = basename(order.source) } = order
   const wanted = resolve(agent.destRoots[0] ?? '/', wantedPath({ dest, name }))
   const [source, target] = await Promise.all([realAsFarAsThere(order.source), realAsFarAsThere(wanted)])

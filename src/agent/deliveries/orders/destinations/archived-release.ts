@@ -9,7 +9,7 @@ import { holderOf } from '../../../security/access/token-limits.ts'
 import { deliveryId, fileAttributes, placing } from '../delivery-messages.ts'
 import { steps } from '../rolling/steps.ts'
 import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
-import { wantedPath } from '../receiving/destination.ts'
+import { wantedPath } from '../receiving/wanted-path.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 
 /** The fields of an order that an undo repeats. */

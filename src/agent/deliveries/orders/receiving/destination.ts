@@ -7,7 +7,6 @@
  */
 import { stat } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
-import { pathToBytes } from '../../../../core/lib/path-bytes.ts'
 import { closing } from '../../../../outputs/disk/closing.ts'
 import { Directory, Roots } from '../../../../outputs/disk/directory.ts'
 import { defaultModeOf } from '../../../../outputs/disk/extended-attributes.ts'
@@ -17,7 +16,6 @@ import { NOT_ORDERED } from '../../../../outputs/disk/rights.ts'
 import { checkDestination } from '../../../../outputs/early-checks.ts'
 import { OutputFailure } from '../../../../outputs/failures.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
-import { plainName } from '../../../../outputs/plain-name.ts'
 import { followLinks } from '../../../../outputs/phases/entry-steps.ts'
 import { checkNoReleaseLink } from '../../../../outputs/release-links.ts'
 import { identityIn, type OrderSignature } from '../../../security/access/signed-order.ts'
@@ -25,10 +23,7 @@ import type { Placing } from '../../../transfer/data-plane/output-request.ts'
 import { fail } from '../../../base/errors.ts'
 import { errnoOf, fromErrno } from '../../../base/errno.ts'
 import { wordedFailure } from '../../../base/output-failure.ts'
-
-const MAX_PATH_BYTES = 4096
-
-type WantedPlace = Pick<DestinationRequest, 'dest' | 'name'>
+import { checkedPath, closedParentText, wantedPath, type WantedPlace } from './wanted-path.ts'
 
 /** The destination that a delivery asks for. */
 export interface DestinationRequest {
@@ -115,17 +110,6 @@ export function outsideToken(path: string, places: readonly string[], name: stri
   return fail('dest-outside-root', { path, roots: `${token} may write only below ${places.join(', ')}`, variant: 'token' })
 }
 
-/** Returns `wantedPath`, after checking that its text is acceptable for a destination. Errors: dest-outside-root. */
-function checkedPath(roots: readonly string[], request: WantedPlace): string {
-  const path = wantedPath(request)
-  const params = { path, roots: roots.join(', ') }
-  if (pathToBytes(path).length > MAX_PATH_BYTES)
-    throw fail('dest-outside-root', { ...params, path: `${path.slice(0, 200)}…`, variant: 'too-long' })
-  if (/\p{Cc}/u.test(request.dest)) throw fail('dest-outside-root', { ...params, variant: 'control-character' })
-  if (path.split('/').includes('..')) throw fail('dest-outside-root', { ...params, variant: 'dot-dot' })
-  return path
-}
-
 /** Makes a place the only root. A place that does not exist yet has no links, so the node's roots stay. */
 async function rootAt(roots: readonly string[], place: string, request: DestinationRequest): Promise<readonly string[]> {
   const real = await resolveDestination(roots, { ...request, dest: place })
@@ -139,11 +123,6 @@ async function rootAt(roots: readonly string[], place: string, request: Destinat
 export function isInside(roots: readonly string[], request: WantedPlace, directory: WantedPlace): boolean {
   const [root = ''] = roots
   return isBelow(resolve(root, wantedPath(directory)), resolve(root, wantedPath(request)))
-}
-
-/** The destination as the order gives it, with the content's name appended where needed. */
-export function wantedPath({ dest, name }: WantedPlace): string {
-  return dest === '' || dest.endsWith('/') ? `${dest}${plainName(name)}` : dest
 }
 
 /** If the path is a symbolic link, returns its target, and otherwise the path itself. The result is always below a root. */
@@ -178,7 +157,7 @@ export async function closedParentWarning(dest: string): Promise<string | undefi
   // If the directory is gone by now, there is nothing to warn of.
   const stats = (mode & 0o001) === 0 ? await stat(nativePath(parent)).catch(() => undefined) : undefined
   if (stats === undefined || (stats.mode & 0o777) !== mode) return undefined
-  return `${parent} has the permissions 0${mode.toString(8)}, as the agent's umask asks, so other users cannot reach the files in it.`
+  return closedParentText(parent, mode)
 }
 
 /**

@@ -50,7 +50,10 @@ export function isSameHubChoice({ include, exclude }: HubAccess = {}, source?: R
  * The placing with the rules for paths that receivers never remove: the source's own, then the order's. A release and a replaced directory
  * are written anew, so they have nothing to spare.
  */
-export function sparing({ placing, choice, steps }: OrderRecord, sourceRules: readonly string[] = []): Pick<OrderRecord, 'placing'> {
+export function sparing(
+  { placing, choice, steps }: Pick<OrderRecord, 'placing' | 'choice' | 'steps'>,
+  sourceRules: readonly string[] = [],
+): Pick<OrderRecord, 'placing'> {
   const spare = [...sourceRules, ...(choice?.rules ?? [])]
   return spare.length === 0 || steps?.isRelease === true || placing?.replace === true ? {} : { placing: { ...placing, spare } }
 }

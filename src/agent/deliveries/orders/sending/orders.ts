@@ -5,7 +5,6 @@ import { stat } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { Priority } from '../../../../core/lib/priority.ts'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
-import { isAmount } from '../../../../core/lib/amount.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
 import { holderOf, mayReach, maySteer } from '../../../security/access/token-limits.ts'
@@ -13,7 +12,6 @@ import { isOwn } from '../../../../core/delivery/lead.ts'
 import { refuseSecrets } from '../../../base/keys/own-secrets.ts'
 import { onAbort, within } from '../../../base/waiting.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
-import type { Placing } from '../../../transfer/data-plane/output-request.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { orCancelled } from '../../contents/content-fetcher.ts'
 import type { ContentPublisher } from '../../contents/content-publisher.ts'
@@ -35,6 +33,7 @@ import { isReceiver, namesOf, noLiveMember, parseSelector, type Selector } from 
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
 import type { SourceName } from '../../contents/source-name.ts'
+import { checkMaxDelete, checkPlacing } from './placing-checks.ts'
 import { choiceOf, isSameChoice, isSameHubChoice, sparing } from './order-choice.ts'
 import { expectedName } from './order-opening.ts'
 import { checkImageOrder, packImages } from './image-orders.ts'
@@ -437,22 +436,4 @@ function courseOf(order: SendOrder): ReturnType<typeof stepsOf> & { isStanding: 
   if (order.dryRun !== true) return { ...steps, isStanding: order.standing === true }
   const { batch: _batch, maxFailed: _maxFailed, ...atOnce } = order
   return { ...stepsOf(atOnce), isStanding: false }
-}
-
-function checkMaxDelete({ placing: { maxDelete } = {}, release }: SendOrder): void {
-  if (maxDelete === undefined) return
-  if (!isAmount(maxDelete))
-    throw fail('usage', { reason: `The limit of removals "${maxDelete}" is not a number or a share, such as 100 or 10%.` })
-  if (release === true)
-    throw fail('usage', { reason: '--max-delete cannot be combined with --release: a release is written to a new folder.' })
-}
-
-/** Refuses contradictory options. */
-function checkPlacing({ delete: deletes = false, replace = false }: Placing = {}, isTree: boolean | undefined): void {
-  if (deletes && replace)
-    throw fail('usage', { reason: '--delete cannot be combined with --replace, which already removes all other files.' })
-  if (isTree === false && (deletes || replace))
-    throw fail('usage', {
-      reason: `--${deletes ? 'delete' : 'replace'} is for directories, and the source is a file.`,
-    })
 }

@@ -24,7 +24,7 @@ import type { ListOptions } from '../publishing/tree-source-listing.ts'
 import { openTree, type TreeStream } from '../publishing/tree-source.ts'
 
 /** Aborting the signal closes all files. */
-type SourceOptions = Pick<ListOptions, 'hasTimes' | 'choice' | 'signal'>
+type SourceOptions = Pick<ListOptions, 'hasTimes' | 'choice' | 'maxFiles' | 'signal'>
 
 /** For a single file, `tree` is empty. */
 interface Stream extends Pick<TreeStream, 'totalBytes' | 'tree' | 'files' | 'warnings'> {
@@ -59,6 +59,11 @@ export class UploadSource {
     return this.#listed.tree.length > 0
   }
 
+  /** Undefined for a single file. */
+  get tree(): Tree | undefined {
+    return this.isTree ? (Tree.read(this.#listed.tree) as Tree) : undefined
+  }
+
   get totalBytes(): number {
     return this.#listed.totalBytes
   }
@@ -72,15 +77,18 @@ export class UploadSource {
    * The count that the option max-directory-files limits: the number of files and links, or the number of directories if that is larger.
    */
   countFiles(): number {
-    if (!this.isTree) return 0
-    const tree = Tree.read(this.#listed.tree) as Tree
+    const { tree } = this
+    if (tree === undefined) return 0
     let directories = 0
     for (let index = 0; index < tree.count; index++) if (tree.kindAt(index) === 'directory') directories++
     return Math.max(directories, tree.count - directories)
   }
 
-  /** Reads and cuts the source at the first call. Errors: path-changed, path-not-readable, cancelled. */
-  manifest(onProgress?: (readBytes: number) => void): Promise<Manifest> {
+  /**
+   * Reads and cuts the source at the first call. `onProgress` also gets each part, which is valid until it returns.
+   * Errors: path-changed, path-not-readable, cancelled.
+   */
+  manifest(onProgress?: (readBytes: number, part: Uint8Array) => void): Promise<Manifest> {
     return (this.#manifest ??= this.#cut(onProgress))
   }
 
@@ -105,7 +113,7 @@ export class UploadSource {
     }
   }
 
-  async #cut(onProgress?: (readBytes: number) => void): Promise<Manifest> {
+  async #cut(onProgress?: (readBytes: number, part: Uint8Array) => void): Promise<Manifest> {
     const { chunks, totalBytes, mediaType, tree } = this.#listed
     const averageBytes = averageChunkBytes(totalBytes)
     const chunker = streamChunker(averageBytes)
@@ -121,7 +129,7 @@ export class UploadSource {
     for await (const part of chunks) {
       rest.push(part)
       for (const length of chunker.push(part)) take(length)
-      onProgress?.((readBytes += part.length))
+      onProgress?.((readBytes += part.length), part)
     }
     for (const length of chunker.finish()) take(length)
     return buildSealed({ lengths, hashes: Buffer.concat(hashes) }, { averageBytes, mediaType, treeBytes: tree.length, hash: blake3 })

@@ -1,5 +1,6 @@
 /** A plain delivery: it writes the content to its destination, and then runs its hook if it has one. */
-import { fail, serialiseError } from '../../../../base/errors.ts'
+import { serialiseError } from '../../../../base/errors.ts'
+import { failureOfPlain } from '../../../releases/hooks.ts'
 import type { ReleasePlace } from '../../../releases/releases.ts'
 import type { OrderContent } from '../order-content.ts'
 import type { OrderKind, Outcome } from '../order-kind.ts'
@@ -36,7 +37,6 @@ export function plainKind(content: OrderContent): OrderKind {
 /** Errors: shutting-down. */
 export async function runHook({ parts, record }: OrderContent, path: string, contentId: string): Promise<Outcome> {
   const hook = await parts.hooks.run(record.steps?.hook ?? '', { deliveryId: record.id, action: 'deliver', path, dest: path, contentId })
-  if (hook.problem === undefined) return { hook }
-  const outcome = `the new content stays at ${path}, because only a release can be switched back`
-  return { status: 'failed', hook, error: serialiseError(fail('hook-failed', { name: hook.name, problem: hook.problem, outcome })) }
+  const error = failureOfPlain(hook, path)
+  return error === undefined ? { hook } : { status: 'failed', hook, error: serialiseError(error) }
 }
