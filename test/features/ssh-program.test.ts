@@ -164,6 +164,14 @@ test('a host that cannot run the program fails before anything is sent', USUAL, 
   assert.deepEqual([errors, sent], [Object.keys(causes).map((cause, index) => `Polycast cannot run on h${index}: ${cause}.`), 0])
 })
 
+test('a 32-bit system on a 64-bit kernel lacks the loader, and is sent nothing', USUAL, async (t) => {
+  const hosts = new BareHosts(t)
+  const [machine, loader] = process.arch === 'x64' ? ['aarch64', '/lib/ld-linux-aarch64.so.1'] : ['x86_64', '/lib64/ld-linux-x86-64.so.2']
+  if (existsSync(loader)) return t.skip("NOT RUN: this machine has the other processor's loader")
+  const { errors, sent } = await startAll(t, hosts, [hosts.add('a', { ...BARE, fakes: { uname: `echo Linux ${machine}` } })])
+  assert.deepEqual([errors, sent], [['Polycast cannot run on a: it has no loader of glibc for 64 bits, and no Node.'], 0])
+})
+
 test("a registry's package without the pinned hash is refused", USUAL, async (t) => {
   const [hosts, { PATH }] = [new BareHosts(t), process.env]
   const uname = `echo Linux ${process.arch === 'x64' ? 'aarch64' : 'x86_64'}`

@@ -1585,13 +1585,13 @@ export const ERRORS = {
   },
   'ssh-lost': {
     message: 'The connection to {host} has ended: {reason}.',
-    advice: 'Check the host, and run the command again. A delivery resumes where it stopped.',
+    advice: 'Check the host, and run the command again.',
     status: 502,
     isRetryable: true,
   },
   'ssh-timeout': {
     message: 'The host was not ready within {time}.',
-    advice: 'Give a longer --timeout. The first command to a host also has to bring the program there.',
+    advice: 'Give a longer --timeout. The first relayed delivery to a host also has to bring the program there.',
     status: 504,
     isRetryable: true,
   },
@@ -1616,6 +1616,7 @@ export const ERRORS = {
       glibc: {
         advice: 'The Node that Polycast brings needs glibc 2.28. Upgrade the system, or install a Node 20.20 or newer that runs there.',
       },
+      loader: { advice: 'Install a Node 20.20 or newer that runs there.' },
       library: { advice: 'Install or upgrade the package libstdc++6 or libstdc++ there.' },
       tools: { advice: 'Install coreutils or BusyBox there.' },
       hung: { advice: 'Check the load and the mounts of the host. --ssh-cache names another folder for the program.' },

@@ -54,7 +54,12 @@ const USUAL_BASES = `
 set -- /var/tmp "\${TMPDIR:-/tmp}" /tmp /dev/shm
 case $XDG_CACHE_HOME in /*) set -- "$XDG_CACHE_HOME" "$@" ;; *) [ ! -d "$HOME" ] || set -- "$HOME/.cache" "$@" ;; esac`
 
+/** The loader that Node's builds for glibc name. It is missing on NixOS, in appliances, and in a 32-bit system on a 64-bit kernel. */
+const LOADERS: Readonly<Record<Processor, string>> = { x64: '/lib64/ld-linux-x86-64.so.2', arm64: '/lib/ld-linux-aarch64.so.1' }
+
+/** Without arguments, glibc's loader prints its usage or asks for a program. NixOS has a stand-in at its path, which does neither. */
 const EXAMINATION = `
+case $($loader 2>&1) in *'Usage: ld.so'* | *'missing program name'*) ;; *) echo tool=no-loader ;; esac
 unset NODE_OPTIONS
 for tool in gzip curl wget bash sha256sum shasum openssl; do command -v $tool >/dev/null && echo tool=$tool; done
 dd iflag=fullblock count=0 && echo tool=dd
@@ -113,7 +118,7 @@ export async function examineHost(shell: TimedShell, survey: Survey): Promise<Ho
     const reason = system === '' ? 'uname does not run there' : `it is ${system} on ${machine}`
     throw fail('host-unfit', { host: shell.name, reason, variant: 'system' })
   }
-  const values = await ask(shell, 'the search for its Node and its tools', EXAMINATION)
+  const values = await ask(shell, 'the search for its Node and its tools', `\nloader=${LOADERS[processor]}${EXAMINATION}`)
   const libc = values('libc').join()
   const [, minor] = /libc\b.*? 2\.(\d+)/i.exec(libc) ?? []
   return {
@@ -137,6 +142,8 @@ export function whyNoRuntime({ name: host, libc, glibcMinor = Infinity, nodeVers
   if (libc === 'musl') return fail('host-unfit', { host, reason: `it has musl in place of glibc, and ${node}`, variant: 'musl' })
   if (glibcMinor < MIN_GLIBC_MINOR)
     return fail('host-unfit', { host, reason: `it has glibc 2.${glibcMinor}, and ${node}`, variant: 'glibc' })
+  if (tools.has('no-loader'))
+    return fail('host-unfit', { host, reason: `it has no loader of glibc for 64 bits, and ${node}`, variant: 'loader' })
   return tools.has('no-libstdc++') ? fail('host-unfit', { host, reason: 'it has no libstdc++', variant: 'library' }) : undefined
 }
 
