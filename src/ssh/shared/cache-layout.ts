@@ -10,6 +10,8 @@
  */
 
 export const ROOT_PREFIX = 'polycast-program-'
+/** The folder of a host's state (state-folder.ts) has a name of the same kind. */
+export const STATE_PREFIX = 'polycast-state-'
 export const FILE_LIST = 'files'
 /** The kinds of parts: the Node runtime, the archive of the app, and the single executable that contains both. */
 export const PART_KINDS = ['node', 'app', 'polycast'] as const

@@ -111,3 +111,8 @@ function noHost(entry: string, where: string): Error {
 function tooMany(): Error {
   return fail('usage', { reason: `--ssh takes at most ${MAX_HOSTS} hosts. Split the list, or install agents with polycast up --ssh.` })
 }
+
+/** The name of the operator's machine among these hosts. */
+export function operatorName(targets: readonly SshTarget[]): string {
+  return freeName('operator', new Set(targets.map(({ name }) => name)))
+}

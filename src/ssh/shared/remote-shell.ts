@@ -15,6 +15,7 @@ import { fail, type PolycastError } from '../../agent/base/errors.ts'
 import { awakeClock } from '../../agent/base/time/clock.ts'
 import { unlessAborted, within } from '../../agent/base/waiting.ts'
 import { shellWord } from '../../core/lib/escaped-text.ts'
+import { pathToBytes } from '../../core/lib/path-bytes.ts'
 import type { SshTarget } from './host-list.ts'
 import { lastWords, loginFailure } from './login-failure.ts'
 import { sshOptions, type OptionWishes } from './ssh-options.ts'
@@ -25,6 +26,8 @@ import { sshOptions, type OptionWishes } from './ssh-options.ts'
  */
 const KEEP_WRITING = String.raw`(while sleep 1 2>/dev/null && kill -0 $$ 2>/dev/null && printf '\000' >&2; do :; done) </dev/null >/dev/null & writer=$!`
 const STOP_WRITING = '[ -z "$writer" ] || kill "$writer" 2>/dev/null; writer='
+/** A shell that a signal ends would skip its trap for the exit, and a signal during that trap would cut it short. */
+const TRAPS = `leave() { trap '' HUP PIPE TERM; ${STOP_WRITING}; eval "$at_exit"; at_exit=; }; trap leave EXIT; trap 'leave; exit' HUP PIPE TERM`
 /** Only this much of the most recent output is kept. */
 const MAX_OUTPUT_CHARACTERS = 64 * 1024
 /** After ssh has exited, its master connection may keep the pipes open. So the wait for their last bytes is limited to this time. */
@@ -47,11 +50,19 @@ export class RemoteShell {
   readonly target: SshTarget
   /** Aborts with a `PolycastError` when the connection has ended. */
   readonly ended: AbortSignal
+  /** The shortest time in which the shell has answered that it is ready for input; 0 before the first input. */
+  roundTripMs = 0
+  /** The time that the login has taken. */
+  loginMs = 0
   readonly #end = new AbortController()
   readonly #ssh: ChildProcessWithoutNullStreams
   readonly #exit: Promise<void>
   readonly #mark = `polycast-${randomBytes(8).toString('hex')}`
   #output = ''
+  /** While a script's whole output is wanted: its earlier parts, and how many more characters it may have. */
+  #captured: { readonly parts: string[]; left: number } | undefined
+  /** Commands that the shell gets with the next script. */
+  #pending = ''
   #errors = ''
   #onOutput: () => void = () => undefined
   #isLoggedIn = false
@@ -92,8 +103,10 @@ export class RemoteShell {
 
   /** Resolves once the shell runs in the home directory, which a login script may have left. Errors: ssh-failed. */
   async logIn(): Promise<void> {
-    if (this.#ssh.pid !== undefined) this.#send(`cd || cd /; ${KEEP_WRITING}; trap ${shellWord(STOP_WRITING)} EXIT`)
+    if (this.#ssh.pid !== undefined) this.#send(`cd || cd /; ${KEEP_WRITING}; at_exit=; ${TRAPS}`)
+    const askedAt = performance.now()
     await this.#result()
+    this.loginMs = performance.now() - askedAt
     this.#isLoggedIn = true
     this.#errors = ''
   }
@@ -104,10 +117,26 @@ export class RemoteShell {
    * Errors: ssh-lost.
    */
   async run(script: string, input?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, onOutput?: () => void): Promise<ScriptResult> {
-    this.#send(`echo ${this.#mark}:begun; (${script}\n) 2>&1${input === undefined ? ' </dev/null' : ''}`)
-    await this.#until('begun')
-    for await (const piece of input ?? []) await unlessAborted(new Promise((resolve) => this.#ssh.stdin.write(piece, resolve)), this.ended)
+    await this.#start(script, input)
     return this.#result(onOutput)
+  }
+
+  /** As `run`, but returns all of the output, with a character for each byte. More than `maxBytes` end the connection. */
+  async capture(script: string, maxBytes: number, input?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<string> {
+    const { parts } = (this.#captured = { parts: [] as string[], left: maxBytes })
+    try {
+      // A script that fails leaves input unread, and the shell then exits. Its output has come before that, and says why.
+      await this.#start(script, input).catch((error: unknown) => (error === this.ended.reason ? undefined : Promise.reject(error as Error)))
+      const { output } = await this.#until(String.raw`\d+`)
+      return parts.join('') + output
+    } finally {
+      this.#captured = undefined
+    }
+  }
+
+  /** Sets the commands that the shell runs when it ends, also after a lost connection. They count from the next script on. */
+  atExit(commands: string): void {
+    this.#pending = `at_exit=${shellWord(commands)}; `
   }
 
   /**
@@ -119,7 +148,7 @@ export class RemoteShell {
     const running = `{ errors=$(${commandLine} ${this.#mark}:ready 2>&1 >&3 3>&-); code=$?; } 3>&1`
     this.#send(`${STOP_WRITING}; ${running}; ${KEEP_WRITING}; printf '%s\\n' "$errors"; (exit $code)`)
     const { word, output } = await this.#until(String.raw`ready|\d+`)
-    if (word !== 'ready') return { code: Number(word), output }
+    if (word !== 'ready') return { code: Number(word), output: decoded(output) }
     return { input: this.#ssh.stdout.off('data', this.#hear).pause(), output: this.#ssh.stdin }
   }
 
@@ -132,6 +161,7 @@ export class RemoteShell {
 
   /** Ends the input, and waits until the host has ended. */
   async close(): Promise<void> {
+    if (!this.ended.aborted && this.#pending !== '') this.#send(':')
     if (!this.ended.aborted) this.#ssh.stdin.end()
     await within(awakeClock, CLOSE_MS, this.#exit)
     this.abort(fail('ssh-lost', { host: this.target.name, reason: 'the command has ended' }))
@@ -159,28 +189,49 @@ export class RemoteShell {
     else this.abort(loginFailure(host, code, code === 255 ? this.#errors : `${this.#errors}\n${this.#output}`))
   }
 
+  async #start(script: string, input: AsyncIterable<Uint8Array> | Iterable<Uint8Array> | undefined): Promise<void> {
+    if (input === undefined) return this.#send(`(${script}\n) 2>&1 </dev/null`)
+    const askedAt = performance.now()
+    this.#send(`echo ${this.#mark}:begun; (${script}\n) 2>&1`)
+    await this.#until('begun')
+    this.roundTripMs = Math.min(this.roundTripMs || Infinity, performance.now() - askedAt)
+    try {
+      for await (const piece of input) await unlessAborted(new Promise((resolve) => this.#ssh.stdin.write(piece, resolve)), this.ended)
+    } catch (error) {
+      // The script would wait for the rest for ever.
+      this.abort(fail('ssh-lost', { host: this.target.name, reason: 'the input of a script has failed' }))
+      throw error
+    }
+  }
+
   #send(commands: string): void {
     const mark = this.#mark
     const guard = `IFS= read -r line && [ "$line" = ${mark} ] || exit`
-    this.#ssh.stdin.write(`${this.#isLoggedIn ? `${mark}\n` : ''}{ ${commands}; echo ${mark}:$?; ${guard}; }\n`)
+    this.#ssh.stdin.write(
+      scriptBytes(`${this.#isLoggedIn ? `${mark}\n` : ''}{ ${this.#pending}${commands}; echo ${mark}:$?; ${guard}; }\n`),
+    )
+    this.#pending = ''
   }
 
   readonly #hear = (bytes: Buffer): void => {
+    if (this.#captured !== undefined && (this.#captured.left -= bytes.length) < 0)
+      return this.abort(fail('ssh-lost', { host: this.target.name, reason: 'its answer is too long' }))
+    this.#captured?.parts.push(this.#output.slice(0, -MAX_OUTPUT_CHARACTERS))
     this.#output = this.#output.slice(-MAX_OUTPUT_CHARACTERS) + bytes.toString('latin1')
     this.#onOutput()
   }
 
   async #result(onOutput?: () => void): Promise<ScriptResult> {
     const { word, output } = await this.#until(String.raw`\d+`, onOutput)
-    return { code: Number(word), output }
+    return { code: Number(word), output: decoded(output) }
   }
 
-  /** Waits for the mark with a word that matches `words`, and takes the output before it. */
+  /** Waits for the mark with a word that matches `words`, and takes the output before it, with a character for each byte. */
   async #until(words: string, onOutput?: () => void): Promise<{ word: string; output: string }> {
     for (const line = new RegExp(`${this.#mark}:(${words})\n`); ;) {
       const found = line.exec(this.#output)
       if (found !== null) {
-        const output = Buffer.from(this.#output.slice(0, found.index), 'latin1').toString()
+        const output = this.#output.slice(0, found.index)
         this.#output = this.#output.slice(found.index + found[0].length)
         return { word: found[1]!, output }
       }
@@ -188,6 +239,15 @@ export class RemoteShell {
       onOutput?.()
     }
   }
+}
+
+/** A script may have names that are not UTF-8. Most have none, and Node's own encoder is far quicker. */
+export function scriptBytes(script: string): Uint8Array {
+  return /[\udc80-\udcff]/u.test(script) ? pathToBytes(script) : Buffer.from(script)
+}
+
+function decoded(output: string): string {
+  return Buffer.from(output, 'latin1').toString()
 }
 
 /**

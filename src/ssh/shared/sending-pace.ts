@@ -1,4 +1,4 @@
-/** Limits the combined speed at which one machine sends the program to `--rate`. */
+/** Limits the combined speed at which one machine sends the program, or the files of the direct way, to `--rate`. */
 import { RateLimit } from '../../agent/transfer/data-plane/rates/rate-limit.ts'
 
 /** Pieces should be large, because a host starts a process for each piece that it receives through ssh. */

@@ -14,9 +14,10 @@ import { fail, isPolycastError } from '../../agent/base/errors.ts'
 import { lockDirectory, type DirectoryLock } from '../../agent/transfer/store/lock.ts'
 import { freeBytes } from '../../agent/transfer/store/space/free-space.ts'
 import { isPrivate, machineName, makePrivate, userCache } from './private-folder.ts'
+import { STATE_PREFIX } from './cache-layout.ts'
 import { ENTRANCE } from './own-entrance.ts'
 
-const FOLDER = `polycast-state-${process.getuid?.()}`
+const FOLDER = `${STATE_PREFIX}${process.getuid?.()}`
 /** The most commands of one user that may use a machine at once. */
 const MAX_SLOTS = 64
 /** Room for the agent's own files. */

@@ -11,7 +11,7 @@ import { onAbort, unlessAborted, within } from '../../../agent/base/waiting.ts'
 import type { ArchivedRelease } from '../../../agent/deliveries/orders/destinations/archived-release.ts'
 import type { Steps } from '../../../agent/deliveries/orders/rolling/steps.ts'
 import type { HostSession } from '../host-session.ts'
-import { freeName } from '../../shared/host-list.ts'
+import { operatorName } from '../../shared/host-list.ts'
 import type { PortPlace, SitePlace } from '../../host/peer-port.ts'
 import { openHosts, type HostSettings } from '../open-hosts.ts'
 import { ClusterKeys } from './cluster-keys.ts'
@@ -105,7 +105,7 @@ export class TemporaryCluster {
 
   async #startSeed(): Promise<void> {
     const { targets, version, file, isCleaning, onFatal } = this.#settings
-    const name = freeName('operator', new Set(targets.map((target) => target.name)))
+    const name = operatorName(targets)
     this.#state = await claimState({ name: 'this machine', cacheFolder: undefined, isCleaning })
     const { startTemporaryAgent } = await import('../../shared/temporary-agent.ts')
     this.#seed = await startTemporaryAgent({

@@ -1,5 +1,5 @@
 /** A host's shell with a limit on each step. A step that hangs, as on a dead NFS server, blocks the shell, so the host then fails. */
-import { fail } from '../../../agent/base/errors.ts'
+import { fail, type PolycastError } from '../../../agent/base/errors.ts'
 import { awakeClock, type Clock } from '../../../agent/base/time/clock.ts'
 import { formatDuration } from '../../../core/lib/quantities.ts'
 import type { RemoteShell, ScriptResult } from '../../shared/remote-shell.ts'
@@ -40,11 +40,12 @@ export class TimedShell {
       .finally(this.limit(step, limitMs))
   }
 
-  /** Ends the connection unless the returned function is called in time. */
-  limit(step: string, limitMs: number = STEP_MS): () => void {
-    return this.clock.schedule(limitMs, () => {
-      const reason = `${step} has hung for ${formatDuration(limitMs)}`
-      this.untimed.abort(fail('host-unfit', { host: this.name, reason, variant: 'hung' }))
-    })
+  /** Ends the connection unless the returned function is called in time. `errorOf` makes the error from its reason. */
+  limit(
+    step: string,
+    limitMs: number = STEP_MS,
+    errorOf = (reason: string): PolycastError => fail('host-unfit', { host: this.name, reason, variant: 'hung' }),
+  ): () => void {
+    return this.clock.schedule(limitMs, () => this.untimed.abort(errorOf(`${step} has hung for ${formatDuration(limitMs)}`)))
   }
 }
