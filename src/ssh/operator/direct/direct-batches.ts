@@ -1,0 +1,166 @@
+/**
+ * Cuts the files of a plan into batches. A batch is a tar of whole files, or a range of one file. Its length is told beforehand, so any
+ * `head` can read it. A compressed batch is a series of gzip members, which are made side by side.
+ */
+import { promisify } from 'node:util'
+import { gzip, gzipSync } from 'node:zlib'
+import { shellWord } from '../../../core/lib/escaped-text.ts'
+import type { Step } from '../../../outputs/job.ts'
+import { partPath } from '../../../outputs/stage-name.ts'
+import type { DirectSource } from './direct-source.ts'
+import type { DirectStage } from './direct-stage.ts'
+import type { HostShell } from './host-shell.ts'
+import { BLOCK_BYTES, END_OF_TAR, tarEntry } from './tar-entries.ts'
+
+export interface Batch {
+  /** Reads `body`, which has `wireBytes`, and writes `bytes` of files. */
+  readonly script: string
+  readonly bytes: number
+  readonly wireBytes: number
+  readonly body: AsyncIterable<Buffer> | readonly Buffer[]
+}
+
+/** Consecutive files that always travel together, or one large file. */
+interface Group {
+  readonly files: Step[]
+  /** With the headers of a tar. */
+  length: number
+}
+
+const KIB = 1024
+const GROUP_BYTES = 128 * KIB
+/** A tar or a compressed range is held in memory. */
+const MAX_HELD_BYTES = 16 * KIB * KIB
+const MEMBER_BYTES = KIB * KIB
+const SAMPLE_BYTES = 16 * KIB
+const MAX_USEFUL_RATIO = 0.9
+
+const compress = (bytes: Buffer): Promise<Buffer> => promisify(gzip)(bytes, { level: 1, chunkSize: 64 * KIB })
+const COMPRESSED_END = gzipSync(END_OF_TAR)
+
+/** Hosts that lack the same files get the same groups. For a source in memory, each group is compressed only once. */
+const sharedMembers = new WeakMap<DirectSource, { readonly members: Map<string, Promise<Buffer>>; bytes: number }>()
+
+export class Batches {
+  readonly #shell: HostShell
+  readonly #stage: DirectStage
+  readonly #source: DirectSource
+  /** The groups that are not whole yet, the next one last. */
+  readonly #groups: Group[] = []
+  /** The bytes of the next file that were sent. */
+  #from = 0
+
+  constructor(shell: HostShell, stage: DirectStage, source: DirectSource) {
+    this.#shell = shell
+    this.#stage = stage
+    this.#source = source
+    const maxLength = shell.tools.has('tar') ? GROUP_BYTES : 0
+    for (const file of stage.files) {
+      const [last, length] = [this.#groups.at(-1), BLOCK_BYTES + file.entry.bytes]
+      if (last === undefined || last.length + length > maxLength) this.#groups.push({ files: [], length: 0 })
+      this.#groups.at(-1)!.files.push(file)
+      this.#groups.at(-1)!.length += length
+    }
+    this.#groups.reverse()
+  }
+
+  get isOver(): boolean {
+    return this.#groups.length === 0
+  }
+
+  /** Judges by a sample of the next file. A tar of small files compresses well by its headers alone. */
+  async isCompressible(): Promise<boolean> {
+    const { files, length } = this.#groups.at(-1)!
+    const [file] = files as [Step]
+    if (file.entry.bytes < SAMPLE_BYTES) return files.length > 1 || length > 4 * KIB
+    const sample = Buffer.concat(await gathered(this.#source.read(file, this.#from, Math.min(file.entry.bytes, this.#from + SAMPLE_BYTES))))
+    return gzipSync(sample, { level: 1 }).length < MAX_USEFUL_RATIO * sample.length
+  }
+
+  /** The next batch, with about `wanted` bytes. Errors: those of the source. */
+  next(wanted: number, isCompressed: boolean): Promise<Batch> {
+    const heldBytes = Math.min(wanted, MAX_HELD_BYTES)
+    let [count, length] = [0, 0]
+    if (this.#from === 0 && this.#shell.tools.has('tar'))
+      while ((length += this.#groups.at(-1 - count)?.length ?? Infinity) <= Math.max(heldBytes, GROUP_BYTES)) count++
+    if (count > 1 || this.#groups.at(-1)!.files.length > 1) return this.#tar(this.#groups.splice(-count).toReversed(), isCompressed)
+    return this.#range(isCompressed ? heldBytes : wanted, isCompressed)
+  }
+
+  /** With a single stage the names begin there, so they are the same for all hosts. */
+  async #tar(groups: readonly Group[], isCompressed: boolean): Promise<Batch> {
+    const [stage, ...further] = this.#stage.words
+    const hasTimes = this.#source.placing.times === true
+    const nameOf = further.length === 0 ? ({ below }: Step): string => `./${below}` : this.#stage.wordOf
+    const pack = async ({ files }: Group): Promise<Buffer> => {
+      const pieces: Uint8Array[] = []
+      for (const file of files) {
+        const body = await gathered(this.#source.read(file, 0, file.entry.bytes))
+        pieces.push(...tarEntry(nameOf(file), body, hasTimes ? file.entry.modifiedAtUs : undefined))
+      }
+      return Buffer.concat(pieces)
+    }
+    const memberOf = (group: Group): Promise<Buffer> => {
+      const key = [nameOf(group.files[0]!), ...group.files.map(({ index, entry }) => `${index}@${entry.modifiedAtUs}`)].join('\0')
+      return this.#shared(key, group.length, () => pack(group).then(compress))
+    }
+    const body = [...(await Promise.all(groups.map(isCompressed ? memberOf : pack))), isCompressed ? COMPRESSED_END : END_OF_TAR]
+    const wireBytes = lengthOf(body)
+    // BusyBox's tar may end before its input does.
+    const unpacking = `{ tar -x${hasTimes ? '' : 'm'}of - && cat >/dev/null; }`
+    const script = `${further.length === 0 ? `cd ${shellWord(stage!)} && ` : ''}${this.#reading(wireBytes, isCompressed)} | ${unpacking}`
+    return { script, bytes: groups.flatMap(({ files }) => files).reduce((sum, { entry }) => sum + entry.bytes, 0), wireBytes, body }
+  }
+
+  /** A file has a temporary name until it is whole, so a job that searches the disk for `*.csv` does not find a part of it. */
+  async #range(wanted: number, isCompressed: boolean): Promise<Batch> {
+    const [file] = this.#groups.at(-1)!.files as [Step]
+    const [from, path] = [this.#from, this.#stage.wordOf(file)]
+    const to = Math.min(file.entry.bytes, from + wanted)
+    const isWhole = to === file.entry.bytes
+    this.#from = isWhole ? 0 : to
+    if (isWhole) this.#groups.pop()
+    const plain = this.#source.read(file, from, to)
+    const members = isCompressed ? await Promise.all(partsOf(Buffer.concat(await gathered(plain))).map(compress)) : undefined
+    const [part, wireBytes] = [shellWord(partPath(path, file.index)), members === undefined ? to - from : lengthOf(members)]
+    // BSD's head refuses a length of 0.
+    const writing = `umask 077; ${wireBytes === 0 ? ':' : this.#reading(wireBytes, isCompressed)} >>${part}`
+    return {
+      script: isWhole ? `${writing} && mv -f ${part} ${shellWord(path)}` : writing,
+      bytes: to - from,
+      wireBytes,
+      body: members ?? plain,
+    }
+  }
+
+  #reading(wireBytes: number, isCompressed: boolean): string {
+    return this.#shell.reading(wireBytes) + (isCompressed ? ' | gzip -dc' : '')
+  }
+
+  /** Keeps the members of at most twice the source's bytes, which is enough for two different plans. */
+  #shared(key: string, length: number, make: () => Promise<Buffer>): Promise<Buffer> {
+    const shared = sharedMembers.get(this.#source) ?? { members: new Map<string, Promise<Buffer>>(), bytes: 0 }
+    sharedMembers.set(this.#source, shared)
+    const member = shared.members.get(key) ?? make()
+    if (shared.members.has(key) || !this.#source.isHeld || shared.bytes > 2 * this.#source.totalBytes) return member
+    shared.members.set(key, member)
+    shared.bytes += length
+    return member
+  }
+}
+
+function partsOf(bytes: Buffer): Buffer[] {
+  return Array.from({ length: Math.ceil(bytes.length / MEMBER_BYTES) }, (_, at) =>
+    bytes.subarray(at * MEMBER_BYTES, (at + 1) * MEMBER_BYTES),
+  )
+}
+
+function lengthOf(pieces: readonly Buffer[]): number {
+  return pieces.reduce((sum, { length }) => sum + length, 0)
+}
+
+async function gathered(pieces: AsyncIterable<Buffer>): Promise<Buffer[]> {
+  const all: Buffer[] = []
+  for await (const piece of pieces) all.push(piece)
+  return all
+}

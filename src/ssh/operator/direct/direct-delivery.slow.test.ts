@@ -1,0 +1,260 @@
+/** The direct way where something is in its way, or goes wrong. one-meaning.slow.test.ts has the ordinary deliveries. */
+import assert from 'node:assert/strict'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import * as fs from 'node:fs'
+import { dirname, join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fail } from '../../../agent/base/errors.ts'
+import { ManualClock } from '../../../agent/base/testing/manual-clock.ts'
+import { NeedsAgent } from './needs-agent.ts'
+import { LocalHost, NOBODY, skipWithout, type Tools } from './testing/local-host.ts'
+
+const GNU = { skip: skipWithout('gnu') }
+const AS_ROOT = { skip: GNU.skip || (process.getuid!() !== 0 && 'NOT RUN: it needs root') }
+const MIB = 1024 * 1024
+
+function put(root: string, files: Record<string, string | Buffer>): void {
+  for (const [path, bytes] of Object.entries(files)) {
+    fs.mkdirSync(dirname(join(root, path)), { recursive: true })
+    fs.writeFileSync(join(root, path), bytes)
+  }
+}
+
+/** A host that has the first version of `app`, and a source with the second. */
+async function updating(t: TestContext, tools: Tools = 'gnu', uid?: number): Promise<LocalHost> {
+  const host = new LocalHost(t, tools, uid)
+  put(host.sources, { 'app/index': 'one', 'app/lib/old': 'old' })
+  await host.send('app', 'app')
+  fs.rmSync(join(host.sources, 'app/lib/old'))
+  put(host.sources, { 'app/index': 'two!', 'app/lib/large': randomBytes(2 * MIB) })
+  return host
+}
+
+function namesAt(host: LocalHost): string[] {
+  return fs.readdirSync(host.at('app'), { recursive: true, encoding: 'utf8' }).toSorted()
+}
+
+function assertOld(host: LocalHost): void {
+  assert.deepEqual([namesAt(host), fs.readFileSync(host.at('app/index'), 'utf8')], [['index', 'lib', 'lib/old'], 'one'])
+}
+
+async function until(isSo: () => boolean): Promise<void> {
+  for (const endsAt = performance.now() + 180_000; !isSo(); await sleep(20)) assert.ok(performance.now() < endsAt, `never: ${String(isSo)}`)
+}
+
+for (const tools of ['gnu', 'busybox'] as const)
+  test(
+    `with ${tools}, large files arrive in ranges, text is compressed, and a second run sends nothing`,
+    { skip: skipWithout(tools) },
+    async (t) => {
+      const host = new LocalHost(t, tools)
+      const small = Object.fromEntries(Array.from({ length: 400 }, (_, at) => [`app/small/file number ${at}`, `${at}\n`.repeat(at)]))
+      put(host.sources, { ...small, 'app/noise': randomBytes(MIB), 'app/text': 'a line of text\n'.repeat(200_000) })
+      const first = await host.send('app', './')
+      execFileSync('diff', ['-r', join(host.sources, 'app'), host.at('app')])
+      assert.ok(first.wireBytes! > MIB && first.wireBytes! < 1.5 * MIB && first.reusedBytes === 0, JSON.stringify(first))
+      const second = await host.send('app', './')
+      assert.deepEqual([second.receivedBytes, second.files], [0, { written: 0, unchanged: 402, removed: 0, changedHere: 0 }])
+    },
+  )
+
+test('a file goes through a link, keeps the mode that the host has chosen, and may be empty', GNU, async (t) => {
+  const host = new LocalHost(t)
+  put(host.sources, { conf: '' })
+  put(host.home, { 'etc/real': 'old' })
+  fs.chmodSync(host.at('etc/real'), 0o600)
+  fs.symlinkSync('etc/real', host.at('link'))
+  assert.equal((await host.send('conf', 'link')).path, host.at('etc/real'))
+  assert.deepEqual([fs.statSync(host.at('link')).size, fs.statSync(host.at('link')).mode & 0o777], [0, 0o600])
+  assert.deepEqual(fs.readdirSync(host.at('etc')), ['real'])
+})
+
+test('a wrong destination gets the error that an agent gives, and --mkdir makes a missing one', GNU, async (t) => {
+  const host = new LocalHost(t)
+  put(host.sources, { conf: 'new', 'app/index': 'one' })
+  put(host.home, { 'folder/own': '', 'site/.polycast-releases.json': '', 'site/current': '' })
+  execFileSync('mkfifo', [host.at('pipe')])
+  const refusals = [
+    ['conf', 'missing/conf', 'dest-missing-directory'],
+    ['conf', 'folder/own/conf', 'dest-missing-directory'],
+    ['conf', 'folder', 'dest-exists-as-directory'],
+    ['conf', 'folder/../conf', 'dest-outside-root'],
+    ['conf', 'pipe', 'dest-not-writable'],
+    ['app', 'folder/own', 'dest-not-writable'],
+    ['app', 'site', 'dest-has-releases'],
+  ] as const
+  for (const [name, dest, code] of refusals) await assert.rejects(host.send(name, dest), { code }, dest)
+  await assert.rejects(host.send('conf', 'conf', { placing: { owner: 'no such $(user)' } }), /this machine has no user no such \$\(user\)/)
+  await host.send('conf', 'missing/deep/', { createDirectories: true, order: { isDryRun: true } })
+  assert.deepEqual(fs.readdirSync(host.home).toSorted(), ['folder', 'pipe', 'site'])
+  await host.send('conf', 'missing/deep/', { createDirectories: true })
+  assert.equal(fs.readFileSync(host.at('missing/deep/conf'), 'utf8'), 'new')
+})
+
+test('a dry run lists the changes, and makes none', GNU, async (t) => {
+  const host = await updating(t)
+  const { preview } = await host.send('app', 'app', { order: { isDryRun: true } })
+  assert.deepEqual([preview!.written.paths, preview!.replaced.paths, preview!.removed.paths], [['lib/large'], ['index'], ['lib/old']])
+  assertOld(host)
+})
+
+test('a full disk or a damaged file fails the delivery, and leaves the old version', GNU, async (t) => {
+  const host = await updating(t)
+  host.fake('df', 'echo /dev/sda 1000 900 100 90% /')
+  await assert.rejects(host.send('app', 'app'), { code: 'no-space', message: /2\.0 MiB are needed, and 100 KiB are free/ })
+  host.fake('df', 'exit 1')
+  host.fake('dd', '[ ! -f /proc/$$/fd/1 ] || { echo "dd: error writing: No space left on device" >&2; exit 1; }; real "$@"')
+  await assert.rejects(host.send('app', 'app'), { code: 'no-space' })
+  assertOld(host)
+  host.fake('dd', 'real "$@"; [ ! -f /proc/$$/fd/1 ] || echo more')
+  await assert.rejects(host.send('app', 'app'), { code: 'dest-not-writable', message: /has arrived with another hash/ })
+  assertOld(host)
+})
+
+test('after a lost connection the shell removes its stages, and after a crash the next delivery does', GNU, async (t) => {
+  const host = await updating(t)
+  const cut = async (): Promise<void> => host.shell!.abort(fail('ssh-lost', { host: 'web1', reason: 'cut' }))
+  await assert.rejects(host.send('app', 'app', { watch: { sent: cut } }), { code: 'ssh-lost' })
+  await until(() => namesAt(host).length === 3)
+  assertOld(host)
+
+  let login = 0
+  const crash = async (): Promise<void> => {
+    login = Number((await host.shell!.run('echo $$')).output)
+    process.kill(-login, 'SIGKILL')
+    await until(() => host.shell!.ended.aborted)
+  }
+  await assert.rejects(host.send('app', 'app', { watch: { sent: crash } }), { code: 'ssh-lost' })
+  assert.match(namesAt(host).join(), /\.polycast-/)
+  await host.send('app', 'app')
+  assert.deepEqual(namesAt(host), ['index', 'lib', 'lib/large'])
+})
+
+test('a host that changes its way halfway is left as it was, with a usable shell', GNU, async (t) => {
+  const host = await updating(t)
+  await assert.rejects(host.send('app', 'app', { watch: { sent: () => Promise.reject(new NeedsAgent('quicker')) } }), NeedsAgent)
+  assertOld(host)
+})
+
+test('files of an interrupted commit count as delivered, so the next version removes them', GNU, async (t) => {
+  const host = await updating(t)
+  host.fake('mv', 'case $2 in */index) [ "$3" != ./app/ ] || { echo "mv: Input/output error" >&2; exit 1; } ;; esac; real "$@"')
+  await assert.rejects(host.send('app', 'app'), { code: 'dest-unfinished', message: /Input\/output error/ })
+  assert.deepEqual(namesAt(host), ['index', 'lib', 'lib/large', 'lib/old'])
+  host.fake('mv', 'real "$@"')
+  fs.rmSync(join(host.sources, 'app/lib'), { recursive: true })
+  await host.send('app', 'app')
+  assert.deepEqual(namesAt(host), ['index'])
+})
+
+test('a file that another writer replaces meanwhile is written again, and an old one that is edited meanwhile stays', GNU, async (t) => {
+  const host = await updating(t)
+  put(host.sources, { 'app/index': 'one' })
+  let isDone = false
+  const meddle = async (): Promise<void> => {
+    if (isDone) return
+    isDone = true
+    put(host.home, { other: 'of another writer', 'app/lib/old': 'edited' })
+    fs.renameSync(host.at('other'), host.at('app/index'))
+  }
+  await host.send('app', 'app', { watch: { sent: meddle } })
+  assert.deepEqual(
+    ['index', 'lib/old'].map((path) => fs.readFileSync(host.at('app', path), 'utf8')),
+    ['one', 'edited'],
+  )
+})
+
+test('hosts that share a destination all get their receipt', GNU, async (t) => {
+  const hosts = [new LocalHost(t), new LocalHost(t), new LocalHost(t)]
+  for (const host of hosts) put(host.sources, { 'app/index': 'one', 'app/lib/large': Buffer.alloc(MIB, 'x') })
+  const outcomes = await Promise.all(hosts.map((host) => host.send('app', hosts[0]!.at('app'), { placing: { delete: true } })))
+  assert.deepEqual(
+    outcomes.map(({ status }) => status),
+    ['done', 'done', 'done'],
+  )
+  assert.deepEqual(
+    [namesAt(hosts[0]!), fs.readdirSync(hosts[0]!.home).toSorted()],
+    [
+      ['index', 'lib', 'lib/large'],
+      ['app', 'cache'],
+    ],
+  )
+})
+
+test('a host whose tool hangs, or prints nonsense, fails with that cause', GNU, async (t) => {
+  const [host, clock] = [await updating(t), new ManualClock()]
+  host.fake('mkdir', `: >~/hangs; exec sleep 600`)
+  const sending = host.send('app', 'app', { order: { clock } })
+  await until(() => fs.existsSync(host.at('hangs')))
+  clock.advance(120_000)
+  await assert.rejects(sending, { code: 'ssh-lost', message: /the making of directories has hung for 1/ })
+  host.fake('stat', 'real "$@" | sed s/look/look\\ x/')
+  await assert.rejects(host.send('app', 'app'), { code: 'ssh-lost', message: /is malformed/ })
+})
+
+test("in a sticky directory, another user's file or link is neither filled nor followed", AS_ROOT, async (t) => {
+  const host = new LocalHost(t)
+  put(host.sources, { secret: 'password' })
+  put(host.home, { 'tmp/file': '', 'etc/passwd': 'root' })
+  fs.chmodSync(host.at('tmp'), 0o1777)
+  fs.symlinkSync('../etc', host.at('tmp/link'))
+  fs.symlinkSync('tmp/link', host.at('own-link'))
+  for (const name of ['file', 'link']) fs.lchownSync(host.at('tmp', name), NOBODY, NOBODY)
+  for (const dest of ['tmp/file', 'tmp/link/passwd', 'own-link/passwd'])
+    await assert.rejects(host.send('secret', dest), /belongs to the user 65534, and other users can create names/, dest)
+})
+
+test('a login that is not root is refused what it may not do, and leaves the rest to an agent', AS_ROOT, async (t) => {
+  const host = await updating(t, 'gnu', NOBODY)
+  await assert.rejects(host.send('app', join(host.sources, 'elsewhere')), { code: 'dest-not-writable', message: /permission denied/i })
+  await assert.rejects(host.send('app', 'app', { placing: { owner: 'root' } }), /may not give files to that owner/)
+  fs.chmodSync(host.at('app/lib'), 0o555)
+  await assert.rejects(host.send('app', 'app'), NeedsAgent)
+  assertOld(host)
+  fs.chmodSync(join(host.sources, 'app'), 0o555)
+  await host.send('app', 'read-only')
+  assert.equal(fs.statSync(host.at('read-only')).mode & 0o777, 0o555)
+})
+
+const HAS_ATTRIBUTES = ['setfacl', 'setcap'].every((tool) => spawnSync(tool).error === undefined)
+
+test(
+  'a replaced file keeps its capabilities, and one with an access control list is left to an agent',
+  { skip: AS_ROOT.skip || (!HAS_ATTRIBUTES && 'NOT RUN: setfacl or setcap is missing') },
+  async (t) => {
+    const host = await updating(t)
+    execFileSync('setcap', ['cap_net_bind_service=ep', host.at('app/index')])
+    await host.send('app', 'app', { placing: { owner: 'nobody' } })
+    assert.match(execFileSync('getcap', [host.at('app/index')], { encoding: 'utf8' }), /cap_net_bind_service/)
+    execFileSync('setfacl', ['-m', 'u:4711:r', host.at('app/index')])
+    await host.send('app', 'app')
+    put(host.sources, { 'app/index': 'three' })
+    await assert.rejects(host.send('app', 'app'), /index has an access control list/)
+  },
+)
+
+for (const tools of ['gnu', 'busybox'] as const)
+  test(
+    `with ${tools}, a hook gets its variables, is over when its shell ends, and has a time limit`,
+    { skip: skipWithout(tools) },
+    async (t) => {
+      const host = new LocalHost(t, tools)
+      put(host.sources, { conf: 'new' })
+      const run = (command: string, timeoutMs = 600_000) =>
+        host.send('conf', 'conf', { order: { hook: { name: 'then', command, timeoutMs } } })
+      const { status, hook } = await run(`cat "$POLYCAST_PATH"; echo " $TZ$POLYCAST_ACTION in $PWD" >&2; sleep 600 & echo $! >daemon`)
+      assert.ok(process.kill(Number(fs.readFileSync(host.at('daemon'), 'utf8'))))
+      assert.deepEqual([status, hook!.output], ['done', `new deliver in ${host.home}\n`])
+      const failed = await run(`printf %05000d 7; exit 3`)
+      assert.deepEqual([failed.error!.code, failed.hook!.exitCode, failed.hook!.output], ['hook-failed', 3, '7'.padStart(4096, '0')])
+      assert.equal((await run('sleep 600; echo never', 200)).hook!.problem, 'ran longer than 200 ms')
+    },
+  )
+
+test('with --ssh-clean nothing but the delivery stays', GNU, async (t) => {
+  const host = await updating(t)
+  await host.send('app', 'app', { order: { isCleaning: true } })
+  assert.deepEqual([fs.readdirSync(host.at('cache')), namesAt(host)], [[], ['index', 'lib', 'lib/large']])
+})

@@ -1,0 +1,218 @@
+/** The direct way for one host, from its open login to its receipt (docs/specs/23-ssh.md §8). */
+import { posix } from 'node:path'
+import { serialiseError } from '../../../agent/base/errors.ts'
+import { wordedFailure } from '../../../agent/base/output-failure.ts'
+import type { Clock } from '../../../agent/base/time/clock.ts'
+import { onAbort } from '../../../agent/base/waiting.ts'
+import type { Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
+import { closedParentText, wantedPath } from '../../../agent/deliveries/orders/receiving/wanted-path.ts'
+import { failureOfPlain } from '../../../agent/deliveries/releases/hooks.ts'
+import { shellWord } from '../../../core/lib/escaped-text.ts'
+import { disturbed, isDisturbed, OutputFailure } from '../../../outputs/failures.ts'
+import { PathTally } from '../../../outputs/path-tally.ts'
+import { checkRemovedShare, PreviewLists, removedShare, warningOfShare } from '../../../outputs/phases/step-counts.ts'
+import type { PlacedFiles } from '../../../outputs/placing.ts'
+import type { RemoteShell } from '../../shared/remote-shell.ts'
+import type { SendingPace } from '../../shared/sending-pace.ts'
+import { DirectCommit, hasChanges, type Committed } from './direct-commit.ts'
+import { HOOK_TOOLS, runHook, type DirectHook } from './direct-hook.ts'
+import { isLocked, planDirectly, type DirectPlan } from './direct-plan.ts'
+import type { DirectSource } from './direct-source.ts'
+import { DirectStage } from './direct-stage.ts'
+import { sendFiles, type SentBatch } from './direct-transfer.ts'
+import { surveyDestination, type DestinationWish, type HostDestination } from './host-destination.ts'
+import { droppingCleanup, findingSlot, removingRecords } from './host-record.ts'
+import { HostShell } from './host-shell.ts'
+import { NeedsAgent } from './needs-agent.ts'
+import { denied, failureIn } from './shell-errors.ts'
+
+export interface DirectOrder extends Omit<DestinationWish, 'placing'> {
+  readonly id: string
+  readonly source: DirectSource
+  readonly isDryRun: boolean
+  readonly hook: DirectHook | undefined
+  readonly isCleaning: boolean
+  readonly pace: SendingPace
+  /** Ends the delivery with its reason, unless the host has begun to rename its files. */
+  readonly signal: AbortSignal
+  readonly clock?: Pick<Clock, 'schedule'>
+}
+
+/** Follows one host. The methods that return a promise reject with `NeedsAgent` if the host is to change its way. */
+export interface DirectWatch {
+  /** An agent would do better for this reason, but a shell will do. */
+  prefersAgent(reason: string): Promise<void>
+  /** The host lacks `bytes` of files. It has older files of about the same size in the place of `similarBytes` of them. */
+  planned(bytes: number, similarBytes: number): Promise<void>
+  sent(batch: SentBatch): Promise<void>
+  mayCompress(): boolean
+  /** The files are in place, and only the hook is left. */
+  onPlaced(): void
+}
+
+/** The fields of a receipt that only the delivery can tell. */
+export type DirectOutcome = Omit<Receipt, 'member' | 'totalBytes' | 'durationMs' | 'at'>
+
+const MAX_TRIES = 3
+/** An agent knows the unchanged files of a source by their stamps. The direct way has to read them all. */
+const MAX_COMPARED_BYTES = 512 * 1024 * 1024
+
+export class DirectDelivery {
+  readonly #shell: HostShell
+  readonly #order: DirectOrder
+  readonly #watch: DirectWatch
+  readonly #warnings: string[] = []
+  #path: string
+  #sent = { bytes: 0, wireBytes: 0, isCompressed: false }
+  #stopListening: () => void = () => undefined
+
+  constructor(remote: RemoteShell, order: DirectOrder, watch: DirectWatch) {
+    this.#shell = new HostShell(remote, order.clock)
+    this.#order = order
+    this.#watch = watch
+    this.#path = wantedPath(order)
+  }
+
+  /** After `NeedsAgent`, the destination is unchanged and the shell is usable. Errors: those of a receipt, ssh-lost. */
+  async run(): Promise<DirectOutcome> {
+    const { signal, isDryRun } = this.#order
+    this.#stopListening = onAbort(signal, () => this.#shell.remote.abort(signal.reason))
+    try {
+      return isDryRun ? await this.#preview(await this.#plan()) : await this.#deliver()
+    } catch (error) {
+      throw error instanceof OutputFailure ? wordedFailure(error, this.#path) : error
+    } finally {
+      this.#stopListening()
+    }
+  }
+
+  async #plan(): Promise<DirectPlan> {
+    const { source, hook, isCleaning, isDryRun } = this.#order
+    const destination = await surveyDestination(this.#shell, { ...this.#order, placing: source.placing })
+    this.#path = destination.path
+    const lacking = hook && HOOK_TOOLS.find((tool) => !this.#shell.tools.has(tool))
+    if (lacking !== undefined) throw new NeedsAgent(`it has no ${lacking}`)
+    if (isCleaning && destination.wasRelayed) await this.#watch.prefersAgent('only the program can clean up after itself')
+    if (source.totalBytes > MAX_COMPARED_BYTES && destination.way.has(destination.path))
+      await this.#watch.prefersAgent('it may have most of a large source')
+    if (!isDryRun && (await source.isSparse())) await this.#watch.prefersAgent('the source has a sparse file')
+    return planDirectly(this.#shell, destination, source)
+  }
+
+  async #preview(plan: DirectPlan): Promise<DirectOutcome> {
+    const { terms, steps, removals, files } = plan
+    const [sorted, removed, stage] = [new PreviewLists(terms), new PathTally(), new DirectStage(this.#shell, plan)]
+    for (const step of steps) sorted.add(step, step.entry.path || files.name)
+    for (const { path, found } of removals) if (found.kind !== 'directory') removed.add(path || files.name)
+    const warning = warningOf(plan)
+    const preview = { ...sorted.lists, removed: removed.list(), lackingBytes: stage.bytes, ...(warning !== undefined && { warning }) }
+    const outcome = { path: this.#path, preview, receivedBytes: 0, reusedBytes: 0 }
+    try {
+      checkRemovals(plan)
+      if ([...stage.tops.keys()].some((home) => isLocked(plan, home))) throw denied(this.#path)
+      await stage.checkRoom()
+      return { ...outcome, status: 'done' }
+    } catch (error) {
+      if (this.#shell.remote.ended.aborted) throw error
+      return { ...outcome, status: 'failed', error: serialiseError(wordedFailure(error, this.#path)) }
+    }
+  }
+
+  async #deliver(): Promise<DirectOutcome> {
+    let first: PlacedFiles | undefined
+    for (let tries = 1; ; tries++) {
+      const plan = await this.#plan()
+      checkRemovals(plan)
+      const warning = warningOf(plan)
+      if (warning !== undefined && tries === 1) this.#warnings.push(warning)
+      const stage = new DirectStage(this.#shell, plan)
+      try {
+        const committed = await this.#carryOut(plan, stage)
+        first ??= committed.files
+        if (committed.disturbed !== undefined) throw disturbed(committed.disturbed)
+        return await this.#conclude(plan, { ...committed, files: first })
+      } catch (error) {
+        // If the connection has ended, the host's shell removes the stages itself.
+        if (stage.isOpen) await stage.remove().catch(() => undefined)
+        if (!isDisturbed(error) || tries === MAX_TRIES) throw error
+      }
+    }
+  }
+
+  async #carryOut(plan: DirectPlan, stage: DirectStage): Promise<Committed> {
+    const { source, pace, isCleaning } = this.#order
+    const similar = stage.files.filter(({ entry, found }) => found?.kind === 'file' && 2 * found.bytes >= entry.bytes)
+    await this.#watch.planned(
+      stage.bytes,
+      similar.reduce((sum, { entry }) => sum + entry.bytes, 0),
+    )
+    if (!hasChanges(plan)) {
+      await source.requireUnchanged()
+      return new DirectCommit(plan, stage, { ids: await source.ids, digests: new Map(), staged: new Map() }).unchanged()
+    }
+    await this.#makeParent(plan.destination)
+    await stage.checkRoom()
+    await stage.open(!isCleaning)
+    // The files are hashed here while they travel. A failure is reported when the hashes are needed.
+    const digests = source.digestsOf(stage.files, plan.destination.algorithm)
+    digests.catch(() => undefined)
+    const settings = { source, pace, mayCompress: () => this.#watch.mayCompress() }
+    for await (const batch of sendFiles(this.#shell, stage, settings)) {
+      const { bytes, wireBytes, isCompressed } = this.#sent
+      this.#sent = { bytes: bytes + batch.bytes, wireBytes: wireBytes + batch.wireBytes, isCompressed: isCompressed || batch.isCompressed }
+      await this.#watch.sent(batch)
+    }
+    const staged = await stage.finish(source, digests)
+    // A host that has begun to change its files also records them and runs its hook, whatever happens here.
+    this.#stopListening()
+    return new DirectCommit(plan, stage, { ids: await source.ids, digests: await digests, staged }).run(this.#shell)
+  }
+
+  /** The directories of `--mkdir` follow the login's umask. With an owner or a group they are open to all, as an agent makes them. */
+  async #makeParent({ missingParent, path, user, rights }: HostDestination): Promise<void> {
+    if (missingParent === undefined) return
+    const umask = user.umask & ((rights.uid ?? rights.gid) === undefined ? 0o077 : 0o022)
+    const answer = await this.#shell.ask('the making of directories', `umask 0${umask.toString(8)}; mkdir -p ${shellWord(missingParent)}`)
+    if (answer.code !== 0) throw failureIn(answer, missingParent)
+    this.#shell.prelude += `cd ${shellWord(posix.dirname(path))} || exit`
+    if ((umask & 0o001) !== 0) this.#warnings.push(closedParentText(posix.dirname(path), 0o777 & ~umask))
+  }
+
+  /** Writes the record, and runs the hook. */
+  async #conclude({ destination, steps }: DirectPlan, { files, recording }: Committed): Promise<DirectOutcome> {
+    const { source, hook, id, isCleaning } = this.#order
+    const { record, path } = destination
+    const { contentId } = await source.ids
+    const script = isCleaning ? removingRecords(record) : recording && findingSlot(record) + recording + droppingCleanup(record)
+    this.#shell.remote.atExit('')
+    if (script !== '') await this.#shell.ask('the writing of the record', script, { paths: steps.length })
+    const { bytes, wireBytes, isCompressed } = this.#sent
+    // The list of a directory is part of its content. It counts as received if the host had none of the files.
+    const listBytes = source.isTree && files.unchanged === 0 && bytes > 0 ? source.entries.offsetAt(1) : 0
+    const receivedBytes = Math.min(source.totalBytes, bytes + listBytes)
+    const outcome = {
+      ...{ contentId, path, receivedBytes, reusedBytes: source.totalBytes - receivedBytes },
+      ...(isCompressed && wireBytes < bytes && { wireBytes: wireBytes + listBytes }),
+      files: { ...files, ...(this.#warnings.length > 0 && { warnings: this.#warnings }) },
+    }
+    if (hook === undefined) return { ...outcome, status: 'done' }
+    this.#stopListening()
+    this.#watch.onPlaced()
+    const result = await runHook(this.#shell, hook, { deliveryId: id, action: 'deliver', path, dest: path, contentId })
+    const error = failureOfPlain(result, path)
+    return { ...outcome, hook: result, ...(error === undefined ? { status: 'done' } : { status: 'failed', error: serialiseError(error) }) }
+  }
+}
+
+function shareOf({ steps, removals }: DirectPlan): ReturnType<typeof removedShare> {
+  return removedShare(steps, removals.filter(({ found }) => found.kind !== 'directory').length)
+}
+
+function checkRemovals(plan: DirectPlan): void {
+  checkRemovedShare(plan.terms.placing, plan.destination.path, () => shareOf(plan))
+}
+
+function warningOf(plan: DirectPlan): string | undefined {
+  const isSuspect = plan.terms.before === undefined && plan.removals.some(({ isDisplaced }) => !isDisplaced)
+  return isSuspect ? warningOfShare(plan.terms.placing, plan.destination.path, () => shareOf(plan)) : undefined
+}

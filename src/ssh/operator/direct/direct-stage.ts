@@ -1,0 +1,176 @@
+/**
+ * The stages of a plan on its host. As for an agent (outputs/phases/stages.ts), each directory that gets new entries has a private one. So
+ * these entries are on the right disk, and inherit the directory's group, default access control list and labels.
+ * The login's shell removes the stages when it ends, also after a lost connection.
+ */
+import { randomBytes } from 'node:crypto'
+import { posix } from 'node:path'
+import { noRoom } from '../../../agent/base/errors.ts'
+import { shellWord } from '../../../core/lib/escaped-text.ts'
+import { appendTo } from '../../../core/lib/multimaps.ts'
+import type { Look } from '../../../outputs/disk/look.ts'
+import { disturbed, NOT_TO_THEM, notWritable, TAKEN_FOR_ANOTHER } from '../../../outputs/failures.ts'
+import type { Step } from '../../../outputs/job.ts'
+import type { DirectPlan } from './direct-plan.ts'
+import type { DirectSource, FileDigest } from './direct-source.ts'
+import { hashesIn, hashing, looksOf } from './host-looks.ts'
+import { droppingCleanup, findingSlot, savingCleanup } from './host-record.ts'
+import { onAll, type HostShell } from './host-shell.ts'
+import { NeedsAgent } from './needs-agent.ts'
+import { givingModes, givingOwners } from './rights-scripts.ts'
+import { failureIn } from './shell-errors.ts'
+
+/** The room on the disk is checked before this many bytes are written, and before any larger number. */
+const MIN_CHECKED_BYTES = 1024 * 1024
+/** From this many entries on, their whole disk is synced in one call. */
+const MIN_DISK_SYNC_ENTRIES = 32
+
+export class DirectStage {
+  /** The steps that make an entry, and those among them that make a file. */
+  readonly made: readonly Step[]
+  readonly files: readonly Step[]
+  readonly bytes: number
+  /** The steps whose entries are renamed into place, by their homes. */
+  readonly tops: Map<string, Step[]> = new Map()
+  /** The host's folder of state, once the stages are open. Empty if it has none. */
+  slot = ''
+  /** The stages may exist. */
+  isOpen = false
+  readonly #shell: HostShell
+  readonly #plan: DirectPlan
+  readonly #name = `.polycast-${randomBytes(4).toString('hex')}`
+
+  constructor(shell: HostShell, plan: DirectPlan) {
+    this.#shell = shell
+    this.#plan = plan
+    this.made = plan.steps.filter(({ action }) => action === 'make')
+    this.files = this.made.filter(({ entry }) => entry.kind === 'file')
+    this.bytes = this.files.reduce((sum, { entry }) => sum + entry.bytes, 0)
+    for (const step of this.made) if (!step.below.includes('/')) appendTo(this.tops, step.home, step)
+  }
+
+  get shownPath(): string {
+    return this.#plan.destination.path
+  }
+
+  /** The paths of the stages, as scripts name them. */
+  get words(): string[] {
+    return [...this.tops.keys()].map((home) => this.#wordIn(home))
+  }
+
+  /** The path of a step's staged entry. */
+  readonly wordOf = ({ home, below }: Step): string => `${this.#wordIn(home)}/${below}`
+
+  /** Refuses files that do not fit on the destination's disk. Errors: no-space, ssh-lost. */
+  async checkRoom(): Promise<void> {
+    const { path, missingParent, mounts, user } = this.#plan.destination
+    const [home] = this.tops.keys()
+    if (this.bytes < MIN_CHECKED_BYTES || missingParent !== undefined || (this.tops.size > 1 && mounts.within(path) !== undefined)) return
+    const { words } = await this.#shell.ask('df', `df -Pk ${shellWord(`./${home}`)}`)
+    const [, total, used, available] = (/\s(\d+)\s+(\d+)\s+(\d+)\s+\d+%/.exec(words) ?? []).map(Number)
+    // Root may use the reserved blocks. Some file systems report no size at all.
+    const freeBytes = total ? 1024 * (user.uid === 0 ? Math.max(available!, total - used!) : available!) : Infinity
+    if (freeBytes < this.bytes) throw noRoom(path, this.bytes, freeBytes)
+  }
+
+  /** Makes the stages, with the new directories and links in them. Rejects with an `OutputFailure`. Errors: ssh-lost. */
+  async open(isRecorded: boolean): Promise<void> {
+    const { record } = this.#plan.destination
+    this.isOpen = true
+    this.#shell.remote.atExit(this.#cleanup() + droppingCleanup(record))
+    const ofKind = (kind: string): Step[] => this.made.filter(({ entry }) => entry.kind === kind)
+    const script = [
+      isRecorded ? `${findingSlot(record)}say slot "$slot"; say said\n${savingCleanup(record, this.#cleanup())}` : '',
+      'umask 077\n',
+      onAll('mkdir', [...this.words, ...ofKind('directory').map(this.wordOf)], '|| exit'),
+      ...ofKind('symlink').map((step) => `ln -s -- ${shellWord(step.entry.target!)} ${shellWord(this.wordOf(step))} || exit\n`),
+    ]
+    const answer = await this.#shell.ask('the making of directories', script.join(''), { paths: this.made.length })
+    if (answer.code !== 0) throw failureIn(answer, this.shownPath)
+    this.slot = answer.one('slot')
+  }
+
+  /**
+   * Checks the hashes of the staged files, gives all staged entries their rights, and syncs them. Returns their looks, and new looks at the
+   * entries that are to go. Rejects with an `OutputFailure` or `NeedsAgent`. Errors: ssh-lost, those of the source.
+   */
+  async finish(source: DirectSource, digests: Promise<ReadonlyMap<number, FileDigest>>): Promise<ReadonlyMap<string, Look>> {
+    const step = 'the check of the files'
+    const { destination, files, removals } = this.#plan
+    const { user } = destination
+    const script = [
+      hashing(this.files.map(this.wordOf)),
+      givingOwners(this.made, this.wordOf, user),
+      destination.stat === 'gnu' ? this.#copyingAttributes() : '',
+      // Users other than root cannot move a read-only directory.
+      givingModes(this.made, this.wordOf, user, ({ entry, below }) => (entry.kind === 'directory' && !below.includes('/') ? 0o200 : 0)),
+      this.#syncing(),
+      onAll('look', [...this.made.map(this.wordOf), ...removals.map(({ path }) => files.wordOf(path))]),
+    ]
+    const answer = await this.#shell.ask(step, script.join(''), { paths: this.made.length, bytes: 2 * this.bytes })
+    const expected = await digests
+    await source.requireUnchanged()
+    if (answer.code !== 0) throw failureIn(answer, this.shownPath)
+    const looks = looksOf(this.#shell, step, answer)
+    for (const one of this.made) this.#checkRights(one, looks.get(this.wordOf(one)))
+    const hashes = hashesIn(answer)
+    const wrong = this.files.find((file) => hashes.get(this.wordOf(file)) !== expected.get(file.index)!.hash)
+    if (wrong === undefined) return looks
+    const { inode } = looks.get(this.wordOf(wrong))!
+    const isTaken = this.files.some((file) => file !== wrong && looks.get(this.wordOf(file))!.inode === inode)
+    const reason = isTaken ? TAKEN_FOR_ANOTHER : 'it has arrived with another hash than it has here'
+    throw notWritable(files.shown(wrong.entry.path), reason)
+  }
+
+  /** Removes the stages now, because the shell will be used for something else. Errors: ssh-lost. */
+  async remove(): Promise<void> {
+    this.#shell.remote.atExit('')
+    await this.#shell.ask('the removal of the stages', this.#cleanup() + droppingCleanup(this.#plan.destination.record), {
+      paths: this.made.length,
+    })
+  }
+
+  #wordIn(home: string): string {
+    return `./${home === '' ? '' : `${home}/`}${this.#name}`
+  }
+
+  #cleanup(): string {
+    const removing = onAll('chmod -R u+rwx', this.words) + onAll('rm -rf', this.words)
+    return `(cd ${shellWord(posix.dirname(this.shownPath))} || exit\n${removing}) 2>/dev/null\n`
+  }
+
+  /** A replaced file keeps its capabilities, labels and other extended attributes, as far as the login may copy them. */
+  #copyingAttributes(): string {
+    const copying = 'cp --attributes-only --preserve=all --no-preserve=ownership,timestamps,links -t'
+    const lines = [...this.tops].map(([home, steps]) => {
+      const replaced = steps.flatMap(({ entry, found }) => (entry.kind === 'file' && found?.kind === 'file' ? entry.path : []))
+      return onAll(
+        `${copying} ${shellWord(this.#wordIn(home))}`,
+        replaced.map((path) => this.#plan.files.wordOf(path)),
+        '2>/dev/null',
+      )
+    })
+    return lines.join('')
+  }
+
+  #syncing(): string {
+    const synced = this.made.filter(({ entry }) => entry.kind !== 'symlink')
+    if (synced.length < MIN_DISK_SYNC_ENTRIES && synced.every(({ rights }) => (rights.mode & 0o400) !== 0))
+      return onAll('flush', synced.map(this.wordOf), '|| exit')
+    return onAll(
+      'flush -f',
+      this.#plan.destination.mounts.within(this.shownPath) === undefined ? this.words.slice(0, 1) : this.words,
+      '|| exit',
+    )
+  }
+
+  #checkRights({ entry, rights }: Step, look: Look | undefined): void {
+    const path = this.#plan.files.shown(entry.path)
+    if (look?.kind !== entry.kind) throw disturbed(path)
+    const { uid = look.uid, gid = look.gid } = this.#plan.terms.rights
+    const hasMode = entry.kind !== 'file' || !rights.isModeOrdered || ((rights.mode ^ look.mode) & 0o777) === 0
+    if (look.uid !== uid || look.gid !== gid || !hasMode) throw notWritable(path, NOT_TO_THEM)
+    // With another group than the file that it replaces, the same bits would open it to other users.
+    if (entry.kind === 'file' && look.gid !== (rights.gid ?? look.gid)) throw new NeedsAgent(`${path} has a group that the login is not in`)
+  }
+}

@@ -1,0 +1,173 @@
+/**
+ * The survey of the direct way. One script finds the host's tools and its user, resolves the destination, and prints its record. The
+ * refusals here are those of an agent (receiving/destination.ts).
+ */
+import { posix } from 'node:path'
+import { fail } from '../../../agent/base/errors.ts'
+import { checkedPath, wantedPath, type WantedPlace } from '../../../agent/deliveries/orders/receiving/wanted-path.ts'
+import { shellWord } from '../../../core/lib/escaped-text.ts'
+import { parseRecord, type Delivered } from '../../../outputs/delivered.ts'
+import type { Look } from '../../../outputs/disk/look.ts'
+import { Mounts } from '../../../outputs/disk/mounts.ts'
+import { checkNotPlanted } from '../../../outputs/disk/planted.ts'
+import { orderedRights, type OrderedRights } from '../../../outputs/disk/rights.ts'
+import type { Placing } from '../../../outputs/placing.ts'
+import { CURRENT, HISTORY, MAX_LINKS, RELEASES } from '../../../outputs/release-links.ts'
+import { FUNCTIONS, HASHERS, looksIn, STATS } from './host-looks.ts'
+import { findingRecord, type RecordPlace } from './host-record.ts'
+import type { Answer, HostShell } from './host-shell.ts'
+import { NeedsAgent } from './needs-agent.ts'
+import { denied } from './shell-errors.ts'
+
+export interface DestinationWish extends WantedPlace {
+  readonly placing: Placing
+  readonly createDirectories: boolean
+  readonly isForced: boolean
+  /** The folder of `--ssh-cache`. */
+  readonly cacheFolder: string | undefined
+}
+
+export interface HostDestination {
+  /** The destination's real path. Its directory is the working directory of all later scripts. */
+  readonly path: string
+  /** The directory that `--mkdir` has to make, as the order names it. */
+  readonly missingParent: string | undefined
+  /** The looks of the destination and of all that is on the way to it, by their real paths. */
+  readonly way: ReadonlyMap<string, Look>
+  readonly isParentLocked: boolean
+  readonly stat: (typeof STATS)[number]
+  /** The algorithm of the host's tool for hashes. */
+  readonly algorithm: string
+  readonly user: { readonly uid: number; readonly groups: readonly number[]; readonly umask: number }
+  readonly rights: OrderedRights
+  readonly mounts: Mounts
+  readonly before: Delivered | undefined
+  readonly record: RecordPlace
+  /** The relayed way has left its program or its state. */
+  readonly wasRelayed: boolean
+}
+
+const STEP = 'the survey of the destination'
+const NEEDED_TOOLS = ['cat', 'mkdir', 'rmdir', 'mv', 'rm', 'ln', 'chmod', 'ls', 'touch', 'readlink', 'sync']
+const USEFUL_TOOLS = ['gzip', 'tar', 'setsid', 'sed', 'tail', 'getfacl', 'getcap']
+const SETTINGS = 'LC_ALL=C TZ=UTC0 COPYFILE_DISABLE=1; export LC_ALL TZ COPYFILE_DISABLE; unset TAR_OPTIONS GZIP POSIXLY_CORRECT CDPATH'
+
+/** A `sync` that takes no files either ignores them or fails. Its failure counts only if its help shows that it does take them. */
+const FLUSH = `flush() { sync "$@" || case $(sync --help 2>&1) in *-f*) false ;; *) sync ;; esac; }`
+
+/** GNU's tools count as such from version 8.21 on. Older ones lack flags of `dd`, or empty the target of `cp --attributes-only`. */
+const FINDING_TOOLS = `
+for tool in ${[...NEEDED_TOOLS, ...USEFUL_TOOLS].join(' ')}; do command -v $tool >/dev/null && say tool $tool; done
+head -c 1 /dev/null && say tool head
+case $(stat --version) in
+  'stat (GNU coreutils) '8.2[1-9]* | 'stat (GNU coreutils) '8.3[0-9]* | 'stat (GNU coreutils) '9.* | 'stat (GNU coreutils) '[1-9][0-9].*) stat=gnu; say tool gnu ;;
+  *) if stat -c %f / >/dev/null; then stat=plain; elif stat -f %Xp / >/dev/null; then stat=bsd; else stat=ls; fi ;;
+esac
+for hasher in ${[...HASHERS.keys()].map(shellWord).join(' ')} ''; do command -v "\${hasher%% *}" >/dev/null && break; done
+who=$(id); uid=\${who#uid=}; uid=\${uid%%[!0-9]*}; home=$(pwd -P)
+say stat $stat; say hasher "$hasher"; say id "$who"; say umask $(umask); say home "$home"`
+
+/** Follows the links of `$rest` as realpath(3) does, and looks at each name on the way. */
+const RESOLVING = `
+case $rest in /*) ;; *) rest=$home/$rest ;; esac
+real=; links=0; set -- /
+while [ -n "$rest" ]; do
+  name=\${rest%%/*}; case $rest in */*) rest=\${rest#*/} ;; *) rest= ;; esac
+  case $name in '' | .) continue ;; ..) real=\${real%/*}; continue ;; esac
+  [ ! -d "$real/" ] || [ -x "$real/" ] || say closed "$real"
+  set -- "$@" "$real/$name"
+  if [ -L "$real/$name" ] && [ $((links += 1)) -le ${MAX_LINKS} ]; then
+    to=$(readlink "$real/$name"; echo x); to=\${to%?x}; rest=$to/$rest; case $to in /*) real= ;; esac
+  else real=$real/$name; fi
+done
+say real "\${real:-/}"; [ -w "\${real%/*}/" ] || say locked yes
+look "$@" "$real/${HISTORY}" "$real/${CURRENT}" "\${real%/*}/${HISTORY}"
+[ ! -r /proc/self/mountinfo ] || { printf '%s mounts ' $mark; grep -F -e "$real" -e '\\' /proc/self/mountinfo; say said; }`
+
+/**
+ * Sets the shell's tools and its prelude. Rejects with `NeedsAgent`, or with an `OutputFailure`.
+ * Errors: dest-outside-root, dest-is-root, dest-missing-directory, dest-has-releases, ssh-lost.
+ */
+export async function surveyDestination(shell: HostShell, wish: DestinationWish): Promise<HostDestination> {
+  const { placing, cacheFolder } = wish
+  // The path is checked after the survey, when the error can name the home directory. A NUL could not even be sent.
+  const wanted = `rest=${shellWord(wantedPath(wish).replaceAll('\0', ''))}`
+  shell.prelude = `${SETTINGS}${FUNCTIONS}`
+  const script = ['exec 2>/dev/null', FINDING_TOOLS, findingAccounts(placing), wanted, RESOLVING, findingRecord(cacheFolder)]
+  const answer = await shell.ask(STEP, script.join('\n'))
+  shell.tools = new Set(answer.all('tool'))
+  const [stat, hasher] = [STATS.find((one) => one === answer.one('stat')), answer.one('hasher')]
+  const user = userIn(answer)
+  const lacking = NEEDED_TOOLS.find((tool) => !shell.tools.has(tool)) ?? (HASHERS.has(hasher) ? undefined : 'sha256sum')
+  if (lacking !== undefined || user === undefined) throw new NeedsAgent(`it has no ${lacking ?? 'id'}`)
+  const [home, path, way, record] = [answer.one('home'), answer.one('real'), looksIn(answer), recordPlaceIn(answer)]
+  if (way === undefined || record === undefined || stat === undefined || !path.startsWith('/')) throw shell.malformed(STEP)
+  const given = posix.resolve(home, checkedPath([home, '/'], wish))
+  if (answer.all('closed').length > 0) throw denied(given)
+  const missingParent = await checkWay({ given, path, way, uid: user.uid }, wish)
+  const entering = missingParent === undefined ? `cd ${shellWord(posix.dirname(path))} || exit` : ''
+  shell.prelude = `${SETTINGS}; stat=${stat}; hasher=${shellWord(hasher)}${FUNCTIONS}\n${FLUSH}\n${entering}`
+  const [packed] = answer.raw('packed-record')
+  const recorded = packed === undefined ? answer.raw('record')[0] : shell.unpacked(STEP, packed)
+  return {
+    ...{ path, missingParent, way, stat, user, record },
+    algorithm: HASHERS.get(hasher)!,
+    isParentLocked: answer.all('locked').length > 0,
+    rights: await orderedRights(placing, 0, path, async (database, name) => accountIn(answer, database, name)),
+    mounts: Mounts.of(answer.raw('mounts').join('\n')),
+    before: recorded === undefined ? undefined : await parseRecord(Buffer.from(recorded, 'latin1'), path),
+    wasRelayed: answer.all('relayed').length > 0,
+  }
+}
+
+/** Refuses an entry that another user may have planted. `lookAt` knows all directories above it, by their real paths. */
+export function checkOwnerOf(path: string, { uid }: Look, ownUid: number, lookAt: (path: string) => Look | undefined): Promise<void> {
+  return checkNotPlanted(path, uid, { isOwn: (entry) => entry.uid === ownUid, ofDirectory: async (one) => lookAt(one) ?? { mode: 0, uid } })
+}
+
+/** Returns the directory that has to be made, if there is one. */
+async function checkWay(
+  { given, path, way, uid }: { given: string; path: string; way: ReadonlyMap<string, Look>; uid: number },
+  { createDirectories, isForced }: DestinationWish,
+): Promise<string | undefined> {
+  const parent = posix.dirname(path)
+  const links = [...way].filter(([one, { kind }]) => kind === 'symlink' && one !== `${path}/${CURRENT}`)
+  for (const [link, look] of links) await checkOwnerOf(link, look, uid, (one) => way.get(one))
+  if (path === '/' || way.get(path)?.kind === 'symlink') throw new NeedsAgent('the destination is the root, or its links form a loop')
+  if (links.some(([link]) => link.includes(`/${RELEASES}/`)) || (posix.basename(path) === RELEASES && way.has(`${parent}/${HISTORY}`)))
+    throw new NeedsAgent('the destination may belong to a release')
+  if (!isForced && way.has(`${path}/${HISTORY}`) && way.has(`${path}/${CURRENT}`)) throw fail('dest-has-releases', { path })
+  if (way.get(parent)?.kind === 'directory') return undefined
+  const missing = { path: posix.dirname(given) }
+  if ([...way.values()].some(({ kind }) => kind === 'file' || kind === 'other'))
+    throw fail('dest-missing-directory', { ...missing, variant: 'not-a-directory' })
+  if (!createDirectories) throw fail('dest-missing-directory', missing)
+  return missing.path
+}
+
+function findingAccounts({ owner, group }: Placing): string {
+  const finding = (database: string, name: string | undefined): string =>
+    name === undefined || /^\d*$|^-|\0/.test(name)
+      ? ''
+      : `{ cat /etc/${database}; getent ${database} ${shellWord(name)}; } | while IFS=: read -r name x id x; do
+          [ "$name" != ${shellWord(name)} ] || say ${database} "$id"; done\n`
+  return finding('passwd', owner) + finding('group', group)
+}
+
+function accountIn(answer: Answer, database: string, name: string): number | undefined {
+  const id = [name, answer.one(database)].find((text) => /^\d{1,10}$/.test(text))
+  return id === undefined || Number(id) >= 2 ** 32 - 1 ? undefined : Number(id)
+}
+
+/** Reads a line such as `uid=1000(ann) gid=1000(ann) groups=1000(ann),27(sudo)`. */
+function userIn(answer: Answer): HostDestination['user'] | undefined {
+  const [, uid, gid, groups = ''] = /^uid=(\d+) gid=(\d+)(?:.* groups=([\d,]*))?/.exec(answer.one('id').replaceAll(/\([^)]*\)/g, '')) ?? []
+  const umask = Number.parseInt(answer.one('umask'), 8) & 0o777
+  return uid === undefined ? undefined : { uid: Number(uid), groups: [gid, ...(groups.match(/\d+/g) ?? [])].map(Number), umask }
+}
+
+function recordPlaceIn(answer: Answer): RecordPlace | undefined {
+  const [machine, name, login] = [answer.one('machine'), answer.one('record-name'), answer.one('login')]
+  const isValid = /^[\w.-]*$/.test(machine) && /^[\da-f]{32,40}$/.test(name) && /^\d{1,10}$/.test(login)
+  return isValid ? { machine, name, login: Number(login), roots: [...new Set(answer.all('root'))] } : undefined
+}
