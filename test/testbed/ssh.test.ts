@@ -1,4 +1,4 @@
-/** `--ssh` against real sshds, with logins that are not root. */
+/** `--ssh` against real sshds, with logins that are not root: the manual, and the relayed way. ssh-ways.test.ts has the direct one. */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -11,9 +11,14 @@ import { NEEDS_SSHD, SshHosts, type SshHostOptions } from './testing/ssh-hosts.t
 const SIZE = 8 * MIB
 const PATIENT = ['--ssh-timeout', '3m']
 
-function open(t: TestContext, prefix: string, ...hosts: SshHostOptions[]): Promise<SshHosts> {
+async function open(t: TestContext, prefix: string, ...hosts: SshHostOptions[]): Promise<SshHosts> {
   const usual = { user: 'deploy', installed: 'polycast' } as const
-  return SshHosts.up(t, { prefix, hosts: hosts.map((host) => ({ ...usual, ...host, before: `${host.before ?? ':'}; chown deploy /srv` })) })
+  const made = await SshHosts.up(t, {
+    prefix,
+    hosts: hosts.map((host) => ({ ...usual, ...host, before: `${host.before ?? ':'}; chown deploy /srv` })),
+  })
+  made.variables = { POLYCAST_SSH_WAY: 'relay' }
+  return made
 }
 
 /** Writes a new file on the operator's machine. */
@@ -36,6 +41,7 @@ test('the manual works through a strict jump host, for a user whose login script
   const chatty = String.raw`printf '#!/bin/sh\nprintf Welcome; echo motd >&2; exec sh "$@"\n' >/opt/login; chmod +x /opt/login
     sed -i '/^deploy/s,/bin/sh,/opt/login,' /etc/passwd`
   const hosts = await open(t, 'sshpage', { sshdOptions: ['MaxStartups 1'] }, { jump: 1, before: chatty }, { jump: 1, installed: 'node' })
+  hosts.variables = {}
   const tar = source(hosts, 'app.tar')
   await hosts.must(0, `mkdir site build; echo page >site/index.html; echo one >build/version`)
   await hosts.must(0, `echo 'echo $POLYCAST_ACTION $(cat version) >>~/ran' >build/restart; chmod +x build/restart`)
@@ -45,7 +51,7 @@ test('the manual works through a strict jump host, for a user whose login script
     const [command = '', ...lines] = text.split('\n')
     if (language === 'console') assertShows(await hosts.must(0, command.slice(2)), lines)
     // No command may depend on what an earlier one has left on the operator's machine.
-    else await hosts.must(0, text.replaceAll('\n', '; rm -r /var/tmp/polycast-state-0\n'))
+    else await hosts.must(0, text.replaceAll('\n', '; rm -rf /var/tmp/polycast-state-0\n'))
   }
   for (const host of [1, 2, 3]) {
     for (const file of ['/srv/app.tar', '/home/deploy/app.tar']) assert.ok(readFileSync(hosts.at(host, file)).equals(tar))

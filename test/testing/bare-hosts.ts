@@ -62,9 +62,9 @@ export class BareHosts {
     return names.map((one) => one.replace(/^[\da-f]{16}-.*/, 'version').replace(/[-.][\da-f]{16}/, '')).toSorted()
   }
 
-  /** Delivers a small file with the installed `command`. */
+  /** Delivers a small file with the installed `command`, by the relayed way. */
   async deliver(command: string, names: readonly string[], ...flags: string[]): Promise<void> {
-    const ssh = ['--ssh', names.join(), '--ssh-command', this.sshCommand, '--ssh-cache', '.cache']
+    const ssh = ['--ssh', names.join(), '--ssh-command', this.sshCommand, '--ssh-cache', '.cache', '--ssh-way', 'relay']
     await runProgram(command, ['send', this.sshCommand, '--dest', 'got', ...ssh, ...flags], { env: { XDG_CACHE_HOME: this.folder } })
     for (const name of names) assert.deepEqual(readFileSync(this.at(name, 'got')), readFileSync(this.sshCommand))
   }

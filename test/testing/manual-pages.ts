@@ -20,6 +20,7 @@ const VARYING: readonly (readonly [RegExp, string])[] = [
   [/\b[0-9a-f]{12,16}\b/g, 'ID'],
   [/\b[\d.]+ (?:[KMG]i)?B\b/g, 'SIZE'],
   [/\b[\d.]+ m?s\b/g, 'DURATION'],
+  [/; (?:direct|relayed)$/g, '; WAY'],
   [/\s+/g, ' '],
 ]
 
@@ -28,7 +29,7 @@ export function blocksOf(page: string): Block[] {
   return [...text.matchAll(/^```(\w*)\n([^]*?)^```$/gm)].map(([, language = '', body = '']) => ({ language, text: body }))
 }
 
-/** Asserts that the output has each of the lines, apart from sizes, times, addresses and ids. */
+/** Asserts that the output has each of the lines, apart from sizes, times, addresses, ids and the way over ssh. */
 export function assertShows(output: string, lines: readonly string[]): void {
   const shapeOf = (line: string): string => VARYING.reduce((shape, [part, name]) => shape.replaceAll(part, name), line).trim()
   const shown = new Set(output.split('\n').map(shapeOf))

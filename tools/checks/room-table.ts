@@ -336,7 +336,7 @@ export const ROOMS: readonly Room[] = [
   {
     folder: 'src/ssh/operator',
     about:
-      "runs on the operator's machine (docs/specs/23-ssh.md). `program/`: brings Polycast to a host; `cluster/`: the temporary cluster of one command; `install/`: `polycast up --ssh`",
+      "runs on the operator's machine (docs/specs/23-ssh.md). `sending/`: chooses each host's way; `direct/`: delivers through a host's shell; `program/`: brings Polycast to a host; `cluster/`: the temporary cluster of the relayed way; `install/`: `polycast up --ssh`",
     mayImport: ['src/core', 'src/outputs', 'src/agent', 'src/ssh/shared'],
     mayImportTypesOf: ['src/ssh/host'],
   },

@@ -1,5 +1,6 @@
 /** Shows a delivery on the command line: a redrawn line per member on a terminal, a line per receipt, and a summary at the end. */
 import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from '../../agent/deliveries/orders/delivery-info.ts'
+import type { SshDelivery } from '../../ssh/operator/sending/send-report.ts'
 import type { Context } from '../client/context.ts'
 import { explain } from '../client/failure.ts'
 import { compressedText, count, formatBytes, formatDuration, formatRate, formatTime, printable } from '../terminal/formatting.ts'
@@ -13,6 +14,14 @@ const STATE_WORDS: Partial<Record<DeliveryMember['state'], string>> = {
   waiting: 'not reached yet',
   ready: 'waiting for its turn',
   switching: 'switching',
+}
+
+const WAY_WORDS = { direct: '; direct', relay: '; relayed', both: '; direct and relayed' } as const
+
+/** A function that shows the events of one delivery. */
+export function viewOf(context: Context): (event: DeliveryEvent) => void {
+  const view = new DeliveryView(context)
+  return (event) => view.show(event)
 }
 
 /** The view of one delivery. */
@@ -271,7 +280,7 @@ function wireLine({ members }: DeliveryInfo): string {
 }
 
 /** The end of a delivery in a line or two. */
-export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
+export function summary(delivery: SshDelivery, isVerbose: boolean): string {
   const { members, totalBytes = 0, sentBytes, createdAt, endedAt, leftOut } = delivery
   const done = members.filter((member) => member.receipt?.status === 'done').length
   const time = endedAt === undefined ? '' : ` in ${formatDuration(endedAt - createdAt)}`
@@ -292,7 +301,8 @@ export function summary(delivery: DeliveryInfo, isVerbose: boolean): string {
     const target = delivery.returnsTo === undefined ? '' : `; the release is ${printable(`${delivery.returnsTo} (${delivery.name})`)}`
     return `${printable(delivery.undoes)} is rolled back on ${done} of ${count(members.length, 'member')}${time}${target}\n${notes}${ids}`
   }
+  const way = delivery.sshWay === undefined ? '' : WAY_WORDS[delivery.sshWay]
   // When no member has the content, "8 MiB in 1 s" would read like a finished transfer.
   const size = formatBytes(totalBytes) + (done === 0 && endedAt !== undefined ? ', ended' : '')
-  return `${here}${wire}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${size}${time}${sent}\n${notes}${ids}`
+  return `${here}${wire}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${size}${time}${sent}${way}\n${notes}${ids}`
 }

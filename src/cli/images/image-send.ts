@@ -52,7 +52,7 @@ export async function sendImage(given: string, { to, as, load, engine, from, ...
   }
   const archiveOf = (context: Context): Promise<string> =>
     kind === 'path' ? absolutePath(source, 'send') : spool(context, source, kind, from)
-  if (to === undefined) return (await import('../ssh/ssh-commands.ts')).sendOverSsh(archiveOf, { ...flags, asImage })
+  if (to === undefined) return (await import('../ssh/ssh-send.ts')).sendOverSsh(archiveOf, { ...flags, asImage })
   const context = await Context.open(flags)
   try {
     const path = await archiveOf(context)

@@ -13,7 +13,7 @@ import {
 import { BATCH_HELP, MAX_FAILED_HELP } from '../deliveries/program-deliveries.ts'
 import { addS3Flags, FRESH_HELP, HEADER_HELP, KEY_HELP, NO_STALE_HELP, STALE_HELP } from '../arguments/program-source.ts'
 import type { RuleFlag } from '../arguments/rule-flags.ts'
-import { addSshFlags, hookTimeoutFlag, type SshFlags } from '../ssh/program-ssh.ts'
+import { addSshFlags, hookTimeoutFlag, sshWayFlag, type SshFlags } from '../ssh/program-ssh.ts'
 
 export function addSend(program: Command): void {
   const rules: RuleFlag[] = []
@@ -93,12 +93,17 @@ export function addSend(program: Command): void {
     )
     .action(async (source: string, { to, ...flags }: { to?: string } & SshFlags) => {
       const options = rules.length === 0 ? flags : { ...flags, rules }
-      if (flags.ssh !== undefined) process.exitCode = await (await import('../ssh/ssh-commands.ts')).sendOverSsh(source, options)
+      if (flags.ssh !== undefined) process.exitCode = await (await import('../ssh/ssh-send.ts')).sendOverSsh(source, options)
       else if (to !== undefined) process.exitCode = await (await import('./send.ts')).send(source, { ...options, to })
       else command.error("error: required option '--to <selector>' not specified; for hosts without an agent, give --ssh")
     })
   for (const flag of ['exclude', 'include', 'exclude-from'] as const)
     command.on(`option:${flag}`, (value: string) => rules.push({ flag, value }))
-  addSshFlags(command, ['to', 'here', 'standing', 'detach', 'watch', 'pause', 'upload', 'agentPath', 'api', 'tokenFile'], hookTimeoutFlag())
+  addSshFlags(
+    command,
+    ['to', 'here', 'standing', 'detach', 'watch', 'pause', 'upload', 'agentPath', 'api', 'tokenFile'],
+    sshWayFlag(),
+    hookTimeoutFlag(),
+  )
   addS3Flags(command)
 }

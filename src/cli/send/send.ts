@@ -9,7 +9,7 @@ import type { Placing } from '../../outputs/placing.ts'
 import { Absence, eventsToTheEnd } from '../client/agent-absence.ts'
 import { Context } from '../client/context.ts'
 import type { CommonOptions } from '../client/context.ts'
-import { DeliveryView, noticeLine, warningLines } from '../deliveries/delivery-view.ts'
+import { noticeLine, viewOf, warningLines } from '../deliveries/delivery-view.ts'
 import { bytesPerSecond, milliseconds } from '../arguments/duration.ts'
 import { selectorOf } from '../arguments/selector-flag.ts'
 import { absolutePath, isThere } from '../arguments/exact-paths.ts'
@@ -130,13 +130,14 @@ async function uploadIfMeant(context: Context, given: SendOrder, options: SendOp
 /**
  * Shows a delivery or a pull to its end and returns the exit code. It survives restarts of the agent, and can go on at another agent.
  * With an `order`, that is given first, and the first Ctrl-C cancels it. Without one, Ctrl-C only ends the watching.
- * `observe` is called with each event.
+ * `observe` is called with each event, and `show` takes the place of the usual view.
  */
 export async function follow(
   context: Context,
   id: string,
   order?: SendOrder | PullOrder,
   observe?: (event: DeliveryEvent) => void,
+  show?: (event: DeliveryEvent) => void,
 ): Promise<number> {
   const { api, interrupted } = context
   const orders = order !== undefined && 'image' in order ? 'image-pulls' : 'deliveries'
@@ -198,7 +199,7 @@ export async function follow(
     observe?.(event)
   }
   try {
-    return await Promise.race([show(context, events, hear), stopped])
+    return await Promise.race([showAll(context, events, hear, show), stopped])
   } finally {
     watching.abort()
     context.live.clear()
@@ -207,11 +208,15 @@ export async function follow(
   }
 }
 
-async function show(context: Context, events: AsyncIterable<DeliveryEvent>, hear: (event: DeliveryEvent) => void): Promise<number> {
-  const view = new DeliveryView(context)
+async function showAll(
+  context: Context,
+  events: AsyncIterable<DeliveryEvent>,
+  hear: (event: DeliveryEvent) => void,
+  show: (event: DeliveryEvent) => void = viewOf(context),
+): Promise<number> {
   for await (const event of events) {
     hear(event)
-    view.show(event)
+    show(event)
     if (event.event === 'error') return context.interrupted.aborted ? INTERRUPTED : (event.error.exitCode ?? 1)
   }
   return context.interrupted.aborted ? INTERRUPTED : 0

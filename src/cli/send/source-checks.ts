@@ -8,6 +8,9 @@ import type { Context } from '../client/context.ts'
 import { Failure, failure } from '../client/failure.ts'
 import { printable } from '../terminal/formatting.ts'
 
+/** Gives an order, and returns its receipts. */
+type Receipts = (order: SendOrder) => Promise<Receipt[]>
+
 /** The longest wait for the dry run that precedes a question. */
 const DRY_RUN_MS = 20_000
 
@@ -32,22 +35,30 @@ export async function refuseEmptyRelease({ source: path, release, allowEmpty }: 
  * Asks a person at a terminal before an order that would cost members their files by a likely mistake. A script goes on, and gets a
  * warning. `path` is the order's source on this machine. Returns the order to give. Errors: source-empty, usage.
  */
-export async function confirmLosses(context: Context, order: SendOrder, path: string): Promise<SendOrder> {
+export async function confirmLosses(
+  context: Context,
+  order: SendOrder,
+  path: string,
+  receiptsOf: Receipts = (dry) => receiptsFromAgent(context, dry),
+): Promise<SendOrder> {
   const { allowEmpty, dryRun, placing } = order
   // Some CI systems give their jobs a terminal at which nobody answers.
   const hasPerson = process.stdin.isTTY && process.stderr.isTTY && !context.isJson && !process.env['CI']
   if (allowEmpty === true || dryRun === true || !hasPerson) return order
-  if (isAbsolute(path) && (await hasNoFiles(path))) return confirmEmpty(context, order, path)
-  if (placing?.delete === true && placing.maxDelete === undefined && order.release !== true) await confirmDelete(context, order)
+  const { id: _id, ...unnamed } = order
+  const dry = { ...unnamed, dryRun: true, allowEmpty: true, timeoutMs: Math.min(order.timeoutMs || Infinity, DRY_RUN_MS) }
+  if (isAbsolute(path) && (await hasNoFiles(path))) return confirmEmpty(context, order, path, await receiptsOf(dry))
+  if (placing?.delete === true && placing.maxDelete === undefined && order.release !== true)
+    await confirmDelete(context, order, await receiptsOf(dry))
   return order
 }
 
 /** Guards against a directory without files, such as a failed build or a disk that is not mounted. */
-async function confirmEmpty(context: Context, order: SendOrder, path: string): Promise<SendOrder> {
+async function confirmEmpty(context: Context, order: SendOrder, path: string, dryRun: readonly Receipt[]): Promise<SendOrder> {
   // A member that has too many files to finish the check in time counts too.
   const loses = ({ preview, error }: Receipt): boolean =>
     (preview?.removed.count ?? 0) > 0 || (error?.code === 'delivery-timeout' && error.params['have'] === error.params['total'])
-  const losers = (await dryRunOf(context, order)).filter(loses)
+  const losers = dryRun.filter(loses)
   if (losers.length === 0) return order
   if (!(await isConfirmed(context, order, `${printable(path)} has no files, so ${await membersOf(losers)} would lose theirs.`)))
     throw await failure('source-empty', { path })
@@ -55,8 +66,8 @@ async function confirmEmpty(context: Context, order: SendOrder, path: string): P
 }
 
 /** Guards against `--delete` in the directory above the one that was meant. */
-async function confirmDelete(context: Context, order: SendOrder): Promise<void> {
-  const losers = (await dryRunOf(context, order)).filter(({ preview }) => preview?.warning !== undefined)
+async function confirmDelete(context: Context, order: SendOrder, dryRun: readonly Receipt[]): Promise<void> {
+  const losers = dryRun.filter(({ preview }) => preview?.warning !== undefined)
   if (losers.length === 0) return
   if (!(await isConfirmed(context, order, `On ${await membersOf(losers)}, ${printable(losers[0]!.preview!.warning!)}`)))
     throw await failure('usage', { reason: 'Nothing was delivered. --dry-run lists the removals, and --max-delete 100% allows them.' })
@@ -74,9 +85,7 @@ async function isConfirmed(context: Context, { timeoutMs = 0 }: SendOrder, dange
   return /^y(es)?$/i.test((await asking.catch(() => context.note('\n')))?.trim() ?? '')
 }
 
-/** Does a dry run of the order, and returns its receipts. */
-async function dryRunOf({ api, interrupted }: Context, { id: _id, ...order }: SendOrder): Promise<Receipt[]> {
-  const body = { ...order, dryRun: true, allowEmpty: true, timeoutMs: Math.min(order.timeoutMs || Infinity, DRY_RUN_MS) }
+async function receiptsFromAgent({ api, interrupted }: Context, body: SendOrder): Promise<Receipt[]> {
   const receipts: Receipt[] = []
   try {
     for await (const event of api.lines('POST /v1/deliveries', { body, signal: interrupted }))

@@ -5,6 +5,7 @@ import { collect } from '../arguments/shared-flags.ts'
 export interface SshFlags {
   readonly ssh?: readonly string[]
   readonly sshCommand?: string
+  readonly sshWay?: string
   readonly sshTimeout?: string
   readonly sshCache?: string
   readonly sshProgram?: readonly string[]
@@ -14,6 +15,13 @@ export interface SshFlags {
 }
 
 const GROUP = 'Over ssh:'
+
+export const SSH_WAYS = ['auto', 'direct', 'relay'] as const
+
+export function sshWayFlag(): Option {
+  const about = 'direct: through each login, with no program there; relay: hosts pass it on; by default auto, or POLYCAST_SSH_WAY'
+  return new Option('--ssh-way <way>', about).choices(SSH_WAYS)
+}
 
 export function hookTimeoutFlag(): Option {
   return new Option('--hook-timeout <time>', 'the time that a hook may take (60s)')

@@ -10,7 +10,8 @@ import { namesText } from '../terminal/outcome-view.ts'
 export const SSH_ADVICE: Readonly<Record<string, string>> = {
   'delivery-paused':
     'The other hosts have not switched. Fix the cause or raise --max-failed, and run the command again. polycast undo DEST --ssh … rolls a release back.',
-  'delivery-partial': 'Fix the causes and run the command again: hosts keep what they have received.',
+  'delivery-partial': 'Fix the causes and run the command again: hosts are not sent the files that they have.',
+  'delivery-timeout': 'Give a longer --timeout. Only a relayed delivery resumes where it has stopped.',
   'hook-unknown':
     "This login does not have the release's command, as after a rebuild or a colleague's release. Give it to the undo with --then or --before.",
   'release-history-unreadable':
@@ -23,14 +24,15 @@ export const SSH_ADVICE: Readonly<Record<string, string>> = {
 /** The errors whose usual advice also applies over ssh. */
 const ADVISED = /^(?:ssh-.*|host-unfit|dest-missing-directory|dest-exists-as-directory)$/
 
-/** Returns the advice for each kind of failure, and a note on how much an open port between the hosts would save. */
+/** Returns the advice for each kind of failure, and a note on how much an open port between the relayed hosts would save. */
 export function closingNotes({ members }: DeliveryInfo, sites: ReadonlyMap<string, SitePlace>): string {
   const cures = new Map<string, string[]>()
   const bySite = new Map<string, number[]>()
   for (const { name, receipt } of members) {
     const cure = receipt?.error && cureOf(receipt.error)
     if (cure !== undefined) appendTo(cures, cure, name)
-    if (receipt !== undefined && receipt.receivedBytes > 0) appendTo(bySite, sites.get(name)?.site ?? name, receipt.receivedBytes)
+    if (receipt !== undefined && receipt.receivedBytes > 0 && sites.has(name))
+      appendTo(bySite, sites.get(name)!.site, receipt.receivedBytes)
   }
   const lines = [...cures].map(([cure, names]) => `  ${namesText(names)}: ${cure}`)
   const copies = [...bySite.values()].map((bytes) => Math.max(...bytes))

@@ -35,6 +35,9 @@ export interface LoginSettings {
 export class Logins {
   readonly #settings: LoginSettings
   readonly #waiting: (() => void)[] = []
+  /** The logins that were begun early or given back, by the names of their hosts. */
+  readonly #kept = new Map<string, Promise<RemoteShell>>()
+  readonly #closing = new AbortController()
   #running = 0
   /**
    * How many logins may run at once. The limit halves when a login is dropped, and grows by one after a full round of successful logins.
@@ -47,6 +50,11 @@ export class Logins {
 
   /** Errors: ssh-failed, and the reason of the signal. */
   async open(target: SshTarget, signal: AbortSignal): Promise<RemoteShell> {
+    const kept = this.#kept.get(target.name)
+    this.#kept.delete(target.name)
+    const ready = await kept
+    if (signal.aborted) ready?.abort(signal.reason)
+    if (ready?.ended.aborted === false) return ready
     for (let tries = 1, loneTries = 0; ; tries++) {
       await new Promise<void>((resolve) => this.#admit(resolve))
       if (this.#running === 1) loneTries++
@@ -66,6 +74,27 @@ export class Logins {
         await pause(awakeClock, backoffMs(RETRY, tries, { float: Math.random }), signal)
       }
     }
+  }
+
+  /** Begins the logins, so that they run while the command gets ready. `open` gives their results. */
+  begin(targets: readonly SshTarget[], signal: AbortSignal): void {
+    const over = AbortSignal.any([signal, this.#closing.signal])
+    for (const target of targets) {
+      const opening = this.open(target, over)
+      opening.catch(() => undefined)
+      this.#kept.set(target.name, opening)
+    }
+  }
+
+  /** Takes an open shell back, so that the next `open` of its host needs no login. */
+  keep(shell: RemoteShell): void {
+    this.#kept.set(shell.target.name, Promise.resolve(shell))
+  }
+
+  /** Ends the logins that nobody has taken. */
+  async close(): Promise<void> {
+    this.#closing.abort(fail('cancelled', { reason: 'the command has ended' }))
+    await Promise.allSettled([...this.#kept.values()].map(async (opening) => (await opening).close()))
   }
 
   #admit(...newcomers: (() => void)[]): void {

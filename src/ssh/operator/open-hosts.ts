@@ -9,6 +9,8 @@ import { ProgramSupply, type ProgramSettings } from './program/program-supply.ts
 
 export interface HostSettings extends LoginSettings, ProgramSettings {
   readonly targets: readonly SshTarget[]
+  /** Set if some of the hosts have a login already. */
+  readonly logins?: Logins
   /** When this aborts, the hosts that are not ready yet fail with its reason. */
   readonly signal: AbortSignal
   /** Called with the number of hosts in each stage, whenever one changes. */
@@ -27,8 +29,7 @@ export function openHosts<Prepared>(
   settings: HostSettings,
   prepare: (session: HostSession) => Promise<Prepared>,
 ): Promise<OpenedHost<Prepared>[]> {
-  const { targets, signal, onProgress } = settings
-  const logins = new Logins(settings)
+  const { targets, signal, onProgress, logins = new Logins(settings) } = settings
   const supply = new ProgramSupply(settings)
   const counts = { connecting: targets.length, starting: 0, ready: 0, failed: 0 }
   const move = (from: Stage, to: Stage): void => {

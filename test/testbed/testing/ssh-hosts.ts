@@ -82,6 +82,8 @@ export class SshHosts {
   readonly lan: Lan
   /** The working folder of the operator's commands. It has this path for them and for the test, and is /run/shared on every host. */
   readonly directory: string
+  /** Further variables for all commands. */
+  variables: Readonly<Record<string, string>> = {}
   readonly #servers: { readonly pid: number; readonly output: RunningCli }[] = []
 
   private constructor(lan: Lan, directory: string) {
@@ -113,7 +115,7 @@ export class SshHosts {
   /** Starts a program as root of a host, without ssh. `kill` reaches the program itself. */
   start(host: number, command: readonly string[], input = ''): RunningCli {
     const into = ['--target', String(this.#servers[host]!.pid), '--net', '--mount', '--uts', 'env', '-C', host === 0 ? this.directory : '/']
-    const child = spawn('nsenter', [...into, ...command], { env: ENVIRONMENT })
+    const child = spawn('nsenter', [...into, ...command], { env: { ...ENVIRONMENT, ...this.variables } })
     child.stdin.on('error', () => undefined).end(input) // A program need not read its input.
     return watchCli(child as unknown as Parameters<typeof watchCli>[0])
   }

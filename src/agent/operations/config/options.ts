@@ -95,5 +95,6 @@ export const RESERVED_ENVIRONMENT: Readonly<Record<string, string>> = {
   POLYCAST_PLAIN_UDP:
     'set to anything, sessions of multicast send and read datagram by datagram, as where the system calls for many are missing',
   POLYCAST_API: 'URL of the agent that the CLI talks to, where --api is not given',
+  POLYCAST_SSH_WAY: 'auto, direct or relay: the way of send --ssh, where --ssh-way is not given',
   POLYCAST_TOKEN: 'token that the CLI shows to that agent, where --token-file is not given',
 }

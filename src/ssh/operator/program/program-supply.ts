@@ -50,6 +50,17 @@ const CAUSES = [
   ['other-version', /it is version/],
 ] as const
 
+/** Whether a host has the program, or would have to be sent it. Errors: host-unfit if it could not run it, ssh-lost. */
+export async function findProgram(remote: RemoteShell, { programs, cacheFolder }: ProgramSettings): Promise<'present' | 'absent'> {
+  const shell = new TimedShell(remote)
+  const survey = await surveyHost(shell, [...programs.map(({ build }) => build), buildId()], cacheFolder)
+  if (survey.cached !== undefined || survey.hasPolycast) return 'present'
+  const host = await examineHost(shell, survey)
+  const obstacle = hasFitNode(host) ? undefined : whyNoRuntime(host)
+  if (obstacle !== undefined) throw obstacle
+  return 'absent'
+}
+
 export class ProgramSupply {
   readonly #settings: ProgramSettings
   readonly #clock: Clock | undefined

@@ -1,0 +1,81 @@
+/** The relayed way of a command with `--ssh`: the command gives its order to the seed of a temporary cluster, as it would to any agent. */
+import { stat } from 'node:fs/promises'
+import { isAbsolute, posix } from 'node:path'
+import { unlessAborted } from '../../agent/base/waiting.ts'
+import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
+import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
+import { nativePath } from '../../outputs/native-path.ts'
+import { TemporaryCluster, type ClusterSettings } from '../../ssh/operator/cluster/temporary-cluster.ts'
+import { asRelayed } from '../../ssh/operator/sending/send-report.ts'
+import type { Context } from '../client/context.ts'
+import { INTERRUPTED } from '../client/failure.ts'
+import { viewOf } from '../deliveries/delivery-view.ts'
+import { tellWhoRunsWhat } from '../deliveries/release-commands.ts'
+import { follow } from '../send/send.ts'
+import type { CommandSettings } from './ssh-context.ts'
+import { closingNotes } from './ssh-notes.ts'
+
+export type Job = Pick<ClusterSettings, 'file' | 'releaseDest' | 'hooks' | 'undoSteps' | 'mayForwardAgent'>
+
+/** Calls `run` with a temporary cluster of the hosts, and with the time that is left of `--timeout` (0 for no limit). */
+export async function inCluster(
+  context: Context,
+  settings: CommandSettings,
+  job: Job,
+  run: (cluster: TemporaryCluster, timeoutMs: number) => Promise<number>,
+): Promise<number> {
+  const fatal = new AbortController()
+  const cluster = new TemporaryCluster({ ...settings, ...job, onFatal: (error) => fatal.abort(error) })
+  try {
+    await context.useAgent(await cluster.open())
+    if (context.interrupted.aborted) return INTERRUPTED
+    return await unlessAborted(run(cluster, settings.leftMs()), fatal.signal)
+  } finally {
+    context.live.clear()
+    await cluster.close()
+  }
+}
+
+/** Shows a delivery that all hosts get by the relayed way, and returns the exit code. */
+export async function showOverSsh(context: Context, cluster: TemporaryCluster, id: string, order?: SendOrder): Promise<number> {
+  const show = viewOf(context)
+  const { code, ended } = await followToEnd(context, id, order, (event) => show(asRelayed(event)))
+  if (!context.isJson) context.note(closingNotes(ended, cluster.sites))
+  if (code === 0) return code
+  if (ended.hook !== undefined) await cluster.settle()
+  await tellWhoRunsWhat(context, ended)
+  return code
+}
+
+/** A delivery over ssh cannot be resumed later. If it has not ended, it is cancelled, which tells the hosts that still await their turn. */
+export async function followToEnd(
+  context: Context,
+  id: string,
+  order: SendOrder | undefined,
+  show: (event: DeliveryEvent) => void,
+): Promise<{ code: number; ended: DeliveryInfo }> {
+  let ended: DeliveryInfo | undefined
+  const observe = (event: DeliveryEvent): void => {
+    if (event.event === 'done' || event.event === 'error') ended = event.delivery
+  }
+  const code = await follow(context, id, order, observe, show)
+  return { code, ended: ended?.endedAt === undefined ? await context.api.json('DELETE /v1/deliveries/{id}', { path: { id } }) : ended }
+}
+
+/**
+ * Works out the paths of the job. An invalid source or step fails here, before the command logs in to any host.
+ * Errors: usage, path-not-found, path-not-readable.
+ */
+export async function placesOf(order: SendOrder): Promise<Pick<Job, 'file' | 'releaseDest'>> {
+  const { source, dest: given = '', name = posix.basename(source) } = order
+  const [{ rethrow }, { destOf }, { stepsOf }] = await Promise.all([
+    import('../../agent/base/errno.ts'),
+    import('../../agent/deliveries/orders/destinations/archived-release.ts'),
+    import('../../agent/deliveries/orders/rolling/steps.ts'),
+  ])
+  stepsOf(order)
+  const found = isAbsolute(source) ? await stat(nativePath(source)).catch(rethrow('read-path', source)) : undefined
+  const dest = destOf({ dest: given, name })
+  const isFileWritten = found?.isFile() === true && order.dryRun !== true && order.asImage === undefined
+  return { releaseDest: order.release === true ? dest : undefined, file: isFileWritten ? { dest, bytes: found.size } : undefined }
+}

@@ -1,0 +1,62 @@
+/** The context, the settings and the hooks that `send`, `undo` and `releases` have in common with `--ssh`. */
+import { hash } from 'node:crypto'
+import type { ClusterSettings } from '../../ssh/operator/cluster/temporary-cluster.ts'
+import type { HostSettings } from '../../ssh/operator/open-hosts.ts'
+import { milliseconds } from '../arguments/duration.ts'
+import { Context, type CommonOptions } from '../client/context.ts'
+import { asFailure, Failure, failure, INTERRUPTED } from '../client/failure.ts'
+import type { SendOptions } from '../send/send.ts'
+import { hostSettings } from './host-settings.ts'
+import type { SshFlags } from './program-ssh.ts'
+import { SSH_ADVICE } from './ssh-notes.ts'
+
+export type Flags = SshFlags & CommonOptions & { readonly timeout?: string }
+
+export interface CommandSettings extends HostSettings {
+  readonly hookTimeoutMs: number
+  /** The time that is left of `--timeout`; 0 for no limit. */
+  readonly leftMs: () => number
+}
+
+export async function withOwnContext(flags: Flags, run: (context: Context) => Promise<number>): Promise<number> {
+  const context = await Context.overSsh(flags, SSH_ADVICE)
+  return run(context)
+    .catch(async (error: unknown) => {
+      if (context.interrupted.aborted) return INTERRUPTED
+      const { body } = await asFailure(error)
+      const advice = SSH_ADVICE[body.code]
+      throw advice === undefined ? error : new Failure({ ...body, advice })
+    })
+    .finally(() => context.close())
+}
+
+/** `--timeout` counts from this call. Errors: those of `hostSettings`. */
+export async function commandSettings(context: Context, flags: Flags): Promise<CommandSettings> {
+  const hookTimeoutMs = await milliseconds('--hook-timeout', flags.hookTimeout ?? '60s')
+  if (hookTimeoutMs < 100) throw await failure('usage', { reason: '--hook-timeout must be at least 100ms.' })
+  const timeoutMs = (await milliseconds('--timeout', flags.timeout)) ?? 0
+  const settings = await hostSettings(context, flags)
+  const endsAt = performance.now() + timeoutMs
+  return { ...settings, hookTimeoutMs, leftMs: () => timeoutMs && Math.max(1, Math.round(endsAt - performance.now())) }
+}
+
+/** Hosts have no configuration, so `--before` and `--then` are commands. A hook's name is its flag and its hash. Errors: usage. */
+export async function hooksOf({
+  before,
+  then: after,
+}: Pick<SendOptions, 'before' | 'then'>): Promise<Pick<ClusterSettings, 'hooks'> & { names: NonNullable<ClusterSettings['undoSteps']> }> {
+  if (before?.trim() === '' || after?.trim() === '') throw await failure('usage', { reason: 'The command of --before or --then is empty.' })
+  const hooks: Record<string, string> = {}
+  const define = (flag: string, command: string): string => {
+    const name = `${flag}-${hash('sha256', command).slice(0, 8)}`
+    hooks[name] = command
+    return name
+  }
+  return {
+    hooks,
+    names: {
+      ...(before !== undefined && { before: define('before', before) }),
+      ...(after !== undefined && { hook: define('then', after) }),
+    },
+  }
+}

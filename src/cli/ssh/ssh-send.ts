@@ -1,0 +1,118 @@
+/** `send` and `image send` with `--ssh`. */
+import { stat } from 'node:fs/promises'
+import { isAbsolute } from 'node:path'
+import type { DeliveryEvent } from '../../agent/deliveries/orders/delivery-info.ts'
+import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
+import { nativePath } from '../../outputs/native-path.ts'
+import type { SitePlace } from '../../ssh/host/peer-port.ts'
+import { Logins } from '../../ssh/operator/logins.ts'
+import type { SendingSettings } from '../../ssh/operator/sending/host-sending.ts'
+import { keepKeys } from '../arguments/source-flags.ts'
+import type { Context } from '../client/context.ts'
+import { failure, INTERRUPTED } from '../client/failure.ts'
+import { viewOf } from '../deliveries/delivery-view.ts'
+import { sendOrderOf, type SendOptions } from '../send/send.ts'
+import { confirmLosses, refuseEmptyRelease, warnOfIdleFlags } from '../send/source-checks.ts'
+import { fromHome, warnOfTilde } from './host-settings.ts'
+import type { Job } from './in-cluster.ts'
+import { SSH_WAYS, type SshFlags } from './program-ssh.ts'
+import { commandSettings, hooksOf, withOwnContext, type CommandSettings } from './ssh-context.ts'
+import { closingNotes } from './ssh-notes.ts'
+
+type Options = Omit<SendOptions, 'to'> & SshFlags
+type Hooked = Pick<Job, 'hooks' | 'mayForwardAgent'>
+
+/** An order with one of these fields needs agents, and all its hosts in one cluster. */
+const CLUSTER_FIELDS = ['release', 'keep', 'shared', 'before', 'batch', 'maxFailed', 'asImage', 'priority'] as const
+
+/** If the source takes time to prepare, `from` is a function that prepares it and returns its path. */
+export async function sendOverSsh(from: string | ((context: Context) => Promise<string>), options: Options): Promise<number> {
+  return withOwnContext(options, async (context) => {
+    const way = await wayOf(options)
+    const { hooks, names } = await hooksOf(options)
+    const source = typeof from === 'string' ? from : await from(context)
+    const given = {
+      ...(await sendOrderOf(source, { ...options, to: 'all', ...(options.dest && { dest: fromHome(options.dest) }) }, context.api)),
+      ...names,
+    }
+    const job = { hooks, mayForwardAgent: Object.keys(hooks).length > 0 }
+    warnOfTilde(context, options.dest)
+    await warnOfIdleFlags(context, given)
+    // If the path is missing, the cluster's checks report that.
+    const found = isAbsolute(given.source) ? await stat(nativePath(given.source)).catch(() => undefined) : undefined
+    if (found !== undefined && given.placing?.replace !== true && CLUSTER_FIELDS.every((field) => given[field] === undefined))
+      return sendPath(context, given, job, { ...(await commandSettings(context, options)), way, isTree: found.isDirectory() })
+    if (options.sshWay === 'direct' && (found !== undefined || !isAbsolute(given.source)))
+      context.note('polycast: This delivery takes the relayed way, because a shell alone cannot make it.\n')
+    return sendInOneCluster(context, given, job, options)
+  })
+}
+
+/** Errors: usage. */
+async function wayOf({ sshWay }: SshFlags): Promise<SendingSettings['way']> {
+  const given = sshWay ?? (process.env['POLYCAST_SSH_WAY']?.trim().toLowerCase() || 'auto')
+  const way = SSH_WAYS.find((one) => one === given)
+  if (way === undefined) throw await failure('usage', { reason: `POLYCAST_SSH_WAY is ${given}, and must be auto, direct or relay.` })
+  return way
+}
+
+async function sendInOneCluster(context: Context, given: SendOrder, hooked: Hooked, options: Options): Promise<number> {
+  const { inCluster, placesOf, showOverSsh } = await import('./in-cluster.ts')
+  const job = { ...hooked, ...(await placesOf(given)) }
+  await refuseEmptyRelease(given)
+  return inCluster(context, await commandSettings(context, options), job, async (cluster, timeoutMs) => {
+    if (cluster.history.some(({ id }) => id === given.id))
+      throw await failure('usage', { reason: `Nothing was sent: the hosts already know a release ${given.id}. Use another --id.` })
+    await keepKeys(given, options, context)
+    const order = await withId(await confirmLosses(context, given, given.source))
+    return showOverSsh(context, cluster, order.id, { ...order, timeoutMs, requireAll: true })
+  })
+}
+
+/** Sends a file or a directory of this machine, to each host by its own way. */
+async function sendPath(
+  context: Context,
+  given: SendOrder,
+  job: Hooked,
+  settings: CommandSettings & Pick<SendingSettings, 'way' | 'isTree'>,
+): Promise<number> {
+  const logins = new Logins({ ...settings, ...job })
+  const hook =
+    given.hook === undefined ? undefined : { name: given.hook, command: job.hooks[given.hook]!, timeoutMs: settings.hookTimeoutMs }
+  let sites: ReadonlyMap<string, SitePlace> = new Map()
+  const send = async (wish: SendOrder, show: (event: DeliveryEvent) => void, more: Partial<SendingSettings> = {}) => {
+    const order = await withId(wish)
+    const relay: SendingSettings['relay'] = async (targets, hear) => {
+      const { followToEnd, inCluster, placesOf } = await import('./in-cluster.ts')
+      await inCluster(context, { ...settings, targets, logins }, { ...job, ...(await placesOf(order)) }, async (cluster, timeoutMs) => {
+        const { code, ended } = await followToEnd(context, order.id, { ...order, timeoutMs, requireAll: true }, hear)
+        hear({ event: 'done', delivery: ended })
+        if (code !== 0 && hook !== undefined) await cluster.settle()
+        if (cluster.sites.size > sites.size) sites = cluster.sites
+        return code
+      })
+    }
+    const { sendToHosts } = await import('../../ssh/operator/sending/host-sending.ts')
+    return sendToHosts(order, { ...settings, logins, hook, relay, show, ...more })
+  }
+  logins.begin(settings.targets, settings.signal)
+  try {
+    // The first logins start in this turn, before the code that delivers is loaded.
+    await new Promise(setImmediate)
+    const order = await confirmLosses(context, given, given.source, async (dry) => {
+      const { delivery } = await send(dry, () => undefined, { way: 'auto' })
+      return delivery.members.flatMap(({ receipt }) => receipt ?? [])
+    })
+    const last = await send(order, viewOf(context))
+    if (!context.isJson) context.note(closingNotes(last.delivery, sites))
+    return context.interrupted.aborted ? INTERRUPTED : last.event === 'done' ? 0 : (last.error.exitCode ?? 1)
+  } finally {
+    context.live.clear()
+    await logins.close()
+  }
+}
+
+async function withId(order: SendOrder): Promise<SendOrder & { id: string }> {
+  const { newId } = await import('../../agent/deliveries/orders/ids.ts')
+  return { ...order, id: order.id ?? newId('send', Date.now()) }
+}

@@ -1,0 +1,258 @@
+/**
+ * Sends a file or a directory to the hosts of a command, each by the way that suits it (docs/specs/23-ssh.md §9). A host begins as soon as
+ * its login is open, and a host that fails does not affect the others.
+ */
+import { posix } from 'node:path'
+import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../agent/base/errors.ts'
+import { awakeClock } from '../../../agent/base/time/clock.ts'
+import type { DeliveryEvent } from '../../../agent/deliveries/orders/delivery-info.ts'
+import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
+import { checkMaxDelete, checkPlacing } from '../../../agent/deliveries/orders/sending/placing-checks.ts'
+import { operatorName, type SshTarget } from '../../shared/host-list.ts'
+import type { RemoteShell } from '../../shared/remote-shell.ts'
+import { SendingPace } from '../../shared/sending-pace.ts'
+import { DirectDelivery, type DirectOrder, type DirectWatch } from '../direct/direct-delivery.ts'
+import { DirectSource } from '../direct/direct-source.ts'
+import { NeedsAgent } from '../direct/needs-agent.ts'
+import type { Logins } from '../logins.ts'
+import type { HostSettings } from '../open-hosts.ts'
+import { LoneStart } from './lone-start.ts'
+import { Permits } from './permits.ts'
+import { RelayRounds } from './relay-rounds.ts'
+import { SendReport, type SshWay } from './send-report.ts'
+import { WayChoice } from './ssh-way-choice.ts'
+
+export interface SendingSettings extends HostSettings, Pick<DirectOrder, 'hook'> {
+  readonly way: SshWay | 'auto'
+  readonly isTree: boolean
+  readonly logins: Logins
+  /** Gives the order to a temporary cluster of these hosts, and passes its events on. */
+  readonly relay: (targets: readonly SshTarget[], hear: (event: DeliveryEvent) => void) => Promise<void>
+  readonly show: (event: DeliveryEvent) => void
+}
+
+type Order = SendOrder & { readonly id: string }
+
+/** The most hosts, and the most entries of all their plans, that the direct way has in hand at a time. */
+const MAX_AT_ONCE = { hosts: 64, entries: 400_000 }
+
+/** The relayed way would be quicker. Unlike its base class, it leaves the host the direct way. */
+class RelayIsBetter extends NeedsAgent {}
+
+/**
+ * Returns the last event. After a dry run the logins stay open in `settings.logins`.
+ * Errors: usage, those of the source, those of a temporary cluster.
+ */
+export async function sendToHosts(order: Order, settings: SendingSettings): Promise<ReturnType<SendReport['end']>> {
+  checkPlacing(order.placing, settings.isTree)
+  checkMaxDelete(order)
+  return new HostSending(order, settings).run()
+}
+
+class HostSending {
+  readonly #order: Order
+  readonly #settings: SendingSettings
+  readonly #report: SendReport
+  readonly #choice: WayChoice
+  readonly #rounds: RelayRounds
+  readonly #pace: SendingPace
+  readonly #failure = new AbortController()
+  readonly #signal: AbortSignal
+  #reading = new AbortController()
+  /** The hosts that may still need the source. Once there is none, its reading ends. */
+  #readers: number
+  #direct: Promise<{ order: DirectOrder; permits: Permits } | NeedsAgent> | undefined
+  /** The hosts that took the relayed way by choice. If they cannot run the program after all, they are sent the files directly. */
+  readonly #mayReturn = new Set<string>()
+  readonly #returned = new Set<string>()
+  readonly #loneStart = new LoneStart(awakeClock)
+  #hasExplained = false
+
+  constructor(order: Order, settings: SendingSettings) {
+    const { targets, rateBytesPerSec, signal, show } = settings
+    const hosts = targets.map(({ name }) => name)
+    this.#order = order
+    this.#settings = settings
+    this.#report = new SendReport(order, operatorName(targets), hosts, show)
+    this.#choice = new WayChoice(hosts, rateBytesPerSec)
+    this.#rounds = new RelayRounds(targets.length, awakeClock, (some) => this.#relay(some))
+    this.#pace = new SendingPace(rateBytesPerSec)
+    this.#signal = AbortSignal.any([signal, this.#failure.signal])
+    this.#readers = targets.length
+  }
+
+  async run(): Promise<ReturnType<SendReport['end']>> {
+    const { targets, way, signal } = this.#settings
+    const fatal = (error: unknown): void => this.#failure.abort(error)
+    if (way !== 'relay') await this.#prepare()
+    this.#report.begin()
+    await Promise.all(targets.map((target) => this.#serve(target).catch(fatal)))
+    this.#reading.abort()
+    this.#failure.signal.throwIfAborted()
+    return this.#report.end(isPolycastError(signal.reason, 'cancelled') ? serialiseError(signal.reason) : undefined)
+  }
+
+  /** Opens the source for the direct way, once for all hosts. */
+  #prepare(): Promise<{ order: DirectOrder; permits: Permits } | NeedsAgent> {
+    const { id, source: path, dest = '', name = posix.basename(path), createDirectories = false, force, dryRun } = this.#order
+    const { isTree, hook, isCleaning, cacheFolder } = this.#settings
+    const open = async (): Promise<{ order: DirectOrder; permits: Permits }> => {
+      const source = await DirectSource.open(this.#order, isTree, this.#reading.signal)
+      this.#report.learn(source)
+      const place = { dest, name, createDirectories, isForced: force === true, cacheFolder }
+      const order = { ...place, id, source, isDryRun: dryRun === true, hook, isCleaning, pace: this.#pace, signal: this.#signal }
+      return { order, permits: new Permits(Math.min(MAX_AT_ONCE.hosts, Math.ceil(MAX_AT_ONCE.entries / source.entries.count))) }
+    }
+    return (this.#direct ??= open().catch((error: unknown) => (error instanceof NeedsAgent ? error : Promise.reject(error as Error))))
+  }
+
+  async #serve(target: SshTarget): Promise<void> {
+    const { way, logins } = this.#settings
+    const shell = await this.#logIn(target)
+    const isRelayed = shell !== undefined && (way === 'relay' || (await this.#sendDirectly(shell, way === 'auto')))
+    this.#choice.forget(target.name)
+    if (--this.#readers === 0) this.#stopReading()
+    if (isRelayed || (shell !== undefined && this.#order.dryRun === true)) logins.keep(shell)
+    if (!isRelayed) {
+      this.#rounds.pass()
+      return this.#order.dryRun === true ? undefined : shell?.close()
+    }
+    await this.#rounds.join(target)
+    const again = this.#returned.has(target.name) ? await this.#logIn(target) : undefined
+    if (again !== undefined) await this.#sendDirectly(again, false, false).finally(() => again.close())
+  }
+
+  /** If only the relayed way is left, a large source is not read to its end. A host that returns has it read anew. */
+  #stopReading(): void {
+    this.#reading.abort()
+    this.#reading = new AbortController()
+    this.#direct = undefined
+  }
+
+  /** Undefined if the host has its receipt. */
+  async #logIn(target: SshTarget): Promise<RemoteShell | undefined> {
+    const since = performance.now()
+    const shell = await this.#settings.logins.open(target, this.#signal).catch(asPolycastError)
+    if (shell instanceof Error) return void this.#fail(target.name, shell, undefined, since)
+    this.#rounds.noteLogin(shell.loginMs)
+    return shell
+  }
+
+  /** Returns true if the host is to take the relayed way. Otherwise it has its receipt. */
+  async #sendDirectly(shell: RemoteShell, mayChoose: boolean, mayRelay: boolean = true): Promise<boolean> {
+    const { name } = shell.target
+    const since = performance.now()
+    const fitness = new Fitness(shell, this.#settings)
+    try {
+      const direct = await this.#prepare()
+      if (direct instanceof NeedsAgent) throw direct
+      const release = await direct.permits.take()
+      const delivery = new DirectDelivery(shell, direct.order, this.#watchOf(name, mayChoose ? fitness : undefined, release))
+      this.#report.endHost(name, await delivery.run().finally(release), 'direct', since)
+    } catch (error) {
+      if (error instanceof RelayIsBetter) {
+        this.#mayReturn.add(name)
+        return true
+      }
+      const failure = error instanceof NeedsAgent ? await this.#whyNoAgent(error, fitness, mayRelay) : asPolycastError(error)
+      if (failure === undefined) return true
+      this.#fail(name, failure, 'direct', since)
+    } finally {
+      this.#loneStart.end(name)
+    }
+    return false
+  }
+
+  /** `fitness` is undefined if the host keeps the direct way whatever it costs. */
+  #watchOf(name: string, fitness: Fitness | undefined, release: () => void): DirectWatch {
+    const choice = this.#choice
+    let leftBytes = 0
+    const isFit = async (): Promise<boolean> => {
+      const program = await fitness?.program()
+      if (program === 'absent') choice.noteLackOfProgram()
+      if (typeof program !== 'string') choice.forget(name)
+      return typeof program === 'string'
+    }
+    // The host is asked for its program only if the relayed way would pay with it.
+    const choose = async (): Promise<void> => {
+      if (fitness === undefined || !choice.isRelayBetter(name) || !(await isFit()) || !choice.isRelayBetter(name)) return
+      choice.noteRelaying(name)
+      throw new RelayIsBetter('it is quicker')
+    }
+    return {
+      prefersAgent: async (reason) => {
+        if (fitness !== undefined && (await isFit())) throw new RelayIsBetter(reason)
+      },
+      planned: async (bytes, similarBytes) => {
+        choice.planned(name, (leftBytes = bytes), similarBytes)
+        this.#report.progress(name, bytes, 0)
+        await choose()
+        if (fitness !== undefined) await this.#loneStart.enter(name, bytes)
+      },
+      sent: async (batch) => {
+        choice.sent(name, batch, this.#loneStart.isAlone(name))
+        this.#report.progress(name, (leftBytes -= batch.bytes), batch.bytes)
+        if (batch.isTelling || leftBytes === 0) this.#loneStart.end(name)
+        await choose()
+      },
+      mayCompress: () => this.#order.compress !== false && choice.mayCompress,
+      onPlaced: release,
+    }
+  }
+
+  /** The error of a host that needs an agent and cannot run one. Undefined if it takes the relayed way. */
+  async #whyNoAgent({ message: reason, otherwise }: NeedsAgent, fitness: Fitness, mayRelay: boolean): Promise<PolycastError | undefined> {
+    const { name: host } = fitness.shell.target
+    const program = mayRelay ? await fitness.program() : fail('host-unfit', { host, reason: 'it has not started there' })
+    if (typeof program === 'string' || (mayRelay && fitness.shell.ended.aborted && otherwise !== undefined)) {
+      if (!this.#hasExplained && program !== 'present') this.#settings.note(`${host} takes the relayed way, because ${reason}.`)
+      this.#hasExplained = true
+      return undefined
+    }
+    if (otherwise !== undefined || program.code !== 'host-unfit') return asPolycastError(otherwise ?? program)
+    return fail('host-unfit', {
+      ...program.params,
+      host,
+      reason: `${program.params['reason']}; and a shell will not do, because ${reason}`,
+    })
+  }
+
+  #relay(targets: readonly SshTarget[]): Promise<void> {
+    return this.#settings.relay(targets, (event) => {
+      const receipts =
+        event.event === 'receipt' ? [event.receipt] : event.event === 'progress' ? [] : event.delivery.members.map((one) => one.receipt)
+      for (const receipt of receipts) {
+        const isUnfit = receipt?.error?.code === 'host-unfit' && receipt.error.params['variant'] !== 'hung'
+        if (isUnfit && this.#mayReturn.has(receipt.member)) this.#returned.add(receipt.member)
+      }
+      this.#report.hear(event, (host) => !this.#returned.has(host))
+    })
+  }
+
+  #fail(name: string, given: PolycastError, way: SshWay | undefined, since: number): void {
+    if (this.#failure.signal.aborted) return
+    const isLate = given.code === 'ssh-timeout' && way !== undefined
+    const error = serialiseError(isLate ? this.#report.timeoutOf(name) : given)
+    if (error.code.startsWith('path-')) this.#report.failWith(error)
+    const status = /^ssh-|^host-unfit$/.test(error.code) ? 'unreachable' : 'failed'
+    this.#report.endHost(name, { status, error, receivedBytes: 0, reusedBytes: 0 }, way, since)
+  }
+}
+
+/** Whether a host has the program, could get it, or cannot run it. The host is asked at most once. */
+class Fitness {
+  readonly shell: RemoteShell
+  readonly #settings: HostSettings
+  #answer: Promise<'present' | 'absent' | PolycastError> | undefined
+
+  constructor(shell: RemoteShell, settings: HostSettings) {
+    this.shell = shell
+    this.#settings = settings
+  }
+
+  program(): Promise<'present' | 'absent' | PolycastError> {
+    const asking = async (): Promise<'present' | 'absent'> =>
+      (await import('../program/program-supply.ts')).findProgram(this.shell, this.#settings)
+    return (this.#answer ??= asking().catch(asPolycastError))
+  }
+}
