@@ -10,10 +10,12 @@ import { addressesOfHosts, counters, machineCpu, machineShare, makeFile, median,
 import { atLeast, namesIn, optionsOrExit } from '../flags.mjs'
 import { missingPrograms } from '../peers/peer.mjs'
 import { Libtorrent } from '../peers/tcp-peers.mjs'
+import { printGrid } from './grid.mjs'
 import { lineChartOf } from './line-chart.mjs'
 
 const USAGE = `usage: npm run bench -- ssh [--hosts N,N] [--rate RATE] [--bytes N] [--runs N] [--tools polycast,scp,rsync,libtorrent]
-         [--installed] [--svg FILE] [--transcript FILE]`
+         [--installed] [--svg FILE] [--transcript FILE]
+       npm run bench -- ssh --grid`
 const TOOLS = {
   polycast: { needs: [], command: 'polycast send app.tar --ssh hosts.txt' },
   scp: { needs: ['scp'], command: 'xargs -a hosts.txt -P 64 -I HOST scp -q app.tar HOST:' },
@@ -35,7 +37,8 @@ const runs = []
 let hosts, takeDown
 process.once('exit', () => takeDown?.())
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(130))
-for (const count of options.counts) {
+if (options.grid) await printGrid((end) => (takeDown = end))
+for (const count of options.grid ? [] : options.counts) {
   takeDown?.()
   const host = { user: 'deploy', sshdOptions: ['Subsystem sftp internal-sftp'], ...(options.installed && { installed: 'polycast' }) }
   const lan = { prefix, rate: options.rate, hosts: Array.from({ length: count }, () => host) }
@@ -54,7 +57,7 @@ function readOptions() {
   const { values } = parseArgs({
     options: {
       ...{ hosts: text('8'), rate: text('50mbit'), bytes: text('100000000'), runs: text('1'), tools: text('polycast,scp,rsync') },
-      ...{ installed: { type: 'boolean' }, svg: { type: 'string' }, transcript: { type: 'string' } },
+      ...{ installed: { type: 'boolean' }, grid: { type: 'boolean' }, svg: { type: 'string' }, transcript: { type: 'string' } },
     },
   })
   const tools = namesIn(TOOLS, values.tools)
