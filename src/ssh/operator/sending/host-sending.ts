@@ -133,7 +133,10 @@ class HostSending {
   async #logIn(target: SshTarget): Promise<RemoteShell | undefined> {
     const since = performance.now()
     const shell = await this.#settings.logins.open(target, this.#signal).catch(asPolycastError)
-    if (shell instanceof Error) return void this.#fail(target.name, shell, undefined, since)
+    if (shell instanceof Error) {
+      this.#fail(target.name, shell, undefined, since)
+      return undefined
+    }
     this.#rounds.noteLogin(shell.loginMs)
     return shell
   }
