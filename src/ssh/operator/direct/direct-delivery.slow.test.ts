@@ -237,15 +237,18 @@ test(
 
 for (const tools of ['gnu', 'busybox'] as const)
   test(
-    `with ${tools}, a hook gets its variables, is over when its shell ends, and has a time limit`,
+    `with ${tools}, a hook gets its variables, leaves its daemon running, and has a time limit`,
     { skip: skipWithout(tools) },
     async (t) => {
       const host = new LocalHost(t, tools)
       put(host.sources, { conf: 'new' })
       const run = (command: string, timeoutMs = 600_000) =>
         host.send('conf', 'conf', { order: { hook: { name: 'then', command, timeoutMs } } })
-      const { status, hook } = await run(`cat "$POLYCAST_PATH"; echo " $TZ$POLYCAST_ACTION in $PWD" >&2; sleep 600 & echo $! >daemon`)
-      assert.ok(process.kill(Number(fs.readFileSync(host.at('daemon'), 'utf8'))))
+      const daemon = `(until [ -e go ] || [ ! -e conf ]; do sleep 0.05; done; echo late; : >alive) &`
+      const { status, hook } = await run(`cat "$POLYCAST_PATH"; echo " $TZ$POLYCAST_ACTION in $PWD" >&2; ${daemon}`)
+      await host.shell!.close()
+      put(host.home, { go: '' })
+      await until(() => fs.existsSync(host.at('alive')))
       assert.deepEqual([status, hook!.output], ['done', `new deliver in ${host.home}\n`])
       const failed = await run(`printf %05000d 7; exit 3`)
       assert.deepEqual([failed.error!.code, failed.hook!.exitCode, failed.hook!.output], ['hook-failed', 3, '7'.padStart(4096, '0')])

@@ -31,7 +31,9 @@ export async function runHook(shell: HostShell, { name, command, timeoutMs }: Di
   (${ending('late')}); kill -TERM -$$ || kill $$; sleep 2; kill -KILL -$$ || kill -KILL $$) 2>/dev/null &
 exec /bin/sh -c "$1"`
   const running = `${variables} ${shell.tools.has('setsid') ? 'setsid ' : ''}/bin/sh -c ${shellWord(watched)} sh ${shellWord(command)}`
-  const script = `say output; { ${running}; ${ending('$?')}; } 2>&1 | LC_ALL=C sed '/^${end}:/q' | tail -c ${MAX_OUTPUT_BYTES + 64}`
+  // A daemon would die of SIGPIPE at its next line, so `cat` discards what follows the hook's end.
+  const reading = `LC_ALL=C sed '/^${end}:/q' | tail -c ${MAX_OUTPUT_BYTES + 64}; exec 3<&0; cd /; cat <&3 >/dev/null 2>&1 &`
+  const script = `say output; { ${running}; ${ending('$?')}; } 2>&1 | (${reading})`
   const startedAt = performance.now()
   // The hook gets the login's own environment and directory.
   shell.prelude = ''
