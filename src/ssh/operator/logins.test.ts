@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -87,3 +88,12 @@ test('an account without a shell, a missing ssh and a silent login each get thei
   assert.equal(await variantOf('exec env no-such-ssh'), 'local')
   assert.equal(await variantOf('cat >/dev/null', 50), 'silent')
 })
+
+test(
+  'scripts run in sh even if a login script has started zsh instead',
+  { skip: spawnSync('zsh', ['--version']).error && 'NOT RUN: zsh is missing' },
+  async (t) => {
+    const shell = await logIn(t, 'exec zsh -f').opening
+    assert.deepEqual(await shell.run('words="a b"; set -- $words; echo $# no-such-*'), { code: 0, output: '2 no-such-*\n' })
+  },
+)

@@ -28,6 +28,8 @@ const KEEP_WRITING = String.raw`(while sleep 1 2>/dev/null && kill -0 $$ 2>/dev/
 const STOP_WRITING = '[ -z "$writer" ] || kill "$writer" 2>/dev/null; writer='
 /** A shell that a signal ends would skip its trap for the exit, and a signal during that trap would cut it short. */
 const TRAPS = `leave() { trap '' HUP PIPE TERM; ${STOP_WRITING}; eval "$at_exit"; at_exit=; }; trap leave EXIT; trap 'leave; exit' HUP PIPE TERM`
+/** A login script that ends with `exec zsh` never runs the remote command. zsh reads its input line by line, so `sh` gets the rest. */
+const LEAVE_ZSH = '[ -z "$ZSH_VERSION" ] || exec sh'
 /** Only this much of the most recent output is kept. */
 const MAX_OUTPUT_CHARACTERS = 64 * 1024
 /** After ssh has exited, its master connection may keep the pipes open. So the wait for their last bytes is limited to this time. */
@@ -208,7 +210,7 @@ export class RemoteShell {
     const mark = this.#mark
     const guard = `IFS= read -r line && [ "$line" = ${mark} ] || exit`
     this.#ssh.stdin.write(
-      scriptBytes(`${this.#isLoggedIn ? `${mark}\n` : ''}{ ${this.#pending}${commands}; echo ${mark}:$?; ${guard}; }\n`),
+      scriptBytes(`${this.#isLoggedIn ? mark : LEAVE_ZSH}\n{ ${this.#pending}${commands}; echo ${mark}:$?; ${guard}; }\n`),
     )
     this.#pending = ''
   }
