@@ -237,6 +237,22 @@ test(
 
 for (const tools of ['gnu', 'busybox'] as const)
   test(
+    `with ${tools}, a stage is private even under a default access control list`,
+    { skip: skipWithout(tools) || (!HAS_ATTRIBUTES && 'NOT RUN: setfacl or setcap is missing') },
+    async (t) => {
+      const host = await updating(t, tools)
+      execFileSync('setfacl', ['-d', '-m', 'o::rwx', host.at('app/lib')])
+      const modes = new Set<number>()
+      const sent = async (): Promise<void> => {
+        for (const name of namesAt(host)) if (/\.polycast-\w+$/.test(name)) modes.add(fs.statSync(host.at('app', name)).mode & 0o777)
+      }
+      await host.send('app', 'app', { watch: { sent } })
+      assert.deepEqual([...modes], [0o700])
+    },
+  )
+
+for (const tools of ['gnu', 'busybox'] as const)
+  test(
     `with ${tools}, a hook gets its variables, leaves its daemon running, and has a time limit`,
     { skip: skipWithout(tools) },
     async (t) => {

@@ -75,14 +75,18 @@ export class DirectStage {
 
   /** Makes the stages, with the new directories and links in them. Rejects with an `OutputFailure`. Errors: ssh-lost. */
   async open(isRecorded: boolean): Promise<void> {
-    const { record } = this.#plan.destination
+    const { record, stat } = this.#plan.destination
     this.isOpen = true
     this.#shell.remote.atExit(this.#cleanup() + droppingCleanup(record))
     const ofKind = (kind: string): Step[] => this.made.filter(({ entry }) => entry.kind === kind)
     const script = [
       isRecorded ? `${findingSlot(record)}say slot "$slot"; say said\n${savingCleanup(record, this.#cleanup())}` : '',
       'umask 077\n',
-      onAll('mkdir', [...this.words, ...ofKind('directory').map(this.wordOf)], '|| exit'),
+      // A default access control list overrules the umask. Unlike BusyBox's, GNU's `mkdir -m` keeps an inherited set-group-ID bit.
+      stat === 'gnu'
+        ? onAll('mkdir -m 700', this.words, '|| exit')
+        : onAll('mkdir', this.words, '|| exit') + onAll('chmod go-rwx', this.words, '2>/dev/null'),
+      onAll('mkdir', ofKind('directory').map(this.wordOf), '|| exit'),
       ...ofKind('symlink').map((step) => `ln -s -- ${shellWord(step.entry.target!)} ${shellWord(this.wordOf(step))} || exit\n`),
     ]
     const answer = await this.#shell.ask('the making of directories', script.join(''), { paths: this.made.length })
