@@ -128,9 +128,16 @@ export class DirectCommit {
         const moved = steps.filter(({ found }) => (found === undefined) === isNew)
         return onAll('mv -f', moved.map(wordOf), `${shellWord(`./${home}/`)} || exit`)
       })
-    return [givingTimes(untimed, wordOf), ...moving(true), this.#removing(true, '|| exit'), ...moving(false), onAll('rmdir', words)].join(
-      '',
-    )
+    // `mv` notices a missing entry, but not one that is missing from a new directory.
+    const inner = made.filter(({ below }) => below.includes('/'))
+    return [
+      onAll('ls -ldn', inner.map(wordOf), '>/dev/null || exit'),
+      givingTimes(untimed, wordOf),
+      ...moving(true),
+      this.#removing(true, '|| exit'),
+      ...moving(false),
+      onAll('rmdir', words),
+    ].join('')
   }
 
   /** Removes the old entries, gives the others their rights and times, and syncs the directories that have changed. */
@@ -181,6 +188,8 @@ export class DirectCommit {
         looks.get(this.#wordOf(step)),
         step.action === 'make' ? this.#staged.get(this.#stage.wordOf(step)) : step.found,
       ]
+      // A program may take a new file out of a spool directory at once, and must not get it twice.
+      if (step.action === 'make' && now === undefined) return false
       return now?.kind !== step.entry.kind || (now.kind === 'file' && now.inode !== expected?.inode)
     })
     for (const step of disturbed === undefined ? this.#adjusted : []) {

@@ -166,6 +166,23 @@ test('a file that another writer replaces meanwhile is written again, and an old
   )
 })
 
+test('a file that a program takes from its place at once is not delivered twice', GNU, async (t) => {
+  const host = new LocalHost(t)
+  put(host.sources, { job: 'once\n' })
+  host.fake('mv', 'real "$@" && if [ -f ~/job ]; then cat ~/job >>~/taken; rm ~/job; fi')
+  assert.equal((await host.send('job', 'job')).status, 'done')
+  assert.equal(fs.readFileSync(host.at('taken'), 'utf8'), 'once\n')
+})
+
+test('a file that a cleaner removes from a staged directory is sent again', GNU, async (t) => {
+  const host = new LocalHost(t)
+  put(host.sources, { 'app/index': 'one' })
+  const staged = '~/.polycast-*/app/index'
+  host.fake('stat', `real "$@"; code=$?; if [ ! -e ~/cleaned ] && [ -f ${staged} ]; then rm ${staged}; : >~/cleaned; fi; exit $code`)
+  await host.send('app', 'app')
+  assert.deepEqual([namesAt(host), fs.existsSync(host.at('cleaned'))], [['index'], true])
+})
+
 test('hosts that share a destination all get their receipt', GNU, async (t) => {
   const hosts = [new LocalHost(t), new LocalHost(t), new LocalHost(t)]
   for (const host of hosts) put(host.sources, { 'app/index': 'one', 'app/lib/large': Buffer.alloc(MIB, 'x') })
