@@ -289,6 +289,14 @@ for (const tools of ['gnu', 'busybox'] as const)
     },
   )
 
+test('a host that cannot save the list of delivered files gets them with a warning', GNU, async (t) => {
+  const host = await updating(t)
+  host.fake('mv', 'case $3 in */placed/*) exit 1 ;; esac; real "$@"')
+  const { status, files } = await host.send('app', 'app')
+  assert.deepEqual([status, namesAt(host)], ['done', ['index', 'lib', 'lib/large']])
+  assert.match(files!.warnings!.join(), /list of delivered files could not be saved/)
+})
+
 test('with --ssh-clean nothing but the delivery stays', GNU, async (t) => {
   const host = await updating(t)
   await host.send('app', 'app', { order: { isCleaning: true } })

@@ -53,6 +53,8 @@ export interface DirectWatch {
 /** The fields of a receipt that only the delivery can tell. */
 export type DirectOutcome = Omit<Receipt, 'member' | 'totalBytes' | 'durationMs' | 'at'>
 
+const UNRECORDED =
+  'The list of delivered files could not be saved, so the next delivery removes old files only with --delete. Name a folder with room in --ssh-cache.'
 const MAX_TRIES = 3
 /** An agent knows the unchanged files of a source by their stamps. The direct way has to read them all. */
 const MAX_COMPARED_BYTES = 512 * 1024 * 1024
@@ -185,7 +187,8 @@ export class DirectDelivery {
     const { contentId } = await source.ids
     const script = isCleaning ? removingRecords(record) : recording && findingSlot(record) + recording + droppingCleanup(record)
     this.#shell.remote.atExit('')
-    if (script !== '') await this.#shell.ask('the writing of the record', script, { paths: steps.length })
+    const answer = script === '' ? undefined : await this.#shell.ask('the writing of the record', script, { paths: steps.length })
+    if (source.isTree && answer?.one('unrecorded') === 'yes') this.#warnings.push(UNRECORDED)
     const { bytes, wireBytes, isCompressed } = this.#sent
     // The list of a directory is part of its content. It counts as received if the host had none of the files.
     const listBytes = source.isTree && files.unchanged === 0 && bytes > 0 ? source.entries.offsetAt(1) : 0

@@ -63,15 +63,16 @@ done 2>/dev/null\n`
 }
 
 /**
- * Shell code that replaces the record in `$slot`. A failure is ignored, as by an agent: the files matter more, and the old record stays
- * true for the unchanged ones.
+ * Shell code that replaces the record in `$slot`. A failure only prints the key `unrecorded`: the files matter more, and the old record
+ * stays true for the unchanged ones.
  */
 export function writingRecord({ name, login }: RecordPlace, text: string, isDurable: boolean): string {
   const file = `"$slot/data/placed/${name}"`
   const aside = `"$slot/data/placed/${name}.${login}"`
   const printing = onAll('printf %s', text.match(PIECE) ?? [], '|| exit')
   const placing = `${isDurable ? `flush ${aside} && ` : ''}mv -f ${aside} ${file}`
-  return `[ -z "$slot" ] || { (umask 077; exec >${aside}\n${printing}) && ${placing} || rm -f ${aside}; } 2>/dev/null\n`
+  return `{ [ -n "$slot" ] && (umask 077; exec >${aside}\n${printing}) && ${placing} || {
+  [ -z "$slot" ] || rm -f ${aside}; say unrecorded yes; say said; }; } 2>/dev/null\n`
 }
 
 /**
