@@ -1188,7 +1188,7 @@ export const ERRORS = {
   },
   cancelled: {
     message: 'The operation was cancelled: {reason}.',
-    advice: 'Run it again, with another --id if it had one. Received data is kept.',
+    advice: 'Run it again, with another --id if it had one. Agents keep the data that they have received.',
     status: 499,
     isRetryable: true,
   },
