@@ -100,4 +100,34 @@ test('three hosts, of which one has only BusyBox and musl', NEEDS, async (t) => 
       const { web1, web2 } = receiptsOf(await running.result, 130)
       assert.deepEqual([web1!.status, web2!.error!.code, existsSync(hosts.at(1, `/home/deploy/${way}`))], ['done', 'cancelled', true])
     })
+
+  for (const [then, status, code] of [
+    ['exec ssh "$@"', 'done', 0],
+    ['exit 255', 'unreachable', 3],
+  ] as const)
+    await t.test(`a release does not wait for a silent host, whose receipt says ${status} later`, async () => {
+      await hosts.must(0, `mkdir -p late; echo ${status} >late/index`)
+      const lateSsh = `sh -c 'case "$*" in *web2*) until [ -e ${status} ]; do sleep 0.2; done; ${then} ;; esac; exec ssh "$@"' ssh`
+      const flags = [
+        '--ssh',
+        'web1,deploy@web1,web2',
+        '--dest',
+        'late',
+        '--release',
+        '--ssh-command',
+        lateSsh,
+        '--ssh-timeout',
+        '10m',
+        '--json',
+      ]
+      const running = hosts.start(0, ['polycast', 'send', 'late', ...flags])
+      await until('two hosts have their receipts', () => running.printed().split('"event":"receipt"').length === 3)
+      await hosts.must(0, `: >${status}`)
+      const receipts = Object.values(receiptsOf(await running.result, code))
+      assert.deepEqual(
+        receipts.map((one) => one.status),
+        ['done', 'done', status],
+      )
+      assert.match(await hosts.must(2, 'cd /home/deploy/late; cat current/index .polycast-releases.json'), /^done\n.*send-/s)
+    })
 })

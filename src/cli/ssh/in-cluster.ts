@@ -15,7 +15,7 @@ import { follow } from '../send/send.ts'
 import type { CommandSettings } from './ssh-context.ts'
 import { closingNotes } from './ssh-notes.ts'
 
-export type Job = Pick<ClusterSettings, 'file' | 'releaseDest' | 'hooks' | 'undoSteps' | 'mayForwardAgent'>
+export type Job = Pick<ClusterSettings, 'file' | 'releaseDest' | 'hooks' | 'undoSteps' | 'mayForwardAgent' | 'mayBeginEarly'>
 
 /** Calls `run` with a temporary cluster of the hosts, and with the time that is left of `--timeout` (0 for no limit). */
 export async function inCluster(

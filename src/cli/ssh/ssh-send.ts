@@ -58,7 +58,8 @@ async function wayOf({ sshWay }: SshFlags): Promise<SendingSettings['way']> {
 
 async function sendInOneCluster(context: Context, given: SendOrder, hooked: Hooked, options: Options): Promise<number> {
   const { inCluster, placesOf, showOverSsh } = await import('./in-cluster.ts')
-  const job = { ...hooked, ...(await placesOf(given)) }
+  // A host that is down counts against --max-failed, so a rollout has to know of it before its first batch.
+  const job = { ...hooked, ...(await placesOf(given)), mayBeginEarly: given.batch === undefined && given.maxFailed === undefined }
   await refuseEmptyRelease(given)
   return inCluster(context, await commandSettings(context, options), job, async (cluster, timeoutMs) => {
     if (cluster.history.some(({ id }) => id === given.id))

@@ -32,6 +32,11 @@ export interface LoginSettings {
   readonly mayForwardAgent?: boolean
 }
 
+/** How long hosts that are ready wait for the next one. Slow logins lie further apart, so the time grows with the slowest so far. */
+export function patienceAfter(loginMs: number): number {
+  return Math.max(2000, 2 * loginMs)
+}
+
 export class Logins {
   readonly #settings: LoginSettings
   readonly #waiting: (() => void)[] = []

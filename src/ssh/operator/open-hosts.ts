@@ -24,11 +24,11 @@ export type OpenedHost<Prepared> = { readonly target: SshTarget } & (
   | { readonly session?: undefined; readonly error: PolycastError }
 )
 
-/** `prepare` runs for each host as soon as its process has started. The caller closes the sessions. Never rejects. */
+/** Returns a promise for each target, and none rejects. `prepare` runs as soon as a host's process has started. The caller closes the sessions. */
 export function openHosts<Prepared>(
   settings: HostSettings,
   prepare: (session: HostSession) => Promise<Prepared>,
-): Promise<OpenedHost<Prepared>[]> {
+): Promise<OpenedHost<Prepared>>[] {
   const { targets, signal, onProgress, logins = new Logins(settings) } = settings
   const supply = new ProgramSupply(settings)
   const counts = { connecting: targets.length, starting: 0, ready: 0, failed: 0 }
@@ -57,5 +57,5 @@ export function openHosts<Prepared>(
     }
   }
   onProgress(counts)
-  return Promise.all(targets.map(open))
+  return targets.map(open)
 }

@@ -36,6 +36,8 @@ export interface Member {
   readonly outbound?: { readonly seed: string; readonly site: string; readonly seenAddress: string; readonly isLimited?: true }
   /** Set for a dead member that cannot come back, such as a host whose ssh has failed. */
   readonly loss?: ErrorBody
+  /** Set for a dead member that will soon either join or get a `loss`, such as a host whose ssh is still connecting. */
+  readonly isAwaited?: true
   /** The member takes no deliveries, like the operator's machine of a command over ssh. */
   readonly isSenderOnly?: true
 }

@@ -38,6 +38,8 @@ export interface KnownMember {
   readonly address: string
   /** Set if the member cannot come back, and gives the reason. No order waits for the member then. */
   readonly loss?: Failure | undefined
+  /** Set if the member will soon either join or get a `loss`. An order waits for that beyond the grace period. */
+  readonly isAwaited?: true | undefined
 }
 
 /** The ticket that the receivers get. An order with nothing to fetch has a supply that is always open and never renewable. */

@@ -327,7 +327,9 @@ export class RunningDelivery<Request> {
   #beginGrace(recipient: Recipient): void {
     const { now, options } = this.#context
     const { name, receipt } = recipient
-    if (receipt === undefined && options.members.get(name)?.loss !== undefined) return this.#settleAbsent(recipient)
+    const member = options.members.get(name)
+    if (member?.isAwaited === true) return
+    if (receipt === undefined && member?.loss !== undefined) return this.#settleAbsent(recipient)
     if (!this.policy.waitsUntilTimeout && receipt === undefined && !this.#graces.has(name)) this.#graces.set(name, now + options.graceMs)
   }
 

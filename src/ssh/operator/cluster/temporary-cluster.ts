@@ -13,11 +13,12 @@ import type { Steps } from '../../../agent/deliveries/orders/rolling/steps.ts'
 import type { HostSession } from '../host-session.ts'
 import { operatorName } from '../../shared/host-list.ts'
 import type { PortPlace, SitePlace } from '../../host/peer-port.ts'
-import { openHosts, type HostSettings } from '../open-hosts.ts'
+import { openHosts, type HostSettings, type OpenedHost } from '../open-hosts.ts'
+import { patienceAfter } from '../logins.ts'
+import { AbsentHosts } from './absent-hosts.ts'
 import { ClusterKeys } from './cluster-keys.ts'
 import type { AgentWishes } from '../../host/host-agent.ts'
 import { findSites, type ProbedHost } from './host-sites.ts'
-import { LostHosts } from './lost-hosts.ts'
 import { mergedHistory } from './merged-history.ts'
 import { validEntries } from '../../shared/release-log.ts'
 import { HOOK_TIMEOUTS_PER_SWITCH } from '../../shared/switch-time.ts'
@@ -27,10 +28,14 @@ import { claimState, type StateFolder } from '../../shared/state-folder.ts'
 const STEP_MS = 60_000
 /** If a host takes longer than this to settle, the operator is told which host the command is waiting for. */
 const NOTE_AFTER_MS = 2000
+/** A host that joins late gets its own copy from this machine. So the cluster begins early only if at most this many are missing. */
+const MAX_LATE_HOSTS = 7
 
 export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' | 'releaseDest' | 'hooks' | 'hookTimeoutMs'> {
   /** The names of the hooks that an undo runs in place of those in the history. */
   readonly undoSteps?: Pick<Steps, 'hook' | 'before'>
+  /** The cluster may begin without a few hosts whose logins take long. */
+  readonly mayBeginEarly?: boolean
   /** Called if the agent of this machine cannot go on. */
   readonly onFatal: (error: PolycastError) => void
 }
@@ -51,9 +56,12 @@ export class TemporaryCluster {
   readonly failures: Map<string, PolycastError> = new Map()
   readonly #settings: ClusterSettings
   readonly #keys = new ClusterKeys()
-  readonly #lost = new LostHosts()
+  readonly #absent = new AbsentHosts()
   readonly #joins = new Map<string, () => void>()
-  #hosts: readonly ReadyHost[] = []
+  readonly #hosts: ReadyHost[] = []
+  /** Ends the start of the hosts that are not ready yet. */
+  readonly #stop = new AbortController()
+  #admitting: Promise<unknown> | undefined
   #state: StateFolder | undefined
   #seed: Agent | undefined
 
@@ -61,22 +69,18 @@ export class TemporaryCluster {
     this.#settings = settings
   }
 
-  /** Resolves with the URL of the API once each host is a member or has failed. `close` must follow in any case. */
+  /** Resolves with the URL of the API once each host is a member, has failed or is late. `close` must follow in any case. */
   async open(): Promise<string> {
     const { releaseDest, signal } = this.#settings
-    const failed = new AbortController()
-    const opening = openHosts({ ...this.#settings, signal: AbortSignal.any([signal, failed.signal]) }, (session) => this.#prepare(session))
-    const [opened] = await Promise.all([opening, this.#startSeed().catch((error: unknown) => failed.abort(error))])
-    this.#hosts = opened.flatMap((host) => (host.session === undefined ? [] : host.prepared))
-    failed.signal.throwIfAborted()
-    for (const { target, error } of opened) if (error !== undefined) this.#lose(target.name, error)
-    for (const { session } of this.#hosts) onAbort(session.shell.ended, () => this.#lose(session.name, session.shell.ended.reason))
+    const [late] = await Promise.all([this.#openHosts(), this.#startSeed().catch((error: unknown) => this.#stop.abort(error))])
+    this.#stop.signal.throwIfAborted()
     if (releaseDest !== undefined) {
       const merged = mergedHistory(releaseDest, new Map(this.#hosts.map(({ session, releases }) => [session.name, releases])))
       this.history = merged.map((entry) => withSteps(entry, this.#settings.undoSteps))
     }
     this.sites = await this.#findSites()
-    await Promise.allSettled(this.#hosts.map((host) => step(host.session, this.#join(host), signal)))
+    await Promise.allSettled(this.#hosts.map((host) => step(host.session, this.#join(host, this.sites.get(host.session.name)!), signal)))
+    this.#admitting = Promise.allSettled(late.map((opening, index) => this.#admitLate(opening, index)))
     return `http://${this.#seed!.info.addresses.http}`
   }
 
@@ -96,11 +100,57 @@ export class TemporaryCluster {
 
   /** Ends the hosts' processes and this machine's agent. */
   async close(): Promise<void> {
+    this.#stop.abort(fail('cancelled', { reason: 'the command has ended' }))
+    await this.#admitting
     await this.#shareReleases((name, { message }) =>
       this.#settings.note(`${name} could not record the release for a later undo: ${message}`),
     )
     await Promise.all([this.#seed?.stop(), ...this.#hosts.map(({ session }) => session.close())])
     await this.#state?.release()
+  }
+
+  /** Resolves once all hosts are ready or have failed, or once the last few have been silent for a while. Returns these. */
+  async #openHosts(): Promise<Promise<OpenedHost<ReadyHost>>[]> {
+    const { targets, releaseDest, mayBeginEarly, signal } = this.#settings
+    let [loginMs, isOver, cancelWait, beginEarly] = [0, false, (): void => undefined, (): void => undefined]
+    const impatient = new Promise<void>((resolve) => (beginEarly = resolve))
+    const onProgress: HostSettings['onProgress'] = (counts) => {
+      cancelWait()
+      if (isOver) return
+      this.#settings.onProgress(counts)
+      // A release builds on the history that most hosts know.
+      const isEnough = counts.ready > (releaseDest === undefined ? 0 : counts.connecting)
+      if (mayBeginEarly === true && isEnough && counts.starting === 0 && counts.connecting <= MAX_LATE_HOSTS)
+        cancelWait = awakeClock.schedule(patienceAfter(loginMs), beginEarly)
+    }
+    const openings = openHosts({ ...this.#settings, onProgress, signal: AbortSignal.any([signal, this.#stop.signal]) }, (session) => {
+      loginMs = Math.max(loginMs, session.shell.loginMs)
+      return this.#prepare(session)
+    })
+    const opened = new Map<number, OpenedHost<ReadyHost>>()
+    await Promise.race([Promise.all(openings.map(async (opening, index) => opened.set(index, await opening))), impatient])
+    isOver = true
+    cancelWait()
+    for (const [index, { name }] of targets.entries()) {
+      if (opened.has(index)) this.#take(opened.get(index)!)
+      else this.#absent.expect(name)
+    }
+    return openings.filter((_, index) => !opened.has(index))
+  }
+
+  #take(host: OpenedHost<ReadyHost>): void {
+    if (host.session === undefined) return this.#lose(host.target.name, host.error)
+    const { name, shell } = host.session
+    this.#hosts.push(host.prepared)
+    onAbort(shell.ended, () => this.#lose(name, shell.ended.reason))
+  }
+
+  /** A late host is a site of its own. Like one that is down, it has had no vote on the history. */
+  async #admitLate(opening: Promise<OpenedHost<ReadyHost>>, index: number): Promise<void> {
+    const host = await opening
+    this.#take(host)
+    if (host.session !== undefined)
+      await step(host.session, this.#join(host.prepared, { site: `late-${index}`, address: undefined }), this.#stop.signal)
   }
 
   async #startSeed(): Promise<void> {
@@ -112,7 +162,7 @@ export class TemporaryCluster {
       flags: { name, data: this.#state.dataDirectory, seed: 'true', bind: '127.0.0.1', 'swarm-port': '0' },
       temporary: {
         material: this.#keys.issue(name, 'seed'),
-        membership: (gossip) => this.#lost.over(gossip),
+        membership: (gossip) => this.#absent.over(gossip),
         earlierReleases: () => this.history,
       },
       fileBytes: file?.bytes,
@@ -148,19 +198,19 @@ export class TemporaryCluster {
     return findSites(probed)
   }
 
-  async #join({ session, place }: ReadyHost): Promise<void> {
+  async #join({ session, place }: ReadyHost, site: SitePlace): Promise<void> {
     const { name } = session
     const seed = parseAddress(this.#seed!.info.addresses.swarm, 0)!
     session.connect = () => connect({ ...seed, noDelay: true })
     const joined = new Promise<void>((resolve) => this.#joins.set(name, resolve))
     const port = place?.port === this.#settings.relayPort ? place.port : 0
-    await session.call('agent.start', { ...this.sites.get(name)!, port, material: this.#keys.issue(name, 'node'), now: Date.now() })
+    await session.call('agent.start', { ...site, port, material: this.#keys.issue(name, 'node'), now: Date.now() })
     await joined
   }
 
   #lose(name: string, error: PolycastError): void {
     this.failures.set(name, error)
-    this.#lost.add(name, error)
+    this.#absent.lose(name, error)
   }
 
   async #shareReleases(onFailure: (host: string, error: PolycastError) => void): Promise<void> {

@@ -28,10 +28,11 @@ export async function installHosts(settings: HostSettings, wish: FleetWish): Pro
   tagsIn({ tag })
   if (token !== undefined) readJoinToken(token)
   if (join !== undefined) placesIn(join)
-  const opened = await openHosts(settings, async (session): Promise<FleetHost> => {
+  const openings = openHosts(settings, async (session): Promise<FleetHost> => {
     const call = limitedCalls(session)
     return { listedAs: session.name, call, facts: await call('install.inspect', { listedAs: session.name, service }) }
   })
+  const opened = await Promise.all(openings)
   const unlisten = onAbort(settings.signal, () => {
     for (const { session } of opened) session?.shell.abort(settings.signal.reason)
   })

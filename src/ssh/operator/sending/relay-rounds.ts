@@ -4,16 +4,14 @@
  */
 import type { Clock } from '../../../agent/base/time/clock.ts'
 import type { SshTarget } from '../../shared/host-list.ts'
-
-/** The least time for which a round waits for the next host. */
-const MIN_PATIENCE_MS = 2000
+import { patienceAfter } from '../logins.ts'
 
 export class RelayRounds {
   readonly #clock: Pick<Clock, 'schedule'>
   readonly #run: (targets: readonly SshTarget[]) => Promise<void>
   /** The hosts that may still join. */
   #undecided: number
-  #patienceMs = MIN_PATIENCE_MS
+  #loginMs = 0
   #next: { readonly targets: SshTarget[]; readonly begin: () => void; readonly ended: Promise<void> } | undefined
   #last: Promise<unknown> = Promise.resolve()
   #cancelWait: () => void = () => undefined
@@ -24,9 +22,8 @@ export class RelayRounds {
     this.#run = run
   }
 
-  /** Slow logins lie further apart, so a round waits longer for the next one. */
   noteLogin(ms: number): void {
-    this.#patienceMs = Math.max(this.#patienceMs, 2 * ms)
+    this.#loginMs = Math.max(this.#loginMs, ms)
   }
 
   /** A host will not join. */
@@ -39,7 +36,7 @@ export class RelayRounds {
     const round = (this.#next ??= this.#open())
     round.targets.push(target)
     this.#cancelWait()
-    this.#cancelWait = this.#clock.schedule(this.#patienceMs, () => this.#release())
+    this.#cancelWait = this.#clock.schedule(patienceAfter(this.#loginMs), () => this.#release())
     this.pass()
     return round.ended
   }

@@ -30,7 +30,13 @@ export function coordinatorOptions(
       get(name) {
         const member = calls.member(name)
         return (
-          member && { status: member.status, isStopped: member.isStopped === true, address: calls.addressOf(member), loss: member.loss }
+          member && {
+            status: member.status,
+            isStopped: member.isStopped === true,
+            address: calls.addressOf(member),
+            loss: member.loss,
+            isAwaited: member.isAwaited,
+          }
         )
       },
       live: () => calls.live().map(({ name }) => name),
