@@ -57,16 +57,19 @@ case $XDG_CACHE_HOME in /*) set -- "$XDG_CACHE_HOME" "$@" ;; *) [ ! -d "$HOME" ]
 /** The loader that Node's builds for glibc name. It is missing on NixOS, in appliances, and in a 32-bit system on a 64-bit kernel. */
 const LOADERS: Readonly<Record<Processor, string>> = { x64: '/lib64/ld-linux-x86-64.so.2', arm64: '/lib/ld-linux-aarch64.so.1' }
 
-/** Without arguments, glibc's loader prints its usage or asks for a program. NixOS has a stand-in at its path, which does neither. */
+/**
+ * Without arguments, glibc's loader prints its usage or asks for a program. NixOS has a stand-in at its path, which does neither.
+ * A system with glibc may have musl's loader too, so that one counts last.
+ */
 const EXAMINATION = `
-case $($loader 2>&1) in *'Usage: ld.so'* | *'missing program name'*) ;; *) echo tool=no-loader ;; esac
+case $($loader 2>&1) in *'Usage: ld.so'* | *'missing program name'*) ;; *) loader=; echo tool=no-loader ;; esac
 unset NODE_OPTIONS
 for tool in gzip curl wget bash sha256sum shasum openssl; do command -v $tool >/dev/null && echo tool=$tool; done
 dd iflag=fullblock count=0 && echo tool=dd
 [ "$(printf ab | { head -c 1; cat; })" = ab ] && echo tool=head
 case $(wget --version) in GNU*) echo tool=gnu-wget ;; esac
 echo "node=$(node -v)"
-echo libc=$(getconf GNU_LIBC_VERSION || ldd --version 2>&1 || ls /lib/ld-musl-*)
+echo libc=$(getconf GNU_LIBC_VERSION || ldd --version 2>&1 || [ -n "$loader" ] || ls /lib/ld-musl-*)
 case $(PATH=$PATH:/sbin:/usr/sbin; ldconfig -p) in
   *libstdc++.so.6*) ;;
   *libc.so.6*) [ -n "$LD_LIBRARY_PATH" ] || echo tool=no-libstdc++ ;;
