@@ -24,7 +24,7 @@ export type OpenedHost<Prepared> = { readonly target: SshTarget } & (
   | { readonly session?: undefined; readonly error: PolycastError }
 )
 
-/** Returns a promise for each target, and none rejects. `prepare` runs as soon as a host's process has started. The caller closes the sessions. */
+/** Returns a promise for each target. None rejects. `prepare` runs once a host's process has started. The caller closes the sessions. */
 export function openHosts<Prepared>(
   settings: HostSettings,
   prepare: (session: HostSession) => Promise<Prepared>,
