@@ -40,7 +40,8 @@ export async function sendOverSsh(from: string | ((context: Context) => Promise<
     await warnOfIdleFlags(context, given)
     // If the path is missing, the cluster's checks report that.
     const found = isAbsolute(given.source) ? await stat(nativePath(given.source)).catch(() => undefined) : undefined
-    if (found !== undefined && given.placing?.replace !== true && CLUSTER_FIELDS.every((field) => given[field] === undefined))
+    const isPlain = given.placing?.replace !== true && CLUSTER_FIELDS.every((field) => given[field] === undefined)
+    if (found !== undefined && isPlain && way !== 'relay')
       return sendPath(context, given, job, { ...(await commandSettings(context, options)), way, isTree: found.isDirectory() })
     if (options.sshWay === 'direct' && (found !== undefined || !isAbsolute(given.source)))
       context.note('polycast: This delivery takes the relayed way, because a shell alone cannot make it.\n')
@@ -49,7 +50,7 @@ export async function sendOverSsh(from: string | ((context: Context) => Promise<
 }
 
 /** Errors: usage. */
-async function wayOf({ sshWay }: SshFlags): Promise<SendingSettings['way']> {
+async function wayOf({ sshWay }: SshFlags): Promise<(typeof SSH_WAYS)[number]> {
   const given = sshWay ?? (process.env['POLYCAST_SSH_WAY']?.trim().toLowerCase() || 'auto')
   const way = SSH_WAYS.find((one) => one === given)
   if (way === undefined) throw await failure('usage', { reason: `POLYCAST_SSH_WAY is ${given}, and must be auto, direct or relay.` })

@@ -23,7 +23,7 @@ import { SendReport, type SshWay } from './send-report.ts'
 import { WayChoice } from './ssh-way-choice.ts'
 
 export interface SendingSettings extends HostSettings, Pick<DirectOrder, 'hook'> {
-  readonly way: SshWay | 'auto'
+  readonly way: 'direct' | 'auto'
   readonly isTree: boolean
   readonly logins: Logins
   /** Gives the order to a temporary cluster of these hosts, and passes its events on. */
@@ -82,9 +82,9 @@ class HostSending {
   }
 
   async run(): Promise<ReturnType<SendReport['end']>> {
-    const { targets, way, signal } = this.#settings
+    const { targets, signal } = this.#settings
     const fatal = (error: unknown): void => this.#failure.abort(error)
-    if (way !== 'relay') await this.#prepare()
+    await this.#prepare()
     this.#report.begin()
     await Promise.all(targets.map((target) => this.#serve(target).catch(fatal)))
     this.#reading.abort()
@@ -109,7 +109,7 @@ class HostSending {
   async #serve(target: SshTarget): Promise<void> {
     const { way, logins } = this.#settings
     const shell = await this.#logIn(target)
-    const isRelayed = shell !== undefined && (way === 'relay' || (await this.#sendDirectly(shell, way === 'auto')))
+    const isRelayed = shell !== undefined && (await this.#sendDirectly(shell, way === 'auto'))
     this.#choice.forget(target.name)
     if (--this.#readers === 0) this.#stopReading()
     if (isRelayed || (shell !== undefined && this.#order.dryRun === true)) logins.keep(shell)
