@@ -69,7 +69,7 @@ dd iflag=fullblock count=0 && echo tool=dd
 [ "$(printf ab | { head -c 1; cat; })" = ab ] && echo tool=head
 case $(wget --version) in GNU*) echo tool=gnu-wget ;; esac
 echo "node=$(node -v)"
-echo libc=$(getconf GNU_LIBC_VERSION || ldd --version 2>&1 || [ -n "$loader" ] || ls /lib/ld-musl-*)
+echo libc=$(getconf GNU_LIBC_VERSION || ldd --version 2>&1 || [ -n "$loader" ] || ls /lib/ld-musl-$(uname -m).so.1)
 case $(PATH=$PATH:/sbin:/usr/sbin; ldconfig -p) in
   *libstdc++.so.6*) ;;
   *libc.so.6*) [ -n "$LD_LIBRARY_PATH" ] || echo tool=no-libstdc++ ;;
