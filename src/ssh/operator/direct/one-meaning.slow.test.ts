@@ -24,6 +24,8 @@ const TEXTS = ['', 'one', 'two', 'three\n', 'text '.repeat(2000)]
 const FILE_MODES = [0o644, 0o644, 0o600, 0o755, 0o664, 0o444]
 const DIRECTORY_MODES = [0o755, 0o755, 0o750, 0o777]
 const STEPS = 8
+/** A host with the least tools runs no agent, so a delivery that needs one ends its sequence. */
+const NO_AGENT = Symbol('no agent')
 
 type Way = 'agent' | 'direct' | 'both'
 
@@ -44,14 +46,16 @@ async function playSequence(t: TestContext, tools: Tools, seed: number, counts: 
   const source = join(host.sources, 'app')
   fs.mkdirSync(source)
   fs.mkdirSync(host.records, { recursive: true, mode: 0o700 })
-  // Without `stat`, no time is known, and a host without it never runs an agent.
   const ways: Way[] = tools === 'least' ? ['agent', 'direct'] : ['agent', 'direct', 'both']
+  // A link may lead out of a destination, so each has a parent of its own.
+  for (const way of ways) fs.mkdirSync(host.at(way))
+  // Without `stat`, no time is known.
   const hasTimes = tools !== 'least' && random.below(3) === 0
   for (let step = 0; step < STEPS; step++) {
     for (let left = step === 0 ? 20 : random.below(6); left > 0; left--) edit([source], random, tools)
     for (let left = step === 0 ? 0 : random.below(3); left > 0; left--)
       edit(
-        ways.map((way) => host.at(way)),
+        ways.map((way) => host.at(way, 'app')),
         random,
         tools,
       )
@@ -60,20 +64,23 @@ async function playSequence(t: TestContext, tools: Tools, seed: number, counts: 
     const isDirectInTurn = random.below(2) === 0
     const results: unknown[] = []
     for (const way of ways) {
-      const byAgent = (): Promise<unknown> => writeAsAgent(host, way, placing, exclude)
+      const byAgent = (): Promise<unknown> => writeAsAgent(host, `${way}/app`, placing, exclude)
+      const before = treeAt(host.at(way), hasTimes)
       const directly = async (): Promise<unknown> => {
         try {
-          const { files } = await host.send('app', way, { placing, exclude })
+          const { files } = await host.send('app', `${way}/app`, { placing, exclude })
           counts.direct++
           return files
         } catch (error) {
           if (!(error instanceof NeedsAgent)) throw error
+          assert.deepEqual(treeAt(host.at(way), hasTimes), before, `TEST_SEED=${seed}, step ${step}: changed before giving up`)
           counts.relayed++
-          return byAgent()
+          return tools === 'least' ? NO_AGENT : byAgent()
         }
       }
       const outcome = way === 'agent' || (way === 'both' && !isDirectInTurn) ? byAgent() : directly()
       const told = await outcome.catch((error: Error & { code: string }) => error.code ?? Promise.reject(error))
+      if (told === NO_AGENT) return
       const isTimed = hasTimes && typeof told !== 'string'
       results.push({
         told: JSON.parse(JSON.stringify(told).replaceAll(new RegExp(`\\b${way}\\b`, 'g'), 'DEST')),
