@@ -164,7 +164,7 @@ export class LinkMachine {
 
   // ---- out ----
 
-  /** A call or its answer goes over the link, in either direction. */
+  /** A call or its answer goes over the link, in either direction, or this side begins to wait for the other one. */
   used(now: number): void {
     this.#silence.used(now)
   }

@@ -489,6 +489,7 @@ export class Link implements LinkOutlet {
     if (this.isClosed) return Promise.resolve(undefined)
     return new Promise((resolve) => {
       this.#waiting.push(resolve)
+      this.#machine.used(this.#options.now())
       this.#machine.ping(this.#options.now())
     })
   }
@@ -527,6 +528,8 @@ export class Link implements LinkOutlet {
   #channel(swarmId: string): number {
     const known = this.#channels.ours.get(swarmId)
     if (known !== undefined) return known
+    // A router may have forgotten an idle link. An outbound member's calls take another one, so they would not show that.
+    this.#machine.used(this.#options.now())
     const channel = this.#channels.open(swarmId)
     const proofs = this.#options.owner.guard?.passes.proofsFor(this.name, swarmId)
     this.#writeCounted(encodeFrame(channel, { type: 'open', swarmId: fromHex(swarmId)!, ...(proofs === undefined ? {} : { proofs }) }))

@@ -268,6 +268,23 @@ test('a connection without a complete hello is closed, even if it keeps sending 
   assert.equal(node.links.count, 0)
 })
 
+test('when a router has forgotten an idle link, a new content does not wait for the long timeout of idle links', async (t) => {
+  let time = 1000
+  const node = await LinksNode.open(t, 'n', () => time)
+  const socket = (await speakTo(node, t, hello('x'))).resume()
+  await until('it is greeted', () => node.last !== undefined)
+  const link = node.last!
+  // Each write is a sign of life, and the last one comes when the link has long been unused.
+  time += 9000
+  socket.write(encodedPing())
+  await until('the ping has come', () => link.heardAt === time)
+  link.send(SWARM, { type: 'have', ranges: [0, 5] })
+  time += 8500
+  // The node skips the first check after this jump of its clock, and makes the next one a second later.
+  await until('it is closed', () => (time += 2) > 0 && link.isClosed)
+  assert.match(node.closed.join(), /^nothing was heard for 1?\d s$/)
+})
+
 test('when a dial connects but gets no hello, its error says that the port is open, unlike a refused dial', async (t) => {
   const mute = createServer((socket) => socket.on('error', () => undefined).resume())
   mute.listen(0, '127.0.0.1')
