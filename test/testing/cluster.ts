@@ -10,7 +10,7 @@ import { spawn, type ChildProcessByStdio } from 'node:child_process'
 import { createCipheriv, createHash } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { Agent as Connections, request, type IncomingMessage } from 'node:http'
 import { tmpdir } from 'node:os'
@@ -38,6 +38,7 @@ export const PATIENCE_MS = 180_000
 /** Each look at a condition costs CPU in the test and in its agents. So the pauses grow to a tenth of the time waited. */
 const POLL_MS = { least: 20, most: 200, share: 0.1 }
 const MAX_LOG_LINES = 20_000
+const SHOWN_LOG_LINES = 10
 const KEPT_CONNECTIONS = new Connections({ keepAlive: true })
 
 /** The result of a command of the CLI. */
@@ -72,11 +73,16 @@ export interface AgentStart {
 type AgentProcess = ChildProcessByStdio<null, Readable, Readable>
 
 /** Processes that run; a test process that is ended itself takes them with it. */
-const running = new Set<AgentProcess>()
+const running = new Map<AgentProcess, Agent>()
 process.on('exit', () => {
-  for (const child of running) child.kill('SIGKILL')
+  for (const child of running.keys()) child.kill('SIGKILL')
 })
-for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => process.exit(1))
+process.on('SIGINT', () => process.exit(1))
+// The runner sends this signal to a test that hangs, and shows its output.
+process.on('SIGTERM', () => {
+  for (const { log } of running.values()) for (const line of log.slice(-SHOWN_LOG_LINES)) writeSync(2, `${JSON.stringify(line)}\n`)
+  process.exit(1)
+})
 
 /** Resolves once the condition holds. Rejects with the description `what` when that takes too long. */
 export async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
@@ -277,7 +283,7 @@ export class Agent {
     const child = launch(launcher, args, this.#options.main)
     this.#process = child
     this.#stderr = ''
-    running.add(child)
+    running.set(child, this)
     const ended = once(child, 'close').finally(() => running.delete(child))
     this.#ended = ended
     createInterface({ input: child.stderr }).on('line', (line) => this.#logged(line))

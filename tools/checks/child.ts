@@ -2,7 +2,7 @@
  * Child processes of the checks. Each leads its own process group, so a test's leftover processes end with it, and a time limit ends the
  * whole group. Output is kept and not printed: the caller decides whether to show it.
  */
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
@@ -48,6 +48,7 @@ const LOOKS_PER_LIMIT = 30
 /** A process that a test has just killed stays in its group until it has ended and was reaped. It gets this long for that, ms. */
 const ENDING_MS = 3000
 const POLL_MS = 50
+const LAST_WORDS_MS = 2000
 
 const groups = new Set<number>()
 
@@ -77,17 +78,20 @@ export async function runChild(command: string, args: readonly string[], options
       output = (output + text).slice(-OUTPUT_LIMIT)
     })
   }
+  const exited = new Promise<number>((resolve) => child.once('exit', (code) => resolve(code ?? 128)))
   let isOverLimit = false
   const end = (): void => {
+    if (isOverLimit) return
     isOverLimit = true
-    killGroup(pid)
+    output += `\nstill running:\n${processesOf(pid)}`
+    // The child gets a moment to say what it was waiting for.
+    child.kill('SIGTERM')
+    void Promise.race([exited, sleep(LAST_WORDS_MS, undefined, { ref: false })]).then(() => killGroup(pid))
   }
   const timer = setTimeout(end, options.limitMs)
   const watch = options.progress && whenStalled(options.progress, end)
   const closed = new Promise<void>((resolve) => child.once('close', () => resolve()))
-  const status = await new Promise<number>((resolve) => {
-    child.once('exit', (code) => resolve(code ?? 128))
-  })
+  const status = await exited
   clearTimeout(timer)
   clearInterval(watch)
   for (let waitedMs = 0; waitedMs < ENDING_MS && killGroup(pid, 0); waitedMs += POLL_MS) await sleep(POLL_MS)
@@ -105,6 +109,12 @@ function whenStalled({ file, limitMs }: NonNullable<ChildOptions['progress']>, o
     knownBytes = bytes
     if (idleLooks === LOOKS_PER_LIMIT) onStalled()
   }, limitMs / LOOKS_PER_LIMIT)
+}
+
+/** A line for each process of a group. Empty on a machine without `ps`. */
+function processesOf(group: number): string {
+  const listed = spawnSync('ps', ['-A', '-o', 'pgid=,stat=,time=,args='], { encoding: 'utf8' }).stdout ?? ''
+  return (listed.match(new RegExp(`^ *${group} .{0,200}`, 'gm')) ?? []).map((line) => `${line}\n`).join('')
 }
 
 /** @returns whether the group had a process left. */
