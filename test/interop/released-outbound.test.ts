@@ -31,6 +31,9 @@ test('an older seed works beside outbound members, and is reported as too old', 
       assert.equal(await hashOf(member.received(sender.name)), sha256(bytes))
     }
   }
+  assert.deepEqual(old.logged('taking over a delivery'), [])
+  const alone = await shop.send(await cluster.file('alone', sampleBytes('alone', MIB)), { selector: 'name=old', dest: 'alone' })
+  assert.match(receiptOf(alone, 'old').error?.message ?? '', /older than 0\.4\.0, and cannot reach the outbound member/)
   assert.deepEqual([...new Set(seed.logged('order-misses-outbound').map(({ from }) => from))], ['old'])
   assert.match((await seed.cli('status')).stdout, /do not see the outbound members/)
   assert.match((await shop.cli('event', 'hello', '--report')).stdout, /^3 of 3 /m)

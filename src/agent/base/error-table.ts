@@ -727,6 +727,13 @@ export const ERRORS = {
     message:
       'The agent of {name} is an older version, which does not support an option of this order: permissions, owners, times, deletion, excluded files, dry runs, releases, hooks or batches.',
     advice: 'Upgrade its agent, or send without these options.',
+    variants: {
+      'from-outbound': {
+        message: 'The agent of {name} is older than 0.4.0, and cannot reach the outbound member that has given this order.',
+        advice:
+          'Upgrade its agent, or give the order at a seed. Without batches, it also helps to include a newer seed among the receivers.',
+      },
+    },
     status: 409,
   },
   'member-left': {

@@ -55,7 +55,7 @@ interface IdOptions {
   /** This node asks as the owner of a URL or as a standby, and hands the ticket on. */
   readonly isForSource?: boolean
   /** The members to ask. Default: all live members, seeds first. */
-  readonly among?: readonly Member[]
+  readonly among?: readonly Member[] | undefined
   readonly signal: AbortSignal
 }
 

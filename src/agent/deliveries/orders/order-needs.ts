@@ -26,8 +26,8 @@ export function featuresOf(order: Flagged): Feature[] {
 }
 
 /** An offer or a copy as it travels. It keeps its type, because `readingNeeds` gives the id back. */
-export function withNeeds<Message extends Flagged & { readonly id: string }>(message: Message): Message {
-  const protocol = protocolFor(featuresOf(message))
+export function withNeeds<Message extends Flagged & { readonly id: string }>(message: Message, further: readonly Feature[] = []): Message {
+  const protocol = protocolFor([...featuresOf(message), ...further])
   if (protocol === 0) return message
   const { id, ...rest } = message
   return { ...rest, needs: { protocol, id } } as unknown as Message

@@ -282,7 +282,7 @@ export class LeadershipDriver {
   }
 
   #changesOf({ order, members, hasOrder }: RequestOf<'write'>): Change[] {
-    const { records, time, guard } = this.#parts
+    const { records, calls, time, guard } = this.#parts
     const receipts = [ownerChange(order.lead), ...members.map((name) => memberChange(order, name))]
     if (!hasOrder) return receipts
     const signed = order.signed ?? guard?.sign(wordsOf(order, order.lead.origin), termsOf(order))
@@ -290,7 +290,7 @@ export class LeadershipDriver {
     // The order comes after the receipts, so a replica that has the end also has all of them.
     return [
       ...receipts,
-      ...orderChanges(signed === undefined ? order : { ...order, signed }, time.now()),
+      ...orderChanges(signed === undefined ? order : { ...order, signed }, time.now(), calls.self.outbound !== undefined),
       ...(hasClaim ? [{ key: CLAIM_KEY, value: undefined }] : []),
     ]
   }

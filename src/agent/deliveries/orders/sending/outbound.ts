@@ -23,6 +23,7 @@ import type { WatchedTransfer, YieldWatch, YieldWatches } from '../yield-watches
 import { coordinatorOptions } from './coordinator-options.ts'
 import { explainDelivery, openingNotice } from './delivery-waits.ts'
 import { Followers } from './followers.ts'
+import { OlderReceivers } from './older-receivers.ts'
 import { callReceiver } from './receiver-calls.ts'
 import type { ReceiverCallParts } from './receiver-calls.ts'
 import type { Supply } from './ticket-supplier.ts'
@@ -71,6 +72,7 @@ export class Outbound {
   readonly #parts: OutboundParts
   readonly #abort: AbortController
   readonly #supply: SupplyLine
+  readonly #older: OlderReceivers
   readonly #coordinator: Coordinator<Request>
   readonly #driver: MachineDriver<CoordinatorInput<Request>, CoordinatorOutput<Request>>
   readonly #standstill: Standstill
@@ -103,6 +105,7 @@ export class Outbound {
     if (order.source.kind !== 'path' || order.contentId !== undefined || order.ended !== undefined) this.#endReading()
     if (order.ended !== undefined) this.#resolveEnded()
     this.#supply = this.#supplyLine(source)
+    this.#older = new OlderReceivers(parts, order, abort.signal)
     this.#coordinator = new Coordinator(coordinatorOptions(parts, order, this.#supply, source !== undefined))
     this.#driver = new MachineDriver(this.#coordinator, parts.time, (output) => this.#carryOut(output), { timers: parts.clock })
     this.#yields = parts.yields.watch({
@@ -239,6 +242,7 @@ export class Outbound {
         const delivery = {
           order,
           supply: this.#supply,
+          older: this.#older,
           signal: this.#abort.signal,
           isToBeInvited: (name: string) => this.#isToBeInvited(name),
         }

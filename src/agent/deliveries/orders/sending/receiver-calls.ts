@@ -7,6 +7,7 @@ import { fail, serialiseError } from '../../../base/errors.ts'
 import { offerCallOf } from '../../../cluster/calls/compat/unnumbered-orders.ts'
 import { parseSelector } from '../../../cluster/membership/selector.ts'
 import type { Node } from '../../../cluster/node/node.ts'
+import type { Ticket } from '../../../transfer/data-plane/data-plane.ts'
 import { DELIVERY_ASK, DELIVERY_CANCEL, DELIVERY_NOTICE, DELIVERY_OFFER } from '../delivery-messages.ts'
 import type { OfferParams } from '../delivery-messages.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
@@ -14,6 +15,7 @@ import type { Ledger } from '../ledger/ledger.ts'
 import { featuresOf, flagsOf, withNeeds } from '../order-needs.ts'
 import { termsOf, wordsOf } from '../order-words.ts'
 import type { Ranks } from '../ranks.ts'
+import type { OlderReceivers } from './older-receivers.ts'
 import type { Supply } from './ticket-supplier.ts'
 import type { SupplyLine } from './supply-line.ts'
 import type { ImageKind } from '../image-kind.ts'
@@ -30,6 +32,7 @@ export interface ReceiverCallParts extends Pick<Node, 'calls' | 'time' | 'log' |
 interface CallingDelivery {
   readonly order: OrderRecord
   readonly supply: SupplyLine
+  readonly older: OlderReceivers
   /** Aborts when the delivery ends. Recalls go on after that. */
   readonly signal: AbortSignal
   /** Whether a member will be invited to a multicast session, as far as can be told. */
@@ -58,7 +61,7 @@ export function giveNotice({ calls, guard }: Pick<ReceiverCallParts, 'calls' | '
 /** Never rejects. */
 export async function callReceiver(parts: ReceiverCallParts, delivery: CallingDelivery, call: Call): Promise<CallResult> {
   const { calls, log, callTimeoutMs: timeoutMs, closing, images } = parts
-  const { order, supply, signal } = delivery
+  const { order, supply, older, signal } = delivery
   const { image } = order
   const [callee, about] = [{ name: call.member }, { id: order.id, ...toldLead(order) }]
   try {
@@ -73,7 +76,9 @@ export async function callReceiver(parts: ReceiverCallParts, delivery: CallingDe
         if (image !== undefined) return await (await images()).offer(callee, { ...offer, image }, options)
         const isOutdated = calls.isLive(call.member) && !featuresOf(order).every((feature) => calls.supports(call.member, feature))
         if (isOutdated) throw fail('member-outdated', callee)
-        return await calls.call(callee, { ...DELIVERY_OFFER, name: offerCallOf(flagsOf(order)) }, withNeeds(offer), options)
+        const send = (ticket: Ticket): Promise<CallResult> =>
+          calls.call(callee, { ...DELIVERY_OFFER, name: offerCallOf(flagsOf(order)) }, withNeeds({ ...offer, ticket }), options)
+        return await (older.has(call.member) ? older.offer(call.member, offer.ticket, send) : send(offer.ticket))
       }
       case 'ask':
         return await calls.call(callee, DELIVERY_ASK, about, { timeoutMs, signal })
