@@ -7,7 +7,7 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { main as compileAssemblyScript } from 'assemblyscript/asc'
-import { KERNEL_PAGES as LAYER_PAGES } from '#src/core/layers/kernel/layout.js'
+import { KERNEL_PAGES as LAYER_PAGES } from '#src/core/differences/kernel/layout.js'
 import { KERNEL_PAGES as CODE_PAGES } from '#src/core/multicast/fec/simd-kernel.js'
 
 interface KernelSource {
@@ -24,7 +24,7 @@ const ROOT = path.resolve(import.meta.dirname, '../..')
 const KERNELS: readonly KernelSource[] = [
   { folder: 'src/core/content/kernel', source: 'scan.as.ts', target: 'scan-kernel-bytes.ts' },
   { folder: 'src/core/multicast/fec', source: 'kernel.as.ts', target: 'fec-kernel-bytes.ts', pages: CODE_PAGES },
-  { folder: 'src/core/layers/kernel', source: 'main.as.ts', target: 'layer-kernel-bytes.ts', pages: LAYER_PAGES },
+  { folder: 'src/core/differences/kernel', source: 'main.as.ts', target: 'difference-kernel-bytes.ts', pages: LAYER_PAGES },
 ]
 const LINE_DIGITS = 128
 

@@ -11,7 +11,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { gzipSync } from 'node:zlib'
-import { someFiles, tarOf } from '../../dist/core/layers/testing/tar-fixture.js'
+import { someFiles, tarOf } from '../../dist/core/differences/testing/tar-fixture.js'
 import { Random } from '../../dist/core/lib/random.js'
 import { SecuredCluster } from '../../dist/test/testing/secured-directory.js'
 import { addressesOfHosts, cpuOf, machineCpu, median, onBed, onHost, round, startAgents, stop } from '../bed.mjs'

@@ -14,7 +14,7 @@ import { memoryOf, round, table as markdown } from '../bed.mjs'
 import { compress, nodeApplication, webApplication } from './builds.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const { LayerDifferences } = await import(join(root, 'dist/agent/transfer/layers/layer-differences.js'))
+const { DifferenceThreads } = await import(join(root, 'dist/agent/transfer/differences/difference-threads.js'))
 
 const { values, positionals } = parseArgs({
   options: { images: { type: 'string' }, runs: { type: 'string', default: '3' } },
@@ -84,7 +84,7 @@ function notMeasured(what, why) {
 }
 
 async function measure({ name, compressor, older, newer }) {
-  const differences = new LayerDifferences({ directory: join(work, 'scratch'), keepFreeBytes: 0 })
+  const differences = new DifferenceThreads({ directory: join(work, 'scratch'), keepFreeBytes: 0 })
   const blob = readFileSync(newer)
   const difference = []
   const made = await costOf(async () => {

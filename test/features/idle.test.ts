@@ -26,7 +26,7 @@ const LOADED_LATER = new RegExp(
     'doctor/doctor.js',
     'deliveries/catalog/',
     'uploading/uploads.js',
-    'transfer/layers/',
+    'transfer/differences/',
     'images/distribution/(?!start-images|recent-requests)',
     'blobs/blobs.js',
     'serf-rpc/rpc-server',

@@ -9,7 +9,7 @@ import { SampleArchive, sampleImage } from '#src/agent/images/archives/testing/s
 import type { ImageDetail, ImageList } from '#src/agent/images/distribution/image-schemas.js'
 import { ownPlatform } from '#src/agent/images/distribution/preheat/platforms.js'
 import { digestOf, MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
-import { tarOf } from '#src/core/layers/testing/tar-fixture.js'
+import { tarOf } from '#src/core/differences/testing/tar-fixture.js'
 import { appFiles } from '../testing/app-builds.ts'
 import { Cluster, MAIN, receiptOf, runCli, until, watchCli, type Agent, type CliResult } from '../testing/cluster.ts'
 import { askMirror, get } from '../testing/mirror-client.ts'

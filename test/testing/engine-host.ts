@@ -16,7 +16,7 @@ import path from 'node:path'
 import { createInterface } from 'node:readline'
 import type { TestContext } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { tarOf } from '#src/core/layers/testing/tar-fixture.js'
+import { tarOf } from '#src/core/differences/testing/tar-fixture.js'
 import { MAIN, PATIENCE_MS, sha256, until, type CliResult } from './cluster.ts'
 
 const PUBLIC = ['registry-1.docker.io', 'ghcr.io']

@@ -26,7 +26,7 @@ export const WINGS: Readonly<Record<string, { readonly about: string; readonly r
     about: 'shared parts: errors, threads, the log and metrics, network interfaces, HTTP serving, certificates, tar',
     rooms: 'threads monitoring network serving certificates tar',
   },
-  transfer: { about: 'reads, stores and moves bytes', rooms: 'sources store layers multicast data-plane' },
+  transfer: { about: 'reads, stores and moves bytes', rooms: 'sources store differences multicast data-plane' },
   cluster: {
     about: 'who the members are, and how they talk to each other',
     rooms: 'membership gossip serf-rpc calls records node etcd',
@@ -111,8 +111,9 @@ export const ROOMS: readonly Room[] = [
     isPure: true,
   },
   {
-    folder: 'src/core/layers',
-    about: 'takes gzip layers of images apart and puts them together bit for bit; the difference between two (`kernel/`: AssemblyScript)',
+    folder: 'src/core/differences',
+    about:
+      'takes gzip, zip and any other bytes apart, and puts them together bit for bit; the difference between two versions (`kernel/`: AssemblyScript)',
     mayImport: ['src/core/lib', 'src/core/wire'],
     isPure: true,
   },
@@ -178,7 +179,11 @@ export const ROOMS: readonly Room[] = [
     "contents on disk: journal, side files, chunk index, quota; bytes that are in the machine's own files (`content-location.ts`)",
     'sources',
   ),
-  agentRoom('layers', 'makes and applies differences between layers, in threads of their own, while blobs still arrive', 'threads store'),
+  agentRoom(
+    'differences',
+    'makes and applies differences between layers and between files, in threads of their own, while their bytes still arrive',
+    'threads store',
+  ),
   agentRoom(
     'multicast',
     '`sockets/`: many datagrams per system call; `session/`: the thread that drives sessions; `discovery/` and `reach/` run in ' +
@@ -231,7 +236,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'contents',
     'brings a content to this node: from its source, from members, or rebuilt from an older build',
-    'serving membership sources store layers data-plane calls records node',
+    'serving membership sources store differences data-plane calls records node',
   ),
   agentRoom(
     'releases',

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFile, writeFile } from 'node:fs/promises'
 import type { ContentList } from '#src/agent/api/http/schemas/schemas.js'
-import { tarOf } from '#src/core/layers/testing/tar-fixture.js'
+import { tarOf } from '#src/core/differences/testing/tar-fixture.js'
 import { appFiles } from '../../testing/app-builds.ts'
 import { MAIN, until } from '../../testing/cluster.ts'
 import type { ImageLayout } from './image-layout.ts'

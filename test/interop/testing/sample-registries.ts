@@ -13,7 +13,7 @@ import { readFileSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { gzipSync } from 'node:zlib'
-import { tarOf } from '#src/core/layers/testing/tar-fixture.js'
+import { tarOf } from '#src/core/differences/testing/tar-fixture.js'
 
 const [address, directory] = process.argv.slice(2)
 const OCI = 'application/vnd.oci.image'

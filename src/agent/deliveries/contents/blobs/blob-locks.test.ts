@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test, { type TestContext } from 'node:test'
 import { fail } from '../../../base/errors.ts'
-import type { LayerDifferences } from '../../../transfer/layers/layer-differences.ts'
+import type { DifferenceThreads } from '../../../transfer/differences/difference-threads.ts'
 import { gate, until } from '../../../base/testing/test-time.ts'
 import { BlobBed, digestOf, readAll } from '../testing/blob-bed.ts'
 import { blobKey, keyRanges } from './blob-key.ts'
@@ -176,7 +176,7 @@ test('a difference is for the member that proves the keys of both builds', async
       yield* [Uint8Array.of(1), Uint8Array.of(2)]
     },
     async *apply() {},
-  } as unknown as LayerDifferences
+  } as unknown as DifferenceThreads
   const bed = await BlobBed.open(t, ['n1', 'n2', 'n3'], { isSecured: true, layers })
   const [older, newer] = [0, 1].map((more) => orderOf(bed, Buffer.alloc(1024 * KIB + more))) as [BlobOrder, BlobOrder]
   // The fake data plane is slow with a thousand pieces, unless it has them already.

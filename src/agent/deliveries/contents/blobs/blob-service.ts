@@ -1,6 +1,6 @@
 /** Loads the parts for blobs at their first use, by an engine or by another node. Many agents are never asked for an image. */
 import { join } from 'node:path'
-import type { LayerDifferences } from '../../../transfer/layers/layer-differences.ts'
+import type { DifferenceThreads } from '../../../transfer/differences/difference-threads.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply, LocalBlob } from './blob-supply.ts'
 import type { Blobs, BlobsParts } from './blobs.ts'
 
@@ -14,7 +14,7 @@ type Parts = Omit<BlobsParts, 'layers' | 'startedAt'> & { readonly dataDirectory
 export class BlobService implements BlobSupply {
   readonly #parts: Parts
   readonly #startedAt: number
-  #loading: Promise<{ readonly blobs: Blobs; readonly layers: LayerDifferences }> | undefined
+  #loading: Promise<{ readonly blobs: Blobs; readonly layers: DifferenceThreads }> | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -53,10 +53,10 @@ export class BlobService implements BlobSupply {
   }
 
   async #blobs(): Promise<Blobs> {
-    this.#loading ??= Promise.all([import('./blobs.ts'), import('../../../transfer/layers/layer-differences.ts')]).then(
-      ([{ Blobs }, { LayerDifferences }]) => {
+    this.#loading ??= Promise.all([import('./blobs.ts'), import('../../../transfer/differences/difference-threads.ts')]).then(
+      ([{ Blobs }, { DifferenceThreads }]) => {
         const directory = join(this.#parts.dataDirectory, 'images', 'scratch')
-        const layers = new LayerDifferences({ directory, keepFreeBytes: SCRATCH_FREE_BYTES })
+        const layers = new DifferenceThreads({ directory, keepFreeBytes: SCRATCH_FREE_BYTES })
         return { layers, blobs: new Blobs({ ...this.#parts, layers, startedAt: this.#startedAt }) }
       },
     )

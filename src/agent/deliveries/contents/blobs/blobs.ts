@@ -22,7 +22,7 @@ import { BlobReadings } from './blob-readings.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply, LocalBlob } from './blob-supply.ts'
 import { parseDigest } from '../digest.ts'
-import type { LayerDifferences } from '../../../transfer/layers/layer-differences.ts'
+import type { DifferenceThreads } from '../../../transfer/differences/difference-threads.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { onAbort, pause, within } from '../../../base/waiting.ts'
 import type { KnownContents } from '../known-contents.ts'
@@ -46,7 +46,7 @@ export interface BlobsParts extends Pick<
   readonly locator: ContentLocator
   readonly transfers: Transfers
   /** Makes and applies differences between layers. */
-  readonly layers: LayerDifferences
+  readonly layers: DifferenceThreads
 }
 
 /** How many blobs may be arriving at this node at the same time. */

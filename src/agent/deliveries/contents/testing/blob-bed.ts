@@ -21,7 +21,7 @@ import { ContentLocator } from '../content-locator.ts'
 import { ContentPublisher } from '../content-publisher.ts'
 import { rendezvousOrder } from '../../../base/rendezvous.ts'
 import { SteadyTime } from '../../../base/time/steady-time.ts'
-import { LayerDifferences } from '../../../transfer/layers/layer-differences.ts'
+import { DifferenceThreads } from '../../../transfer/differences/difference-threads.ts'
 import { Listings } from '../listings.ts'
 import { Transfers } from '../transfers.ts'
 import { UrlResolver } from '../urls/url-resolver.ts'
@@ -126,7 +126,7 @@ export class BlobBed {
       joined,
       defaultPriority: () => node.defaultPriority,
       startedAt: clock.now(),
-      layers: new LayerDifferences({ directory: join(node.disk.directory, 'scratch'), keepFreeBytes: 0 }),
+      layers: new DifferenceThreads({ directory: join(node.disk.directory, 'scratch'), keepFreeBytes: 0 }),
       ...this.#options,
       closing: closing.signal,
     }

@@ -3,7 +3,7 @@ import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { packTar } from 'modern-tar'
-import { tarOf } from '../../../../core/layers/testing/tar-fixture.ts'
+import { tarOf } from '../../../../core/differences/testing/tar-fixture.ts'
 import { digestOf } from '../../distribution/oci-manifest.ts'
 import { OCI_INDEX, OCI_MANIFEST } from '../image-set.ts'
 

@@ -1,14 +1,14 @@
 /**
  * Makes differences between builds of a blob, for nodes that have an older build. A rebuilt layer of an image then costs a few percent of
- * its size (docs/specs/03-deliveries.md §10, docs/specs/13-layers.md).
+ * its size (docs/specs/03-deliveries.md §10, docs/specs/13-differences.md).
  *
  * Each difference is a content of its own. It can be fetched while it is being made, even while the newer blob is still arriving. One that
  * grows too long ends early, and the next question about the blob gets another older build or none.
  */
-import { isTar, TAR_HEADER_BYTES } from '../../../../../core/layers/stored-tar.ts'
+import { isTar, TAR_HEADER_BYTES } from '../../../../../core/differences/stored-tar.ts'
 import type { PublishedContent, Ticket } from '../../../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, isPolycastError } from '../../../../base/errors.ts'
-import { canAffordDifferences, type LayerDifferences } from '../../../../transfer/layers/layer-differences.ts'
+import { canAffordDifferences, type DifferenceThreads } from '../../../../transfer/differences/difference-threads.ts'
 import { BlobLikeness } from './blob-likeness.ts'
 import { MAX_OLDER, type DifferenceParams, type DifferenceResult } from '../blob-messages.ts'
 import { borrowedPieces, eagerPieces } from '../../pieces.ts'
@@ -24,7 +24,7 @@ export interface BlobHere {
 
 export interface DifferencesParts extends Pick<Node, 'dataPlane' | 'log' | 'closing'> {
   readonly publisher: ContentPublisher
-  readonly layers: LayerDifferences
+  readonly layers: DifferenceThreads
   /** Finds a blob that is whole here. */
   readonly held: (digest: string) => Promise<BlobHere | undefined>
   /** Finds a blob that this node is reading from its registry. */

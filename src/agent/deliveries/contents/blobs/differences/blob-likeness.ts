@@ -1,7 +1,7 @@
 /** Compares a blob with older ones by samples of their beginnings. Samples are cached, because the next build meets the same blobs. */
 import { remember } from '../../../../base/remember.ts'
 import type { Node } from '../../../../cluster/node/node.ts'
-import { likeness, sampleLayer, type LayerSample } from '../../../../transfer/layers/layer-sample.ts'
+import { likeness, sampleBlob, type BlobSample } from '../../../../transfer/differences/blob-sample.ts'
 
 /** A blob of this node. Its samples are kept by digest, because its content gets another id when it becomes whole. */
 interface Sampled {
@@ -16,7 +16,7 @@ interface Stretch extends Sampled {
 }
 
 interface Sampling {
-  readonly sample: Promise<LayerSample>
+  readonly sample: Promise<BlobSample>
   isDone: boolean
 }
 
@@ -44,14 +44,14 @@ export class BlobLikeness {
   /** For each older blob, the share of the newer one's beginning that it has too. Never rejects. */
   async of(newer: Sampled, older: readonly Sampled[]): Promise<number[]> {
     const wanted = this.#sample(ofNewer(newer))
-    const samples: LayerSample[] = []
+    const samples: BlobSample[] = []
     // The older blobs are sampled one at a time, to bound the memory.
     for (const blob of older) samples.push(await this.#sample(ofOlder(blob)))
     const sample = await wanted
     return samples.map((one) => likeness(sample, one))
   }
 
-  #sample(stretch: Stretch): Promise<LayerSample> {
+  #sample(stretch: Stretch): Promise<BlobSample> {
     const key = keyOf(stretch)
     const sampling = this.#samples.get(key) ?? this.#begin(stretch)
     remember(this.#samples, key, sampling, MAX_SAMPLES)
@@ -60,7 +60,7 @@ export class BlobLikeness {
 
   #begin(stretch: Stretch): Sampling {
     const { dataPlane, closing } = this.#parts
-    const sample = dataPlane.read(stretch.contentId, 0, stretch.bytes, closing).then(sampleLayer, () => {
+    const sample = dataPlane.read(stretch.contentId, 0, stretch.bytes, closing).then(sampleBlob, () => {
       // A blob that cannot be read gets an empty sample, which matches nothing. That is not cached, because the blob may be repaired.
       this.#samples.delete(keyOf(stretch))
       return new Uint32Array(0)

@@ -2,17 +2,17 @@
 import assert from 'node:assert/strict'
 import { tmpdir } from 'node:os'
 import { test, type TestContext } from 'node:test'
-import { tarOf } from '../../../../../core/layers/testing/tar-fixture.ts'
+import { tarOf } from '../../../../../core/differences/testing/tar-fixture.ts'
 import { gate } from '../../../../base/testing/test-time.ts'
-import { applyDifference } from '../../../../transfer/layers/apply-difference.ts'
-import type { LayerDifferences } from '../../../../transfer/layers/layer-differences.ts'
-import { makeDifference } from '../../../../transfer/layers/make-difference.ts'
+import { applyDifference } from '../../../../transfer/differences/apply-difference.ts'
+import type { DifferenceThreads } from '../../../../transfer/differences/difference-threads.ts'
+import { makeDifference } from '../../../../transfer/differences/make-difference.ts'
 import { BlobBed, digestOf, readAll } from '../../testing/blob-bed.ts'
 import type { BlobOrder, RebuildOutcome } from '../blob-supply.ts'
 
 const scratch = { directory: tmpdir(), keepFreeBytes: 0 }
 /** The real code for differences, run without its threads, because the test bed's clock would not wait for them. */
-const layers: Pick<LayerDifferences, 'make' | 'apply'> = {
+const layers: Pick<DifferenceThreads, 'make' | 'apply'> = {
   make: (older, newer, { maxBytes }) => makeDifference(older, newer, { maxBytes, scratch }),
   apply: (older, difference, { blobBytes }) => applyDifference(older, difference, { blobBytes, scratch }),
 }
@@ -34,7 +34,7 @@ async function get(bed: BlobBed, name: string, order: BlobOrder): Promise<Buffer
 
 /** The receiver has the older layer, and asks the cluster for the newer one. Returns the outcome of its rebuild. */
 async function send(t: TestContext, atSender: readonly Buffer[], protocol?: number): Promise<RebuildOutcome | undefined> {
-  const bed = await BlobBed.open(t, ['sender'], { isSecured: false, layers: layers as LayerDifferences })
+  const bed = await BlobBed.open(t, ['sender'], { isSecured: false, layers: layers as DifferenceThreads })
   if (protocol !== undefined) bed.cluster.protocols.set('receiver', protocol)
   await bed.start('receiver')
   await bed.during(get(bed, 'receiver', bed.blob(older).order))

@@ -6,7 +6,7 @@ import { pause } from '../../../../base/waiting.ts'
 import type { Ticket } from '../../../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, fail } from '../../../../base/errors.ts'
 import { type ErrorCode } from '../../../../base/error-table.ts'
-import { canAffordDifferences, type LayerDifferences } from '../../../../transfer/layers/layer-differences.ts'
+import { canAffordDifferences, type DifferenceThreads } from '../../../../transfer/differences/difference-threads.ts'
 import type { Node } from '../../../../cluster/node/node.ts'
 import { orCancelled } from '../../content-fetcher.ts'
 import type { BlobCalls } from '../blob-calls.ts'
@@ -20,7 +20,7 @@ import type { Transfers } from '../../transfers.ts'
 
 export interface RebuildingParts extends Pick<Node, 'dataPlane' | 'clock' | 'log'> {
   readonly transfers: Transfers
-  readonly layers: LayerDifferences
+  readonly layers: DifferenceThreads
   readonly blobCalls: BlobCalls
   /** Finds a blob that is whole here. */
   readonly held: (digest: string) => Promise<BlobHere | undefined>

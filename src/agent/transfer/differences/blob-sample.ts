@@ -1,0 +1,67 @@
+/**
+ * Samples of layers, which tell cheaply which of several older layers is most like a newer one (docs/specs/13-differences.md §6).
+ *
+ * A sample is a set of hashes of short runs of the layer's unpacked beginning. The content decides which runs are taken, so equal files
+ * give equal hashes wherever they lie. Likeness is containment, as in Broder, "On the resemblance and containment of documents" (1997).
+ */
+import { pipeline } from 'node:stream/promises'
+import { constants, createGunzip } from 'node:zlib'
+import { isTar } from '../../../core/differences/stored-tar.ts'
+import { Random } from '../../../core/lib/random.ts'
+
+/** Sorted, distinct hashes. */
+export type BlobSample = Uint32Array
+
+/** One run in 2^11 is taken. */
+const RARENESS = 11
+/** At most this much of a layer is unpacked, however well it is compressed. */
+const MAX_PLAIN_BYTES = 16 * 1024 * 1024
+/** The most hashes of a sample: twice as many as are expected. */
+const MAX_HASHES = (2 * MAX_PLAIN_BYTES) >> RARENESS
+const PIECE_BYTES = 256 * 1024
+
+const random = new Random(1)
+/** The table of a gear hash, which depends on the last 32 bytes. */
+const GEAR = Int32Array.from({ length: 256 }, () => random.below(2 ** 32))
+
+/** Samples the beginning of a blob. Bytes that are neither a tar nor gzip add nothing, so the sample may be empty. */
+export async function sampleBlob(beginning: Uint8Array): Promise<BlobSample> {
+  const hashes = new Set<number>()
+  const take = async (pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> => {
+    let hash = 0
+    let plainBytes = 0
+    for await (const piece of pieces) {
+      hash = addHashes(piece, hash, hashes)
+      plainBytes += piece.length
+      if (plainBytes >= MAX_PLAIN_BYTES) return
+    }
+  }
+  if (isTar(beginning)) await take([beginning.subarray(0, MAX_PLAIN_BYTES)])
+  else {
+    const gunzip = createGunzip({ finishFlush: constants.Z_SYNC_FLUSH, chunkSize: PIECE_BYTES })
+    // If unpacking stops at damaged bytes or at the limit, the hashes collected so far are still a valid sample.
+    await pipeline([beginning], gunzip, take).catch(() => undefined)
+  }
+  return Uint32Array.from(hashes).sort()
+}
+
+/** The share of the newer layer's sample that the older one's has too, from 0 to 1. */
+export function likeness(newer: BlobSample, older: BlobSample): number {
+  let shared = 0
+  let at = 0
+  for (const hash of newer) {
+    while (at < older.length && older[at]! < hash) at++
+    if (older[at] === hash) shared++
+  }
+  return shared / Math.max(1, newer.length)
+}
+
+/** Returns the hash at the end of the piece. */
+function addHashes(piece: Uint8Array, first: number, hashes: Set<number>): number {
+  let hash = first
+  for (let at = 0; at < piece.length; at++) {
+    hash = ((hash << 1) + GEAR[piece[at]!]!) | 0
+    if (hash >>> (32 - RARENESS) === 0 && hashes.size < MAX_HASHES) hashes.add(hash)
+  }
+  return hash
+}

@@ -1,6 +1,0 @@
-/** The entry of a thread that makes or applies differences between layers. One job takes seconds of a core. */
-import { serveThread } from '../../base/threads/serve-thread.ts'
-import type { Scratch } from './older-layer.ts'
-import { LayerJobs } from './layer-jobs.ts'
-
-serveThread((scratch: Scratch) => new LayerJobs(scratch))
