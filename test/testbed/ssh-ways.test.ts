@@ -4,9 +4,9 @@ import { existsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
-import { eventsOf, MIB, sampleBytes, until, type CliResult } from '../testing/cluster.ts'
+import { MIB, sampleBytes, until, type CliResult } from '../testing/cluster.ts'
 import { needs } from '../testing/shell.ts'
-import { NEEDS_SSHD, SshHosts } from './testing/ssh-hosts.ts'
+import { NEEDS_SSHD, receiptsOf, SshHosts, type SshReceipt } from './testing/ssh-hosts.ts'
 
 const PATIENT = ['--ssh-timeout', '3m']
 const NEEDS = { skip: NEEDS_SSHD.skip || needs('busybox', 'ld-musl-config', 'setfacl').skip }
@@ -15,13 +15,6 @@ const NEEDS = { skip: NEEDS_SSHD.skip || needs('busybox', 'ld-musl-config', 'set
 const MUSL_ROOT = `mkdir -p /opt/root/bin /opt/root/lib /opt/root/dev /opt/root/etc /opt/root/root /opt/root/var/tmp; cd /opt/root
   cp /bin/busybox bin; cp -L /lib/ld-musl-*.so.1 lib; ln -s /lib/ld-musl-*.so.1 bin/ldd; mount --bind /dev dev; mount --bind /srv root
   for applet in $(busybox --list); do [ -e bin/$applet ] || ln -s busybox bin/$applet; done`
-
-type SshReceipt = Receipt & { readonly sshWay?: string }
-
-function receiptsOf(result: CliResult, code: number): Record<string, SshReceipt> {
-  assert.equal(result.code, code, result.stdout + result.stderr)
-  return Object.fromEntries(eventsOf(result).flatMap((one) => (one.event === 'receipt' ? [[one.receipt.member, one.receipt]] : [])))
-}
 
 test('three hosts, of which one has only BusyBox and musl', NEEDS, async (t) => {
   const usual = { user: 'deploy', installed: 'polycast' } as const

@@ -3,10 +3,9 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
-import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
-import { eventsOf, MIB, sampleBytes, until, type CliResult, type RunningCli } from '../testing/cluster.ts'
+import { MIB, sampleBytes, until, type CliResult, type RunningCli } from '../testing/cluster.ts'
 import { assertShows, blocksOf } from '../testing/manual-pages.ts'
-import { NEEDS_SSHD, SshHosts, type SshHostOptions } from './testing/ssh-hosts.ts'
+import { NEEDS_SSHD, receiptsOf, SshHosts, type SshHostOptions } from './testing/ssh-hosts.ts'
 
 const SIZE = 8 * MIB
 const PATIENT = ['--ssh-timeout', '3m']
@@ -26,11 +25,6 @@ function source(hosts: SshHosts, name: string, bytes = SIZE): Buffer {
   const content = sampleBytes(name, bytes)
   writeFileSync(path.join(hosts.directory, name), content)
   return content
-}
-
-function receiptsOf(result: CliResult, code: number): Record<string, Receipt> {
-  assert.equal(result.code, code, result.stdout + result.stderr)
-  return Object.fromEntries(eventsOf(result).flatMap((one) => (one.event === 'receipt' ? [[one.receipt.member, one.receipt]] : [])))
 }
 
 function untilQuiet(hosts: SshHosts, ...numbers: number[]): Promise<void> {

@@ -10,7 +10,8 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { TestContext } from 'node:test'
-import { until, watchCli, type CliResult, type RunningCli } from '../../testing/cluster.ts'
+import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
+import { eventsOf, until, watchCli, type CliResult, type RunningCli } from '../../testing/cluster.ts'
 import { needs } from '../../testing/shell.ts'
 import { Lan, type LanOptions } from './lan.ts'
 
@@ -77,6 +78,14 @@ eval "$before"
 exec ${SSHD} -D -e`
 
 const SSHD_CONFIG = ['HostKey /run/keys/host', 'AuthorizedKeysFile /run/keys/user.pub', 'StrictModes no', 'UsePAM no', 'PidFile none']
+
+export type SshReceipt = Receipt & { readonly sshWay?: string }
+
+/** The receipts that a command with `--json` has printed, by host. The command must have ended with `code`. */
+export function receiptsOf(result: CliResult, code: number): Record<string, SshReceipt> {
+  assert.equal(result.code, code, result.stdout + result.stderr)
+  return Object.fromEntries(eventsOf(result).flatMap((one) => (one.event === 'receipt' ? [[one.receipt.member, one.receipt]] : [])))
+}
 
 export class SshHosts {
   readonly lan: Lan
