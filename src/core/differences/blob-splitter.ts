@@ -1,16 +1,18 @@
 /**
- * Takes a layer's blob apart: gzip in, sections out. The caller puts bytes in as they arrive. Each section is put together again and
+ * Takes a blob apart: bytes in, sections out. The caller puts bytes in as they arrive. Each section is put together again and
  * compared, so every section returned reproduces the blob bit for bit.
  *
  * Any gzip works: from any compressor, with any number of members and any trailing data. Input that is not gzip, or is damaged, gives an
- * `UnfitReason`. Memory is limited to the kernel's, however large the layer is. Time is linear in the layer's size.
+ * `UnfitReason`, unless the blob may be of any kind. Deflate streams are then searched for, and a damaged one ends where it is last valid.
+ * Memory is limited to the kernel's, however large the blob is. Time is linear in the blob's size.
  */
 import { assert } from '../lib/assert.ts'
 import { Writer } from '../wire/writer.ts'
+import { findDeflate, MAX_FOUND_HEADER_BYTES } from './deflate-starts.ts'
 import { gzipHeaderBytes } from './gzip-header.ts'
 import { DEFLATE_IS_OVER, INPUT, INPUT_BYTES, NEEDS_INPUT, OUTPUT, SECTION_BYTES, SECTION_IS_FULL, WRAP } from './kernel/layout.ts'
 import { DifferenceKernel } from './difference-kernel.ts'
-import type { Section, UnfitReason } from './section.ts'
+import type { BlobKind, Section, UnfitReason } from './section.ts'
 
 /** After a deflate stream come the CRC and the length of the decompressed data. */
 const TRAILER_BYTES = 8
@@ -23,6 +25,7 @@ const REST_BYTES = 0x10000
 const THEN_END = 0
 const THEN_DEFLATE = 1
 const THEN_MORE = 2
+const THEN_NEW_DEFLATE = 3
 
 /** The next item in the blob. `rest` is the data after the last member. */
 type Place = 'header' | 'deflate' | 'trailer' | 'rest' | 'end'
@@ -32,18 +35,23 @@ type Step = 'go' | 'input' | 'section' | UnfitReason
 export class BlobSplitter {
   readonly #kernel: DifferenceKernel
   readonly #isCompared: boolean
-  #place: Place = 'header'
+  readonly #kind: BlobKind
+  #place: Place
+  /** How far from the section's start the input was found to be damaged deflate. Searching it for headers would not be linear. */
+  #damagedBytes = 0
   /** Where the input ends in the kernel's memory. */
   #end: number = INPUT
   #isInputOver = false
   #isInSection = false
 
   /**
-   * @param isCompared false for an older layer that only serves as a source of copies. It is not put together again, which halves the
+   * @param isCompared false for an older blob that only serves as a source of copies. It is not put together again, which halves the
    *   cost. The starts of its sections are then meaningless.
    */
-  constructor(kernel: DifferenceKernel = new DifferenceKernel(), isCompared: boolean = true) {
+  constructor(kernel: DifferenceKernel = new DifferenceKernel(), isCompared: boolean = true, kind: BlobKind = 'gzip') {
     this.#kernel = kernel
+    this.#kind = kind
+    this.#place = kind === 'gzip' ? 'header' : 'rest'
     this.#isCompared = isCompared
   }
 
@@ -88,9 +96,9 @@ export class BlobSplitter {
       case 'deflate':
         return this.#takeDeflate()
       case 'trailer':
-        return this.#takeTrailer()
+        return this.#kind === 'gzip' ? this.#takeTrailer() : this.#takeUntilDeflate()
       case 'rest':
-        return this.#takeRest()
+        return this.#kind === 'gzip' ? this.#takeRest() : this.#takeUntilDeflate()
       case 'end':
         return 'section'
     }
@@ -106,10 +114,15 @@ export class BlobSplitter {
   }
 
   #takeDeflate(): Step {
-    const stop = this.#kernel.run.takeApart()
+    const { run } = this.#kernel
+    const stop = run.takeApart()
     if (stop === NEEDS_INPUT) return 'input'
     if (stop === SECTION_IS_FULL) return 'section'
-    if (stop !== DEFLATE_IS_OVER) return 'damaged'
+    if (stop !== DEFLATE_IS_OVER) {
+      if (this.#kind === 'gzip') return 'damaged'
+      this.#damagedBytes = run.inputAt() - INPUT
+      if (run.breakOff() !== 0) run.leaveBlock()
+    }
     this.#place = 'trailer'
     return 'go'
   }
@@ -141,6 +154,26 @@ export class BlobSplitter {
     return 'go'
   }
 
+  /** Stores bytes of any kind up to the next deflate stream, or as many as the section has room for. */
+  #takeUntilDeflate(): Step {
+    const { run, memory } = this.#kernel
+    const at = run.nextByteAt()
+    const limit = Math.min(INPUT + SECTION_BYTES, at + SECTION_BYTES - this.#kernel.sectionBytes())
+    if (limit <= at) return 'section'
+    if (this.#end < limit + MAX_FOUND_HEADER_BYTES && !this.#isInputOver) return 'input'
+    const to = Math.min(limit, this.#end)
+    const start = findDeflate(memory.subarray(0, this.#end), Math.max(at, INPUT + this.#damagedBytes), to)
+    if (start === undefined) {
+      this.#putWrap(to - at, to === this.#end ? THEN_END : THEN_MORE)
+      this.#place = to === this.#end ? 'end' : 'rest'
+    } else {
+      this.#putWrap(start - at, THEN_NEW_DEFLATE)
+      run.beginAnew()
+      this.#place = 'deflate'
+    }
+    return 'go'
+  }
+
   #headerBytes(at: number): ReturnType<typeof gzipHeaderBytes> {
     const bytes = gzipHeaderBytes(this.#kernel.memory.subarray(at, Math.min(this.#end, at + MAX_HEADER_BYTES)))
     return bytes === 'short' && this.#end - at >= MAX_HEADER_BYTES ? 'none' : bytes
@@ -153,8 +186,7 @@ export class BlobSplitter {
     if (this.#place === 'trailer') record.u8(run.takePadding())
     record.varint(bytes * 4 + then)
     const from = run.nextByteAt()
-    record.bytes(memory.subarray(from, from + bytes))
-    this.#kernel.addToStream(WRAP, record.finish())
+    for (const part of [record.finish(), memory.subarray(from, from + bytes)]) this.#kernel.addToStream(WRAP, part)
     run.skipInput(from + bytes)
   }
 
@@ -164,6 +196,7 @@ export class BlobSplitter {
     this.#isInSection = false
     const streams = this.#kernel.streams()
     const blobBytes = run.inputAt() - INPUT
+    this.#damagedBytes = Math.max(0, this.#damagedBytes - blobBytes)
     const start = { place: run.placeBits(), bytesLeft: run.bytesLeft() }
     const isSame = !this.#isCompared || (run.putTogether() === blobBytes && run.isSame(INPUT, OUTPUT, blobBytes) !== 0)
     if (!isSame) return 'inexact'

@@ -1,5 +1,5 @@
 /**
- * An instance of the layer kernel (`kernel/*.as.ts`, compiled to WebAssembly) with its own memory. Each layer that is being taken apart or
+ * An instance of the kernel (`kernel/*.as.ts`, compiled to WebAssembly) with its own memory. Each blob that is being taken apart or
  * put together needs its own instance, because the kernel remembers where it stopped.
  */
 import { assert } from '../lib/assert.ts'
@@ -13,7 +13,9 @@ interface KernelExports {
   readonly memory: { readonly buffer: ArrayBuffer }
   readonly staticEnd: { readonly value: number }
   addInput(end: number, isLast: number): void
+  beginAnew(): void
   beginSection(): number
+  breakOff(): number
   endSection(): void
   inputAt(): number
   nextByteAt(): number
@@ -23,9 +25,10 @@ interface KernelExports {
   bytesLeft(): number
   goOnAt(place: number, bytesLeft: number): number
   isWithinBlock(): number
+  leaveBlock(): void
   placeBits(): number
   putTogether(): number
-  findCopies(from: number, length: number, oldLength: number): number
+  findCopies(from: number, length: number, oldLength: number, isLoose: number): number
   findMarks(from: number, length: number, rareness: number): number
   isSame(a: number, b: number, length: number): number
 }
@@ -37,7 +40,7 @@ export class DifferenceKernel {
   readonly memory: Uint8Array
   readonly #words: DataView
 
-  /** Throws if the engine has no WebAssembly with SIMD. Layers then travel unchanged. */
+  /** Throws if the engine has no WebAssembly with SIMD. Blobs then travel unchanged. */
   constructor(instantiate: Instantiate = instantiateHere) {
     kernelBytes ??= fromHex(KERNEL_HEX) as Uint8Array
     this.run = instantiate(kernelBytes) as KernelExports
@@ -56,6 +59,13 @@ export class DifferenceKernel {
   /** How many bytes the section has of a stream. */
   streamBytes(stream: number): number {
     return this.#words.getUint32(SLICES + stream * 8 + 4, true) - (STREAM_AREAS + stream * STREAM_AREA_BYTES)
+  }
+
+  /** How many bytes the section has of all streams. */
+  sectionBytes(): number {
+    let bytes = 0
+    for (let stream = 0; stream < STREAMS; stream++) bytes += this.streamBytes(stream)
+    return bytes
   }
 
   /** A view of `count` 32-bit results of the kernel's last search, valid until the next search. */

@@ -1,17 +1,31 @@
 /**
- * Makes the difference between two layers (docs/specs/13-differences.md §6). A difference describes the newer layer's streams as copies from the
- * older layer's streams, plus the bytes that are new.
+ * Makes the difference between two layers (docs/specs/13-differences.md §6). A difference describes the newer layer's streams as copies
+ * from the older layer's streams, plus the bytes that are new.
  *
  * The sections of the newer layer arrive in order, as they are taken apart. For each stream of a section, the maker finds the matching
  * ranges of the older layer, using marks and the end of the previous section's copies. It reads these ranges into memory and compares them
  * byte by byte. So memory is bounded, and time is linear in the layers' lengths.
  */
 import { Writer } from '../wire/writer.ts'
-import { FRESH, HEADS, LENGTHS, MAX_RANGES, maxOldBytes, NEW_BYTES, ORIGINS, PARTS, zigzag, type Range } from './difference-format.ts'
+import {
+  DELTAS,
+  FRESH,
+  hasDeltas,
+  HEADS,
+  isDelta,
+  LENGTHS,
+  MAX_RANGES,
+  maxOldBytes,
+  NEW_BYTES,
+  ORIGINS,
+  PARTS,
+  zigzag,
+  type Range,
+} from './difference-format.ts'
 import { OLD, STREAM_AREAS } from './kernel/layout.ts'
 import type { DifferenceKernel } from './difference-kernel.ts'
 import { MarkIndex } from './mark-index.ts'
-import type { Section } from './section.ts'
+import type { BlobKind, Section } from './section.ts'
 import { eachStream, type SplitBlob } from './split-blob.ts'
 
 /** A series of marks with nearly the same spacing in both layers. The spacing differs where bytes were inserted or removed. */
@@ -53,13 +67,16 @@ export class DifferenceMaker {
   #near: readonly number[] = []
   /** For each stream, the end of the last range written in this group. */
   #told: number[] = eachStream().map(() => 0)
-  #parts: Writer[] = emptyParts()
+  readonly #kind: BlobKind
+  #parts: Writer[]
 
   /** Reads the older layer once. */
-  constructor(old: SplitBlob, kernel: DifferenceKernel) {
+  constructor(old: SplitBlob, kernel: DifferenceKernel, kind: BlobKind = 'gzip') {
     this.#old = old
+    this.#kind = kind
+    this.#parts = emptyParts(kind)
     this.#kernel = kernel
-    this.#index = new MarkIndex(old, kernel)
+    this.#index = new MarkIndex(old, kernel, kind)
   }
 
   /** Bytes of the group so far. */
@@ -84,7 +101,7 @@ export class DifferenceMaker {
   /** Ends the group and returns its parts. They describe the sections added since the last call. */
   take(): readonly Uint8Array[] {
     const parts = this.#parts.map((writer) => writer.finish())
-    this.#parts = emptyParts()
+    this.#parts = emptyParts(this.#kind)
     this.#told = eachStream().map(() => 0)
     return parts
   }
@@ -120,18 +137,26 @@ export class DifferenceMaker {
     }
     const trims = trimmed(ranges, copies)
     this.#writeRanges(stream, ranges)
+    // Deltas are taken from the bytes as the reader has them.
+    if (hasDeltas(this.#kind, stream)) this.#load(ranges, stream)
     const end = this.#writeCopies(stream, bytes, copies, trims)
     if (ranges.length > 0) this.#reached[stream] = placeIn(ranges, end)
   }
 
   /** Finds copies for the bytes at `STREAM_AREAS` in ranges of the older stream. See the kernel's `findCopies`. */
   #copiesFrom(ranges: readonly Range[], stream: number, length: number): Uint32Array {
+    const isLoose = Number(hasDeltas(this.#kind, stream))
+    return this.#kernel.found(3 * this.#kernel.run.findCopies(STREAM_AREAS, length, this.#load(ranges, stream), isLoose))
+  }
+
+  /** Reads ranges of an older stream to `OLD`, and returns their length. */
+  #load(ranges: readonly Range[], stream: number): number {
     let at = OLD
     for (const { from, to } of ranges) {
       this.#old.read(stream, from, this.#kernel.memory.subarray(at, at + to - from))
       at += to - from
     }
-    return this.#kernel.found(3 * this.#kernel.run.findCopies(STREAM_AREAS, length, at - OLD))
+    return at - OLD
   }
 
   /** Candidate ways through the older stream for the bytes at `STREAM_AREAS`. The first continues where the last section ended. */
@@ -188,7 +213,8 @@ export class DifferenceMaker {
       fresh.varint(before)
       lengths.varint(length)
       origins.varint(zigzag(from - way - before))
-      newBytes.bytes(bytes.subarray(at, at + before))
+      if (isDelta(this.#kind, stream, before, from - way - before)) this.#writeDeltas(bytes, at, before, way)
+      else newBytes.bytes(bytes.subarray(at, at + before))
       at += before + length
       way = from + length
     }
@@ -198,10 +224,19 @@ export class DifferenceMaker {
     }
     return way
   }
+
+  /** Subtracts the older bytes from the newer ones, as numbers with their lowest byte first. */
+  #writeDeltas(bytes: Uint8Array, at: number, count: number, way: number): void {
+    const [deltas, { memory }] = [this.#parts[DELTAS] as Writer, this.#kernel]
+    for (let i = 0, rest = 0; i < count; i++, rest >>= 8) {
+      rest += (bytes[at + i] as number) - (memory[OLD + way + i] as number)
+      deltas.u8(rest & 0xff)
+    }
+  }
 }
 
-function emptyParts(): Writer[] {
-  return Array.from({ length: PARTS }, () => new Writer(1024))
+function emptyParts(kind: BlobKind): Writer[] {
+  return Array.from({ length: PARTS[kind] }, () => new Writer(1024))
 }
 
 function missingBytes(copies: Uint32Array, length: number): number {

@@ -7,8 +7,10 @@
  */
 import { Reader } from '../wire/reader.ts'
 import {
+  DELTAS,
   FRESH,
   HEADS,
+  isDelta,
   LENGTHS,
   MAX_RANGES,
   MAX_STREAM_BYTES,
@@ -22,7 +24,7 @@ import {
 import { OLD, STREAM_AREA_BYTES } from './kernel/layout.ts'
 import { BlobJoiner } from './blob-joiner.ts'
 import type { DifferenceKernel } from './difference-kernel.ts'
-import type { SectionStart } from './section.ts'
+import type { BlobKind, SectionStart } from './section.ts'
 import { eachStream, type SplitBlob } from './split-blob.ts'
 
 interface SectionHead {
@@ -45,6 +47,7 @@ export class DifferenceReader {
   readonly #memory: Uint8Array
   readonly #blobBytes: number
   readonly #joiner: BlobJoiner
+  readonly #kind: BlobKind
   #parts: Reader[] = []
   /** Where the last range of each stream ended, in this group. */
   #reached: number[] = []
@@ -52,8 +55,9 @@ export class DifferenceReader {
   #offset = 0
 
   /** @param blobBytes length of the newer layer's blob. A difference that disagrees with it is damaged. */
-  constructor(old: SplitBlob, blobBytes: number, kernel: DifferenceKernel) {
+  constructor(old: SplitBlob, blobBytes: number, kernel: DifferenceKernel, kind: BlobKind = 'gzip') {
     this.#old = old
+    this.#kind = kind
     this.#blobBytes = blobBytes
     this.#memory = kernel.memory
     this.#joiner = new BlobJoiner(kernel)
@@ -139,17 +143,24 @@ export class DifferenceReader {
     while (at < length) {
       const before = fresh.varint()
       if (fresh.failed || before > length - at) return false
-      target.set(newBytes.bytes(before), at)
+      const isLast = at + before === length
+      const [count, origin] = isLast ? [0, NaN] : [lengths.varint(), unzigzag(origins.varint())]
+      const from = way + before + origin
+      if (!isLast && (origins.failed || count === 0 || count > length - at - before || from < 0 || from + count > oldBytes)) return false
+      if (isDelta(this.#kind, stream, before, origin)) this.#addDeltas(target, at, before, way)
+      else target.set(newBytes.bytes(before), at)
       if (newBytes.failed) return false
-      at += before
-      if (at === length) break
-      const count = lengths.varint()
-      const from = way + before + unzigzag(origins.varint())
-      if (origins.failed || count === 0 || count > length - at || from < 0 || from + count > oldBytes) return false
-      target.set(memory.subarray(OLD + from, OLD + from + count), at)
-      at += count
+      if (isLast) break
+      target.set(memory.subarray(OLD + from, OLD + from + count), at + before)
+      at += before + count
       way = from + count
     }
-    return true
+    return this.#parts[DELTAS]?.failed !== true
+  }
+
+  /** Adds deltas to the older bytes, as numbers with their lowest byte first. */
+  #addDeltas(target: Uint8Array, at: number, count: number, way: number): void {
+    const deltas = this.#parts[DELTAS] as Reader
+    for (let i = 0, sum = 0; i < count; i++, sum >>= 8) target[at + i] = sum += (this.#memory[OLD + way + i] as number) + deltas.u8()
   }
 }

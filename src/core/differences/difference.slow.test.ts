@@ -90,7 +90,7 @@ test('a difference that says anything gives bytes or is refused', () => {
 
 test('sections without bytes are refused: they would be work for nothing', () => {
   const heads = new Uint8Array(1000)
-  const parts = Array.from({ length: PARTS }, (_, part) => (part === HEADS ? heads : new Uint8Array(0)))
+  const parts = Array.from({ length: PARTS.gzip }, (_, part) => (part === HEADS ? heads : new Uint8Array(0)))
   for (const blobBytes of [0, 100]) assert.deepEqual(joined(splitInMemory(older), [parts], blobBytes), ['damaged'])
 })
 

@@ -5,12 +5,13 @@
  */
 import { COPIES_BYTES, OUTPUT, OUTPUT_BYTES } from './kernel/layout.ts'
 import type { DifferenceKernel } from './difference-kernel.ts'
+import type { BlobKind } from './section.ts'
 import { eachStream, type SplitBlob } from './split-blob.ts'
 
 /** The most marks that an index is made for; each takes 24 to 48 bytes. */
 const MAX_MARKS = 2 ** 19
-/** Marks of the smallest layers: one in 2^6 bytes. */
-const MIN_RARENESS = 6
+/** Marks of the smallest blobs: one in 2^6 bytes of tokens. Plain bytes say less, and so need fewer marks. */
+const MIN_RARENESS: Readonly<Record<BlobKind, number>> = { gzip: 6, any: 8 }
 /** More equal marks in one stream than this are useless, and would slow lookups down. */
 const MAX_EQUAL = 4
 const NOTHING = -1
@@ -24,9 +25,9 @@ export class MarkIndex {
   #room: number
 
   /** Reads all of the layer's streams once. */
-  constructor(layer: SplitBlob, kernel: DifferenceKernel) {
+  constructor(layer: SplitBlob, kernel: DifferenceKernel, kind: BlobKind) {
     const bytes = layer.lengths.reduce((sum, length) => sum + length, 0)
-    let rareness = MIN_RARENESS
+    let rareness = MIN_RARENESS[kind]
     while (bytes / 2 ** rareness > MAX_MARKS) rareness++
     this.rareness = rareness
     let slots = 1024

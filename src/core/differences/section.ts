@@ -1,3 +1,6 @@
+/** The blobs that are taken apart: only `gzip`, or `any` bytes with the deflate streams that are found in them. */
+export type BlobKind = 'gzip' | 'any'
+
 /** The state at the start of a section. With it, the section can be put together without the previous one. */
 export interface SectionStart {
   /** The pending bits, the next item, and the kind of tar part. See the kernel's `placeBits`. */
@@ -6,7 +9,7 @@ export interface SectionStart {
   readonly bytesLeft: number
 }
 
-/** A stretch of a layer, taken apart (docs/specs/13-differences.md §2). */
+/** A stretch of a blob, taken apart (docs/specs/13-differences.md §2). */
 export interface Section {
   readonly start: SectionStart
   /** The section's bytes of each stream, in the order of `kernel/layout.ts`. */

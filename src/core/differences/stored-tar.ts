@@ -1,6 +1,6 @@
 /**
- * A plain tar in its stored form (docs/specs/13-differences.md §7): a gzip whose blocks hold the tar's bytes uncompressed. That form is taken
- * apart and put together like any gzip, so plain layers need no second splitter and no second decoder.
+ * A plain tar in its stored form (docs/specs/13-differences.md §7): a gzip whose blocks hold the tar's bytes uncompressed. That form is
+ * taken apart and put together like any gzip, so plain layers need no second splitter and no second decoder.
  *
  *   stored  the 10 bytes of `GZIP_HEADER`, block*, the last block
  *   block   u8 1 for the last one and else 0, u16 length, u16 its complement, the bytes

@@ -1,12 +1,12 @@
 /** Rebuilds a newer layer from an older one and their difference, while both still arrive (docs/specs/13-differences.md §5). */
 import { brotliDecompressSync } from 'node:zlib'
-import { decodeGroupHeader, GROUP_HEADER_BYTES, MAGIC_BYTES } from '../../../core/differences/difference-format.ts'
+import { decodeGroupHeader, MAGIC_BYTES, PART_SIZE_BYTES, PARTS } from '../../../core/differences/difference-format.ts'
 import { DifferenceReader } from '../../../core/differences/difference-reader.ts'
 import { DifferenceKernel } from '../../../core/differences/difference-kernel.ts'
 import { equalBytes } from '../../../core/lib/bytes.ts'
 import { fail, type PolycastError } from '../../base/errors.ts'
 import { ByteReader } from './byte-reader.ts'
-import { GZIP_FORM, TAR_FORM, type BlobPiece } from './difference-forms.ts'
+import { ANY_FORM, GZIP_FORM, TAR_FORM, type BlobPiece } from './difference-forms.ts'
 import { OlderBlob, type Scratch } from './older-blob.ts'
 
 /**
@@ -25,13 +25,13 @@ export async function* applyDifference(
   const bytes = new ByteReader(difference)
   try {
     const beginning = await take(bytes, MAGIC_BYTES)
-    const form = [GZIP_FORM, TAR_FORM].find(({ magic }) => equalBytes(magic, beginning))
+    const form = [GZIP_FORM, TAR_FORM, ANY_FORM].find(({ magic }) => equalBytes(magic, beginning))
     if (form === undefined) throw damaged('it does not begin as one')
-    old = new OlderBlob(form.olderGzip(older), scratch, new DifferenceKernel())
-    const reader = new DifferenceReader(old, form.gzipBytes(blobBytes), new DifferenceKernel())
+    old = new OlderBlob(form.olderBlob(older), scratch, new DifferenceKernel(), form.kind)
+    const reader = new DifferenceReader(old, form.comparedBytes(blobBytes), new DifferenceKernel(), form.kind)
     while (!reader.isOver) {
       if (!(await bytes.hasMore())) throw fail('difference-impossible', { reason: 'the node that was computing it gave up' })
-      reader.begin(await takeGroup(bytes))
+      reader.begin(await takeGroup(bytes, PARTS[form.kind]))
       let needs = reader.next()
       if (needs === 'over') throw damaged('a group of it is empty')
       for (; needs !== 'over'; needs = reader.next()) {
@@ -48,8 +48,8 @@ export async function* applyDifference(
   }
 }
 
-async function takeGroup(bytes: ByteReader): Promise<Uint8Array[]> {
-  const sizes = decodeGroupHeader(await take(bytes, GROUP_HEADER_BYTES))
+async function takeGroup(bytes: ByteReader, partCount: number): Promise<Uint8Array[]> {
+  const sizes = decodeGroupHeader(await take(bytes, partCount * PART_SIZE_BYTES))
   if (sizes === undefined) throw damaged('a group of it is past its limits')
   const parts: Uint8Array[] = []
   for (const { plainBytes, packedBytes } of sizes) {

@@ -1,11 +1,12 @@
 /**
- * Samples of layers, which tell cheaply which of several older layers is most like a newer one (docs/specs/13-differences.md §6).
+ * Samples of blobs, which tell cheaply whether an older one is like a newer one (docs/specs/13-differences.md §6, §9).
  *
- * A sample is a set of hashes of short runs of the layer's unpacked beginning. The content decides which runs are taken, so equal files
+ * A sample is a set of hashes of short runs of some unpacked bytes. The content decides which runs are taken, so equal files
  * give equal hashes wherever they lie. Likeness is containment, as in Broder, "On the resemblance and containment of documents" (1997).
  */
 import { pipeline } from 'node:stream/promises'
-import { constants, createGunzip } from 'node:zlib'
+import { constants, createGunzip, inflateRawSync } from 'node:zlib'
+import { findDeflate } from '../../../core/differences/deflate-starts.ts'
 import { isTar } from '../../../core/differences/stored-tar.ts'
 import { Random } from '../../../core/lib/random.ts'
 
@@ -43,6 +44,31 @@ export async function sampleBlob(beginning: Uint8Array): Promise<BlobSample> {
     await pipeline([beginning], gunzip, take).catch(() => undefined)
   }
   return Uint32Array.from(hashes).sort()
+}
+
+/** Samples bytes of any kind. The deflate streams in them count as they are unpacked, and may be cut off. */
+export function sampleAnyBytes(bytes: Uint8Array): BlobSample {
+  const hashes = new Set<number>()
+  for (let at = 0; at < bytes.length && hashes.size < MAX_HASHES;) {
+    const start = findDeflate(bytes, at, bytes.length) ?? bytes.length
+    addHashes(bytes.subarray(at, start), 0, hashes)
+    const { plain, packedBytes } = inflated(bytes.subarray(start))
+    addHashes(plain, 0, hashes)
+    at = start + packedBytes
+  }
+  return Uint32Array.from(hashes).sort()
+}
+
+/** Unpacks a deflate stream, or its beginning if all of it would be too long. A damaged one gives nothing. */
+function inflated(packed: Uint8Array): { plain: Uint8Array; packedBytes: number } {
+  try {
+    const options = { finishFlush: constants.Z_SYNC_FLUSH, maxOutputLength: MAX_PLAIN_BYTES, info: true }
+    const { buffer, engine } = inflateRawSync(packed, options) as unknown as { buffer: Buffer; engine: { bytesWritten: number } }
+    return { plain: buffer, packedBytes: engine.bytesWritten }
+  } catch (error) {
+    if (!(error instanceof RangeError)) return { plain: new Uint8Array(0), packedBytes: 0 }
+    return { ...inflated(packed.subarray(0, packed.length >> 4)), packedBytes: packed.length }
+  }
 }
 
 /** The share of the newer layer's sample that the older one's has too, from 0 to 1. */

@@ -1,7 +1,7 @@
 /** Takes a layer apart while its bytes arrive. */
 import { BlobSplitter } from '../../../core/differences/blob-splitter.ts'
 import type { DifferenceKernel } from '../../../core/differences/difference-kernel.ts'
-import type { Section, UnfitReason } from '../../../core/differences/section.ts'
+import type { BlobKind, Section, UnfitReason } from '../../../core/differences/section.ts'
 import { fail } from '../../base/errors.ts'
 
 /** The ends of error messages. "The older one" or "the newer one" goes before them. */
@@ -22,8 +22,9 @@ export async function* blobSections(
   which: 'older' | 'newer',
   kernel: DifferenceKernel,
   isCompared: boolean,
+  kind: BlobKind,
 ): AsyncGenerator<Section, void, undefined> {
-  const splitter = new BlobSplitter(kernel, isCompared)
+  const splitter = new BlobSplitter(kernel, isCompared, kind)
   function* ready(): Generator<Section, void, undefined> {
     for (let section = splitter.next(); section !== undefined; section = splitter.next()) {
       if (typeof section === 'string') throw fail('difference-impossible', { reason: `the ${which} one ${REASONS[section]}` })

@@ -1,10 +1,11 @@
 /**
- * The two forms of a difference: to a gzip layer, and to a plain tar (docs/specs/13-differences.md §5, §7). Both compare gzip with gzip. A form
- * says how the layers become that gzip, and how the rebuilt gzip becomes the newer layer.
+ * The forms of a difference: to a gzip layer, to a plain tar, and to any bytes (docs/specs/13-differences.md §5, §7, §8). The first two
+ * compare gzip with gzip. A form says how its inputs become the blobs that are compared, and how the rebuilt blob becomes the newer input.
  */
 import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
-import { GZIP_MAGIC, TAR_MAGIC } from '../../../core/differences/difference-format.ts'
+import { ANY_MAGIC, GZIP_MAGIC, TAR_MAGIC } from '../../../core/differences/difference-format.ts'
+import type { BlobKind } from '../../../core/differences/section.ts'
 import { isTar, storedBytes, TAR_HEADER_BYTES, tarBytesIn, tarOffset, TarStorer } from '../../../core/differences/stored-tar.ts'
 import { copyBytes } from '../../../core/lib/bytes.ts'
 import { fail } from '../../base/errors.ts'
@@ -12,7 +13,7 @@ import { ByteReader } from './byte-reader.ts'
 
 type Pieces = AsyncIterable<Uint8Array>
 
-/** Bytes of the newer layer's blob. They are right only if the older layer and the difference are, so the caller must verify them. */
+/** Bytes of the newer blob. They are right only if the older one and the difference are, so the caller must verify them. */
 export interface BlobPiece {
   readonly offset: number
   readonly bytes: Uint8Array
@@ -21,11 +22,12 @@ export interface BlobPiece {
 export interface DifferenceForm {
   /** The first bytes of the difference. */
   readonly magic: Uint8Array
-  olderGzip(blob: Pieces): Pieces
-  newerGzip(blob: Pieces): Pieces
-  /** The length of the newer gzip, for a blob of this length. */
-  gzipBytes(blobBytes: number): number
-  /** A copy of the blob's bytes in a stretch of the newer gzip. */
+  readonly kind: BlobKind
+  olderBlob(blob: Pieces): Pieces
+  newerBlob(blob: Pieces): Pieces
+  /** The length of the newer blob as it is compared, for an input of this length. */
+  comparedBytes(blobBytes: number): number
+  /** A copy of the input's bytes in a stretch of that blob. */
   pieceOf(gzip: Uint8Array, offset: number): BlobPiece
   /** Whether the limit of a difference counts its bytes before brotli. A plain tar shrinks by compression alone, which links do faster. */
   readonly isLimitUnpacked: boolean
@@ -35,18 +37,22 @@ const UNPACKED_PIECE_BYTES = 0x40000
 
 export const GZIP_FORM: DifferenceForm = {
   magic: GZIP_MAGIC,
-  olderGzip: (blob) => blob,
-  newerGzip: (blob) => blob,
-  gzipBytes: (blobBytes) => blobBytes,
+  kind: 'gzip',
+  olderBlob: (blob) => blob,
+  newerBlob: (blob) => blob,
+  comparedBytes: (blobBytes) => blobBytes,
   pieceOf: (gzip, offset) => ({ offset, bytes: copyBytes(gzip) }),
   isLimitUnpacked: false,
 }
 
+export const ANY_FORM: DifferenceForm = { ...GZIP_FORM, magic: ANY_MAGIC, kind: 'any' }
+
 export const TAR_FORM: DifferenceForm = {
   magic: TAR_MAGIC,
-  olderGzip: (blob) => stored(olderTar(blob)),
-  newerGzip: stored,
-  gzipBytes: storedBytes,
+  kind: 'gzip',
+  olderBlob: (blob) => stored(olderTar(blob)),
+  newerBlob: stored,
+  comparedBytes: storedBytes,
   pieceOf: (gzip, offset) => ({ offset: tarOffset(offset), bytes: tarBytesIn(gzip, offset) }),
   isLimitUnpacked: true,
 }

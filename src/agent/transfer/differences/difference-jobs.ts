@@ -10,7 +10,9 @@ import type { Scratch } from './older-blob.ts'
 /** Input 0 is the older layer. Input 1 is the newer layer or the difference. */
 export type JobInput = 0 | 1
 
-export type DifferenceJob = { readonly kind: 'make'; readonly maxBytes: number } | { readonly kind: 'apply'; readonly blobBytes: number }
+export type DifferenceJob =
+  | { readonly kind: 'make'; readonly maxBytes: number; readonly isAny?: boolean | undefined }
+  | { readonly kind: 'apply'; readonly blobBytes: number }
 
 /** A job with its number and the shared memory of its inputs. */
 export interface NumberedJob {
@@ -82,6 +84,6 @@ export class DifferenceJobs {
     const scratch = this.#scratch
     if (job.kind === 'apply') return yield* applyDifference(older, other, { blobBytes: job.blobBytes, scratch })
     // The pieces of a difference follow each other, so they need no offset.
-    for await (const bytes of makeDifference(older, other, { maxBytes: job.maxBytes, scratch })) yield { offset: 0, bytes }
+    for await (const bytes of makeDifference(older, other, { ...job, scratch })) yield { offset: 0, bytes }
   }
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib'
-import { GROUP_HEADER_BYTES } from '../../../core/differences/difference-format.ts'
+import { PART_SIZE_BYTES, PARTS } from '../../../core/differences/difference-format.ts'
 import { rebuilt, someFiles, tarOf } from '../../../core/differences/testing/tar-fixture.ts'
 import { Random } from '../../../core/lib/random.ts'
 import { MemoryBudget } from '../../base/memory/memory-budget.ts'
@@ -126,7 +126,7 @@ test('a difference that would unpack to more than it says, or than is allowed, i
     [1000, /cannot be unpacked/],
     [2 ** 27, /past its limits/],
   ] as const) {
-    const sizes = Buffer.alloc(GROUP_HEADER_BYTES)
+    const sizes = Buffer.alloc(PARTS.gzip * PART_SIZE_BYTES)
     sizes.writeUInt32BE(plainBytes, 0)
     sizes.writeUInt32BE(bomb.length, 4)
     await assert.rejects(all(applied(Buffer.concat([magic, sizes, bomb]))), { code: 'difference-damaged', message })

@@ -50,9 +50,9 @@ export class DifferenceThreads {
   async *make(
     older: AsyncIterable<Uint8Array>,
     newer: AsyncIterable<Uint8Array>,
-    { maxBytes, signal }: { readonly maxBytes: number; readonly signal: AbortSignal },
+    { signal, ...terms }: { readonly maxBytes: number; readonly isAny?: boolean; readonly signal: AbortSignal },
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    const pieces = () => this.#making.run({ kind: 'make', maxBytes }, [older, newer], signal)
+    const pieces = () => this.#making.run({ kind: 'make', ...terms }, [older, newer], signal)
     for await (const { bytes } of this.#holding(MAKING_BYTES, pieces)) yield bytes
   }
 

@@ -1,6 +1,6 @@
 /**
- * The agent's end of a thread of `DifferenceJobs`. The thread starts with its first job, and ends after being idle for a while. A job reads its
- * inputs only as fast as it uses them, and works only a few pieces ahead.
+ * The agent's end of a thread of `DifferenceJobs`. The thread starts with its first job, and ends after being idle for a while. A job reads
+ * its inputs only as fast as it uses them, and works only a few pieces ahead.
  */
 import { Worker } from 'node:worker_threads'
 import { onAbort } from '../../base/waiting.ts'

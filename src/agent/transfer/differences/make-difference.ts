@@ -7,7 +7,7 @@ import { isTar, TAR_HEADER_BYTES } from '../../../core/differences/stored-tar.ts
 import { formatBytes } from '../../../core/lib/quantities.ts'
 import { fail } from '../../base/errors.ts'
 import { ByteReader } from './byte-reader.ts'
-import { GZIP_FORM, TAR_FORM, type DifferenceForm } from './difference-forms.ts'
+import { ANY_FORM, GZIP_FORM, TAR_FORM, type DifferenceForm } from './difference-forms.ts'
 import { blobSections } from './blob-sections.ts'
 import { OlderBlob, type Scratch } from './older-blob.ts'
 
@@ -22,6 +22,8 @@ const QUALITY = 6
 
 interface Making {
   readonly maxBytes: number
+  /** The inputs are bytes of any kind, and no layers. */
+  readonly isAny?: boolean | undefined
   readonly scratch: Scratch
 }
 
@@ -36,27 +38,27 @@ export async function* makeDifference(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const input = new ByteReader(newer)
   try {
-    const form = isTar(await input.peek(TAR_HEADER_BYTES)) ? TAR_FORM : GZIP_FORM
-    yield* betweenGzips(form.olderGzip(older), form.newerGzip(input.rest()), form, making)
+    const form = making.isAny === true ? ANY_FORM : isTar(await input.peek(TAR_HEADER_BYTES)) ? TAR_FORM : GZIP_FORM
+    yield* betweenBlobs(form.olderBlob(older), form.newerBlob(input.rest()), form, making)
   } finally {
     await input.close()
   }
 }
 
-async function* betweenGzips(
+async function* betweenBlobs(
   older: AsyncIterable<Uint8Array>,
   newer: AsyncIterable<Uint8Array>,
-  { magic, isLimitUnpacked }: DifferenceForm,
+  { magic, kind, isLimitUnpacked }: DifferenceForm,
   { maxBytes, scratch }: Making,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const kernel = new DifferenceKernel()
-  const old = new OlderBlob(older, scratch, kernel)
-  const sections = blobSections(newer, 'newer', new DifferenceKernel(), true)
+  const old = new OlderBlob(older, scratch, kernel, kind)
+  const sections = blobSections(newer, 'newer', new DifferenceKernel(), true, kind)
   try {
     // Begin with the newer layer: if it is no gzip, the older one need not be read.
     let next = await sections.next()
     await old.takeAll()
-    const maker = new DifferenceMaker(old, kernel)
+    const maker = new DifferenceMaker(old, kernel, kind)
     let count = 0
     let bytes = MAGIC_BYTES
     yield new Uint8Array(magic)

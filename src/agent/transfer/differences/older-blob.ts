@@ -6,7 +6,7 @@ import { closeSync, mkdirSync, openSync, readSync, rmSync, writeSync } from 'nod
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { DifferenceKernel } from '../../../core/differences/difference-kernel.ts'
-import type { Section } from '../../../core/differences/section.ts'
+import type { BlobKind, Section } from '../../../core/differences/section.ts'
 import { eachStream, type SplitBlob } from '../../../core/differences/split-blob.ts'
 import { noRoom } from '../../base/errors.ts'
 import { fromErrno } from '../../base/errno.ts'
@@ -33,9 +33,9 @@ export class OlderBlob implements SplitBlob {
   /** The bytes that can be written before the next check of the free space. */
   #room = 0
 
-  constructor(blob: AsyncIterable<Uint8Array>, scratch: Scratch, kernel: DifferenceKernel) {
+  constructor(blob: AsyncIterable<Uint8Array>, scratch: Scratch, kernel: DifferenceKernel, kind: BlobKind) {
     this.#scratch = scratch
-    this.#sections = blobSections(blob, 'older', kernel, false)
+    this.#sections = blobSections(blob, 'older', kernel, false, kind)
     this.#files = this.#onDisk(() => openNameless(scratch.directory, this.lengths.length))
   }
 

@@ -16,6 +16,14 @@ const SHIFT: u64 = 2
 const LOOKED_UP_BYTES: u32 = 8
 const WORTH_BYTES: u32 = 12
 const WORTH_ON_WAY_BYTES: u32 = 6
+/**
+ * In loose matching a way goes on across bytes that differ. Of its next `AHEAD_BYTES`, this many must be equal for short copies to count,
+ * and this many for no other way to be sought. Another way has to bring `SWITCH_BYTES` more.
+ */
+const AHEAD_BYTES: u32 = 32
+const LIKE_BYTES: u32 = 12
+const SURE_BYTES: u32 = 22
+const SWITCH_BYTES: u32 = 4
 const MIN_TABLE_BITS: u32 = 10
 const COPY_BYTES: usize = 12
 
@@ -43,9 +51,9 @@ export function findMarks(from: usize, length: u32, rareness: u32): u32 {
 /**
  * Finds copies for the bytes at `from` in the `oldLength` bytes at `OLD`. For each copy it writes three 32-bit numbers to `COPIES`: the
  * count of new bytes before it, its length, and its offset in the old bytes. The bytes after the last copy are new. Returns the number of
- * copies.
+ * copies. `isLoose` suits programs, in which a few bytes of many instructions change.
  */
-export function findCopies(from: usize, length: u32, oldLength: u32): u32 {
+export function findCopies(from: usize, length: u32, oldLength: u32, isLoose: bool): u32 {
   const end = from + length
   const oldEnd = OLD + oldLength
   const last = COPIES + COPIES_BYTES - COPY_BYTES
@@ -60,8 +68,9 @@ export function findCopies(from: usize, length: u32, oldLength: u32): u32 {
   while (at + LOOKED_UP_BYTES <= end && to <= last) {
     let source = way + (at - start)
     let count: u32 = source + 8 <= oldEnd ? sameBytes(at, source, end, oldEnd) : 0
-    if (count < WORTH_ON_WAY_BYTES) count = 0
-    if (count < 32) {
+    const alike = isLoose && count < AHEAD_BYTES ? equalBytes(at, source, AHEAD_BYTES, end, oldEnd) : 0
+    if (count < WORTH_ON_WAY_BYTES && alike < LIKE_BYTES) count = 0
+    if (count < AHEAD_BYTES && alike < SURE_BYTES) {
       if (!isTableReady) {
         shift = 64 - fillTable(oldLength)
         isTableReady = true
@@ -70,7 +79,10 @@ export function findCopies(from: usize, length: u32, oldLength: u32): u32 {
       if (entry != 0) {
         const found = OLD + entry - 1
         const more = sameBytes(at, found, end, oldEnd)
-        if (more >= WORTH_BYTES && more > count + 6) {
+        const isBetter = isLoose
+          ? more >= LOOKED_UP_BYTES && more > equalBytes(at, source, more, end, oldEnd) + SWITCH_BYTES
+          : more >= WORTH_BYTES && more > count + 6
+        if (isBetter) {
           source = found
           count = more
         }
@@ -111,6 +123,15 @@ function sameBytes(a: usize, b: usize, aEnd: usize, bEnd: usize): u32 {
     b++
   }
   return <u32>(a - from)
+}
+
+/** How many of the next `length` bytes from `a` and from `b` on are the same. */
+function equalBytes(a: usize, b: usize, length: u32, aEnd: usize, bEnd: usize): u32 {
+  const stop = b < bEnd ? a + min<usize>(length, min(aEnd - a, bEnd - b)) : a
+  let count: u32 = 0
+  for (; a + 16 <= stop; a += 16, b += 16) count += popcnt(i8x16.bitmask(i8x16.eq(v128.load(a), v128.load(b))))
+  for (; a < stop; a++, b++) count += <u32>(load<u8>(a) == load<u8>(b))
+  return count
 }
 
 /** Indexes every 8-byte sequence of the old bytes by its hash. Among equal ones the last wins. Returns the table's size in hash bits. */

@@ -51,6 +51,9 @@ export const KERNEL_PAGES = 0x1a0
 /** A size in tar blocks that means "contents without end", used once the data turns out not to be a tar. No part of a tar is larger. */
 export const NO_END = 0x10000000000
 
+/** The type of block that deflate does not have. In the stream of blocks it says that a deflate stream breaks off there. */
+export const BROKEN_OFF = 3
+
 /** Reasons why a step of taking apart stopped. */
 export const NEEDS_INPUT = 1
 export const SECTION_IS_FULL = 2

@@ -9,6 +9,7 @@ export const WRAP: u32 = layout.WRAP
 export const SECTION_BYTES: u32 = layout.SECTION_BYTES
 export const MAX_SECTION_BYTES: u32 = layout.MAX_SECTION_BYTES
 
+export const BROKEN_OFF: u32 = layout.BROKEN_OFF
 export const NO_END: i64 = layout.NO_END
 
 export const SLICES: usize = layout.SLICES

@@ -23,7 +23,7 @@ import {
   takeFixedLengths,
   takeItems,
 } from './deflate.as'
-import { BLOCKS, NO_END, OUTPUT, OUTPUT_BYTES, SIZES, SLICES, STREAMS, WRAP } from './memory.as'
+import { BLOCKS, BROKEN_OFF, NO_END, OUTPUT, OUTPUT_BYTES, SIZES, SLICES, STREAMS, WRAP } from './memory.as'
 
 /** Codes of literals, lengths and distances: code | bits << 16. */
 const LITERALS: usize = memory.data(320 * 4, 64)
@@ -83,6 +83,11 @@ export function isWithinBlock(): bool {
   return place == IN_BLOCK
 }
 
+/** Lets the next section begin between two blocks, although the last one has ended within a block. */
+export function leaveBlock(): void {
+  place = AT_BLOCK
+}
+
 /**
  * The state in which the next section starts, as bits. Apart from `bytesLeft` and the codes of an unfinished block, a section needs nothing
  * else from earlier ones (docs/specs/13-differences.md §2).
@@ -130,13 +135,20 @@ function putWrap(): void {
   to += count
   store<u32>(slot, <u32>(from + count))
   const what = <u32>record & 3
-  place = what == 1 ? AT_BLOCK : what == 2 ? AT_WRAP : AT_END
+  place = what == 0 ? AT_END : what == 2 ? AT_WRAP : AT_BLOCK
+  if (what != 3) return
+  isContent = 0
+  left = TAR_BLOCK
 }
 
 function putBlockHeader(): void {
   const head = take(BLOCKS)
   const kind = (head >> 1) & 3
   isLastBlock = (head & 1) != 0
+  if (kind == BROKEN_OFF) {
+    place = AT_PADDING
+    return
+  }
   if (!hasRoom(MAX_CODES_BYTES)) return giveUp()
   putBits(head & 7, 3)
   if (kind == 0) return putStored((head & 8) != 0 ? take(BLOCKS) : 0)

@@ -1,6 +1,6 @@
 /**
- * Takes deflate streams apart into the streams of a section (docs/specs/13-differences.md §2, §3). These record the literals and matches that
- * the compressor chose, and the codes and lengths of its blocks. Nothing is assumed about the compressor, so nothing is guessed.
+ * Takes deflate streams apart into the streams of a section (docs/specs/13-differences.md §2, §3). These record the literals and matches
+ * that the compressor chose, and the codes and lengths of its blocks. Nothing is assumed about the compressor, so nothing is guessed.
  *
  * Tokens of tar headers go to other streams than tokens of file contents. The sizes in the earlier headers tell where the next header is,
  * so the data must also be decompressed. Only the last 32 KiB are kept, which is as far as matches reach.
@@ -28,6 +28,7 @@ import {
 import { DEFLATE_IS_OVER, IS_DAMAGED, NEEDS_INPUT, SECTION_IS_FULL } from './layout'
 import {
   BLOCKS,
+  BROKEN_OFF,
   INPUT,
   MAX_SECTION_BYTES,
   NO_END,
@@ -94,6 +95,13 @@ let moreHeaders: i64 = 0
 /** For each set of streams, the position in its literals at the last match. The next run of literals counts from there. */
 const marks: usize = memory.data(8, 8)
 
+/** The state before the present block, or at the section's start if the block began earlier: the streams' slices and `marks`. */
+const saved: usize = memory.data(64, 8)
+const SLICES_BYTES: usize = STREAMS * 8
+let savedAt: usize = INPUT
+let savedBit: u32 = 0
+let isSavedInBlock = false
+
 /** Extends the input up to `newEnd`. `isLast` means that no more will come. */
 export function addInput(newEnd: usize, isLast: bool): void {
   end = newEnd
@@ -137,7 +145,38 @@ export function beginSection(): usize {
   }
   store<u32>(marks, STREAM_AREAS)
   store<u32>(marks, STREAM_AREAS + STREAM_AREA_BYTES, 4)
+  save()
   return end
+}
+
+/** Begins a deflate stream that has nothing to do with the ones before it. It may hold a tar of its own. */
+export function beginAnew(): void {
+  plain = PLAIN
+  isContent = 0
+  left = TAR_BLOCK
+  moreHeaders = 0
+}
+
+/**
+ * Ends a damaged deflate stream before the block that is being taken apart, and returns to that place of the input. Returns true if the
+ * block began in an earlier section: the stream then ends at this section's start.
+ */
+export function breakOff(): bool {
+  memory.copy(SLICES, saved, SLICES_BYTES)
+  memory.copy(marks, saved + SLICES_BYTES, 8)
+  at = savedAt
+  bit = savedBit
+  isInBlock = isLastBlock = false
+  put(BLOCKS, BROKEN_OFF << 1)
+  return isSavedInBlock
+}
+
+function save(): void {
+  memory.copy(saved, SLICES, SLICES_BYTES)
+  memory.copy(saved + SLICES_BYTES, marks, 8)
+  savedAt = at
+  savedBit = bit
+  isSavedInBlock = isInBlock
 }
 
 /** Ends a section. A block may go on in the next one. */
@@ -154,6 +193,7 @@ export function takeApart(): i32 {
         return DEFLATE_IS_OVER
       }
       if (produced() >= SECTION_BYTES || at - INPUT >= SECTION_BYTES) return SECTION_IS_FULL
+      save()
       const stop = takeBlockHeader()
       if (stop != 0) return stop
     } else {

@@ -1,15 +1,20 @@
-/** For tests of this room: layers taken apart, compared and put together in memory. */
+/** For tests of this room: blobs taken apart, compared and put together in memory. */
 import { concatBytes, copyBytes } from '../../lib/bytes.ts'
 import { DifferenceMaker } from '../difference-maker.ts'
 import { DifferenceReader, type JoinedSection } from '../difference-reader.ts'
 import { DifferenceKernel } from '../difference-kernel.ts'
 import { BlobSplitter } from '../blob-splitter.ts'
-import type { Section, UnfitReason } from '../section.ts'
+import type { BlobKind, Section, UnfitReason } from '../section.ts'
 import { eachStream, type SplitBlob } from '../split-blob.ts'
 
 /** Takes a blob apart that comes in pieces of `step` bytes. The sections are copies. */
-export function sectionsOf(blob: Uint8Array, step: number = 100_000, isCompared: boolean = true): Section[] | UnfitReason {
-  const splitter = new BlobSplitter(new DifferenceKernel(), isCompared)
+export function sectionsOf(
+  blob: Uint8Array,
+  step: number = 100_000,
+  isCompared: boolean = true,
+  kind: BlobKind = 'gzip',
+): Section[] | UnfitReason {
+  const splitter = new BlobSplitter(new DifferenceKernel(), isCompared, kind)
   const sections: Section[] = []
   for (let at = 0; ;) {
     const section = splitter.next()
@@ -26,9 +31,9 @@ export function sectionsOf(blob: Uint8Array, step: number = 100_000, isCompared:
   }
 }
 
-/** A layer's streams in memory. */
-export function splitInMemory(blob: Uint8Array): SplitBlob {
-  const sections = sectionsOf(blob, undefined, false)
+/** A blob's streams in memory. */
+export function splitInMemory(blob: Uint8Array, kind: BlobKind = 'gzip'): SplitBlob {
+  const sections = sectionsOf(blob, undefined, false, kind)
   if (typeof sections === 'string') throw new Error(sections)
   const streams = eachStream().map((stream) => concatBytes(sections.map((section) => section.streams[stream] as Uint8Array)))
   const ends: number[][] = []
@@ -40,22 +45,27 @@ export function splitInMemory(blob: Uint8Array): SplitBlob {
   }
 }
 
-/** The groups of the difference between two blobs, each of `sectionsPerGroup` sections. */
-export function differenceOf(older: Uint8Array, newer: Uint8Array, sectionsPerGroup: number = 2): (readonly Uint8Array[])[] {
-  const maker = new DifferenceMaker(splitInMemory(older), new DifferenceKernel())
-  const sections = sectionsOf(newer)
+/** The groups of the difference between two blobs, each of two sections. */
+export function differenceOf(older: Uint8Array, newer: Uint8Array, kind: BlobKind = 'gzip'): (readonly Uint8Array[])[] {
+  const maker = new DifferenceMaker(splitInMemory(older, kind), new DifferenceKernel(), kind)
+  const sections = sectionsOf(newer, undefined, true, kind)
   if (typeof sections === 'string') throw new Error(sections)
   const groups: (readonly Uint8Array[])[] = []
   for (const [i, section] of sections.entries()) {
     maker.add(section)
-    if (i % sectionsPerGroup === sectionsPerGroup - 1 || section.isLast) groups.push(maker.take())
+    if (i % 2 === 1 || section.isLast) groups.push(maker.take())
   }
   return groups
 }
 
 /** The sections that an older layer and a difference give, up to the first invalid one. */
-export function joined(old: SplitBlob, groups: readonly (readonly Uint8Array[])[], blobBytes: number): (JoinedSection | 'damaged')[] {
-  const reader = new DifferenceReader(old, blobBytes, new DifferenceKernel())
+export function joined(
+  old: SplitBlob,
+  groups: readonly (readonly Uint8Array[])[],
+  blobBytes: number,
+  kind: BlobKind = 'gzip',
+): (JoinedSection | 'damaged')[] {
+  const reader = new DifferenceReader(old, blobBytes, new DifferenceKernel(), kind)
   const sections: (JoinedSection | 'damaged')[] = []
   for (const group of groups) {
     reader.begin(group)
