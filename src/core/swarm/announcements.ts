@@ -123,8 +123,9 @@ export class Announcements {
         ranges = this.#since(position)
       }
       neighbour.logPosition = end
-      // A neighbour that has everything needs no announcements.
-      if (!this.#state.isFull(neighbour)) this.#sendHave(neighbour, ranges)
+      // A neighbour that has everything needs no announcements, except a parent during a hold: it would send those chunks afterwards.
+      const isHeldParent = neighbour.mask !== 0 && this.#state.heldFrom < Infinity
+      if (isHeldParent || !this.#state.isFull(neighbour)) this.#sendHave(neighbour, ranges)
     }
   }
 
