@@ -12,6 +12,7 @@ import type { StageRoom } from './space/stage-room.ts'
 import type { PlacedSource } from './placed/placed-source.ts'
 import type { PresentChunks } from './placed/present-chunks.ts'
 import type { DeliveredRecords } from '../../../outputs/delivered.ts'
+import type { KeptVersions } from './versions/kept-versions.ts'
 import type { ContentLocation } from './content-location.ts'
 
 /** How a store is opened. */
@@ -89,6 +90,9 @@ export interface Store {
   lookAhead(path: string, orderId: string): Promise<number>
   /** The records of the files that outputs have written. */
   readonly delivered: Pick<DeliveredRecords, 'open'>
+  /** See `LastVersions.likest`. */
+  likestVersion(path: string, below: string | undefined): StoredContent | undefined
+  readonly keptVersions: Pick<KeptVersions, 'find' | 'keep'>
   readonly looksAhead: Pick<LooksAhead, 'claim'>
   readonly stageRoom: Pick<StageRoom, 'admit' | 'giveWay'>
   /**
@@ -108,7 +112,7 @@ export interface Store {
    * Marks a content as a base from which image layers are made, so it is kept longer. Has no effect on contents that are not for images.
    */
   setImageBase(id: string, isBase: boolean): Promise<void>
-  /** Removes the leftovers of crashes, and all contents that are not pinned, in use or listed in `needed`. */
+  /** Removes the leftovers of crashes, the kept versions, and all contents that are not pinned, in use or listed in `needed`. */
   gc(needed?: readonly string[]): Promise<{ removed: number; bytes: number }>
   /** Reads and verifies all present chunks of a content. Bad ones are dropped from `have`, so that they are fetched again. */
   verify(id: string): Promise<{ chunks: number; bad: number[] }>
@@ -210,7 +214,7 @@ export interface StoredContent {
    */
   checkUnchanged(): Promise<boolean>
   /** Moves the bytes between the store and files of the machine. */
-  readonly location: Pick<ContentLocation, 'reclaim' | 'readyForFetch' | 'leaveAt' | 'kept' | 'keepAside' | 'keepAllAside'>
+  readonly location: Pick<ContentLocation, 'hasOrigin' | 'reclaim' | 'readyForFetch' | 'leaveAt' | 'kept' | 'keepAside' | 'keepAllAside'>
   /** Gives a partial content the destination of a further fetch. */
   setDestination(destination: Pick<NewContent, 'dest' | 'present'>): void
   /** Marks the content as used now. Eviction takes the least recently used contents first. */

@@ -33,6 +33,11 @@ export function contentsDirectoryOf(directory: string): string {
   return join(directory, 'contents')
 }
 
+/** The directory of a store's kept versions. */
+export function versionsDirectoryOf(directory: string): string {
+  return join(directory, 'kept-versions')
+}
+
 /** Returns whether the store is empty. If so, its journal is written now, because a full disk may not allow that later. */
 async function prepareIfEmpty(directory: string): Promise<boolean> {
   const contents = contentsDirectoryOf(directory)
@@ -48,6 +53,6 @@ async function prepareIfEmpty(directory: string): Promise<boolean> {
 
 /** Whether a name is one of the store's own, which no output may replace. `directory` and `parent` are real paths. */
 export function isOfStore(directory: string, parent: string, name: string): boolean {
-  if (parent === directory) return /^(contents$|placed$|sent$|reserve$|lock($|\.)|journal($|\.))/.test(name)
+  if (parent === directory) return /^(contents$|placed$|sent$|kept-versions$|reserve$|lock($|\.)|journal($|\.))/.test(name)
   return `${parent}/`.startsWith(`${directory}/contents/`)
 }

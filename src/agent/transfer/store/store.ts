@@ -14,6 +14,7 @@
  *   DIR/contents/ID/places         places-file.ts: files of the machine that have the bytes; then `data` has none of them
  *   DIR/contents/.trash-XXXXXXXX   being removed
  *   DIR/placed/                    the files that deliveries have written on this machine: src/outputs/delivered.ts
+ *   DIR/kept-versions/             versions that were sent over slow links: versions/kept-versions.ts
  *   DIR/sent/                      the last versions of directories that were sent: data-plane/publishing/sent-index.ts
  *
  * ID is the swarm id in hex. A directory belongs to the store when its name has that form. Others are left alone.
@@ -70,7 +71,8 @@ import { Room } from './space/room.ts'
 import { forgetStage, hasStage, recoverStage } from './placed/staged-files.ts'
 import { StageRoom } from './space/stage-room.ts'
 import type { ContentHost } from './content-host.ts'
-import { contentsDirectoryOf, isOfStore } from './store-claim.ts'
+import { contentsDirectoryOf, isOfStore, versionsDirectoryOf } from './store-claim.ts'
+import { KeptVersions } from './versions/kept-versions.ts'
 import { Content, storedBytes } from './stored-content.ts'
 
 export type { Store, StoredContent, StoreEvent, StoreOptions } from './contract.ts'
@@ -108,7 +110,11 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   readonly now: () => number
   readonly runBatch: RunBatch
   readonly looksAhead: LooksAhead
-  readonly stageRoom: StageRoom = new StageRoom(() => this.#room.promisedBytes)
+  readonly stageRoom: StageRoom = new StageRoom(
+    () => this.#room.promisedBytes,
+    (bytes) => this.#fitVersions(bytes),
+  )
+  readonly keptVersions: KeptVersions
   readonly report: (event: StoreEvent) => void
   leftoversCleared: Promise<void> = Promise.resolve()
   readonly #contentsDirectory: string
@@ -181,6 +187,9 @@ class StoreOnDisk implements Store, ContentHost<Content> {
       },
       options.limits?.images ?? 0,
     )
+    this.keptVersions = new KeptVersions(versionsDirectoryOf(directory), options.hash, () =>
+      this.#room.roomForVersions(this.keptVersions.bytes, 0),
+    )
     this.delivered = new DeliveredRecords(join(directory, 'placed'))
     this.#asides = new Asides(found.asides, (record, isDurable) => this.#journal.append(record, isDurable))
   }
@@ -188,7 +197,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   async open(): Promise<void> {
     const { lostBytes, validBytes } = this.#found
     if (lostBytes > 0) this.report({ type: 'journal-cut', lostBytes })
-    await this.#room.look()
+    await Promise.all([this.#room.look(), this.keptVersions.open()])
     const found = await findContents(this.#contentsDirectory, this.#found, this)
     for (const content of found.contents) {
       this.#room.recount(content)
@@ -275,6 +284,11 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     return files?.count ?? 0
   }
 
+  likestVersion(path: string, below: string | undefined): Content | undefined {
+    const id = this.#versions.likest(path, below)
+    return id === undefined ? undefined : this.find(id)
+  }
+
   need(id: string): () => void {
     const end = this.#needs.add(id)
     return () => {
@@ -318,13 +332,15 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   async setLimits(limits: StoreLimits): Promise<void> {
     this.checkUsable()
     await this.#room.setLimits(limits)
+    await this.#fitVersions(0)
     await this.#imageRoom.setQuota(limits.images ?? 0)
   }
 
   async gc(needed: readonly string[] = []): Promise<{ removed: number; bytes: number }> {
     this.checkUsable()
     let removed = 0
-    let bytes = 0
+    let bytes = this.keptVersions.bytes
+    await this.keptVersions.fit(0)
     for (const content of [...this.#table.values()]) {
       if (!content.mayGo || needed.includes(content.id) || needed.includes(content.contentId ?? '')) continue
       bytes += content.reservedBytes
@@ -347,7 +363,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   }
 
   usedBytes(): number {
-    return this.#room.usedBytes
+    return this.#room.usedBytes + this.keptVersions.bytes
   }
 
   otherBytes(): number {
@@ -357,6 +373,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
   async setOtherBytes(bytes: number, isReserving: boolean): Promise<void> {
     this.checkUsable()
     await this.#room.setOtherBytes(bytes, isReserving)
+    await this.#fitVersions(0)
   }
 
   imageBytes(): number {
@@ -729,6 +746,13 @@ class StoreOnDisk implements Store, ContentHost<Content> {
     }
   }
 
+  /** Removes the kept versions that no longer have room, if `moreBytes` are about to be written. */
+  async #fitVersions(moreBytes: number): Promise<void> {
+    const { bytes } = this.keptVersions
+    // Other work reports a fault of the disk.
+    if (bytes > 0) await this.keptVersions.fit(await this.#room.roomForVersions(bytes, moreBytes).catch(() => 0))
+  }
+
   #evict(content: Content): Promise<void> {
     this.report({ type: 'evicted', id: content.contentId ?? content.id, name: content.name, bytes: content.reservedBytes })
     return this.#remove(content)
@@ -806,7 +830,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
 
   async #close(): Promise<void> {
     this.#isClosed = true
-    await this.settled()
+    await Promise.all([this.settled(), this.keptVersions.close()])
     await this.#imageRoom.close()
     await Promise.allSettled([...this.#creating.values(), ...this.#removing.values()])
     const partial: Record<string, FileStamp> = {}

@@ -35,3 +35,14 @@ test('the paths used last are remembered, also over a restart', () => {
   )
   assert.equal(versions.of('b'), undefined)
 })
+
+test('a delivery updates the version at its path, else the newest of a similar name beside it, and a release the last release', () => {
+  const versions = new LastVersions()
+  for (const path of ['a/shop-1.9.war', 'a/shop-1.10.2.war', 'a/main.3f9ac1e.js', 'b/shop-2.war', 'r/releases/1', 'r/releases/2', 'r2/x'])
+    versions.add(`/${path}`, path)
+  const older = (path: string, below?: string): string | undefined => versions.likest(path, below)
+  assert.deepEqual(
+    [older('/a/shop-1.9.war'), older('/a/shop-2.0.war'), older('/a/main.bb07c44.js'), older('/a/till-2.war'), older('/r', '/r/releases')],
+    ['a/shop-1.9.war', 'a/shop-1.10.2.war', 'a/main.3f9ac1e.js', undefined, 'r/releases/2'],
+  )
+})

@@ -2,6 +2,7 @@
  * Remembers the latest contents at each path of this machine that was delivered to or sent from. The next version reuses their chunks, and
  * a rollback can return to them. Only the most recently used paths are kept.
  */
+import { basename, dirname } from 'node:path'
 import { addTo, removeFrom } from '../../../../core/lib/multimaps.ts'
 
 /** How many versions are remembered per path: the last one and the one before. */
@@ -47,6 +48,18 @@ export class LastVersions {
     return this.#byPath.get(path) ?? []
   }
 
+  /**
+   * The content that a delivery to `path` most likely updates: the last one there, or else the newest whose name differs only in its
+   * numbers and hashes. For a release it is the newest content in the folder `below`.
+   */
+  likest(path: string, below: string | undefined): string | undefined {
+    if (below === undefined && this.#byPath.has(path)) return this.at(path)[0]
+    const [folder, shape] = [dirname(path), shapeOf(path)]
+    const isLike = (other: string): boolean =>
+      below === undefined ? other.startsWith(folder) && shapeOf(other) === shape : other.startsWith(`${below}/`)
+    return this.at([...this.#byPath.keys()].findLast(isLike) ?? '')[0]
+  }
+
   /** A path at which the content is the last version, else one at which it is the previous version. Undefined if there is neither. */
   of(contentId: string): { readonly path: string; readonly laterVersions: number } | undefined {
     let found: { readonly path: string; readonly laterVersions: number } | undefined
@@ -70,4 +83,9 @@ export class LastVersions {
     for (const id of this.at(path)) removeFrom(this.#paths, id, path)
     this.#byPath.delete(path)
   }
+}
+
+/** A path without the versions, dates and hashes in its name. */
+function shapeOf(path: string): string {
+  return `${dirname(path)}/${basename(path).replaceAll(/[\da-f]{7,}|\d+(?:[._-]\d+)*/gi, '0')}`
 }

@@ -35,6 +35,8 @@ export interface RoomOptions {
 
 /** The cap on `keepFree` as a share, bytes. A share of a large disk is more than other programs need at once. */
 const MAX_KEPT_FREE = 20 * 1024 ** 3
+/** The limits of kept versions: a share of the disk, and bytes. */
+const MAX_VERSIONS = { share: 0.1, bytes: 20 * 1024 ** 3 }
 /** The most contents that are kept. Each costs memory, and time at the start. */
 const MAX_CONTENTS = 25_000
 /** The disk is checked again when contents have grown by this share of the free space, and by at least `LOOK_AFTER_BYTES`. */
@@ -77,6 +79,17 @@ export class Room {
     let bytes = 0
     for (const content of this.#options.partial()) if (content.isHeld) bytes += unwrittenBytes(content)
     return bytes
+  }
+
+  /**
+   * The most bytes that kept versions may take, if they take `keptBytes` now and `moreBytes` are about to be written. They get only room
+   * that the contents leave, and at most half of the disk's spare room. Rejects with `data-dir-unusable`.
+   */
+  async roomForVersions(keptBytes: number, moreBytes: number): Promise<number> {
+    const { directory } = this.#options
+    const { freeBytes, totalBytes } = await diskSpace(directory).catch(rethrow('data-dir', directory))
+    const spareBytes = keptBytes + freeBytes - Math.max(0, this.#wantedFreeBytes) - this.promisedBytes - moreBytes
+    return Math.min(MAX_VERSIONS.share * totalBytes, MAX_VERSIONS.bytes, this.quotaBytes - this.#usedBytes, spareBytes / 2)
   }
 
   /** Counts a found content with its size as known now. Call it again when more is known. Nothing is evicted. */

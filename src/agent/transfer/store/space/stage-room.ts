@@ -16,11 +16,16 @@ type Stage = Pick<EarlyStage, 'ended' | 'giveWay'>
 
 export class StageRoom implements RoomForStages {
   readonly #promisedBytes: () => number
+  readonly #dropKept: (bytes: number) => Promise<void>
   readonly #stages: Map<Stage, { readonly path: string; readonly bytes: number }> = new Map()
   readonly #looks: BusyInterval = new BusyInterval(() => void this.giveWay(0), { everyMs: LOOK_MS, isBusy: () => this.#stages.size > 0 })
 
-  /** `promisedBytes` gives the bytes that the running fetches still have to write. */
-  constructor(promisedBytes: () => number) {
+  /**
+   * `promisedBytes` gives the bytes that the running fetches still have to write. `dropKept` removes the kept versions that are in the way
+   * of so many more bytes, and never rejects.
+   */
+  constructor(promisedBytes: () => number, dropKept: (bytes: number) => Promise<void> = () => Promise.resolve()) {
+    this.#dropKept = dropKept
     this.#promisedBytes = promisedBytes
   }
 
@@ -38,6 +43,7 @@ export class StageRoom implements RoomForStages {
 
   /** Removes the stages whose disks would not have ample room after `bytes` more. The stage `own` stays. Never rejects. */
   async giveWay(bytes: number, own?: EarlyStage): Promise<void> {
+    await this.#dropKept(bytes)
     for (const [stage, { path }] of this.#stages) if (stage !== own && !(await this.#isAmple(path, bytes))) await stage.giveWay()
   }
 
