@@ -113,6 +113,8 @@ async function openDeliveries(
     isLogin: temporary?.host !== undefined,
     earlierReleases: temporary?.earlierReleases,
     s3: s3Settings(config),
+    updates: { versions: dataPlane.versions, mode: () => context.config.differences },
+    differences: () => context.config.differences,
     observer: deliveryObserver(context.metrics),
   })
   context.onStop('deliveries', () => services.close())

@@ -273,11 +273,14 @@ export class Agent {
   /** Starts it, again after it ended; resolves when it is ready, rejects with its last words when it ends before. */
   async start(): Promise<void> {
     const { join = [], flags = [], launcher = [] } = this.#options
+    // By default, the time of earlier transfers would decide whether an update travels as a difference.
+    const isOwnBuild = (this.#options.main ?? MAIN).startsWith(path.join(import.meta.dirname, '../../..'))
     const port = (known: string): string => known.split(':').at(-1) || '0'
     const args = [
       ...['agent', '--name', this.name, '--data', this.dataDirectory, '--bind', this.address],
       ...['--gossip-port', port(this.gossip), '--swarm-port', port(this.swarm), '--http-port', port(this.http)],
       ...join.flatMap((other) => ['--join', other.gossip]),
+      ...(isOwnBuild && !flags.includes('--differences') ? ['--differences', 'off'] : []),
       ...flags,
     ]
     const child = launch(launcher, args, this.#options.main)

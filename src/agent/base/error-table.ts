@@ -287,14 +287,14 @@ export const ERRORS = {
     status: 500,
   },
   'difference-impossible': {
-    message: 'A difference between the layers would save nothing or cannot be computed: {reason}.',
-    advice: 'Nothing needs to be done: the whole layer is transferred.',
+    message: 'A difference between the versions would save nothing or cannot be computed: {reason}.',
+    advice: 'Nothing needs to be done: the changed chunks are transferred.',
     status: 422,
   },
   'difference-damaged': {
-    message: 'The difference between two layers is damaged: {reason}.',
+    message: 'The difference between two versions is damaged: {reason}.',
     advice:
-      'The whole layer is transferred instead. If it happens again, check the disk and the memory of the machine that made the difference.',
+      'The changed chunks are transferred instead. If it happens again, check the disk and the memory of the machine that made the difference.',
     status: 500,
   },
   'content-pinned': {

@@ -1,5 +1,6 @@
 /** Helpers that the rows of the table of commands share. */
 import { InvalidArgumentError, Option, type Command } from 'commander'
+import { DIFFERENCE_MODES } from '../../core/lib/difference-terms.ts'
 import { PRIORITIES } from '../../core/lib/priority.ts'
 
 /** Adds a command that talks to an agent. */
@@ -34,6 +35,11 @@ export function priorityFlag(): Option {
     if (priority === undefined) throw new InvalidArgumentError('Give low, normal or high.')
     return priority
   })
+}
+
+export function differencesFlag(): Option {
+  const help = "send an update as a difference where that saves time (auto), or bytes (always); by default the agents' option differences"
+  return new Option('--differences <when>', help).choices(DIFFERENCE_MODES)
 }
 
 /** Collects the values of a flag that may be repeated. */

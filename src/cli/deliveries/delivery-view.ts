@@ -1,4 +1,5 @@
 /** Shows a delivery on the command line: a redrawn line per member on a terminal, a line per receipt, and a summary at the end. */
+import { differenceSentences } from '../../core/lib/difference-terms.ts'
 import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { SshDelivery } from '../../ssh/operator/sending/send-report.ts'
 import type { Context } from '../client/context.ts'
@@ -217,14 +218,14 @@ export function noticeLine(notice: string | undefined): string {
 }
 
 function receiptLine(receipt: Receipt, isExplained: boolean): string {
-  const { status, totalBytes, receivedBytes, reusedBytes, durationMs } = receipt
+  const { status, totalBytes, receivedBytes, reusedBytes, durationMs, difference } = receipt
   const member = printable(receipt.member)
   if (status === 'done') {
-    const rate = receivedBytes > 0 ? `, ${formatRate(receivedBytes, durationMs)}` : ''
+    const rate = receivedBytes > 0 && difference === undefined ? `, ${formatRate(receivedBytes, durationMs)}` : ''
     const reused = reusedBytes > 0 ? ', the rest was there' : ''
     const path = receipt.path === undefined ? '' : `  ${printable(receipt.path)}`
     const loaded = receipt.engine === undefined ? '' : `  loaded into ${printable(receipt.engine)}`
-    const moved = `${formatBytes(receivedBytes)} received${compressedText(receipt)}${reused}${rate}`
+    const moved = `${formatBytes(receivedBytes)} received${difference === undefined ? compressedText(receipt) : ' with a difference'}${reused}${rate}`
     return `${member}: done  ${formatBytes(totalBytes)} in ${formatDuration(durationMs)} (${moved})${path}${loaded}${filesText(receipt)}${releaseText(receipt)}\n`
   }
   const { error } = receipt
@@ -279,6 +280,17 @@ function wireLine({ members }: DeliveryInfo): string {
   return wire < plain ? `${formatBytes(wire)} crossed the links, compressed from ${formatBytes(plain)}\n` : ''
 }
 
+/** The reasons that a summary gives only with `--verbose`: chunks were simply the quicker way. */
+const USUAL_REASONS: ReadonlySet<string> = new Set(['quick-link', 'small-change'])
+
+function differenceLines({ members }: DeliveryInfo, isVerbose: boolean): string {
+  const receipts = members.flatMap(({ receipt }) => (receipt?.status === 'done' ? receipt : []))
+  const shown = isVerbose ? receipts : receipts.filter(({ noDifference = '' }) => !USUAL_REASONS.has(noDifference))
+  return differenceSentences(shown)
+    .map((sentence) => `${printable(sentence)}\n`)
+    .join('')
+}
+
 /** The end of a delivery in a line or two. */
 export function summary(delivery: SshDelivery, isVerbose: boolean): string {
   const { members, totalBytes = 0, sentBytes, createdAt, endedAt, leftOut } = delivery
@@ -304,5 +316,5 @@ export function summary(delivery: SshDelivery, isVerbose: boolean): string {
   const way = delivery.sshWay === undefined ? '' : WAY_WORDS[delivery.sshWay]
   // When no member has the content, "8 MiB in 1 s" would read like a finished transfer.
   const size = formatBytes(totalBytes) + (done === 0 && endedAt !== undefined ? ', ended' : '')
-  return `${here}${wire}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${size}${time}${sent}${way}\n${notes}${ids}`
+  return `${here}${wire}${differenceLines(delivery, isVerbose)}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${size}${time}${sent}${way}\n${notes}${ids}`
 }

@@ -8,6 +8,7 @@ import {
   verbose,
   apiCommand,
   oneSelector,
+  differencesFlag,
   priorityFlag,
 } from '../arguments/shared-flags.ts'
 import { BATCH_HELP, MAX_FAILED_HELP } from '../deliveries/program-deliveries.ts'
@@ -40,6 +41,7 @@ export function addSend(program: Command): void {
     .option('--rate <rate>', "limit each machine's upload for this delivery: 20mbit, 5MB/s")
     .addOption(priorityFlag())
     .option('--no-compress', 'send every byte as it is; by default text is compressed on links where that saves time')
+    .addOption(differencesFlag())
     .option(
       '--id <id>',
       'your own id for the delivery; repeating it joins that delivery, or shows its result and sends nothing if it has ended',

@@ -31,6 +31,7 @@ export interface SendOptions extends CommonOptions, SourceFlags {
   readonly rate?: string
   readonly priority?: Priority
   readonly compress?: boolean
+  readonly differences?: SendOrder['differences']
   readonly name?: string
   readonly mkdir?: boolean
   readonly here?: boolean
@@ -256,6 +257,7 @@ export async function sendOrderOf(source: string, options: SendOptions, api: Con
     ...(options.rate === undefined ? {} : { rateBytesPerSec: await bytesPerSecond('--rate', options.rate) }),
     ...(options.priority && { priority: options.priority }),
     ...(options.compress === false && { compress: false }),
+    ...(options.differences && { differences: options.differences }),
     ...(options.name === undefined ? {} : { name: options.name }),
     ...(options.mkdir === true ? { createDirectories: true } : {}),
     ...(options.here === true ? { here: true } : {}),

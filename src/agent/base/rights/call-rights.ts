@@ -26,6 +26,7 @@ export const CALL_RIGHTS = {
   'swarm.close': 'both',
   'content.open': 'both',
   'content.sealed': 'both',
+  'content.difference': 'both',
   'blob.standing': 'both',
   'blob.difference': 'both',
   'chain.read': 'both',

@@ -1,5 +1,6 @@
 /** The fields that many calls between nodes share, as bounded schemas, and the check of a received value against a schema. */
 import { z } from 'zod'
+import { DIFFERENCE_MODES } from '../../../core/lib/difference-terms.ts'
 import { PRIORITIES } from '../../../core/lib/priority.ts'
 import { MAX_RULES_CHARACTERS } from '../../base/source-choice.ts'
 import { fail } from '../../base/errors.ts'
@@ -15,6 +16,7 @@ export const rules: z.ZodType<readonly string[]> = z.array(z.string().max(MAX_RU
 /** The id of a content, or a growing id. */
 export const hex = z.string().regex(/^[0-9a-f]{64}$/)
 export const priority = z.enum(PRIORITIES)
+export const differenceMode = z.enum(DIFFERENCE_MODES)
 export const nodeName = z.string().min(1).max(255)
 export const nodeAddress = z.string().min(1).max(300)
 

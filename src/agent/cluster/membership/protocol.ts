@@ -33,6 +33,8 @@ const FEATURES = {
   'cache-via-seeds': 4,
   /** It keeps limited members to their rights. */
   'limited-members': 5,
+  /** It answers `content.difference`. */
+  'file-differences': 6,
 } as const
 
 /** An ability that older agents lack. */

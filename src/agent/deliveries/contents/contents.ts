@@ -11,6 +11,9 @@ import { ContentLocator, type MayHave } from './content-locator.ts'
 import { ContentPublisher } from './content-publisher.ts'
 import type { S3Settings } from './s3/s3-settings.ts'
 import { S3Sources } from './s3/s3-sources.ts'
+import { SharedThreads } from './shared-threads.ts'
+import type { UpdateOptions } from './updates/update-parts.ts'
+import { Updates } from './updates/updates.ts'
 import { SourceRecords } from './urls/source-records.ts'
 import { Transfers } from './transfers.ts'
 import { UrlParts } from './urls/url-parts.ts'
@@ -22,6 +25,8 @@ export interface ContentsOptions {
   readonly mayHave: MayHave | undefined
   /** The agent's default S3 store and its connection settings. */
   readonly s3: S3Settings | undefined
+  /** Without them, updates of files travel as chunks. */
+  readonly updates?: UpdateOptions | undefined
 }
 
 export class Contents {
@@ -35,8 +40,10 @@ export class Contents {
   /** Blobs by digest, as container registries name them. */
   readonly blobs: BlobService
   readonly pins: ContentPins
+  readonly updates: Updates | undefined
+  readonly #threads: SharedThreads
 
-  private constructor(node: Node, { known, mayHave, s3: settings }: ContentsOptions, register: BlobRegister) {
+  private constructor(node: Node, { known, mayHave, s3: settings, updates }: ContentsOptions, register: BlobRegister) {
     const transfers = (this.transfers = new Transfers(node.dataPlane))
     const s3 = (this.s3 = new S3Sources({ ...node, settings }))
     const listings = (this.listings = new Listings({ ...node, known, http: settings?.http ?? {}, s3: () => s3.lister() }))
@@ -47,7 +54,9 @@ export class Contents {
     this.urlResolver = urlResolver
     const locator = (this.locator = new ContentLocator({ ...node, publisher, listings, urlResolver, transfers, mayHave }))
     const fetcher = (this.fetcher = new ContentFetcher({ ...node, publisher, urlResolver, locator, listings, transfers }))
-    this.blobs = new BlobService({ ...node, known, register, publisher, locator, transfers })
+    const threads = (this.#threads = new SharedThreads(node.dataDirectory)).load
+    this.blobs = new BlobService({ ...node, known, register, publisher, locator, transfers, threads })
+    this.updates = updates && new Updates({ ...node, ...updates, known, publisher, transfers, threads })
     this.pins = new ContentPins({ ...node, publisher, locator, fetcher, mayHave })
   }
 
@@ -59,6 +68,7 @@ export class Contents {
   }
 
   async close(): Promise<void> {
+    await this.#threads.close()
     await this.blobs.close()
   }
 }

@@ -6,6 +6,7 @@
  * contents to this node.
  */
 import { join } from 'node:path'
+import type { DifferenceMode } from '../../../core/lib/difference-terms.ts'
 import type { OrderSigner } from '../../security/access/api-access.ts'
 import type { OrderGuard } from '../../security/access/order-guard.ts'
 import { asPolycastError } from '../../base/errors.ts'
@@ -57,6 +58,8 @@ export interface DeliveriesOptions {
   timeoutMs?: number
   /** Each send and undo at this node counts as one with `--no-compress`, so its receivers compress nothing either. */
   isUncompressed?: boolean
+  /** The mode of the sends at this node that name none. */
+  differences?: () => DifferenceMode
   /** How long another member may take to answer a call. Default: 10 s. */
   callTimeoutMs?: number
   /** For orders without a timeout: how long a member may be dead or unknown before its receipt says unreachable. Default: 30 s. */
@@ -109,7 +112,7 @@ export class Deliveries {
 
   private constructor(node: Node, contents: Contents, ledger: Ledger, options: DeliveriesOptions) {
     const { dataDirectory, dataPlane, calls, records, clock, time, log, closing, defaultPriority } = node
-    const { transfers, listings, publisher, locator, fetcher } = contents
+    const { transfers, listings, publisher, locator, fetcher, updates } = contents
     const callTimeoutMs = options.callTimeoutMs ?? DEFAULT_CALL_TIMEOUT_MS
     const destRoots = options.destRoots ?? [join(dataDirectory, 'files')]
     this.#ledger = ledger
@@ -129,6 +132,7 @@ export class Deliveries {
       time,
       log,
       transfers,
+      updates,
       defaultPriority,
       images: options.images,
       hooks: options.hooks ?? NO_HOOKS,
@@ -144,7 +148,7 @@ export class Deliveries {
     calls.handle(ORDERS_POLICY, () => Promise.resolve({ takesFromMembers: guard?.mayMembersOrder !== false }))
     const common = { dataPlane, ledger, calls, clock, time, log, guard, ticketSupplier, ranks, closing, defaultPriority }
     const outbounds = new Outbounds({
-      ...{ ...common, publisher, transfers, records, decisions, apiPlace, graceMs, callTimeoutMs },
+      ...{ ...common, publisher, transfers, updates, records, decisions, apiPlace, graceMs, callTimeoutMs },
       rates: this.#rates,
       yields,
       joined: node.joined,
@@ -170,6 +174,7 @@ export class Deliveries {
       dataDirectory,
       timeoutMs,
       isUncompressed,
+      differences: options.differences ?? (() => 'auto'),
       images: options.images,
     })
   }

@@ -7,7 +7,7 @@ import { isAmount } from '../../../core/lib/amount.ts'
 import type { OrderSignature } from '../../security/access/signed-order.ts'
 import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
 import type { FileAttributes, Placing } from '../../transfer/data-plane/output-request.ts'
-import { bytes, errorBody, hex, nodeName, nothing, priority, rules, ticket, time } from '../../cluster/calls/call-fields.ts'
+import { bytes, differenceMode, errorBody, hex, nodeName, nothing, priority, rules, ticket, time } from '../../cluster/calls/call-fields.ts'
 import { receipt } from './receipt-fields.ts'
 import type { ToldLead } from '../../../core/delivery/lead.ts'
 import { steps } from './rolling/steps.ts'
@@ -123,6 +123,8 @@ const offerParams = z.object({
   priority: z.exactOptional(priority),
   /** The called node asks its peers for plain runs. Older agents ignore it, and get plain runs anyway. */
   isUncompressed: z.exactOptional(z.literal(true)),
+  /** Defaults to the called node's option. Older agents ignore it, and get chunks. */
+  differences: z.exactOptional(differenceMode),
   /** How often to report progress to the origin. 0 means never, because the tracker sees the progress. */
   progressMs: z.number().min(0).max(3_600_000),
   /** Set in a secured cluster. */

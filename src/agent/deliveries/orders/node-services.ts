@@ -19,14 +19,14 @@ export interface NodeServices {
 /** Errors: data-dir-unusable, no-space. */
 export async function openServices(
   given: Omit<NodeOptions, 'timeMark' | 'closing' | 'isSecured'>,
-  options: DeliveriesOptions & Partial<Pick<ContentsOptions, 's3'>>,
+  options: DeliveriesOptions & Partial<Pick<ContentsOptions, 's3' | 'updates'>>,
 ): Promise<NodeServices> {
   const closing = new AbortController()
   const ledger = await Ledger.open(join(given.dataDirectory, 'catalog'))
   if (given.isTemporary === true) ledger.skipSyncs()
   const node = await openNode({ ...given, timeMark: ledger.time, closing: closing.signal, isSecured: options.guard !== undefined })
   const mayHave = node.isSecured ? mayHaveBy(ledger, node.calls) : undefined
-  const contents = await Contents.open(node, { known: ledger, mayHave, s3: options.s3 })
+  const contents = await Contents.open(node, { known: ledger, mayHave, s3: options.s3, updates: options.updates })
   const deliveries = await Deliveries.open(node, contents, ledger, options)
   return {
     node,
@@ -38,6 +38,8 @@ export async function openServices(
       void node.joined.then(() => node.records.repair())
     },
     async close() {
+      // A temporary node stops as soon as its order ends, and the next command needs what it has learned.
+      if (given.isTemporary === true) await contents.updates?.settle()
       closing.abort()
       await deliveries.stop()
       await contents.close()

@@ -3,6 +3,7 @@
  * Only the API loads the schemas. All other code imports the types.
  */
 import { z } from 'zod'
+import { DIFFERENCE_MODES } from '../../../core/lib/difference-terms.ts'
 import { priority } from '../../cluster/calls/call-fields.ts'
 import { MAX_SELECTOR_CHARACTERS } from '../../cluster/membership/selector.ts'
 import type { Inferred } from '../../base/inferred.ts'
@@ -126,6 +127,13 @@ export const sendOrder = z.strictObject({
   rateBytesPerSec: optional(rateBytesPerSec),
   priority: optional(orderPriority),
   compress: optional(z.boolean().describe('false: no byte of it is compressed on its way; by default that happens where it saves time')),
+  differences: optional(
+    z
+      .enum(DIFFERENCE_MODES)
+      .describe(
+        "an update travels as a difference where that saves time (auto), or bytes (always), or never; by default the agents' option",
+      ),
+  ),
   name: optional(text.min(1).max(255).describe('the name of the content; by default its base name')),
   headers: optional(headers),
   fresh: optional(fresh),

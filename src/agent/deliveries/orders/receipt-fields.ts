@@ -1,5 +1,6 @@
 /** A receipt and its parts. Calls between members, the ledger and the answers of the HTTP API all have them in this shape. */
 import { z } from 'zod'
+import { NO_DIFFERENCE } from '../../../core/lib/difference-terms.ts'
 import type { Inferred } from '../../base/inferred.ts'
 import { byteCount, bytes, errorBody, hex, milliseconds, nodeName, time, unlisted } from '../../cluster/calls/call-fields.ts'
 import { hookResult } from '../releases/hook-result.ts'
@@ -58,6 +59,16 @@ export const receipt = z.object({
   multicastBytes: optional(bytes.describe('of receivedBytes: by multicast')),
   /** The bytes that the member already had in other contents. */
   reusedBytes: byteCount,
+  difference: optional(
+    z
+      .object({
+        from: unlisted(hex).describe('the content id of the older version'),
+        bytes: bytes.describe('the length of the difference; it is part of receivedBytes'),
+        rebuiltBytes: bytes.describe('the bytes that were made from it'),
+      })
+      .describe('set if the changes came as a difference'),
+  ),
+  noDifference: optional(unlisted(z.string().max(32)).describe(`why changes came as chunks: ${Object.keys(NO_DIFFERENCE).join(', ')}`)),
   /** Earlier versions leave it out. */
   files: optional(placedFiles),
   /** For a dry run. */

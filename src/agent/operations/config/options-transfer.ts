@@ -1,4 +1,5 @@
 /** Options of the parts that move and keep bytes: the store, destinations, the swarm and deliveries. */
+import { DIFFERENCE_MODES } from '../../../core/lib/difference-terms.ts'
 import { PRIORITIES } from '../../../core/lib/priority.ts'
 
 export const STORE_OPTIONS = {
@@ -180,6 +181,15 @@ export const SWARM_OPTIONS = {
     default: true,
     summary: 'compress contents on links where that saves time; --no-compress for never',
     doc: 'Whether this node sends and takes compressed bytes. With it, text crosses slow links at about a quarter of its size. Contents that do not shrink, and links that are faster than the codec, are left alone. Turn it off for slow cores on gigabit links, where it can cost time, or if the sizes of packets must say nothing about a content (SECURITY.md). Each send and undo at this node then counts as one with --no-compress.',
+  },
+  differences: {
+    key: 'differences',
+    kind: 'choice',
+    choices: DIFFERENCE_MODES,
+    default: 'auto',
+    isLive: true,
+    summary: 'when the next version of a file travels as a difference',
+    doc: 'With auto, an update travels as its difference from the last version where that saves time, which is on links below about 100 Mbit/s. With always it does so wherever that saves bytes; choose that for a metered line, on the machine behind it. With off this node neither makes nor takes differences of files, and keeps no copies of what it sends. It is also the default of --differences for each send at this node.',
   },
   restAfterMs: {
     key: 'rest-after',

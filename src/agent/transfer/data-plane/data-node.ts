@@ -42,6 +42,7 @@ import { OffsiteLimits } from './rates/offsite-limits.ts'
 import { Precedence } from './rates/precedence.ts'
 import { RateLimit } from './rates/rate-limit.ts'
 import { StoreOperations } from './store-operations.ts'
+import { VersionOperations } from './version-operations.ts'
 import { UploadIntake } from './uploads/upload-intake.ts'
 import { Supplying } from './sessions/supplying.ts'
 import { SwarmPasses } from './links/swarm-passes.ts'
@@ -78,6 +79,10 @@ export class DataNode {
   readonly publishing: Publishing
   readonly contents: StoreOperations
   readonly supplying: Supplying
+  readonly versions: VersionOperations = new VersionOperations(
+    () => this.#store,
+    () => this.sessions,
+  )
   readonly intake: UploadIntake
   readonly parts: LiveParts
   readonly links: Links

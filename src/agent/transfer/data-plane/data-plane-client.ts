@@ -34,6 +34,7 @@ import { callerOf, makeCall, type CalledNode, type OutgoingCall } from './links/
 import { PlaneThread, repeatIfStuck, type StartOptions } from './rest/plane-thread.ts'
 import type { BegunContent, NextPiece } from './publishing/publishing.ts'
 import type { UploadIntake } from './uploads/upload-intake.ts'
+import type { VersionOperations } from './version-operations.ts'
 import { ownPass } from './links/swarm-passes.ts'
 import type { DataNodeOwner, NodeSettings, WorkerLimits } from './data-plane-protocol.ts'
 
@@ -67,6 +68,7 @@ function spawnWorker({ semiSpaceBytes }: StartOptions): Worker {
 export class AgentDataPlane extends PlaneThread {
   readonly live: LivePlane = new LivePlane(this.part('parts'))
   readonly intake: Pick<Remote<UploadIntake>, 'call'> = this.part('intake')
+  readonly versions: Pick<Remote<VersionOperations>, 'call'> = this.part('versions')
   readonly #handlers: Map<string, Handler> = new Map()
   /** Emits a method's name when it is declared. */
   readonly #declared: EventEmitter = new EventEmitter().setMaxListeners(0)
@@ -175,12 +177,12 @@ export class AgentDataPlane extends PlaneThread {
 
   /**
    * Begins to supply bytes of a content that is being fetched. Until that ends, peers are asked only for skipped or wrong chunks.
-   * A failure here only means that the bytes come from other nodes.
+   * A failure here only means that the bytes come from other nodes. With `isPartial` the disk is searched for the others meanwhile.
    */
-  supply(swarmId: string): ContentSupply {
+  supply(swarmId: string, isPartial = false): ContentSupply {
     const supplyId = this.#nextId++
     const supplying = this.part('supplying')
-    const begun = supplying.call('begin', supplyId, swarmId).catch(() => undefined)
+    const begun = supplying.call('begin', supplyId, swarmId, isPartial).catch(() => undefined)
     return {
       add: async (offset, bytes) => {
         await begun

@@ -1,20 +1,17 @@
 /** Loads the parts for blobs at their first use, by an engine or by another node. Many agents are never asked for an image. */
-import { join } from 'node:path'
 import type { DifferenceThreads } from '../../../transfer/differences/difference-threads.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply, LocalBlob } from './blob-supply.ts'
 import type { Blobs, BlobsParts } from './blobs.ts'
 
 /** The names of the calls in blob-messages.ts. */
 export const BLOB_CALL_NAMES: readonly string[] = ['blob.ask', 'blob.begin', 'blob.standing', 'blob.difference']
-/** Older layers of images are taken apart on the disk only while this much space stays free. */
-const SCRATCH_FREE_BYTES = 1024 ** 3
 
-type Parts = Omit<BlobsParts, 'layers' | 'startedAt'> & { readonly dataDirectory: string }
+type Parts = Omit<BlobsParts, 'layers' | 'startedAt'> & { readonly threads: () => Promise<DifferenceThreads> }
 
 export class BlobService implements BlobSupply {
   readonly #parts: Parts
   readonly #startedAt: number
-  #loading: Promise<{ readonly blobs: Blobs; readonly layers: DifferenceThreads }> | undefined
+  #loading: Promise<Blobs> | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -48,18 +45,12 @@ export class BlobService implements BlobSupply {
   async close(): Promise<void> {
     // A failure to load was reported to the caller that needed the parts.
     const loaded = await this.#loading?.catch(() => undefined)
-    await loaded?.layers.close()
-    await (loaded?.blobs ?? this.#parts.register).close()
+    await (loaded ?? this.#parts.register).close()
   }
 
-  async #blobs(): Promise<Blobs> {
-    this.#loading ??= Promise.all([import('./blobs.ts'), import('../../../transfer/differences/difference-threads.ts')]).then(
-      ([{ Blobs }, { DifferenceThreads }]) => {
-        const directory = join(this.#parts.dataDirectory, 'images', 'scratch')
-        const layers = new DifferenceThreads({ directory, keepFreeBytes: SCRATCH_FREE_BYTES })
-        return { layers, blobs: new Blobs({ ...this.#parts, layers, startedAt: this.#startedAt }) }
-      },
-    )
-    return (await this.#loading).blobs
+  #blobs(): Promise<Blobs> {
+    return (this.#loading ??= Promise.all([import('./blobs.ts'), this.#parts.threads()]).then(
+      ([{ Blobs }, layers]) => new Blobs({ ...this.#parts, layers, startedAt: this.#startedAt }),
+    ))
   }
 }

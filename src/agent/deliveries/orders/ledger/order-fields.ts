@@ -3,7 +3,7 @@ import { z } from 'zod'
 import type { Lead } from '../../../../core/delivery/lead.ts'
 import type { Rollout } from '../../../../core/delivery/order.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
-import { bytes, errorBody, hex, nodeName, priority, rules, ticket, time } from '../../../cluster/calls/call-fields.ts'
+import { bytes, differenceMode, errorBody, hex, nodeName, priority, rules, ticket, time } from '../../../cluster/calls/call-fields.ts'
 import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import type { RecordedSource } from '../../contents/source-name.ts'
@@ -64,6 +64,8 @@ export const shownOrder = z.object({
   /** Some of the members whose agents were too old for priorities at the time of the order. */
   ignoringPriority: optional(z.array(nodeName)),
   isUncompressed: yes,
+  /** If absent, each receiver's own option applies. */
+  differences: optional(differenceMode),
   /** The time of the order, by the wall clock. */
   createdAt: time,
   /** The parts of the source that were left out, with the reasons. */

@@ -147,12 +147,18 @@ export class InboundRun {
     const found = this.#isPlaced || place === undefined || contentId === undefined ? {} : { contentId, path: place.path }
     const now = time.now()
     const { savedBytes, ...counts } = this.#content.counts
+    const { update } = this.#content
+    // The rebuilt bytes count as reused, less those of the difference.
+    const differenceBytes = Math.min(update.difference?.bytes ?? 0, counts.reusedBytes)
+    counts.receivedBytes += differenceBytes
+    counts.reusedBytes -= differenceBytes
     const receipt: Receipt = {
       member: calls.selfName,
       status: 'done',
       totalBytes: totalBytes ?? 0,
       ...counts,
       ...wireBytesOf({ ...counts, savedBytes }),
+      ...update,
       durationMs: Math.max(0, now - this.#record.receivedAt),
       at: time.clockAt(now),
       ...(this.#beforeHook && { beforeHook: this.#beforeHook }),

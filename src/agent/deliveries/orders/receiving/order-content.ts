@@ -1,5 +1,6 @@
 /** The content of one received order. It fetches the content into the store, counts its bytes, and writes it out for the kinds of order. */
 import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledger.ts'
+import type { UpdateOutcome } from '../../../../core/lib/difference-terms.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
 import { within } from '../../../base/waiting.ts'
@@ -7,6 +8,7 @@ import { identityIn } from '../../../security/access/signed-order.ts'
 import { isLimited } from '../../../security/access/token-limits.ts'
 import { orCancelled } from '../../contents/content-fetcher.ts'
 import type { TransferHold, TransferResult } from '../../contents/transfers.ts'
+import type { UpdateFetch } from '../../contents/updates/update-fetch.ts'
 import type { FetchOptions, TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
 import type { OutputRequest, PlacedFiles } from '../../../transfer/data-plane/output-request.ts'
 import type { ReleasePlace } from '../../releases/releases.ts'
@@ -36,6 +38,9 @@ export class OrderContent {
   readonly #throttle: Throttle
   readonly #isResumed: boolean
   #hold: TransferHold | undefined
+  /** Set if the first fetch may come as a difference. A later one brings only the rest, as chunks. */
+  #update: UpdateFetch | undefined
+  readonly #updateEnded = new AbortController()
   /** The bytes of the fetches before the present one. */
   #earlier: ByteCounts | undefined
   /** The number of writes of all orders when the present fetch began. */
@@ -95,15 +100,34 @@ export class OrderContent {
     throw fail('order-refused', { member: calls.selfName, reason, hint: `Find out what runs on ${origin.name}.` })
   }
 
+  /** The receipt's fields about the difference. */
+  get update(): UpdateOutcome {
+    return this.#update?.outcome ?? {}
+  }
+
+  /** Lets the first fetch come as a difference from the version that is at `path`, or from the newest one `below` a folder. */
+  async prepareUpdate(path: string, below?: string): Promise<void> {
+    const { ticket, origin, differences: mode, rateBytesPerSec = 0, priority = this.parts.defaultPriority() } = this.record
+    const order = { ticket, origin: origin.name, path, below, mode, rateBytesPerSec, priority }
+    this.#update = await this.parts.updates?.prepare(order, AbortSignal.any([this.signal, this.#updateEnded.signal]))
+  }
+
   /** Fetches the content, and holds it until the next fetch or `release`. */
   async fetch(options: FetchOptions = {}): Promise<TransferResult> {
+    const update = this.#hold === undefined ? this.#update : undefined
     if (this.#hold !== undefined) {
+      this.#updateEnded.abort()
       this.#hold.release()
       this.#earlier = this.counts
       this.progress = { ...this.progress, ...NO_BYTES }
     }
     this.#writesBeforeFetch = this.parts.writes.count
-    this.#hold = this.parts.transfers.join(this.record.ticket, (progress) => this.report(progress), { ...options, orderId: this.record.id })
+    const onProgress = (progress: TransferProgress): void => {
+      update?.note(progress)
+      this.report(progress)
+    }
+    this.#hold = this.parts.transfers.join(this.record.ticket, onProgress, { ...options, orderId: this.record.id })
+    update?.begin()
     this.isFetching = true
     const done = this.#hold.done.catch((error: unknown) => {
       // The source's reader has cancelled its reading, and nobody has cancelled this order. Another ticket may help.
@@ -116,6 +140,7 @@ export class OrderContent {
       if (isPolycastError(error, 'too-little-memory')) throw error
     })
     const [result] = await orCancelled(Promise.all([done, checked]), this.signal).finally(() => (this.isFetching = false))
+    update?.note(result, true)
     const { totalBytes, receivedBytes, savedBytes, multicastBytes, reusedBytes } = result
     this.progress = { ...this.progress, totalBytes, receivedBytes, savedBytes, multicastBytes, reusedBytes }
     return result

@@ -6,6 +6,7 @@ import type { Clock } from '../../../base/time/clock.ts'
 import type { SteadyTime } from '../../../base/time/steady-time.ts'
 import type { Calls, ServiceLog } from '../../../cluster/calls/member-calls.ts'
 import type { Transfers } from '../../contents/transfers.ts'
+import type { Updates } from '../../contents/updates/updates.ts'
 import type { DataPlane } from '../../../transfer/data-plane/data-plane.ts'
 import type { Hooks } from '../../releases/hooks.ts'
 import type { ReleasePlace, Releases } from '../../releases/releases.ts'
@@ -22,6 +23,7 @@ export interface ReceivingParts {
   readonly log: ServiceLog
   readonly defaultPriority: () => Priority
   readonly transfers: Transfers
+  readonly updates?: Updates | undefined
   readonly hooks: Hooks
   readonly images: () => Promise<ImageKind>
   readonly releases: () => Promise<Releases>

@@ -3,6 +3,7 @@
  */
 import { stat } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
+import type { DifferenceMode } from '../../../../core/lib/difference-terms.ts'
 import type { Priority } from '../../../../core/lib/priority.ts'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
@@ -58,6 +59,7 @@ interface Parts extends Pick<
   /** The timeout of orders that have none; 0 is no limit. */
   readonly timeoutMs: number
   readonly isUncompressed: boolean
+  readonly differences: () => DifferenceMode
   readonly defaultPriority: () => Priority
 }
 
@@ -253,6 +255,7 @@ export class Orders {
     const placing = isDryRun ? { ...order.placing, dryRun: true as const } : order.placing
     if (isDryRun) delete shape.namedContent
     const absent = absentOf(this.#parts, order.selector, names)
+    const { differences = this.#parts.differences() } = order
     const record: OrderRecord = {
       id,
       source: withoutHeaders(source),
@@ -266,6 +269,7 @@ export class Orders {
       ...(order.rateBytesPerSec === undefined || order.rateBytesPerSec === 0 ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
       ...priorityFields(this.#parts, order.priority, names),
       ...((order.compress === false || this.#parts.isUncompressed) && { isUncompressed: true }),
+      ...(differences !== 'auto' && { differences }),
       createdAt,
       givenAt,
       opening: { isFresh, mayBeStale, isNamed: (packed ?? order.name) !== undefined },

@@ -137,6 +137,7 @@ function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTrack
     ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
     ...(order.priority && { priority: order.priority }),
     ...(order.isUncompressed === true && { isUncompressed: true }),
+    ...(order.differences && { differences: order.differences }),
     progressMs: isTracker && order.steps?.images === undefined ? 0 : RECEIVER_PROGRESS_MS,
     ...(signed === undefined ? {} : { signed }),
   }

@@ -11,6 +11,7 @@ import type { Ledger } from '../ledger/ledger.ts'
 import type { Sealed } from '../../contents/content-publisher.ts'
 import { ProviderFollower } from '../../contents/provider-follower.ts'
 import type { SourceName } from '../../contents/source-name.ts'
+import type { Updates } from '../../contents/updates/updates.ts'
 import type { OpenSource } from './order-opening.ts'
 import type { TicketSupplier, Supply } from './ticket-supplier.ts'
 import type { SupplyRates } from './supply-rates.ts'
@@ -19,6 +20,7 @@ export interface SupplyLineParts extends Pick<Node, 'dataPlane' | 'calls' | 'clo
   readonly ledger: Ledger
   readonly ticketSupplier: TicketSupplier
   readonly rates: SupplyRates
+  readonly updates?: Updates | undefined
   /** Opens the source of an order that was recorded before its source answered. */
   readonly openSource: OpenSource
 }
@@ -67,7 +69,7 @@ export class SupplyLine {
   #firstAttempt: number
   #unwatch: (() => void) | undefined
   #endRate: (() => void) | undefined
-  /** The current tracker's count of sent bytes, and the sum of earlier counts from other swarms or ended sessions. */
+  /** The current tracker's count of sent bytes, and the sum of earlier counts from other swarms, differences or ended sessions. */
   #countedSwarm = ''
   #countedBytes = 0
   #countedBefore = 0
@@ -160,10 +162,15 @@ export class SupplyLine {
     this.#endRate = endRate
     if (supply.isTracker) {
       const { swarmId } = supply.ticket
-      this.#unwatch = this.#parts.dataPlane.watchSwarm(swarmId, ({ sentBytes, peers }) => {
+      const endCount = this.#parts.updates?.watch(swarmId, (bytes) => (this.#countedBefore += bytes))
+      const endWatch = this.#parts.dataPlane.watchSwarm(swarmId, ({ sentBytes, peers }) => {
         this.#count(swarmId, sentBytes)
         delivery.progress(peers)
       })
+      this.#unwatch = () => {
+        endCount?.()
+        endWatch()
+      }
     }
     this.#follow(supply)
     supply.sealed.then(

@@ -5,6 +5,7 @@
  * that accounts for most of the time is the verdict. A cause that can imitate another comes before it: a starved CPU makes the disk look
  * slow, and a slow disk makes the link look slow. Without enough evidence the verdict is `unknown`, and never a guess.
  */
+import { differenceSentences } from '../../../../core/lib/difference-terms.ts'
 import { yieldingText } from '../../../../core/lib/yielding-words.ts'
 import { formatBytes, formatDuration, someNames } from '../../../../core/lib/quantities.ts'
 import { choiceText } from '../../../../core/multicast/choice/choice-words.ts'
@@ -171,6 +172,8 @@ function notesOf({ delivery, witnesses, gaps, unasked, blobs = 0 }: Evidence, or
   if (delivery?.yielding !== undefined) notes.push(`At the moment it is ${yieldingText(delivery.yielding)}.`)
   const failed = delivery?.members.filter(hasFailed).map(({ name }) => name) ?? []
   if (failed.length > 0) notes.push(`${someNames(failed)} did not get it. See: polycast deliveries show ${delivery!.id}`)
+  const receipts = delivery?.members.flatMap(({ receipt }) => (receipt?.status === 'done' ? receipt : [])) ?? []
+  notes.push(...differenceSentences(receipts).map((sentence) => `${sentence}.`))
   if (origin?.choice !== undefined) notes.push(`${origin.name} ${choiceText(origin.choice)}.`)
   if (blobs > 1) notes.push(`This is about the slowest of ${blobs} blobs. polycast image why lists them all.`)
   if (unasked > 0) notes.push(`Not asked, to keep the question cheap: ${membersText(unasked)}.`)

@@ -26,6 +26,9 @@ export class SessionIntake {
   #payload: Payload | undefined
   #isCompressed = false
   #supplied: SuppliedBytes | undefined
+  /** The supply brings only the chunks that are not on this disk. */
+  #isSupplyPartial = false
+  #supplyEndedAt = -Infinity
   /** From which chunk on missing ones come by multicast, or are made here; Infinity where none are. */
   readonly #heldFrom: { multicast: number; supplied: number } = { multicast: Infinity, supplied: Infinity }
   /** Chunks below this were looked for on this node's disk. */
@@ -45,6 +48,11 @@ export class SessionIntake {
   /** This node makes the content itself, from an older build. */
   get isSupplied(): boolean {
     return this.#heldFrom.supplied < Infinity
+  }
+
+  /** Until when a partial supply has kept the peers from sending. Its maker decides how long it may take. */
+  get heldUntil(): number {
+    return !this.#isSupplyPartial ? -Infinity : this.isSupplied ? Infinity : this.#supplyEndedAt
   }
 
   fromLink(link: Link, message: DataMessage, slab: Slab): void {
@@ -108,15 +116,18 @@ export class SessionIntake {
   }
 
   /** Begins a local supply of the content's bytes, and ends any earlier one. Peers are not asked until it ends. */
-  supply(): SuppliedBytes {
+  supply(isPartial = false): SuppliedBytes {
     const { stored, peer, io, multicast } = this.#session
     this.#supplied?.end()
+    this.#isSupplyPartial = isPartial
     const supplied = new SuppliedBytes({
       manifest: stored.manifest,
       isMissing: (chunk) => !peer.have.has(chunk),
       hold: (fromChunk) => {
         this.hold('supplied', fromChunk)
-        if (fromChunk === Infinity) multicast?.supplyEnded(peer.status().haveBytes)
+        if (fromChunk < Infinity) return
+        this.#supplyEndedAt = this.#session.host.now()
+        multicast?.supplyEnded(peer.status().haveBytes)
       },
       caughtUp: () => io.caughtUp(),
       spent: discard,
@@ -174,7 +185,7 @@ export class SessionIntake {
    */
   #search(): void {
     const { isEnded, peer, io } = this.#session
-    if (this.#unsearched === undefined || this.#heldFrom.supplied === 0 || isEnded) return
+    if (this.#unsearched === undefined || (this.#heldFrom.supplied === 0 && !this.#isSupplyPartial) || isEnded) return
     const { from, upTo } = this.#unsearched
     this.#unsearched = undefined
     if (!peer.isDone) void io.reuse(from, upTo, (first, end) => this.#searched(first, end))

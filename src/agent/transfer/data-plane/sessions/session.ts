@@ -529,7 +529,7 @@ export class Session implements SessionState {
   #checkStall(now: number): void {
     if (this.peer.isDone || this.isOrigin || this.#waiters.size === 0) return
     const { lastProgressAt, haveBytes } = this.peer.status()
-    if (now - lastProgressAt < this.host.options.stallTimeoutMs) return
+    if (now - Math.max(lastProgressAt, this.intake.heldUntil) < this.host.options.stallTimeoutMs) return
     if (this.isWaitingForDisk)
       return this.fail(diskStalled(this.lanes.content.slowCall ?? { path: this.stored.path, ms: now - lastProgressAt }))
     const totalBytes = this.stored.manifest.expectedBytes

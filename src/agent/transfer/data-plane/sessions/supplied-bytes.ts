@@ -45,11 +45,16 @@ export class SuppliedBytes {
   /** Takes the next bytes; resolves when more can be taken. Bytes may be left out. */
   async add(offset: number, bytes: Uint8Array): Promise<void> {
     if (this.isEnded || this.#isOver) return
-    if (offset !== this.#from + this.#length) this.#leaveOut(offset)
+    if (offset !== this.#from + this.#length) {
+      // The bytes before the gap would be lost if their entries are still to come.
+      while (this.#length > 0 && this.#from + this.#length > this.#host.manifest.knownBytes && !this.isEnded) await this.#grown()
+      if (this.isEnded) return
+      this.#leaveOut(offset)
+    }
     this.#parts.push(bytes)
     this.#length += bytes.length
     this.#take()
-    while (this.#length > MAX_WAITING_BYTES && !this.isEnded) await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    while (this.#length > MAX_WAITING_BYTES && !this.isEnded) await this.#grown()
     await this.#host.caughtUp()
   }
 
@@ -76,6 +81,10 @@ export class SuppliedBytes {
     this.#parts = []
     for (const goOn of this.#waiting.splice(0)) goOn()
     this.#host.hold(Infinity)
+  }
+
+  #grown(): Promise<void> {
+    return new Promise((resolve) => this.#waiting.push(resolve))
   }
 
   #leaveOut(offset: number): void {

@@ -10,10 +10,10 @@ export class Supplying {
     this.#host = host
   }
 
-  async begin(supplyId: number, swarmId: string): Promise<void> {
+  async begin(supplyId: number, swarmId: string, isPartial: boolean): Promise<void> {
     const { fetching, sessions } = this.#host
     // The transfer may just have been ordered. It reports its own failure.
-    const supplied = Promise.allSettled([fetching.joining(swarmId)]).then(() => sessions.get(swarmId)?.intake.supply())
+    const supplied = Promise.allSettled([fetching.joining(swarmId)]).then(() => sessions.get(swarmId)?.intake.supply(isPartial))
     this.#running.set(supplyId, supplied)
     await supplied
   }

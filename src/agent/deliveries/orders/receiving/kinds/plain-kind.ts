@@ -9,7 +9,11 @@ export function plainKind(content: OrderContent): OrderKind {
   const { dataPlane, writes } = content.parts
   let dest: ReleasePlace | undefined
   return {
-    prepare: async () => (dest = await content.checkRoom()).path,
+    async prepare() {
+      dest = await content.checkRoom()
+      await content.prepareUpdate(dest.path)
+      return dest.path
+    },
     async fetch() {
       // A directory that is replaced whole is written anew, so no file at the destination stays.
       const fetching = content.fetch({ dest: content.record.placing?.replace === true ? undefined : dest?.path })

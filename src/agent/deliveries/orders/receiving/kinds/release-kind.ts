@@ -1,7 +1,9 @@
 /** A release: it is staged in a folder of its own before its turn, so that the final step is only the switch. docs/specs/18-releases.md. */
+import { join } from 'node:path'
 import { Tree, TREE_MEDIA_TYPE } from '../../../../../core/content/tree.ts'
 import { isWireError } from '../../../../../core/wire/wire-error.ts'
 import type { PlacedFiles } from '../../../../../outputs/placing.ts'
+import { RELEASES } from '../../../../../outputs/release-links.ts'
 import { findTreeBytes } from '../../../../../outputs/tree-bytes.ts'
 import { fail, serialiseError } from '../../../../base/errors.ts'
 import type { ReleaseContent, ReleaseOrder, ReleasePlace, Switched } from '../../../releases/releases.ts'
@@ -14,7 +16,12 @@ const READ_BYTES = 4 * 1024 * 1024
 const NO_FILES: PlacedFiles = { written: 0, unchanged: 0, removed: 0, changedHere: 0 }
 
 export function releaseKind(content: OrderContent): OrderKind {
-  return { prepare: async () => (await content.checkRoom()).path, fetch: () => fetchAndStage(content), abandon: () => abandon(content) }
+  const prepare = async (): Promise<string> => {
+    const { path } = await content.checkRoom()
+    await content.prepareUpdate(path, join(path, RELEASES))
+    return path
+  }
+  return { prepare, fetch: () => fetchAndStage(content), abandon: () => abandon(content) }
 }
 
 export async function fetchAndStage(content: OrderContent): Promise<Fetched> {

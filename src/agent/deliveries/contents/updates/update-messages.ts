@@ -1,0 +1,30 @@
+/** The call by which a receiver asks a content's tracker for a difference (docs/specs/13-differences.md §9). */
+import { z } from 'zod'
+import type { Inferred } from '../../../base/inferred.ts'
+import { bytes, hex, priority, ticket, time } from '../../../cluster/calls/call-fields.ts'
+import { nodeCall } from '../../../cluster/calls/node-call.ts'
+
+const optional = z.exactOptional
+
+/** `content.difference`. Without `older` it only asks the tracker to keep this version, because the caller will want the next one so. */
+export type UpdateParams = Inferred<typeof updateParams>
+const updateParams = z.object({
+  swarmId: hex,
+  /** That of the caller's ticket, in a secured cluster. */
+  pass: optional(z.string().max(64)),
+  older: optional(z.object({ id: hex, proof: hex })),
+  /** How fast chunks come to the caller. Absent if bytes count more than time. */
+  bytesPerSec: optional(time.positive()),
+  /** The limit and the priority of the order, which hold for the difference too. */
+  rateBytesPerSec: time,
+  priority,
+})
+
+/** `changedBytes` are those that would travel without the difference. */
+export type UpdateResult = Inferred<typeof updateResult>
+const updateResult = z.discriminatedUnion('state', [
+  z.object({ state: z.literal('made'), ticket, changedBytes: bytes }),
+  z.object({ state: z.literal('none'), reason: z.string().max(32) }),
+])
+
+export const CONTENT_DIFFERENCE = nodeCall('content.difference', updateParams, updateResult)
