@@ -4,7 +4,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
-import { MIB, sampleBytes, until, type CliResult } from '../testing/cluster.ts'
+import { MIB, sampleBytes, until } from '../testing/cluster.ts'
 import { needs } from '../testing/shell.ts'
 import { NEEDS_SSHD, receiptsOf, SshHosts, type SshReceipt } from './testing/ssh-hosts.ts'
 

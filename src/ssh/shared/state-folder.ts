@@ -13,6 +13,8 @@ import { explainOutermost } from '../../agent/base/errno.ts'
 import { fail, isPolycastError } from '../../agent/base/errors.ts'
 import { lockDirectory, type DirectoryLock } from '../../agent/transfer/store/lock.ts'
 import { freeBytes } from '../../agent/transfer/store/space/free-space.ts'
+import { versionsDirectoryOf } from '../../agent/transfer/store/store-claim.ts'
+import { keptRateIn } from '../../agent/transfer/store/versions/kept-versions.ts'
 import { isPrivate, machineName, makePrivate, userCache } from './private-folder.ts'
 import { STATE_PREFIX } from './cache-layout.ts'
 import { ENTRANCE } from './own-entrance.ts'
@@ -45,8 +47,7 @@ export interface StateFolder {
 
 /** Errors: host-unfit. */
 export async function claimState({ name, cacheFolder, isCleaning, file }: StateWishes): Promise<StateFolder> {
-  const bases = cacheFolder === undefined ? ['/var/tmp', tmpdir(), userCache(), '/dev/shm'] : [cacheFolder]
-  const places = bases.map((base) => resolve(base, FOLDER))
+  const places = placesOf(cacheFolder)
   // A file that is too large for all the usual places may still fit on the disk of its destination, so a folder beside the destination is
   // tried too. That folder is kept only if the delivery has to be resumed.
   const beside = file && resolve(dirname(file.dest), `.${FOLDER}`)
@@ -81,9 +82,20 @@ export async function claimState({ name, cacheFolder, isCleaning, file }: StateW
   })
 }
 
+/** See `keptRateIn`. It looks where the next command of this machine will most likely have its agent. */
+export async function findKeptRate(contentId: string): Promise<number | undefined> {
+  const place = placesOf(undefined).find((one) => existsSync(one))
+  return place === undefined ? undefined : keptRateIn(versionsDirectoryOf(join(place, `${machineName()}.1`, 'data')), contentId)
+}
+
 /** Removes this machine's state below `base`, except for the slots that a running command uses. */
 export function removeState(base: string): Promise<void> {
   return removeIdleSlots(join(base, FOLDER))
+}
+
+function placesOf(cacheFolder: string | undefined): string[] {
+  const bases = cacheFolder === undefined ? ['/var/tmp', tmpdir(), userCache(), '/dev/shm'] : [cacheFolder]
+  return bases.map((base) => resolve(base, FOLDER))
 }
 
 async function lockSlot(place: string): Promise<{ slot: string; lock: DirectoryLock }> {

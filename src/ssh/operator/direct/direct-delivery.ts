@@ -42,8 +42,11 @@ export interface DirectOrder extends Omit<DestinationWish, 'placing'> {
 export interface DirectWatch {
   /** An agent would do better for this reason, but a shell will do. */
   prefersAgent(reason: string): Promise<void>
-  /** The host lacks `bytes` of files. It has older files of about the same size in the place of `similarBytes` of them. */
-  planned(bytes: number, similarBytes: number): Promise<void>
+  /**
+   * The host lacks `bytes` of files. It has older files of about the same size in the place of `similarBytes` of them. `olderId` is the
+   * content that was last delivered there.
+   */
+  planned(bytes: number, similarBytes: number, olderId: string | undefined): Promise<void>
   sent(batch: SentBatch): Promise<void>
   mayCompress(): boolean
   /** The files are in place, and only the hook is left. */
@@ -147,6 +150,7 @@ export class DirectDelivery {
     await this.#watch.planned(
       stage.bytes,
       similar.reduce((sum, { entry }) => sum + entry.bytes, 0),
+      plan.terms.before?.content,
     )
     if (!hasChanges(plan)) {
       await source.requireUnchanged()

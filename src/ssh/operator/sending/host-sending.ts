@@ -36,6 +36,9 @@ type Order = SendOrder & { readonly id: string }
 /** The most hosts, and the most entries of all their plans, that the direct way has in hand at a time. */
 const MAX_AT_ONCE = { hosts: 64, entries: 400_000 }
 
+/** Fewer bytes take less time than the start of agents, even on a thin line. */
+const MIN_UPDATE_BYTES = 256 * 1024
+
 /** The relayed way would be quicker. Unlike its base class, it leaves the host the direct way. */
 class RelayIsBetter extends NeedsAgent {}
 
@@ -186,8 +189,10 @@ class HostSending {
       prefersAgent: async (reason) => {
         if (fitness !== undefined && (await isFit())) throw new RelayIsBetter(reason)
       },
-      planned: async (bytes, similarBytes) => {
-        choice.planned(name, (leftBytes = bytes), similarBytes)
+      planned: async (bytes, similarBytes, olderId) => {
+        const isUpdate = fitness !== undefined && olderId !== undefined && bytes >= MIN_UPDATE_BYTES && this.#order.differences !== 'off'
+        const keptRate = isUpdate ? await (await import('../../shared/state-folder.ts')).findKeptRate(olderId) : undefined
+        choice.planned(name, (leftBytes = bytes), similarBytes, keptRate)
         this.#report.progress(name, bytes, 0)
         await choose()
         if (fitness !== undefined) await this.#loneStart.enter(name, bytes)

@@ -73,3 +73,12 @@ test('a huge delivery, or one with a low --rate, is relayed before a byte is sen
     assert.deepEqual([choice.isRelayBetter('web1'), choice.isRelayBetter('web2')], [true, false])
   }
 })
+
+test('an update whose older version is kept here is relayed before a byte is sent, if that version took a slow link', () => {
+  const isRelayed = (keptBytesPerSec: number | undefined): boolean => {
+    const choice = new WayChoice(['web0'], 0)
+    choice.planned('web0', 14 * MB, 14 * MB, keptBytesPerSec)
+    return choice.isRelayBetter('web0')
+  }
+  assert.deepEqual([isRelayed(undefined), isRelayed(MB), isRelayed(12 * MB)], [false, true, false])
+})

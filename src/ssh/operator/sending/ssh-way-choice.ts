@@ -19,6 +19,10 @@ const PROGRAM = { bytes: 80_000_000, ms: 8000 }
 const RELAYED_COPIES = 1.15
 /** An agent reuses the unchanged chunks of an older file. Nothing tells how many there are, so half of them are assumed. */
 const REUSED_SHARE = 0.5
+/** A difference is assumed to have this share of the changed files, and to be made at this rate. */
+const DIFFERENCE = { share: 0.1, rate: 20_000 }
+/** A version that was kept to save bytes has no rate, and its link counts as 1 Mbit/s. */
+const METERED_RATE = 125
 /**
  * The share of the direct way's time that the relayed way may take. A short delivery has to gain clearly, since the figures are rough. A
  * long one may lose a little: it can then be resumed, and the program travels only once in a host's life.
@@ -28,8 +32,10 @@ const ALLOWED_SHARE = { short: 0.7, long: 1.2, longFromMs: 15_000 }
 const JOINING_SHARE = 0.1
 
 interface Need {
-  readonly bytes: number
-  readonly similarBytes: number
+  /** The bytes that the relayed way would send. */
+  readonly relayedBytes: number
+  /** The time in which it would make a difference. */
+  readonly makingMs: number
   leftBytes: number
   /** Of its last telling batch beside other hosts. */
   rate: number | undefined
@@ -58,9 +64,14 @@ export class WayChoice {
     return [...this.#needs.values()].reduce((sum, { wireRate }) => sum + wireRate, 0) < MAX_COMPRESSED_RATE
   }
 
-  planned(host: string, bytes: number, similarBytes: number): void {
+  /** `keptBytesPerSec` is set if this machine has kept the host's version. It is the rate at which that version went there, or 0. */
+  planned(host: string, bytes: number, similarBytes: number, keptBytesPerSec?: number): void {
+    const isKept = keptBytesPerSec !== undefined
+    // Measuring the link anew would cost more bytes than the difference has.
+    if (isKept) this.#loneRate ??= keptBytesPerSec / 1000 || METERED_RATE
+    const relayedBytes = isKept ? DIFFERENCE.share * bytes : bytes - REUSED_SHARE * similarBytes
     this.#unplanned.delete(host)
-    this.#needs.set(host, { bytes, similarBytes, leftBytes: bytes, rate: undefined, wireRate: 0 })
+    this.#needs.set(host, { relayedBytes, makingMs: isKept ? bytes / DIFFERENCE.rate : 0, leftBytes: bytes, rate: undefined, wireRate: 0 })
   }
 
   /** `isAlone` says that no other host was sent anything meanwhile. */
@@ -103,9 +114,10 @@ export class WayChoice {
     const copyRate = this.#loneRate === undefined ? totalRate : Math.min(totalRate, Math.max(this.#loneRate, hostRate))
     const hosts = open.length + this.#unplanned.size
     const directMs = (hosts * mean(open.map(({ leftBytes }) => leftBytes))) / totalRate
-    const copyBytes = Math.max(...open.map(({ bytes, similarBytes }) => bytes - REUSED_SHARE * similarBytes))
+    const copyBytes = Math.max(...open.map(({ relayedBytes }) => relayedBytes))
+    const makingMs = Math.max(...open.map((need) => need.makingMs))
     const programMs = this.#lacksProgram ? PROGRAM.ms + PROGRAM.bytes / (copyRate * this.#wireShare) : 0
-    const relayedMs = startMsOf(hosts) + programMs + (RELAYED_COPIES * copyBytes) / copyRate
+    const relayedMs = startMsOf(hosts) + programMs + makingMs + (RELAYED_COPIES * copyBytes) / copyRate
     return relayedMs <= directMs * (directMs < ALLOWED_SHARE.longFromMs ? ALLOWED_SHARE.short : ALLOWED_SHARE.long)
   }
 }
