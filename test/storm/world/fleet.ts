@@ -31,7 +31,7 @@ export const MEMBERS: readonly Setup[] = [
 /** The name of a hook that every member has. */
 export const HOOK = 'reload'
 
-const FLAGS = ['--no-discovery', '--rest-after', '8s', '--keep-free', '16MiB', '--hook', `${HOOK}=sleep 0.2`]
+const FLAGS = ['--no-discovery', '--rest-after', '8s', '--keep-free', '16MiB', '--differences', 'always', '--hook', `${HOOK}=sleep 0.2`]
 
 /** An agent logs these when it meets a bug. It may recover so well that no other check sees it. */
 const BUG_CODES: readonly unknown[] = ['polycast-fault', 'agent-failed', 'thread-restarted'] satisfies (keyof typeof LOG_CODES)[]

@@ -29,15 +29,28 @@ export function newFile(name: string, random: Random, blocks: number = random.be
   return versionOf(name, { '': bytesOf(name, random, blocks) })
 }
 
-/** A directory. It keeps some files of the `last` version, and may drop one. */
+/** A directory. It keeps some files of the `last` version, edits one, and may drop one. */
 export function newTree(name: string, random: Random, last?: Version): Version {
   const made = (path: string): Buffer => bytesOf(`${name}/${path}`, random, random.below(5))
   const kept = (path: string): Buffer => (random.below(2) === 0 ? last?.files[path] : undefined) ?? made(path)
-  return versionOf(name, { a: made('a'), b: kept('b'), 'sub/c': kept('sub/c'), [`sub/only-${random.below(3)}`]: made('only') })
+  return versionOf(name, {
+    a: made('a'),
+    edited: editedFrom(last?.files['edited'] ?? made('edited'), name),
+    b: kept('b'),
+    'sub/c': kept('sub/c'),
+    [`sub/only-${random.below(3)}`]: made('only'),
+  })
 }
 
 export function bytesIn(version: Version): number {
   return Object.values(version.files).reduce((sum, bytes) => sum + bytes.length, 0)
+}
+
+/** The same bytes with a word in every 40 KiB, so that most chunks change and a difference is short. */
+function editedFrom(older: Buffer, word: string): Buffer {
+  const bytes = Buffer.from(older)
+  for (let at = 0; at < bytes.length; at += 40 * KIB) bytes.write(word, at)
+  return bytes
 }
 
 /** A file of noise, of text, or of noise, text and zeros. */
