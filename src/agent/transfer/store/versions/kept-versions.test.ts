@@ -53,8 +53,8 @@ test('a line keeps its last four versions, and leaves other lines alone', async 
   const { open, diskBytes } = folderFor(t)
   const kept = await open()
   await keepLine(kept, 'z')
-  await keepLine(kept, ...'abcdef')
-  assert.deepEqual(await keptOf(kept, ...'zabcdef'), [...'zcdef'])
+  await keepLine(kept, 'a', 'b', 'c', 'd', 'e', 'f')
+  assert.deepEqual(await keptOf(kept, 'z', 'a', 'b', 'c', 'd', 'e', 'f'), ['z', 'c', 'd', 'e', 'f'])
   assert.equal(kept.bytes, diskBytes())
 })
 

@@ -11,7 +11,7 @@ export interface Version {
   /** The hashes of all chunks, one after the other. */
   readonly hashes: Uint8Array
   /** Reads verified bytes. Rejects if they are gone. */
-  read(offset: number, length: number): Promise<Uint8Array>
+  readonly read: (offset: number, length: number) => Promise<Uint8Array>
 }
 
 export function versionOf(id: string, manifest: Manifest, read: Version['read']): Version {
