@@ -8,8 +8,9 @@ import { LinkPaces, PaceMeter } from './link-paces.ts'
 const MB = 1_000_000
 
 /** A transfer that has received so many megabytes after each half second. */
-function measured(megabytes: readonly number[], more: object = {}): PaceMeter {
-  const meter = new PaceMeter(0)
+function measured(megabytes: readonly number[], more: object = {}, queuedPerRun = 0): PaceMeter {
+  let runMs = 0
+  const meter = new PaceMeter(0, () => ({ runMs: ++runMs, queuedMs: queuedPerRun * runMs }))
   for (const [i, mb] of megabytes.entries()) meter.note({ receivedBytes: mb * MB, savedBytes: 0, reusedBytes: 0, ...more }, 500 * (i + 1))
   return meter
 }
@@ -23,6 +24,13 @@ test('a transfer that is short, or has reused most of its bytes, does not show t
   assert.deepEqual(
     meters.map(({ isTelling }) => isTelling),
     [false, false, true],
+  )
+})
+
+test('on a machine that is short of CPU, only a very slow transfer shows the limit of its link', () => {
+  assert.deepEqual(
+    [measured([4, 8, 12]).isTelling, measured([4, 8, 12], {}, 2).isTelling, measured([1, 2, 3], {}, 2).isTelling],
+    [true, false, true],
   )
 })
 

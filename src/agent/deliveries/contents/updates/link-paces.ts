@@ -9,6 +9,8 @@ import { z } from 'zod'
 import { writeAside } from '../../../../outputs/disk/write-aside.ts'
 import { remember } from '../../../base/remember.ts'
 import type { TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
+import { threadTimes } from '../../../transfer/data-plane/meters/cpu-times.ts'
+import type { ThreadTimes } from '../../../transfer/data-plane/meters/transfer-facts.ts'
 
 /** From this rate on, chunks arrive about as fast as a difference is made. */
 export const QUICK_BYTES_PER_SEC = 15_000_000
@@ -17,6 +19,8 @@ const MAX_SENDERS = 64
 const INTERVAL = { minMs: 300, minBytes: 2 * 1024 * 1024, maxMs: 4000 }
 /** Bytes must have come for this long to show a link's limit. */
 const MIN_TELLING_MS = 600
+/** A machine that is short of CPU may hold a transfer down to this rate. Differences would make that worse. */
+const STARVED_BYTES_PER_SEC = 4_000_000
 
 const pacesFile = z.array(z.tuple([z.string(), z.number().positive()]))
 
@@ -38,8 +42,12 @@ export class PaceMeter {
   #interval: Point
   #bestBytesPerSec = 0
   #bytes = 0
+  readonly #cpu: () => ThreadTimes
+  readonly #cpuAtStart: ThreadTimes
 
-  constructor(now: number) {
+  constructor(now: number, cpu: () => ThreadTimes = () => threadTimes('/proc/thread-self', performance)) {
+    this.#cpu = cpu
+    this.#cpuAtStart = cpu()
     this.#start = this.#interval = { at: now, bytes: 0 }
   }
 
@@ -55,7 +63,14 @@ export class PaceMeter {
       this.#interval = { at, bytes }
     }
     this.bytesPerSec = Math.max(this.#bestBytesPerSec, rateSince(first), rateSince(this.#start))
-    this.isTelling = at - first.at >= MIN_TELLING_MS && receivedBytes >= reusedBytes
+    this.isTelling = at - first.at >= MIN_TELLING_MS && receivedBytes >= reusedBytes && !this.#isStarved()
+  }
+
+  /** Whether the rate may be that of the CPU, because this thread has waited for a core longer than it has run. */
+  #isStarved(): boolean {
+    if (this.bytesPerSec < STARVED_BYTES_PER_SEC) return false
+    const { runMs, queuedMs } = this.#cpu()
+    return queuedMs - this.#cpuAtStart.queuedMs > runMs - this.#cpuAtStart.runMs
   }
 }
 
