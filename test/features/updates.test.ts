@@ -110,6 +110,21 @@ test('updates of files', async (t) => {
     for (const name of ['first', 'second']) assert.ok(readFileSync(a.received(`tree/${name}`)).equals(table(name, 2, 1536 * KIB)))
   })
 
+  await t.test('a member that had the new version elsewhere, and has lost it, gets a difference', async () => {
+    const [only, lost] = [{ selector: 'name=a' }, (version: number): Buffer => table('lost', version, 1280 * KIB)]
+    await send('kept', lost(1), only)
+    const { source = '' } = await send('lost', lost(2), only)
+    rmSync(a.received('lost'))
+    assertDifference(await order(source, 'kept', only), [a], 'kept', lost(2))
+  })
+
+  await t.test('a difference that would save nothing is given up, and the receipt says so', async () => {
+    await send('packed', table('packed', 1), { selector: 'name=a' })
+    const { status, noDifference } = receiptOf(await send('packed', table('repacked', 1), { selector: 'name=a' }), 'a')
+    assert.deepEqual([status, noDifference], ['done', 'given-up'])
+    assert.ok(readFileSync(a.received('packed')).equals(table('repacked', 1)))
+  })
+
   await t.test('the next version at a URL comes as a difference', async () => {
     let version = 1
     const server = createServer((_, response) => response.end(table('url', version))).listen(0, '127.0.0.1')
@@ -150,7 +165,7 @@ test('updates of files', async (t) => {
     rmSync(path.join(seed.dataDirectory, 'kept-versions'), { recursive: true })
     const receipt = receiptOf(await order(source, 'collected', { selector: 'name=a' }), 'a')
     assert.equal(receipt.status, 'done')
-    assert.match(receipt.noDifference ?? '', /^(not-kept|failed)$/)
+    assert.match(receipt.noDifference ?? '', /^(not-kept|failed|given-up)$/)
     assert.ok(readFileSync(a.received('collected')).equals(readFileSync(source)))
   })
 })

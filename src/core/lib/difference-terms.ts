@@ -10,11 +10,12 @@ export type DifferenceMode = (typeof DIFFERENCE_MODES)[number]
 export const NO_DIFFERENCE = {
   'quick-link': 'the link is quick, or has not been measured yet',
   'small-change': 'the changed chunks arrive sooner',
-  unlike: 'the two versions have too little in common',
+  unlike: 'samples of the two versions have too little in common',
   edited: 'the older version was edited or removed there',
   'not-kept': 'the sender does not have the older version',
   'older-agent': "the sender's agent is too old",
   'sender-off': 'the sender has the option differences off',
+  'given-up': 'the sender gave it up, usually for saving too little',
   late: 'it took too long',
   failed: 'it could not be made or applied; the logs of the agents say why',
 } as const

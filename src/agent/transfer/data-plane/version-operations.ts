@@ -40,9 +40,9 @@ export class VersionOperations {
    * content is here already. A directory is used even if some of its files were edited. `member` is this node's name.
    */
   async olderAt(swarmId: string, path: string, below: string | undefined, member: string): Promise<OwnVersion | 'edited' | undefined> {
-    const stored = this.#store().find(swarmId)?.isComplete === true ? undefined : this.#store().likestVersion(path, below)
-    if (stored === undefined || stored.manifest.knownBytes === 0) return undefined
-    if (stored.manifest.treeBytes === 0 && !((await stored.checkUnchanged()) && stored.isComplete)) return 'edited'
+    const stored = this.#store().likestVersion(path, below)
+    if (stored === undefined || stored.manifest.knownBytes === 0 || (await isIntact(this.#store().find(swarmId)))) return undefined
+    if (stored.manifest.treeBytes === 0 && !(await isIntact(stored))) return 'edited'
     const version = versionIn(stored)
     return { id: version.id, totalBytes: stored.manifest.knownBytes, proof: proofOf(version, member) }
   }
@@ -98,6 +98,11 @@ export class VersionOperations {
     timer.refresh()
     return version
   }
+}
+
+/** A complete content may have its bytes in delivered files, which may have been edited since. */
+async function isIntact(stored: StoredContent | undefined): Promise<boolean> {
+  return stored?.isComplete === true && (await stored.checkUnchanged()) && stored.isComplete
 }
 
 function versionIn(stored: StoredContent): Version {

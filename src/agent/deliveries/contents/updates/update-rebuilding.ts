@@ -66,7 +66,7 @@ export class UpdateRebuilding {
     } catch (error) {
       const { code, message } = asPolycastError(this.#ended.signal.aborted ? this.#ended.signal.reason : error)
       if (signal.aborted) return
-      this.problem ??= code === 'transfer-stalled' ? 'late' : 'failed'
+      this.problem ??= code === 'transfer-stalled' ? 'late' : code === 'difference-impossible' ? 'given-up' : 'failed'
       log.info({ difference: difference.swarmId, reason: message }, 'a difference was not applied; fetching the rest as chunks')
     } finally {
       this.#ended.abort()
