@@ -80,7 +80,7 @@ export class UpdateRebuilding {
   async #applySlices(): Promise<void> {
     const { versions, threads, clock } = this.#parts
     const { olderId, difference, supply, patienceMs } = this.#rebuild
-    const late = (): void => this.#ended.abort(fail('transfer-stalled', { missing: 'rest of the difference', id: difference.swarmId }))
+    const late = (): void => this.#ended.abort(fail('transfer-stalled', { missing: 'bytes', id: difference.swarmId }))
     let endWaiting = clock.schedule(patienceMs, late)
     try {
       for (let slice; (slice = await this.#update.nextSlice()) !== undefined;) {
