@@ -399,9 +399,14 @@ test('until something fails, commands other than agent load no agent code except
   const others = [...seen].filter((file) => !file.startsWith(import.meta.dirname))
   assert.deepEqual(
     others.toSorted(),
-    ['agent/base/waiting', 'core/lib/quantities', 'core/lib/transfer-pace', 'core/lib/yielding-words'].map((name) =>
-      join(import.meta.dirname, `../${name}.js`),
-    ),
+    [
+      'agent/base/waiting',
+      'core/lib/difference-terms',
+      'core/lib/multimaps',
+      'core/lib/quantities',
+      'core/lib/transfer-pace',
+      'core/lib/yielding-words',
+    ].map((name) => join(import.meta.dirname, `../${name}.js`)),
   )
   assert.ok(seen.size > 8, 'the walk found what is there')
 })
