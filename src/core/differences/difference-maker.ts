@@ -50,7 +50,7 @@ const GAP_BYTES = 4096
 /**
  * The gain that a far way must bring: this many bytes, and this share of the section's stream. A way is far if it reaches further into the
  * older layer than the earlier sections did, and than this section's own position suggests. The receiver must first take the older layer
- * apart up to that point, while a client waits.
+ * apart up to that point, while a client waits. No client waits for a file, so the share does not count there.
  */
 const MIN_GAIN_BYTES = 1024
 const MIN_GAIN_SHARE = 0.125
@@ -126,7 +126,7 @@ export class DifferenceMaker {
     const nearBytes = this.#near[stream] as number
     let ranges = united(ways, nearBytes, maxOldBytes(bytes.length))
     let copies = this.#copiesFrom(ranges, stream, bytes.length)
-    const worthIt = Math.max(MIN_GAIN_BYTES, bytes.length * MIN_GAIN_SHARE)
+    const worthIt = Math.max(MIN_GAIN_BYTES, this.#kind === 'gzip' ? bytes.length * MIN_GAIN_SHARE : 0)
     const missing = missingBytes(copies, bytes.length)
     if (ways.some(({ to }) => to > nearBytes) && missing >= worthIt) {
       const nearCopies = copies.slice()
