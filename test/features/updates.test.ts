@@ -113,7 +113,7 @@ test('updates of files', async (t) => {
   await t.test('a member that had the new version elsewhere, and has lost it, gets a difference', async () => {
     const [only, lost] = [{ selector: 'name=a' }, (version: number): Buffer => table('lost', version, 1280 * KIB)]
     await send('kept', lost(1), only)
-    const { source = '' } = await send('lost', lost(2), only)
+    const { source } = await send('lost', lost(2), only)
     rmSync(a.received('lost'))
     assertDifference(await order(source, 'kept', only), [a], 'kept', lost(2))
   })
