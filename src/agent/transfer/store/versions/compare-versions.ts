@@ -3,7 +3,7 @@ import { Tree } from '../../../../core/content/tree.ts'
 import type { ChangedPart, Pair } from '../../../../core/differences/changed-parts.ts'
 import { isArchive } from '../../../../core/differences/deflate-starts.ts'
 import type { Range } from '../../../../core/differences/difference-format.ts'
-import { firstAfter } from '../../../../core/lib/bisect.ts'
+import { lastAtMost } from '../../../../core/lib/bisect.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
 import { chunkFinder, hashAt, type Version } from './version.ts'
 
@@ -39,7 +39,7 @@ export async function compareVersions({ older, newer }: Pair<Version>): Promise<
 /** Marks the other chunks of each archive that has a marked one, and returns the part that all marked chunks make. */
 async function partOf(version: Version, isMarked: boolean[]): Promise<ChangedPart> {
   const { offsets } = version
-  const chunkAt = (at: number): number => firstAfter(offsets.length, (chunk) => offsets[chunk]! <= at) - 1
+  const chunkAt = (at: number): number => lastAtMost(offsets, at)
   const archives: Range[] = []
   for (const { from, to } of await longFilesOf(version)) {
     const isChanged = isMarked.slice(chunkAt(from), chunkAt(to - 1) + 1).includes(true)

@@ -11,7 +11,7 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import type { HashFunction } from '../../../../core/content/primitives.ts'
-import { firstAfter } from '../../../../core/lib/bisect.ts'
+import { lastAtMost } from '../../../../core/lib/bisect.ts'
 import { equalBytes } from '../../../../core/lib/bytes.ts'
 import { fail } from '../../../base/errors.ts'
 import { randomName, readFully, withFile, writeFully } from '../disk/files.ts'
@@ -168,7 +168,7 @@ export class KeptVersions {
   /** A version with a wrong chunk is removed, together with those that share its pack. */
   async #read(kept: Kept, list: VersionList, offset: number, length: number): Promise<Uint8Array> {
     const { offsets, positions } = list
-    const chunkAt = (at: number): number => firstAfter(offsets.length, (chunk) => offsets[chunk]! <= at) - 1
+    const chunkAt = (at: number): number => lastAtMost(offsets, at)
     const [first, end] = [chunkAt(offset), chunkAt(offset + length - 1) + 1]
     const buffer = Buffer.allocUnsafe(offsets[end]! - offsets[first]!)
     const bytesOf = (from: number, to: number): Buffer => buffer.subarray(offsets[from]! - offsets[first]!, offsets[to]! - offsets[first]!)
