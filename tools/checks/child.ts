@@ -39,7 +39,8 @@ const OUTPUT_LIMIT = 400_000
  */
 const AT_PRIORITY: Readonly<Record<Priority, string>> = {
   lowest: '{ echo 19 >/proc/self/autogroup; chrt --idle --pid 0 $$; } 2>/dev/null; exec nice -n 19 "$0" "$@"',
-  high: '{ echo -15 >/proc/self/autogroup; } 2>/dev/null; exec nice -n -15 "$0" "$@"',
+  // At -8 a busy child leaves a ninth of the CPU to each of three tests beside it. Much less would make them miss the product's deadlines.
+  high: '{ echo -8 >/proc/self/autogroup; } 2>/dev/null; exec nice -n -8 "$0" "$@"',
 }
 
 /** How often the size of a child's progress file is checked within `progress.limitMs`. */
