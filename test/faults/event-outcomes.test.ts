@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { EventSent } from '#src/agent/api/http/schemas/schemas-gossip.js'
-import { Cluster, until } from '../testing/cluster.ts'
+import { Cluster, PATIENT, until } from '../testing/cluster.ts'
 
 const HANDLERS: Readonly<Record<string, string>> = {
   web1: 'query:load=echo 0.42',
@@ -38,14 +38,14 @@ test('a query says of each member what became of it', async (t) => {
   assert.match(asked.stdout, /^web3: handler failed with exit code 127: .*\/no\/such\/command/m)
   assert.equal(asked.code, 3, asked.stderr)
 
-  const well = await web1!.cli('query', 'load', '--to', 'name=web1,name=web7', '--timeout', '5s')
+  const well = await web1!.cli('query', 'load', '--to', 'name=web1,name=web7', ...PATIENT)
   assert.deepEqual([well.code, well.stdout], [0, 'web1: 0.42\nweb7: done, without output\n2 of 2 members answered\n'])
 
   await agents[1]!.end('SIGKILL')
   await until('web2 is known to be down', async () =>
     (await web1!.members()).some(({ name, status }) => name === 'web2' && status === 'dead'),
   )
-  const down = await web1!.cli('query', 'load', '--to', 'name=web1,name=web2', '--timeout', '5s')
+  const down = await web1!.cli('query', 'load', '--to', 'name=web1,name=web2', ...PATIENT)
   assert.deepEqual([down.code, down.stdout], [3, 'web1: 0.42\nweb2: dead\n1 of 2 members answered\n'])
 })
 
@@ -71,14 +71,14 @@ test('an event for some members runs the handlers of those alone, and says how t
       .toSorted()
   const [web1, , web3, db1] = agents
 
-  const aimed = await db1!.cli('event', 'restart', 'now', '--to', 'role=web', '--report')
+  const aimed = await db1!.cli('event', 'restart', 'now', '--to', 'role=web', '--report', ...PATIENT)
   assert.deepEqual(
     [aimed.code, aimed.stdout],
     [3, 'web2: handler failed with exit code 1: port in use\n3 of 3 members got the event restart\n'],
   )
-  const own = await web1!.cli('event', 'deploy', '--to', 'name=web1,name=wbe2')
+  const own = await web1!.cli('event', 'deploy', '--to', 'name=web1,name=wbe2', ...PATIENT)
   assert.deepEqual([own.code, own.stdout], [3, 'wbe2: no such member\n1 of 2 members got the event deploy\n'])
-  const large = { name: 'large', text: 'x'.repeat(100_000), to: 'name=web3', report: true }
+  const large = { name: 'large', text: 'x'.repeat(100_000), to: 'name=web3', report: true, timeoutMs: 120_000 }
   assert.deepEqual((await web1!.api<EventSent>('POST', '/v1/events', large)).report, {
     ...{ reached: 1, of: 1, missing: [] },
     members: [{ name: 'web3', outcome: 'done' }],
@@ -91,7 +91,7 @@ test('an event for some members runs the handlers of those alone, and says how t
     'web3 user restart 4',
   ])
 
-  const all = await db1!.cli('event', 'restart', '--report')
+  const all = await db1!.cli('event', 'restart', '--report', ...PATIENT)
   assert.deepEqual(
     [all.code, all.stdout],
     [3, 'web2: handler failed with exit code 1: port in use\n4 of 4 members got the event restart\n'],
@@ -100,7 +100,7 @@ test('an event for some members runs the handlers of those alone, and says how t
   await until('web3 is known to be down', async () =>
     (await db1!.members()).some(({ name, status }) => name === 'web3' && status === 'dead'),
   )
-  const down = await db1!.cli('event', 'deploy', '--to', 'role=web')
+  const down = await db1!.cli('event', 'deploy', '--to', 'role=web', ...PATIENT)
   assert.deepEqual([down.code, down.stdout], [3, 'web3: dead\n2 of 3 members got the event deploy\n'])
   assert.equal((await db1!.cli('event', 'deploy', '--to', 'role=wbe')).code, 1)
 })

@@ -12,7 +12,19 @@ import { asPolycastError } from '#src/agent/base/errors.js'
 import { digestOf, MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { LinkCalls } from '#src/agent/transfer/data-plane/links/link-calls.js'
 import { LinksNode } from '#src/agent/transfer/data-plane/testing/links-node.js'
-import { Cluster, hashOf, MIB, nextAddress, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
+import {
+  Cluster,
+  hashOf,
+  MIB,
+  nextAddress,
+  PATIENT,
+  receiptOf,
+  runCli,
+  sampleBytes,
+  sha256,
+  until,
+  type Agent,
+} from '../testing/cluster.ts'
 import { askMirror, get } from '../testing/mirror-client.ts'
 
 const HANDLERS = [
@@ -123,9 +135,9 @@ test('limited members only receive', async (all) => {
   })
 
   await all.test('their handlers run, and learn the sender', async () => {
-    assert.equal((await ok(laptop, 'query', 'who')).match(/asked by laptop/g)?.length, 6)
+    assert.equal((await ok(laptop, 'query', 'who', ...PATIENT)).match(/asked by laptop/g)?.length, 6)
     for (const sender of [hq, laptop])
-      assert.equal((await ok(sender, 'event', 'hi', sender.name, '--report', '--json')).match(/"done"/g)?.length, 6)
+      assert.equal((await ok(sender, 'event', 'hi', sender.name, '--report', '--json', ...PATIENT)).match(/"done"/g)?.length, 6)
   })
 
   await all.test('they use the topics of their token', async () => {

@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { test } from 'node:test'
-import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
+import { Cluster, hashOf, KIB, MIB, PATIENT, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 
 async function ok(agent: Agent, ...args: string[]): Promise<string> {
@@ -93,9 +93,9 @@ test('outbound members are full members', async (all) => {
 
   for (const asker of [plain, a1])
     await all.test(`events and queries of ${asker.name} reach all, and are counted`, async () => {
-      const answers = await ok(asker, 'query', 'who')
+      const answers = await ok(asker, 'query', 'who', ...PATIENT)
       for (const name of names) assert.match(answers, new RegExp(`${name}\\W+${name}`))
-      const { report } = JSON.parse(await ok(asker, 'event', 'hello', asker.name, '--report', '--json')) as {
+      const { report } = JSON.parse(await ok(asker, 'event', 'hello', asker.name, '--report', '--json', ...PATIENT)) as {
         report: Record<string, unknown>
       }
       assert.deepEqual([report['missing'], report['members']], [[], names.map((name) => ({ name, outcome: 'done' }))])

@@ -1,7 +1,7 @@
 /** Outbound members in a cluster that has real agents of the last release, which know nothing of them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Cluster, hashOf, MIB, receiptOf, sampleBytes, sha256, until } from '../testing/cluster.ts'
+import { Cluster, hashOf, MIB, PATIENT, receiptOf, sampleBytes, sha256, until } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { programOf, skipWithout, VERSION_0_3 } from './testing/released-programs.ts'
 
@@ -36,6 +36,6 @@ test('an older seed works beside outbound members, and is reported as too old', 
   assert.match(receiptOf(alone, 'old').error?.message ?? '', /older than 0\.4\.0, and cannot reach the outbound member/)
   assert.deepEqual([...new Set(seed.logged('order-misses-outbound').map(({ from }) => from))], ['old'])
   assert.match((await seed.cli('status')).stdout, /do not see the outbound members/)
-  assert.match((await shop.cli('event', 'hello', '--report')).stdout, /^3 of 3 /m)
+  assert.match((await shop.cli('event', 'hello', '--report', ...PATIENT)).stdout, /^3 of 3 /m)
   assert.doesNotMatch((await old.cli('state', 'get', 'shop')).stdout, /outbound/)
 })

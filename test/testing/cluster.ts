@@ -35,6 +35,8 @@ const MAX_RSS_BYTES = 1.5 * 1024 * MIB
 const WATCH_EVERY_MS = 250
 /** How long a condition may take to come true. No test is about this time: it only prevents hangs. */
 export const PATIENCE_MS = 180_000
+/** Flags for an event or a query whose deadline the test is not about. The command still ends when all members have reported. */
+export const PATIENT: readonly string[] = ['--timeout', '2m']
 /** Each look at a condition costs CPU in the test and in its agents. So the pauses grow to a tenth of the time waited. */
 const POLL_MS = { least: 20, most: 200, share: 0.1 }
 const MAX_LOG_LINES = 20_000
