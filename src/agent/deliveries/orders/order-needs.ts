@@ -6,6 +6,7 @@
  */
 import { z } from 'zod'
 import { isUnnumbered } from '../../cluster/calls/compat/unnumbered-orders.ts'
+import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { PROTOCOL, protocolFor, type Feature } from '../../cluster/membership/protocol.ts'
 import type { Placing } from '../../transfer/data-plane/output-request.ts'
 import type { Steps } from './rolling/steps.ts'
@@ -23,6 +24,16 @@ export function flagsOf({ placing, steps }: Flagged) {
 /** The flags of an order that need a protocol number. This does not compile if a new flag has no row in protocol.ts. */
 export function featuresOf(order: Flagged): Feature[] {
   return flagsOf(order).flatMap((flag) => (isUnnumbered(flag) ? [] : [flag]))
+}
+
+/**
+ * Whether this node is outbound, and keeps an order from the standbys that know no outbound members, since they would take it for lost.
+ * A rollout to such older agents is the exception. They cannot ask this node for their turn, so an older seed has to take it over.
+ */
+export function shunsOlderStandbys(calls: Calls, { rollout, members }: { readonly rollout?: unknown; readonly members: object }): boolean {
+  const isOlder = (name: string): boolean => calls.isLive(name) && !calls.supports(name, 'outbound-members')
+  if (calls.self.outbound === undefined) return false
+  return rollout === undefined || !calls.seeds().some(({ name }) => isOlder(name)) || !Object.keys(members).some(isOlder)
 }
 
 /** An offer or a copy as it travels. It keeps its type, because `readingNeeds` gives the id back. */

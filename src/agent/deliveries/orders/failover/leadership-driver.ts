@@ -21,6 +21,7 @@ import type { Change, Written } from '../../../cluster/records/records.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
+import { shunsOlderStandbys } from '../order-needs.ts'
 import { termsOf, wordsOf } from '../order-words.ts'
 import { partialError } from '../receivers.ts'
 import { DELIVERY_COMMAND, DELIVERY_DRIVES } from './failover-messages.ts'
@@ -290,7 +291,7 @@ export class LeadershipDriver {
     // The order comes after the receipts, so a replica that has the end also has all of them.
     return [
       ...receipts,
-      ...orderChanges(signed === undefined ? order : { ...order, signed }, time.now(), calls.self.outbound !== undefined),
+      ...orderChanges(signed === undefined ? order : { ...order, signed }, time.now(), shunsOlderStandbys(calls, order)),
       ...(hasClaim ? [{ key: CLAIM_KEY, value: undefined }] : []),
     ]
   }

@@ -42,14 +42,11 @@ export function idOf(subject: string): string | undefined {
   return subject.startsWith(subjectOf('')) ? subject.slice(subjectOf('').length) : undefined
 }
 
-/**
- * The records of the order itself. `now` is this node's steady time. A standby that knows no outbound members would take an outbound
- * coordinator for lost, so it must not be able to read the order.
- */
-export function orderChanges(order: LedOrder, now: number, isOutbound: boolean): Change[] {
+/** The records of the order itself. `now` is this node's steady time. With `shunsOlder`, agents before 0.4.0 cannot read the order. */
+export function orderChanges(order: LedOrder, now: number, shunsOlder: boolean): Change[] {
   const { members: _members, givenAt: _givenAt, warnings = [], ...rest } = order
   const value = { ...rest, warnings: warnings.slice(0, MAX_WARNINGS), ageMs: Math.max(0, now - givenAtOf(order)) }
-  const copy = withNeeds(value, isOutbound ? ['outbound-members'] : [])
+  const copy = withNeeds(value, shunsOlder ? ['outbound-members'] : [])
   return [{ key: ORDER_KEY, value: wrapped(copy, flagsOf(order)), isPinned: order.ended === undefined }]
 }
 

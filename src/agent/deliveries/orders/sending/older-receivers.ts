@@ -10,6 +10,7 @@ import { fail } from '../../../base/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Ticket } from '../../../transfer/data-plane/data-plane.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
+import { shunsOlderStandbys } from '../order-needs.ts'
 import type { Supply, TicketSupplier } from './ticket-supplier.ts'
 
 interface Parts {
@@ -35,7 +36,7 @@ export class OlderReceivers {
 
   has(member: string): boolean {
     const { calls } = this.#parts
-    return calls.self.outbound !== undefined && calls.isLive(member) && !calls.supports(member, 'outbound-members')
+    return calls.isLive(member) && !calls.supports(member, 'outbound-members') && shunsOlderStandbys(calls, this.#order)
   }
 
   /** Makes an offer by `offer`. Errors: member-outdated; `overloaded`, after which the coordinator offers again. */

@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Calls } from '../../cluster/calls/member-calls.ts'
+import { shunsOlderStandbys } from './order-needs.ts'
+
+test("an older seed may take over an outbound member's order only if it is a rollout that includes an older agent", () => {
+  const shuns = (seed: string, member: string, rollout?: object): boolean => {
+    const calls = { self: { outbound: {} }, seeds: () => [{ name: seed }], isLive: () => true, supports: (name: string) => name === 'new' }
+    return shunsOlderStandbys(calls as unknown as Calls, { rollout, members: { [member]: null } })
+  }
+  assert.deepEqual(
+    [shuns('old', 'old', {}), shuns('old', 'old'), shuns('old', 'new', {}), shuns('new', 'old', {})],
+    [false, true, true, true],
+  )
+})
