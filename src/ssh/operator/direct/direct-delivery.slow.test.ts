@@ -60,6 +60,17 @@ for (const tools of ['gnu', 'busybox'] as const)
     },
   )
 
+test('a large file of the right size is hashed whole only if it begins with the right bytes', GNU, async (t) => {
+  const host = new LocalHost(t)
+  const bytes = Buffer.alloc(16 * MIB, 'a')
+  put(host.sources, { 'app/same': bytes, 'app/start': bytes, 'app/end': bytes })
+  put(host.home, { 'app/same': bytes, 'app/start': Buffer.from(bytes).fill('b', 0, 1), 'app/end': Buffer.from(bytes).fill('b', MIB) })
+  host.fake('b2sum', `echo "$@" >>"${host.at('hashed')}"; real "$@"`)
+  assert.deepEqual((await host.send('app', 'app')).files, { written: 2, unchanged: 1, found: 1, removed: 0, changedHere: 0 })
+  execFileSync('diff', ['-r', join(host.sources, 'app'), host.at('app')])
+  assert.deepEqual(fs.readFileSync(host.at('hashed'), 'utf8').match(/\.\/app\/\w+/g), ['./app/end', './app/same'])
+})
+
 test('a file goes through a link, keeps the mode that the host has chosen, and may be empty', GNU, async (t) => {
   const host = new LocalHost(t)
   put(host.sources, { conf: '' })

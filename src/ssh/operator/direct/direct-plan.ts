@@ -31,6 +31,9 @@ export interface DirectPlan extends Record<'dropped' | 'excluded', Delivered['en
   readonly removals: readonly Removal[]
 }
 
+/** From `minFileBytes` on, hashing a file takes longer than the round trip in which its first `bytes` are compared. */
+const SAMPLE = { minFileBytes: 16 * 1024 * 1024, bytes: 64 * 1024 }
+
 /** Rejects with an `OutputFailure` as an output would, or with `NeedsAgent`. Errors: ssh-lost, those of the source. */
 export async function planDirectly(shell: HostShell, destination: HostDestination, source: DirectSource): Promise<DirectPlan> {
   const { before, rights, stat } = destination
@@ -41,14 +44,14 @@ export async function planDirectly(shell: HostShell, destination: HostDestinatio
   const unnamed = findUnnamed({ before, entries: { find: (path) => source.indexes.get(path) }, placing })
   const removals = new DirectRemovals(files, source, before, source.isTree ? unnamed.dropped : new Map())
   await removals.lookAround()
-  const isAlike = ({ entry }: PlannedEntry): boolean => entry.kind === 'file' && files.at(entry.path)?.bytes === entry.bytes
+  const alike = await findAlike(files, source, destination.algorithm)
   // A source is read while the first hosts get it, so a host waits for the ids only if it may have some of the files.
-  const rangeId = source.planned.some(isAlike) ? (await source.ids).rangeId : () => undefined
+  const rangeId = alike.size > 0 ? (await source.ids).rangeId : () => undefined
   const terms = { name: files.name, rights, before, attributes, placing, mayReplace: true, isRelease: false, source: { id: '', rangeId } }
   // Other tools than GNU's and BSD's set no fraction of a second.
   const planned = stat === 'gnu' || stat === 'bsd' ? source.planned : source.planned.map(inWholeSeconds)
   const planner = new Planner(terms, files, destination, removals)
-  await planner.inspect(planned, source)
+  await planner.inspect(planned, source, alike)
   const plan = { terms, destination, files, steps: await planner.steps(planned), removals: removals.all(), ...unnamed }
   checkFeasible(plan)
   return plan
@@ -63,6 +66,18 @@ export function recordedOf({ hash, checksum }: FileDigest): Pick<DeliveredEntry,
 export function isLocked({ files, destination }: DirectPlan, home: string): boolean {
   if (home === '') return destination.isParentLocked && destination.missingParent === undefined
   return files.locked.has(home.slice(files.name.length + 1))
+}
+
+/** The indexes of the files that may be right on the host: they have the right size, and large ones begin with the right bytes. */
+async function findAlike(files: HostFiles, source: DirectSource, algorithm: string): Promise<Set<number>> {
+  const sized = source.planned.filter(({ entry }) => entry.kind === 'file' && files.at(entry.path)?.bytes === entry.bytes)
+  const alike = new Set(sized.map(({ index }) => index))
+  const large = sized.filter(({ entry }) => entry.bytes >= SAMPLE.minFileBytes && files.at(entry.path)!.kind === 'file')
+  const paths = large.map(({ entry }) => entry.path)
+  const hashes = large.length === 0 ? [] : await files.hashStarts(paths, SAMPLE.bytes)
+  for (const [at, file] of large.entries())
+    if (hashes[at] !== undefined && hashes[at] !== (await source.digestOf(file, algorithm, SAMPLE.bytes)).hash) alike.delete(file.index)
+  return alike
 }
 
 class Planner {
@@ -82,17 +97,17 @@ class Planner {
   }
 
   /** Has the host read the files about which the record alone does not decide. */
-  async inspect(planned: readonly PlannedEntry[], source: DirectSource): Promise<void> {
+  async inspect(planned: readonly PlannedEntry[], source: DirectSource, alike: ReadonlySet<number>): Promise<void> {
     const [doubted, replaced, compared] = [this.#removals.inDoubt(), [] as string[], [] as PlannedEntry[]]
     for (const one of planned) {
-      const { path, kind, bytes } = one.entry
+      const { path, kind } = one.entry
       const found = this.#files.at(path)
       if (kind !== 'file' || found?.kind !== 'file') continue
       const step = rules.planByRecord(this.#terms, one, this.#placeOf(path), found, this.#terms.before?.entries.get(path) ?? [])
       this.#byRecord.set(one.index, step)
       if (step.action === 'keep' && rules.mayStay(this.#terms, step)) continue
       replaced.push(path)
-      if (found.bytes === bytes) compared.push(one)
+      if (alike.has(one.index)) compared.push(one)
       else if (this.#removals.likenessOf(path) === 'unsure') doubted.push(path)
     }
     const hashing = source.digestsOf(compared, this.#destination.algorithm)

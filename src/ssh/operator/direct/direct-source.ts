@@ -128,7 +128,7 @@ export class DirectSource {
     const digests = new Map<number, FileDigest>()
     for (const file of files) {
       const key = `${algorithm} ${file.index}`
-      if (!this.#digests.has(key)) this.#digests.set(key, this.#digest(file, algorithm))
+      if (!this.#digests.has(key)) this.#digests.set(key, this.digestOf(file, algorithm, file.entry.bytes))
       digests.set(file.index, await this.#digests.get(key)!)
     }
     return digests
@@ -139,10 +139,11 @@ export class DirectSource {
     await this.ids.then(() => this.#held ?? this.#listed.requireUnchanged()).catch(orNeedsAgent)
   }
 
-  async #digest(file: PlannedEntry, algorithm: string): Promise<FileDigest> {
+  /** The digest of a file's first `bytes`. Errors: as `read`. */
+  async digestOf(file: PlannedEntry, algorithm: string, bytes: number): Promise<FileDigest> {
     const hash = createHash(algorithm)
     let checksum = this.isTree ? 0 : undefined
-    for await (const piece of this.read(file, 0, file.entry.bytes)) {
+    for await (const piece of this.read(file, 0, bytes)) {
       hash.update(piece)
       if (checksum !== undefined && piece.length > 0) checksum = crc32(piece, checksum)
     }

@@ -18,6 +18,7 @@ export interface Question {
 }
 
 const MAX_LOOKS = 4 * MAX_DIRECT_FILES
+const READING = 'the reading of the files there'
 
 export class HostFiles {
   /** The destination's name in its parent. */
@@ -92,6 +93,14 @@ export class HostFiles {
     return news
   }
 
+  /** The hashes of the first `bytes` of some files, in their order; undefined for an unreadable one. Errors: ssh-lost. */
+  async hashStarts(paths: readonly string[], bytes: number): Promise<(string | undefined)[]> {
+    const words = paths.map((path) => this.wordOf(path))
+    const each = `; do say odd "$one"; say sum "$({ ${this.#shell.reading(bytes)} | $hasher; } <"$one")"; done 2>/dev/null`
+    const hashes = hashesIn(await this.#shell.ask(READING, onAll('for one in', words, each), { paths: paths.length }))
+    return words.map((word) => hashes.get(word))
+  }
+
   /** Hashes some files, and finds out whether a rename may replace others. Errors: ssh-lost. */
   async inspect(hashed: readonly string[], replaced: readonly string[]): Promise<void> {
     if (hashed.length + replaced.length === 0) return
@@ -106,7 +115,7 @@ export class HostFiles {
       `say attributes\n${askers.map((asker) => onAll(asker, words, '2>/dev/null')).join('')}`,
     ]
     const bytes = hashed.reduce((sum, path) => sum + this.at(path)!.bytes, 0)
-    const answer = await this.#shell.ask('the reading of the files there', script.join(''), { paths: replaced.length, bytes })
+    const answer = await this.#shell.ask(READING, script.join(''), { paths: replaced.length, bytes })
     const hashes = hashesIn(answer)
     for (const path of hashed) if (hashes.has(this.wordOf(path))) this.hashes.set(path, hashes.get(this.wordOf(path))!)
     for (const path of this.#pathsIn(answer, 'locked')) this.locked.add(path)
