@@ -195,7 +195,7 @@ class HostSending {
         choice.planned(name, (leftBytes = bytes), similarBytes, keptRate)
         this.#report.progress(name, bytes, 0)
         await choose()
-        if (fitness !== undefined) await this.#loneStart.enter(name, bytes)
+        if (fitness !== undefined) await this.#loneStart.enter(name, bytes).then(choose)
       },
       sent: async (batch) => {
         choice.sent(name, batch, this.#loneStart.isAlone(name))
