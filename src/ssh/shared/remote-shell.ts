@@ -25,7 +25,8 @@ import { sshOptions, type OptionWishes } from './ssh-options.ts'
  * would keep waiting for input.
  */
 const KEEP_WRITING = String.raw`(while sleep 1 2>/dev/null && kill -0 $$ 2>/dev/null && printf '\000' >&2; do :; done) </dev/null >/dev/null & writer=$!`
-const STOP_WRITING = '[ -z "$writer" ] || kill "$writer" 2>/dev/null; writer='
+/** A loop that has only just started would lose a TERM in the traps that it has inherited, and keep the connection open for a second. */
+const STOP_WRITING = '[ -z "$writer" ] || { kill -9 "$writer"; wait "$writer"; } 2>/dev/null; writer='
 /** A shell that a signal ends would skip its trap for the exit, and a signal during that trap would cut it short. */
 const TRAPS = `leave() { trap '' HUP PIPE TERM; ${STOP_WRITING}; eval "$at_exit"; at_exit=; }; trap leave EXIT; trap 'leave; exit' HUP PIPE TERM`
 /** A login script that ends with `exec zsh` never runs the remote command. zsh reads its input line by line, so `sh` gets the rest. */
