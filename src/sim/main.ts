@@ -21,8 +21,10 @@ import { OVERLOAD_RUNNABLES } from './gossip/overload-scenarios.ts'
 import { TREE_RUNNABLES } from './gossip/tree-scenarios.ts'
 import { WHOLE_RUNNABLES } from './gossip/whole-scenarios.ts'
 import { MULTICAST_RUNNABLES } from './multicast/multicast-scenarios.ts'
+import { PATH_RUNNABLES } from './paths/path-scenarios.ts'
 import { RANDOM_RUNNABLES } from './random-networks.ts'
 import type { Figures, Runnable } from './scenario.ts'
+import { PRIORITY_RUNNABLES } from './sharing/priority-scenarios.ts'
 import { SHARING_RUNNABLES } from './sharing/sharing-scenarios.ts'
 import { SWARM_RUNNABLES } from './simulate.ts'
 
@@ -36,6 +38,8 @@ const all = [
   ...SWARM_RUNNABLES,
   ...RANDOM_RUNNABLES,
   ...SHARING_RUNNABLES,
+  ...PRIORITY_RUNNABLES,
+  ...PATH_RUNNABLES,
   ...GOSSIP_RUNNABLES,
   ...WHOLE_RUNNABLES,
   ...OVERLOAD_RUNNABLES,

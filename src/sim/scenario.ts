@@ -39,6 +39,11 @@ export function exceeded(limits: readonly (readonly [what: string, value: unknow
   return limits.flatMap(([what, value, most = Infinity]) => (Number(value) > most ? `${what}: ${String(value)}; the limit is ${most}` : []))
 }
 
+/** A violation for each value that is below its minimum. An undefined minimum allows any value. */
+export function missed(minimums: readonly (readonly [what: string, value: number, least: number | undefined])[]): string[] {
+  return minimums.flatMap(([what, value, least = -Infinity]) => (value >= least ? [] : `${what}: ${value}; the minimum is ${least}`))
+}
+
 /** Rounds to a number of decimals. Infinity and NaN become −1, since JSON has no such numbers. */
 export function rounded(value: number, decimals: number): number {
   return Number.isFinite(value) ? Math.round(value * 10 ** decimals) / 10 ** decimals : -1

@@ -17,6 +17,8 @@ export async function checkKernels(context: Context): Promise<PartResult> {
 
 /** Short scenarios with failures, loss and chance in them. */
 const SAMPLE_SCENARIOS = ['swarm/loss', 'swarm/one-straggler', 'swarm/growing', 'gossip/loss-30', 'gossip/starved', 'multicast/bursts-100']
+/** These take a few seconds together, so the sample has all of their scenarios. */
+const CHEAP_GROUPS = ['priorities', 'paths']
 
 /**
  * With a larger young generation, most simulated messages have arrived before the garbage collector would copy them. The collector's
@@ -26,7 +28,7 @@ const SIMULATOR = ['--min-semi-space-size=64', '--max-semi-space-size=64', '--si
 
 /** Checks that some scenarios give the committed figures, and prints any difference. */
 export async function checkSampleScenarios(context: Context): Promise<PartResult> {
-  return await runProgram(context, [...SIMULATOR, ...SAMPLE_SCENARIOS])
+  return await runProgram(context, [...SIMULATOR, ...SAMPLE_SCENARIOS, ...CHEAP_GROUPS])
 }
 
 /**
