@@ -1,12 +1,12 @@
 /**
  * Decides how much of one direction of the machine's interface transfers may take beside foreign traffic (docs/specs/24-sharing.md §2).
  *
- * The capacity is the highest recent sum of own and foreign traffic, because an interface does not know the shaper behind it. Transfers
- * get the capacity less the foreign traffic, as in Windows' BITS, and less a margin. A service that was being squeezed grows into the
- * margin, and so pushes the limit down to the guaranteed share.
+ * Transfers get the capacity less the foreign traffic, as in Windows' BITS, and less a margin. A service that was being squeezed grows into
+ * the margin, and so pushes the limit down to the guaranteed share.
  *
  * Foreign traffic alone does not show that a link is full. The sign of that is a total that stays level while its parts change.
  */
+import { Capacity, CAPACITY_MEMORY_MS, ROUNDS } from './capacity.ts'
 import { MIN_BYTES_PER_SEC, NO_LIMITS, type Limits } from './priority-limits.ts'
 
 /** The traffic of one direction during a round, without headers, bytes/s. Errors of measurement can make `foreign` negative. */
@@ -17,11 +17,8 @@ export interface Traffic {
 
 /** The parts of the capacity that transfers keep against any traffic. One TCP connection beside another gets half. */
 const GUARANTEED = { low: 0.1, normal: 0.5 } as const
-/** The number of recent rounds that are judged together. A single one may be far off, if the process had to wait for the CPU. */
-const ROUNDS = 3
-/** Foreign traffic begins when it exceeds this share of all traffic in each of those rounds, and ends when it does in none. */
+/** Foreign traffic begins when it exceeds this share of all traffic in each of the recent rounds, and ends when it does in none. */
 const NOTICED_SHARE = 0.03
-const CAPACITY_MEMORY_MS = 10_000
 /**
  * The total counts as level if it stays within `share` of the capacity for `rounds` rounds. A change of less than `stillShare` of the
  * capacity counts as no change.
@@ -39,6 +36,10 @@ const PROBE = { everyMs: 4000, rounds: 2, gain: 1.5, found: 0.1 } as const
  * Traffic that does not change at all may fill the link or not, and gets a trial only every `stillMs`.
  */
 const TRIAL = { everyMs: 8000, stillMs: 32_000, rounds: 5, maxMs: 30_000, pauseMs: 1000 } as const
+/** On an uplink that it has filled, `low` stays `share` below the peak. It then goes as far above it, to find more capacity. */
+const HEADROOM = { share: 0.1, belowMs: 3000, totalMs: 4000 } as const
+/** A full uplink keeps this share of the peak in each round. A rate that the CPU limits varies more. */
+const STEADY_SHARE = 0.93
 
 interface Trial {
   /** Foreign traffic above this rate has gained from the trial. */
@@ -49,16 +50,17 @@ interface Trial {
 }
 
 export class InterfaceShare {
+  readonly capacity: Capacity = new Capacity()
   limits: Limits = NO_LIMITS
   /** The medians of the recent rounds. */
   traffic: Traffic = { own: 0, foreign: 0 }
   #rounds: Traffic[] = []
-  #totals: { readonly bytesPerSec: number; readonly at: number }[] = []
   #isShared = false
   #probeAt = 0
   #probeRounds = -Infinity
-  /** When the link was last seen full. */
+  /** When the link was last seen full, and when transfers were found to fill it by themselves. */
   #fullAt = -Infinity
+  #filledAt = -Infinity
   /** The earliest start of the next trial on a full link, and on one whose traffic does not change. */
   #trialAt = { full: 0, still: 0 }
   #trial: Trial | undefined
@@ -73,23 +75,21 @@ export class InterfaceShare {
     this.#rounds = [...this.#rounds, round].slice(-LEVEL.rounds)
     const rounds = this.#rounds.slice(-ROUNDS)
     this.traffic = { own: median(rounds.map(({ own }) => own)), foreign: Math.max(0, median(rounds.map(({ foreign }) => foreign))) }
-    const total = median(rounds.map(({ own, foreign }) => own + foreign))
     // During a trial, the margin keeps the traffic below the capacity. Old totals are kept then, so that the capacity is not forgotten.
-    if (this.#trial === undefined) this.#totals = this.#totals.filter(({ at }) => now - at < CAPACITY_MEMORY_MS)
-    const earlier = Math.max(0, ...this.#totals.map(({ bytesPerSec }) => bytesPerSec))
-    this.#totals.push({ bytesPerSec: total, at: now })
+    this.capacity.measured(round.own + round.foreign, now, { isHeld: this.#trial !== undefined })
     if (!this.#noticeForeign(rounds, now)) return
 
-    const capacity = Math.max(earlier, total)
+    const { bytesPerSec: capacity, earlierBytesPerSec: earlier } = this.capacity
     // A service that pauses for a moment keeps its share.
     const room = Math.max(0, capacity - Math.max(...rounds.map(({ foreign }) => foreign)))
     const margin = Math.min(MARGIN.ofForeign * (capacity - room), MARGIN.ofRoom * room)
     // Data in the sockets' buffers goes out whatever the limit is, so an excess is taken off until they have drained.
     const excess = Math.max(0, round.own - (room - margin))
     const limit = (share: number): number => Math.max(MIN_BYTES_PER_SEC, share * capacity, room - margin - 2 * excess)
-    const isProbing = this.#probe(total - earlier > PROBE.found * room, now)
+    // A probe is too short to raise the capacity, unless it is continued.
+    const isProbing = this.#probe(median(rounds.map(({ own, foreign }) => own + foreign)) - earlier > PROBE.found * room, now)
     const sign = this.#signOf(capacity)
-    const hasGrown = total > (1 + LEVEL.share) * earlier
+    const hasGrown = capacity > (1 + LEVEL.share) * earlier
     if (hasGrown) this.#fullAt = -Infinity
     if (sign === 'full') this.#fullAt = now
     if (this.#trial !== undefined) this.#continueTrial(this.#trial, hasGrown, now)
@@ -97,6 +97,19 @@ export class InterfaceShare {
     const isFull = this.#trial !== undefined || now - this.#fullAt < CAPACITY_MEMORY_MS
     const normal = this.#trial === undefined ? Infinity : limit(GUARANTEED.normal)
     this.limits = { low: isFull ? Math.max(limit(GUARANTEED.low), isProbing ? PROBE.gain * room : 0) : Infinity, normal, high: normal }
+  }
+
+  /**
+   * Returns the limit for `low` on an uplink that it has filled by itself (§3); Infinity for none. Its own queue there would delay
+   * services, and each link would take it for the queue of foreign traffic. `isQueued` says that most links have seen a queue.
+   */
+  keepHeadroom(isQueued: boolean, now: number): number {
+    const { peakBytesPerSec } = this.capacity
+    const rates = this.#rounds.slice(-ROUNDS).map(({ own }) => own)
+    const isFilled = isQueued && rates.length === ROUNDS && Math.min(...rates) > STEADY_SHARE * Math.max(peakBytesPerSec, ...rates)
+    if (isFilled && now - this.#filledAt >= HEADROOM.totalMs) this.#filledAt = now
+    if (now - this.#filledAt >= HEADROOM.totalMs) return Infinity
+    return (now - this.#filledAt < HEADROOM.belowMs ? 1 - HEADROOM.share : 1 + HEADROOM.share) * peakBytesPerSec
   }
 
   /** Returns whether there is foreign traffic, and lifts the limits if not. */

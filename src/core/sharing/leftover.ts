@@ -6,13 +6,13 @@
  * carried lately, less the need of the higher ones. A margin stays free as well. Behind full queues, a higher transfer that is being
  * squeezed would look like one that needs little. Now and then the lower one may try for more, because the links may never have been full.
  */
+import type { Capacity } from './capacity.ts'
 
 /** The lower priority keeps this share of the capacity, and at least this rate, so that none of its timeouts fires. */
 const TRICKLE_SHARE = 1 / 20
 const MIN_TRICKLE_BYTES_PER_SEC = 32 * 1024
-/** The remembered capacity and the recent rates decay over time. These shares of them are left after one second. */
-const CAPACITY_KEPT = 0.98
-const RATE_KEPT = 0.5
+/** The need of the higher priorities decays over time. This share of it is left after one second. */
+const NEED_KEPT = 0.5
 /**
  * The margin that stays free is `MARGIN_SHARE` of the capacity, or `MARGIN_NEEDS` times the need of the higher priorities if that is less.
  */
@@ -32,19 +32,22 @@ export interface PeriodRates {
 export class Leftover {
   /** The last measured rate of the higher priorities. */
   higherBytesPerSec = 0
-  /** The smoothed rate of all priorities, and its recent peak. A single period may hold the burst that fills a window. */
-  #total = 0
-  #capacity = 0
+  readonly #capacity: Capacity
   #need = 0
   /** The rate that a probe offers; 0 outside probes. */
   #probe = 0
   #sinceExpectedMs = Infinity
 
+  /** The caller gives `capacity` the rate of all priorities before each call of `measured`. */
+  constructor(capacity: Capacity) {
+    this.#capacity = capacity
+  }
+
   /** The limit for the lower priority. It is Infinity while the higher priorities need almost nothing. */
   get bytesPerSec(): number {
     if (this.#need <= TRICKLE_SHARE * this.#trickle) return Infinity
-    const margin = Math.min(MARGIN_SHARE * this.#capacity, MARGIN_NEEDS * this.#need)
-    return Math.max(this.#trickle, this.#probe, this.#capacity - margin - this.#need)
+    const margin = Math.min(MARGIN_SHARE * this.#capacity.bytesPerSec, MARGIN_NEEDS * this.#need)
+    return Math.max(this.#trickle, this.#probe, this.#capacity.bytesPerSec - margin - this.#need)
   }
 
   /**
@@ -52,14 +55,8 @@ export class Leftover {
    * drain.
    */
   expect(bytesPerSec: number): void {
-    this.#need = Math.min(this.#need + HEAD_START * bytesPerSec, HEAD_START * Math.max(this.#capacity, this.#trickle))
-    if (bytesPerSec > this.#capacity) this.#probe = this.#sinceExpectedMs = 0
-  }
-
-  /** The node may carry no more than this configured rate, whatever it has carried before. */
-  capAt(bytesPerSec: number): void {
-    this.#total = Math.min(this.#total, bytesPerSec)
-    this.#capacity = Math.min(this.#capacity, bytesPerSec)
+    this.#need = Math.min(this.#need + HEAD_START * bytesPerSec, HEAD_START * Math.max(this.#capacity.bytesPerSec, this.#trickle))
+    if (bytesPerSec > this.#capacity.bytesPerSec) this.#probe = this.#sinceExpectedMs = 0
   }
 
   /** All higher transfers have ended. */
@@ -72,23 +69,21 @@ export class Leftover {
    * because each node limits the others.
    */
   measured({ higher, lower }: PeriodRates, periodMs: number, wallMs: number): void {
-    const kept = RATE_KEPT ** (periodMs / 1000)
-    const hasFoundMore = higher + lower > this.#capacity + MARGIN_SHARE * lower
+    const kept = NEED_KEPT ** (periodMs / 1000)
+    const hasFoundMore = higher + lower > this.#capacity.earlierBytesPerSec + MARGIN_SHARE * lower
     // While earlier data of the lower priority still fills the link, the higher priorities cannot show how much they need.
-    const isDraining = lower > this.bytesPerSec + MARGIN_SHARE * this.#capacity
-    const spare = Math.max(this.#capacity, higher + lower) - Math.max(higher, this.#need)
+    const isDraining = lower > this.bytesPerSec + MARGIN_SHARE * this.#capacity.bytesPerSec
+    const spare = Math.max(this.#capacity.bytesPerSec, higher + lower) - Math.max(higher, this.#need)
     // A probe that has slowed the higher priorities has found the link's capacity.
     const isHarmful = this.#probe > 0 && this.higherBytesPerSec - higher > MARGIN_SHARE * lower
     this.higherBytesPerSec = higher
     this.#sinceExpectedMs += periodMs
-    this.#total = kept * this.#total + (1 - kept) * (higher + lower)
-    this.#capacity = Math.max(this.#total, this.#capacity * CAPACITY_KEPT ** (periodMs / 1000))
     this.#need = Math.max(higher, isDraining ? this.#need : kept * this.#need)
     const isDue = this.#sinceExpectedMs > PROBE.everyMs && wallMs % PROBE.everyMs < PROBE.forMs
     this.#probe = (hasFoundMore || isDue) && !isDraining && !isHarmful ? PROBE.gain * spare : 0
   }
 
   get #trickle(): number {
-    return Math.max(MIN_TRICKLE_BYTES_PER_SEC, TRICKLE_SHARE * this.#capacity)
+    return Math.max(MIN_TRICKLE_BYTES_PER_SEC, TRICKLE_SHARE * this.#capacity.bytesPerSec)
   }
 }

@@ -8,7 +8,6 @@
 import { PRIORITIES, type Priority, type Yielding } from '../lib/priority.ts'
 import { DelayControl, READ_EVERY_MS, type PathReading } from './delay-control.ts'
 import { Displacement } from './displacement.ts'
-import { Headroom } from './headroom.ts'
 import { InterfaceShare, type Traffic } from './interface-share.ts'
 import { LineShare, queueMsOf } from './line-share.ts'
 import { LAPSE_MS, FramePacer } from './frame-pacer.ts'
@@ -94,7 +93,6 @@ export class SharingMachine<Link> {
   /** The links that wait for their turn, with the longest waiting first. */
   readonly #waiting: Set<Turn<Link>> = new Set()
   readonly #paces: SenderPaces<Link> = new SenderPaces()
-  #headroom: Headroom = new Headroom()
   /** The links on which data has arrived in the last round. The round trips of the others are out of date. */
   #senders: readonly Link[] = []
   #turnAt = Infinity
@@ -179,10 +177,9 @@ export class SharingMachine<Link> {
       else this.#shares[direction].measured(traffic, wallMs)
       this.#displacements[direction].measured(this.#shares[direction].traffic, now)
     }
-    const { limits } = this.#shares.up
-    if (round.up === undefined) this.#headroom = new Headroom()
+    const { up } = this.#shares
     const count = (key: 'emptyAt' | 'queuedAt'): number => this.#delays.filter((delay) => now - delay[key] <= ROUND_MS).length
-    setAll(this.#uplink, limits, this.#headroom.measured(round.up?.own ?? 0, count('queuedAt') > count('emptyAt'), now), now)
+    setAll(this.#uplink, up.limits, up.keepHeadroom(count('queuedAt') > count('emptyAt'), now), now)
     for (const [link, path] of this.#paths) {
       this.#setRates(path, now)
       path.isOnUplink = path.sharesLine = undefined
@@ -253,7 +250,7 @@ export class SharingMachine<Link> {
       if (path.delay === undefined) continue
       this.#readAt = Math.min(this.#readAt, now + READ_EVERY_MS)
       if (now - path.sentAt.low > LAPSE_MS) path.delay = undefined
-      else path.delay.measured(this.#outlet.readPath(link, 'low'), this.#headroom.peakBytesPerSec, now)
+      else path.delay.measured(this.#outlet.readPath(link, 'low'), this.#shares.up.capacity.peakBytesPerSec, now)
       this.#setRates(path, now)
       this.#mark(link, path, now)
     }

@@ -3,6 +3,7 @@ import { missed, rounded, runnables, type Figures, type Outcome, type Runnable }
 import { PriorityWorld } from './priority-world.ts'
 
 const LINK_BYTES_PER_SEC = 10_000_000
+const CHUNK_BYTES = 16 * 1024
 
 interface Phase {
   readonly seconds: number
@@ -17,6 +18,7 @@ interface PriorityScenario {
   readonly name: string
   readonly what: string
   readonly linkBytesPerSec?: number
+  readonly chunkBytes?: number
   readonly phases: readonly Phase[]
   /** The least shares of the link in the last phase. */
   readonly gets: { readonly higher?: number; readonly lower?: number; readonly both?: number }
@@ -38,6 +40,14 @@ const SCENARIOS: readonly PriorityScenario[] = [
     linkBytesPerSec: 500_000,
     phases: [LOWER_ALONE, { ...URGENT, seconds: 60 }],
     gets: { higher: 0.8, lower: 0.049 },
+  },
+  {
+    name: 'urgent-bursty',
+    what: 'an urgent transfer overtakes a long one on a link that carries only three chunks in a period',
+    linkBytesPerSec: 500_000,
+    chunkBytes: 64 * 1024,
+    phases: [LOWER_ALONE, { ...URGENT, seconds: 60 }],
+    gets: { higher: 0.65, lower: 0.049 },
   },
   ...[0, 0.01, 0.2, 0.5, 0.7].map((higher) => ({
     name: `slow-${Math.round(100 * higher)}`,
@@ -71,8 +81,8 @@ const SCENARIOS: readonly PriorityScenario[] = [
 
 export const PRIORITY_RUNNABLES: readonly Runnable[] = runnables('priorities', SCENARIOS, run, describe)
 
-function run({ linkBytesPerSec = LINK_BYTES_PER_SEC, phases, gets }: PriorityScenario, seed: string): Outcome {
-  const world = new PriorityWorld(seed, linkBytesPerSec)
+function run({ linkBytesPerSec = LINK_BYTES_PER_SEC, chunkBytes = CHUNK_BYTES, phases, gets }: PriorityScenario, seed: string): Outcome {
+  const world = new PriorityWorld(seed, linkBytesPerSec, chunkBytes)
   let got = { higher: 0, lower: 0 }
   for (const { seconds, higher = Infinity, lower = Infinity, expectedBytesPerSec } of phases) {
     if (expectedBytesPerSec !== undefined) world.leftover.expect(expectedBytesPerSec)

@@ -1,13 +1,12 @@
 /** A host sends two transfers of different priorities, each to a receiver of its own. It drives `Leftover` as `precedence.ts` does. */
 import { Random } from '../../core/lib/random.ts'
+import { Capacity } from '../../core/sharing/capacity.ts'
 import { FramePacer } from '../../core/sharing/frame-pacer.ts'
 import { Leftover, type PeriodRates } from '../../core/sharing/leftover.ts'
 import { Network } from '../network.ts'
 
 const SENDER = 0
 const PERIOD_MS = 400
-/** A frame holds one chunk, whose size is between half of this and one and a half times this. */
-const CHUNK_BYTES = 16 * 1024
 const WINDOW_BYTES = 256 * 1024
 
 interface Transfer {
@@ -19,17 +18,21 @@ interface Transfer {
 
 export class PriorityWorld {
   readonly network: Network
-  readonly leftover: Leftover = new Leftover()
+  readonly #capacity: Capacity = new Capacity()
+  readonly leftover: Leftover = new Leftover(this.#capacity)
   readonly #linkBytesPerSec: number
+  readonly #chunkBytes: number
   readonly #random: Random
   readonly #higher: Transfer
   readonly #lower: Transfer
   /** The sent bytes at the end of the last period. */
   #counted = { higher: 0, lower: 0 }
 
-  constructor(seed: string, linkBytesPerSec: number) {
+  /** A frame holds one chunk, and `chunkBytes` is their average size. */
+  constructor(seed: string, linkBytesPerSec: number, chunkBytes: number) {
     this.network = new Network({ seed, latencyMs: 1 })
     this.#linkBytesPerSec = linkBytesPerSec
+    this.#chunkBytes = chunkBytes
     this.#random = new Random(seed).fork('chunks')
     this.#addHost()
     const transfer = (): Transfer => ({ receiver: this.#addHost(), pacer: new FramePacer(), wantedBytesPerSec: 0, sentBytes: 0 })
@@ -61,6 +64,7 @@ export class PriorityWorld {
     const last = this.#counted
     this.#counted = { higher: this.#higher.sentBytes, lower: this.#lower.sentBytes }
     const rateOf = (key: keyof PeriodRates): number => (1000 * (this.#counted[key] - last[key])) / PERIOD_MS
+    this.#capacity.measured(rateOf('higher') + rateOf('lower'), now)
     this.leftover.measured({ higher: rateOf('higher'), lower: rateOf('lower') }, PERIOD_MS, now)
     this.#send()
     this.network.at(now + PERIOD_MS, (then) => this.#endPeriod(then))
@@ -78,7 +82,7 @@ export class PriorityWorld {
     pacer.set(Math.min(wantedBytesPerSec, limitBytesPerSec), now)
     while (transfer.sentBytes - this.#arrivedBytes(transfer) < WINDOW_BYTES) {
       if (pacer.dueAt > now) return pacer.dueAt
-      const bytes = Math.round(CHUNK_BYTES * (0.5 + this.#random.float()))
+      const bytes = Math.round(this.#chunkBytes * (0.5 + this.#random.float()))
       this.network.send(SENDER, receiver, bytes, undefined)
       pacer.sent(bytes, now)
       transfer.sentBytes += bytes

@@ -1,6 +1,8 @@
 /** Lets the contents of a higher priority go first. It measures each priority's traffic, and keeps the limits of the lower ones. */
 import { PRIORITIES, type Priority, type Yielding } from '../../../../core/lib/priority.ts'
+import { Capacity } from '../../../../core/sharing/capacity.ts'
 import { Leftover } from '../../../../core/sharing/leftover.ts'
+import { byPriority } from '../../../../core/sharing/priority-limits.ts'
 import type { Direction } from '../../../../core/sharing/sharing-machine.ts'
 import { RateLimit } from './rate-limit.ts'
 
@@ -24,14 +26,16 @@ interface Flow {
 
 export class Precedence {
   readonly #now: () => number
+  /** These count only transfers. The interface's capacity includes foreign traffic, and is unknown on a system without counters. */
+  readonly #capacities: Record<Direction, Capacity> = { up: new Capacity(), down: new Capacity() }
   readonly #flows: Record<Direction, Record<Priority, Flow>>
   readonly #counted: Record<Direction, WeakMap<RankedSession, number>> = { up: new WeakMap(), down: new WeakMap() }
   #tickedAt: number
 
   constructor(now: () => number) {
-    const flow = (): Flow => ({ leftover: new Leftover(), limit: new RateLimit(0, now), bytes: 0, bytesPerSec: 0 })
-    const flows = (): Record<Priority, Flow> => ({ low: flow(), normal: flow(), high: flow() })
-    this.#flows = { up: flows(), down: flows() }
+    const flows = (capacity: Capacity): Record<Priority, Flow> =>
+      byPriority(() => ({ leftover: new Leftover(capacity), limit: new RateLimit(0, now), bytes: 0, bytesPerSec: 0 }))
+    this.#flows = { up: flows(this.#capacities.up), down: flows(this.#capacities.down) }
     this.#now = now
     this.#tickedAt = now()
   }
@@ -87,11 +91,11 @@ export class Precedence {
       const flows = this.#flows[direction]
       for (const session of sessions) this.#count(direction, session)
       const allBytes = PRIORITIES.reduce((sum, priority) => sum + flows[priority].bytes, 0)
+      this.#capacities[direction].measured(perSec(allBytes), this.#tickedAt, { maxBytesPerSec: configured[direction] })
       let higherBytes = 0
       for (const priority of PRIORITIES.toReversed()) {
         const flow = flows[priority]
         flow.leftover.measured({ higher: perSec(higherBytes), lower: perSec(allBytes - higherBytes) }, periodMs, Date.now())
-        flow.leftover.capAt(configured[direction])
         flow.limit.adjust(flow.leftover.bytesPerSec)
         higherBytes += flow.bytes
         flow.bytesPerSec = perSec(flow.bytes)
