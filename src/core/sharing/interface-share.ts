@@ -176,7 +176,7 @@ function spread(values: readonly number[]): number {
   return Math.max(...values) - Math.min(...values)
 }
 
-function nextMultiple(time: number, periodMs: number): number {
+export function nextMultiple(time: number, periodMs: number): number {
   return (Math.floor(time / periodMs) + 1) * periodMs
 }
 

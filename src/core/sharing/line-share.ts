@@ -6,6 +6,7 @@
  * A service fills the other half and more, and so presses the links down to about half of the rate that TCP gave them.
  */
 import { READ_EVERY_MS, type PathReading } from './delay-control.ts'
+import { nextMultiple } from './interface-share.ts'
 
 /** The shortest queue that can be distinguished from the jitter of hosts: `ms`, plus the share `ofTrip` of the round trip. */
 const LEAST_QUEUE = { ms: 15, ofTrip: 0.1 } as const
@@ -74,7 +75,7 @@ export class LineShare {
 
   /** The time until the next reading is needed, ms; 0 if it is needed now. */
   idleMs(now: number): number {
-    return this.#trial !== undefined || this.#samples.length > 0 ? 0 : Math.max(0, nextTrialAt(now) - MEASURED_MS - now)
+    return this.#trial !== undefined || this.#samples.length > 0 ? 0 : Math.max(0, nextMultiple(now, TRIAL.everyMs) - MEASURED_MS - now)
   }
 
   /** `ownQueueMs` is the part of the queue that is on this machine's uplink, and not on the line. */
@@ -84,7 +85,7 @@ export class LineShare {
     const queueMs = Math.max(0, queueMsOf(reading) - ownQueueMs)
     if (this.#trial !== undefined) return this.#steer(this.#trial, queueMs, now)
     this.#samples.push({ at: now, arrivedBytes, queueMs })
-    if (nextTrialAt(now) === nextTrialAt(this.#samples[0]!.at)) return
+    if (nextMultiple(now, TRIAL.everyMs) === nextMultiple(this.#samples[0]!.at, TRIAL.everyMs)) return
     this.#trial = trialAfter(this.#samples, LEAST_QUEUE.ms + LEAST_QUEUE.ofTrip * tcp.minRttMs)
     this.#samples = []
   }
@@ -110,10 +111,6 @@ export class LineShare {
  */
 export function queueMsOf({ waitMs, tcp }: PathReading): number {
   return tcp === undefined ? 0 : Math.min(waitMs, tcp.rttMs - tcp.minRttMs)
-}
-
-function nextTrialAt(now: number): number {
-  return (Math.floor(now / TRIAL.everyMs) + 1) * TRIAL.everyMs
 }
 
 /** Returns a new trial if the link has sent through a standing queue for most of `MEASURED_MS`, and otherwise undefined. */
