@@ -283,7 +283,7 @@ class RunningAgent implements Agent {
       this.#trust = await AgentTrust.open(context, { access, dataPlane, gossip, node, onSeedRole: announce, onGivenTags })
     const trust = this.#trust
     const { calls, records } = node
-    const ordersOfSeed = (): string[] => deliveries.outbounds.needingSeedRole()
+    const ordersOfSeed = (): string[] => deliveries.sent.needingSeedRole()
     const isHandedTo = (seed: string): Promise<boolean> => deliveries.cluster.leadership.isHandedTo(seed)
     const own: ServedParts['own'] = {
       agent: () => this.info,

@@ -1,4 +1,4 @@
-/** Drives one `Coordinator`, as the agent's `Outbound` does. The content is always there, and a new ticket is always found. */
+/** Drives one `Coordinator`, as the agent's `SentDelivery` does. The content is always there, and a new ticket is always found. */
 import type { Answer, Call, CallResult, CoordinatorInput, CoordinatorOutput } from '../../core/delivery/coordinator/coordinator-types.ts'
 import { Coordinator } from '../../core/delivery/coordinator/coordinator.ts'
 import { toldLead } from '../../core/delivery/lead.ts'

@@ -1,4 +1,4 @@
-/** Drives the `Leadership` of a simulated node and keeps its coordinators, as the agent's `LeadershipDriver` and `Outbounds` do. */
+/** Drives the `Leadership` of a simulated node and keeps its coordinators, as the agent's `LeadershipDriver` and `SentDeliveries` do. */
 import type { Answer, ReceiverRequest } from '../../core/delivery/coordinator/coordinator-types.ts'
 import type { Job, LeadershipInput, LeadershipOutput, Request, Result } from '../../core/delivery/leadership/leadership-types.ts'
 import { Leadership } from '../../core/delivery/leadership/leadership.ts'

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'node:test'
 import { fail, serialiseError } from '../../base/errors.ts'
-import type { Delivery } from './sending/outbounds.ts'
+import type { Delivery } from './sending/sent-deliveries.ts'
 import { Bed, failsWith, KIB, receiptOf } from './testing/test-bed.ts'
 import { pass, passUntil, until } from '../../base/testing/test-time.ts'
 

@@ -2,7 +2,7 @@
  * The delivery service of a node. It is the entry point for the HTTP API, and connects the parts of this room.
  *
  * It knows members and contents only through `Node` and `Contents`. Running work is in memory, and state that must outlive the
- * process is in the ledger (ledger/ledger.ts). orders.ts takes orders, outbounds.ts sends, inbound.ts receives, and gets.ts brings
+ * process is in the ledger (ledger/ledger.ts). orders.ts takes orders, sent-deliveries.ts sends, inbound.ts receives, and gets.ts brings
  * contents to this node.
  */
 import { join } from 'node:path'
@@ -29,14 +29,14 @@ import { Payloads } from './payloads.ts'
 import { ORDERS_POLICY } from './delivery-messages.ts'
 import { YieldWatches } from './yield-watches.ts'
 import { Ranks } from './ranks.ts'
-import type { DeliveryObserver, MulticastReach } from './sending/outbound.ts'
+import type { DeliveryObserver, MulticastReach } from './sending/sent-delivery.ts'
 import { TicketSupplier } from './sending/ticket-supplier.ts'
 import { SupplyRates } from './sending/supply-rates.ts'
 import type { Transfers } from '../contents/transfers.ts'
 import { Orders } from './sending/orders.ts'
-import { Outbounds } from './sending/outbounds.ts'
-import type { HeldDeliveries } from './sending/outbounds.ts'
-import type { Delivery } from './sending/outbounds.ts'
+import { SentDeliveries } from './sending/sent-deliveries.ts'
+import type { HeldDeliveries } from './sending/sent-deliveries.ts'
+import type { Delivery } from './sending/sent-deliveries.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import type { Contents } from '../contents/contents.ts'
 import type { ImageKind } from './image-kind.ts'
@@ -100,7 +100,7 @@ export class Deliveries {
   readonly orders: Orders
   /** The deliveries that this node receives, and those that it coordinates. */
   readonly inbounds: Inbounds
-  readonly outbounds: Outbounds
+  readonly sent: SentDeliveries
   /** The histories of releases. */
   readonly destinations: Destinations
   readonly #archive: ReleaseArchive
@@ -147,7 +147,7 @@ export class Deliveries {
     const { guard, decisions, apiPlace, graceMs = DEFAULT_GRACE_MS, timeoutMs = 0, isUncompressed = false } = options
     calls.handle(ORDERS_POLICY, () => Promise.resolve({ takesFromMembers: guard?.mayMembersOrder !== false }))
     const common = { dataPlane, ledger, calls, clock, time, log, guard, ticketSupplier, ranks, closing, defaultPriority }
-    const outbounds = new Outbounds({
+    const sent = new SentDeliveries({
       ...{ ...common, publisher, transfers, updates, records, decisions, apiPlace, graceMs, callTimeoutMs },
       rates: this.#rates,
       yields,
@@ -156,8 +156,8 @@ export class Deliveries {
       observer: options.observer ?? NO_OBSERVER,
       multicast: options.multicast ?? NO_MULTICAST,
     })
-    this.outbounds = outbounds
-    this.cluster = outbounds.cluster
+    this.sent = sent
+    this.cluster = sent.cluster
     const [destRoot = '/'] = destRoots
     this.#archive = new ReleaseArchive({ ...node, guard, destRoot, earlier: options.earlierReleases })
     this.destinations = new Destinations({
@@ -169,7 +169,7 @@ export class Deliveries {
     this.orders = new Orders({
       ...common,
       publisher,
-      outbounds,
+      sent,
       destinations: this.destinations,
       dataDirectory,
       timeoutMs,
@@ -190,7 +190,7 @@ export class Deliveries {
   /** Resumes the deliveries and gets that the last process left unfinished. Errors: dest-not-writable. */
   async resume(): Promise<void> {
     await this.inbounds.resume()
-    this.outbounds.start()
+    this.sent.start()
     this.#gets.resume()
     void this.#node.joined.then(() => this.#archive.start())
   }
@@ -202,18 +202,18 @@ export class Deliveries {
 
   /** A delivery that this node drives, or knows the end of. */
   find(id: string): Delivery | undefined {
-    return this.outbounds.find(id)
+    return this.sent.find(id)
   }
 
   /** The deliveries ordered on this node, oldest first. */
   list(): DeliveryInfo[] {
-    return this.outbounds.list()
+    return this.sent.list()
   }
 
   /** All current transfers to or from other nodes, including those ordered elsewhere. */
   async transfers(): Promise<TransferInfo[]> {
     return transfersOf(await this.#node.dataPlane.underWay(), {
-      orders: this.outbounds.running(),
+      orders: this.sent.running(),
       inbounds: [...this.#ledger.inbounds.values()],
       isWanted: (swarmId) => this.#transfers.ticketOf(swarmId) !== undefined,
     })
@@ -226,7 +226,7 @@ export class Deliveries {
 
   /** The contents that running deliveries still need here, even if no transfer is active at the moment. */
   neededContents(): string[] {
-    const orders = this.outbounds.running()
+    const orders = this.sent.running()
     const inbounds = [...this.#ledger.inbounds.values()].filter(({ receipt }) => receipt === undefined)
     return [...orders.flatMap(({ ticket, contentId = '' }) => [ticket.swarmId, contentId]), ...inbounds.map(({ ticket }) => ticket.swarmId)]
   }
@@ -251,22 +251,22 @@ export class Deliveries {
 
   /** Counters and gauges for the metrics. */
   stats(): {
-    outbound: number
+    sent: number
     inbound: number
     ended: { done: number; partial: number; failed: number; cancelled: number }
     gets: { running: number; done: number; failed: number }
   } {
-    return { outbound: this.outbounds.size, inbound: this.inbounds.size, ended: this.outbounds.ended, gets: this.#gets.stats() }
+    return { sent: this.sent.size, inbound: this.inbounds.size, ended: this.sent.ended, gets: this.#gets.stats() }
   }
 
   held(): HeldDeliveries {
-    return this.outbounds.held()
+    return this.sent.held()
   }
 
   /** Stops all work without cancelling it, once the node's closing signal has aborted. It resumes at the next start. */
   async stop(): Promise<void> {
     this.#archive.close()
-    const stopped = [this.outbounds.close(), this.#gets.close(), this.inbounds.close(), this.orders.opened()]
+    const stopped = [this.sent.close(), this.#gets.close(), this.inbounds.close(), this.orders.opened()]
     await Promise.allSettled(stopped)
     this.#rates.close()
     this.#endMarking()

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import test from 'node:test'
-import type { Delivery } from './sending/outbounds.ts'
+import type { Delivery } from './sending/sent-deliveries.ts'
 import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
 import { filesIdle, passUntil, until } from '../../base/testing/test-time.ts'
 

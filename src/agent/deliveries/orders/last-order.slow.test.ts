@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import type { Delivery } from './sending/outbounds.ts'
+import type { Delivery } from './sending/sent-deliveries.ts'
 import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
 import { gate, pass, passUntil, until } from '../../base/testing/test-time.ts'
 

@@ -343,7 +343,7 @@ test("a standing order outlives its token's expiry, and every node tells when an
   const { createdAt, validUntil = 0 } = await bed.of('web1').cluster.show(kept)
   assert.equal(Math.round((validUntil - createdAt) / DAY_MS), 30)
   assert.equal((await bed.of('web1').cluster.show(own)).validUntil, undefined, 'the seed signs its own order anew for each offer')
-  assert.deepEqual([await lapses(), bed.of('seed1').outbounds.needingSeedRole()], [{}, [own]])
+  assert.deepEqual([await lapses(), bed.of('seed1').sent.needingSeedRole()], [{}, [own]])
 
   trust.revoked.push(cd.identity.serial)
   bed.guards.get('seed1')!.use(trust.material('seed1', 'seed'))

@@ -5,7 +5,7 @@ import test from 'node:test'
 import { fail } from '../../../base/errors.ts'
 import { gate, until } from '../../../base/testing/test-time.ts'
 import { idOf, PIECE_BYTES } from '../../contents/testing/fake-content.ts'
-import type { Delivery } from '../sending/outbounds.ts'
+import type { Delivery } from '../sending/sent-deliveries.ts'
 import { Bed, receiptOf } from '../testing/test-bed.ts'
 
 const BYTES = randomBytes(4 * PIECE_BYTES)

@@ -1,5 +1,6 @@
 /**
- * Takes the orders that are given to this node: it checks each, opens its source, and makes its record. outbounds.ts runs it from there.
+ * Takes the orders that are given to this node: it checks each, opens its source, and makes its record.
+ * sent-deliveries.ts runs it from there.
  */
 import { stat } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
@@ -27,7 +28,7 @@ import { prepareUndo } from '../destinations/undo.ts'
 import type { UndoOrder, SendOrder } from '../order-requests.ts'
 import type { Ranks } from '../ranks.ts'
 import { isMadeId, newId } from '../ids.ts'
-import type { Outbound, OutboundParts } from './outbound.ts'
+import type { SentDelivery, SentDeliveryParts } from './sent-delivery.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import { isReceiver, namesOf, noLiveMember, parseSelector, type Selector } from '../../../cluster/membership/selector.ts'
@@ -40,20 +41,20 @@ import { expectedName } from './order-opening.ts'
 import { checkImageOrder, packImages } from './image-orders.ts'
 import { priorityFields } from './order-priority.ts'
 import { NO_SUPPLY, type Supply } from './ticket-supplier.ts'
-import type { Outbounds } from './outbounds.ts'
+import type { SentDeliveries } from './sent-deliveries.ts'
 import { giveNotice } from './receiver-calls.ts'
-import type { Delivery } from './outbounds.ts'
+import type { Delivery } from './sent-deliveries.ts'
 import { NO_TICKET } from '../delivery-messages.ts'
 import { absentOf, isRevoked } from './absent-members.ts'
 import { pinnedName } from '../image-kind.ts'
 
 interface Parts extends Pick<
-  OutboundParts,
+  SentDeliveryParts,
   'ledger' | 'calls' | 'clock' | 'time' | 'guard' | 'dataPlane' | 'ticketSupplier' | 'closing' | 'images'
 > {
   readonly publisher: Pick<ContentPublisher, 'ordered'>
   readonly ranks: Ranks
-  readonly outbounds: Outbounds
+  readonly sent: SentDeliveries
   readonly destinations: Destinations
   readonly dataDirectory: string
   /** The timeout of orders that have none; 0 is no limit. */
@@ -86,14 +87,14 @@ const OPENING_MS = { url: 1_500, path: 10_000, id: 10_000 }
 
 export class Orders {
   readonly #parts: Parts
-  readonly #outbounds: Outbounds
+  readonly #sent: SentDeliveries
   /** The orders that are not recorded yet, by id. A repeated order with the same id joins the first one. */
   readonly #opening = new Map<string, Opening>()
   #lastGivenAt: number
 
   constructor(parts: Parts) {
     this.#parts = parts
-    this.#outbounds = parts.outbounds
+    this.#sent = parts.sent
     this.#lastGivenAt = Math.max(0, ...[...parts.ledger.orders.values()].map(givenAtOf))
   }
 
@@ -108,7 +109,7 @@ export class Orders {
    */
   send(order: SendOrder, isKept = false, ageMs = 0, signer?: OrderSigner): Promise<Delivery> {
     const { id = newId('send', this.#parts.clock.now()) } = order
-    const known = this.#outbounds.find(id) ?? this.#opening.get(id)?.delivery
+    const known = this.#sent.find(id) ?? this.#opening.get(id)?.delivery
     if (known !== undefined) return this.#sameOrder(known, order, id)
     const abort = new AbortController()
     const unlisten = onAbort(this.#parts.closing, () => abort.abort())
@@ -130,11 +131,11 @@ export class Orders {
   async findSame(order: SendOrder): Promise<DeliveryInfo | undefined> {
     const { id } = order
     if (id === undefined || this.#opening.has(id)) return undefined
-    const here = this.#outbounds.find(id)
+    const here = this.#sent.find(id)
     if (here !== undefined) await this.#sameOrder(here, order, id)
     // After a restart a standby may coordinate an order of this node's ledger.
     if (here === undefined ? isMadeId(id) && !this.#parts.ledger.orders.has(id) : here.order.ended === undefined) return undefined
-    const known = await this.#outbounds.cluster.find(id).catch(() => undefined) // No replica answers: then the order gets no copies either.
+    const known = await this.#sent.cluster.find(id).catch(() => undefined) // No replica answers: then the order gets no copies either.
     if (known === undefined || !isSameTarget(known, order)) return undefined
     if (known.isRelease === true && known.endedAt !== undefined && (await this.#parts.destinations.isUndone(id)))
       throw fail('usage', { reason: `Nothing was sent: the release ${id} has been undone. To send it again, use another id.` })
@@ -152,8 +153,8 @@ export class Orders {
   /** Takes a release back. `text` and the errors are those of `prepareUndo`; also overloaded. */
   async undo(text: string, order: UndoOrder, signer?: OrderSigner): Promise<Delivery> {
     const { clock } = this.#parts
-    const { cluster } = this.#outbounds
-    this.#outbounds.mustHaveRoom()
+    const { cluster } = this.#sent
+    this.#sent.mustHaveRoom()
     const abort = new AbortController()
     const { record: planned, supply } = await prepareUndo({ ...this.#parts, cluster }, text, order, { signer, signal: this.#parts.closing })
     const createdAt = clock.now()
@@ -163,7 +164,7 @@ export class Orders {
     const names = Object.keys(record.members)
     Object.assign(record, priorityFields(this.#parts, undefined, names), await this.#rank(record, names))
     if (record.standing !== undefined) record.replaces = await cluster.standingLike(record)
-    return this.#outbounds.begin(record, { source: planned.source, supply, abort, signer })
+    return this.#sent.begin(record, { source: planned.source, supply, abort, signer })
   }
 
   /** Orders an image pull whose image is resolved. Errors: order-refused, shutting-down, overloaded, delivery-moved. */
@@ -171,8 +172,8 @@ export class Orders {
     order: Required<Pick<OrderRecord, 'id' | 'name' | 'selector' | 'timeoutMs' | 'warnings' | 'image'>>,
     members: readonly string[],
     { signer, priority }: { readonly signer?: OrderSigner | undefined; readonly priority?: Priority },
-  ): Promise<Outbound> {
-    this.#outbounds.mustHaveRoom(priority)
+  ): Promise<SentDelivery> {
+    this.#sent.mustHaveRoom(priority)
     const source = { kind: 'id', id: pinnedName(order.image) } as const
     const record: OrderRecord = {
       ...order,
@@ -184,13 +185,13 @@ export class Orders {
       members: Object.fromEntries(members.map((name) => [name, null])),
     }
     const isSame = ({ isImage }: DeliveryInfo): boolean => isImage === true
-    return this.#outbounds.begin(record, { source, supply: NO_SUPPLY, abort: new AbortController(), signer, isSame })
+    return this.#sent.begin(record, { source, supply: NO_SUPPLY, abort: new AbortController(), signer, isSame })
   }
 
   /** Gives up an order that is not recorded yet, which no other node has heard of. Returns undefined if there is no such order. */
   giveUp(id: string): DeliveryInfo | undefined {
     const opening = this.#opening.get(id)
-    if (opening === undefined || this.#outbounds.find(id) !== undefined) return undefined
+    if (opening === undefined || this.#sent.find(id) !== undefined) return undefined
     const { order, createdAt, abort } = opening
     abort.abort()
     const source = sourceText({ source: withoutHeaders(parseSendSource(order.source)) })
@@ -231,7 +232,7 @@ export class Orders {
   async #send(order: SendOrder & { id: string }, { abort, isKept, ageMs, signer }: Giving): Promise<Delivery> {
     const { id } = order
     const { guard, calls, clock, time, dataDirectory } = this.#parts
-    this.#outbounds.mustHaveRoom(order.priority)
+    this.#sent.mustHaveRoom(order.priority)
     const isDryRun = order.dryRun === true
     const { isStanding, ...steps } = courseOf(order)
     const [createdAt, givenAt] = [clock.now(), this.#nextGivenAt()]
@@ -285,7 +286,7 @@ export class Orders {
     }
     Object.assign(record, sparing(record))
     const given = { source, isKept, since: time.now() - ageMs, checkedAt: order.checkedAt, signer }
-    const opening = orCancelled(this.#outbounds.openSource(record, abort.signal, given), abort.signal)
+    const opening = orCancelled(this.#sent.openSource(record, abort.signal, given), abort.signal)
     giveNotice(this.#parts, record, abort.signal)
     const supply = await within(clock, Math.min(OPENING_MS[source.kind], timeoutMs || Infinity), opening)
     if (supply !== undefined) {
@@ -295,8 +296,8 @@ export class Orders {
     const isSame = (other: DeliveryInfo): boolean => isSameTarget(other, order)
     return this.#wanting(opening, async () => {
       Object.assign(record, await ranked)
-      if (isStanding) record.replaces = await this.#outbounds.cluster.standingLike(record)
-      return this.#outbounds.begin(record, { source, supply: supply ?? opening, abort, signer, isSame })
+      if (isStanding) record.replaces = await this.#sent.cluster.standingLike(record)
+      return this.#sent.begin(record, { source, supply: supply ?? opening, abort, signer, isSame })
     })
   }
 

@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import type { Delivery } from '../sending/outbounds.ts'
+import type { Delivery } from '../sending/sent-deliveries.ts'
 import type { SendOrder } from '../order-requests.ts'
 import { Bed } from './test-bed.ts'
 

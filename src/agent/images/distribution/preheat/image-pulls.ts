@@ -5,7 +5,7 @@ import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { DeliveryInfo } from '../../../deliveries/orders/delivery-info.ts'
 import { newId } from '../../../deliveries/orders/ids.ts'
-import type { Delivery } from '../../../deliveries/orders/sending/outbounds.ts'
+import type { Delivery } from '../../../deliveries/orders/sending/sent-deliveries.ts'
 import { isReceiver, namesOf, noLiveMember, parseSelector } from '../../../cluster/membership/selector.ts'
 import { Queues } from '../../../base/queues.ts'
 import type { Resolved } from '../resolving/image-access.ts'
@@ -100,7 +100,7 @@ export class ImagePulls {
   /** Joins a pull that already has this id. After a restart of this agent a client repeats its order, which supplies the login again. */
   async #rejoin(known: DeliveryInfo, order: GivenOrder, name: string, digest = ''): Promise<Pull> {
     const { coordination, deliveries } = this.#parts
-    const here = deliveries.outbounds.find(known.id)
+    const here = deliveries.sent.find(known.id)
     const image = here?.order.image
     const isSame = known.isImage === true && known.name === name && known.source.endsWith(digest) && known.selector === order.selector
     if (!isSame || (image !== undefined && !isDeepStrictEqual(image.platforms, order.platforms ?? [])))

@@ -8,7 +8,7 @@ import type { CallOptions } from '../../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../../deliveries/orders/deliveries.ts'
 import type { OfferParams, ReceiverStateResult } from '../../../deliveries/orders/delivery-messages.ts'
 import type { OrderedImage } from '../../../deliveries/orders/image-kind.ts'
-import type { Outbound } from '../../../deliveries/orders/sending/outbound.ts'
+import type { SentDelivery } from '../../../deliveries/orders/sending/sent-delivery.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { ImageProvider, type Provided } from './image-provider.ts'
 import type { ListedBlobParts } from './listed-blob.ts'
@@ -40,15 +40,15 @@ const LOGIN_WAIT_MS = 20_000
 export class PullCoordination {
   readonly #parts: PullCoordinationParts
   readonly #providers: Map<string, ImageProvider> = new Map()
-  readonly #offered: WeakMap<Outbound, Map<string, Offered>> = new WeakMap()
-  readonly #loginMissedAt: WeakMap<Outbound, number> = new WeakMap()
+  readonly #offered: WeakMap<SentDelivery, Map<string, Offered>> = new WeakMap()
+  readonly #loginMissedAt: WeakMap<SentDelivery, number> = new WeakMap()
 
   constructor(parts: PullCoordinationParts) {
     this.#parts = parts
   }
 
   /** Supplies the parts of an image from the first offer of the pull that `begin` gives, until that pull no longer runs here. */
-  async provide(id: string, image: Provided, begin: () => Promise<Outbound>): Promise<Outbound> {
+  async provide(id: string, image: Provided, begin: () => Promise<SentDelivery>): Promise<SentDelivery> {
     const provider = new ImageProvider(this.#parts, image)
     const close = (): void => {
       provider.close()
@@ -70,7 +70,7 @@ export class PullCoordination {
   async offer(to: Callee, offer: OfferParams & { image: OrderedImage }, options: CallOptions): Promise<ReceiverStateResult> {
     const { calls, clock, deliveries } = this.#parts
     const { id, image, lead, attempt, remainingMs, priority, signed } = offer
-    const pull = deliveries.outbounds.find(id)
+    const pull = deliveries.sent.find(id)
     if (pull === undefined) throw fail('delivery-moved', { id, driver: 'another node' })
     const provider = this.#providers.get(id)
     const offered = this.#offered.get(pull) ?? new Map<string, Offered>()
@@ -97,20 +97,20 @@ export class PullCoordination {
     return standing.receipt === undefined ? { state: 'running' } : { state: 'ended', receipt: standing.receipt }
   }
 
-  /** Answers `images.standing`. Errors: as `Outbounds.takeReceipt`. */
+  /** Answers `images.standing`. Errors: as `SentDeliveries.takeReceipt`. */
   async heard({ id, attempt, standing }: StandingParams, member: string): Promise<object> {
-    const { outbounds } = this.#parts.deliveries
-    const pull = outbounds.find(id)
+    const { sent } = this.#parts.deliveries
+    const pull = sent.find(id)
     if (pull !== undefined) this.#note(pull, member, standing)
     const { receipt } = standing
-    return receipt === undefined ? {} : outbounds.takeReceipt({ id, attempt: attempt ?? pull?.order.attempt ?? 0, receipt }, member)
+    return receipt === undefined ? {} : sent.takeReceipt({ id, attempt: attempt ?? pull?.order.attempt ?? 0, receipt }, member)
   }
 
   close(): void {
     for (const provider of this.#providers.values()) provider.close()
   }
 
-  #note(pull: Outbound, member: string, { haveBytes, totalBytes, lacks }: Standing): void {
+  #note(pull: SentDelivery, member: string, { haveBytes, totalBytes, lacks }: Standing): void {
     const { image, ended, members } = pull.order
     if (image === undefined || ended !== undefined || members[member] !== null) return
     // Members of different platforms have images of different sizes.
@@ -119,7 +119,7 @@ export class PullCoordination {
     if (lacks.length > 0) void this.#supply(pull, member, lacks)
   }
 
-  async #supply(pull: Outbound, member: string, lacks: readonly string[]): Promise<void> {
+  async #supply(pull: SentDelivery, member: string, lacks: readonly string[]): Promise<void> {
     const provider = this.#providers.get(pull.id)
     if (provider === undefined) return this.#missLogin(pull)
     await provider.give(lacks, pull.order.priority)
@@ -133,7 +133,7 @@ export class PullCoordination {
    * Called when a receiver lacks a part and this node does not have the login. Repeated offers bring further reports, so the pull fails
    * here if the part is still missing after `LOGIN_WAIT_MS`.
    */
-  #missLogin(pull: Outbound): void {
+  #missLogin(pull: SentDelivery): void {
     const now = this.#parts.clock.now()
     const since = this.#loginMissedAt.get(pull) ?? now
     this.#loginMissedAt.set(pull, since)

@@ -7,8 +7,8 @@ import { gzipSync } from 'node:zlib'
 import { fail } from '../../../base/errors.ts'
 import { gate, passUntil } from '../../../base/testing/test-time.ts'
 import type { SendOrder } from '../../../deliveries/orders/order-requests.ts'
-import type { Outbound } from '../../../deliveries/orders/sending/outbound.ts'
-import type { Delivery } from '../../../deliveries/orders/sending/outbounds.ts'
+import type { SentDelivery } from '../../../deliveries/orders/sending/sent-delivery.ts'
+import type { Delivery } from '../../../deliveries/orders/sending/sent-deliveries.ts'
 import { SampleArchive, sampleImage } from '../../archives/testing/sample-archives.ts'
 import type { ImageAction } from '../image-info.ts'
 import { ImageBed, type ImageNode } from '../testing/image-bed.ts'
@@ -91,7 +91,7 @@ test('when an earlier standing send takes longer to unpack than a later one, it 
   const standing = { standing: true, selector: 'name=n2' }
   const finish = await sendSlowly(n1, 'older', [named(bed, 'app:1')], standing)
   await send(n1, 'newer', [named(bed, 'app:1')], standing)
-  const replacedBy = (delivery: Delivery): string[] | undefined => (delivery as Outbound).order.replaces?.toSorted()
+  const replacedBy = (delivery: Delivery): string[] | undefined => (delivery as SentDelivery).order.replaces?.toSorted()
   assert.deepEqual(replacedBy(await finish()), [])
   assert.deepEqual(replacedBy(await send(n1, 'newest', [named(bed, 'app:1')], standing)), ['newer', 'older'])
 })

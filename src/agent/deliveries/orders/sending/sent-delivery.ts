@@ -30,7 +30,7 @@ import type { Supply } from './ticket-supplier.ts'
 import { SupplyLine } from './supply-line.ts'
 import type { SupplyLineParts } from './supply-line.ts'
 
-export interface OutboundParts extends ReceiverCallParts, SupplyLineParts {
+export interface SentDeliveryParts extends ReceiverCallParts, SupplyLineParts {
   readonly leadership: Pick<LeadershipDriver, 'flush' | 'decide' | 'doubt'>
   /** Ends the standing orders that this one replaces. Returns a warning about any that could not be ended. */
   readonly endReplaced: (order: OrderRecord) => Promise<string | undefined>
@@ -60,7 +60,7 @@ export interface DeliveryObserver {
 
 type Request = (answer: Answer) => void
 
-export class Outbound {
+export class SentDelivery {
   /** Resolves when the delivery has ended, in whatever state, or no longer runs here. Never rejects. */
   readonly ended: Promise<void>
   /** Resolves when its recalls are over, too. */
@@ -69,7 +69,7 @@ export class Outbound {
   readonly sourceRead: Promise<void>
   /** The ledger's own object, so recorded changes show in it. */
   readonly order: OrderRecord
-  readonly #parts: OutboundParts
+  readonly #parts: SentDeliveryParts
   readonly #abort: AbortController
   readonly #supply: SupplyLine
   readonly #older: OlderReceivers
@@ -93,7 +93,7 @@ export class Outbound {
   #endReading: (error?: PolycastError) => void = () => undefined
 
   /** Only a new order has a `source`. `abort` ends with the delivery. */
-  constructor(parts: OutboundParts, order: OrderRecord, source?: SourceName, abort: AbortController = new AbortController()) {
+  constructor(parts: SentDeliveryParts, order: OrderRecord, source?: SourceName, abort: AbortController = new AbortController()) {
     this.#parts = parts
     this.order = order
     this.#abort = abort

@@ -17,8 +17,8 @@ import { termsOf, wordsOf } from '../order-words.ts'
 import type { DryRunParts } from './dry-run.ts'
 import { openSource } from './order-opening.ts'
 import type { OpenSource } from './order-opening.ts'
-import { Outbound } from './outbound.ts'
-import type { OutboundParts } from './outbound.ts'
+import { SentDelivery } from './sent-delivery.ts'
+import type { SentDeliveryParts } from './sent-delivery.ts'
 import { infoOf } from '../receivers.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import type { Supply } from './ticket-supplier.ts'
@@ -58,29 +58,30 @@ interface Beginning {
   readonly isSame?: (other: DeliveryInfo) => boolean
 }
 
-interface Parts extends Omit<OutboundParts, 'leadership' | 'endReplaced' | 'openSource'>, DryRunParts, Pick<Node, 'records' | 'joined'> {
+interface Parts
+  extends Omit<SentDeliveryParts, 'leadership' | 'endReplaced' | 'openSource'>, DryRunParts, Pick<Node, 'records' | 'joined'> {
   readonly decisions: Decisions | undefined
   readonly apiPlace: (() => ApiPlace) | undefined
 }
 
 /** Deliveries ordered here that may run at the same time. */
-const MAX_OUTBOUND = 1_000
+const MAX_RUNNING = 1_000
 const NO_COPY = 'No other node has a copy of this order yet, so it cannot fail over.'
 
-export class Outbounds {
+export class SentDeliveries {
   /** The deliveries of all nodes. */
   readonly cluster: ClusterDeliveries
   /** Opens the source of an order for the first time. */
   readonly openSource: OpenSource
-  readonly #parts: Parts & OutboundParts
+  readonly #parts: Parts & SentDeliveryParts
   readonly #idLocks: IdLocks
-  readonly #running = new Map<string, Outbound>()
+  readonly #running = new Map<string, SentDelivery>()
   /** The running deliveries, and those that have ended and still recall members. */
-  readonly #unfinished = new Map<string, Outbound>()
+  readonly #unfinished = new Map<string, SentDelivery>()
   /** The orders of the ledger that have had a coordinator in this process. */
   readonly #taken = new WeakSet<OrderRecord>()
   /** The deliveries that the last process left unfinished, until `start` resumes them. */
-  readonly #interrupted: Outbound[]
+  readonly #interrupted: SentDelivery[]
   /** For each interrupted delivery, a promise that settles when this node knows whether it is still the coordinator. */
   readonly #unsure = new Map<string, Promise<void>>()
   readonly #ended = { done: 0, partial: 0, failed: 0, cancelled: 0 }
@@ -93,9 +94,9 @@ export class Outbounds {
       running: (id) => this.#running.get(id),
       drive: (order) => this.#resumed(order).start(),
       stepDown: (id) => {
-        const outbound = this.#running.get(id)
+        const delivery = this.#running.get(id)
         this.#running.delete(id)
-        outbound?.stepDown(cluster.watch(outbound.info()))
+        delivery?.stepDown(cluster.watch(delivery.info()))
       },
     })
     this.cluster = cluster
@@ -129,9 +130,9 @@ export class Outbounds {
 
   /** Goes on with the deliveries that were interrupted, and watches those of other nodes. */
   start(): void {
-    for (const outbound of this.#interrupted.splice(0)) {
-      const asked = this.#goOnWith(outbound).finally(() => this.#unsure.delete(outbound.id))
-      this.#unsure.set(outbound.id, asked)
+    for (const delivery of this.#interrupted.splice(0)) {
+      const asked = this.#goOnWith(delivery).finally(() => this.#unsure.delete(delivery.id))
+      this.#unsure.set(delivery.id, asked)
     }
     this.#resumeRecalls()
     this.#unwatch = this.#parts.calls.onChange(() => this.#resumeRecalls())
@@ -164,12 +165,12 @@ export class Outbounds {
   }
 
   /** A delivery that this node drives, or knows the end of. */
-  find(id: string): Outbound | undefined {
+  find(id: string): SentDelivery | undefined {
     const order = this.#parts.ledger.orders.get(id)
     const running = this.#running.get(id)
     if (running !== undefined || order?.ended === undefined) return running
     const recalling = this.#unfinished.get(id)
-    return recalling?.order === order ? recalling : new Outbound(this.#parts, order)
+    return recalling?.order === order ? recalling : new SentDelivery(this.#parts, order)
   }
 
   /** The deliveries ordered on this node, oldest first. */
@@ -188,12 +189,12 @@ export class Outbounds {
   /** Errors: shutting-down, overloaded. */
   mustHaveRoom(priority?: Priority): void {
     if (this.#parts.closing.aborted) throw fail('shutting-down', {})
-    if (this.#running.size >= limitFor(priority, MAX_OUTBOUND))
+    if (this.#running.size >= limitFor(priority, MAX_RUNNING))
       throw fail('overloaded', { reason: `${this.#running.size} deliveries run already` })
   }
 
   /** Records a new order and starts it. Resolves when two nodes have it, or no other one answers. Errors: delivery-moved, by `isSame`. */
-  begin(given: OrderRecord, beginning: Beginning): Promise<Outbound> {
+  begin(given: OrderRecord, beginning: Beginning): Promise<SentDelivery> {
     const { id } = given
     if (isMadeId(id)) return this.#begin(given, beginning, false)
     return this.#idLocks.holding(id, beginning.abort.signal, async () => {
@@ -205,7 +206,7 @@ export class Outbounds {
   }
 
   /** With `isTaken`, another order in the cluster has the same id. */
-  async #begin(given: OrderRecord, { source, supply, abort, signer }: Beginning, isTaken: boolean): Promise<Outbound> {
+  async #begin(given: OrderRecord, { source, supply, abort, signer }: Beginning, isTaken: boolean): Promise<SentDelivery> {
     const { guard } = this.#parts
     if (signer !== undefined) given.orderedBy = signer.identity.name
     const { id } = given
@@ -217,46 +218,46 @@ export class Outbounds {
       record.signed = guard.sign(wordsOf(record, this.#parts.calls.selfName), termsOf(record), signer)
     const written = this.#parts.ledger.record({ t: 'order', order: record })
     // Pass the ledger's own object, because only that one shows the recorded changes.
-    const parts: OutboundParts = { ...this.#parts, endReplaced: (order) => this.cluster.endReplaced(order, signer) }
-    const outbound = new Outbound(parts, this.#parts.ledger.orders.get(id) ?? record, source, abort)
-    this.#keep(outbound)
+    const parts: SentDeliveryParts = { ...this.#parts, endReplaced: (order) => this.cluster.endReplaced(order, signer) }
+    const delivery = new SentDelivery(parts, this.#parts.ledger.orders.get(id) ?? record, source, abort)
+    this.#keep(delivery)
     const copied = this.cluster.leadership.copyAll(record)
-    outbound.start(supply)
+    delivery.start(supply)
     try {
       await Promise.all([written, this.#parts.ledger.sync()])
     } catch (error) {
       // The caller is told that the order has failed, so it must not go on.
-      void outbound.giveUp(asPolycastError(error))
+      void delivery.giveUp(asPolycastError(error))
       throw error
     }
     const taken = `Another delivery in the cluster has the id ${id}. This one is known only to this node, and cannot fail over.`
-    if (isTaken) outbound.handle({ type: 'notice', notice: taken })
-    else if ((await copied).by.length < 2 && (record.lead?.voters.length ?? 0) > 1) outbound.handle({ type: 'notice', notice: NO_COPY })
-    return outbound
+    if (isTaken) delivery.handle({ type: 'notice', notice: taken })
+    else if ((await copied).by.length < 2 && (record.lead?.voters.length ?? 0) > 1) delivery.handle({ type: 'notice', notice: NO_COPY })
+    return delivery
   }
 
   /** Stops all deliveries without ending any of them. */
   close(): Promise<void> {
     this.#unwatch?.()
-    for (const outbound of this.#unfinished.values()) outbound.interrupt()
+    for (const delivery of this.#unfinished.values()) delivery.interrupt()
     this.cluster.leadership.close()
     return Promise.resolve()
   }
 
   /** Resumes an interrupted delivery, unless a standby has taken it over or ended it while this node was away. */
-  async #goOnWith(outbound: Outbound): Promise<void> {
-    const order = this.#parts.ledger.orders.get(outbound.id)
-    if (order?.lead === undefined) return outbound.start()
+  async #goOnWith(delivery: SentDelivery): Promise<void> {
+    const order = this.#parts.ledger.orders.get(delivery.id)
+    if (order?.lead === undefined) return delivery.start()
     await this.#parts.joined
     const fate = await this.cluster.leadership.fateOf(order)
-    if (fate === 'driven') outbound.start()
+    if (fate === 'driven') delivery.start()
     if (fate !== 'forgotten') return
     const error = fail('delivery-forgotten', { id: order.id })
     this.#parts.log.warn(
       { logCode: 'delivery-not-resumed', delivery: order.id, code: error.code, reason: error.message },
       'a delivery is not resumed',
     )
-    await outbound.giveUp(error)
+    await delivery.giveUp(error)
   }
 
   /**
@@ -268,23 +269,23 @@ export class Outbounds {
       if (order.untold !== undefined && !this.#taken.has(order)) this.#resumed(order).start()
   }
 
-  #resumed(order: OrderRecord): Outbound {
-    const outbound = new Outbound(this.#parts, order)
-    this.#keep(outbound)
-    return outbound
+  #resumed(order: OrderRecord): SentDelivery {
+    const delivery = new SentDelivery(this.#parts, order)
+    this.#keep(delivery)
+    return delivery
   }
 
-  #keep(outbound: Outbound): void {
-    this.#unfinished.get(outbound.id)?.handle({ type: 'close' })
-    this.#unfinished.set(outbound.id, outbound)
-    this.#taken.add(outbound.order)
-    void outbound.finished.then(() => this.#unfinished.get(outbound.id) === outbound && this.#unfinished.delete(outbound.id))
-    if (outbound.order.ended !== undefined) return
-    this.#running.set(outbound.id, outbound)
-    void outbound.ended.then(() => {
-      if (this.#running.get(outbound.id) !== outbound) return
-      this.#running.delete(outbound.id)
-      const { state } = outbound.info()
+  #keep(delivery: SentDelivery): void {
+    this.#unfinished.get(delivery.id)?.handle({ type: 'close' })
+    this.#unfinished.set(delivery.id, delivery)
+    this.#taken.add(delivery.order)
+    void delivery.finished.then(() => this.#unfinished.get(delivery.id) === delivery && this.#unfinished.delete(delivery.id))
+    if (delivery.order.ended !== undefined) return
+    this.#running.set(delivery.id, delivery)
+    void delivery.ended.then(() => {
+      if (this.#running.get(delivery.id) !== delivery) return
+      this.#running.delete(delivery.id)
+      const { state } = delivery.info()
       if (state in this.#ended) this.#ended[state as 'done']++
     })
   }
