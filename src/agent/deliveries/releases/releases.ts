@@ -153,8 +153,8 @@ export class Releases {
       if (isInUse && content === undefined) return {}
       const rights = await orderedRights(placing, 0, layout.path)
       await noteShared(site, shared.map(barePath))
-      const sharing = { layout, rights, records: site.records, samples: content?.samples ?? async function* () {} }
-      const warnings = await linkShared(sharing, folder.name, shared)
+      const linkParts = { layout, rights, records: site.records, samples: content?.samples ?? async function* () {} }
+      const warnings = await linkShared(linkParts, folder.name, shared)
       return { files, ...(warnings.length > 0 && { warnings }), beforeHook: await before(link, await layout.link()) }
     })
   }

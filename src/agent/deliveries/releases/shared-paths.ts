@@ -27,7 +27,7 @@ import type { Layout } from './release-layout.ts'
 /** The entries of a content at and below a path, each directory before its entries. */
 export type ReadSamples = (path: string) => AsyncIterable<TreeEntry & { readonly pieces: AsyncIterable<Uint8Array> }>
 
-export interface Sharing {
+export interface LinkParts {
   readonly layout: Layout
   readonly rights: OrderedRights
   readonly samples: ReadSamples
@@ -62,19 +62,19 @@ export async function checkShared(dest: string, paths: readonly string[], entrie
 }
 
 /** Returns a warning if the running release has files of its own that stay unshared. Errors: shared-path-missing, release-in-the-way. */
-export async function linkShared(sharing: Sharing, folder: string, paths: readonly string[]): Promise<string[]> {
-  const { layout } = sharing
+export async function linkShared(linkParts: LinkParts, folder: string, paths: readonly string[]): Promise<string[]> {
+  const { layout } = linkParts
   const unshared = new Set<string>()
   const running = await layout.folderInUse()
   for (const given of paths) {
     const path = barePath(given)
-    if (!(await isProvided(layout.path, path))) await provide(sharing, running, folder, given)
+    if (!(await isProvided(layout.path, path))) await provide(linkParts, running, folder, given)
     if (running !== undefined) {
-      await finishMove(sharing, running, path)
-      await keepOwnFiles(sharing, running, path)
-      for (const file of await unsharedFiles(sharing, running, path)) unshared.add(file)
+      await finishMove(linkParts, running, path)
+      await keepOwnFiles(linkParts, running, path)
+      for (const file of await unsharedFiles(linkParts, running, path)) unshared.add(file)
     }
-    await link(sharing, folder, path)
+    await link(linkParts, folder, path)
   }
   const [first] = unshared
   if (first === undefined) return []
@@ -115,11 +115,11 @@ function onOtherDisk(layout: Layout, folder: string, file: string, top: string, 
   return fail('shared-path-missing', { path: layout.pathOf(join(SHARED, top)), reason, variant: 'other-disk' }, cause)
 }
 
-async function provide(sharing: Sharing, running: string | undefined, staged: string, given: string): Promise<void> {
-  const { layout, rights, samples } = sharing
+async function provide(linkParts: LinkParts, running: string | undefined, staged: string, given: string): Promise<void> {
+  const { layout, rights, samples } = linkParts
   const path = barePath(given)
   const inShared = (model: string, work: (shared: Directory) => Promise<void>): Promise<void> =>
-    inSharedParent(sharing, model, path, async (shared) => {
+    inSharedParent(linkParts, model, path, async (shared) => {
       await work(shared)
       await shared.sync()
     })
@@ -127,10 +127,10 @@ async function provide(sharing: Sharing, running: string | undefined, staged: st
     const folder = layout.pathOf(linkTo(owner))
     if (!(await hasOwn(layout.path, folder, path))) continue
     return inShared(owner, (shared) =>
-      move(sharing, owner, path, shared).catch(async (error: unknown) => {
+      move(linkParts, owner, path, shared).catch(async (error: unknown) => {
         if (errnoOf(error) !== 'EXDEV') throw error
         // A copy of a file that the application is writing would be torn or outdated.
-        const [written] = owner === running ? await unsharedFiles(sharing, owner, path) : []
+        const [written] = owner === running ? await unsharedFiles(linkParts, owner, path) : []
         if (written !== undefined) throw onOtherDisk(layout, owner, written, path, error)
         await layout.inDirectory(dirname(join(linkTo(owner), path)), rights, (own) => copyOver(own, shared, basename(path)))
       }),
@@ -152,7 +152,7 @@ async function provide(sharing: Sharing, running: string | undefined, staged: st
  * the release `model`, because a file may be private only through the directories above it.
  */
 async function inSharedParent(
-  { layout, rights }: Sharing,
+  { layout, rights }: LinkParts,
   model: string,
   path: string,
   work: (shared: Directory) => Promise<void>,
@@ -167,7 +167,7 @@ async function inSharedParent(
 }
 
 /** Moves a release's own entry to DEST/shared. Its link is made first, so that `finishMove` finds it after a crash. */
-function move({ layout, rights }: Sharing, owner: string, path: string, shared: Directory): Promise<void> {
+function move({ layout, rights }: LinkParts, owner: string, path: string, shared: Directory): Promise<void> {
   const name = basename(path)
   return layout.inDirectory(dirname(join(linkTo(owner), path)), rights, async (parent) => {
     await fs.promises.rm(parent.at(nextLinkOf(name)), { force: true })
@@ -182,7 +182,7 @@ function move({ layout, rights }: Sharing, owner: string, path: string, shared: 
   })
 }
 
-async function finishMove({ layout, rights }: Sharing, owner: string, path: string): Promise<void> {
+async function finishMove({ layout, rights }: LinkParts, owner: string, path: string): Promise<void> {
   const [directory, name] = [dirname(join(linkTo(owner), path)), basename(path)]
   if (!(await layout.leadsSomewhere(join(directory, nextLinkOf(name)))) || (await layout.leadsSomewhere(join(directory, name)))) return
   await layout.inDirectory(directory, rights, (parent) => fs.promises.rename(parent.at(nextLinkOf(name)), parent.at(name)))
@@ -196,8 +196,8 @@ function nextLinkOf(name: string): string {
  * Hard-links the files that the application has created in a directory of the running release into DEST/shared, unless they exist there. If
  * only a part of the directory was shared so far, its delivered files are linked too, as if the directory had been moved there.
  */
-async function keepOwnFiles(sharing: Sharing, running: string, top: string): Promise<void> {
-  const { layout, rights, records } = sharing
+async function keepOwnFiles(linkParts: LinkParts, running: string, top: string): Promise<void> {
+  const { layout, rights, records } = linkParts
   const folder = layout.pathOf(linkTo(running))
   if (!(await isOwnEntry(join(folder, top)))) return
   const files: string[] = []
@@ -213,7 +213,7 @@ async function keepOwnFiles(sharing: Sharing, running: string, top: string): Pro
   for (const path of files) {
     const isDelivered = delivered?.has(path) === true
     if ((isDelivered && !isWidened) || (await layout.leadsSomewhere(join(SHARED, path)))) continue
-    await inSharedParent(sharing, running, path, (shared) =>
+    await inSharedParent(linkParts, running, path, (shared) =>
       layout.inDirectory(dirname(join(linkTo(running), path)), rights, (own) =>
         fs.promises
           .link(own.at(basename(path)), shared.at(basename(path)))
@@ -285,7 +285,7 @@ async function copy(
   })
 }
 
-async function link({ layout, rights }: Sharing, folder: string, path: string): Promise<void> {
+async function link({ layout, rights }: LinkParts, folder: string, path: string): Promise<void> {
   const place = join(linkTo(folder), path)
   if (await isLinked(layout, folder, path)) return
   const [name, target] = [basename(path), targetOf(layout, folder, path)]

@@ -52,7 +52,7 @@ import type { SwarmCalls, Unchecked } from './links/swarm-calls.ts'
 import { INITIAL_STATE, type SavedState } from './rest/saved-state.ts'
 import { isSlowToOpen, recoverPartial } from './rest/reopening.ts'
 import { OutboundPlane } from './outbound/outbound-plane.ts'
-import { SiteSharing } from './outbound/site-sharing.ts'
+import { SiteProviders } from './outbound/site-providers.ts'
 import { NodeSharing } from './sharing/node-sharing.ts'
 
 const PROGRESS_MS = 400
@@ -98,7 +98,7 @@ export class DataNode {
   readonly #waits: TransferWaits
   readonly #keepingAside: KeepingAside = new KeepingAside()
   readonly #strangers: Strangers
-  readonly #sharing: SiteSharing
+  readonly #siteProviders: SiteProviders
   readonly #progress: BusyInterval = new BusyInterval(() => this.#tick(), {
     everyMs: PROGRESS_MS,
     isBusy: () => this.fetching.isBusy || this.sessions.isBusy,
@@ -123,11 +123,11 @@ export class DataNode {
       ...node,
       trees,
       sessions,
-      onFetch: options.outbound && ((...fetch) => void this.#sharing.ask(...fetch)),
+      onFetch: options.outbound && ((...fetch) => void this.#siteProviders.ask(...fetch)),
     })
     const parts = { ...node, trees, sessions, fetching: this.fetching }
     this.publishing = new Publishing(parts)
-    this.#sharing = new SiteSharing(parts, this.places)
+    this.#siteProviders = new SiteProviders(parts, this.places)
     this.#waits = new TransferWaits(parts)
     this.contents = new StoreOperations({ ...parts, waits: this.#waits, lanes: this.#lanes.pool })
     this.supplying = new Supplying(parts)
@@ -399,7 +399,7 @@ export class DataNode {
     if (isCall('swarm.parallel')) return this.#paths.serve(asked, link)
     if (isCall('swarm.close')) return this.links.serveClose(link, (asked as Unchecked<'swarm.close'>).frames)
     if (isCall('swarm.head')) return this.fetching.serveHead(asked, from)
-    if (isCall('swarm.share')) return this.#sharing.serve(asked)
+    if (isCall('swarm.share')) return this.#siteProviders.serve(asked)
     if (isCall('swarm.accuse')) return this.sessions.serveAccusation(asked, from)
     if (isCall('swarm.queue')) return this.#node.sharing.serveQueue(link)
     if (isCall('swarm.pace')) return this.#node.sharing.servePace(asked, link)

@@ -22,7 +22,7 @@ export const RESERVED_PREFIX = '_polycast_'
 /** The name of the event that refers to a payload. */
 export const PAYLOAD_EVENT = '_polycast_payload'
 /** The most payloads that are shared at once, and the most that are fetched at once. */
-const MAX_SHARING = 4
+const MAX_SENDING = 4
 const MAX_FETCHING = 4
 /** The most events that wait to be fetched. A further one is lost. */
 const MAX_WAITING = 256
@@ -89,7 +89,7 @@ export class LargeEvents {
   readonly #reports: PayloadReports
   readonly #waiting: { readonly event: UserEventRecord; readonly content: Announced }[] = []
   readonly #closing = new AbortController()
-  #sharing = 0
+  #sendingCount = 0
   #fetching = 0
 
   constructor(options: LargeEventsOptions) {
@@ -105,11 +105,11 @@ export class LargeEvents {
       const reason = `a payload of ${payload.length} bytes is longer than the option event-payload-limit allows, ${maxBytes}: send it as a file, with polycast send`
       throw fail('bad-request', { reason })
     }
-    if (this.#sharing >= MAX_SHARING)
-      throw fail('overloaded', { reason: `${this.#sharing} events with large payloads are being sent already` })
-    this.#sharing++
+    if (this.#sendingCount >= MAX_SENDING)
+      throw fail('overloaded', { reason: `${this.#sendingCount} events with large payloads are being sent already` })
+    this.#sendingCount++
     const reference = await carrier.share(payload).finally(() => {
-      this.#sharing--
+      this.#sendingCount--
     })
     if (options.wantsReport !== true) return send(PAYLOAD_EVENT, contentOf({ name, ...reference }), options)
     const number = randomBytes(8).toString('hex')

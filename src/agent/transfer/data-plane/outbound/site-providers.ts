@@ -16,7 +16,7 @@ const ASK_AFTER_MS = 200
 const MAX_ASKED = 8
 const JOIN_MS = 10_000
 
-export class SiteSharing {
+export class SiteProviders {
   readonly #parts: TransferParts
   readonly #places: MemberPlaces
 
