@@ -7,7 +7,7 @@ import { fail } from '../../base/errors.ts'
 import { damaged, isAsItRan, lostIn, noteAltered, stateOf } from './folder-state.ts'
 import type { Switch } from './history.ts'
 import type { HookResult } from './hook-result.ts'
-import { isOthers, type Site } from './site.ts'
+import { isOthers, type Workspace } from './workspace.ts'
 import { actionOf, contentAt, folderAt, noteHistory, runHook } from './switching.ts'
 import { tidy } from './tidying.ts'
 
@@ -33,42 +33,42 @@ export interface Switched {
  * Tidies after a switch that has ended, and says how it ended. If another member has made the switch, this one runs its own hook now,
  * because its own service has to be restarted too. `hasBefore`: a hook has run in the folder before the switch.
  */
-export async function conclude(site: Site, ended: Switch, hasBefore: boolean = false): Promise<Switched> {
-  const { layout, history } = site
+export async function conclude(workspace: Workspace, ended: Switch, hasBefore: boolean = false): Promise<Switched> {
+  const { layout, history } = workspace
   const { from, to, rollbackHook, member } = ended
   const isLatest = ended === history.switches.at(-1)
-  const isFollowing = isOthers(site, ended) && ended.state === 'done'
-  if (isLatest && ended.state === 'done') await noteLeft(site, ended)
-  await tidy(site)
+  const isFollowing = isOthers(workspace, ended) && ended.state === 'done'
+  if (isLatest && ended.state === 'done') await noteLeft(workspace, ended)
+  await tidy(workspace)
   const hook = !isFollowing
     ? ended.hook
     : isLatest
-      ? await runHook(site, { ...ended, interruptions: 0 }, actionOf(ended), to, from)
+      ? await runHook(workspace, { ...ended, interruptions: 0 }, actionOf(ended), to, from)
       : undefined
   const previousPath = from === undefined ? undefined : layout.pathOf(from)
   const switched = {
-    ...(await inUse(site)),
+    ...(await inUse(workspace)),
     ...(previousPath === undefined ? {} : { previousPath }),
     ...(hook === undefined ? {} : { hook }),
     ...(rollbackHook === undefined ? {} : { rollbackHook }),
-    ...(isOthers(site, ended) && member !== undefined && { switchedBy: member }),
+    ...(isOthers(workspace, ended) && member !== undefined && { switchedBy: member }),
   }
   if (hook?.problem !== undefined) {
     const outcome = isFollowing
       ? `the link stays, because ${member} shares the destination and runs this release`
-      : (isOthers(site, ended) ? `that was on ${member}, which shares the destination; ` : '') + outcomeOf(previousPath, rollbackHook)
+      : (isOthers(workspace, ended) ? `that was on ${member}, which shares the destination; ` : '') + outcomeOf(previousPath, rollbackHook)
     return { ...switched, error: fail('hook-failed', { name: hook.name, problem: hook.problem, outcome }) }
   }
   // For an earlier switch of its own, this member checked the result at the time, and only repeats its answer.
-  if (!isLatest && !isOthers(site, ended)) return switched
-  return { ...switched, ...(await lookAtResult(site, ended, hasBefore || ended.hookName !== undefined)) }
+  if (!isLatest && !isOthers(workspace, ended)) return switched
+  return { ...switched, ...(await lookAtResult(workspace, ended, hasBefore || ended.hookName !== undefined)) }
 }
 
-export async function inUse(site: Site): Promise<Switched> {
-  const link = await site.layout.link()
+export async function inUse(workspace: Workspace): Promise<Switched> {
+  const link = await workspace.layout.link()
   if (link === undefined) return {}
-  const contentId = contentAt(site, link)
-  return { path: site.layout.pathOf(link), ...(contentId === undefined ? {} : { contentId }) }
+  const contentId = contentAt(workspace, link)
+  return { path: workspace.layout.pathOf(link), ...(contentId === undefined ? {} : { contentId }) }
 }
 
 /**
@@ -76,37 +76,37 @@ export async function inUse(site: Site): Promise<Switched> {
  * may also change modes or remove files on purpose, such as an archive that they unpack, so those differences do not fail a release
  * that has hooks.
  */
-async function lookAtResult(site: Site, { to, undoes }: Switch, hasHooks: boolean): Promise<Switched> {
-  const { layout } = site
+async function lookAtResult(workspace: Workspace, { to, undoes }: Switch, hasHooks: boolean): Promise<Switched> {
+  const { layout } = workspace
   const [wanted, found] = await Promise.all([to, CURRENT].map((link) => realPath(layout.pathOf(link)).catch(() => undefined)))
   if (found === undefined || wanted === undefined || !isWithin(wanted, found)) {
     const reason = `${layout.pathOf(CURRENT)} leads ${found === undefined ? 'nowhere' : `to ${found}`} instead of ${layout.pathOf(to)}`
-    return { error: fail('release-missing', { id: contentAt(site, to) ?? '', path: layout.path, reason, variant: 'not-in-use' }) }
+    return { error: fail('release-missing', { id: contentAt(workspace, to) ?? '', path: layout.path, reason, variant: 'not-in-use' }) }
   }
-  const folder = folderAt(site, to)
-  const state = folder && (await stateOf(site, folder, 'names'))
+  const folder = folderAt(workspace, to)
+  const state = folder && (await stateOf(workspace, folder, 'names'))
   if (folder === undefined || state === undefined) return {}
   const isKnown = folder.alteredByHooks !== undefined
   const altered = state.dangling.length + state.unrunnable.size
   const isNews = altered > 0 || folder.alteredByHooks?.length !== 0
-  if (hasHooks && isNews && (await noteAltered(site, folder))) await noteHistory(site)
+  if (hasHooks && isNews && (await noteAltered(workspace, folder))) await noteHistory(workspace)
   const differingFiles = hasHooks && (isKnown || undoes === undefined) ? state.missing : lostIn(state) + state.unrunnable.size
   if (differingFiles === 0) return {}
   const isIntended =
     hasHooks || ((!isKnown || altered === 0) && (state.missing === 0 || (undoes !== undefined && isAsItRan(folder, state))))
-  return isIntended ? { differingFiles } : { error: damaged(site, folder, state) }
+  return isIntended ? { differingFiles } : { error: damaged(workspace, folder, state) }
 }
 
 /** Notes how many files are missing from the release that was just switched away from, for an undo that returns to it. */
-async function noteLeft(site: Site, ended: Switch): Promise<void> {
-  const left = ended.from === ended.to || isOthers(site, ended) ? undefined : folderAt(site, ended.from)
-  const state = left && (await stateOf(site, left, 'names'))
+async function noteLeft(workspace: Workspace, ended: Switch): Promise<void> {
+  const left = ended.from === ended.to || isOthers(workspace, ended) ? undefined : folderAt(workspace, ended.from)
+  const state = left && (await stateOf(workspace, left, 'names'))
   if (left === undefined || state === undefined || (left.files !== undefined && state.missing === (left.missingWhenLeft ?? 0))) return
   // If the whole folder is gone, nothing is noted: the release cannot have run in that state.
-  if ((await site.layout.kindOf(left.name)) !== 'directory') return
+  if ((await workspace.layout.kindOf(left.name)) !== 'directory') return
   left.files ??= state.total
   left.missingWhenLeft = state.missing
-  await noteHistory(site)
+  await noteHistory(workspace)
 }
 
 function outcomeOf(previousPath: string | undefined, rollbackHook: HookResult | undefined): string {

@@ -15,7 +15,7 @@ import type { PolycastError } from '../../base/errors.ts'
 import { fail } from '../../base/errors.ts'
 import type { Folder } from './history.ts'
 import { linkTo } from './release-layout.ts'
-import type { Site } from './site.ts'
+import type { Workspace } from './workspace.ts'
 
 export interface FolderState {
   /** The files and links of the release; 0 if their number is unknown. */
@@ -35,7 +35,7 @@ const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
  * Compares a folder with the record of its delivery. A member that shares the destination may have no record of the folder, and can then
  * only count the files.
  */
-export async function stateOf({ layout, records }: Site, folder: Folder, depth: Depth): Promise<FolderState> {
+export async function stateOf({ layout, records }: Workspace, folder: Folder, depth: Depth): Promise<FolderState> {
   const path = layout.pathOf(linkTo(folder.name))
   const { file = '' } = (parseJson(folder.form) ?? {}) as { file?: string }
   const differences = await differencesAt(join(path, file), records, depth)
@@ -63,9 +63,9 @@ export function lostIn({ missing, dangling }: FolderState): number {
  * Gives programs their executable bits back, which takes no content. All other bits and the owner stay as the machine has set them.
  * Errors: release-missing.
  */
-export async function restorePrograms(site: Site, folder: Folder): Promise<void> {
-  const { layout } = site
-  for (const [below, given] of (await stateOf(site, folder, 'names')).unrunnable) {
+export async function restorePrograms(workspace: Workspace, folder: Folder): Promise<void> {
+  const { layout } = workspace
+  for (const [below, given] of (await stateOf(workspace, folder, 'names')).unrunnable) {
     const path = join(linkTo(folder.name), below)
     const restore = async (handle: fs.promises.FileHandle): Promise<void> => {
       const { mode, nlink } = await handle.stat()
@@ -83,7 +83,7 @@ export async function restorePrograms(site: Site, folder: Folder): Promise<void>
         // user.
         if (folder.alteredByHooks === undefined) return
         throw damagedFor(
-          site,
+          workspace,
           folder,
           `${layout.pathOf(path)} has lost its executable bit, and cannot get it back (${explainError(error)})`,
         )
@@ -92,8 +92,8 @@ export async function restorePrograms(site: Site, folder: Folder): Promise<void>
 }
 
 /** Notes how hooks have left a folder that was repaired before they ran. Returns whether the history has to be written. */
-export async function noteAltered(site: Site, folder: Folder): Promise<boolean> {
-  const { dangling, unrunnable } = await stateOf(site, { ...folder, alteredByHooks: [] }, 'names')
+export async function noteAltered(workspace: Workspace, folder: Folder): Promise<boolean> {
+  const { dangling, unrunnable } = await stateOf(workspace, { ...folder, alteredByHooks: [] }, 'names')
   const [before, paths] = [folder.alteredByHooks, [...dangling, ...unrunnable.keys()].toSorted()]
   folder.alteredByHooks = paths.join().length > MAX_ALTERED_LENGTH ? undefined : paths
   return JSON.stringify(before) !== JSON.stringify(folder.alteredByHooks)
@@ -116,11 +116,11 @@ export function damageOf({ total, missing, dangling: [link], unrunnable: [progra
 }
 
 /** The error for a damaged folder. */
-export function damaged(site: Site, folder: Folder, state: FolderState): PolycastError {
-  return damagedFor(site, folder, `${site.layout.pathOf(linkTo(folder.name))} ${damageOf(state)}`)
+export function damaged(workspace: Workspace, folder: Folder, state: FolderState): PolycastError {
+  return damagedFor(workspace, folder, `${workspace.layout.pathOf(linkTo(folder.name))} ${damageOf(state)}`)
 }
 
-function damagedFor({ layout }: Site, folder: Folder, reason: string): PolycastError {
+function damagedFor({ layout }: Workspace, folder: Folder, reason: string): PolycastError {
   return fail('release-missing', { id: folder.contentId, path: layout.path, reason, variant: 'damaged' })
 }
 

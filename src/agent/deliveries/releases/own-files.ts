@@ -13,7 +13,7 @@ import { compareWithRecord } from '../../../outputs/local-changes.ts'
 import { nativePath, realPath } from '../../../outputs/native-path.ts'
 import type { Folder } from './history.ts'
 import { linkTo, SHARED } from './release-layout.ts'
-import type { Site } from './site.ts'
+import type { Workspace } from './workspace.ts'
 
 export const RESCUED = 'rescued'
 /** When a link replaces a release's own entry, that entry is renamed with this prefix. */
@@ -22,14 +22,18 @@ const PIECE_BYTES = 256 * 1024
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 
 /** Records that these paths are shared from now on, in all folders that exist. */
-export async function noteShared({ layout, history }: Site, paths: readonly string[]): Promise<void> {
+export async function noteShared({ layout, history }: Workspace, paths: readonly string[]): Promise<void> {
   const lacking = history.folders.filter(({ shared = [] }) => paths.some((path) => !shared.includes(path)))
   for (const folder of lacking) folder.shared = [...new Set([...(folder.shared ?? []), ...paths])]
   if (lacking.length > 0) await layout.writeHistory(history)
 }
 
 /** The files and links at or below a path of a folder that differ from what was delivered, and that DEST/shared has no copy of. */
-export async function unsharedFiles({ layout, records }: Pick<Site, 'layout' | 'records'>, name: string, top: string): Promise<string[]> {
+export async function unsharedFiles(
+  { layout, records }: Pick<Workspace, 'layout' | 'records'>,
+  name: string,
+  top: string,
+): Promise<string[]> {
   const folder = layout.pathOf(linkTo(name))
   if (!(await isOwnEntry(join(folder, top)))) return []
   const record = await records.read(folder)
@@ -47,8 +51,8 @@ export async function unsharedFiles({ layout, records }: Pick<Site, 'layout' | '
 }
 
 /** Moves the unshared files out of a folder that is about to be removed. The folder must stay if this rejects. */
-export async function rescueFiles(site: Site, { name, shared = [] }: Folder): Promise<void> {
-  const { layout, log } = site
+export async function rescueFiles(workspace: Workspace, { name, shared = [] }: Folder): Promise<void> {
+  const { layout, log } = workspace
   const tops = new Set(shared)
   for (const parent of new Set(shared.map((path) => dirname(path)))) {
     const directory = layout.pathOf(join(linkTo(name), parent))
@@ -56,7 +60,7 @@ export async function rescueFiles(site: Site, { name, shared = [] }: Folder): Pr
     for (const inside of await namesIn(nativePath(directory))) if (inside.startsWith(REPLACED)) tops.add(join(parent, inside))
   }
   const found = new Set<string>()
-  for (const top of tops) for (const path of await unsharedFiles(site, name, top)) found.add(path)
+  for (const top of tops) for (const path of await unsharedFiles(workspace, name, top)) found.add(path)
   if (found.size === 0) return
   let to = join(RESCUED, name)
   for (let number = 2; await layout.leadsSomewhere(to); number++) to = join(RESCUED, `${name}.${number}`)

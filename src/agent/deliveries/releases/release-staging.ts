@@ -9,7 +9,7 @@ import { MAX_STAGED, switchOf, unstage } from './history.ts'
 import type { Folder, Staged } from './history.ts'
 import { linkTo } from './release-layout.ts'
 import { barePath } from './shared-paths.ts'
-import type { Site } from './site.ts'
+import type { Workspace } from './workspace.ts'
 
 /** The release that a delivery asks for. */
 export interface ReleaseOrder {
@@ -50,36 +50,41 @@ export interface StagedRelease {
 const NAME_DIGITS = 12
 
 /** Stages a release. The history names the folder before it is made, so a crash leaves no folder without an owner. */
-export async function stage(site: Site, order: ReleaseOrder, write: WriteContent): Promise<StagedRelease> {
-  const { layout, history } = site
+export async function stage(workspace: Workspace, order: ReleaseOrder, write: WriteContent): Promise<StagedRelease> {
+  const { layout, history } = workspace
   const switched = switchOf(history, order.deliveryId)
-  if (switched !== undefined) return stagedAt(site, layout.pathOf(switched.to), switched.files)
-  const folder = await chooseFolder(site, order)
+  if (switched !== undefined) return stagedAt(workspace, layout.pathOf(switched.to), switched.files)
+  const folder = await chooseFolder(workspace, order)
   const path = layout.pathOf(linkTo(folder.name))
   const waiting = history.staged.find((one) => one.deliveryId === order.deliveryId && one.folder === folder.name)
   if (folder.isWhole && waiting?.isWritten === true) {
-    if (waiting.members?.includes(site.writer.name) === false) await noteStaged(site, order.deliveryId, folder.name, true)
-    return stagedAt(site, path, waiting.files)
+    if (waiting.members?.includes(workspace.writer.name) === false) await noteStaged(workspace, order.deliveryId, folder.name, true)
+    return stagedAt(workspace, path, waiting.files)
   }
 
   const isInUse = folder.isWhole && (await layout.folderInUse()) === folder.name
-  const staged = await noteStaged(site, order.deliveryId, folder.name, isInUse)
+  const staged = await noteStaged(workspace, order.deliveryId, folder.name, isInUse)
   if (isInUse) return { path }
 
   // Lost executable bits are restored first. The output would take a missing bit for a deliberate local change, and record it as one.
-  if (folder.isWhole) await restorePrograms(site, folder)
+  if (folder.isWhole) await restorePrograms(workspace, folder)
   await layout.makeReleases()
   if (!order.isTree) await layout.makeFolder(folder.name, await orderedRights(order.placing ?? {}, 0, path))
-  const files = await fill(site, folder, order, write)
-  staged.files = files && { ...files, writtenBy: site.writer.name }
+  const files = await fill(workspace, folder, order, write)
+  staged.files = files && { ...files, writtenBy: workspace.writer.name }
   staged.isWritten = true
   folder.isWhole = true
   await layout.writeHistory(history)
-  return stagedAt(site, path, staged.files)
+  return stagedAt(workspace, path, staged.files)
 }
 
 /** Writes the content into a folder that is not in use. The caller writes the history. */
-export async function fill({ layout }: Site, folder: Folder, order: ReleaseOrder, write: WriteContent): Promise<PlacedFiles | undefined> {
+export async function fill(
+  { layout }: Workspace,
+  folder: Folder,
+  order: ReleaseOrder,
+  write: WriteContent,
+): Promise<PlacedFiles | undefined> {
   const [path, current] = [linkTo(folder.name), CURRENT].map((link) => contentPath(layout.pathOf(link), order)) as [string, string]
   const files = await write(path, { spared: order.shared?.map(barePath) ?? [], isInUse: false, similar: [current] })
   folder.files = files && files.written + files.unchanged
@@ -89,7 +94,7 @@ export async function fill({ layout }: Site, folder: Folder, order: ReleaseOrder
 
 /** Records that a delivery waits for its switch, so that its folder is not removed. */
 export async function noteStaged(
-  { layout, history, writer }: Site,
+  { layout, history, writer }: Workspace,
   deliveryId: string,
   folder: string,
   isWritten: boolean,
@@ -128,7 +133,7 @@ export function contentPath(folder: string, { isTree, name }: Pick<ReleaseOrder,
  * The folder that the history has for an order's content, in the form that the order asks for. An undo takes any form, because the orders
  * of version 0.2 do not tell theirs. Only an undo takes the folder of another login, since this one could not repair it.
  */
-export function folderFor({ history, othersFolders }: Site, order: ReleaseOrder): Folder | undefined {
+export function folderFor({ history, othersFolders }: Workspace, order: ReleaseOrder): Folder | undefined {
   const form = formOf(order)
   // A hook may give the folder to another user between the staging and the switch.
   const staged = history.staged.find(({ deliveryId }) => deliveryId === order.deliveryId)?.folder
@@ -139,9 +144,9 @@ export function folderFor({ history, othersFolders }: Site, order: ReleaseOrder)
 }
 
 /** Returns the content's existing folder, or adds one with an unused name to the history. */
-async function chooseFolder(site: Site, order: ReleaseOrder): Promise<Folder> {
-  const { layout, history } = site
-  const known = folderFor(site, order)
+async function chooseFolder(workspace: Workspace, order: ReleaseOrder): Promise<Folder> {
+  const { layout, history } = workspace
+  const known = folderFor(workspace, order)
   if (known !== undefined && (await layout.kindOf(known.name)) === 'directory') return known
   history.folders = history.folders.filter((one) => one !== known)
   const prefix = order.contentId.slice(0, NAME_DIGITS)
@@ -163,7 +168,7 @@ function formOf({ isTree, name, placing = {} }: ReleaseOrder): string {
  * The result of staging for this member. The history has the file counts of the member that wrote the folder. Other members that share the
  * destination report those files as found in place.
  */
-function stagedAt({ writer }: Site, path: string, files: PlacedFiles | undefined): StagedRelease {
+function stagedAt({ writer }: Workspace, path: string, files: PlacedFiles | undefined): StagedRelease {
   if (files === undefined) return { path }
   const { writtenBy = writer.name, ...own } = files
   const found = files.written + files.unchanged

@@ -20,7 +20,7 @@ import { keepOf, switchOf, unfinishedOf, unstage } from './history.ts'
 import type { Folder } from './history.ts'
 import type { HookResult } from './hook-result.ts'
 import { Layout, linkTo } from './release-layout.ts'
-import { isOthers, type Site } from './site.ts'
+import { isOthers, type Workspace } from './workspace.ts'
 import { fill, folderFor, noteStaged, repair, stage } from './release-staging.ts'
 import type { ReleaseOrder, StagedRelease, WriteContent } from './release-staging.ts'
 import { noteShared } from './own-files.ts'
@@ -61,13 +61,13 @@ const DEFAULT_KEEP = 3
 
 /** The releases of a node. Errors of all methods: dest-…, no-space, release-in-the-way, release-history-unreadable. */
 export class Releases {
-  readonly #parts: Omit<Site, 'layout' | 'history' | 'othersFolders'>
+  readonly #parts: Omit<Workspace, 'layout' | 'history' | 'othersFolders'>
   readonly #isLogin: boolean
   readonly #turns: Turns = new Turns()
 
   /** `isLogin`: this process serves a login over ssh, which may share a destination with the other logins of its group. */
   constructor(
-    { hooks, log, writer, isLogin }: Pick<Site, 'hooks' | 'log' | 'writer'> & { readonly isLogin?: boolean | undefined },
+    { hooks, log, writer, isLogin }: Pick<Workspace, 'hooks' | 'log' | 'writer'> & { readonly isLogin?: boolean | undefined },
     records: DeliveredRecords,
   ) {
     this.#isLogin = isLogin === true
@@ -77,12 +77,14 @@ export class Releases {
   /** Refuses a place that cannot hold releases, before anything is fetched. It changes nothing, and waits for no other call. */
   async check(place: ReleasePlace): Promise<void> {
     await worded(place, Layout.checkPlace(place.path, place.roots))
-    await this.#at(place, async (site) => site?.layout.check())
+    await this.#at(place, async (workspace) => workspace?.layout.check())
   }
 
   /** The folder in use, if any. It waits for no other call. */
   inUse(place: ReleasePlace): Promise<Pick<Switched, 'path' | 'contentId'>> {
-    return this.#at(place, async (site) => (site !== undefined && (await site.layout.leadsSomewhere(CURRENT)) ? inUse(site) : {}))
+    return this.#at(place, async (workspace) =>
+      workspace !== undefined && (await workspace.layout.leadsSomewhere(CURRENT)) ? inUse(workspace) : {},
+    )
   }
 
   /**
@@ -92,17 +94,17 @@ export class Releases {
    * Errors: release-missing, for a last resort that lacks more.
    */
   reserve(place: ReleasePlace, order: ReleaseOrder, isLastResort: boolean = false): Promise<number | undefined> {
-    return this.#inTurn(place, async (site) => {
-      const folder = site && (await wholeFolder(site, order))
-      if (site === undefined || folder === undefined) return undefined
-      const state = await stateOf(site, folder, 'stamps')
-      const isSwitched = switchOf(site.history, order.deliveryId) !== undefined
+    return this.#inTurn(place, async (workspace) => {
+      const folder = workspace && (await wholeFolder(workspace, order))
+      if (workspace === undefined || folder === undefined) return undefined
+      const state = await stateOf(workspace, folder, 'stamps')
+      const isSwitched = switchOf(workspace.history, order.deliveryId) !== undefined
       if (lostIn(state) > 0 && !isSwitched) {
         if (!isLastResort) return undefined
-        if (!isAsItRan(folder, state)) throw damaged(site, folder, state)
+        if (!isAsItRan(folder, state)) throw damaged(workspace, folder, state)
         folder.missingWhenLeft = state.missing
       }
-      if (!isSwitched) await noteStaged(site, order.deliveryId, folder.name, true)
+      if (!isSwitched) await noteStaged(workspace, order.deliveryId, folder.name, true)
       return lostIn(state) + state.changed
     })
   }
@@ -112,16 +114,16 @@ export class Releases {
    * delivery: the history outlives ledgers and clusters, and an id may be used again.
    */
   forget(place: ReleasePlace, { deliveryId, contentId }: Pick<ReleaseOrder, 'deliveryId' | 'contentId'>, isRetry: boolean): Promise<void> {
-    return this.#inTurn(place, async (site) => {
-      const known = site && switchOf(site.history, deliveryId)
-      if (site === undefined || known === undefined) return
-      const isShared = isOthers(site, known) && (known.state === 'done' || !isRetry)
-      if ((contentAt(site, known.to) ?? contentId) === contentId && (isShared || known === unfinishedOf(site.history))) return
+    return this.#inTurn(place, async (workspace) => {
+      const known = workspace && switchOf(workspace.history, deliveryId)
+      if (workspace === undefined || known === undefined) return
+      const isShared = isOthers(workspace, known) && (known.state === 'done' || !isRetry)
+      if ((contentAt(workspace, known.to) ?? contentId) === contentId && (isShared || known === unfinishedOf(workspace.history))) return
       // The switch is renamed rather than removed, because an undo still needs a successful one to find the way back.
-      site.history.switches = site.history.switches.map((one) =>
+      workspace.history.switches = workspace.history.switches.map((one) =>
         one === known ? { ...one, deliveryId: `${deliveryId} (earlier try)` } : one,
       )
-      await site.layout.writeHistory(site.history)
+      await workspace.layout.writeHistory(workspace.history)
     })
   }
 
@@ -130,30 +132,30 @@ export class Releases {
    * its hook `before`. A failed hook resolves. Errors: release-missing, shared-path-missing, shutting-down.
    */
   ready(place: ReleasePlace, order: ReleaseOrder, content: ReleaseContent | undefined): Promise<Readied> {
-    return this.#inTurn(place, async (site) => {
-      if (site === undefined) throw missing(place, order)
+    return this.#inTurn(place, async (workspace) => {
+      if (workspace === undefined) throw missing(place, order)
       const { deliveryId, before: hookName, shared = [], placing = {} } = order
-      const { layout, history } = site
-      await finishInterrupted(site)
+      const { layout, history } = workspace
+      await finishInterrupted(workspace)
       const before = (link: string, previous: string | undefined): Promise<HookResult | undefined> =>
-        runHook(site, { deliveryId, hookName, interruptions: 0 }, 'before', link, previous)
+        runHook(workspace, { deliveryId, hookName, interruptions: 0 }, 'before', link, previous)
       const known = switchOf(history, deliveryId)
       // Each member runs its own hooks, also if another one has changed the link that they share.
       if (known !== undefined)
-        return isOthers(site, known) && known.state === 'done' ? { beforeHook: await before(known.to, known.from) } : {}
-      const folder = await wholeFolder(site, order)
+        return isOthers(workspace, known) && known.state === 'done' ? { beforeHook: await before(known.to, known.from) } : {}
+      const folder = await wholeFolder(workspace, order)
       if (folder === undefined) throw missing(place, order)
       const link = linkTo(folder.name)
       const isInUse = (await layout.folderInUse()) === folder.name
-      await restorePrograms(site, folder)
+      await restorePrograms(workspace, folder)
       const files =
         isInUse && content !== undefined
-          ? await repair(layout.pathOf(link), (await stateOf(site, folder, 'names')).dangling, order, content.write)
-          : await refill(site, folder, order, content)
+          ? await repair(layout.pathOf(link), (await stateOf(workspace, folder, 'names')).dangling, order, content.write)
+          : await refill(workspace, folder, order, content)
       if (isInUse && content === undefined) return {}
       const rights = await orderedRights(placing, 0, layout.path)
-      await noteShared(site, shared.map(barePath))
-      const linkParts = { layout, rights, records: site.records, samples: content?.samples ?? async function* () {} }
+      await noteShared(workspace, shared.map(barePath))
+      const linkParts = { layout, rights, records: workspace.records, samples: content?.samples ?? async function* () {} }
       const warnings = await linkShared(linkParts, folder.name, shared)
       return { files, ...(warnings.length > 0 && { warnings }), beforeHook: await before(link, await layout.link()) }
     })
@@ -163,16 +165,16 @@ export class Releases {
   stage(place: ReleasePlace, order: ReleaseOrder, write: WriteContent): Promise<StagedRelease> {
     return this.#turns.at(place.path, async () => {
       await worded(place, Layout.make(place.path, place.roots))
-      return this.#locked(place, async (site) => {
-        if (site === undefined) throw fail('dest-missing-directory', { path: place.path })
-        await site.layout.check()
-        if (order.hook !== undefined && switchOf(site.history, order.deliveryId) === undefined) site.hooks.check(order.hook)
+      return this.#locked(place, async (workspace) => {
+        if (workspace === undefined) throw fail('dest-missing-directory', { path: place.path })
+        await workspace.layout.check()
+        if (order.hook !== undefined && switchOf(workspace.history, order.deliveryId) === undefined) workspace.hooks.check(order.hook)
         try {
-          const staged = await stage(site, order, write)
-          await tidy(site)
+          const staged = await stage(workspace, order, write)
+          await tidy(workspace)
           return staged
         } catch (error) {
-          if (!isPolycastError(error, 'shutting-down') && !(error instanceof LockLost)) await giveUp(site, order.deliveryId)
+          if (!isPolycastError(error, 'shutting-down') && !(error instanceof LockLost)) await giveUp(workspace, order.deliveryId)
           throw error
         }
       })
@@ -184,26 +186,26 @@ export class Releases {
    * Errors: hook-unknown, release-missing, shutting-down.
    */
   switchTo(place: ReleasePlace, order: ReleaseOrder): Promise<Switched> {
-    return this.#inTurn(place, async (site) => {
-      if (site === undefined) throw missing(place, order)
-      const { layout, history, hooks } = site
-      await finishInterrupted(site)
+    return this.#inTurn(place, async (workspace) => {
+      if (workspace === undefined) throw missing(place, order)
+      const { layout, history, hooks } = workspace
+      await finishInterrupted(workspace)
       const { deliveryId, undoes, hook: hookName, keep = DEFAULT_KEEP } = order
       const known = switchOf(history, deliveryId)
       const hasBefore = order.before !== undefined
-      if (known !== undefined) return conclude(site, known, hasBefore)
+      if (known !== undefined) return conclude(workspace, known, hasBefore)
       await layout.check()
-      const folder = await wholeFolder(site, order)
+      const folder = await wholeFolder(workspace, order)
       if (folder === undefined) throw missing(place, order)
       if (undoes !== undefined && (await layout.folderInUse()) === folder.name) {
-        await giveUp(site, deliveryId)
-        return inUse(site)
+        await giveUp(workspace, deliveryId)
+        return inUse(workspace)
       }
       if (hookName !== undefined) hooks.check(hookName)
       const files = history.staged.find((one) => one.deliveryId === deliveryId)?.files
       return conclude(
-        site,
-        await runSwitch(site, { deliveryId, undoes, from: await layout.link(), to: linkTo(folder.name), hookName, keep, files }),
+        workspace,
+        await runSwitch(workspace, { deliveryId, undoes, from: await layout.link(), to: linkTo(folder.name), hookName, keep, files }),
         hasBefore,
       )
     })
@@ -223,31 +225,34 @@ export class Releases {
       switchedTo,
     }: { deliveryId: string; undoes: string; hook?: string; switchedTo?: string | undefined },
   ): Promise<Switched> {
-    return this.#inTurn(place, async (site) => {
-      if (site === undefined) return {}
-      await finishInterrupted(site)
-      const known = switchOf(site.history, deliveryId)
-      if (known !== undefined) return conclude(site, known)
-      const undone = switchOf(site.history, undoes)
+    return this.#inTurn(place, async (workspace) => {
+      if (workspace === undefined) return {}
+      await finishInterrupted(workspace)
+      const known = switchOf(workspace.history, deliveryId)
+      if (known !== undefined) return conclude(workspace, known)
+      const undone = switchOf(workspace.history, undoes)
       if (undone?.state !== 'done') {
-        const running = await inUse(site)
+        const running = await inUse(workspace)
         if (undone !== undefined || switchedTo === undefined || running.path !== switchedTo) return running
         const reason = 'its release is still in use, and the history there does not say which one ran before'
         throw fail('undo-impossible', { id: undoes, path: place.path, reason, hint: 'Send the release that is to run, as a new delivery.' })
       }
-      const to = await wayBack(site, undone)
-      if (hookName !== undefined) site.hooks.check(hookName)
-      const keep = keepOf(site.history)
-      return conclude(site, await runSwitch(site, { deliveryId, undoes, from: await site.layout.link(), to, hookName, keep }))
+      const to = await wayBack(workspace, undone)
+      if (hookName !== undefined) workspace.hooks.check(hookName)
+      const keep = keepOf(workspace.history)
+      return conclude(
+        workspace,
+        await runSwitch(workspace, { deliveryId, undoes, from: await workspace.layout.link(), to, hookName, keep }),
+      )
     })
   }
 
   /** Gives up a staged release; its folder goes unless it is needed otherwise. A switch that it had begun is finished. Never rejects. */
   async abandon(place: ReleasePlace, deliveryId: string): Promise<void> {
-    await this.#inTurn(place, async (site) => {
-      if (site === undefined) return
-      if (unfinishedOf(site.history)?.deliveryId === deliveryId) await finishInterrupted(site)
-      await giveUp(site, deliveryId)
+    await this.#inTurn(place, async (workspace) => {
+      if (workspace === undefined) return
+      if (unfinishedOf(workspace.history)?.deliveryId === deliveryId) await finishInterrupted(workspace)
+      await giveUp(workspace, deliveryId)
     }).catch((error: unknown) => {
       this.#parts.log.warn(
         { logCode: 'staged-release-left', delivery: deliveryId, dest: place.path, reason: explainError(error) },
@@ -256,7 +261,7 @@ export class Releases {
     })
   }
 
-  #inTurn<T>(place: ReleasePlace, work: (site: Site | undefined) => Promise<T>): Promise<T> {
+  #inTurn<T>(place: ReleasePlace, work: (workspace: Workspace | undefined) => Promise<T>): Promise<T> {
     return this.#turns.at(place.path, () => this.#locked(place, work))
   }
 
@@ -264,10 +269,10 @@ export class Releases {
    * Runs `work` under the destination's lock. A member that was frozen may have lost the lock. It then starts again as after a crash, with
    * the history as it is now.
    */
-  async #locked<T>(place: ReleasePlace, work: (site: Site | undefined) => Promise<T>): Promise<T> {
+  async #locked<T>(place: ReleasePlace, work: (workspace: Workspace | undefined) => Promise<T>): Promise<T> {
     for (;;) {
-      const unlessLost = (site: Site | undefined): Promise<{ result: T } | undefined> =>
-        work(site).then(
+      const unlessLost = (workspace: Workspace | undefined): Promise<{ result: T } | undefined> =>
+        work(workspace).then(
           (result) => ({ result }),
           (error: unknown) => (error instanceof LockLost ? undefined : Promise.reject(error as Error)),
         )
@@ -277,7 +282,7 @@ export class Releases {
   }
 
   /** Opens the destination and runs `work` on it. `work` gets undefined if the directory does not exist. */
-  async #at<T>(place: ReleasePlace, work: (site: Site | undefined) => Promise<T>, isLocking: boolean = false): Promise<T> {
+  async #at<T>(place: ReleasePlace, work: (workspace: Workspace | undefined) => Promise<T>, isLocking: boolean = false): Promise<T> {
     const layout = await worded(place, Layout.open(place.path, place.roots, this.#isLogin))
     try {
       if (isLocking) await layout?.lock(this.#parts.writer, place.onWait)
@@ -295,25 +300,25 @@ function missing({ path }: ReleasePlace, { contentId }: ReleaseOrder): Error {
   return fail('release-missing', { id: contentId, path })
 }
 
-async function wholeFolder(site: Site, order: ReleaseOrder): Promise<Folder | undefined> {
-  const folder = folderFor(site, order)
-  return folder?.isWhole === true && (await site.layout.kindOf(folder.name)) === 'directory' ? folder : undefined
+async function wholeFolder(workspace: Workspace, order: ReleaseOrder): Promise<Folder | undefined> {
+  const folder = folderFor(workspace, order)
+  return folder?.isWhole === true && (await workspace.layout.kindOf(folder.name)) === 'directory' ? folder : undefined
 }
 
 /**
  * Writes a waiting folder again if it has lost files. An undo leaves changed files as they are. Errors: release-missing, those of `write`.
  */
 async function refill(
-  site: Site,
+  workspace: Workspace,
   folder: Folder,
   order: ReleaseOrder,
   content: ReleaseContent | undefined,
 ): Promise<PlacedFiles | undefined> {
   const isUndo = order.undoes !== undefined
-  const state = await stateOf(site, folder, isUndo ? 'names' : 'stamps')
+  const state = await stateOf(workspace, folder, isUndo ? 'names' : 'stamps')
   if (lostIn(state) + state.changed === 0) return undefined
-  if (content !== undefined) return fill(site, folder, order, content.write)
-  if (!isAsItRan(folder, state)) throw damaged(site, folder, state)
+  if (content !== undefined) return fill(workspace, folder, order, content.write)
+  if (!isAsItRan(folder, state)) throw damaged(workspace, folder, state)
   return undefined
 }
 
@@ -324,13 +329,13 @@ function worded<T>({ path }: ReleasePlace, work: Promise<T>): Promise<T> {
 }
 
 /** Takes a delivery off the list of those that wait, unless other members wait for it too. Never rejects. */
-async function giveUp(site: Site, deliveryId: string): Promise<void> {
-  const { layout, history, log } = site
+async function giveUp(workspace: Workspace, deliveryId: string): Promise<void> {
+  const { layout, history, log } = workspace
   const staged = history.staged.find((one) => one.deliveryId === deliveryId)
-  if (staged !== undefined) staged.members = staged.members?.filter((name) => name !== site.writer.name)
+  if (staged !== undefined) staged.members = staged.members?.filter((name) => name !== workspace.writer.name)
   if ((staged?.members?.length ?? 0) === 0) unstage(history, deliveryId)
   // Tidy before the history is written: on a full disk, removing the folder makes room for that write.
-  await tidy(site)
+  await tidy(workspace)
   if (staged === undefined) return
   await layout.writeHistory(history).catch((error: unknown) => {
     log.warn(

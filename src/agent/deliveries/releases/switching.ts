@@ -10,44 +10,44 @@ import { addSwitch, markUndone, unfinishedOf, unstage, type Folder } from './his
 import type { Switch } from './history.ts'
 import type { HookCall } from './hooks.ts'
 import type { HookResult } from './hook-result.ts'
-import type { Site } from './site.ts'
+import type { Workspace } from './workspace.ts'
 
 /** How often a switch may be interrupted. Without a limit, a hook that kills the agent would run again at every start, for ever. */
 const MAX_INTERRUPTIONS = 5
 
 /** Carries out a new switch to its end. */
-export async function runSwitch(site: Site, wanted: Omit<Switch, 'state' | 'interruptions'>): Promise<Switch> {
-  const { layout, history } = site
-  const next: Switch = { ...wanted, state: 'switching', interruptions: 0, member: site.writer.name }
+export async function runSwitch(workspace: Workspace, wanted: Omit<Switch, 'state' | 'interruptions'>): Promise<Switch> {
+  const { layout, history } = workspace
+  const next: Switch = { ...wanted, state: 'switching', interruptions: 0, member: workspace.writer.name }
   addSwitch(history, next)
   await layout.writeHistory(history)
   if (next.from !== next.to) await layout.setLink(next.to)
-  await finish(site, next)
+  await finish(workspace, next)
   return next
 }
 
 /** Ends a switch that was interrupted. One that had not replaced the link yet is forgotten, and its delivery may begin again. */
-export async function finishInterrupted(site: Site): Promise<void> {
-  const { layout, history } = site
+export async function finishInterrupted(workspace: Workspace): Promise<void> {
+  const { layout, history } = workspace
   const open = unfinishedOf(history)
   if (open === undefined) return
   if (open.state === 'switching' && (await layout.link()) !== open.to) {
     history.switches.pop()
-    return noteHistory(site)
+    return noteHistory(workspace)
   }
   open.interruptions++
-  open.member = site.writer.name
-  await noteHistory(site)
-  await finish(site, open)
+  open.member = workspace.writer.name
+  await noteHistory(workspace)
+  await finish(workspace, open)
 }
 
 /** The id of the content in the folder that a link's text names; undefined for a folder that the agent did not make. */
-export function contentAt(site: Site, link: string): string | undefined {
-  return folderAt(site, link)?.contentId
+export function contentAt(workspace: Workspace, link: string): string | undefined {
+  return folderAt(workspace, link)?.contentId
 }
 
 /** Undefined for a folder that the agent did not make. */
-export function folderAt({ layout, history }: Site, link: string | undefined): Folder | undefined {
+export function folderAt({ layout, history }: Workspace, link: string | undefined): Folder | undefined {
   const name = layout.folderOf(link)
   return history.folders.find((one) => one.name === name)
 }
@@ -57,37 +57,37 @@ export function actionOf({ undoes, from }: Switch): HookCall['action'] {
   return undoes === undefined || from === undefined ? 'deliver' : 'undo'
 }
 
-async function finish(site: Site, open: Switch): Promise<void> {
+async function finish(workspace: Workspace, open: Switch): Promise<void> {
   if (open.state === 'switching') {
-    open.hook = await runHook(site, open, actionOf(open), open.to, open.from)
-    if (open.hook?.problem === undefined) return end(site, open, 'done')
+    open.hook = await runHook(workspace, open, actionOf(open), open.to, open.from)
+    if (open.hook?.problem === undefined) return end(workspace, open, 'done')
     open.state = 'returning'
     open.interruptions = 0
-    await noteHistory(site)
+    await noteHistory(workspace)
   }
-  const { layout } = site
+  const { layout } = workspace
   const { from, to } = open
   // A link that somebody has set by hand meanwhile stays.
   if (from !== to && (await layout.link()) === to) await layout.setLink(from)
   if (from !== undefined && (await layout.link()) === from && (await layout.leadsSomewhere(from)))
-    open.rollbackHook = await runHook(site, open, 'rollback', from, to)
-  await end(site, open, 'rolled-back')
+    open.rollbackHook = await runHook(workspace, open, 'rollback', from, to)
+  await end(workspace, open, 'rolled-back')
 }
 
 /** Runs a hook for the folder that `link` names. */
 export async function runHook(
-  site: Site,
+  workspace: Workspace,
   open: Pick<Switch, 'deliveryId' | 'hookName' | 'interruptions'>,
   action: HookCall['action'],
   link: string,
   previous?: string,
 ): Promise<HookResult | undefined> {
-  const { layout, hooks } = site
+  const { layout, hooks } = workspace
   const { deliveryId, hookName: name, interruptions } = open
   if (name === undefined) return undefined
   if (interruptions >= MAX_INTERRUPTIONS)
     return { name, output: '', durationMs: 0, problem: `was cut off ${interruptions} times by the end of the agent` }
-  const contentId = contentAt(site, link)
+  const contentId = contentAt(workspace, link)
   return hooks.run(name, {
     deliveryId,
     action,
@@ -99,12 +99,12 @@ export async function runHook(
   })
 }
 
-async function end(site: Site, open: Switch, state: 'done' | 'rolled-back'): Promise<void> {
-  const { layout, history, log } = site
+async function end(workspace: Workspace, open: Switch, state: 'done' | 'rolled-back'): Promise<void> {
+  const { layout, history, log } = workspace
   open.state = state
   unstage(history, open.deliveryId)
   if (open.undoes !== undefined && state === 'done') markUndone(history, open.to)
-  await noteHistory(site)
+  await noteHistory(workspace)
   const fields = { delivery: open.deliveryId, dest: layout.path, from: open.from, to: open.to }
   if (state === 'done') log.info(fields, 'switched to a release')
   else
@@ -118,7 +118,7 @@ async function end(site: Site, open: Switch, state: 'done' | 'rolled-back'): Pro
  * Writes the history after the link has changed. A failed write is only logged, because a full disk must not keep the node from going back
  * to the release that works.
  */
-export async function noteHistory({ layout, history, log }: Site): Promise<void> {
+export async function noteHistory({ layout, history, log }: Workspace): Promise<void> {
   await layout.writeHistory(history).catch((error: unknown) => {
     if (error instanceof LockLost) throw error
     log.warn(

@@ -3,7 +3,7 @@ import { explainError } from '../../base/errno.ts'
 import { keepOf, standingOf } from './history.ts'
 import type { Folder } from './history.ts'
 import { rescueFiles } from './own-files.ts'
-import type { Site } from './site.ts'
+import type { Workspace } from './workspace.ts'
 
 /** The release in use and the one before it. */
 const MIN_KEPT = 2
@@ -11,13 +11,13 @@ const MIN_KEPT = 2
 const MAX_STUCK = 32
 
 /** Never rejects: an old folder that stays is no reason to fail a release. The log says why it stays. */
-export async function tidy(site: Site): Promise<void> {
-  const { layout, history, log } = site
+export async function tidy(workspace: Workspace): Promise<void> {
+  const { layout, history, log } = workspace
   try {
     await layout.removeLeftovers()
-    const needed = await neededFolders(site)
+    const needed = await neededFolders(workspace)
     // Another login's folder is left for that login's next release, unless this one may remove it.
-    for (const name of site.othersFolders) if (!needed.has(name) && !(await layout.mayWrite(name))) needed.add(name)
+    for (const name of workspace.othersFolders) if (!needed.has(name) && !(await layout.mayWrite(name))) needed.add(name)
     const going = history.folders.filter(({ name }) => !needed.has(name))
     if (going.length === 0) return
     // The folders are marked in the history before they are removed, so that nothing switches to a half-removed folder.
@@ -26,7 +26,7 @@ export async function tidy(site: Site): Promise<void> {
       await layout.writeHistory(history)
     }
     const stuck: Folder[] = []
-    for (const folder of going) if (!(await isRemoved(site, folder))) stuck.push(folder)
+    for (const folder of going) if (!(await isRemoved(workspace, folder))) stuck.push(folder)
     const retried = stuck.slice(-MAX_STUCK)
     history.folders = history.folders.filter((folder) => needed.has(folder.name) || retried.includes(folder))
     await layout.writeHistory(history)
@@ -35,7 +35,7 @@ export async function tidy(site: Site): Promise<void> {
   }
 }
 
-async function neededFolders({ layout, history }: Site): Promise<Set<string | undefined>> {
+async function neededFolders({ layout, history }: Workspace): Promise<Set<string | undefined>> {
   const standing = standingOf(history).toReversed()
   const keep = Math.max(MIN_KEPT, keepOf(history))
   // Failed and undone releases do not count, so they never push out one that worked.
@@ -47,11 +47,11 @@ async function neededFolders({ layout, history }: Site): Promise<Set<string | un
   return new Set([...kept, ...linked, ...history.staged.map(({ folder }) => folder)])
 }
 
-async function isRemoved(site: Site, folder: Folder): Promise<boolean> {
-  const [{ layout, log }, { name }] = [site, folder]
+async function isRemoved(workspace: Workspace, folder: Folder): Promise<boolean> {
+  const [{ layout, log }, { name }] = [workspace, folder]
   let reason = 'something is mounted in it, or a program writes to it'
   try {
-    await rescueFiles(site, folder)
+    await rescueFiles(workspace, folder)
     if (await layout.removeFolder(name)) return true
   } catch (error) {
     reason = explainError(error)

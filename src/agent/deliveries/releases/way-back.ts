@@ -3,11 +3,11 @@ import { fail } from '../../base/errors.ts'
 import { damageOf, isAsItRan, restorePrograms, stateOf } from './folder-state.ts'
 import { standingOf } from './history.ts'
 import type { Switch } from './history.ts'
-import type { Site } from './site.ts'
+import type { Workspace } from './workspace.ts'
 
 /** The text of the link that takes a delivery back. Errors: undo-impossible, release-missing. */
-export async function wayBack(site: Site, { deliveryId, to, undoes }: Switch): Promise<string> {
-  const { layout, history } = site
+export async function wayBack(workspace: Workspace, { deliveryId, to, undoes }: Switch): Promise<string> {
+  const { layout, history } = workspace
   const refusal = (reason: string, hint = 'Send the release that is to run, as a new delivery.'): Error =>
     fail('undo-impossible', { id: deliveryId, path: layout.path, reason, hint })
   if (undoes !== undefined) throw refusal('it is an undo itself')
@@ -25,9 +25,9 @@ export async function wayBack(site: Site, { deliveryId, to, undoes }: Switch): P
   const own = history.folders.find(({ name }) => name === layout.folderOf(from))
   const isThere = own === undefined ? await layout.leadsSomewhere(from) : own.isWhole && (await layout.kindOf(own.name)) === 'directory'
   if (!isThere) throw refusal(`the folder of the release before it, ${layout.pathOf(from)}, is gone`)
-  const state = own && (await stateOf(site, own, 'names'))
+  const state = own && (await stateOf(workspace, own, 'names'))
   if (own !== undefined && state !== undefined && !isAsItRan(own, state))
     throw refusal(`the folder of the release before it, ${layout.pathOf(from)}, ${damageOf(state)}`)
-  if (own !== undefined) await restorePrograms(site, own)
+  if (own !== undefined) await restorePrograms(workspace, own)
   return from
 }

@@ -6,7 +6,7 @@ import type { History, Switch } from './history.ts'
 import type { Hooks } from './hooks.ts'
 import type { Layout } from './release-layout.ts'
 
-export interface Site {
+export interface Workspace {
   readonly layout: Layout
   /** Read when the call began. The call changes it and writes it back. */
   readonly history: History
@@ -20,6 +20,6 @@ export interface Site {
 }
 
 /** Whether another member that shares the destination has made a switch. */
-export function isOthers({ writer }: Site, { member = writer.name }: Switch): boolean {
+export function isOthers({ writer }: Workspace, { member = writer.name }: Switch): boolean {
   return member !== writer.name
 }
