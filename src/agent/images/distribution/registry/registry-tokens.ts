@@ -4,7 +4,7 @@
  *
  * Tokens are cached in memory until they expire. The password goes to the server of the challenge, as with every client.
  */
-import { IDENTITY_TOKEN_USER, REGISTRY_TOKEN_USER } from '../../../../core/lib/token-users.ts'
+import { IDENTITY_TOKEN_USER, REGISTRY_TOKEN_USER } from '../../../../core/lib/mirror/token-users.ts'
 import { asRecord } from '../../../../core/lib/unknown-values.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import { remember } from '../../../base/remember.ts'
