@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import type { Priority } from '../../../core/lib/priority.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'
+import { zoneOf } from '../../../core/lib/site.ts'
 import { monotonicClock, type Clock } from '../../base/time/clock.ts'
 import { maxKeptEntries } from '../../base/directory-memory.ts'
 import { fail } from '../../base/errors.ts'
@@ -310,7 +311,7 @@ export class DataNode {
       }),
       store: () => this.#store,
       address: () => ownSwarmAddress(options),
-      zone: () => (options.outbound === undefined ? options.zone : this.places.byName(name)?.outbound?.site || name),
+      zone: () => zoneOf(name, options.zone, options.outbound && { site: this.places.byName(name)?.outbound?.site ?? '' }),
       linkRates: () => this.linkRates(),
       linkTo: (peer) => this.links.byName(peer),
       // Other members supply the addresses, so `MemberPlaces` checks each one first.

@@ -7,9 +7,6 @@ import { matches } from '../serf/queries.ts'
 import type { SerfMember } from '../serf/serf-types.ts'
 import { EXTENSION, type LinkRights } from './outbound-types.ts'
 
-/** The tag by which a seed names the site of a limited member. */
-export const SITE_TAG = 'site'
-
 /** Whether a member announces exactly the tags that it was given. */
 export function hasGivenTags({ tags }: SerfMember, rights: LinkRights): boolean {
   const given = Object.entries(rights.tags)

@@ -4,7 +4,7 @@
  *
  * Each link begins a new generation of the member's state, so the newest link wins at every node, whichever seed has it.
  */
-import { toHex } from '../../lib/bytes.ts'
+import { outboundSiteOf } from '../../lib/site.ts'
 import { hashText } from '../../lib/text-hash.ts'
 import { isWireError } from '../../wire/wire-error.ts'
 import { DEFAULT_BROADCAST_SETTINGS } from '../broadcast/broadcast-types.ts'
@@ -14,7 +14,7 @@ import { CONFLICT_QUERY, isKeyQuery, KEY_QUERIES } from '../serf/internal-querie
 import type { SerfMember } from '../serf/serf-types.ts'
 import type { ForeignEntry } from '../state/state-types.ts'
 import type { Row } from './cluster-view.ts'
-import { hasGivenTags, hearingOf, maySpread, SITE_TAG } from './limited-links.ts'
+import { hasGivenTags, hearingOf, maySpread } from './limited-links.ts'
 import { decodeListing, decodeVouched, encodeVouched, isUp, VOUCHED_KEY, type Listing } from './listing.ts'
 import { decodeOutboundMessage, encodeOutboundMessage, type OutboundMessage, type RefusalCause } from './outbound-messages.ts'
 import { EXTENSION, GRACE_MS, type LinkRights, type OutboundHost, type StandingInput } from './outbound-types.ts'
@@ -221,8 +221,7 @@ export class Vouching {
     if (gossiping !== undefined && isUp(gossiping)) return this.#refuse(held, 'gossiping', '', now)
     if (earlier === undefined && this.#byName.size >= this.#maxLinks) return this.#refuse(held, 'full', String(this.#maxLinks), now)
     const { start, site: claimed } = member.outbound!
-    // A limited member is told of the others at its site. It could name any site, so the address of its link always counts too.
-    const site = rights === undefined ? claimed || siteOf(lan, seenAddress) : (rights.tags[SITE_TAG] ?? siteOf(claimed || lan, seenAddress))
+    const site = outboundSiteOf({ claimed, lan, seenAddress, givenTags: rights?.tags })
     const place = { seed, seenAddress, start, site, ...(rights && { isLimited: true as const }) }
     if (earlier !== undefined) this.#replace(earlier, place, now)
     held.place = place
@@ -348,13 +347,4 @@ export class Vouching {
 /** The entries that a member may put into its own state. Only seeds write its record. */
 function allowedEntries({ rights }: Held, entries: readonly ForeignEntry[]): ForeignEntry[] {
   return entries.flatMap((entry) => (entry.key === VOUCHED_KEY ? [] : rights === undefined ? entry : (rights.allowed(entry) ?? [])))
-}
-
-/**
- * Members belong to the same site if they have the same router and the same public address. With IPv6 each member has a public address of
- * its own, so only the prefix is compared.
- */
-function siteOf(lan: string, seenAddress: string): string {
-  const text = lan !== '' && seenAddress.includes(':') ? `${lan} ${seenAddress.split(':', 3).join()}` : `${lan} ${seenAddress}`
-  return toHex(new Uint8Array(Uint32Array.of(hashText(text), hashText(text, 1)).buffer, 0, 6))
 }

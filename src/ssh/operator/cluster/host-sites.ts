@@ -1,5 +1,5 @@
 /**
- * Finds the hosts that reach each other, and so form a site (docs/specs/23-ssh.md §4).
+ * Finds the hosts that reach each other, and gives them one name to claim as their site (docs/specs/23-ssh.md §4).
  *
  * Each host probes a few others: its neighbours in the list, and in the order of addresses. Hosts that reach each other both ways are
  * joined. If two hosts of a site turn out not to reach each other, the swarm's plan separates them later.

@@ -1,6 +1,6 @@
 /** The limits of the option `offsite-rate`, and the peers and sources that they cover: those outside this node's site. */
 import { lookup } from 'node:dns/promises'
-import { siteOf } from '../../../../core/swarm/planning/sites.ts'
+import { siteOf, zoneOf } from '../../../../core/lib/site.ts'
 import { formatAddress, isLoopback } from '../../../base/addresses.ts'
 import type { MemberPlace } from '../links/member-places.ts'
 import { RateLimit } from './rate-limit.ts'
@@ -43,7 +43,7 @@ export class OffsiteLimits {
   isOffsite(peer: Peer): boolean {
     const { address, zone } = this.#host.self()
     const place = this.#host.placeOf(peer.name)
-    const peerZone = place?.outbound === undefined ? (place?.zone ?? '') : place.outbound.site || peer.name
+    const peerZone = zoneOf(peer.name, place?.zone ?? '', place?.outbound)
     return siteOf(peer.address, peerZone) !== siteOf(address, zone)
   }
 
