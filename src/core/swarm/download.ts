@@ -259,7 +259,7 @@ export class Downloads {
     const { content, have, runChunks } = this.#state
     const isEnd = content.isComplete && Math.ceil((content.knownChunks - have.count) / runChunks) <= this.#requests.size + 4
     const next = this.#wanted.length === 0 ? -1 : Math.floor(have.nextClear(this.#wanted[0]!) / runChunks)
-    return !isEnd && next < 0 ? [] : this.#requests.slow(SLOW_MS, now).filter((run) => isEnd || run === next)
+    return !isEnd && next < 0 ? [] : this.#requests.slow(this.#state.pace.stretch * SLOW_MS, now).filter((run) => isEnd || run === next)
   }
 
   /**
@@ -270,7 +270,9 @@ export class Downloads {
     const mostMs = (now - this.#requests.askedAt(run)) / (isAwaited ? 2 : 4)
     const isStarved = isAwaited && this.#suppliers.rate.at(now) < STARVED_SHARE * this.#suppliers.rate.peak
     const expectedMs = (one: Neighbour): number =>
-      isStarved && one.outstanding.size === 0 ? one.delayMs + SLOW_MS : Math.max(one.latencyMs, one.answerMs(now))
+      isStarved && one.outstanding.size === 0
+        ? one.delayMs + this.#state.pace.stretch * SLOW_MS
+        : Math.max(one.latencyMs, one.answerMs(now))
     const isQuick = (one: Neighbour): boolean => expectedMs(one) < mostMs && this.#fetching.mayRepeatAt(one, isAwaited, now)
     return this.#suppliers.best((one) => isQuick(one) && !one.outstanding.has(run) && this.#state.hasAnnounced(one, run), now)
   }

@@ -75,3 +75,14 @@ test('a content that grows is as slow as runs by plan are, and no slower', () =>
   pace.limit(3)
   assert.equal(pace.slowness, 3)
 })
+
+test('queues are stretched on a thin line, but no further while the last runs are stuck', () => {
+  const [quick, thin] = [new Pace(), new Pace()]
+  for (let run = 0; run < 300; run++) {
+    quick.arrived(30 * run)
+    thin.arrived(144 * run)
+  }
+  assert.deepEqual([quick.stretch, Math.round(thin.stretch)], [1, 10])
+  for (let run = 0; run < 4; run++) thin.arrived(50_000 + 5000 * run)
+  assert.ok(thin.stretch < 14, String(thin.stretch))
+})

@@ -15,6 +15,8 @@
 /** The timeouts are designed for runs that arrive at most this far apart, ms. */
 const BRISK_GAP_MS = 12
 const MAX_SLOWNESS = 128
+/** The lengths of queues are designed for a slowness of up to this. */
+const USUAL_SLOWNESS = 3
 /** The first estimate of the gap is the time until the first run was heard of, divided by this. */
 const RUNS_BEFORE_FIRST = 20
 /** The factor until a neighbour has had any run. Connections may still be opening and the trees above still filling. */
@@ -37,6 +39,17 @@ export class Pace {
   get slowness(): number {
     const gapMs = Math.min(this.#arrivals.ms, this.#announcements.ms)
     return Math.max(1, Math.min(MAX_SLOWNESS, this.#limit, gapMs / BRISK_GAP_MS))
+  }
+
+  /**
+   * The factor for the queues that windows aim at, at least 1. On a thin line one run takes longer than the usual queue may be, so every
+   * window would shrink to a single run, and the uplinks would idle. It follows the mean of the whole transfer, because it must not grow
+   * while the last runs are stuck.
+   */
+  get stretch(): number {
+    const gapMs = Math.min(this.#arrivals.meanMs, this.#announcements.meanMs)
+    const slowness = gapMs === Infinity ? this.slowness : Math.min(MAX_SLOWNESS / 4, this.#limit, gapMs / BRISK_GAP_MS)
+    return Math.max(1, 1 + slowness - USUAL_SLOWNESS)
   }
 
   /** The factor for the timeouts before asking the origin. It starts high, because at first no peer has anything even if all goes well. */
@@ -84,11 +97,20 @@ export class Pace {
 class Gap {
   ms = 0
   #lastAt: number | undefined
+  #runs = 0
+  #totalMs = 0
+
+  /** The mean of all gaps; Infinity before the first. */
+  get meanMs(): number {
+    return this.#runs === 0 ? Infinity : this.#totalMs / this.#runs
+  }
 
   note(runs: number, now: number): void {
     if (this.#lastAt !== undefined) {
       const gapMs = Math.min((now - this.#lastAt) / runs, MAX_GAPS * Math.max(this.ms, BRISK_GAP_MS))
       this.ms += (gapMs - this.ms) * (1 - (1 - WEIGHT) ** runs)
+      this.#runs += runs
+      this.#totalMs += runs * gapMs
     }
     this.#lastAt = now
   }

@@ -67,23 +67,32 @@ export class Suppliers {
   /** A requested run is here. */
   answered(neighbour: Neighbour, latencyMs: number, bytes: number, now: number): Answer {
     const { uplinkWaitMs, uploadedAt } = this.#state
+    const { stretch } = this.rate
     neighbour.answered(latencyMs)
     this.answerMs += (latencyMs - this.answerMs) / 8
     const leastMs = (this.leastMs = this.#answers.add(latencyMs, now))
     this.quickestMs = Math.min(this.quickestMs, latencyMs)
-    const pathMs = PATH_TIMES * neighbour.delayMs + (now - uploadedAt < UPLOADING_MS ? Math.min(MAX_UPLINK_WAIT_MS, uplinkWaitMs) : 0)
+    const pathMs =
+      PATH_TIMES * neighbour.delayMs +
+      (now - uploadedAt < stretch * UPLOADING_MS ? Math.min(stretch * MAX_UPLINK_WAIT_MS, uplinkWaitMs) : 0)
     // A window grows only while it is used, and at most doubles in a round trip.
     const adapted = (windowBytes: number, openBytes: number, aimMs: number, tookMs: number): number =>
       windowBytes +
       bytes * Math.max(-0.5, Math.min(2 * openBytes >= windowBytes ? 1 : 0, (aimMs - tookMs) / Math.max(1, tookMs - neighbour.delayMs)))
-    const windowBytes = adapted(Math.max(bytes, neighbour.windowBytes), neighbour.outstandingBytes, pathMs + NEIGHBOUR_WAIT_MS, latencyMs)
+    const windowBytes = adapted(
+      Math.max(bytes, neighbour.windowBytes),
+      neighbour.outstandingBytes,
+      pathMs + stretch * NEIGHBOUR_WAIT_MS,
+      latencyMs,
+    )
     neighbour.windowBytes = Math.max(windowBytes, isMuchSlower(latencyMs, leastMs) ? bytes : 2 * bytes)
-    this.#windowBytes = adapted(this.#limitBytes(), this.#openBytes(now), pathMs + OWN_WAIT_MS, leastMs)
+    this.#windowBytes = adapted(this.#limitBytes(), this.#openBytes(now), pathMs + stretch * OWN_WAIT_MS, leastMs)
     return { latencyMs, waitMs: Math.max(1, latencyMs - pathMs - leastMs) }
   }
 
   tick(): void {
     const { neighbours } = this.#state
+    this.rate.stretch = this.#state.pace.stretch
     if (neighbours.size > 0) this.delayMs = Infinity
     for (const neighbour of neighbours.values()) {
       this.delayMs = Math.min(this.delayMs, neighbour.delayMs)
@@ -93,8 +102,8 @@ export class Suppliers {
 
   /** Whether the window allows one more request. */
   hasRoom(now: number): boolean {
-    const { peak } = this.rate
-    const extraBytes = this.rate.at(now) < IDLE_SHARE * peak ? Math.min(EXTRA_RUNS * this.#state.runBytes(0), EXTRA_MS * peak) : 0
+    const { peak, stretch } = this.rate
+    const extraBytes = this.rate.at(now) < IDLE_SHARE * peak ? Math.min(EXTRA_RUNS * this.#state.runBytes(0), stretch * EXTRA_MS * peak) : 0
     return this.#openBytes(now) < this.#limitBytes() + extraBytes
   }
 
@@ -119,7 +128,7 @@ export class Suppliers {
   }
 
   #openBytes(now: number): number {
-    const stuckMs = Math.max(MIN_STUCK_MS, STUCK_TIMES * this.leastMs)
+    const stuckMs = Math.max(this.rate.stretch * MIN_STUCK_MS, STUCK_TIMES * this.leastMs)
     let bytes = 0
     for (const one of this.#state.neighbours.values())
       if (one.outstandingBytes > 0 && one.answerMs(now) < stuckMs) bytes += one.outstandingBytes

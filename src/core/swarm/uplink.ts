@@ -61,6 +61,12 @@ export interface UplinkLoad {
   readonly waitMs: number
 }
 
+/** The peer of a content, as the uplink sees it. */
+export interface UplinkSender {
+  readonly isMesh: boolean
+  readonly stretch: number
+}
+
 export class Uplink<User extends UplinkUser> {
   /** The current limit for data under way. */
   limitBytes: number = START_BYTES
@@ -69,6 +75,8 @@ export class Uplink<User extends UplinkUser> {
   /** When data last came on any link, and when a mesh last had something to send, ms. */
   receivedAt: number = -Infinity
   #meshAt = -Infinity
+  /** The `Pace.stretch` of the content that was sent last. */
+  stretch = 1
   readonly #onTurn: (user: User) => void
   /** The links with data under way. */
   readonly #users: Set<User> = new Set()
@@ -106,6 +114,12 @@ export class Uplink<User extends UplinkUser> {
     else this.#users.delete(user)
   }
 
+  /** A peer is about to send. Returns the load if it serves a mesh. */
+  loadFor({ isMesh, stretch }: UplinkSender, now: number): UplinkLoad | undefined {
+    this.stretch = stretch
+    return isMesh ? this.meshLoad(now) : undefined
+  }
+
   /** A mesh is about to send. From now on the limit keeps the queue short. */
   meshLoad(now: number): UplinkLoad {
     // The queue that trees have left must drain, or the mesh's new links would take it for the delay of their paths.
@@ -116,12 +130,12 @@ export class Uplink<User extends UplinkUser> {
 
   /** Whether a mesh has had something to send lately. */
   servesMesh(now: number): boolean {
-    return now - this.#meshAt <= RECENT_MS
+    return now - this.#meshAt <= this.stretch * RECENT_MS
   }
 
   /** Whether data has come lately. */
   isRelaying(now: number): boolean {
-    return now - this.receivedAt < RECENT_MS
+    return now - this.receivedAt < this.stretch * RECENT_MS
   }
 
   /** The bytes under way on all links. */
@@ -137,7 +151,7 @@ export class Uplink<User extends UplinkUser> {
   measured(bytes: number, loadBytes: number, tripMs: number, linkWaitMs: number, delayMs: number, now: number): void {
     if (tripMs <= 0) return
     const meshMs = !this.isRelaying(now) ? SENDER_WAIT_MS : this.limitBytes < THIN_BYTES ? THIN_WAIT_MS : AIMED_WAIT_MS
-    const aimMs = this.servesMesh(now) ? meshMs : TREE_WAIT_MS
+    const aimMs = this.servesMesh(now) ? this.stretch * meshMs : TREE_WAIT_MS
     this.#tripMs += (tripMs - this.#tripMs) / 8
     // A link that was opened while there was a queue mistakes that queue for its path's delay, and underestimates the wait. So the amount
     // by which its delay exceeds the shortest recent one counts as wait.

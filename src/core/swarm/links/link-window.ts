@@ -221,12 +221,12 @@ export class LinkWindow implements UplinkUser {
     // On a long path frames also wait for TCP's window, which grows only while they do. Up to a second of that is no queue.
     const countedMs = Math.min(tripMs, Math.max(this.#quickestMs + this.networkWaitMs, tripMs - MAX_TRIP_MS))
     // In a queue that never empties even the quickest acknowledgement has waited, so there is a cap.
-    const isLate = countedMs > Math.min(MAX_TRIP_MS, this.#quickestMs + allowedMs)
+    const isLate = countedMs > Math.min(this.#maxTripMs, this.#quickestMs + allowedMs)
     if (isLate || this.#windowBytes > mostBytes)
       this.#windowBytes = Math.max(isLate ? this.#leastWindowBytes() : mostBytes, this.#windowBytes - ackedBytes / 2)
     // A full window grows only up to what the measured rate justifies, unless the path needs a large one. There the window doubles in each
     // round trip, and the rate of a whole period lags far behind.
-    else if (this.#wasFull && (this.#windowBytes < this.#ackRate * MAX_TRIP_MS || neededBytes > MAX_QUEUED_BYTES))
+    else if (this.#wasFull && (this.#windowBytes < this.#ackRate * this.#maxTripMs || neededBytes > MAX_QUEUED_BYTES))
       this.#windowBytes = Math.min(mostBytes, this.#windowBytes + ackedBytes)
   }
 
@@ -240,6 +240,14 @@ export class LinkWindow implements UplinkUser {
     // The clocks may drift or jump, but the way there has never waited longer than the round trip.
     this.#leastOneWayMs = Math.max(Math.min(this.#leastOneWayMs, oneWayMs), oneWayMs - (now - sentAt))
     return oneWayMs - this.#leastOneWayMs
+  }
+
+  /**
+   * The longest round trip that a window may cause. Trees must keep each link busy, also where a few waiting runs take seconds. A third of
+   * the stretch is enough for that, and more would only lengthen the queue at a slow receiver.
+   */
+  get #maxTripMs(): number {
+    return (this.#uplink.servesMesh(this.movedAt) ? 1 : Math.max(1, this.#uplink.stretch / 3)) * MAX_TRIP_MS
   }
 
   /** The bytes that the lanes need in addition to those on the path. */
@@ -260,7 +268,7 @@ export class LinkWindow implements UplinkUser {
    * peers below by seconds.
    */
   #leastWindowBytes(): number {
-    return Math.min(this.#limits.minWindowBytes, this.#windowBytes, Math.max(MIN_WINDOW_BYTES, this.#ackRate * MAX_TRIP_MS))
+    return Math.min(this.#limits.minWindowBytes, this.#windowBytes, Math.max(MIN_WINDOW_BYTES, this.#ackRate * this.#maxTripMs))
   }
 
   /** Measures only while data is under way. An idle link would look slow. */

@@ -28,7 +28,6 @@ export class MeshFetching implements Fetching {
    * elsewhere.
    */
   readonly timeoutTimes = 2
-  readonly stuckMs: number = MIN_STUCK_MS
   readonly siteLink: SiteLink
   readonly #state: PeerState
   readonly #suppliers: Suppliers
@@ -37,6 +36,10 @@ export class MeshFetching implements Fetching {
     this.#state = state
     this.#suppliers = suppliers
     this.siteLink = new SiteLink(state)
+  }
+
+  get stuckMs(): number {
+    return this.#state.pace.stretch * MIN_STUCK_MS
   }
 
   get usualMs(): number {

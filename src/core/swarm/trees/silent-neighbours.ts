@@ -48,7 +48,7 @@ export class SilentNeighbours {
         const tripMs = neighbour.tripMs < Infinity ? neighbour.tripMs : neighbour.delayMs
         // At the start the answer waits behind the manifest, and the process may still be loading.
         const times = neighbour.receivedAt === -Infinity ? 4 : 1
-        if (watch.waitedMs >= times * Math.max(MIN_ANSWER_MS, 2 * pauseMs, 4 * tripMs, 2 * this.#slowestMs)) silent.push(neighbour)
+        if (watch.waitedMs >= times * Math.max(MIN_ANSWER_MS, 4 * pauseMs, 4 * tripMs, 2 * this.#slowestMs)) silent.push(neighbour)
         continue
       }
       // While the source stalls, the pings become rarer.
