@@ -17,6 +17,8 @@ const QUICK_TIMES = 2
 const BURST_MS = 20
 const BURST_TRIPS = 3
 const MAX_BURST_BYTES = 1_000_000
+/** A shaper lets a few packets pass at once, so a shorter burst would find room on every thin line. */
+const MIN_BURST_BYTES = 24_000
 /** A peer has room if its burst passes at this many times the origin's rate. */
 const ROOM_TIMES = 1.3
 /**
@@ -84,10 +86,11 @@ export class TreeProbes {
     if (this.#open !== undefined || now < this.#nextAt || rate === 0) return undefined
     const due = this.#due
     this.#due = undefined
-    const burstBytes = Math.min(MAX_BURST_BYTES, Math.ceil(rate * (BURST_MS + BURST_TRIPS * (due?.tripMs ?? 0))))
+    const wantedBytes = Math.min(MAX_BURST_BYTES, Math.ceil(rate * (BURST_MS + BURST_TRIPS * (due?.tripMs ?? 0))))
+    const burstBytes = Math.max(MIN_BURST_BYTES, wantedBytes)
     // No single burst may use up the budget. A repeated burst is free, because the first has found capacity that the content does not use.
     const isFree = due !== undefined && due.nearMisses > 0
-    const to = !isFree && this.#spentBytes + 2 * burstBytes > this.#budgetBytes ? undefined : (due?.to ?? this.#nextPeer())
+    const to = !isFree && this.#spentBytes + wantedBytes + burstBytes > this.#budgetBytes ? undefined : (due?.to ?? this.#nextPeer())
     if (to === undefined) return undefined
     const bytes = due === undefined ? 0 : burstBytes
     if (!isFree) this.#spentBytes += bytes
