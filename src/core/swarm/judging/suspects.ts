@@ -49,7 +49,8 @@ export class Suspects {
       const stripe = lateStripes.find((late) => from.parents[late] === named)
       if (named === from) this.#add(named, now).isOverloaded = true
       else if (from.parents.includes(named) && lostPeers.includes(id)) {
-        if (this.#add(named, now).silences.push(from) === 1) this.toAsk = id
+        // A starved child hears everybody late.
+        if (this.#lag.shareOf(from.id) >= STARVED_SHARE && this.#add(named, now).silences.push(from) === 1) this.toAsk = id
       } else if (stripe !== undefined) {
         if (!this.#isExcused(named, from, stripe, now)) this.complain(named, from, now)
       } else if (named.parents.includes(from)) this.#add(named, now).backlogs.add(from)
@@ -127,6 +128,11 @@ export class Suspects {
     return this.hasBacklog(node, now) || childrenOf(node).every(({ haveBytes }) => haveBytes >= node.haveBytes)
   }
 
+  /** A root that gets less than `share` of the leader's bytes. Nobody may report it, since its children may not even reach it. */
+  slowRoot(share: number, now: number): ForestNode | undefined {
+    return childrenOf(this.#forest.origin).find((root) => root.canPassOn && this.#lag.staysBelow(share, root, now))
+  }
+
   /** The cause of a peer's lag: the first peer on the way up that is reported, or whose own parents keep the pace. */
   causeOfLag(behind: ForestNode, now: number): ForestNode {
     // The walk upwards switches between stripes, so it may lead in a circle. The set stops it at the first repeated peer.
@@ -143,7 +149,11 @@ export class Suspects {
   #isExcused(parent: ForestNode, child: ForestNode, stripe: number, now: number): boolean {
     if (parent.zone !== child.zone && parent.zone.members.size > 1) return true
     for (let above = parent.parents[stripe]; above !== undefined; above = above.parents[stripe])
-      if ((this.#of(above, now)?.complaints.length ?? 0) > 0) return true
+      if (
+        (this.#of(above, now)?.complaints.length ?? 0) > 0 ||
+        (this.hasBacklog(above, now) && this.#lag.shareOf(above.id) < STARVED_SHARE)
+      )
+        return true
     return false
   }
 

@@ -78,14 +78,43 @@ test('when a subtree lags, the slow relay at its top becomes the leaf', () => {
   assert.equal(outcomeOf(tracker), relay)
 })
 
-test('a slow leaf is still a leaf after it rejoins, and becomes a relay again once it keeps the pace', () => {
+test('a slow leaf is still a leaf after it rejoins, and becomes a relay again once it has kept the pace for long', () => {
   const { tracker, ids, now, relay } = underWay()
   const later = progress(tracker, ids, now, 4, (id) => (id === relay ? 0.1 : 1))
   tracker.handle({ type: 'gone', id: relay }, later)
   announce(tracker, relay, later)
   assert.equal(outcomeOf(tracker), relay)
-  progress(tracker, ids, later, 4)
+  const soon = progress(tracker, ids, later, 4)
+  assert.equal(outcomeOf(tracker), relay)
+  progress(tracker, ids, soon, 64)
   assert.equal(outcomeOf(tracker), '')
+})
+
+test('a slow leaf that keeps the pace and reports overload gets slots, so that it overloads no parent', () => {
+  const { tracker, ids, now, relay } = underWay()
+  const slowed = progress(tracker, ids, now, 4, (id) => (id === relay ? 0.1 : 1))
+  const leaf = tracker.forest().nodes.get(relay)!
+  report(tracker, relay, slowed, { slowPeers: [relay] })
+  assert.ok(leaf.isSlow)
+  report(tracker, relay, progress(tracker, ids, slowed, 2), { slowPeers: [relay] })
+  assert.deepEqual([leaf.isSlow, leaf.canPassOn], [false, false])
+})
+
+test('of two slow leaves that keep the pace, one relays again at once', () => {
+  const tracker = trackerWith()
+  const ids = join(tracker, 24)
+  const now = progress(tracker, ids, 0, 6, (id) => (id === 'p20' || id === 'p21' ? 0.1 : 1))
+  assert.match(outcomeOf(tracker), /^p20\Wp21$/)
+  progress(tracker, ids, now, 4)
+  assert.match(outcomeOf(tracker), /^p2[01]$/)
+})
+
+test('a root that gets nothing becomes a leaf although nobody reports it, and its successor is not blamed for the lag', () => {
+  const tracker = trackerWith()
+  join(tracker, 24)
+  const [slow, quick] = rootsOf(tracker)
+  for (let step = 1; step <= 12; step++) announce(tracker, quick!, step * STEP_MS, { haveBytes: step * STEP_BYTES }, { haveBytes: 1e12 })
+  assert.equal(outcomeOf(tracker), slow)
 })
 
 test('a relay that both children find silent loses them at once, and the origin is told that it is a leaf', () => {

@@ -5,13 +5,14 @@
  * leaf. It answers `mesh` only if leaves cannot help: too many peers are slow, a site's link is the limit, or the trees leave capacity
  * unused. docs/specs/02-swarm.md §6.
  */
+import { siteOf } from '../../lib/site.ts'
 import type { AnnounceMessage } from '../frames.ts'
 import { NEIGHBOURS } from '../planning/mesh-plan.ts'
-import { FAR_MS, siteOf } from '../planning/sites.ts'
+import { FAR_MS } from '../planning/sites.ts'
 import type { ForestNode, StripeForest } from '../planning/stripe-forest.ts'
 import type { Fault, OriginLoad, Probe, TrackerLimits, TrackerOptions, Verdict } from '../planning/tracker-types.ts'
 import { HeadStarts } from './head-starts.ts'
-import { KEEPING_UP, THIN_SHARE } from './measures.ts'
+import { KEEPING_UP, STARVED_SHARE, THIN_SHARE } from './measures.ts'
 import { childrenOf, Suspects } from './suspects.ts'
 import { TreeLag, type Mark } from './tree-lag.ts'
 import { TreeProbes } from './tree-probes.ts'
@@ -21,13 +22,13 @@ export interface JudgeHost {
   /** Whether a multicast session reaches some peers. */
   hasMulticast(): boolean
   /** Whether a peer lags only because outbound sites take a part of the uplinks. */
-  isDueToSites(node: ForestNode): boolean
+  readonly isDueToSites: (node: ForestNode) => boolean
 }
 
 /** At most this share of the peers become leaves, although one leaf is always allowed. */
 const MAX_LEAF_SHARE = 0.2
 /** Leaves receive without sending. The trees' spare slots carry one copy for them, and each relay may add this share of a copy. */
-const SPARE_SHARE = 0.02
+const SPARE_SHARE = 0.06
 /**
  * Only a trial shows whether a weak leaf can relay again, and a failed trial delays its subtree. So the leaf must first keep up for this
  * many periods.
@@ -79,6 +80,7 @@ export class SwarmJudge {
     const { id } = node
     const pathMs = this.#canMesh ? (this.#options.pathMs?.(id) ?? 0) : 0
     const site = siteOf(address, zone)
+    this.#lag.longestPathMs = Math.max(this.#lag.longestPathMs, this.#options.pathMs?.(id) ?? Infinity)
     if (pathMs >= LONG_PATH_MS) this.#distant.add(node)
     if (zone === '' && pathMs >= FAR_MS && site !== siteOf(this.#options.originAddress, '')) this.#farSubnets.add(site)
     return this.#slowBefore.delete(id) ? this.#leaf(node, 'slow') : { type: 'keep' }
@@ -115,14 +117,17 @@ export class SwarmJudge {
     const named = this.#leaves.has(node) ? [] : suspects.note(node, message, now)
     if (isSteady || !this.#canMesh) for (const parent of lateParents) suspects.complain(parent, node, now)
     const isBehind = this.#lag.isFallingBehind(node, suspects.hasBacklog(node, now), now) && !isStarved
-    if (this.#leaves.has(node) && this.#lag.hasKeptUp(node.id, (node.isSlow ? 2 : WEAK_PERIODS) * this.#trialsOf(node)))
-      return this.#relay(node)
+    if (this.#leaves.has(node) && this.#hasRecovered(node)) return this.#relay(node)
+    // A full uplink also slows a download. Such a peer passes for slow, until it reports its overload and keeps up as a leaf.
+    const isWeak = this.#leaves.get(node) === 'slow' && message.slowPeers.includes(node.id) && this.#lag.hasKeptUp(node.id, 1)
+    if (isWeak && this.#helpsAsLeaf(node, 'weak', now)) return this.#leaf(node, 'weak')
     const silent = named.find((one) => !isStarved && suspects.isSilent(one, this.#trialsOf(one), now))
     if (silent !== undefined) return this.#judgeSilent(silent, isSteady)
     if (!node.isSlow && this.#isCapacityUnused(node, now)) return { type: 'mesh' }
     const isProven = (one: ForestNode): boolean =>
       this.#options.isLive === true ? suspects.failsLive(one, now) : suspects.isProven(one, isSteady, now)
-    const culprit = [...named, ...lateParents, node].find(isProven) ?? (isBehind ? suspects.causeOfLag(node, now) : undefined)
+    const root = this.#mayEndTrees(now) && !this.#lag.isUnsteady(now) ? suspects.slowRoot(STARVED_SHARE, now) : undefined
+    const culprit = root ?? [...named, ...lateParents, node].find(isProven) ?? (isBehind ? suspects.causeOfLag(node, now) : undefined)
     return culprit === undefined ? { type: 'keep' } : this.#judgeCulprit(culprit, isSteady || isBehind, now)
   }
 
@@ -136,7 +141,10 @@ export class SwarmJudge {
   probed(id: string, canTakeMore: boolean, now: number): Verdict {
     const node = this.#forest.nodes.get(id)
     if (node !== undefined) this.#suspects.heard(node)
-    return { type: this.#probes.answered(id, canTakeMore, now) && this.#mayProbe(now) ? 'mesh' : 'keep' }
+    if (!this.#probes.answered(id, canTakeMore, now) || !this.#mayProbe(now)) return { type: 'keep' }
+    // A single slow root also leaves room on the origin's link.
+    const root = this.#suspects.slowRoot(THIN_SHARE, now)
+    return root === undefined ? { type: 'mesh' } : this.#judgeCulprit(root, true, now)
   }
 
   /**
@@ -167,7 +175,7 @@ export class SwarmJudge {
   #helpsAsLeaf(node: ForestNode, fault: Fault, now: number): boolean {
     const { size } = this.#forest.nodes
     const isGateway = [...node.parents, ...childrenOf(node)].some((one) => one?.zone !== node.zone)
-    if ((isGateway && this.#hasLongPaths) || (fault === 'weak' ? this.#leaves.has(node) : this.#isSiteSlow(node))) return false
+    if ((isGateway && this.#hasLongPaths) || (fault === 'weak' ? this.#leaves.get(node) === 'weak' : this.#isSiteSlow(node))) return false
     // A slow leaf that keeps up was only short of CPU for a moment, and will soon relay again.
     const isLasting = (one: ForestNode, its: Fault): boolean => its === 'weak' || (its === 'slow' && this.#lag.shareOf(one.id) < KEEPING_UP)
     const leaves = new Map([...this.#leaves].filter(([one, its]) => isLasting(one, its) && !one.isComplete)).set(node, fault)
@@ -206,6 +214,12 @@ export class SwarmJudge {
         below.push(...node.children[stripe]!)
       }
     }
+  }
+
+  /** A slow leaf that keeps up may have a thin uplink. The trees have room for one such leaf, so it waits for its trial like a weak one. */
+  #hasRecovered(leaf: ForestNode): boolean {
+    const isNeeded = leaf.isSlow && [...this.#leaves.keys()].some((one) => one !== leaf && one.isSlow && this.#lag.hasKeptUp(one.id, 1))
+    return this.#lag.hasKeptUp(leaf.id, (isNeeded || this.#leaves.get(leaf) === 'silent' ? 2 : WEAK_PERIODS) * this.#trialsOf(leaf))
   }
 
   #relay(node: ForestNode): Verdict {

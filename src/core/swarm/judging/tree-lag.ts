@@ -20,6 +20,8 @@ const MAX_TIMES = 4
 const BAD_PERIOD = 1.75
 /** A period lasts at least as long as the first run took, up to this limit, ms. */
 const MAX_PERIOD_MS = 3000
+/** The windows of all levels of the trees have grown after this many round trips. */
+const GROWTH_TRIPS = 100
 /** A quiet topic may take hours for a few periods. No report is remembered for longer than this, ms. */
 const MAX_RECENT_MS = 60_000
 /** Below this rate a transfer takes little CPU, bytes per ms. */
@@ -54,6 +56,7 @@ export class TreeLag {
   #periodMs: number
   #startedAt: number | undefined
   readonly #peers: Map<string, Progress> = new Map()
+  readonly #pardoned: Set<string> = new Set()
   /** The most bytes that any peer has, and when the first bytes arrived. */
   #leaderBytes = 0
   #firstAt = 0
@@ -62,6 +65,8 @@ export class TreeLag {
   #originBytes = 0
   /** The origin's sent bytes. A peer that has more has found them on its own disk, and they do not count for the lead. */
   sentBytes: number = Infinity
+  /** The longest round trip from the origin to a peer, ms. */
+  longestPathMs = 0
   /** When the origin was last short of CPU, and when it was last starved of it, ms. */
   #shortAt = -Infinity
   #starvedAt = -Infinity
@@ -124,6 +129,16 @@ export class TreeLag {
     return this.#peers.get(id)?.share ?? 1
   }
 
+  /**
+   * Whether a peer gets less than `share` of the leader's bytes, both lately and since the start, while the origin has more to send.
+   * A peer that has been pardoned does not count, because it may still lag through another's fault.
+   */
+  staysBelow(share: number, { id, haveBytes }: ForestNode, now: number): boolean {
+    const isUnderWay = now - this.#firstAt > SETTLING_MS && this.#leaderBytes >= PERIOD_RUNS * this.#runBytes
+    if (!isUnderWay || this.#leaderBytes >= this.#originBytes || this.#pardoned.has(id)) return false
+    return haveBytes < share * this.#leaderBytes && this.shareOf(id) < share
+  }
+
   /** Whether a peer's last period counts against it. */
   isLagging(id: string): boolean {
     return (this.#peers.get(id)?.slowPeriods ?? 0) > 0
@@ -150,6 +165,7 @@ export class TreeLag {
   /** Clears a peer's record. Its present period does not count either. */
   pardon(id: string): void {
     const progress = this.#peers.get(id)
+    this.#pardoned.add(id)
     if (progress !== undefined) Object.assign(progress, { slowPeriods: -BAD_PERIOD, goodPeriods: 0 })
   }
 
@@ -182,7 +198,9 @@ export class TreeLag {
    */
   isUnsteady(now: number): boolean {
     const isFast = this.#leaderBytes > FAST_RATE * (now - this.#firstAt)
-    return this.#periodMs > SETTLING_MS || (isFast && now - this.#shortAt < SHORTAGE_MS)
+    // A thin line or a busy start also delays the first run, so the period alone does not show a long path.
+    const isGrowing = this.#periodMs > SETTLING_MS && now - this.#firstAt < GROWTH_TRIPS * this.longestPathMs
+    return isGrowing || (isFast && now - this.#shortAt < SHORTAGE_MS)
   }
 
   /** Whether the origin's machine is so overloaded that no measurement says anything about the links. */
@@ -199,5 +217,6 @@ export class TreeLag {
 
   forget(id: string): void {
     this.#peers.delete(id)
+    this.#pardoned.delete(id)
   }
 }

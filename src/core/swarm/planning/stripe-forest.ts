@@ -112,6 +112,11 @@ export class StripeForest {
     this.#demote(node, false)
   }
 
+  /** A slow leaf turns out to receive as much as others, so it needs slots like a weak one. */
+  giveSlots(node: ForestNode): void {
+    this.#demote(node, false)
+  }
+
   /** The peer has shown that it is as fast as others. */
   restore(node: ForestNode): void {
     if (node.canPassOn) return
