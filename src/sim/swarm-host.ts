@@ -228,7 +228,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
 
   nextData(to: number, now: number, mostBytes: number): { readonly message: SwarmMessage; readonly bytes: number } | undefined {
     const mostChunks = Math.ceil(mostBytes / this.world.options.chunkBytes)
-    const range = this.peer.nextUpload(idOf(to), now, this.peer.isMesh ? this.links.meshLoad(now) : undefined, mostChunks)
+    const range = this.peer.nextUpload(idOf(to), now, this.links.loadFor(this.peer, now), mostChunks)
     this.#carryOutAll(now)
     if (range === undefined) return undefined
     const { firstChunk, count } = range

@@ -10,7 +10,7 @@ import type { Hello, LinkMessage } from '../core/swarm/links/link-frames.ts'
 import type { LinkMachine, LinkOutlet } from '../core/swarm/links/link-machine.ts'
 import type { WindowLimits } from '../core/swarm/links/link-window.ts'
 import { LinksMachine } from '../core/swarm/links/links-machine.ts'
-import type { UplinkLoad } from '../core/swarm/uplink.ts'
+import type { UplinkLoad, UplinkSender } from '../core/swarm/uplink.ts'
 import { frameBytes, linkFrameBytes } from './frame-bytes.ts'
 import type { Network } from './network.ts'
 import { HostSharing } from './sharing/host-sharing.ts'
@@ -107,8 +107,8 @@ export class SwarmLinks {
     })
   }
 
-  meshLoad(now: number): UplinkLoad {
-    return this.#machine.uplink.meshLoad(now)
+  loadFor(sender: UplinkSender, now: number): UplinkLoad | undefined {
+    return this.#machine.uplink.loadFor(sender, now)
   }
 
   tripMs(other: number): number {

@@ -138,7 +138,7 @@ export class WorldChecks extends Checks {
     if (peer.have.count !== host.disk.count) this.violated(`${id} counts ${peer.have.count} chunks and has ${host.disk.count}`)
     const tracked = tracker?.peers().length ?? 0
     this.limit(`peers tracked by ${id}`, tracked, this.#world.hosts.length)
-    const served = Math.max(tracked, [...peer.neighbours.values()].filter(({ isOutbound }) => isOutbound).length)
+    const served = Math.max(tracked, [...peer.neighbours.values()].filter(({ isSupplied }) => isSupplied).length)
     this.limit(`frames waiting at ${id}`, host.waitingFrames, MAX_WAITING_FRAMES + MAX_WAITING_FRAMES_PER_TRACKED * served)
     this.limit(`neighbours of ${id}`, peer.neighbours.size, peer.maxNeighbours)
     let outstanding = 0

@@ -5,6 +5,7 @@
  * are at one site if `siteOf` gives the same for both. A tracker may also merge subnets by its measurements, but only for its own swarm.
  */
 import { toHex } from './bytes.ts'
+import { isOutboundAddress } from './outbound-address.ts'
 import { hashText } from './text-hash.ts'
 
 /** The tag by which a limited member's rights name its site. */
@@ -24,6 +25,8 @@ export interface SiteEvidence {
 /** The site of the node at `host:port`: its zone if it has one, and otherwise its IPv4 /24 or its IPv6 /64. */
 export function siteOf(address: string, zone: string): string {
   if (zone !== '') return `zone ${zone}`
+  // The address of an outbound member is its name, which may look like an IP address.
+  if (isOutboundAddress(address)) return 'outbound'
   const host = address.slice(0, address.lastIndexOf(':'))
   return (/^\d+\.\d+\.\d+\./.exec(host) ?? /^\[(?:[\da-f]+:){0,4}/i.exec(host))?.[0] ?? ''
 }

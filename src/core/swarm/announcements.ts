@@ -15,10 +15,7 @@ import { mergeRanges, splitRanges, type Ranges } from './ranges.ts'
  * origin's link: 300 peers that announced every two seconds filled half of a 200 kbit/s link.
  */
 const MAX_ANNOUNCE_PAUSE_MS = 15_000
-/**
- * The longest pause for a root of an outbound site, ms. It is shorter because the tracker can replace a slow supplier only when a root
- * announces.
- */
+/** The longest pause for a root, ms. It is shorter because only its own reports show that a root or a supplier is slow. */
 const MAX_ROOT_PAUSE_MS = 2000
 /** Two announcements to the tracker are at least this long apart, ms. */
 const ANNOUNCE_PAUSE_MS = 50
@@ -49,7 +46,10 @@ export class Announcements {
   // ---- to neighbours ----
 
   gained(firstChunk: number, count: number, now: number): void {
-    if (this.#shown !== undefined) return
+    if (this.#shown !== undefined) {
+      for (const one of this.#state.neighbours.values()) if (one.isSupplied) this.#sendHave(one, [firstChunk, count])
+      return
+    }
     this.#log.push(firstChunk, count)
     const dueAt = this.#state.strategy.reporting.gained(count, now)
     if (dueAt < Infinity) this.#state.timers.setSooner('fastHave', dueAt)
@@ -63,13 +63,16 @@ export class Announcements {
     this.#tellThese(this.#state.neighbours.values())
   }
 
-  /** Takes back all announcements. From now on only `show` makes new ones. */
+  /** Takes back all announcements. From now on only `show` makes new ones. Supplied neighbours still hear of every chunk. */
   withdraw(): void {
     const { have, neighbours } = this.#state
     this.#shown = new Bitfield(0)
     this.#base += this.#log.length
     this.#log = []
-    if (have.length > 0) for (const { id } of neighbours.values()) this.#state.send(id, { type: 'lost', ranges: [0, have.length] })
+    for (const one of neighbours.values()) {
+      if (one.isSupplied) this.tellAll(one)
+      else if (have.length > 0) this.#state.send(one.id, { type: 'lost', ranges: [0, have.length] })
+    }
   }
 
   /** A neighbour made a request. It gets fast announcements from now on. */
@@ -83,7 +86,7 @@ export class Announcements {
   tellAll(neighbour: Neighbour): void {
     neighbour.logPosition = this.#base + this.#log.length
     const ranges: number[] = []
-    for (const range of (this.#shown ?? this.#state.have).ranges()) ranges.push(range[0], range[1])
+    for (const range of ((neighbour.isSupplied ? undefined : this.#shown) ?? this.#state.have).ranges()) ranges.push(range[0], range[1])
     this.#sendHave(neighbour, ranges)
   }
 
@@ -158,8 +161,8 @@ export class Announcements {
 
   announce(haveBytes: number, now: number): void {
     const { options, limits, timers, isDone, pace, strategy } = this.#state
-    const isEarly = now - this.#startedAt < limits.earlyMs
-    const mostMs = this.#isSiteRoot() ? MAX_ROOT_PAUSE_MS : MAX_ANNOUNCE_PAUSE_MS
+    const isEarly = now - this.#startedAt < limits.earlyMs * pace.stretch
+    const mostMs = this.#isRoot() ? MAX_ROOT_PAUSE_MS : MAX_ANNOUNCE_PAUSE_MS
     const pauseMs = Math.min((isEarly ? limits.earlyAnnounceIntervalMs : limits.announceIntervalMs) * pace.slowness, mostMs)
     if (!options.isOrigin) timers.set('announce', now + pauseMs)
     const { lateStripes, slowPeers, sentBytes } = strategy.reporting.report(now)
@@ -178,17 +181,18 @@ export class Announcements {
         haveBytes,
         isComplete: isDone,
         lateStripes: lateStripes.slice(0, MAX_STRIPES),
-        slowPeers: slowPeers.slice(0, MAX_REPORTED),
+        // A peer in both lists is silent, which only a neighbour can be.
+        slowPeers: slowPeers.filter((id) => this.#state.neighbours.has(id) || !lostPeers.includes(id)).slice(0, MAX_REPORTED),
         lostPeers,
         ...(sentBytes !== undefined && { sentBytes, ...strategy.reporting.nearPeer?.() }),
       },
     })
   }
 
-  /** Whether this peer is outbound, and gets a stripe from its site's supplier or from a complete machine. */
-  #isSiteRoot(): boolean {
+  /** Whether this peer is the root of a tree, or is connected to its site's supplier. */
+  #isRoot(): boolean {
     const state = this.#state
-    return state.isOutbound && [...state.neighbours.values()].some((one) => one.mask !== 0 && (one.isOrigin || state.isFull(one)))
+    return [...state.neighbours.values()].some(({ isOrigin, mask }) => isOrigin && (state.isOutbound || (mask !== 0 && state.stripes > 1)))
   }
 
   /**

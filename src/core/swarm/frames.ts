@@ -121,7 +121,7 @@ export interface AnnounceMessage {
   readonly isComplete: boolean
   /** Stripes whose parent fails to deliver runs that other peers already have. */
   readonly lateStripes: readonly number[]
-  /** Peers that receive far more slowly than the others. An outbound peer names the parents that hold it up instead. */
+  /** Peers that receive far more slowly than the others. */
   readonly slowPeers: readonly string[]
   /** Peers that can't be reached or were dropped. */
   readonly lostPeers: readonly string[]

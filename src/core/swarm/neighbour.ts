@@ -4,7 +4,6 @@
  * The record only keeps data and small sums. The parts of the peer machine make the decisions.
  */
 import { Bitfield } from '../lib/bitfield.ts'
-import { isOutboundAddress } from '../lib/outbound-address.ts'
 import type { Ranges } from './ranges.ts'
 
 /** A subscription as the neighbour stated it, in its own geometry. */
@@ -28,8 +27,8 @@ export class Neighbour {
   readonly id: string
   /** `host:port` of its swarm port, where known. */
   readonly address: string | undefined
-  /** The neighbour is outbound. It relays only within its own site, so the chunks that it has are of no use to other peers. */
-  readonly isOutbound: boolean
+  /** The neighbour is outbound, and not of this peer's group. It relays only within its site, so its chunks are of no use to others. */
+  isSupplied = false
   /** The neighbour is the content's origin, or the supplier of this peer's outbound site. */
   isOrigin = false
   /** The plan says that the neighbour is at another site. */
@@ -125,7 +124,6 @@ export class Neighbour {
   constructor(id: string, address: string | undefined, chunks: number) {
     this.id = id
     this.address = address
-    this.isOutbound = isOutboundAddress(address ?? '')
     this.announced = new Bitfield(chunks)
     this.served = new Bitfield(chunks)
   }

@@ -8,8 +8,8 @@ import { Contacts } from './contacts.ts'
 import { MAX_NAMED_PEERS, type NamedPeer, type PlanMessage } from './frames.ts'
 import { Neighbour } from './neighbour.ts'
 import { isOutboundAddress } from '../lib/outbound-address.ts'
+import { siteOf } from '../lib/site.ts'
 import type { PeerState } from './peer-state.ts'
-import { siteOf } from './planning/sites.ts'
 
 export class Neighbourhood {
   readonly #state: PeerState
@@ -18,8 +18,8 @@ export class Neighbourhood {
   readonly #left: (neighbour: Neighbour, now: number) => void
   /** In a mesh, the peers that the plan places at this site. */
   #local: ReadonlySet<string> | undefined
-  /** The number of outbound neighbours. */
-  #outbound = 0
+  /** The number of supplied neighbours. */
+  #supplied = 0
 
   /** @param left called when a neighbour has been removed */
   constructor(state: PeerState, announcements: Announcements, left: (neighbour: Neighbour, now: number) => void) {
@@ -29,9 +29,9 @@ export class Neighbourhood {
     this.#left = left
   }
 
-  /** The most neighbours. The origin of a mesh also has room for the peers that it feeds, and every peer for outbound ones. */
+  /** The most neighbours. The origin of a mesh also has room for the peers that it feeds, and every peer for supplied ones. */
   get limit(): number {
-    return this.#places + Math.min(this.#outbound, this.#state.limits.outboundNeighbours)
+    return this.#places + Math.min(this.#supplied, this.#state.limits.outboundNeighbours)
   }
 
   get #places(): number {
@@ -43,7 +43,7 @@ export class Neighbourhood {
 
   /** Handles a new connection. Returns the neighbour, or undefined if it is refused. */
   up(id: string, address: string | undefined, tripMs: number, now: number): Neighbour | undefined {
-    const { neighbours, content } = this.#state
+    const { neighbours, content, options, isOutbound } = this.#state
     this.#contacts.connected(id)
     if (this.#contacts.isBanned(id, now)) {
       this.#state.emit({ type: 'misbehaved', id, reason: 'it was dropped from this content before' })
@@ -52,19 +52,22 @@ export class Neighbourhood {
     if (neighbours.has(id)) this.down(id, now)
     // Refusing the origin would also end the contact with its tracker.
     const isNeeded = this.#local !== undefined && this.#contacts.isOrigin(id)
-    const hasOwnPlace = isOutboundAddress(address ?? '') && this.#outbound < this.#state.limits.outboundNeighbours
+    const isSupplied = isOutboundAddress(address ?? '') && (options.isOrigin || !isOutbound)
+    const hasOwnPlace = isSupplied && this.#supplied < this.#state.limits.outboundNeighbours
     if (neighbours.size >= this.limit && !hasOwnPlace && !this.#makeRoom(now) && !isNeeded) {
       this.#state.send(id, { type: 'close', reason: `${this.limit} neighbours are the limit, and all are in use` })
       return undefined
     }
     const neighbour = new Neighbour(id, address ?? this.#contacts.addressOf(id), content.knownChunks)
-    neighbour.isOrigin = this.#contacts.isOrigin(id)
+    // For a machine of an outbound site, every peer beyond the line is a last resort.
+    neighbour.isOrigin = this.#contacts.isOrigin(id) || (isOutbound && !options.isOrigin && !isOutboundAddress(neighbour.address ?? ''))
+    neighbour.isSupplied = isSupplied
     neighbour.isRemote = this.#isRemote(neighbour)
     neighbour.tripMs = tripMs
     if (this.#local !== undefined) neighbour.beginMesh()
     neighbour.activeAt = now
     neighbours.set(id, neighbour)
-    if (neighbour.isOutbound) this.#outbound++
+    if (neighbour.isSupplied) this.#supplied++
     this.#announcements.tellAll(neighbour)
     return neighbour
   }
@@ -75,7 +78,8 @@ export class Neighbourhood {
     this.#contacts.failed(id, neighbour !== undefined, now)
     if (neighbour !== undefined) this.#remove(neighbour, now)
     else if (!this.#contacts.isPlanned(id)) return
-    this.#announcements.reportLost(id, now)
+    // In trees, a further neighbour that goes has usually just made room. In an outbound site it would count as unreachable.
+    if (!this.#state.isOutbound || neighbour?.mask !== 0 || this.#local !== undefined) this.#announcements.reportLost(id, now)
   }
 
   /** Drops a neighbour and bans it until `untilMs`. A neighbour that has lied is banned for good. */
@@ -97,7 +101,7 @@ export class Neighbourhood {
   #remove(neighbour: Neighbour, now: number): void {
     const { neighbours, availability } = this.#state
     neighbours.delete(neighbour.id)
-    if (neighbour.isOutbound) this.#outbound--
+    if (neighbour.isSupplied) this.#supplied--
     if (!neighbour.isOrigin) availability.remove(neighbour.announced, this.#state.contentEnd())
     this.#left(neighbour, now)
   }
@@ -121,8 +125,10 @@ export class Neighbourhood {
       if (peer.id === state.options.id || this.#contacts.isBanned(peer.id, now)) continue
       const neighbour = state.neighbours.get(peer.id)
       if (neighbour === undefined) {
-        // A thousand peers would mean a thousand connections at the origin. Only its children connect now; others do when they must.
-        const isNeeded = !peer.isOrigin || state.parents.includes(peer.id)
+        // A thousand peers would mean a thousand connections at the origin. Only its children connect now, and the machines of a site's
+        // mesh, which has none. Others do when they must.
+        const isNeeded =
+          !peer.isOrigin || state.parents.includes(peer.id) || (state.isOutbound && mesh !== undefined && peer === plan.peers[0])
         if (isNeeded) state.emit({ type: 'connect', id: peer.id, address: peer.address })
       } else if (peer.isOrigin && !neighbour.isOrigin) {
         state.availability.remove(neighbour.announced, state.contentEnd())
@@ -133,9 +139,9 @@ export class Neighbourhood {
 
   /** A neighbour that the plan does not name is judged by its subnet, unless this peer has a zone. */
   #isRemote({ id, address = '' }: Neighbour): boolean {
-    const { options } = this.#state
+    const { options, isOutbound } = this.#state
     if (this.#local === undefined || this.#local.has(id)) return false
-    return this.#contacts.isPlanned(id) || siteOf(address, '') !== siteOf(options.address, options.zone)
+    return this.#contacts.isPlanned(id) || siteOf(address, '') !== siteOf(options.address, isOutbound ? '' : options.zone)
   }
 
   /** Connects to the origin for a run that no neighbour has. Attempts are rate-limited. */
@@ -157,8 +163,8 @@ export class Neighbourhood {
   nameOthers(): void {
     const { neighbours, random } = this.#state
     const live: NamedPeer[] = []
-    for (const { id, address, isOrigin, isOutbound } of neighbours.values())
-      if (address !== undefined && !isOrigin && !isOutbound) live.push({ id, address })
+    for (const { id, address, isOrigin } of neighbours.values())
+      if (address !== undefined && !isOrigin && !isOutboundAddress(address)) live.push({ id, address })
     for (const neighbour of neighbours.values()) {
       const others = random.shuffle(live.filter((peer) => peer.id !== neighbour.id)).slice(0, MAX_NAMED_PEERS)
       if (others.length > 0) this.#state.send(neighbour.id, { type: 'peers', peers: others })
@@ -180,7 +186,7 @@ export class Neighbourhood {
   #makeRoom(now: number): boolean {
     let idlest: Neighbour | undefined
     for (const neighbour of this.#state.neighbours.values()) {
-      if (!neighbour.isOutbound && this.#isIdle(neighbour) && neighbour.activeAt < (idlest?.activeAt ?? Infinity)) idlest = neighbour
+      if (!neighbour.isSupplied && this.#isIdle(neighbour) && neighbour.activeAt < (idlest?.activeAt ?? Infinity)) idlest = neighbour
     }
     if (idlest !== undefined) this.#dismiss(idlest, now)
     return idlest !== undefined

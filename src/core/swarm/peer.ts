@@ -65,6 +65,8 @@ export class SwarmPeer {
   #seeding: SuperSeeding | undefined
   /** Neighbours that want something sent unasked. */
   #children: Neighbour[] = []
+  /** The most chunks that a neighbour other than the origin has announced. */
+  #leadChunks = 0
   #reuseAskedTo = 0
   #haveBytes = 0
   #receivedBytes = 0
@@ -131,6 +133,11 @@ export class SwarmPeer {
   /** Chunks below this are not wanted here. */
   get wantedFrom(): number {
     return this.#state.wantedFrom
+  }
+
+  /** See `Pace.stretch`. */
+  get stretch(): number {
+    return this.#state.pace.stretch
   }
 
   get isMesh(): boolean {
@@ -276,9 +283,9 @@ export class SwarmPeer {
     return range
   }
 
-  /** The origin's parts that apply to a neighbour. An outbound one is served in full, and its chunks do not count as handed out. */
-  #originFor({ isOutbound }: Neighbour): { readonly handOut?: HandOut | undefined; readonly seeding?: SuperSeeding | undefined } {
-    return isOutbound ? {} : { handOut: this.#handOut, seeding: this.#seeding }
+  /** The origin's parts that apply to a neighbour. A supplied one is served in full, and its chunks do not count as handed out. */
+  #originFor({ isSupplied }: Neighbour): { readonly handOut?: HandOut | undefined; readonly seeding?: SuperSeeding | undefined } {
+    return isSupplied ? {} : { handOut: this.#handOut, seeding: this.#seeding }
   }
 
   // ---- neighbours ----
@@ -302,9 +309,7 @@ export class SwarmPeer {
     this.#downloads.withdrawFrom(neighbour)
     // A silent parent is reported only for a short while. In a partition, thousands of peers would otherwise keep reporting at each tick.
     if (neighbour.mask === 0 || now - neighbour.silentSince > SETTLING_MS) return
-    // An outbound peer does not report its silent parent as lost, because an outbound site never tries a lost machine again.
-    if (this.#state.isOutbound) this.#announcements.announceSoon(now)
-    else this.#announcements.reportLost(neighbour.id, now)
+    this.#announcements.reportLost(neighbour.id, now)
   }
 
   #plan(plan: PlanMessage, now: number): void {
@@ -324,7 +329,7 @@ export class SwarmPeer {
 
   /** The tracker on this node has sent a plan. */
   #planned({ to, plan, rank = 0 }: Extract<PeerInput, { type: 'planned' }>, now: number): void {
-    if (plan.mesh !== undefined) {
+    if (plan.mesh !== undefined && rank < Infinity) {
       this.#seeding ??= new SuperSeeding(this.#state, this.#announcements, this.#handOut?.released ?? new Bitfield(0), now)
       this.#handOut = undefined
       this.#useMesh()
@@ -337,7 +342,7 @@ export class SwarmPeer {
     plan.parents.forEach((parent, stripe) => (mask |= plan.peers[parent]?.id === this.options.id ? 1 << stripe : 0))
     const neighbour = this.#state.neighbours.get(to)
     if (neighbour !== undefined) neighbour.isLeaf = rank > 0
-    if (this.#seeding === undefined || mask === 0 || neighbour?.isOutbound === true) neighbour?.narrow(mask)
+    if (this.#seeding === undefined || mask === 0 || neighbour?.isSupplied === true) neighbour?.narrow(mask)
   }
 
   #useTrees(now: number): void {
@@ -476,7 +481,11 @@ export class SwarmPeer {
     if (neighbour.isOrigin) neighbour.pausedUntil = 0
     seeding?.announced(neighbour, ranges, now)
     if (ranges.length > 0) pace.begun(now)
-    if (!isFirst) pace.announced(availability.seenRuns - seenRuns, now)
+    const leadChunks = neighbour.isOrigin ? 0 : Math.max(0, neighbour.announced.count - this.#leadChunks)
+    this.#leadChunks += leadChunks
+    // A site's mesh has seen all runs at its supplier from the start, so there the leading neighbour shows the pace.
+    const newRuns = this.#state.isOutbound && this.isMesh ? leadChunks / this.runChunks : availability.seenRuns - seenRuns
+    if (!isFirst) pace.announced(newRuns, now)
     if (!this.isDone) this.#downloads.announced(now)
   }
 
@@ -595,7 +604,7 @@ export class SwarmPeer {
     this.#announcements.gained(firstChunk, count, now)
     for (const child of this.#children) {
       if (child === from || child.subscription === undefined) continue
-      if (this.#seeding === undefined || child.isOutbound) pushFresh(child, child.subscription, firstChunk, count, now)
+      if (this.#seeding === undefined || child.isSupplied) pushFresh(child, child.subscription, firstChunk, count, now)
       if (!child.isOffered) this.#state.offer(child)
       else if (child.hasFresh() && this.#state.strategy.reporting.queued?.(child, now)) this.#announcements.announceSoon(now)
     }

@@ -30,7 +30,7 @@ export class MeshReporting implements Reporting {
 
   /** The neighbours that lack the new run and have waited longest. */
   toTellEarly(untold: Neighbour[], newestChunk: number, now: number): Neighbour[] {
-    const waiting = untold.filter((one) => !one.isOrigin && !one.isOutbound && !one.announced.has(newestChunk))
+    const waiting = untold.filter((one) => !one.isOrigin && !one.isSupplied && !one.announced.has(newestChunk))
     const count = Math.floor(this.#dueNeighbours)
     this.#dueNeighbours -= count
     this.#toldAt = now

@@ -96,7 +96,8 @@ export class SiteLink {
     if (now - (this.#claimedAt.get(run) ?? -Infinity) < this.#overdueMs(MIN_CLAIM_MS) || this.#isAtSite(run, now)) return Infinity
     const ageMs = now - availability.seenAt(run)
     if (this.#gateways === undefined) {
-      const waitedMs = this.#isSparing ? Math.min(ageMs, now - this.#servedAt) : ageMs
+      // The supplier of an outbound site announces all runs at once, so their age says nothing.
+      const waitedMs = this.#isSparing || this.#state.isOutbound ? Math.min(ageMs, now - this.#servedAt) : ageMs
       return waitedMs < this.#overdueMs(MIN_STUCK_MS) ? Infinity : 0
     }
     const own = hashUnits(options.id, run)
@@ -118,9 +119,13 @@ export class SiteLink {
    * Takes runs that were just requested from another site, and tells the neighbours at this site which of them are the site's first copy.
    */
   claim(runs: readonly number[], now: number): void {
+    const { isOutbound, uplinkWaitMs } = this.#state
+    // A strong supplier lets each gateway fetch first copies at its full rate. On a thin uplink, so many claims would only queue up.
+    if (isOutbound && uplinkWaitMs > TURN_MS * this.#state.pace.stretch) return
     const ranges = this.#state.rangesOf(runs.filter((run) => !this.#isAtSite(run, now)))
     for (const { id, isRemote, isOrigin, isOlder } of ranges.length > 0 ? this.#state.neighbours.values() : [])
-      if (!isRemote && !isOrigin && !isOlder) this.#state.send(id, { type: 'withheld', ranges })
+      if (!isRemote && !isOrigin && !isOlder && (!isOutbound || this.#gateways?.includes(id) !== false))
+        this.#state.send(id, { type: 'withheld', ranges })
   }
 
   /**

@@ -8,6 +8,7 @@
 import type { Bitfield } from '../../lib/bitfield.ts'
 import { RecentRate } from '../../lib/recent-rate.ts'
 import type { Announcements } from '../announcements.ts'
+import { THIN_SHARE } from '../judging/measures.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
 import { mergeRanges, splitRanges, type Ranges } from '../ranges.ts'
@@ -25,6 +26,8 @@ const PATIENCE_RUN_MS = 100
  */
 const BEHIND_SHARE = 0.7
 const BEHIND_PATIENCE = 0.2
+/** If even the leader has less than this share of the released chunks, the peers live on repeats, and one that lags needs them most. */
+const LEAD_SHARE = 0.4
 /**
  * The link has capacity to spare while it carries less than `IDLE_SHARE` of its peak. Delays cannot tell that, because the kernel lets a
  * new flow pass the queues of the others. A rate fades with `RATE_MS`, and the peak with `PEAK_MS`.
@@ -72,6 +75,8 @@ export class SuperSeeding {
   readonly #rate: RecentRate = new RecentRate(RATE_MS, PEAK_MS)
   readonly #startedAt: number
   #newInTurn = 0
+  /** The most chunks that a subscriber has, while it waits for new runs; otherwise 0. */
+  #leadChunks = 0
 
   /** Withdraws the origin's announcements. `released` are the chunks that it has handed out to trees. */
   constructor(state: PeerState, announcements: Announcements, released: Bitfield, now: number) {
@@ -91,7 +96,7 @@ export class SuperSeeding {
   /** The next range for a neighbour whose link has room, of `most` chunks at most. */
   next(neighbour: Neighbour, now: number, most: number = Infinity, uplinkWaitMs: number = 0): ChunkRange | undefined {
     const { have, runChunks } = this.#state
-    if (uplinkWaitMs > FULL_WAIT_MS) this.#rate.peak = Math.min(this.#rate.peak, this.#rate.at(now) / IDLE_SHARE)
+    if (uplinkWaitMs > this.#rate.stretch * FULL_WAIT_MS) this.#rate.peak = Math.min(this.#rate.peak, this.#rate.at(now) / IDLE_SHARE)
     const take = (ranges: number[]): ChunkRange | undefined => takeAsked(ranges, neighbour.served, have, runChunks, most)
     let range = take(this.#begun.get(neighbour) ?? [])
     // A reader may ask for a run before it is handed out.
@@ -154,15 +159,20 @@ export class SuperSeeding {
 
   /** Whether a better-ranked peer for which `isWaiting` is true waits for its turn on the link. */
   #isOutranked(neighbour: Neighbour, isWaiting: (other: Neighbour) => boolean): boolean {
-    const rank = this.ranks.get(neighbour.id) ?? 0
+    const rank = this.#rankOf(neighbour)
     for (const other of rank === 0 ? [] : this.#state.neighbours.values())
-      if (other.isOffered && !other.isOutbound && isWaiting(other) && (this.ranks.get(other.id) ?? 0) < rank) return true
+      if (other.isOffered && !other.isSupplied && isWaiting(other) && this.#rankOf(other) < rank) return true
     return false
+  }
+
+  /** A peer that lags far behind would take long to receive a run, and so to pass it on. */
+  #rankOf({ id, announced }: Neighbour): number {
+    return (this.ranks.get(id) ?? 0) + (announced.count < THIN_SHARE * this.#leadChunks ? 2 : 0)
   }
 
   #hasSpare(now: number): boolean {
     // The peak was measured just after a run was sent, so one run is added to the current rate too. That matters on slow links.
-    return this.#rate.at(now) + this.#state.runChunks / RATE_MS <= IDLE_SHARE * this.#rate.peak
+    return this.#rate.at(now) + this.#state.runChunks / RATE_MS / this.#rate.stretch <= IDLE_SHARE * this.#rate.peak
   }
 
   #mayRepeat(now: number): boolean {
@@ -210,10 +220,14 @@ export class SuperSeeding {
 
   tick(now: number): void {
     const { have, neighbours, pace } = this.#state
+    this.#rate.stretch = pace.stretch
     if (have.count !== this.#haveCount) this.#grownAt = now
     this.#earlierCount = this.#haveCount
     this.#haveCount = have.count
-    const subscribers = [...neighbours.values()].filter(({ isChild, isOutbound }) => isChild && !isOutbound)
+    const subscribers = [...neighbours.values()].filter(({ isChild, isSupplied }) => isChild && !isSupplied)
+    const hasNew = this.released.count < have.count
+    const leadChunks = Math.max(0, ...subscribers.map(({ announced }) => announced.count))
+    this.#leadChunks = leadChunks >= LEAD_SHARE * this.released.count && hasNew ? leadChunks : 0
     const spread = subscribers.reduce((sum, { announced }) => sum + announced.count, 0) / subscribers.length / this.released.count
     const young = this.#hidden.findIndex(({ at }) => now - at < (spread < BEHIND_SHARE ? BEHIND_PATIENCE : 1) * this.#patienceMs)
     const due = this.#mayRepeat(now) && now - this.#multicastAt > MULTICAST_MS ? this.#hidden.splice(0, young < 0 ? Infinity : young) : []
@@ -224,6 +238,7 @@ export class SuperSeeding {
       this.withhold(neighbour, withheld)
       tripMs = Math.min(tripMs, neighbour.tripMs)
     }
-    this.#patienceMs = PATIENCE_MS + PATIENCE_TRIPS * (tripMs < Infinity ? tripMs : 0) + PATIENCE_RUN_MS * pace.slowness
+    this.#patienceMs =
+      (hasNew ? pace.stretch : 1) * PATIENCE_MS + PATIENCE_TRIPS * (tripMs < Infinity ? tripMs : 0) + PATIENCE_RUN_MS * pace.slowness
   }
 }

@@ -4,7 +4,7 @@ import * as fc from 'fast-check'
 import { Random } from '../../lib/random.ts'
 import type { AnnounceMessage } from '../frames.ts'
 import { MeshPlan, type MeshNode } from './mesh-plan.ts'
-import { siteOf } from './sites.ts'
+import { siteOf } from '../../lib/site.ts'
 import { DEFAULT_TRACKER_LIMITS } from './tracker-types.ts'
 import type { TrackedPeer } from './tracker-types.ts'
 

@@ -6,8 +6,9 @@
  * random neighbours at its own site. The roles go to the peers that send the most, and those get more neighbours (`upload-shares.ts`).
  * docs/specs/02-swarm.md §6.
  */
+import { siteOf } from '../../lib/site.ts'
 import type { AnnounceMessage, PlanMessage } from '../frames.ts'
-import { GATEWAYS, RACK_PEERS, siteOf, Sites } from './sites.ts'
+import { GATEWAYS, RACK_PEERS, Sites } from './sites.ts'
 import type { TrackedPeer, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 import { UploadShares, type Uploader } from './upload-shares.ts'
 

@@ -38,7 +38,8 @@ export class Feed {
   supplier: Supplier | undefined
   /** If the origin supplies this site: an ordinary peer to which the site can turn when the origin is lost, and the tracker with it. */
   spare: Supplier | undefined
-  /** The bytes of the site's leading machine. */
+  /** The leading machine among those that lack chunks, and its bytes. */
+  lead = ''
   haveBytes = 0
   /** Bytes per ms in the last period; 0 until the first period with this supplier ends. */
   rate = 0
@@ -54,7 +55,7 @@ export class Feed {
 }
 
 export class SiteSuppliers {
-  readonly #origin: Supplier
+  readonly origin: Supplier
   /** The site of an origin that is outbound itself. */
   readonly #home: string | undefined
   readonly #staleBytes: number
@@ -67,16 +68,7 @@ export class SiteSuppliers {
 
   /** @param moved called when a site has got another supplier, or another spare one */
   constructor({ originId, originAddress, originZone, runBytes, random }: TrackerOptions, moved: (feed: Feed) => void) {
-    this.#origin = {
-      id: originId,
-      address: originAddress,
-      haveBytes: Infinity,
-      sites: 0,
-      rate: 0,
-      leftRate: 0,
-      isTried: false,
-      isWaiting: false,
-    }
+    this.origin = newSupplier({ id: originId, address: originAddress, haveBytes: Infinity })
     this.#home = isOutboundAddress(originAddress) ? originZone : undefined
     this.#staleBytes = STALE_RUNS * runBytes
     this.#random = random
@@ -85,25 +77,21 @@ export class SiteSuppliers {
 
   /** The bytes of the sites that ordinary peers supply; undefined if they supply none. */
   get givenBytes(): number | undefined {
-    const given = [...this.#feeds].filter(({ supplier }) => supplier !== this.#origin)
+    const given = [...this.#feeds].filter(({ supplier }) => supplier !== this.origin)
     return given.length === 0 ? undefined : given.reduce((sum, { haveBytes }) => sum + haveBytes, 0)
-  }
-
-  noteOrigin(haveBytes: number): void {
-    this.#origin.haveBytes = haveBytes
   }
 
   /** Notes an ordinary peer's progress. A new peer takes over its share of the sites that are not ahead of it. */
   note({ id, address, haveBytes }: TrackedPeer): void {
     const known = this.#peers.get(id)
     if (known !== undefined) return void (known.haveBytes = haveBytes)
-    const added = { id, address, haveBytes, sites: 0, rate: 0, leftRate: 0, isTried: false, isWaiting: false }
+    const added = newSupplier({ id, address, haveBytes })
     this.#peers.set(id, added)
     for (const feed of this.#feeds) {
-      const isOnThinOrigin = this.#home !== undefined && feed.supplier === this.#origin
+      const isOnThinOrigin = this.#home !== undefined && feed.supplier === this.origin
       const isDue = isOnThinOrigin || (this.#isLevel(added, feed) && this.#loadOf(feed.supplier!) > added.sites + 1)
       if (isDue && feed.zone !== this.#home) this.#move(feed, added)
-      else if (feed.supplier === this.#origin && feed.spare === undefined) this.#chooseSpare(feed)
+      else if (feed.supplier === this.origin && feed.spare === undefined) this.#chooseSpare(feed)
     }
   }
 
@@ -148,9 +136,9 @@ export class SiteSuppliers {
     this.assign(feed)
   }
 
-  /** Ends a site's period if that is due, and then moves the site if another supplier promises more. */
-  measure(feed: Feed, now: number): void {
-    const { supplier, haveBytes } = feed
+  /** Takes the progress of a site's leading machine. At the end of a period, moves the site if another supplier promises more. */
+  measure(feed: Feed, { id, haveBytes }: TrackedPeer, now: number): void {
+    const { supplier } = Object.assign(feed, { lead: id, haveBytes })
     const { at, bytes } = (feed.mark ??= { at: now, bytes: haveBytes })
     if (supplier === undefined || now - at < feed.periodMs) return
     feed.mark = { at: now, bytes: haveBytes }
@@ -159,7 +147,7 @@ export class SiteSuppliers {
     supplier.isWaiting = supplier.haveBytes < haveBytes + this.#staleBytes
     this.#setRate(feed, rate)
     // A site that is about to have everything gains nothing by a move.
-    if (haveBytes + rate * PERIOD_MS >= this.#origin.haveBytes) return
+    if (haveBytes + rate * PERIOD_MS >= this.origin.haveBytes) return
     const better = this.#betterFor(feed, Math.max(rate, capacityOf(supplier) / supplier.sites))
     if (better === undefined) return
     feed.periodMs = Math.min(MAX_PERIOD_MS, 2 * feed.periodMs)
@@ -172,18 +160,18 @@ export class SiteSuppliers {
    */
   #betterFor(feed: Feed, rate: number): Supplier | undefined {
     const others = this.#candidates(feed).filter((one) => one !== feed.supplier && this.#isLevel(one, feed))
-    const tried = others.filter((one) => one.isTried && one !== this.#origin)
+    const tried = others.filter((one) => one.isTried && one !== this.origin)
     const usual = tried.length === 0 ? Infinity : tried.reduce((sum, one) => sum + capacityOf(one), 0) / tried.length
-    const promiseOf = (one: Supplier): number => (one.isTried ? capacityOf(one) / (one.sites + 1) : one === this.#origin ? Infinity : usual)
+    const promiseOf = (one: Supplier): number => (one.isTried ? capacityOf(one) / (one.sites + 1) : one === this.origin ? Infinity : usual)
     return others.filter((one) => promiseOf(one) > GAIN * rate).sort((a, b) => promiseOf(b) - promiseOf(a) || 0)[0]
   }
 
   /** An outbound origin supplies its own site, and other sites only if no ordinary peer can. */
   #candidates({ zone, lost }: Feed): Supplier[] {
     const peers = [...this.#peers.values()].filter((one) => !lost.has(one))
-    const mayUseOrigin = !lost.has(this.#origin) && (this.#home === undefined || zone === this.#home)
-    if (peers.length === 0 || (mayUseOrigin && zone === this.#home)) return [this.#origin]
-    return mayUseOrigin ? [...peers, this.#origin] : peers
+    const mayUseOrigin = !lost.has(this.origin) && (this.#home === undefined || zone === this.#home)
+    if (peers.length === 0 || (mayUseOrigin && zone === this.#home)) return [this.origin]
+    return mayUseOrigin ? [...peers, this.origin] : peers
   }
 
   #isLevel(supplier: Supplier, feed: Feed): boolean {
@@ -192,7 +180,7 @@ export class SiteSuppliers {
 
   /** The number of copies that a supplier sends: one for each site, and for the origin one more to the ordinary peers. */
   #loadOf(supplier: Supplier): number {
-    return supplier.sites + (supplier === this.#origin ? 1 : 0)
+    return supplier.sites + (supplier === this.origin ? 1 : 0)
   }
 
   #move(feed: Feed, to: Supplier): void {
@@ -205,7 +193,7 @@ export class SiteSuppliers {
   }
 
   #chooseSpare(feed: Feed): void {
-    feed.spare = feed.supplier === this.#origin && this.#peers.size > 0 ? this.#random.pick([...this.#peers.values()]) : undefined
+    feed.spare = feed.supplier === this.origin && this.#peers.size > 0 ? this.#random.pick([...this.#peers.values()]) : undefined
     this.#moved(feed)
   }
 
@@ -213,6 +201,10 @@ export class SiteSuppliers {
     feed.supplier!.rate += rate - feed.rate
     feed.rate = rate
   }
+}
+
+function newSupplier(peer: Pick<Supplier, 'id' | 'address' | 'haveBytes'>): Supplier {
+  return { ...peer, sites: 0, rate: 0, leftRate: 0, isTried: false, isWaiting: false }
 }
 
 /** The rate that a supplier is thought to have for all its sites, bytes per ms. */

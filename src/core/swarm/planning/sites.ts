@@ -5,6 +5,7 @@
  * other and far from the origin, because they then share the long path. Subnets near the origin may be racks with thin links of their own.
  * They are merged only if they have few peers and another site is far. docs/specs/02-swarm.md §6.
  */
+import { siteOf } from '../../lib/site.ts'
 
 /** The longest round trip within a site, and the shortest from the origin to a site that is far, ms. */
 export const NEAR_MS = 1
@@ -56,11 +57,4 @@ export class Sites {
 
 function isFar({ pathMs = 0 }: Site): boolean {
   return pathMs >= FAR_MS
-}
-
-/** A peer's site before any merging: its zone if it has one, and otherwise its IPv4 /24 or its IPv6 /64. */
-export function siteOf(address: string, zone: string): string {
-  if (zone !== '') return `zone ${zone}`
-  const host = address.slice(0, address.lastIndexOf(':'))
-  return (/^\d+\.\d+\.\d+\./.exec(host) ?? /^\[(?:[\da-f]+:){0,4}/i.exec(host))?.[0] ?? ''
 }

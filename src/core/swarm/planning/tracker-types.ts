@@ -21,7 +21,10 @@ export interface TrackerOutput {
   readonly type: 'plan'
   readonly to: string
   readonly message: PlanMessage
-  /** How well the peer suits new runs: 0 is the best, and a leaf of the trees has 1. The driver passes it on with `planned`. */
+  /**
+   * How well the peer suits new runs: 0 is the best, a leaf of the trees has 1, and an outbound peer Infinity. The driver passes it on
+   * with `planned`.
+   */
   readonly rank?: number
 }
 

@@ -4,8 +4,8 @@
  * A peer that loses its parent, or to which a stripe comes late, gets another one.
  * docs/specs/02-swarm.md §6.
  */
+import { siteOf } from '../../lib/site.ts'
 import type { AnnounceMessage, PeerAddress, PlanMessage } from '../frames.ts'
-import { siteOf } from './sites.ts'
 import { StripeForest, type ForestNode } from './stripe-forest.ts'
 import type { TrackedPeer, TrackerLimits, TrackerOptions, TrackerOutput } from './tracker-types.ts'
 

@@ -2,7 +2,7 @@
  * Finds the parent that holds up a peer, by comparing the peer's stripes over a period. docs/specs/02-swarm.md §5.
  *
  * A failing machine starves one stripe of its whole subtree, and only its own children should name it. A parent further down passes on
- * all that it has of the stripe, and still gains the other stripe. So a parent is to blame if it is not connected, or keeps runs back, or
+ * all that it has of the stripe, and still gains the other stripe. So a parent is to blame if it keeps runs back, or
  * gains little itself. A slow line or a slow downlink here slows both stripes alike, and blames nobody.
  */
 import { PERIOD_RUNS, PERIODS, STARVED_SHARE, THIN_SHARE } from '../judging/measures.ts'
@@ -31,8 +31,6 @@ export class FailingParents {
   /** The rate of the best stripe in the last period, chunks per ms; 0 in the first period. */
   #rate = 0
   #failing: string[] = []
-  /** Since when only one of the parents is connected. */
-  #halfConnectedAt = Infinity
 
   constructor(state: PeerState) {
     this.#state = state
@@ -42,15 +40,11 @@ export class FailingParents {
   reset(): void {
     this.#tallies = []
     this.#failing = []
-    this.#halfConnectedAt = Infinity
   }
 
-  /** The parents that have failed in a period since the last call, or whose dial takes a period longer than the other parent's. */
-  take(now: number): string[] {
-    const { parents, neighbours, isDone } = this.#state
-    const absent = parents.flatMap((id) => (isDone || id === undefined || neighbours.has(id) ? [] : id))
-    this.#halfConnectedAt = absent.length === 1 ? Math.min(now, this.#halfConnectedAt) : Infinity
-    return [...this.#failing.splice(0), ...(now - this.#halfConnectedAt >= PERIOD_MS ? absent : [])]
+  /** The parents that have failed in a period since the last call. */
+  take(): string[] {
+    return this.#failing.splice(0)
   }
 
   /** Chunks came from a neighbour. Returns whether a period has ended in which a parent failed. */

@@ -109,7 +109,7 @@ export class HandOut {
 
 /** Withholds from a new subscriber the chunks that were handed out before it came, if their receivers are still there to relay them. */
 export function withhold(state: PeerState, released: Bitfield, neighbour: Neighbour): void {
-  const others = [...state.neighbours.values()].filter((other) => other !== neighbour && !other.isOutbound && !other.isLeaf)
+  const others = [...state.neighbours.values()].filter((other) => other !== neighbour && !other.isSupplied && !other.isLeaf)
   const ranges: number[] = []
   const { served } = neighbour
   for (let chunk = released.nextSet(0); chunk < released.length; chunk = released.nextSet(chunk + 1)) {

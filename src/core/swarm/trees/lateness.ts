@@ -140,7 +140,6 @@ export class Lateness {
   /** Whether a neighbour that is not a parent has finished, and so has an uplink to spare. */
   #isLeftBehind(): boolean {
     const state = this.#state
-    if (state.isOutbound) return false
     for (const one of state.neighbours.values()) if (!one.isOrigin && one.mask === 0 && state.isFull(one)) return true
     return false
   }
@@ -181,9 +180,7 @@ export class Lateness {
     if (state.isDone || state.parents.length === 0) return
     const lateMs = this.#lateMs(now)
     const isTail = this.isTail()
-    const isPatient = this.#isPatient()
     state.eachMissing(state.limits.pickWindowRuns, (run) => {
-      if (isPatient && now - (this.#arrivedAt[state.stripeOf(run)] ?? 0) <= STALL_MS * slowness) return
       const seenAt = state.availability.seenAt(run)
       if (seenAt === 0) {
         // No peer is known to have the run, so the trees are not to blame and the tracker need not hear of it.
@@ -202,15 +199,6 @@ export class Lateness {
       if (!isPending || isStill) this.#counts[stripe]!++
     })
     state.random.shuffle(this.#runs)
-  }
-
-  /**
-   * Whether no run counts as late while its stripe flows. In an outbound site a neighbour may be far ahead, and yet have no uplink to
-   * spare. The tracker replaces a slow parent there (`failing-parents.ts`).
-   */
-  #isPatient(): boolean {
-    const { isOutbound, options, content, have, runChunks } = this.#state
-    return isOutbound && options.isLive !== true && content.knownChunks - have.count > TAIL_RUNS * runChunks
   }
 
   /** Whether the parent could have sent a run for seconds and apparently never will. This works without any announcement of the run. */

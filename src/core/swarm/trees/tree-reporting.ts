@@ -1,5 +1,5 @@
 /** Reporting in trees: neighbours that make requests hear of new chunks early, and the tracker hears which peers hold up a tree. */
-import { THIN_SHARE } from '../judging/measures.ts'
+import { SETTLING_MS, THIN_SHARE } from '../judging/measures.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
 import type { Reporting } from '../strategy.ts'
@@ -17,7 +17,7 @@ const LOAD_PERIOD_MS = 500
 export class TreeReporting implements Reporting {
   readonly #state: PeerState
   readonly #lateness: Lateness
-  /** Undefined for a live content, whose stripes vary with its source, unless this peer is outbound. */
+  /** Undefined for a live content, whose stripes vary with its source. */
   readonly #failingParents: FailingParents | undefined
   #loadCheckedAt: number
   #isOverloaded = false
@@ -27,7 +27,7 @@ export class TreeReporting implements Reporting {
   constructor(state: PeerState, lateness: Lateness, now: number) {
     this.#state = state
     this.#lateness = lateness
-    this.#failingParents = state.isOutbound || state.options.isLive !== true ? new FailingParents(state) : undefined
+    this.#failingParents = state.options.isLive !== true ? new FailingParents(state) : undefined
     this.#loadCheckedAt = now
   }
 
@@ -45,8 +45,8 @@ export class TreeReporting implements Reporting {
   }
 
   queued(child: Neighbour, now: number): boolean {
-    const { isOutbound, pace } = this.#state
-    if (isOutbound || child.freshCount() < SLOW_CHILD_RUNS || now - child.freshSince < SLOW_CHILD_MS * pace.slowness) return false
+    const { pace } = this.#state
+    if (child.freshCount() < SLOW_CHILD_RUNS || now - child.freshSince < SLOW_CHILD_MS * pace.slowness) return false
     if (now - (this.#reportedAt.get(child.id) ?? -Infinity) < LOAD_PERIOD_MS * pace.slowness) return false
     this.#reportedAt.set(child.id, now)
     return true
@@ -61,13 +61,14 @@ export class TreeReporting implements Reporting {
    * child.
    */
   report(now: number): ReturnType<Reporting['report']> {
-    const { isDone, isOutbound, heldFrom, neighbours, parents } = this.#state
+    const { isDone, isOutbound, heldFrom, neighbours, pace, parents } = this.#state
     const isFetching = !isDone && heldFrom === Infinity
     const silent = parents.flatMap((id = '') => ((neighbours.get(id)?.silentSince ?? Infinity) <= now ? id : []))
-    // Only in an outbound site does a slow dial count. Elsewhere it is mostly due to a busy start, and other neighbours fill the gap.
-    const failing = [...(this.#failingParents?.take(now) ?? []).filter((id) => isOutbound || neighbours.has(id)), ...silent]
+    // In an outbound site a slow dial is often due to a firewall. Elsewhere it is mostly due to a busy start.
+    const isOverdue = (stripe: number): boolean => isOutbound && pace.hasArrivals && now - this.#lateness.changedAt(stripe) > SETTLING_MS
+    const absent = parents.flatMap((id, stripe) => (id !== undefined && !neighbours.has(id) && isOverdue(stripe) ? id : []))
+    const failing = [...(this.#failingParents?.take() ?? []).filter((id) => neighbours.has(id)), ...absent, ...silent]
     const late = isFetching ? this.#lateness.lateStripes() : []
-    if (isOutbound) return { lateStripes: late, slowPeers: failing }
     const lateStripes = [...parents.keys()].filter((stripe) => late.includes(stripe) || (isFetching && failing.includes(parents[stripe]!)))
     return { lateStripes, slowPeers: [...new Set([...(isFetching ? failing : silent), ...this.#slowPeers(now)])] }
   }
@@ -81,7 +82,7 @@ export class TreeReporting implements Reporting {
     const children: Neighbour[] = []
     for (const neighbour of this.#state.neighbours.values()) {
       // The line of an outbound site says nothing about the trees.
-      if (!neighbour.isChild || neighbour.isOutbound) continue
+      if (!neighbour.isChild || neighbour.isSupplied) continue
       // A child that has not cleared the waiting runs is not slow.
       if (neighbour.hasFresh() && neighbour.fresh[neighbour.freshHead]! >= neighbour.clearTo) continue
       children.push(neighbour)

@@ -26,7 +26,7 @@ import { LinkGather } from '../../../../core/swarm/links/link-gather.ts'
 import type { LinkIdentity, LinkMachine, LinkOutlet } from '../../../../core/swarm/links/link-machine.ts'
 import { MAX_QUEUED_BYTES } from '../../../../core/swarm/links/link-window.ts'
 import type { LinksMachine } from '../../../../core/swarm/links/links-machine.ts'
-import type { UplinkLoad } from '../../../../core/swarm/uplink.ts'
+import type { UplinkLoad, UplinkSender } from '../../../../core/swarm/uplink.ts'
 import { isWireError, type WireError } from '../../../../core/wire/wire-error.ts'
 import { affordable } from '../../../base/process-limits.ts'
 import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
@@ -434,8 +434,8 @@ export class Link implements LinkOutlet {
   }
 
   /** Call before a mesh sends. Returns the load of this node's uplink. */
-  meshLoad(now: number): UplinkLoad {
-    return this.#options.links.uplink.meshLoad(now)
+  loadFor(sender: UplinkSender, now: number): UplinkLoad | undefined {
+    return this.#options.links.uplink.loadFor(sender, now)
   }
 
   /** Whether more data may be sent now; if not, `onRoom` follows. */

@@ -385,7 +385,7 @@ export class Session implements SessionState {
     const share = this.compression.shareOn(link)
     const partBytes = Math.min(mostBytes, this.#partBytes(link)) / share
     const mostChunks = Math.ceil(partBytes / this.view.manifest.averageBytes)
-    const load = this.peer.isMesh ? link.meshLoad(now) : undefined
+    const load = link.loadFor(this.peer, now)
     const range = this.peer.nextUpload(link.name, now, load && { limitBytes: load.limitBytes / share, waitMs: load.waitMs }, mostChunks)
     if (range === undefined) return 0
     const { firstChunk, count } = range

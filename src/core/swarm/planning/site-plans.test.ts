@@ -41,7 +41,6 @@ class Swarm {
 test('a site gets each stripe once from outside, and no machine sends more than one copy', () => {
   const ids = Array.from({ length: 60 }, (_, machine) => `a.${machine}`)
   const swarm = new Swarm(ids.join(' '))
-  assert.deepEqual(swarm.parents('a.0', 'a.1', 'a.2'), ['origin,a.45', 'a.44,origin', 'a.0,a.37'])
   const parents = swarm.parents(...ids).flatMap((text) => text.split(','))
   assert.equal(parents.filter((id) => id === 'origin').length, 2)
   for (const id of ids) assert.ok(parents.filter((parent) => parent === id).length <= 2)
@@ -50,7 +49,7 @@ test('a site gets each stripe once from outside, and no machine sends more than 
 test('under random events no plan names an outbound peer of another site, and every stripe reaches every machine', () => {
   const random = new Random('events')
   const ids = ['p', 'q', 'r', ...['a', 'b'].flatMap((site) => Array.from({ length: 12 }, (_, machine) => `${site}.${machine}`))]
-  for (let round = 0; round < 4; round++) {
+  for (let round = 0; round < 12; round++) {
     const swarm = new Swarm(ids.join(' '))
     for (let step = 0; step < 200; step++) {
       swarm.now += 100
@@ -64,6 +63,10 @@ test('under random events no plan names an outbound peer of another site, and ev
         for (const peer of peers) assert.ok(!peer.id.includes('.') || peer.id[0] === to[0], `${to} was told of ${peer.id}`)
       for (const stripe of [0, 1]) {
         for (let at of lacking) {
+          if (swarm.plans.get(at)!.mesh !== undefined) {
+            assert.ok(present.has(swarm.plans.get(at)!.peers[0]!.id), `the supplier of ${at} is gone`)
+            continue
+          }
           for (let hops = 0; lacking.has(at); hops++) {
             assert.ok(hops < ids.length, `a circle at ${at}`)
             at = swarm.parents(at)[0]!.split(',')[stripe]!
@@ -110,46 +113,25 @@ test('an outbound origin supplies its own site, and others only until an ordinar
   assert.deepEqual(swarm.parents('a.0', 'b.0', 'c.0', 'd.0'), ['origin,origin', 'p,p', 'p,p', 'p,p'])
 })
 
-test('a machine that stays ahead of a root becomes the head, until the roots have caught up', () => {
-  const swarm = new Swarm('a.0 a.1 a.2 b.0 b.1')
-  for (const id of ['a.2', 'b.1']) swarm.announce(id, { haveBytes: 100 * RUN_BYTES })
-  for (swarm.now of [2000, 4000]) for (const id of ['a.0', 'b.0']) swarm.announce(id, { haveBytes: 10 * RUN_BYTES })
-  assert.deepEqual(swarm.parents('a.0', 'a.1', 'a.2'), ['a.2,a.1', 'a.0,a.2', 'origin,origin'])
-  assert.deepEqual(swarm.parents('b.0', 'b.1'), ['b.1,b.1', 'origin,origin'])
-  for (swarm.now of [5000, 7000]) swarm.announce('a.0', { haveBytes: 100 * RUN_BYTES })
-  assert.deepEqual(swarm.parents('a.0', 'a.2'), ['origin,a.1', 'a.0,a.1'])
-})
-
-test('a machine that joins with part of the content, or finds all of it on its disk, becomes the head at once', () => {
+test('a machine that finds the whole content on its disk replaces the supplier', () => {
   const swarm = new Swarm('a.0 a.1 a.2')
-  swarm.announce('a.3', { haveBytes: 100 * RUN_BYTES })
-  assert.deepEqual(swarm.parents('a.0', 'a.3'), ['a.3,a.1', 'origin,origin'])
   swarm.announce('a.2', COMPLETE)
-  assert.deepEqual(swarm.parents('a.0', 'a.3'), ['a.2,a.1', 'a.0,a.1'])
+  assert.doesNotMatch(swarm.parents('a.0', 'a.1').join(), /origin/)
 })
 
-test('a late stripe counts against the parent only if the child gains nothing, and the parent does not wait for it too', () => {
-  const swarm = new Swarm('a.0 a.1 a.2 a.3')
-  const late = { haveBytes: RUN_BYTES, lateStripes: [0] }
-  for (const id of ['a.2', 'a.3', 'a.3']) swarm.announce(id, late)
-  assert.deepEqual(swarm.parents('a.2', 'a.3'), ['a.0,a.3', 'a.2,a.1'])
-  swarm.announce('a.2', late)
-  assert.deepEqual(swarm.parents('a.1'), ['a.3,origin'])
-})
-
-test('a parent that is reported twice becomes a leaf; when there are two leaves, a leaf that keeps pace relays again', () => {
-  const ids = Array.from({ length: 9 }, (_, machine) => `a.${machine}`)
-  const swarm = new Swarm(ids.join(' '))
-  const relays = (id: string): boolean => swarm.parents(...ids).some((text) => text.includes(id))
-  swarm.announce('a.2', { slowPeers: ['a.0'] })
-  assert.ok(relays('a.0'))
-  swarm.announce('a.4', { slowPeers: ['a.0'] })
-  for (const id of ['a.3', 'a.5']) swarm.announce(id, { slowPeers: ['a.1'] })
-  assert.deepEqual(['a.0', 'a.1'].map(relays), [false, false])
-  for (const id of ['a.0', 'a.1']) swarm.announce(id)
-  swarm.now = 2000
-  for (const id of ['a.2', 'a.0', 'a.1']) swarm.announce(id, { haveBytes: (id === 'a.0' ? 2 : 20) * RUN_BYTES })
-  assert.deepEqual(['a.0', 'a.1'].map(relays), [false, true])
+test('each site is judged by itself: one slow machine becomes a leaf, and several make a mesh around the supplier', () => {
+  const [a, b] = ['a', 'b'].map((site) => Array.from({ length: 8 }, (_, machine) => `${site}.${machine}`)) as [string[], string[]]
+  const swarm = new Swarm(['p', 'q', ...a, ...b].join(' '))
+  for (let step = 1; step <= 7; step++, swarm.now += 200)
+    for (const id of [...a, ...b]) swarm.announce(id, { haveBytes: step * (/a.2|b.[246]/.test(id) ? 5 : 50) * RUN_BYTES })
+  assert.doesNotMatch(swarm.parents(...a).join(), /a\.2/)
+  assert.deepEqual([swarm.tracker.isMesh, swarm.plans.get('a.0')!.mesh], [false, undefined])
+  const outside = (): string[] =>
+    b.map((id) => swarm.plans.get(id)!).map(({ mesh, peers }) => mesh!.remote.map((at) => peers[at]!.id).join())
+  assert.deepEqual(new Set(outside()), new Set(['q,origin']))
+  assert.deepEqual(new Set(swarm.parents(...b)), new Set(['']))
+  swarm.handle({ type: 'gone', id: 'q' })
+  assert.deepEqual(new Set(outside()), new Set(['origin,p']))
 })
 
 test('in a site of 1,000 a machine that comes or goes changes few plans, and progress changes none', () => {
@@ -169,9 +151,9 @@ test('a machine that joins with the whole content replaces the supplier, unless 
   swarm.announce('a.1', COMPLETE)
   swarm.announce('a.0')
   assert.deepEqual(swarm.parents('a.0'), ['a.1,a.1'])
-  swarm.now = 3000
-  swarm.announce('a.0', { haveBytes: RUN_BYTES })
-  assert.deepEqual(swarm.parents('a.0'), ['origin,origin'])
+  for (swarm.now of [200, 3000]) swarm.announce('a.0', { haveBytes: RUN_BYTES })
+  const { mesh, peers } = swarm.plans.get('a.0')!
+  assert.deepEqual([mesh?.remote, peers[0]!.id], [[0], 'origin'])
 })
 
 test('machines that cannot reach each other are each supplied from outside', () => {
