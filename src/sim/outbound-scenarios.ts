@@ -6,7 +6,7 @@ import type { HostOptions, SiteOptions } from './network-host.ts'
 import { indexOf, type SwarmHost } from './swarm-host.ts'
 import { scenario, type Scenario, type Variation } from './swarm-scenarios.ts'
 import type { SwarmWorld } from './swarm-world.ts'
-import { bytesPerSec, link } from './uneven-scenarios.ts'
+import { bytesPerSec, link, UNEVEN_SCENARIOS } from './uneven-scenarios.ts'
 
 const LINE_MBITS = 20
 const LINE: SiteOptions = { bytesPerSec: bytesPerSec(LINE_MBITS), upBytesPerSec: bytesPerSec(2), latencyMs: 10, outbound: 'open' }
@@ -55,6 +55,14 @@ function hosts(name: string, what: string, machines: number, shape: Shape = {}):
   })
 }
 
+/** An uneven scenario whose peers are one outbound site, with a line that is no limit. The hosts of `--ssh` are such a site. */
+function asSite(name: string, within: number = 1.3): Scenario {
+  const given = UNEVEN_SCENARIOS.find((one) => one.name === name)!
+  const peers = given.options.peers.map((peer) => ({ ...peer, site: 's0' }))
+  const options = { ...given.options, peers, sites: { s0: { bytesPerSec: bytesPerSec(10_000), outbound: 'open' as const } } }
+  return { ...given, name: `site-${name}`, what: `the peers of ${name} as one outbound site`, within, options }
+}
+
 /** Schedules a fault for the first ordinary peer that supplies a shop. */
 function toSupplier(befall: (world: SwarmWorld, supplier: number) => void): Pick<Scenario, 'befall'> {
   const parentsOf = ({ isOutbound, peer }: SwarmHost): number[] => (isOutbound ? peer.parents.map((id) => indexOf(id!)) : [])
@@ -92,6 +100,13 @@ export const OUTBOUND_SCENARIOS: readonly Scenario[] = [
   shops('slow-complete', 'a machine that has the content already has 4 Mbit/s', {
     ...{ ...SLOW_ROOT, within: 1.35 },
     options: { hasContent: (peer) => peer === 0 },
+  }),
+  shops('resumed', 'the last machine of each shop has the first half already', {
+    ...{ within: 0.65, siteLinkAtMost: 0.6 },
+    options: { hasChunk: (peer, chunk, chunks) => peer % 3 === 2 && chunk < chunks / 2 },
+  }),
+  shops('large-mesh', 'every second of the 40 machines of one site sends with 4 Mbit/s, so they form a mesh', {
+    ...{ shops: 1, machines: 40, machine: (peer) => (peer % 2 === 0 ? LAN : link(100, 4)), within: 1.3 },
   }),
   shops('late', 'in each shop one machine joins at half of the time, and one when the first is complete', {
     within: 1.3,
@@ -142,9 +157,13 @@ export const OUTBOUND_SCENARIOS: readonly Scenario[] = [
   }),
   hosts('undialable', 'one of eight machines cannot be dialled', 8, { within: 1.25, options: { isUndialable: (peer) => peer === 3 } }),
   hosts('resumed', 'one of eight machines has the first half already', 8, {
-    originAtMost: 0.6,
+    // The origin's link is as quick as the others, so the mesh uses it too.
+    within: 1.15,
     options: { hasChunk: (peer, chunk, chunks) => peer === 5 && chunk < chunks / 2 },
   }),
+  ...['even', 'one-straggler', 'busy-uplinks', 'some-thin-uplinks', 'thin-uplinks', 'two-generations'].map((name) => asSite(name)),
+  ...['hubs-16', 'strong-origin', 'slow-roots'].map((name) => asSite(name)),
+  asSite('strong-origin-40', 1.8),
   shops('5000', '5,000 machines in 1,000 shops get 4 MB from the origin and two seeds that join last, with 1 Gbit/s each', {
     ...{ shops: 1000, machines: 5, origin: LAN, ordinary: [LAN, LAN], megabytes: 4, bound: 3000 / 1002 },
     ...{ within: 1.35, originAtMost: 400, isMesh: false },

@@ -39,6 +39,14 @@ export function uneven(
   })
 }
 
+/** A mesh in which every fourth peer sends with a tenth of the rate, so that all uplinks together are the limit. */
+function meshOf(receivers: number, megabytes: number, mbits: number, within: number = 1.4): Scenario {
+  return uneven(`mesh-${receivers}-at-${mbits}`, `${megabytes} MB at ${mbits} Mbit/s; a quarter of ${receivers} peers send with a tenth`, {
+    ...{ megabytes, receivers, bound: mbits * (0.775 + 1 / receivers), origin: link(mbits), within, isMesh: true },
+    peer: (peer) => link(mbits, peer % 4 === 1 ? mbits / 10 : mbits),
+  })
+}
+
 const isOdd = (peer: number): boolean => peer % 2 === 1
 const twoGenerations = { megabytes: 48, origin: link(40), peer: (peer: number) => link(isOdd(peer) ? 10 : 40) }
 const FAR_SITE = { bytesPerSec: bytesPerSec(10), latencyMs: 10 }
@@ -132,6 +140,9 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
     ...{ ...twoSites, receivers: 24, within: 1.3 },
     options: { sites: { s0: FAR_SITE, s1: FAR_SITE }, subnetHosts: 4 },
   }),
+  ...[8, 24, 200].map((receivers) => meshOf(receivers, 16, 20)),
+  meshOf(8, 5, 1, 1.65),
+  meshOf(24, 5, 1, 1.9),
   uneven('busy-origin-24', "the origin's uplink is the limit in a mesh of 24, and falls to half after 4 s", {
     // The origin sends 8 of the 24 MB before its rate falls.
     ...{ megabytes: 24, receivers: 24, bound: 9.56, origin: link(16), peer: (peer) => (isOdd(peer) ? link(20, 2) : link(80)) },

@@ -16,7 +16,17 @@ export async function checkKernels(context: Context): Promise<PartResult> {
 }
 
 /** Short scenarios with failures, loss and chance in them. */
-const SAMPLE_SCENARIOS = ['swarm/loss', 'swarm/one-straggler', 'swarm/growing', 'gossip/loss-30', 'gossip/starved', 'multicast/bursts-100']
+const SAMPLE_SCENARIOS = [
+  'swarm/loss',
+  'swarm/one-straggler',
+  'swarm/site-thin-uplinks',
+  'swarm/slow-3-of-24',
+  'swarm/mesh-8-at-1',
+  'swarm/growing',
+  'gossip/loss-30',
+  'gossip/starved',
+  'multicast/bursts-100',
+]
 /** These take a few seconds together, so the sample has all of their scenarios. */
 const CHEAP_GROUPS = ['priorities', 'paths']
 
