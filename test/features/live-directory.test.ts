@@ -18,12 +18,13 @@ test('while files come, go and grow, all that stay arrive; what was left out is 
   execFileSync('mkfifo', [path.join(spool, 'pipe')])
 
   let isOver = false
+  // No name is used twice. A file that is written anew while it is read counts as half rewritten, and is refused.
   const work = async (): Promise<void> => {
-    for (let i = 0; !isOver; i = (i + 1) % 9) {
+    for (let i = 0; !isOver; i++) {
       await appendFile(path.join(spool, 'log'), 'a line\n')
       await mkdir(path.join(spool, `job${i}`), { recursive: true })
       await writeFile(path.join(spool, `job${i}`, 'part'), 'x'.repeat(100_000))
-      await rm(path.join(spool, `job${(i + 5) % 9}`), { recursive: true, force: true })
+      await rm(path.join(spool, `job${i - 4}`), { recursive: true, force: true })
     }
   }
   const working = work()
