@@ -24,6 +24,8 @@ import { WayChoice } from './ssh-way-choice.ts'
 
 export interface SendingSettings extends HostSettings, Pick<DirectOrder, 'hook' | 'check'> {
   readonly way: 'direct' | 'auto'
+  /** If set, each host that can run the program takes the relayed way for this reason. */
+  readonly prefersAgent?: string | undefined
   readonly isTree: boolean
   readonly logins: Logins
   /** Gives the order to a temporary cluster of these hosts, and passes its events on. */
@@ -155,6 +157,8 @@ class HostSending {
     try {
       const direct = await this.#prepare()
       if (direct instanceof NeedsAgent) throw direct
+      const { prefersAgent } = this.#settings
+      if (prefersAgent !== undefined && mayChoose && typeof (await fitness.program()) === 'string') throw new RelayIsBetter(prefersAgent)
       const release = await direct.permits.take()
       const delivery = new DirectDelivery(shell, direct.order, this.#watchOf(name, mayChoose ? fitness : undefined, release))
       this.#report.endHost(name, await delivery.run().finally(release), 'direct', since)
