@@ -66,6 +66,11 @@ export class SendReport {
     this.#progress([{ name, state: 'receiving', haveBytes: (this.#source.totalBytes ?? leftBytes) - leftBytes }])
   }
 
+  /** Tells a person why the delivery makes no progress. */
+  notice(text: string): void {
+    this.#progress([], { notice: text })
+  }
+
   output(member: string, lines: string[]): void {
     this.#progress([], { output: { member, lines } })
   }
