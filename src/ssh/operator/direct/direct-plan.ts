@@ -13,6 +13,7 @@ import { needsChange } from '../../../outputs/phases/adjusting.ts'
 import type { PlannedEntry } from '../../../outputs/phases/planned-entries.ts'
 import * as rules from '../../../outputs/phases/step-rules.ts'
 import { findUnnamed } from '../../../outputs/spared.ts'
+import { findRace } from './direct-races.ts'
 import { DirectRemovals, type Removal } from './direct-removals.ts'
 import type { DirectSource, FileDigest } from './direct-source.ts'
 import type { HostDestination } from './host-destination.ts'
@@ -29,6 +30,8 @@ export interface DirectPlan extends Record<'dropped' | 'excluded', Delivered['en
   readonly steps: readonly Step[]
   /** The entries that go, the innermost first. */
   readonly removals: readonly Removal[]
+  /** Why another user could redirect the shell, if that runs as root and the plan changes something. It is worded to follow "because". */
+  readonly race: string | undefined
 }
 
 /** From `minFileBytes` on, hashing a file takes longer than the round trip in which its first `bytes` are compared. */
@@ -54,7 +57,7 @@ export async function planDirectly(shell: HostShell, destination: HostDestinatio
   await planner.inspect(planned, source, alike)
   const plan = { terms, destination, files, steps: await planner.steps(planned), removals: removals.all(), ...unnamed }
   checkFeasible(plan)
-  return plan
+  return { ...plan, race: await findRace(plan) }
 }
 
 /** The fields of a record that come from a file's digest. */
@@ -63,7 +66,7 @@ export function recordedOf({ hash, checksum }: FileDigest): Pick<DeliveredEntry,
 }
 
 /** Whether the login may not change the names in a directory, which is given as a step's home. */
-export function isLocked({ files, destination }: DirectPlan, home: string): boolean {
+export function isLocked({ files, destination }: Pick<DirectPlan, 'files' | 'destination'>, home: string): boolean {
   if (home === '') return destination.isParentLocked && destination.missingParent === undefined
   return files.locked.has(home.slice(files.name.length + 1))
 }
@@ -179,7 +182,7 @@ class Planner {
 }
 
 /** Refuses an owner that the login may not give files to, and finds the steps that only an agent can take. */
-function checkFeasible(plan: DirectPlan): void {
+function checkFeasible(plan: Omit<DirectPlan, 'race'>): void {
   const { terms, destination, files, steps, removals } = plan
   const { user, mounts } = destination
   const isRoot = user.uid === 0

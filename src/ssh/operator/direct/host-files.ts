@@ -123,6 +123,14 @@ export class HostFiles {
     this.attributed = answer.one('attributes').trim() === '' ? new Set(marked) : 'all'
   }
 
+  /** The first of some absolute paths that has an access control list, as far as the host's tools tell. Errors: ssh-lost. */
+  async findAccessList(paths: readonly string[]): Promise<string | undefined> {
+    if (paths.length === 0) return undefined
+    const asker = this.#destination.stat !== 'gnu' && this.#shell.tools.has('getfacl') ? 'getfacl -s -p' : 'ls -ldn'
+    const answer = await this.#shell.ask(READING, `say lists\n${onAll(asker, paths, '2>/dev/null')}`, { paths: paths.length })
+    return /^(?:# file: |\S{10}\+[^/]*)(\/.*)/m.exec(answer.one('lists'))?.[1]
+  }
+
   #pathsIn(answer: Answer, key: string): string[] {
     const top = this.wordOf('')
     return answer.all(key).flatMap((word) => (`${word}/`.startsWith(`${top}/`) ? word.slice(top.length + 1) : []))
