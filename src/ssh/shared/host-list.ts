@@ -17,6 +17,8 @@ export interface SshTarget {
   readonly host: string
   readonly user: string | undefined
   readonly port: number | undefined
+  /** Arguments of ssh from an inventory, such as a jump host. They go last, so that `--ssh-command` wins over them. */
+  readonly sshArguments?: readonly string[]
 }
 
 /** An entry of the list, and where it came from, such as "Line 3 of hosts.txt". */
@@ -25,6 +27,7 @@ export interface ListedHost {
   readonly where: string
   /** The name that an inventory gives the host. */
   readonly name?: string
+  readonly sshArguments?: readonly string[]
 }
 
 type Login = Omit<SshTarget, 'name'> & { readonly name?: string | undefined }
@@ -40,13 +43,15 @@ const MAX_NAME_CHARACTERS = 120
 /** The hosts in the order of the list, without repeats. Errors: usage. */
 export function targetsOf(listed: readonly ListedHost[]): SshTarget[] {
   const logins = new Map<string, Login>()
-  for (const { entry, where, name } of new Map(listed.map((one) => [one.entry, one])).values()) {
+  // One private address behind two jump hosts is two machines.
+  const distinct = new Map(listed.map((one) => [[one.entry, ...(one.sshArguments ?? [])].join('\0'), one]))
+  for (const { entry, where, name, sshArguments = [] } of distinct.values()) {
     if (entry.length > MAX_ENTRY_CHARACTERS) throw noHost(entry, where)
     for (const text of expanded(entry, where)) {
       const login = loginOf(text)
       if (login === undefined) throw noHost(entry, where)
-      const key = `${login.user ?? ''}@${login.host.toLowerCase()} ${login.port}`
-      if (!logins.has(key)) logins.set(key, { ...login, name })
+      const key = `${login.user ?? ''}@${login.host.toLowerCase()} ${login.port} ${sshArguments.join('\0')}`
+      if (!logins.has(key)) logins.set(key, { ...login, name, ...(sshArguments.length > 0 && { sshArguments }) })
       if (logins.size > MAX_HOSTS) throw tooMany()
     }
   }
