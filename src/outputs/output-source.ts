@@ -49,6 +49,8 @@ export interface RecentLooks {
   /** Real paths. */
   readonly paths: Paths
   readonly looks: Looks
+  /** When the first was taken, in milliseconds since 1970. */
+  readonly begunAt: number
 }
 
 /** The range of a content's bytes that belongs to one file. */

@@ -17,6 +17,7 @@
 import { basename, resolve } from 'node:path'
 import type { Tree } from '../core/content/tree.ts'
 import { LockLost } from './locks/destination-lock.ts'
+import { OVERTAKEN } from './locks/lock-holders.ts'
 import { OutputLock } from './locks/output-lock.ts'
 import { Commit } from './phases/commit.ts'
 import { canCopyExtendedAttributes } from './disk/extended-attributes.ts'
@@ -142,9 +143,13 @@ class Output {
     const warning = warningOfRemovals(job, plan)
     if (warning !== undefined) job.warnings.push(warning)
     // A delivery that changes nothing takes no lock, so programs that watch the destination notice nothing.
-    if (hasChanges(job, plan) && (await this.#lock.take()) && (this.#lock.hasWaited || !(await isCurrent(job, plan)))) return undefined
+    if (hasChanges(job, plan) && (await this.#lock.take())) {
+      // An early stage makes the whole directory, so the names that it writes to tell all.
+      const isDoubted = this.#lock.hasWaited || (this.#lock.mayHaveMissed && staged === undefined)
+      if (isDoubted || !(await isCurrent(job, plan))) return undefined
+    }
     if (hasChanges(job, plan) && meetsOthersFiles(job, plan) && (await this.#lock.wasAway()))
-      throw notWritable(shownPath(job, ''), 'another member has written to it while this one was away, perhaps a newer version; send again')
+      throw notWritable(shownPath(job, ''), OVERTAKEN)
     try {
       return await carryOut(job, plan, this.#lock, staged)
     } catch (error) {

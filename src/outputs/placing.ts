@@ -59,6 +59,8 @@ export interface OutputRequest {
 /** An agent, as the others that share a destination know it. */
 export interface LockOwner {
   readonly name: string
+  /** The name that a waiting writer is told, if it is not the member's. */
+  readonly shownName?: string | undefined
   /** Sixteen hex digits. No two running agents have the same, and a restart keeps them. */
   readonly id: string
 }

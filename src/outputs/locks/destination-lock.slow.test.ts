@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { clearLock, DestinationLock, LockLost, lockNameOf, lockOwnerOf, type LockTimes, type LockWishes } from './destination-lock.ts'
+import { clearLock, DestinationLock, LockLost, lockNameOf, lockOwnerOf, type LockWishes } from './destination-lock.ts'
+import type { LockTimes } from './lock-holders.ts'
+import { OutputLock } from './output-lock.ts'
 import { Directory } from '../disk/directory.ts'
 import { writeOutput } from '../output.ts'
 import { outputTurns } from '../place-turns.ts'
@@ -178,4 +180,35 @@ test('a member does not assume that the last holder of the lock wrote the files'
   const options = { overwrite: true, writer: last.writer, onWait: () => void lock.release() }
   const { files } = await writeOutput(treeOf({ a: 'v1' }), site, options, last.host)
   assert.deepEqual([files.found, files.writtenBy], [1, undefined])
+})
+
+test('a whole delivery between the plan of another one and its lock leaves no mix of the two', async (context) => {
+  const { site, members } = makeMembers(context)
+  const [slow, quick] = [members[0]!, members[1]!]
+  const options = { overwrite: true, placing: { delete: true } }
+  await writeOutput(treeOf({ kept: 'same' }), site, { ...options, writer: slow.writer }, slow.host)
+  const { take } = OutputLock.prototype
+  const overtake = async function (this: OutputLock): Promise<boolean> {
+    await writeOutput(treeOf({ kept: 'other', quick: '' }), site, { ...options, writer: quick.writer }, quick.host)
+    return take.call(this)
+  }
+  context.mock.method(OutputLock.prototype, 'take').mock.mockImplementationOnce(overtake)
+  await writeOutput(treeOf({ kept: 'same', slow: '' }), site, { ...options, writer: slow.writer }, slow.host)
+  assert.deepEqual([fs.readdirSync(site).toSorted(), fs.readFileSync(join(site, 'kept'), 'utf8')], [['kept', 'slow'], 'same'])
+})
+
+test('a writer waits for the one that has just created the directory', async (context) => {
+  const { site, members } = makeMembers(context)
+  const directory = await Directory.open(join(site, '..'))
+  context.after(() => directory.close())
+  const lock = new DestinationLock(directory, lockNameOf('site'), { ...members[0]!.writer, shownName: 'ann@laptop' }, { times: FROZEN })
+  await lock.take()
+  fs.mkdirSync(site)
+  const waits = new Set<string>()
+  const onWait = (holder: string): void => {
+    waits.add(holder)
+    void lock.release()
+  }
+  await writeOutput(treeOf({ a: 'v1' }), site, { overwrite: true, writer: members[1]!.writer, onWait }, members[1]!.host)
+  assert.deepEqual([[...waits], fs.readdirSync(site)], [['ann@laptop'], ['a']])
 })

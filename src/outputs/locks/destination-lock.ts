@@ -1,6 +1,6 @@
 /**
- * The lock by which members take turns at a destination that they share, as on NFS. It uses only mkdir, rename and rmdir, which are atomic
- * on every file server, and it compares no clocks.
+ * The lock by which writers take turns at a destination: members that share it, as on NFS, and commands over ssh. It uses only mkdir,
+ * rename and rmdir, which are atomic on every file server, and which a shell has too (ssh/operator/direct/host-lock.ts).
  *
  *   .polycast-lock-HASH/                the lock; HASH is made of the destination's name
  *   .polycast-lock-HASH/ID.BEAT.NAME/   its holder: the agent's id, a counter, and the member's name in base64url
@@ -18,17 +18,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToBytes } from '../../core/lib/path-bytes.ts'
 import { closing } from '../disk/closing.ts'
 import { Directory, namesIn } from '../disk/directory.ts'
+import { isOwn, STICKY } from '../disk/permissions.ts'
 import { errnoName, isGone } from '../failures.ts'
 import { nativePath } from '../native-path.ts'
 import type { LockOwner } from '../placing.ts'
-
-export interface LockTimes {
-  readonly beatMs: number
-  /** A holder counts as dead after this long without a beat. */
-  readonly deadMs: number
-  /** How long a member waits for a holder that gives way, and for a lock without an entry. */
-  readonly graceMs: number
-}
+import { holderEntry, LOCK_TIMES, lockModeIn, LockWatch, type LockTimes } from './lock-holders.ts'
 
 export interface LockWishes {
   /** The holder has not got its content yet. It does not wait, and it loses the lock to a member that has waited `graceMs`. */
@@ -37,12 +31,6 @@ export interface LockWishes {
   readonly onWait?: ((member: string) => void) | undefined
   readonly times?: LockTimes | undefined
 }
-
-const TIMES: LockTimes = { beatMs: 2000, deadMs: 20_000, graceMs: 3000 }
-const [FIRST_PAUSE_MS, MAX_PAUSE_MS] = [10, 1000]
-const MAX_NAME_BYTES = 64
-/** The beats of a holder that gives way begin with `early`. */
-const HOLDER = /^(?<id>[0-9a-f]{16})\.(?<early>early)?\d+\.(?<name>[\w-]*)$/
 
 /** Identifies an agent as a writer. The name alone is not enough, because a member of another cluster could have the same name. */
 export function lockOwnerOf(name: string, dataDirectory: string): LockOwner {
@@ -65,8 +53,6 @@ export class LockLost extends Error {}
 
 /** The lock of one destination, for one member. */
 export class DestinationLock {
-  /** The last other member that was seen to hold the lock. */
-  waitedFor: string | undefined
   /** Whether this process stood still for `deadMs` while it waited. */
   wasFrozen = false
   readonly #parent: Directory
@@ -74,6 +60,7 @@ export class DestinationLock {
   readonly #writer: LockOwner
   readonly #wishes: LockWishes
   readonly #times: LockTimes
+  readonly #watch: LockWatch
   #held: { readonly lock: Directory; entry: string; readonly timer: NodeJS.Timeout } | undefined
   #beats = 0
   #beating: Promise<boolean> = Promise.resolve(true)
@@ -84,7 +71,13 @@ export class DestinationLock {
     this.#name = name
     this.#writer = writer
     this.#wishes = wishes
-    this.#times = wishes.times ?? TIMES
+    this.#times = wishes.times ?? LOCK_TIMES
+    this.#watch = new LockWatch(writer.id, this.#times)
+  }
+
+  /** The last other member that was seen to hold the lock. */
+  get waitedFor(): string | undefined {
+    return this.#watch.holder
   }
 
   /**
@@ -92,19 +85,18 @@ export class DestinationLock {
    * on a full disk. The caller then goes on without one, and its own writes report such a cause.
    */
   async take(): Promise<'taken' | 'busy' | 'impossible'> {
-    const seen = new Map<string, number>()
-    for (let pauseMs = FIRST_PAUSE_MS; ;) {
+    for (;;) {
       const made = await this.#make().catch((error: unknown) => (errnoName(error) === 'EEXIST' || isGone(error) ? 'busy' : 'impossible'))
       if (made !== 'busy') return made
-      const state = await this.#removeDead(seen)
+      const state = await this.#removeDead()
       if (state === 'impossible') return state
       if (state === 'freed') continue
       if (this.#wishes.givesWay === true) return 'busy'
       this.#wishes.onWait?.(this.waitedFor ?? 'another member')
       const sleptAt = performance.now()
-      await sleep(pauseMs * (0.5 + Math.random() / 2))
+      const pauseMs = this.#watch.nextPauseMs()
+      await sleep(pauseMs)
       this.wasFrozen ||= performance.now() - sleptAt > pauseMs + this.#times.deadMs
-      pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS, this.#times.beatMs)
     }
   }
 
@@ -141,13 +133,12 @@ export class DestinationLock {
   }
 
   async #make(): Promise<'taken' | 'busy'> {
-    // Every member that may write to the directory must be able to remove a dead holder.
-    const mode = (await fs.promises.stat(this.#parent.at('.'))).mode & 0o777
-    await fs.promises.mkdir(this.#parent.at(this.#name), mode | 0o700)
+    const home = await fs.promises.stat(this.#parent.at('.'))
+    await fs.promises.mkdir(this.#parent.at(this.#name), lockModeIn(home.mode))
     const lock = await this.#parent.child(this.#name)
     const entry = this.#nextEntry()
     try {
-      if ((mode & 0o022) !== 0) await fs.promises.chmod(lock.at(''), mode | 0o700).catch(() => undefined) // not every file system has modes
+      await shareLock(lock, home).catch(() => undefined) // not every file system has modes and owners
       await fs.promises.mkdir(lock.at(entry), 0o700)
       // While the lock was still empty, another member may have removed it as abandoned and created it again. So this member holds it only
       // if its entry is the only one.
@@ -169,24 +160,16 @@ export class DestinationLock {
     await fs.promises.rmdir(this.#parent.at(this.#name)).catch(() => undefined) // another member has it by now
   }
 
-  /** Looks at the holders once. `seen` has the time at which each entry, and each holder that gives way, was first seen. */
-  async #removeDead(seen: Map<string, number>): Promise<'freed' | 'held' | 'impossible'> {
-    const { deadMs, graceMs } = this.#times
-    const now = performance.now()
-    const before = new Map(seen)
-    seen.clear()
-    const isSeenFor = (key: string, ms: number): boolean => now - seen.set(key, before.get(key) ?? now).get(key)! >= ms
+  /** Looks at the holders once. */
+  async #removeDead(): Promise<'freed' | 'held' | 'impossible'> {
     try {
       return await closing(this.#parent.child(this.#name), async (lock) => {
-        const entries = await namesIn(lock.at('.'))
-        const dead = entries.filter((entry) => {
-          const { id = entry, early, name } = HOLDER.exec(entry)?.groups ?? {}
-          if (id === this.#writer.id) return true
-          if (name !== undefined) this.waitedFor = Buffer.from(name, 'base64url').toString()
-          return early === undefined ? isSeenFor(entry, deadMs) : isSeenFor(id, graceMs)
-        })
+        // In a directory like /tmp any user can make a lock, but cannot replace this user's files.
+        const isSticky = ((await fs.promises.stat(this.#parent.at('.'))).mode & STICKY) !== 0
+        if (isSticky && !isOwn(await fs.promises.stat(lock.at('.')))) return 'impossible'
+        const { dead, isFree } = this.#watch.judge(await namesIn(lock.at('.')))
         for (const entry of dead) await fs.promises.rmdir(lock.at(entry))
-        if (dead.length < entries.length || (entries.length === 0 && !isSeenFor('', graceMs))) return 'held'
+        if (!isFree) return 'held'
         await fs.promises.rmdir(this.#parent.at(this.#name))
         return 'freed'
       })
@@ -194,19 +177,28 @@ export class DestinationLock {
       // The holder has just renewed or released the lock, or another member has just taken it.
       if (['ENOENT', 'ESTALE'].includes(errnoName(error) ?? '')) return (await this.#isParentThere()) ? 'held' : 'impossible'
       // Something else has the name, or this user may not remove the entry. That must not block the destination for good.
-      return isSeenFor('/', deadMs) ? 'impossible' : 'held'
+      return this.#watch.isStuck() ? 'impossible' : 'held'
     }
   }
 
   #nextEntry(): string {
-    const { id, name } = this.#writer
-    const beat = `${this.#wishes.givesWay === true ? 'early' : ''}${this.#beats++}`
-    return `${id}.${beat}.${Buffer.from(name).subarray(0, MAX_NAME_BYTES).toString('base64url')}`
+    return holderEntry(this.#writer, `${this.#wishes.givesWay === true ? 'early' : ''}${this.#beats++}`)
   }
 
   async #isParentThere(): Promise<boolean> {
     return ((await fs.promises.stat(this.#parent.at('.')).catch(() => undefined))?.nlink ?? 0) > 0
   }
+}
+
+/** Gives a new lock the rights of its directory, so that each user who may write there can remove a dead holder. */
+async function shareLock(lock: Directory, home: fs.Stats): Promise<void> {
+  const isShared = (home.mode & 0o022) !== 0 || (process.geteuid?.() === 0 && home.uid !== 0)
+  if (!isShared || (home.mode & STICKY) !== 0) return
+  // Another user may have put one of this user's directories in its place.
+  const made = await fs.promises.stat(lock.at('.'))
+  if (!isOwn(made) || (await namesIn(lock.at('.'))).length > 0) return
+  await fs.promises.chmod(lock.at('.'), lockModeIn(home.mode))
+  await fs.promises.chown(lock.at('.'), made.uid === 0 ? home.uid : -1, home.gid)
 }
 
 /**

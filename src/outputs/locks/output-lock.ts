@@ -5,17 +5,21 @@
 import { join } from 'node:path'
 import { DestinationLock, lockNameOf } from './destination-lock.ts'
 import { Directory } from '../disk/directory.ts'
-import { lookAt } from '../disk/look.ts'
+import { isSame, lookAt, type Look } from '../disk/look.ts'
 import type { OutputHost } from '../job.ts'
 import type { Destination, OutputOptions } from '../open-job.ts'
 
 export class OutputLock {
   /** Whether the last `take` had to wait. */
   hasWaited = false
+  /** Whether another writer may have come and gone between `isTaken` and the last `take`. Its lock would have changed the directory. */
+  mayHaveMissed = false
   readonly #place: Destination
   readonly #options: OutputOptions
   readonly #host: OutputHost
   #held: { readonly lock: DestinationLock; readonly directory: Directory; readonly aside: string; readonly inode: string } | undefined
+  /** The destination as `isTaken` has found it, and when. */
+  #seen: { readonly look: Look; readonly at: number } | undefined
   #isImpossible = false
   #wasAway = false
 
@@ -31,10 +35,13 @@ export class OutputLock {
   async isTaken(): Promise<boolean> {
     if (this.#isImpossible || this.#held !== undefined) return false
     const { parent, name } = this.#place
+    const at = Date.now()
+    const look = await lookAt(parent.at(name)).catch(() => undefined) // The plan reports the error.
+    this.#seen = look && { look, at }
     const places = [lockNameOf(name), `${name}/${lockNameOf('')}`]
     // The second look fails if the destination is a file.
     const looks = await Promise.all(places.map((path) => lookAt(parent.at(path)).catch(() => undefined)))
-    return looks.some((look) => look !== undefined)
+    return looks.some((one) => one !== undefined)
   }
 
   /** Waits for the lock. Returns true if it was not held before, so that earlier looks at the destination may be outdated. */
@@ -79,12 +86,18 @@ export class OutputLock {
     const { writer, onWait } = this.#options
     if (this.#isImpossible || writer === undefined) return 'as-before'
     this.hasWaited = false
+    this.mayHaveMissed = false
     // The previous holder may have created or replaced the directory, which changes where the lock belongs. So this repeats until the lock
     // that it holds is in the right place.
+    let hasPassedBeside = this.#held !== undefined
     for (let result: 'taken' | 'as-before' = 'as-before'; ; result = 'taken') {
       const found = await lookAt(parent.at(name))
-      const inode = found?.kind === 'directory' ? found.inode : ''
+      // The writer that has just created the directory is at work until it has released the lock beside it.
+      const isBeside = found?.kind !== 'directory' || (!hasPassedBeside && (await lookAt(parent.at(lockNameOf(name)))) !== undefined)
+      const inode = isBeside ? '' : found.inode
       if (this.#held?.inode === inode) return result
+      hasPassedBeside ||= isBeside
+      this.mayHaveMissed ||= !isBeside && (this.#seen === undefined || !isSame(found, this.#seen.look, this.#seen.at))
       await this.release()
       const directory = await (inode === '' ? Directory.open(parent.textAt('')) : parent.child(name))
       const lockName = lockNameOf(inode === '' ? name : '')

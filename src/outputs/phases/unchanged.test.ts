@@ -19,10 +19,10 @@ function makeSite(context: TestContext, runBatch?: RunBatch) {
   const root = temporaryDirectory(context)
   const site = { path: join(root, 'site'), placed: undefined as FileList | undefined, deliver, recorded }
   const host = Object.assign(new SampleHost(join(root, 'records')), runBatch && { runBatch })
-  async function deliver(files: Files, placing: Placing = {}, recent?: FileList) {
+  async function deliver(files: Files, placing: Placing = {}, recent?: FileList, begunAt = Infinity) {
     const extras = {
       liesIn: async (placed: FileList) => void (site.placed = placed),
-      takeRecentLooks: () => recent && { paths: recent, looks: recent.looks },
+      takeRecentLooks: () => recent && { paths: recent, looks: recent.looks, begunAt },
     }
     const source = Object.assign(treeOf({ ...FILLER, ...files }), extras)
     return (await writeOutput(source, site.path, { overwrite: true, roots: [root], placing }, host)).files
@@ -90,4 +90,16 @@ test('files that the source has just looked at are not looked at again, unless t
   fs.symlinkSync('moved', join(site.path, 'filler'))
   assert.equal((await site.deliver({ a: 'two' }, {}, recent)).written, MIN_BATCH_ENTRIES)
   assert.ok(fs.lstatSync(join(site.path, 'filler')).isDirectory())
+})
+
+test('looks from before another writer has changed the directory are not used', async (context) => {
+  const site = makeSite(context, runBatchHere)
+  await site.deliver({ a: 'one', 'd/b': 'ours' })
+  await site.deliver({ a: 'one', 'd/b': 'ours' })
+  const begunAt = Date.now()
+  fs.mkdirSync(join(site.path, 'lock'))
+  fs.writeFileSync(join(site.path, 'd/b'), 'theirs')
+  fs.rmdirSync(join(site.path, 'lock'))
+  await site.deliver({ a: 'two', 'd/b': 'ours' }, {}, site.placed, begunAt)
+  assert.equal(fs.readFileSync(join(site.path, 'd/b'), 'utf8'), 'ours')
 })

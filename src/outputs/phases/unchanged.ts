@@ -7,12 +7,15 @@ import { isTime, needsChange } from './adjusting.ts'
 import type { Delivered, OpenRecord, RecordLine } from '../delivered.ts'
 import { lookAtAll, MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { batchesOf, pathIn, shownPath, splitPath, type Job, type Unchanged } from '../job.ts'
-import { isReliable, type Look } from '../disk/look.ts'
+import { isReliable, lookAt, type Look } from '../disk/look.ts'
 import { fileStampOf, Looks } from '../disk/looks.ts'
 import { rightsFor } from '../disk/rights.ts'
 import { isTurnDue } from '../parallel.ts'
 
 export const NONE_UNCHANGED: Unchanged = { files: 0, looks: new Looks(), lines: () => [] }
+
+/** The times of files lag behind the clock by at most this. */
+const KERNEL_TICK_MS = 10
 
 type Place = Pick<Job, 'source' | 'host' | 'placing' | 'rights' | 'spared' | 'parent' | 'name' | 'entries'>
 
@@ -69,7 +72,10 @@ async function lookWithSource(job: Place): Promise<Looks> {
   const looks = new Looks(entries.count)
   const prefix = `${shownPath(job, '')}/`
   const recent = job.source.takeRecentLooks?.()
-  for (let row = 0; recent !== undefined && row < recent.paths.count; row++) {
+  // Another writer's lock changes the directory, and that writer may have replaced any file since.
+  const top = recent && (await lookAt(job.parent.at(job.name)))
+  const isCurrent = recent !== undefined && top !== undefined && Number(top.ctimeNs) / 1e6 < recent.begunAt - KERNEL_TICK_MS
+  for (let row = 0; isCurrent && row < recent.paths.count; row++) {
     if (isTurnDue(row)) await new Promise(setImmediate)
     const path = recent.paths.pathAt(row)
     const index = path.startsWith(prefix) ? entries.find(path.slice(prefix.length)) : undefined

@@ -287,10 +287,10 @@ export class ContentLocation {
 
   /** Keeps the looks for the output while they are valid, so that a delivery with few changes looks at each file only once. */
   #keep(files: FileList, found: TimedLooks): TimedLooks {
-    const { looks, validUntil } = found
+    const { looks, begunAt, validUntil } = found
     this.takeRecentLooks()
     const timer = setTimeout(() => this.takeRecentLooks(), Math.max(0, validUntil - performance.now())).unref()
-    this.#recent = { paths: files, looks, validUntil, timer }
+    this.#recent = { paths: files, looks, begunAt, validUntil, timer }
     return found
   }
 

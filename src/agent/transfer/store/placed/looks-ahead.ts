@@ -7,8 +7,8 @@ import type { RunBatch } from '../../../../outputs/disk/file-batches.ts'
 import type { FileList } from '../../../../outputs/disk/file-list.ts'
 import { findChanged } from './placement.ts'
 
-/** `validUntil` is a time of `performance.now`. */
-export type TimedLooks = Awaited<ReturnType<typeof findChanged>> & { readonly validUntil: number }
+/** `validUntil` is a time of `performance.now`, and `begunAt` one of `Date.now`. */
+export type TimedLooks = Awaited<ReturnType<typeof findChanged>> & { readonly validUntil: number; readonly begunAt: number }
 
 interface LookAhead {
   readonly orderId: string
@@ -58,8 +58,9 @@ export class LooksAhead {
   }
 
   async lookNow(files: FileList): Promise<TimedLooks> {
+    const begunAt = Date.now()
     const found = await findChanged(files, this.#runBatch)
-    return { ...found, validUntil: performance.now() + LooksAhead.validMs(found.tookMs) }
+    return { ...found, begunAt, validUntil: performance.now() + LooksAhead.validMs(found.tookMs) }
   }
 
   /** For a fetch to the place of these files: the look of its order if that is still valid, or else a new one. Each look is used once. */
