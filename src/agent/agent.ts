@@ -26,6 +26,7 @@ import { ThreadTroubles } from './base/monitoring/thread-troubles.ts'
 import { onThreadReport } from './base/threads/thread-reports.ts'
 import { isSeedBy } from './cluster/membership/member.ts'
 import { LazyMetrics } from './base/monitoring/lazy-metrics.ts'
+import { PROTOCOL } from './cluster/membership/protocol.ts'
 import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
 import { OwnDirectory } from './operations/startup/own-directory.ts'
 import type { OwnTags } from './operations/startup/own-tags.ts'
@@ -169,6 +170,7 @@ class RunningAgent implements Agent {
       ...(cache && { cache: cache.upstreams }),
       dataDirectory: config.dataDirectory,
       destRoots: [...this.#destRoots],
+      protocol: PROTOCOL,
     }
   }
 

@@ -32,6 +32,8 @@ export interface FileAttributes {
   mode: number
   /** Milliseconds since 1970. */
   modifiedAtMs: number
+  /** Each entry at the top of the content is a source of its own. The destination only holds them, and takes nothing from the order. */
+  hasSeveralSources?: true
 }
 
 /** How a content is to be written to a path of this machine. */

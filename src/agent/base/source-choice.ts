@@ -1,6 +1,6 @@
 /** The part of a directory or a prefix that an order delivers, and the files with rules that say so. outputs/selection.ts applies them. */
 import { readFile, stat } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join, resolve } from 'node:path'
 import { nativePath } from '../../outputs/native-path.ts'
 import { errnoOf, fromErrno } from './errno.ts'
 import { fail } from './errors.ts'
@@ -9,6 +9,8 @@ import { textOf } from './files/text-file.ts'
 export interface SourceChoice {
   /** Lines of a `.gitignore`. */
   readonly rules?: readonly string[]
+  /** The paths of several sources, relative to the directory. They are its only entries, and the directory itself is not read. */
+  readonly sources?: readonly string[]
   /** A symbolic link is delivered as the file or directory that it leads to. */
   readonly copiesLinks?: true
   /** The data directory of a secured node. No link is followed to the keys in it. */
@@ -23,6 +25,22 @@ export const IGNORE_FILE = '.polycastignore'
 export const MAX_IGNORE_FILE_BYTES: number = 1024 * 1024
 /** The most characters of all rules of an order. They travel with each offer. */
 export const MAX_RULES_CHARACTERS: number = 32 * 1024
+
+/** The absolute paths of an order's sources: `path` itself, unless there are several. */
+export function pathsOf(path: string, { sources = [''] }: Pick<SourceChoice, 'sources'> = {}): string[] {
+  return sources.map((source) => resolve(path, source))
+}
+
+/** The absolute paths of several sources, by the names of their entries. Undefined for a single source. */
+export function sourcesByName(path: string, choice: Pick<SourceChoice, 'sources'> | undefined): Map<string, string> | undefined {
+  return choice?.sources && new Map(pathsOf(path, choice).map((source) => [basename(source), source]))
+}
+
+/** Finds an entry of the content in one of several sources. */
+export function pathAmong(sources: ReadonlyMap<string, string>, entryPath: string): string {
+  const [name = ''] = entryPath.split('/', 1)
+  return sources.get(name)! + entryPath.slice(name.length)
+}
 
 /** The rules of a directory's ignore file, followed by the given ones. Errors: path-not-readable, rules-unusable. */
 export async function rulesFor(directory: string, given: readonly string[] = []): Promise<string[]> {

@@ -19,6 +19,7 @@ import { OtherAgents } from '../deliveries/fallback-agents.ts'
 import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
 import { confirmLosses, refuseEmptyRelease, warnOfIdleFlags } from './source-checks.ts'
+import { asAgentsDirectory, isTooOldFor } from './upload/older-agent.ts'
 
 /** A cancel waits only this long for an agent that is away, because the user wants the command to end. A restart takes less. */
 const MAX_PARTING_MS = 15_000
@@ -67,8 +68,8 @@ export interface SendOptions extends CommonOptions, SourceFlags {
   readonly once?: string
   readonly check?: string
   readonly hookOutput?: boolean
-  /** Set for several sources: the rules that name them, and whether the source is a temporary copy of them. */
-  readonly gathered?: { readonly rules: readonly string[]; readonly isCopy: boolean }
+  /** Set for several sources: the rules that name them, their paths from the source, and whether they lie in several directories. */
+  readonly gathered?: { readonly rules: readonly string[]; readonly sources: readonly string[]; readonly isScattered: boolean }
   /** Set by `upgrade`. */
   readonly asProgram?: SendOrder['asProgram']
   /** Set by `image send`. */
@@ -127,8 +128,10 @@ async function uploadIfMeant(context: Context, given: SendOrder, options: SendOp
   // When the user gave a token, a local address may be a tunnel to an agent on another machine.
   const isOwnAgent = !context.api.hasGivenToken && !isRemote
   if (!isPath) return isRemote && given.selector !== 'all' ? { ...given, here: true } : given
-  // A temporary copy is gone when the command ends, so the agent needs its own.
-  const isNeeded = isForced || options.gathered?.isCopy === true
+  const isOlder = await isTooOldFor(context, given)
+  if (isOlder && (isAgentPath || options.watch === true)) return asAgentsDirectory(context, given)
+  // The agent may run as another user, who need not be able to read all of the sources' directories.
+  const isNeeded = isForced || isOlder || options.gathered?.isScattered === true
   if (isOwnAgent && !isNeeded) return given
   if (!isNeeded && !(await (await import('./upload/whose-path.ts')).isUploaded(context, given, isAgentPath))) return given
   if (options.watch === true)
@@ -281,7 +284,7 @@ export async function sendOrderOf(source: string, options: SendOptions, api: Con
     ...(options.rules === undefined || isHubSource(source)
       ? {}
       : { exclude: await (await import('../arguments/rule-flags.ts')).rulesOf(options.rules) }),
-    ...(options.gathered && { exclude: options.gathered.rules }),
+    ...(options.gathered && { exclude: options.gathered.rules, sources: options.gathered.sources }),
     ...(options.copyLinks === true ? { copyLinks: true } : {}),
     ...(options.allowEmpty === true ? { allowEmpty: true } : {}),
     ...(await stepFields(options)),

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { Selection } from '../../outputs/selection.ts'
 import { asOneSource } from './several-sources.ts'
 
 type Flags = Parameters<typeof asOneSource>[1]
@@ -31,17 +30,16 @@ function project(t: TestContext): (sources: string[], flags?: Flags) => Promise<
     writeFileSync(join(top, path), text)
   }
   return async (sources, flags) => {
-    const { rulesFor } = await import('../../agent/base/source-choice.ts')
+    const { DirectSource } = await import('../../ssh/operator/direct/direct-source.ts')
     const found: string[] = []
     const notes = t.mock.method(process.stderr, 'write', (text: string) => found.push(text.trim()) > 0)
-    let sent = ''
     const paths = sources.map((source) => join(top, source))
     await asOneSource<Flags>(paths, { dest: '/srv/', ...flags }, async (source, { gathered }) => {
-      const selection = new Selection(await rulesFor((sent = source), gathered!.rules))
-      const files = (readdirSync(source, { recursive: true }) as string[]).filter((path) => statSync(join(source, path)).isFile())
-      return found.push(...files.filter((path) => !selection.excludes(path, false)).toSorted())
+      const order = { source, selector: 'all', exclude: gathered!.rules, sources: gathered!.sources }
+      const { planned, ids } = await DirectSource.open(order, true, t.signal)
+      await ids
+      return found.push(...planned.flatMap(({ entry }) => (entry.kind === 'file' ? entry.path : [])))
     }).finally(() => notes.mock.restore())
-    assert.equal(existsSync(sent), sent.startsWith(top), 'a temporary copy is removed')
     return found
   }
 }

@@ -1,17 +1,15 @@
 /**
- * Turns several sources into one directory, whose entries land in the destination as with scp. Rules name these entries and exclude all
- * others, so members keep their other files. Sources of one directory are sent from there, and others from a temporary copy.
+ * Turns several sources into one order, whose content has each of them as an entry. They land in the destination as with scp. Rules name
+ * these entries and exclude all others, so members keep their other files.
  */
-import { constants } from 'node:fs'
-import { chmod, copyFile, lstat, mkdir, readdir, readlink, rm, stat, symlink, utimes } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { readdir, stat } from 'node:fs/promises'
+import { basename, dirname, join, relative } from 'node:path'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import { Selection } from '../../outputs/selection.ts'
 import { absolutePath, isThere } from '../arguments/exact-paths.ts'
 import { rulesOf } from '../arguments/rule-flags.ts'
 import { failure } from '../client/failure.ts'
-import { scratchFolder } from '../client/scratch-folder.ts'
 import { printable } from '../terminal/formatting.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 import type { SendOptions } from './send.ts'
@@ -42,19 +40,11 @@ export async function asOneSource<Given extends Flags>(
   // With a slash at its end, the destination would get a directory of that name.
   const dest = (flags.dest || '.').replace(/\/+$/, '') || '/.'
   const name = flags.name ?? basename(paths[0]!) + (paths.length > 1 ? ` and ${paths.length - 1} more` : '')
-  const gathered = { ...flags, name, dest, gathered: { rules, isCopy: false } }
-  if (new Set(paths.map((path) => dirname(path))).size === 1) return send(dirname(paths[0]!), gathered)
-  if (flags.watch === true || flags.agentPath === true)
+  const home = dirname(paths[0]!)
+  const isScattered = paths.some((path) => dirname(path) !== home)
+  if (isScattered && (flags.watch === true || flags.agentPath === true))
     throw await failure('usage', { reason: 'With --watch or --agent-path, all sources must be in one directory.' })
-  const folder = await scratchFolder('polycast-sources-')
-  try {
-    const [top, selection] = [join(folder, 'sources'), new Selection(rules)]
-    await mkdir(top)
-    for (const path of paths) await copy(path, top, basename(path), selection, flags.copyLinks === true ? stat : lstat)
-    return await send(top, { ...gathered, gathered: { rules, isCopy: true } })
-  } finally {
-    await rm(folder, { recursive: true, force: true })
-  }
+  return send(home, { ...flags, name, dest, gathered: { rules, sources: paths.map((path) => relative(home, path)), isScattered } })
 }
 
 /** Expands `*` and `?` in the last name of a path, for systems whose shell does not. */
@@ -77,6 +67,7 @@ async function matchesOf(source: string): Promise<string[]> {
  */
 async function rulesNaming(paths: readonly string[], flags: Flags): Promise<string[]> {
   const { MAX_RULES_CHARACTERS, rulesFor } = await import('../../agent/base/source-choice.ts')
+  const { rethrow } = await import('../../agent/base/errno.ts')
   const given = await rulesOf(flags.rules ?? [])
   const parents = new Map<string, string[]>()
   for (const parent of new Set(paths.map((path) => dirname(path)))) parents.set(parent, await rulesFor(parent))
@@ -88,7 +79,7 @@ async function rulesNaming(paths: readonly string[], flags: Flags): Promise<stri
     if (/^$|[\r\n]/.test(name)) throw await failure('usage', { reason: `${path} cannot be one of several sources. Send it by itself.` })
     byName.set(name, path)
     const pattern = `/${name.replaceAll(/[\\*[\] ]/g, '\\$&').replaceAll('?', '[?]')}`
-    const isDirectory = (await lstat(nativePath(path))).isDirectory()
+    const isDirectory = (await stat(nativePath(path)).catch(rethrow('read-path', path))).isDirectory()
     if (new Selection([...outer, ...given]).excludes(name, isDirectory)) leftOut.push(name)
     else named.push(`!${pattern}`)
     if (!isDirectory) continue
@@ -114,23 +105,6 @@ function isAnchored(rule: string): boolean {
 function below(directory: string, rule: string): string {
   const [, negation, pattern = ''] = /^(!?)(.*)$/s.exec(rule)!
   return `${negation}${directory}/${isAnchored(pattern) ? pattern.replace(/^\//, '') : `**/${pattern}`}`
-}
-
-async function copy(from: string, top: string, path: string, selection: Selection, look: typeof lstat): Promise<void> {
-  const { rethrow } = await import('../../agent/base/errno.ts')
-  const [source, target] = [nativePath(from), nativePath(join(top, path))]
-  const found = await look(source).catch(rethrow('read-path', from))
-  if (selection.excludes(path, found.isDirectory())) return
-  if (found.isSymbolicLink()) return symlink(await readlink(source, 'buffer'), target)
-  if (found.isDirectory()) {
-    await mkdir(target)
-    for (const name of await namesIn(from).catch(rethrow('read-path', from)))
-      await copy(join(from, name), top, `${path}/${name}`, selection, look)
-    // The copy must be removable.
-    await chmod(target, found.mode | 0o700)
-  } else if (found.isFile()) await copyFile(source, target, constants.COPYFILE_FICLONE).catch(rethrow('read-path', from))
-  else throw await failure('path-not-readable', { path: from, reason: 'it is a socket, a pipe or a device; leave it out with --exclude' })
-  await utimes(target, found.atimeMs / 1000, found.mtimeMs / 1000)
 }
 
 async function namesIn(directory: string): Promise<string[]> {

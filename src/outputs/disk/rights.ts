@@ -64,6 +64,11 @@ export interface Rights {
   readonly isUnprivileged?: true
 }
 
+/** The mode of a directory that is made on the way to a destination. With an ordered owner or group it is open to all, so they can pass. */
+export function parentMode({ owner, group }: Placing, umask: number): number {
+  return ((owner ?? group) === undefined ? 0o700 : 0o755) | (0o777 & ~umask)
+}
+
 /** The permission bits of an entry at its last delivery. */
 export interface GivenMode {
   /** The bits that the entry had at the source. */

@@ -5,7 +5,8 @@
 import type { TreeEntry } from '../../core/content/tree.ts'
 import { findDelivered, type DeliveredEntry, type Mark } from '../delivered.ts'
 import { isSame, type Look, type Stamp } from '../disk/look.ts'
-import { hasGivenMode, rightsFor, type Rights } from '../disk/rights.ts'
+import { hasGivenMode, NOT_ORDERED, parentMode, rightsFor, type Rights } from '../disk/rights.ts'
+import { checkKind } from '../early-checks.ts'
 import { notWritable, OutputFailure } from '../failures.ts'
 import type { Job, Step } from '../job.ts'
 import type { OutputSource } from '../output-source.ts'
@@ -15,6 +16,8 @@ import type { PlannedEntry } from './planned-entries.ts'
 /** The parts of a job that the rules read. */
 export interface Terms extends Pick<Job, 'name' | 'rights' | 'before' | 'attributes' | 'placing' | 'mayReplace' | 'isRelease'> {
   readonly source: Pick<OutputSource, 'id' | 'rangeId'>
+  /** The umask of a host's login. Without it, that of this process counts. */
+  readonly umask?: number
 }
 
 /** Where an entry gets its place. */
@@ -42,13 +45,20 @@ export function mayStay(job: Terms, step: Step): boolean {
 
 /**
  * Refuses an entry that may not be replaced. A directory replaces a file only if a delivery wrote that file, or if the order removes the
- * machine's files anyway. For the destination itself `delete` is not enough: naming the file was probably a mistake.
+ * machine's files anyway. In the place of a whole source `delete` is not enough: naming that place was probably a mistake.
  */
 export function checkMayReplace(job: Terms, { entry }: PlannedEntry, path: string, found: Look, isDelivered: boolean): void {
   if (entry.path === '' && !job.mayReplace) throw OutputFailure.refused({ code: 'dest-exists', params: { path } })
+  const isSource = isWholeSource(job, entry.path) && !(job.isRelease && entry.path !== '')
+  if (isSource && entry.kind === 'file' && !isDelivered && job.placing.delete === true) checkKind(path, found, false)
   if (found.kind !== 'file' || entry.kind !== 'directory' || isDelivered || job.placing.replace === true) return
-  if (entry.path !== '' && (job.placing.delete === true || job.isRelease)) return
+  if (!isSource && (job.placing.delete === true || job.isRelease)) return
   throw notWritable(path, 'there is a file of this machine, and the source is a directory')
+}
+
+/** Whether an entry is a whole source: the content itself, or one of several sources. */
+export function isWholeSource({ attributes }: Pick<Job, 'attributes'>, path: string): boolean {
+  return path === '' || (attributes?.hasSeveralSources === true && !path.includes('/'))
 }
 
 export const NOUNS: Readonly<Record<TreeEntry['kind'], string>> = { file: 'file', directory: 'directory', symlink: 'symbolic link' }
@@ -61,6 +71,7 @@ export function makeNew(
   found: Look | undefined,
   rights: Rights = newRights(job, entry, found),
 ): Step {
+  if (index === 0 && job.attributes?.hasSeveralSources === true) return makeHolder(job, entry, { home, below }, found)
   const record = { kind: entry.kind, mode: entry.mode, target: entry.target }
   // The fields are written out, because spreading objects takes most of the time for thousands of steps.
   return {
@@ -79,6 +90,17 @@ export function makeNew(
     isKnown: false,
     mark: undefined,
   }
+}
+
+/**
+ * The step that creates the directory for several sources. It is made as `--mkdir` makes a parent, and is then the machine's own. The
+ * folder of a release is made as for a single file.
+ */
+function makeHolder(job: Terms, { mode: _mode, modifiedAtUs: _time, ...top }: TreeEntry, place: Place, found: Look | undefined): Step {
+  const mode = job.isRelease ? 0o755 : parentMode(job.placing, job.umask ?? process.umask())
+  const rights = rightsFor(job.isRelease ? job.rights : NOT_ORDERED, 'directory', mode, undefined)
+  const step = makeNew({ ...job, attributes: undefined }, { entry: { ...top, mode }, index: 0, offset: 0 }, place, found, rights)
+  return job.isRelease ? step : { ...step, record: undefined }
 }
 
 /** A step that replaces an entry of another kind, or a link with another target. */
@@ -113,11 +135,16 @@ export function keepDirectory(job: Terms, planned: PlannedEntry, place: Place, f
   const kept: Step = { ...makeNew(job, planned, place, found), action: 'keep' }
   const record = known.find(({ kind }) => kind === 'directory')
   if (record === undefined) return { ...kept, rights: asFound(found), record, isKnown: true }
-  const rights = rightsOver(job, planned.entry, found)
+  if (planned.index === 0 && job.attributes?.hasSeveralSources === true && !job.isRelease) {
+    // The record goes on telling a later delivery of the whole directory which bits the machine has chosen.
+    const ownMode = hasGivenMode('directory', found.mode, record) ? record.ownMode : found.mode
+    return { ...kept, rights: { ...asFound(found), ownMode }, record, isKnown: true }
+  }
+  const rights = rightsOver(job, kept.entry, found)
   return {
     ...kept,
     rights,
-    isKnown: record.mode === planned.entry.mode && record.givenMode === rights.mode && record.ownMode === rights.ownMode,
+    isKnown: record.mode === kept.entry.mode && record.givenMode === rights.mode && record.ownMode === rights.ownMode,
   }
 }
 
@@ -134,8 +161,8 @@ export function rightsOver(
   // A file from a URL has no mode of its own, and the default mode must not make a private file readable.
   const isDefault = path === '' && attributes === undefined
   const last = delivered && (isDefault ? { mode: delivered.mode } : delivered)
-  if (path !== '' || kind === 'file') return rightsFor(rights, kind, mode, found, last)
-  // The destination itself loses no bits. Sources are often made by `mktemp -d`, and must not close a directory that was open to all.
+  if (!isWholeSource({ attributes }, path) || kind === 'file') return rightsFor(rights, kind, mode, found, last)
+  // The directory of a whole source loses no bits. Sources are often made by `mktemp -d`, and must not close a directory that was open to all.
   const widened = (mode | found.mode) & 0o777
   return rightsFor(rights, kind, widened, found, { ...last, mode: widened })
 }

@@ -48,6 +48,8 @@ const FEATURES = {
   once: 7,
   check: 7,
   showsOutput: 7,
+  /** It reads an order's `sources`, and leaves their destination as it is. Older agents take them for their directory. */
+  'several-sources': 8,
 } as const
 
 /** An ability that older agents lack. */

@@ -49,7 +49,11 @@ export const placing: z.ZodType<Placing> = z.object({
   dryRun: z.exactOptional(z.literal(true)),
 } satisfies Record<Exclude<keyof Placing, 'isUnprivileged'>, z.ZodType>)
 
-export const fileAttributes: z.ZodType<FileAttributes> = z.object({ mode: z.number().int().min(0).max(0o777), modifiedAtMs: time })
+export const fileAttributes: z.ZodType<FileAttributes> = z.object({
+  mode: z.number().int().min(0).max(0o777),
+  modifiedAtMs: time,
+  hasSeveralSources: z.exactOptional(z.literal(true)),
+})
 
 export const toldLead: z.ZodType<ToldLead> = z.object({ origin: nodeName, term: z.int().min(1) })
 

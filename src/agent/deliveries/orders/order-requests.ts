@@ -109,6 +109,13 @@ export const choiceFields = {
       .readonly()
       .describe("lines of a .gitignore, after those of the source's .polycastignore; excluded paths are neither sent nor removed"),
   ),
+  sources: optional(
+    z
+      .array(text.min(1).max(8192))
+      .min(1)
+      .readonly()
+      .describe('paths relative to the source, which are sent as its only entries; the destination keeps its own mode, owner and time'),
+  ),
   copyLinks: optional(z.boolean().describe('deliver the targets of symbolic links in place of the links')),
   allowEmpty: optional(z.boolean().describe('deliver a source without files, or one that is all excluded, with no refusal or warning')),
 }

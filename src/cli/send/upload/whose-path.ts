@@ -1,4 +1,5 @@
 /** Decides whether the path of a `send` means this machine's file or the agent's (docs/reference/behaviour.md). */
+import { resolve } from 'node:path'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import type { Context } from '../../client/context.ts'
@@ -15,7 +16,8 @@ const ROUTE = 'POST /v1/path-facts'
  * A line says so when the agent's file is sent. Errors: path-ambiguous, upload-unsupported, and those of reading the path.
  */
 export async function isUploaded(context: Context, order: SendOrder, isAgentPath: boolean): Promise<boolean> {
-  const { source: path } = order
+  // The directory of several sources may be /tmp, which every machine has. So the first source stands for them.
+  const path = order.sources === undefined ? order.source : resolve(order.source, order.sources[0]!)
   const { url } = context.api
   const isNear = isOwnHost(new URL(url).hostname)
   const tell = (agent: string, remark = ''): false => {
@@ -48,9 +50,9 @@ export async function isUploaded(context: Context, order: SendOrder, isAgentPath
 }
 
 async function isSameContent(context: Context, { placing: _placing, ...order }: SendOrder): Promise<boolean> {
-  const { source: path, exclude, copyLinks, allowEmpty } = order
+  const { source: path, exclude, sources, copyLinks, allowEmpty } = order
   const { source } = await openLocal(context, order)
-  const body = { path, read: true, exclude, copyLinks, allowEmpty }
+  const body = { path, read: true, exclude, sources, copyLinks, allowEmpty }
   // Reading a large path takes longer than the requests of an upload may.
   const asked = context.api.json(ROUTE, { body, signal: AbortSignal.any([context.interrupted, context.closed]) })
   const [manifest, facts] = await Promise.all([source.manifest(), asked])

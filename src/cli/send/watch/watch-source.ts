@@ -163,7 +163,7 @@ export class SourceWatch {
     }
   }
 
-  /** Call this with each order, right after `next`. Returns the rules that exclude the files that are held back. */
+  /** Call this with each order, right after `next`. Returns the rules that exclude the files that are held back or missing. */
   take(): string[] {
     this.#taken = this.#lastNumber()
     this.#readAt = Infinity
@@ -176,7 +176,10 @@ export class SourceWatch {
       if (this.#held.has(path)) this.#changes.set(path, { ...change, isRacy: change.before !== undefined })
       else this.#changes.delete(path)
     }
-    return [...this.#held].map(ruleFor)
+    // While one of several sources is missing, the members keep their copy of it, as they do for a single source.
+    const { sources = [], isWhole } = this.#options
+    const missing = isWhole === true ? [] : sources.filter((name) => (this.#tree.entries.get(name)?.kind ?? 'link') === 'link')
+    return [...this.#held, ...missing].map(ruleFor)
   }
 
   /** The agent has read the source for the last order, or never will. A file that is unchanged now is as the members get it. */

@@ -23,6 +23,8 @@ type Watcher = Pick<fs.FSWatcher, 'close' | 'on'>
 export interface TreeOptions {
   /** Rules in the manner of `.gitignore`. They follow those of the directory's own file. */
   readonly exclude?: readonly string[] | undefined
+  /** The names of several sources in the directory. Its other entries are not looked at, and a link among these is followed. */
+  readonly sources?: readonly string[] | undefined
   /** Links below the path are followed. A link at the path itself always is, as by `send`. */
   readonly copyLinks?: boolean | undefined
   /** Ends all waiting: the methods reject then. */
@@ -162,7 +164,7 @@ export class WatchedTree {
       if (path !== '') this.#directories.get(parentOf(path))?.names.add(basename(path))
       if (now.kind !== 'directory' || isReplaced || before?.mode !== now.mode) this.#report(path, before, look)
     }
-    if (now.kind === 'link' && this.#options.copyLinks === true) this.#dangling.add(path)
+    if (now.kind === 'link' && this.#isFollowed(path)) this.#dangling.add(path)
     // Watch before listing, so that no name falls between the list and the first event.
     if (now.kind === 'directory' || now.realName !== undefined) this.#watch(path, now)
     if (now.kind === 'directory' && (isReplaced || look.isScan)) await this.#list(path, look)
@@ -173,9 +175,10 @@ export class WatchedTree {
   async #list(path: string, look: Look): Promise<void> {
     const directory = this.#directories.get(path) ?? { names: new Set<string>(), isCrowded: false }
     this.#directories.set(path, directory)
-    const found = this.#attempt(path, (native) => fs.readdirSync(native, 'buffer').map(pathFromBytes)) ?? []
+    const named = path === '' ? this.#options.sources : undefined
+    const found = named ?? this.#attempt(path, (native) => fs.readdirSync(native, 'buffer').map(pathFromBytes)) ?? []
     for (const name of new Set([...directory.names, ...found])) await this.#visit(below(path, name), look)
-    directory.isCrowded ||= found.length > directory.names.size
+    directory.isCrowded ||= named !== undefined || found.length > directory.names.size
   }
 
   /** Undefined where there is nothing that a delivery would take. */
@@ -185,12 +188,17 @@ export class WatchedTree {
       const own = fs.lstatSync(native)
       if (isStage(path, own)) return undefined
       if (!own.isSymbolicLink()) return entryOf(own, path === '' ? basename(this.#root) : undefined)
-      const target = path === '' || this.#options.copyLinks === true ? statusAt(join(this.#root, path)) : undefined
+      const target = this.#isFollowed(path) ? statusAt(join(this.#root, path)) : undefined
       const followed = target && entryOf(target, basename(pathFromBytes(fs.realpathSync.native(native, 'buffer'))))
       if (followed !== undefined && !this.#isAbove(path, followed)) return followed
       return path === '' ? undefined : entryOf(own)
     })
     return entry === undefined || this.#selection.excludes(path, entry.kind === 'directory') ? undefined : entry
+  }
+
+  #isFollowed(path: string): boolean {
+    const { copyLinks = false, sources } = this.#options
+    return path === '' || copyLinks || (sources !== undefined && !path.includes('/'))
   }
 
   /** Whether a link leads to a directory that it lies in. */

@@ -25,12 +25,13 @@ export async function watch(context: Context, order: SendOrder, flags: WatchFlag
   if (reason !== undefined) throw await failure('usage', { reason })
   const tell = (text: string): void => context.note(`polycast: ${printable(text)}\n`)
   const pauseMs = await milliseconds('--pause', flags.pause ?? DEFAULT_PAUSE)
-  const { exclude, copyLinks, allowEmpty, release = false, hook, placing } = order
+  const { exclude, sources, copyLinks, allowEmpty, release = false, hook, placing } = order
   const source = new SourceWatch(order.source, {
     pauseMs,
     signal: context.interrupted,
     tell,
     exclude,
+    sources,
     copyLinks,
     allowEmpty,
     isWhole: release || placing?.replace === true,

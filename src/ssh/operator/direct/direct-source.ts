@@ -5,13 +5,14 @@
  */
 import { createHash } from 'node:crypto'
 import { constants } from 'node:fs'
-import { lstat, open } from 'node:fs/promises'
+import { open, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { fromErrno } from '../../../agent/base/errno.ts'
 import { fail, isPolycastError } from '../../../agent/base/errors.ts'
+import { pathAmong, sourcesByName } from '../../../agent/base/source-choice.ts'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
-import { choiceOf, sparing } from '../../../agent/deliveries/orders/sending/order-choice.ts'
+import { attributesFor, choiceOf, sparing } from '../../../agent/deliveries/orders/sending/order-choice.ts'
 import { blake3 } from '../../../agent/transfer/data-plane/blake3.ts'
 import { rangeIdsOf } from '../../../agent/transfer/store/range-id.ts'
 import { UploadSource } from '../../../agent/transfer/data-plane/uploads/upload-source.ts'
@@ -54,21 +55,21 @@ export class DirectSource {
   /** Resolves once the source has been read. Errors: path-not-readable, cancelled; `NeedsAgent` if the source has changed. */
   readonly ids: Promise<SourceIds>
   readonly #listed: UploadSource
-  readonly #path: string
+  readonly #sources: ReadonlyMap<string, string> | undefined
   /** By the algorithm and the index of the file. */
   readonly #digests = new Map<string, Promise<FileDigest>>()
   readonly #held: Buffer | undefined
 
-  private constructor(listed: UploadSource, placing: Placing) {
-    this.entries = new Entries(listed.totalBytes, listed.tree, listed.attributes)
+  private constructor(listed: UploadSource, order: SendOrder, placing: Placing) {
+    this.attributes = attributesFor(order, listed.attributes)
+    this.entries = new Entries(listed.totalBytes, listed.tree, this.attributes)
     this.planned = Array.from({ length: this.entries.count }, (_, index) => this.entries.at(index))
     this.indexes = new Map(this.planned.map(({ entry, index }) => [entry.path, index]))
-    this.attributes = listed.attributes
     this.placing = placing
     this.totalBytes = listed.totalBytes
     this.warnings = listed.warnings
     this.#listed = listed
-    this.#path = listed.path
+    this.#sources = sourcesByName(listed.path, order)
     this.#held = listed.totalBytes > MAX_HELD_BYTES ? undefined : Buffer.allocUnsafeSlow(listed.totalBytes)
     this.ids = this.#cut().catch(orNeedsAgent)
     // The hosts that need the ids report their failure.
@@ -81,7 +82,7 @@ export class DirectSource {
     const choice = await choiceOf(order, { kind: 'path', path }, isTree, undefined)
     const options = { hasTimes: placing.times === true, choice, maxFiles: MAX_DIRECT_FILES, signal }
     const listed = await UploadSource.open(path, options).catch(orNeedsAgent)
-    return new DirectSource(listed, sparing({ placing, ...(choice && { choice }) }).placing ?? placing)
+    return new DirectSource(listed, order, sparing({ placing, ...(choice && { choice }) }).placing ?? placing)
   }
 
   get isTree(): boolean {
@@ -96,7 +97,7 @@ export class DirectSource {
   /** Whether a large file has holes. An agent keeps them, and a shell would fill them. */
   async isSparse(): Promise<boolean> {
     for (const { entry } of this.planned.filter((one) => one.entry.bytes >= MIN_SPARSE_BYTES)) {
-      const found = await lstat(nativePath(join(this.#path, entry.path))).catch(() => undefined) // The reading reports the error.
+      const found = await stat(nativePath(this.#pathOf(entry.path))).catch(() => undefined) // The reading reports the error.
       if (found?.isFile() === true && 512 * found.blocks < found.size / 2) return true
     }
     return false
@@ -105,7 +106,7 @@ export class DirectSource {
   /** Yields a range of a file. Errors: path-not-readable; `NeedsAgent` if the source has changed. */
   async *read(file: PlannedEntry, from: number, to: number): AsyncGenerator<Buffer, void> {
     if (this.#held !== undefined) return yield await this.ids.then(() => this.#held!.subarray(file.offset + from, file.offset + to))
-    const path = join(this.#path, file.entry.path)
+    const path = this.#pathOf(file.entry.path)
     try {
       const handle = await open(nativePath(path), constants.O_RDONLY | constants.O_NONBLOCK)
       try {
@@ -148,6 +149,10 @@ export class DirectSource {
       if (checksum !== undefined && piece.length > 0) checksum = crc32(piece, checksum)
     }
     return { hash: hash.digest('hex'), checksum }
+  }
+
+  #pathOf(entryPath: string): string {
+    return this.#sources === undefined ? join(this.#listed.path, entryPath) : pathAmong(this.#sources, entryPath)
   }
 
   async #cut(): Promise<SourceIds> {

@@ -29,6 +29,7 @@ export type AgentInfo = Inferred<typeof agentInfo>
 export const agentInfo = answer('Agent', 'The node that answers.', {
   name: text,
   version: text,
+  protocol: optional(z.int().describe('its protocol number, as members have it; absent before version 0.6.0')),
   nodeVersion: text,
   pid: z.int(),
   startedAt: time,

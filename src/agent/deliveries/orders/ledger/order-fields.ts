@@ -123,7 +123,9 @@ export const copiedOrder = shownOrder.extend({
   /** The time since the order was given, when the copy was written. */
   ageMs: time,
   /** Absent if all of the source is delivered as it is. */
-  choice: optional(z.object({ rules: optional(rules), copiesLinks: yes, secretsIn: optional(text), allowsEmpty: yes })),
+  choice: optional(
+    z.object({ rules: optional(rules), sources: optional(texts), copiesLinks: yes, secretsIn: optional(text), allowsEmpty: yes }),
+  ),
   /** Set until the source has answered. Meanwhile there is no ticket, and the name is a guess unless the order `isNamed`. */
   opening: optional(z.object({ isFresh: z.boolean(), mayBeStale: z.boolean(), isNamed: z.boolean() })),
   ticket,

@@ -1,9 +1,11 @@
 /** Turns the fields of an order that choose among a source's files into the choice for its reading, and the rules for its receivers. */
+import { basename } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { fail } from '../../../base/errors.ts'
 import { anchored, checkedRules, rulesFor, type SourceChoice } from '../../../base/source-choice.ts'
 import type { RecordedSource, SourceName } from '../../contents/source-name.ts'
 import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
+import type { FileAttributes } from '../../../../outputs/placing.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { ChoiceWishes } from '../order-requests.ts'
 
@@ -12,7 +14,7 @@ import type { ChoiceWishes } from '../order-requests.ts'
  * Errors: usage, rules-unusable, path-not-readable.
  */
 export async function choiceOf(
-  { exclude: given = [], copyLinks = false, allowEmpty = false, uploaded }: ChoiceWishes & { readonly uploaded?: object },
+  { exclude: given = [], sources, copyLinks = false, allowEmpty = false, uploaded }: ChoiceWishes & { readonly uploaded?: object },
   source: SourceName,
   isTree: boolean | undefined,
   secretsIn: string | undefined,
@@ -21,19 +23,32 @@ export async function choiceOf(
   // The client has applied the rules. The receivers still need them, to spare the excluded paths.
   if (source.kind === 'id' && uploaded !== undefined)
     return exclude.length === 0 ? undefined : { rules: checkedRules(exclude, 'the order') }
+  if (sources !== undefined && (source.kind !== 'path' || isTree === false))
+    throw fail('usage', { reason: 'Several sources are named relative to a directory of this machine.' })
   if (source.kind === 'id' && (exclude.length > 0 || copyLinks))
     throw fail('usage', { reason: 'A content is delivered as it is. To exclude files or copy links, send its directory.' })
   if (isTree === false && exclude.length > 0)
     throw fail('usage', { reason: 'Files are excluded from a directory or a prefix of S3, and the source is a file.' })
   if (source.kind === 'id' || isTree === false) return undefined
   checkedRules(exclude, 'the order')
-  const rules = source.kind === 'path' ? await rulesFor(source.path, exclude) : exclude
+  // Sources from several directories share no ignore file.
+  const isInOne = sources?.every((one) => basename(one) === one) !== false
+  const rules = source.kind === 'path' && isInOne ? await rulesFor(source.path, exclude) : exclude
   const choice: SourceChoice = {
     ...(rules.length === 0 ? {} : { rules }),
+    ...(sources && { sources }),
     ...(copyLinks ? { copiesLinks: true, ...(secretsIn === undefined ? {} : { secretsIn }) } : {}),
     ...(allowEmpty ? { allowsEmpty: true } : {}),
   }
   return Object.keys(choice).length === 0 ? undefined : choice
+}
+
+/**
+ * The attributes that receivers get for a path. Agents before 0.6.0 give the destination of several sources the mode of the sources'
+ * directory. That may be /tmp, so they are told a mode with which only the owner can write.
+ */
+export function attributesFor({ sources }: ChoiceWishes, attributes: FileAttributes): FileAttributes {
+  return sources === undefined ? attributes : { ...attributes, mode: attributes.mode & 0o755, hasSeveralSources: true }
 }
 
 /** Whether a repeated order asks for the recorded choice. The rules of the source's own file come first there, and are not compared. */

@@ -5,6 +5,7 @@
 import { basename } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { isOwn } from '../../../../core/delivery/lead.ts'
+import { someNames } from '../../../../core/lib/quantities.ts'
 import { fail } from '../../../base/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
@@ -51,7 +52,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   const isDryRun = order.placing?.dryRun === true
   // A caller that watches the path gives the next order itself, so this one does not wait for a writer.
   const checked = given?.checkedAt === undefined ? undefined : { orderedAt: given.checkedAt, deadline: -Infinity }
-  const opened = await ticketSupplier.open(source, {
+  const found = await ticketSupplier.open(source, {
     name: isNamed ? order.name : undefined,
     placing: order.placing,
     choice: order.choice,
@@ -61,6 +62,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
     isKept: given?.isKept === true && !isDryRun,
     signal,
   })
+  const opened = withOlderWarning(found, order, calls)
   const supply = isDryRun ? await (await import('./dry-run.ts')).fingerprintSupply(parts, opened, signal) : opened
   const terms: OpenedTerms = { name: isNamed ? order.name : opened.ticket.name, ...sparing(order, opened.rules) }
   const whole = { ...order, ...terms }
@@ -73,6 +75,18 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   if (order.signed === undefined) return { ...supply, terms, isAnew: true }
   if (!isMoved && isDeepStrictEqual(whole.placing, order.placing)) return { ...supply, terms: { name: order.name }, isAnew: true }
   throw fail('cancelled', { reason: 'the source gave a file name or ignore rules that the signed order does not cover; send it again' })
+}
+
+/** Members before 0.6.0 take several sources for their directory. They still get the order, since their files come out right. */
+function withOlderWarning(supply: Supply, { attributes, steps, members }: OrderRecord, calls: Calls): Supply {
+  if (attributes?.hasSeveralSources !== true || steps?.isRelease === true) return supply
+  const older = Object.keys(members).filter((name) => calls.isLive(name) && !calls.supports(name, 'several-sources'))
+  if (older.length === 0) return supply
+  const danger = 'Older agents may change the mode, owner and time of the directory that gets several sources'
+  return {
+    ...supply,
+    warnings: [`${danger}: ${someNames(older)}. Upgrade them, or send each source by itself.`, ...(supply.warnings ?? [])],
+  }
 }
 
 /** The name that an order has until its source answers. */

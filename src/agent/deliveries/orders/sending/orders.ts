@@ -11,6 +11,7 @@ import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
 import { holderOf, mayReach, maySteer } from '../../../security/access/token-limits.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
+import { pathsOf } from '../../../base/source-choice.ts'
 import { refuseSecrets } from '../../../base/keys/own-secrets.ts'
 import { onAbort, within } from '../../../base/waiting.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
@@ -36,7 +37,7 @@ import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import { checkMaxDelete, checkPlacing } from './placing-checks.ts'
-import { choiceOf, isSameChoice, isSameHubChoice, sparing } from './order-choice.ts'
+import { attributesFor, choiceOf, isSameChoice, isSameHubChoice, sparing } from './order-choice.ts'
 import { expectedName } from './order-opening.ts'
 import { checkImageOrder, packImages } from './image-orders.ts'
 import { priorityFields } from './order-priority.ts'
@@ -249,12 +250,14 @@ export class Orders {
     const target = { name: order.name ?? expectedName(ordered), selector: order.selector, dest: order.dest ?? '' }
     // The order is ranked now, so that its rank does not depend on how long the source takes to unpack or to open.
     const ranked = isDryRun ? undefined : this.#rank({ ...target, ...steps }, names)
-    if (guard !== undefined && ordered.kind === 'path') await refuseSecrets(dataDirectory, ordered.path)
+    if (guard !== undefined && ordered.kind === 'path')
+      for (const path of pathsOf(ordered.path, order)) await refuseSecrets(dataDirectory, path)
     const packed = order.asImage && (await orCancelled(packImages(this.#parts, ordered, order, abort.signal), abort.signal))
     if (packed !== undefined) steps.steps = { ...steps.steps, images: packed.images }
     const source = packed?.source ?? ordered
     const shape = await this.#shapeOf(source)
     if (source.kind === 'id' && order.uploaded !== undefined && packed === undefined) shape.attributes = order.uploaded
+    if (shape.attributes !== undefined) shape.attributes = attributesFor(order, shape.attributes)
     checkPlacing(order.placing, shape.isTree)
     checkMaxDelete(order)
     if (order.check !== undefined && shape.isTree === true) throw fail('usage', { reason: CHECKS_A_FILE })

@@ -9,6 +9,7 @@ import { formatBytes } from '../../../../core/lib/quantities.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import { processBudget } from '../../../base/memory/memory-budget.ts'
 import { Reservation } from '../../../base/memory/reservation.ts'
+import { pathsOf } from '../../../base/source-choice.ts'
 import { refuseSecrets } from '../../../base/keys/own-secrets.ts'
 import type { Remote } from '../../../base/threads/thread-port.ts'
 import { onAbort, within } from '../../../base/waiting.ts'
@@ -146,7 +147,7 @@ export class Uploads {
   async contentOfPath(question: PathQuestion, isTree: boolean): Promise<string> {
     const { contents, dataDirectory, isSecured } = this.#parts
     const { path } = question
-    if (isSecured) await refuseSecrets(dataDirectory, path)
+    if (isSecured) for (const one of pathsOf(path, question)) await refuseSecrets(dataDirectory, one)
     const choice = await choiceOf(question, { kind: 'path', path }, isTree, isSecured ? dataDirectory : undefined)
     const { ticket, known, sealed } = await contents.publisher.path(path, { choice })
     const { contentId } = await sealed.finally(contents.publisher.want(ticket.swarmId))

@@ -1,7 +1,7 @@
 /**
  * Lists a directory that other programs may be changing. Entries that disappear before they are read, and kinds that a tree cannot hold,
  * are left out with a warning. So are the staging directories of deliveries to this machine. An entry that may not be read is an error.
- * Excluded entries are neither opened nor entered.
+ * Excluded entries are neither opened nor entered. Several sources are listed as the entries of one directory, wherever each of them lies.
  */
 import type { BigIntStats } from 'node:fs'
 import { readlink, stat } from 'node:fs/promises'
@@ -10,9 +10,9 @@ import { TreeWriter, type TreeEntry } from '../../../../core/content/tree.ts'
 import { pathFromBytes } from '../../../../core/lib/path-bytes.ts'
 import { listBytes, maxEntriesInMemory, tooLittleMemory } from '../../../base/directory-memory.ts'
 import { fail } from '../../../base/errors.ts'
-import { errnoOf, fromErrno } from '../../../base/errno.ts'
+import { errnoOf, fromErrno, rethrow } from '../../../base/errno.ts'
 import { UNCOUNTED_BYTES } from '../../../base/memory/reservation.ts'
-import { IGNORE_FILE, type SourceChoice } from '../../../base/source-choice.ts'
+import { IGNORE_FILE, pathAmong, sourcesByName, type SourceChoice } from '../../../base/source-choice.ts'
 import type { Look } from '../../../../outputs/disk/look.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
 import { Selection } from '../../../../outputs/selection.ts'
@@ -58,6 +58,8 @@ export class Listing {
   isSuspectEmpty = false
   readonly #root: string
   readonly #prefix: string
+  /** The paths of several sources, by their names. */
+  readonly #sources: Map<string, string> | undefined
   readonly #options: ListOptions
   readonly #tree: TreeWriter = new TreeWriter()
   readonly #system: QuickFiles
@@ -67,6 +69,8 @@ export class Listing {
   readonly #selection: Selection
   /** The links that lead out of the directory. */
   readonly #outward: string[] = []
+  /** The directories among several sources that have no files. */
+  readonly #emptySources: string[] = []
   /** The real directories of the copied links that are being listed. A link to one of them, or above one, is a loop. */
   readonly #way: string[] = []
   /** The first entry whose time is before 1970, and the number of further ones. */
@@ -75,12 +79,13 @@ export class Listing {
   #directories = 0
   #leftOut = 0
   #hasExcluded = false
-  #hasFiles = false
+  #fileCount = 0
 
   constructor(root: string, options: ListOptions) {
     const { system = new QuickFiles(), openFiles = new Int32Array(1) } = options
     this.#root = root
     this.#prefix = join(root, '/')
+    this.#sources = sourcesByName(root, options.choice)
     this.#options = options
     this.#selection = new Selection(options.choice?.rules ?? [])
     this.#system = system
@@ -92,19 +97,11 @@ export class Listing {
    * Errors: path-…, link-not-copied, source-empty, too-many-files, too-little-memory, cancelled.
    */
   async run(): Promise<{ tree: Uint8Array; fileOrder?: number[] }> {
-    let names: string[]
-    try {
-      const stats = this.#system.lookAt(`${this.#prefix}.`)
-      this.directories.set(this.#root, stats.ctimeNs)
-      names = this.#namesIn(this.#root, stats)
-    } catch (error) {
-      throw fromErrno(error, { doing: 'read-path', path: this.#root })
-    }
-    await this.#list('', names)
+    await (this.#sources === undefined ? this.#listRoot() : this.#listSources(this.#sources))
     // Some programs delete a file and then write it again, so entries that had disappeared get a second try.
     for (const path of this.#gone.splice(0)) await this.#add(path)
     for (const path of this.#gone) this.#leaveOut(path, 'it was deleted while the directory was read')
-    this.isSuspectEmpty = !this.#hasFiles && this.#options.choice?.allowsEmpty !== true
+    this.isSuspectEmpty = this.#fileCount === 0 && this.#options.choice?.allowsEmpty !== true
     if (this.isSuspectEmpty && this.#hasExcluded) throw fail('source-empty', { path: this.#root })
     const encoded = this.#tree.finish()
     if (typeof encoded === 'string') throw this.#notATree(encoded)
@@ -119,10 +116,41 @@ export class Listing {
   /** One sentence for each entry that was left out, with the reason, and one each about outward links, early times and a lack of files. */
   get warnings(): string[] {
     const more = this.#leftOut - this.#warnings.length
-    const empty = this.isSuspectEmpty ? [`${this.#root} has no files, so the members lose theirs. --allow-empty ends this warning.`] : []
+    const suspects = this.#sources === undefined && this.isSuspectEmpty ? [this.#root] : this.#emptySources.slice(0, MAX_WARNINGS)
+    const empty = suspects.map((path) => `${path} has no files, so the members lose theirs. --allow-empty ends this warning.`)
     const leftOut = [...this.#warnings, ...(more === 0 ? [] : [`${more} more were left out.`])]
     const early = this.#early === undefined ? [] : [earlyTimeWarning(this.#early.path, this.#early.more)]
-    return [...empty, ...leftOut, ...linkWarnings(this.#root, this.#outward), ...early]
+    return [...empty, ...leftOut, ...linkWarnings(this.#sources === undefined ? this.#root : 'their source', this.#outward), ...early]
+  }
+
+  async #listRoot(): Promise<void> {
+    let names: string[]
+    try {
+      const stats = this.#system.lookAt(`${this.#prefix}.`)
+      this.directories.set(this.#root, stats.ctimeNs)
+      names = this.#namesIn(this.#root, stats)
+    } catch (error) {
+      throw fromErrno(error, { doing: 'read-path', path: this.#root })
+    }
+    await this.#list('', names)
+  }
+
+  /** Each source is read as a single one is: it must exist, and a link is followed. */
+  async #listSources(sources: Map<string, string>): Promise<void> {
+    for (const name of [...sources.keys()].toSorted()) {
+      const [path, before] = [sources.get(name)!, this.#fileCount]
+      const isExcluded = this.#selection.excludes(name, false) && this.#selection.excludes(name, true)
+      this.#hasExcluded ||= isExcluded
+      if (isExcluded) continue
+      sources.set(name, await realPath(path).catch(rethrow('read-path', path)))
+      await this.#list('', [name])
+      const isEmpty = this.#fileCount === before && this.directories.has(sources.get(name)!)
+      if (isEmpty && this.#options.choice?.allowsEmpty !== true) this.#emptySources.push(path)
+    }
+  }
+
+  #fullPath(path: string): string {
+    return this.#sources === undefined ? this.#prefix + path : pathAmong(this.#sources, path)
   }
 
   async #list(below: string, names: readonly string[]): Promise<void> {
@@ -152,7 +180,7 @@ export class Listing {
 
   /** The synchronous fast path for the usual entry: a file that is not empty and that nobody is changing. */
   #addIfPlain(path: string): boolean {
-    const full = this.#prefix + path
+    const full = this.#fullPath(path)
     try {
       const stats = this.#system.lookAt(full)
       if (!stats.isFile() || stats.size === 0n || this.#selection.excludes(path, false)) return false
@@ -166,7 +194,7 @@ export class Listing {
 
   /** Adds the entry at a path, with everything below it. */
   async #add(path: string): Promise<void> {
-    const full = this.#prefix + path
+    const full = this.#fullPath(path)
     const depth = this.#way.length
     let names: readonly string[] | undefined
     for (let look = 1; names === undefined; look++) {
@@ -226,19 +254,19 @@ export class Listing {
     } else if (stats.isSymbolicLink()) {
       const target = pathFromBytes(await readlink(nativePath(full), { encoding: 'buffer' })).replaceAll(sep, '/')
       this.#addEntry('symlink', path, stats, 0, target)
-      if (leadsOutside(path, target)) this.#outward.push(path)
+      if (leadsOutside(this.#sources === undefined ? path : path.slice(path.indexOf('/') + 1), target)) this.#outward.push(path)
     } else this.#leaveOut(path, `it is a ${stats.isSocket() ? 'socket' : stats.isFIFO() ? 'pipe' : 'device'}`)
     return []
   }
 
   #addEntry(kind: TreeEntry['kind'], path: string, stats: Pick<BigIntStats, 'mode' | 'mtimeNs'>, bytes: number, target?: string): void {
-    const mode = kind === 'symlink' ? 0o777 : sentMode(this.#prefix + path, kind, Number(stats.mode))
+    const mode = kind === 'symlink' ? 0o777 : sentMode(this.#fullPath(path), kind, Number(stats.mode))
     const entry: TreeEntry = { kind, path, mode, bytes }
     if (target !== undefined) entry.target = target
     if (this.#options.hasTimes) entry.modifiedAtUs = Math.max(0, Number(stats.mtimeNs / 1000n))
-    if (this.#options.hasTimes && stats.mtimeNs < 0n) (this.#early ??= { path: this.#prefix + path, more: -1 }).more++
+    if (this.#options.hasTimes && stats.mtimeNs < 0n) (this.#early ??= { path: this.#fullPath(path), more: -1 }).more++
     this.#tree.add(entry)
-    this.#hasFiles ||= kind !== 'directory' && path !== IGNORE_FILE
+    if (kind !== 'directory' && path !== IGNORE_FILE) this.#fileCount++
   }
 
   #notATree(reason: string): Error {
@@ -246,7 +274,7 @@ export class Listing {
   }
 
   #leaveOut(path: string, reason: string): void {
-    if (++this.#leftOut <= MAX_WARNINGS) this.#warnings.push(`${join(this.#root, path)} was left out: ${reason}.`)
+    if (++this.#leftOut <= MAX_WARNINGS) this.#warnings.push(`${this.#fullPath(path)} was left out: ${reason}.`)
   }
 }
 
