@@ -23,8 +23,9 @@ test('a command that starts a daemon is done when its shell ends, and the daemon
 })
 
 test('when the caller waits for the output, it has the lines of processes that outlive the shell', async () => {
-  const { result, output } = await run('echo shell; (sleep 0.5; echo later) &', { outputWaitMs: MONTH_MS })
-  assert.deepEqual([result, String(output)], ['done', 'shell\nlater\n'])
+  let shellEnds = 0
+  const { result, output } = await run('echo shell; (sleep 0.5; echo later) &', { outputWaitMs: MONTH_MS, onShellEnd: () => shellEnds++ })
+  assert.deepEqual([result, String(output), shellEnds], ['done', 'shell\nlater\n', 1])
 })
 
 test('when a daemon keeps the output open, the wait for it ends without a failure, and the daemon lives on', async () => {

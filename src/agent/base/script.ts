@@ -33,6 +33,8 @@ export interface ScriptRun {
   readonly timeoutMs: number
   /** Processes that outlive the shell may add to the output until this long after the start, but not beyond the timeout. */
   readonly outputWaitMs?: number
+  /** Called when the shell has ended, if the run may still wait for output. */
+  readonly onShellEnd?: () => void
   /** Gets all output as it comes. */
   readonly onOutput?: ((bytes: Uint8Array) => void) | undefined
   /** Stops the command early. */
@@ -143,6 +145,7 @@ export function runScript(run: ScriptRun): Promise<ScriptEnd> {
       timer = setTimeout(finishSoon, timerDelayMs(leftMs))
       unlisten()
       unlisten = onAbort(signal, finishSoon)
+      run.onShellEnd?.()
     })
     let unlisten = onAbort(signal, () => end('stopped'))
   })

@@ -6,7 +6,7 @@ import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import type { Gossip, IncomingQuery, MemberEvent, UserEventRecord } from '../gossip.ts'
 import type { HandlerOutcome } from '../events/handler-outcome.ts'
 import { parseHandler } from './handler-spec.ts'
-import { EventHandlers, MAX_RUNNING, MAX_WAITING } from './handlers.ts'
+import { EventHandlers, MAX_COLLECTING, MAX_RUNNING, MAX_WAITING } from './handlers.ts'
 import type { CallResult } from './handlers.ts'
 import type { ScriptEnd, ScriptRun } from '../../../base/script.ts'
 import type { GossipMember } from '../gossip-schemas.ts'
@@ -295,6 +295,24 @@ test("a query's handler may print from the background until shortly before the d
     bed.runs.map(({ run }) => run.outputWaitMs),
     [4000, undefined],
   )
+})
+
+test('while a daemon keeps the answer to a query open, the handler takes its next calls, one at a time', async () => {
+  const bed = new Bed('query:load=/x')
+  for (const id of [1, 2, 3, 4]) bed.ask(id)
+  bed.runs[0]!.run.onShellEnd!()
+  await bed.end(1, { output: Buffer.from('second') })
+  await bed.end(0, { output: Buffer.from('first') })
+  assert.deepEqual([bed.responses.flat(), bed.runs.length], [[2, 'second', 1, 'first'], 3])
+})
+
+test('when too many answers are open, a handler waits for its own', async () => {
+  const bed = new Bed('query:load=/x')
+  for (let id = 0; id < MAX_COLLECTING + 2; id++) bed.ask(id)
+  for (const { run } of bed.runs) run.onShellEnd!()
+  assert.equal(bed.runs.length, MAX_COLLECTING + 1)
+  await bed.end(MAX_COLLECTING)
+  assert.equal(bed.runs.length, MAX_COLLECTING + 2)
 })
 
 test('a handler that is slow is told of before the time for the answer is over', async () => {

@@ -5,8 +5,10 @@
  * run concurrently. A burst of member events, or of events that can be coalesced, is one call (coalescer.ts).
  *
  * For a query, a handler's output is the answer if it succeeds in time. If there is no answer, the asker is told the outcome: that a
- * handler failed and how, or that there is none.
+ * handler failed and how, or that there is none. Processes in the background may add to an answer, but they do not hold up the
+ * handler's next call.
  */
+import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import type { CodedLog } from '../../../base/coded-log.ts'
 import type { Clock } from '../../../base/time/clock.ts'
@@ -45,6 +47,8 @@ export interface HandlersOptions extends HandlerSettings {
 
 /** The most commands that run at once, over all handlers. */
 export const MAX_RUNNING: number = 8
+/** The most answers that still collect output after their shell has ended. Beyond that, such a call keeps its handler busy. */
+export const MAX_COLLECTING: number = 64
 /** The most calls that wait for one handler. The oldest is dropped, since the later ones describe the present. */
 export const MAX_WAITING: number = 256
 /** The most bytes of payload that wait for one handler. The oldest call is dropped here too, but never the only one. */
@@ -76,12 +80,16 @@ export class EventHandlers {
   readonly #events: UserEventCoalescer
   readonly #stopping = new AbortController()
   readonly #ends: readonly (() => void)[]
-  readonly #running = new Set<Promise<void>>()
+  /** The calls that keep their handler busy. */
+  readonly #running = new Set<Call>()
+  /** The work of these calls, and of those that only collect output. */
+  readonly #unfinished = new Set<Promise<void>>()
   #turns = 0
 
   constructor(options: HandlersOptions) {
     const { handlers, gossip, clock } = options
     this.#options = options
+    setMaxListeners(0, this.#stopping.signal) // Each unfinished call listens to it.
     this.#lanes = handlers.map(laneOf)
     this.#timeoutMs = options.timeoutMs
     this.#members = new MemberCoalescer(clock, (burst) => void this.#call({ type: 'member', burst }))
@@ -120,7 +128,7 @@ export class EventHandlers {
     this.#events.close()
     endWaiting(this.#lanes, 'the agent stops')
     this.#stopping.abort()
-    await Promise.all(this.#running)
+    await Promise.all(this.#unfinished)
   }
 
   #tell(event: UserEventRecord): void {
@@ -163,20 +171,31 @@ export class EventHandlers {
           this.#skip(lane, call, 'late')
           continue
         }
-        lane.isRunning = true
-        lane.turn = ++this.#turns
-        const run = this.#run(lane.spec, event).then((outcome) => {
-          lane.isRunning = false
-          this.#running.delete(run)
-          call.ended(outcome)
-          this.#runNext()
-        })
-        this.#running.add(run)
+        this.#start(lane, call)
       }
     }
   }
 
-  async #run(spec: HandlerSpec, event: HandlerEvent): Promise<HandlerOutcome> {
+  #start(lane: Lane, call: Call): void {
+    lane.isRunning = true
+    lane.turn = ++this.#turns
+    this.#running.add(call)
+    const freeLane = (): void => {
+      if (this.#running.delete(call)) lane.isRunning = false
+      this.#runNext()
+    }
+    const onShellEnd = (): void => {
+      if (this.#unfinished.size - this.#running.size < MAX_COLLECTING) freeLane()
+    }
+    const run = this.#run(lane.spec, call.event, onShellEnd).then((outcome) => {
+      this.#unfinished.delete(run)
+      call.ended(outcome)
+      freeLane()
+    })
+    this.#unfinished.add(run)
+  }
+
+  async #run(spec: HandlerSpec, event: HandlerEvent, onShellEnd: () => void): Promise<HandlerOutcome> {
     const { gossip, clock, environment, run, log, onCall } = this.#options
     const fields = { event: describeEvent(event), script: spec.script }
     const end = await run({
@@ -186,6 +205,7 @@ export class EventHandlers {
       timeoutMs: this.#timeoutMs,
       // Processes in the background may add to an answer. The answer must still leave before `#explain` calls the handler running.
       ...(event.type === 'query' && { outputWaitMs: shortlyBefore(shortlyBefore(event.query.deadlineAt - clock.now())) }),
+      onShellEnd,
       signal: this.#stopping.signal,
     })
     onCall?.(end.result)
