@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Logger } from '../../base/monitoring/log.ts'
 import type { AgentConfig } from '../config/options.ts'
+import { readSystemFile } from '../../base/process-limits.ts'
 import { logFileIn } from './background-log.ts'
 import { OwnDirectory } from './own-directory.ts'
 
@@ -25,4 +26,7 @@ test('a retired machine stays away, and only before a reboot a start that knows 
   await writeFile(join(dataDirectory, 'gossip', 'retired'), 'the id of an earlier boot')
   await rm(logFileIn(dataDirectory))
   assert.deepEqual([await joining.retirement(false), await plain.retirement(true)], ['closed', 'closed'])
+  // Version 0.4.0 writes only the boot's id, and promises that nothing but the option `join` brings a secured machine back.
+  await writeFile(join(dataDirectory, 'gossip', 'retired'), readSystemFile('/proc/sys/kernel/random/boot_id'))
+  assert.deepEqual([await plain.retirement(true), await joining.retirement(true)], ['closed', undefined])
 })

@@ -57,7 +57,7 @@ export class OwnDirectory {
     const { dataDirectory, join: addresses } = this.#config
     const mark = await readRetirement(dataDirectory)
     if (mark === undefined) return undefined
-    const knowsTheWay = addresses.length > 0 || (isSecured && !existsSync(logFileIn(dataDirectory)))
+    const knowsTheWay = addresses.length > 0 || (isSecured && mark.mayReturnBySeeds && !existsSync(logFileIn(dataDirectory)))
     if (this.#original !== undefined || (mark.isSameBoot && knowsTheWay)) {
       this.#log.info({}, 'this machine was retired by polycast leave, and returns to the cluster by this start')
       await this.setRetired(false)

@@ -1,17 +1,29 @@
 /**
  * The mark of a machine that `polycast leave` has retired. Its agent still starts, as a service does at a boot, but stays out of the
  * cluster until `polycast up` or `polycast join` brings it back. The mark holds the id of the boot in which the machine left.
+ *
+ * A word after the id allows a secured machine to return by its seeds. A mark without it may be from version 0.4.0, whose `leave` promised
+ * that such a machine stays away.
  */
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fromErrno } from '../../base/errno.ts'
 import { readSystemFile } from '../../base/process-limits.ts'
 
-/** Undefined unless the machine is retired. `isSameBoot` means that an agent which starts now was not started by a reboot. */
-export async function readRetirement(dataDirectory: string): Promise<{ readonly isSameBoot: boolean } | undefined> {
+export interface Retirement {
+  /** An agent that starts now was not started by a reboot. */
+  readonly isSameBoot: boolean
+  readonly mayReturnBySeeds: boolean
+}
+
+const MAY_RETURN = 'may-return\n'
+
+/** Undefined unless the machine is retired. */
+export async function readRetirement(dataDirectory: string): Promise<Retirement | undefined> {
   // If the directory cannot be read, another step of the start fails with a better message.
   const mark = await readFile(markIn(dataDirectory), 'utf8').catch(() => undefined)
-  return mark === undefined ? undefined : { isSameBoot: mark === bootId() }
+  if (mark === undefined) return undefined
+  return { isSameBoot: mark.replace(MAY_RETURN, '') === bootId(), mayReturnBySeeds: mark.endsWith(MAY_RETURN) }
 }
 
 /**
@@ -19,7 +31,7 @@ export async function readRetirement(dataDirectory: string): Promise<{ readonly 
  * Errors: data-dir-unusable, no-space.
  */
 export async function markRetired(dataDirectory: string): Promise<void> {
-  await change(dataDirectory, (path) => writeFile(path, bootId(), { flush: true }))
+  await change(dataDirectory, (path) => writeFile(path, bootId() + MAY_RETURN, { flush: true }))
 }
 
 /** Errors: data-dir-unusable. */
