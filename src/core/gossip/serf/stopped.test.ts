@@ -42,6 +42,16 @@ test('a leave intent says whether a member stops or retires; if it does not, onl
     assert.deepEqual([script.takeChanges(), script.pushPull({}).leftMembers], [['web1 leaving', 'web1 left'], ['web1']])
 })
 
+test('a push/pull from a node that has heard of a retirement does not make the other side drop the intent as old', () => {
+  const [informed, other] = [node(), node()].map((script) => script.meet(aliveOf('web1', { meta: encodeTags(TAGS) })))
+  const intent = { type: 'leave', time: 5, node: 'web1', isPrune: false, isStop: false } as const
+  informed!.hear(intent)
+  other!.pushPull({ statusTimes: timeOf(informed!.pushPull({}).statusTimes.get('web1')!) })
+  other!.hear(intent)
+  other!.packet([{ type: 'dead', incarnation: 1, node: 'web1', from: 'web1' }])
+  assert.deepEqual([stateOf(other!), stateOf(restarted(other!))], ['retired', undefined])
+})
+
 test('a stopped member is kept for as long as a failed one, also across restarts', () => {
   const times = { tombstoneTimeoutMs: HOUR_MS, reconnectTimeoutMs: 24 * HOUR_MS }
   const [stopped, retired] = [afterLeave(true, { times }), afterLeave(false, { times })]

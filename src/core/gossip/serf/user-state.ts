@@ -18,7 +18,8 @@ export function encodeUserState(state: SerfState, events: Events, remembered: Re
     time: memberClock.time,
     statusTimes: new Map([
       ...remembered.names().map((name) => [name, 0] as const),
-      ...entries.map(({ name, statusTime }) => [name, statusTime] as const),
+      // The other side takes the time of a member that has not left for that of a join, and would then drop its leave intent as old.
+      ...entries.map(({ name, status, statusTime }) => [name, status === 'leaving' ? Math.max(0, statusTime - 1) : statusTime] as const),
     ]),
     leftMembers: left.map(({ name }) => name),
     eventTime: eventClock.time,
