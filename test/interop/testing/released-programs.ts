@@ -10,6 +10,8 @@ export const VERSION_0_2 = '4762cadf'
 export const SECOND_BUILD = '80253fad'
 export const VERSION_0_3 = 'c1785888'
 export const VERSION_0_4 = '38dd63f0'
+const VERSION_0_5 = 'ffe55930'
+export const RELEASES: readonly string[] = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3, VERSION_0_4, VERSION_0_5]
 const ROOT = path.join(import.meta.dirname, '../../../..')
 
 export function skipWithout(commit: string): string | false {
@@ -27,6 +29,13 @@ export function programOf(commit: string): string {
   const isBundled = commit !== VERSION_0_1 && commit !== VERSION_0_2
   if (!existsSync(folder)) build(commit, folder, isBundled)
   return path.join(folder, isBundled ? 'dist/bundle/polycast.cjs' : 'dist/cli/main.js')
+}
+
+/** The folder with the modules of a released version, for a test that calls its functions. */
+export function modulesOf(commit: string): string {
+  const folder = path.join(builds, `${commit}-modules`)
+  if (!existsSync(folder)) build(commit, folder, false)
+  return path.join(folder, 'dist')
 }
 
 /**

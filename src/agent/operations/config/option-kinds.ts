@@ -137,8 +137,11 @@ function readerOf(row: OptionRow, start: PathStart): Read<unknown> {
       return handlers
     case 'hook-list':
       return named('hook', parseHook, commands)
-    case 'upstream-names':
-      return list(then(text, (given) => given.toLowerCase()))
+    case 'upstream-names': {
+      // A name has no comma, so each use of the flag may give several.
+      const names = list(then(text, (given) => given.toLowerCase()))
+      return (given) => names(Array.isArray(given) && given.every((one) => typeof one === 'string') ? given.join(',') : given)
+    }
     case 'upstream-list':
       return named('upstream', parseUpstream, (given, parse) => list(parsed(parse))(given))
   }
