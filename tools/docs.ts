@@ -16,6 +16,8 @@ import { openapiReference } from '#src/agent/api/http/openapi.js'
 import { BUCKETS, METRIC_NAMES, metricRow, type MetricName } from '#src/agent/base/monitoring/metrics.js'
 import { common, SELECTOR_HELP } from '#src/cli/arguments/shared-flags.js'
 import { createProgram } from '#src/cli/program.js'
+import { flagOf } from '#src/cli/send/flag-rules.js'
+import { SEND_FLAGS, type DirectEffect, type FlagEffect, type FlagName, type FlagRow } from '#src/cli/send/send-flags.js'
 import { manPage } from './man-page.ts'
 import { factsOf, nameOf, notesOf, ownOptions, sentence, usageOf, withSubcommands } from './reference-words.ts'
 
@@ -31,6 +33,7 @@ const PAGES: Readonly<Record<string, (former: string | undefined) => string | Pr
   'metrics.md': metricsPage,
   'openapi.json': openapiReference,
   'polycast.1': manPage,
+  'send-flags.md': sendFlagsPage,
 }
 
 /** The pages of that folder that people write. */
@@ -112,6 +115,43 @@ function optionTable(options: readonly Option[]): string {
 
 function optionLine({ flags, description, mandatory }: Option): string {
   return `| \`${flags}\` | ${description.replace(SELECTOR_HELP, 'names or tags')}${mandatory ? ' (required)' : ''} |`
+}
+
+async function sendFlagsPage(): Promise<string> {
+  const { options } = (await createProgram(false)).commands.find((command) => command.name() === 'send')!
+  const rows = Object.entries(SEND_FLAGS).map(([name, row]) => {
+    const spellings = options.filter((option) => option.attributeName() === name).map(({ long }) => `\`${long}\``)
+    const [agents, relayed, direct] = [row.agents, row.relayed, row.direct].map(effectText)
+    const cells = [spellings.join(', '), agents, relayed, direct === relayed && direct !== 'yes' ? 'the same' : direct, ruleText(name, row)]
+    return `| ${cells.join(' | ')} |`
+  })
+  return [
+    '# The flags of `send` on each way',
+    NOTE,
+    '`send --to` delivers through agents. With `--ssh`, each host takes [the relayed or the direct way](../operating/ssh.md#two-ways). [The commands](cli.md#send) say what each flag means.',
+    'A refused flag ends the command with exit code 2, before anything is sent. A flag without an effect gets a note on standard error. `image send`, `undo`, `releases` and `up` refuse the flags that they share with `send` in the same way.',
+    'A flag that *needs the relayed way* takes all hosts there, so a host that cannot run the program fails. If a flag only *prefers* that way, such a host is served directly, with a note.',
+    ['| flag | agents | relayed | direct | rules |', '| --- | --- | --- | --- | --- |', ...rows].join('\n'),
+  ].join('\n\n')
+}
+
+function effectText(effect: FlagEffect | DirectEffect): string {
+  if (effect.kind === 'works') return effect.how ?? 'yes'
+  const values = 'values' in effect ? `${effect.values.map((value) => `\`${value}\``).join(' or ')} ` : ''
+  const words = { refused: 'refused', idle: 'no effect', relays: 'needs the relayed way', prefers: 'prefers the relayed way' }
+  return `${values}${words[effect.kind]}: ${effect.reason.replaceAll(/--[a-z-]+/g, '`$&`')}`
+}
+
+/** An exclusion has one entry in the table, and is shown at both flags. */
+function ruleText(name: string, { scope, needs, excludes = {} }: FlagRow): string {
+  const excluding = Object.entries(SEND_FLAGS).flatMap(([other, row]) => (row.excludes?.[name as FlagName] === undefined ? [] : other))
+  const excluded = [...Object.keys(excludes), ...excluding]
+  const rules = [
+    ...(scope === undefined ? [] : [`only for ${scope}`]),
+    ...(needs === undefined ? [] : [`needs ${needs.oneOf.map((other) => flagOf(other)).join(' or ')}`]),
+    ...(excluded.length === 0 ? [] : [`not with ${excluded.map((other) => flagOf(other)).join(', ')}`]),
+  ]
+  return rules.join('; ').replaceAll(/--[a-z-]+|s3:\/\//g, '`$&`')
 }
 
 function configurationPage(): string {

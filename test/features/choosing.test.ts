@@ -78,6 +78,13 @@ test('choosing files', async (t) => {
     }
   })
 
+  await t.test('when a script has a terminal and nobody answers, --delete goes on with a warning', async (asking) => {
+    const command = [process.execPath, MAIN, 'send', source('blog'), '--to', 'n1', '--api', sender.http, '--delete', '--timeout', '20s']
+    await put(n1.received('unattended'), { 'shop/index': 'own' })
+    const terminal = new Terminal(asking, [...command, '--dest', 'unattended'], { env: { ...process.env, CI: '' } })
+    assert.deepEqual([await terminal.ended, await namesIn(n1.received('unattended'))], [0, ['index']])
+  })
+
   await t.test('links that lead outside are named, and --copy-links sends their targets', async () => {
     const blob = sampleBytes('blob', 300 * KIB)
     await put(source('blobs'), { blob })

@@ -122,7 +122,7 @@ function addSend(image: Command): void {
         command.error("error: required option '--to <selector>' not specified; for hosts without an agent, give --ssh")
       process.exitCode = await (await import('./image-send.ts')).sendImage(source, flags)
     })
-  addSshFlags(command, ['to', 'standing', 'detach', 'upload', 'api', 'tokenFile'], hookTimeoutFlag())
+  addSshFlags(command, hookTimeoutFlag())
 }
 
 /** `rm`, `pin`, `unpin`. */

@@ -1,5 +1,5 @@
 /** The flags and help of `polycast send`. */
-import { InvalidArgumentError, type Command } from 'commander'
+import { InvalidArgumentError, type Command, type Option } from 'commander'
 import {
   collect,
   examples,
@@ -16,9 +16,24 @@ import { addS3Flags, FRESH_HELP, HEADER_HELP, KEY_HELP, NO_STALE_HELP, STALE_HEL
 import type { RuleFlag } from '../arguments/rule-flags.ts'
 import { addShortHelp } from '../arguments/short-help.ts'
 import { addSshFlags, hookTimeoutFlag, sshWayFlag, type SshFlags } from '../ssh/program-ssh.ts'
+import { refuseCombinations } from './flag-rules.ts'
+import type { FlagName } from './send-flags.ts'
 import type { SendOptions } from './send.ts'
 
 type Flags = Omit<SendOptions, 'to'> & SshFlags & { readonly to?: string }
+
+type Dashed<Name> = Name extends `${infer First}${infer Rest}`
+  ? `${First extends Lowercase<First> ? First : `-${Lowercase<First>}`}${Dashed<Rest>}`
+  : ''
+type Spelling = `${'' | '-n, '}--${'' | 'no-'}${Dashed<FlagName>}${'' | ` <${string}>`}`
+
+/** The part of a command that declares flags. It takes only those that have a row in `send-flags.ts`. */
+interface FlagList {
+  optionsGroup(heading: string): FlagList
+  addOption(option: Option): FlagList
+  option(flags: Spelling, help: string): FlagList
+  option<Value>(flags: Spelling, help: string, parse: (text: string, before: Value) => Value): FlagList
+}
 
 /** The flags that `-h` shows. */
 const COMMON_FLAGS = ['ssh', 'to', 'dest', 'sudo', 'dry-run', 'exclude', 'delete', 'release', 'once', 'then', 'batch', 'json']
@@ -36,6 +51,29 @@ export function addSend(program: Command): void {
         'polycast send ./build --to role=web --dest /srv/app --release --batch 1,25%',
       ),
     )
+    .addHelpText(
+      'after',
+      '\nExit code: 0 all have it, 3 some or none, or it has paused, 1 the source failed. Ctrl-C cancels the delivery.' +
+        '\nA stopped member is named, and counts only with --require-all or if --to has its name.' +
+        '\nSockets, pipes, devices, and files that are deleted while a directory is read are skipped and listed; this is not a failure.',
+    )
+    .action(async (sources: string[], flags: Flags) => {
+      const target = sources.length > 1 && sources.at(-1)!.includes(':') ? `, as in --ssh ${sources.at(-1)}` : ''
+      if (flags.ssh === undefined && flags.to === undefined)
+        command.error(`error: required option '--to <selector>' not specified; for hosts without an agent, give --ssh${target}`)
+      await refuseCombinations(flags)
+      process.exitCode = await run(sources, rules.length === 0 ? flags : { ...flags, rules })
+    })
+  addOwnFlags(command)
+  addShortHelp(command, COMMON_FLAGS)
+  for (const flag of ['exclude', 'include', 'exclude-from'] as const)
+    command.on(`option:${flag}`, (value: string) => rules.push({ flag, value }))
+  addSshFlags(command, sshWayFlag(), hookTimeoutFlag())
+  addS3Flags(command)
+}
+
+function addOwnFlags(command: FlagList): void {
+  command
     .optionsGroup('Receivers:')
     .option('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`, oneSelector)
     .option('--here', 'also deliver to this machine, if the selector matches it')
@@ -53,7 +91,7 @@ export function addSend(program: Command): void {
     .addOption(differencesFlag())
     .option(
       '--id <id>',
-      'your own id for the delivery; repeating it joins that delivery, or shows its result and sends nothing if it has ended',
+      'your own id for the delivery; repeating it joins that delivery, or shows its result and sends nothing if it has ended; with --ssh, only a name',
     )
     .option('--detach', 'print the id of the delivery and leave it running')
     .option('--watch', 'keep running, and deliver the path again after each change')
@@ -102,42 +140,6 @@ export function addSend(program: Command): void {
     .option('--source-key <key>', KEY_HELP)
     .option('--stale-if-error', STALE_HELP)
     .option('--no-stale-if-error', NO_STALE_HELP)
-    .addHelpText(
-      'after',
-      '\nExit code: 0 all have it, 3 some or none, or it has paused, 1 the source failed. Ctrl-C cancels the delivery.' +
-        '\nA stopped member is named, and counts only with --require-all or if --to has its name.' +
-        '\nSockets, pipes, devices, and files that are deleted while a directory is read are skipped and listed; this is not a failure.',
-    )
-    .action(async (sources: string[], flags: Flags) => {
-      const target = sources.length > 1 && sources.at(-1)!.includes(':') ? `, as in --ssh ${sources.at(-1)}` : ''
-      if (flags.ssh === undefined && flags.to === undefined)
-        command.error(`error: required option '--to <selector>' not specified; for hosts without an agent, give --ssh${target}`)
-      process.exitCode = await run(sources, rules.length === 0 ? flags : { ...flags, rules })
-    })
-  addShortHelp(command, COMMON_FLAGS)
-  for (const flag of ['exclude', 'include', 'exclude-from'] as const)
-    command.on(`option:${flag}`, (value: string) => rules.push({ flag, value }))
-  addSshFlags(
-    command,
-    [
-      'to',
-      'here',
-      'standing',
-      'detach',
-      'watch',
-      'pause',
-      'upload',
-      'agentPath',
-      'api',
-      'tokenFile',
-      'window',
-      'skipAbsent',
-      'requireInventory',
-    ],
-    sshWayFlag(),
-    hookTimeoutFlag(),
-  )
-  addS3Flags(command)
 }
 
 async function run(sources: readonly string[], given: Flags): Promise<number> {

@@ -86,12 +86,7 @@ export async function send(source: string, options: SendOptions): Promise<number
 export async function sendWith(context: Context, source: string, options: SendOptions): Promise<number> {
   const given = await sendOrderOf(source, { ...options, to: await selectorOf(context, options.to) }, context.api)
   await keepKeys(given, options, context)
-  if (options.watch === true && options.dryRun === true)
-    throw await failure('usage', { reason: '--dry-run cannot be combined with --watch.' })
-  if (options.watch === true && (options.requireAll ?? options.requireInventory) === true)
-    throw await failure('usage', { reason: '--require-all cannot be combined with --watch, which serves each member when it is back.' })
-  if (options.watch !== true && options.pause !== undefined) throw await failure('usage', { reason: '--pause needs --watch.' })
-  await warnOfIdleFlags(context, given)
+  await warnOfIdleFlags(context, given, options)
   const isListedHere = options.agentPath !== true && options.watch !== true && options.asImage === undefined
   if (isListedHere) await refuseEmptyRelease(given)
   const prepare = async (): Promise<SendOrder> => {
@@ -121,7 +116,6 @@ async function uploadIfMeant(context: Context, given: SendOrder, options: SendOp
   const isPath = isAbsolute(given.source)
   // No agent runs on Windows, so none can read its paths.
   const isForced = options.upload === true || (process.platform === 'win32' && isPath && !isAgentPath)
-  if (isForced && isAgentPath) throw await failure('usage', { reason: '--upload cannot be combined with --agent-path.' })
   if (!isPath && (isForced || isAgentPath))
     throw await failure('usage', { reason: `${isForced ? '--upload' : '--agent-path'} takes a file or directory, not a URL or a content.` })
   const isRemote = !isOwnHost(new URL(context.api.url).hostname)

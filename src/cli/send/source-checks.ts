@@ -6,16 +6,30 @@ import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { isThere } from '../arguments/exact-paths.ts'
 import type { Context } from '../client/context.ts'
 import { Failure, failure } from '../client/failure.ts'
-import { printable } from '../terminal/formatting.ts'
+import { formatDuration, printable } from '../terminal/formatting.ts'
+import { idleFlagNotes } from './flag-rules.ts'
+import type { SendOptions } from './send.ts'
 
 /** Gives an order, and returns its receipts. */
 type Receipts = (order: SendOrder) => Promise<Receipt[]>
 
+const NO_ANSWER = Symbol('no answer')
+type Answer = string | undefined | typeof NO_ANSWER
+
 /** The longest wait for the dry run that precedes a question. */
 const DRY_RUN_MS = 20_000
+/** The wait for an answer about `--delete`. A script that was started at a terminal looks like a person, and gives none. */
+const ANSWER_MS = 15_000
+/** If the input ends sooner than this, nobody has read the question and pressed Ctrl-D. */
+const READING_MS = 500
 
-/** Warns if `--dest` is empty, or if `--include` is given although nothing is excluded. */
-export async function warnOfIdleFlags(context: Context, { source, dest, exclude = [] }: SendOrder): Promise<void> {
+/** Warns of flags that have no effect: those that the table names, an empty `--dest`, and `--include` although nothing is excluded. */
+export async function warnOfIdleFlags(
+  context: Context,
+  { source, dest, exclude = [] }: SendOrder,
+  flags: Omit<SendOptions, 'to'>,
+): Promise<void> {
+  for (const note of idleFlagNotes(source, flags)) context.note(`polycast: ${note}\n`)
   if (dest === '') context.note('polycast: --dest is empty, so members write the source under its own name\n')
   if (exclude.length === 0 || !exclude.every((rule) => rule.startsWith('!'))) return
   const { IGNORE_FILE } = await import('../../agent/base/source-choice.ts')
@@ -60,16 +74,26 @@ async function confirmEmpty(context: Context, order: SendOrder, path: string, dr
     (preview?.removed.count ?? 0) > 0 || (error?.code === 'delivery-timeout' && error.params['have'] === error.params['total'])
   const losers = dryRun.filter(loses)
   if (losers.length === 0) return order
-  if (!(await isConfirmed(context, order, `${printable(path)} has no files, so ${await membersOf(losers)} would lose theirs.`)))
-    throw await failure('source-empty', { path })
+  const question = `${printable(path)} has no files, so ${await membersOf(losers)} would lose theirs. Deliver it anyway? [y/N] `
+  if (!isYes(await answerTo(context, question, order.timeoutMs))) throw await failure('source-empty', { path })
   return { ...order, allowEmpty: true }
 }
 
-/** Guards against `--delete` in the directory above the one that was meant. */
+/** Guards against `--delete` in the directory above the one that was meant. Without an answer, the order is given as it was typed. */
 async function confirmDelete(context: Context, order: SendOrder, dryRun: readonly Receipt[]): Promise<void> {
   const losers = dryRun.filter(({ preview }) => preview?.warning !== undefined)
   if (losers.length === 0) return
-  if (!(await isConfirmed(context, order, `On ${await membersOf(losers)}, ${printable(losers[0]!.preview!.warning!)}`)))
+  // Most of `--timeout` is left for the delivery.
+  const waitMs = Math.ceil(Math.min(ANSWER_MS, (order.timeoutMs || Infinity) / 4))
+  const danger = `On ${await membersOf(losers)}, ${printable(losers[0]!.preview!.warning!)}`
+  const askedAt = performance.now()
+  const answer = await answerTo(
+    context,
+    `${danger} It goes on in ${formatDuration(waitMs)} unless you answer. Deliver it anyway? [y/N] `,
+    waitMs,
+  )
+  const isUnattended = answer === NO_ANSWER || (answer === undefined && performance.now() - askedAt < READING_MS)
+  if (context.interrupted.aborted || !(isUnattended || isYes(answer)))
     throw await failure('usage', { reason: 'Nothing was delivered. --dry-run lists the removals, and --max-delete 100% allows them.' })
 }
 
@@ -77,12 +101,17 @@ async function membersOf(receipts: readonly Receipt[]): Promise<string> {
   return (await import('../terminal/outcome-view.ts')).namesText(receipts.map(({ member }) => member))
 }
 
-async function isConfirmed(context: Context, { timeoutMs = 0 }: SendOrder, danger: string): Promise<boolean> {
+/** Undefined if the input has ended. `NO_ANSWER` after Ctrl-C, or after `waitMs` unless that is 0. */
+async function answerTo(context: Context, question: string, waitMs = 0): Promise<Answer> {
   const [{ askLine }, { timerDelayMs }] = await Promise.all([import('../terminal/question.ts'), import('../../agent/base/time/clock.ts')])
-  const patience = timeoutMs === 0 ? [] : [AbortSignal.timeout(timerDelayMs(timeoutMs))]
-  // A question that is not answered counts as declined. The caller checks whether Ctrl-C was the cause.
-  const asking = askLine(`${danger} Deliver it anyway? [y/N] `, AbortSignal.any([context.interrupted, ...patience]))
-  return /^y(es)?$/i.test((await asking.catch(() => context.note('\n')))?.trim() ?? '')
+  const patience = waitMs === 0 ? [] : [AbortSignal.timeout(timerDelayMs(waitMs))]
+  const answer = await askLine(question, AbortSignal.any([context.interrupted, ...patience])).catch((): Answer => NO_ANSWER)
+  if (typeof answer !== 'string') context.note('\n')
+  return answer
+}
+
+function isYes(answer: Answer): boolean {
+  return typeof answer === 'string' && /^y(es)?$/i.test(answer.trim())
 }
 
 async function receiptsFromAgent({ api, interrupted }: Context, body: SendOrder): Promise<Receipt[]> {

@@ -1,6 +1,7 @@
 /** The flags of the commands that work over ssh. */
 import { InvalidArgumentError, Option, type Command } from 'commander'
 import { collect } from '../arguments/shared-flags.ts'
+import { refuseByWay } from '../send/flag-rules.ts'
 
 export interface SshFlags {
   readonly ssh?: readonly string[]
@@ -34,8 +35,8 @@ export function hookTimeoutFlag(): Option {
   return new Option('--hook-timeout <time>', 'the time that a hook may take (60s)')
 }
 
-/** Adds `--ssh` and the flags that depend on it, including `further`. `conflicts` are the options that cannot be combined with it. */
-export function addSshFlags(command: Command, conflicts: string[], ...further: Option[]): Command {
+/** Adds `--ssh` and the flags that depend on it, including `further`. The table of `send`'s flags says which ones each way refuses. */
+export function addSshFlags(command: Command, ...further: (Option | string[])[]): Command {
   const hosts = new Option('--ssh <hosts>', 'reach these hosts by ssh: web[01-40],deploy@db1:2222, a list or inventory, or -')
   const dependent = [
     new Option('--ssh-group <group>', 'take only this group of an Ansible inventory; repeatable').argParser(collect),
@@ -53,13 +54,10 @@ export function addSshFlags(command: Command, conflicts: string[], ...further: O
       collect,
     ),
     new Option('--ssh-clean', 'remove the program and the state from the hosts afterwards'),
-    ...further,
+    ...further.filter((one) => one instanceof Option),
   ]
-  for (const option of [hosts.argParser(collect).conflicts(conflicts), ...dependent]) command.addOption(option.helpGroup(GROUP))
-  return command.hook('preAction', () => {
-    const given = dependent.find((option) => command.getOptionValue(option.attributeName()) !== undefined)
-    if (given !== undefined && command.getOptionValue('ssh') === undefined) command.error(`error: option '${given.flags}' needs --ssh`)
-  })
+  for (const option of [hosts.argParser(collect), ...dependent]) command.addOption(option.helpGroup(GROUP))
+  return command.hook('preAction', () => refuseByWay(command.name(), command.opts()))
 }
 
 function portOf(text: string): number {

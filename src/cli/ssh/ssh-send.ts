@@ -2,18 +2,21 @@
 import { stat } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import { onAbort } from '../../agent/base/waiting.ts'
-import type { DeliveryEvent } from '../../agent/deliveries/orders/delivery-info.ts'
+import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import type { SitePlace } from '../../ssh/host/peer-port.ts'
 import { Logins } from '../../ssh/operator/logins.ts'
 import type { SendingSettings } from '../../ssh/operator/sending/host-sending.ts'
+import type { SshWay } from '../../ssh/operator/sending/send-report.ts'
 import { keepKeys } from '../arguments/source-flags.ts'
 import type { Context } from '../client/context.ts'
 import { failure, INTERRUPTED } from '../client/failure.ts'
 import { viewOf } from '../deliveries/delivery-view.ts'
+import { flagsOnDirectWay } from '../send/flag-rules.ts'
 import { sendOrderOf, type SendOptions } from '../send/send.ts'
 import { confirmLosses, refuseEmptyRelease, warnOfIdleFlags } from '../send/source-checks.ts'
+import { namesText } from '../terminal/outcome-view.ts'
 import { fromHome, warnOfTilde } from './host-settings.ts'
 import type { Job } from './in-cluster.ts'
 import { SSH_WAYS, type SshFlags } from './program-ssh.ts'
@@ -22,9 +25,6 @@ import { closingNotes } from './ssh-notes.ts'
 
 type Options = Omit<SendOptions, 'to'> & SshFlags
 type Hooked = Pick<Job, 'hooks' | 'mayForwardAgent'>
-
-/** An order with one of these fields needs agents, and all its hosts in one cluster. */
-const CLUSTER_FIELDS = ['release', 'keep', 'shared', 'before', 'once', 'batch', 'maxFailed', 'asImage', 'priority'] as const
 
 const HOOKS_GO_ON = 'polycast: cancelling; a hook that has begun goes on, also if you press Ctrl-C once more to exit at once\n'
 
@@ -40,16 +40,18 @@ export async function sendOverSsh(from: string | ((context: Context) => Promise<
     const given = { ...(await sendOrderOf(source, { ...options, to: 'all', hookOutput, ...(dest && { dest }) }, context.api)), ...names }
     const job = { hooks, mayForwardAgent: Object.keys(hooks).length > 0 }
     warnOfTilde(context, options.dest)
-    await warnOfIdleFlags(context, given)
+    await warnOfIdleFlags(context, given, options)
     // If the path is missing, the cluster's checks report that.
     const found = isAbsolute(given.source) ? await stat(nativePath(given.source)).catch(() => undefined) : undefined
     if (given.check !== undefined && found?.isDirectory() === true)
       throw await failure('usage', { reason: (await import('../../agent/deliveries/orders/rolling/steps.ts')).CHECKS_A_FILE })
-    const isPlain = given.placing?.replace !== true && CLUSTER_FIELDS.every((field) => given[field] === undefined)
-    if (found !== undefined && isPlain && way !== 'relay')
-      return sendPath(context, given, job, { ...(await commandSettings(context, options)), way, isTree: found.isDirectory() })
+    const [relaying] = flagsOnDirectWay('relays', given.source, options)
+    if (found !== undefined && relaying === undefined && given.asImage === undefined && way !== 'relay')
+      return sendPath(context, given, job, { ...(await commandSettings(context, options)), way, isTree: found.isDirectory() }, options)
+    const cause =
+      relaying === undefined ? ', because only an agent reads such a source' : ` for ${relaying.flag}, because ${relaying.reason}`
     if (options.sshWay === 'direct' && (found !== undefined || !isAbsolute(given.source)))
-      context.note('polycast: This delivery takes the relayed way, because a shell alone cannot make it.\n')
+      context.note(`polycast: --ssh-way direct has no effect: this delivery takes the relayed way${cause}.\n`)
     return sendInOneCluster(context, given, job, options)
   })
 }
@@ -82,6 +84,7 @@ async function sendPath(
   given: SendOrder,
   job: Hooked,
   settings: CommandSettings & Pick<SendingSettings, 'way' | 'isTree'>,
+  options: Options,
 ): Promise<number> {
   const logins = new Logins({ ...settings, ...job })
   const [hook, check] = [given.hook, given.check].map((name) =>
@@ -112,13 +115,27 @@ async function sendPath(
       const { delivery } = await send(dry, () => undefined, { way: 'auto' })
       return delivery.members.flatMap(({ receipt }) => receipt ?? [])
     })
-    const last = await send(order, viewOf(context))
+    // A dry run sends no files, so it brings no program for the sake of their transfer.
+    const [preferring] = order.dryRun === true ? [] : flagsOnDirectWay('prefers', order.source, options)
+    const last = await send(order, viewOf(context), { prefersAgent: preferring?.reason })
+    if (order.dryRun !== true) warnOfDirectWay(context, last.delivery, order.source, options)
     if (!context.isJson) context.note(closingNotes(last.delivery, sites))
     return context.interrupted.aborted ? INTERRUPTED : last.event === 'done' ? 0 : (last.error.exitCode ?? 1)
   } finally {
     context.live.clear()
     await logins.close()
   }
+}
+
+/** Names the flags that the direct way has not carried out. A setting of the relayed way is named only if no host has taken that way. */
+function warnOfDirectWay(context: Context, { members }: DeliveryInfo, source: string, options: Options): void {
+  const servedBy = (way: SshWay): string[] =>
+    members.flatMap(({ name, receipt }) => (receipt?.status === 'done' && 'sshWay' in receipt && receipt.sshWay === way ? name : []))
+  const direct = servedBy('direct')
+  if (direct.length === 0) return
+  const idle = servedBy('relay').length > 0 ? [] : flagsOnDirectWay('idle', source, options)
+  for (const { flag, reason } of [...flagsOnDirectWay('prefers', source, options), ...idle])
+    context.note(`polycast: ${flag} had no effect on ${namesText(direct)}, because on the direct way ${reason}.\n`)
 }
 
 async function withId(order: SendOrder): Promise<SendOrder & { id: string }> {

@@ -44,7 +44,7 @@ export function addUp(program: Command): void {
     .option('--no-allow-upgrades', 'take that consent back')
     .option('--service', 'install the systemd service if it is missing, and enable it; needs root')
     .option('--no-service', 'run the agent in the background, until the next boot')
-  addSshFlags(up, ['name', 'data', 'config'])
+  addSshFlags(up)
     .addHelpText(
       'after',
       '\nOn a terminal it asks for a token if it finds a cluster, and offers to install the service.' +

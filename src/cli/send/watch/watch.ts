@@ -14,15 +14,14 @@ import { SourceWatch } from './watch-source.ts'
 /** The flags of `send` that matter here; all others are in the order already. */
 export interface WatchFlags {
   readonly pause?: string
-  readonly detach?: boolean
 }
 
 const DEFAULT_PAUSE = '2s'
 
 /** Runs until Ctrl-C, and returns the exit code. Errors: usage; at the start also path-not-found and api-unreachable. */
 export async function watch(context: Context, order: SendOrder, flags: WatchFlags, deliver: Deliver): Promise<number> {
-  const reason = whyNotWatched(order, flags)
-  if (reason !== undefined) throw await failure('usage', { reason })
+  if (!isAbsolute(order.source))
+    throw await failure('usage', { reason: '--watch takes a file or directory of this machine: a URL or a content id cannot be watched.' })
   const tell = (text: string): void => context.note(`polycast: ${printable(text)}\n`)
   const pauseMs = await milliseconds('--pause', flags.pause ?? DEFAULT_PAUSE)
   const { exclude, sources, copyLinks, allowEmpty, release = false, hook, placing } = order
@@ -50,12 +49,6 @@ export async function watch(context: Context, order: SendOrder, flags: WatchFlag
   } finally {
     source.close()
   }
-}
-
-function whyNotWatched({ source, id }: SendOrder, { detach }: WatchFlags): string | undefined {
-  if (!isAbsolute(source)) return '--watch takes a file or directory of this machine: a URL or a content id cannot be watched.'
-  if (detach === true) return '--watch keeps running to see changes, so it cannot be combined with --detach.'
-  return id === undefined ? undefined : '--watch orders a new delivery for each change, so it cannot be combined with --id.'
 }
 
 async function whyMissing(path: string): Promise<Error> {
