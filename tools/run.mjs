@@ -64,7 +64,7 @@ function requireNode() {
   const own = process.versions.node
   const isBelow = (version) => own.localeCompare(version, 'en', { numeric: true }) < 0
   const isInGap = parseInt(own, 10) > parseInt(oldest, 10) && isBelow(afterGap)
-  if (isBelow(oldest) || isInGap) complain(`This is Node ${own}, and Polycast needs Node ${oldest}, ${afterGap} or newer.`)
+  if (isBelow(oldest) || isInGap) complain(`This is Node ${own}, and Polycast's scripts need Node ${engines.node}.`)
   if (isBelow(oldest)) process.exit(1)
 }
 

@@ -8,6 +8,7 @@ const ROOT = path.join(import.meta.dirname, '../../..')
 
 interface LockedPackage {
   readonly version: string
+  readonly dev?: boolean
   readonly cpu?: readonly string[]
   readonly engines?: { readonly node?: string }
   readonly dependencies?: Readonly<Record<string, string>>
@@ -21,6 +22,12 @@ test('on the oldest Node that package.json allows, no package of the lock file m
   const oldest = semver.minVersion(manifest.engines!.node!)!
   const tooNew = Object.keys(packages).filter((name) => !semver.satisfies(oldest, packages[name]!.engines?.node ?? '*'))
   assert.deepEqual(tooNew, [])
+})
+
+test('each dependency of the installed package allows every Node that package.json allows', () => {
+  const installed = Object.keys(packages).filter((name) => packages[name]!.dev !== true)
+  const narrower = installed.filter((name) => !semver.subset(manifest.engines!.node!, packages[name]!.engines?.node ?? '*'))
+  assert.deepEqual(narrower, [])
 })
 
 // npm ignores the lock file of a package that it installs, and takes the newest version that a range allows.

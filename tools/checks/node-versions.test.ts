@@ -9,11 +9,13 @@ import { isSupportedNode, SUPPORTED_NODES } from '#src/core/lib/runtime/node-ver
 const ROOT = path.join(import.meta.dirname, '../../..')
 const { engines } = JSON.parse(textOf('package.json')) as { engines: { node: string } }
 
-test('the engines of package.json are the supported versions of Node', () => {
+// The engines are narrower than the versions that run the program, because a dependency declares fewer.
+test('the engines of package.json allow only supported versions of Node', () => {
   for (let major = 18; major <= 26; major++)
     for (let minor = 0; minor <= 30; minor++) {
       const version = `${major}.${minor}.0`
-      assert.equal(semver.satisfies(version, engines.node), isSupportedNode(version), version)
+      const isLeftOut = version === '22.12.0' || major === 23
+      assert.equal(semver.satisfies(version, engines.node), isSupportedNode(version) && !isLeftOut, version)
     }
 })
 
@@ -29,13 +31,15 @@ test('on a Node that cannot run the launcher, the command names the supported ve
 })
 
 test('on an unsupported Node that can run the launcher, the command works', () => {
-  const { status, stderr } = runAs('22.6.0', '', 'dist/bundle/polycast.cjs', '--version')
-  assert.deepEqual([status, stderr], [0, ''])
+  for (const version of ['22.6.0', '23.0.0']) {
+    const { status, stderr } = runAs(version, '', 'dist/bundle/polycast.cjs', '--version')
+    assert.deepEqual([status, stderr], [0, ''])
+  }
 })
 
 test('on a Node that is too old, the npm scripts name the supported versions', () => {
   const { status, stderr } = runAs('18.20.4', '', 'tools/run.mjs', 'bench')
-  assert.deepEqual([status, stderr], [1, `polycast: This is Node 18.20.4, and Polycast needs Node ${SUPPORTED_NODES}.\n`])
+  assert.deepEqual([status, stderr], [1, `polycast: This is Node 18.20.4, and Polycast's scripts need Node ${engines.node}.\n`])
 })
 
 function textOf(file: string): string {
