@@ -45,6 +45,8 @@ export interface HookSettings {
   readonly environment: Readonly<Record<string, string | undefined>>
 }
 
+type HookEnd = Pick<ScriptEnd, 'result' | 'output'> & Partial<ScriptEnd>
+
 export const MAX_OUTPUT_BYTES = 4096
 
 /** Hooks that a shell runs. The settings are read at each use, so a reloaded configuration holds at once. */
@@ -85,14 +87,7 @@ export class ShellHooks implements Hooks {
     this.#running.delete(abort)
     // At shutdown a service manager signals the hook together with the agent. A hook that dies then must not fail the release.
     if (this.#isClosed && end.result !== 'done') throw fail('shutting-down', {})
-    return {
-      name,
-      ...(end.exitCode === undefined ? {} : { exitCode: end.exitCode }),
-      ...(end.killedBy === undefined ? {} : { signal: end.killedBy }),
-      output: lastText(end.output),
-      durationMs: Math.round(performance.now() - startedAt),
-      ...(end.result === 'done' ? {} : { problem: problemOf(end, settings.timeoutMs) }),
-    }
+    return resultOf(name, end, startedAt, settings.timeoutMs)
   }
 
   /** Ends the hooks that run, and starts no more. */
@@ -125,7 +120,7 @@ function scriptsOf({ hooks }: HookSettings): Map<string, string> {
  * The environment variables of a hook. Unused ones are set to an empty string, because an agent that was itself started by a hook may have
  * inherited values for them.
  */
-function variablesOf(call: HookCall): Record<string, string> {
+export function variablesOf(call: HookCall): Record<string, string> {
   const fields = Object.keys(HOOK_VARIABLES) as (keyof typeof HOOK_VARIABLES)[]
   return Object.fromEntries(fields.map((field) => [HOOK_VARIABLES[field], call[field] ?? '']))
 }
@@ -141,18 +136,27 @@ export function failureOfCheck({ name, problem }: HookResult, dest: string): Pol
   return problem === undefined ? undefined : fail('hook-failed', { name, problem, outcome: `${dest} is unchanged` })
 }
 
+/** The result of a hook that has just ended. `startedAt` is by `performance.now`. */
+export function resultOf(name: string, end: HookEnd, startedAt: number, timeoutMs: number): HookResult {
+  return {
+    name,
+    ...(end.exitCode === undefined ? {} : { exitCode: end.exitCode }),
+    ...(end.killedBy === undefined ? {} : { signal: end.killedBy }),
+    output: lastText(end.output),
+    durationMs: Math.round(performance.now() - startedAt),
+    ...(end.result === 'done' ? {} : { problem: problemOf(end, timeoutMs) }),
+  }
+}
+
 /** Says how a hook has failed, in words that follow its name. */
-export function problemOf(
-  { result, exitCode, killedBy, reason }: Pick<ScriptEnd, 'result'> & Partial<ScriptEnd>,
-  timeoutMs: number,
-): string {
+function problemOf({ result, exitCode, killedBy, reason }: HookEnd, timeoutMs: number): string {
   if (result === 'timed-out') return `ran longer than ${timeoutMs % 1000 === 0 ? `${timeoutMs / 1000} s` : formatDuration(timeoutMs)}`
   if (killedBy !== undefined) return `was ended by ${killedBy}`
   return exitCode === undefined || exitCode < 0 ? `could not be started: ${reason}` : `exited with ${exitCode}`
 }
 
 /** The end of an output as text, beginning with a whole character. */
-export function lastText(output: Uint8Array): string {
+function lastText(output: Uint8Array): string {
   // Invalid UTF-8 bytes grow when they are replaced, so the output is decoded first and cut afterwards.
   const bytes = Buffer.from(Buffer.from(output).toString())
   let start = Math.max(0, bytes.length - MAX_OUTPUT_BYTES)

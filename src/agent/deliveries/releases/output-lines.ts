@@ -4,6 +4,7 @@ import { StringDecoder } from 'node:string_decoder'
 export const MAX_LINE_CHARACTERS = 1000
 /** Of one hook. Its receipt still has the end of its output. */
 export const MAX_SHOWN_LINES = 10_000
+export const NOT_SHOWN = '(further output is not shown)'
 
 const LINE = new RegExp(`[^\\r\\n]{1,${MAX_LINE_CHARACTERS}}`, 'g')
 
@@ -20,7 +21,7 @@ export class OutputLines {
     this.#rest = /[\r\n]$/.test(text) ? '' : (lines.pop() ?? '')
     const shown = lines.filter((line) => line.trim() !== '').slice(0, MAX_SHOWN_LINES - this.#count)
     this.#count += shown.length
-    return this.#count < MAX_SHOWN_LINES ? shown : [...shown, '(further output is not shown)']
+    return this.#count < MAX_SHOWN_LINES ? shown : [...shown, NOT_SHOWN]
   }
 
   /** Returns the last line, if it has no line end. */

@@ -8,9 +8,8 @@
  *     ending = ( "in-time" / "late" ) " " [ exit-code / signal-name ] " end-of-" MARK LF
  */
 import type { HookResult } from '../../../agent/deliveries/releases/hook-result.ts'
-import { HOOK_VARIABLES } from '../../../agent/deliveries/releases/hook-spec.ts'
-import { lastText, MAX_OUTPUT_BYTES, problemOf, type HookCall } from '../../../agent/deliveries/releases/hooks.ts'
-import { OutputLines } from '../../../agent/deliveries/releases/output-lines.ts'
+import { MAX_OUTPUT_BYTES, resultOf, variablesOf, type HookCall } from '../../../agent/deliveries/releases/hooks.ts'
+import { NOT_SHOWN, OutputLines } from '../../../agent/deliveries/releases/output-lines.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import type { Listener } from '../../shared/remote-shell.ts'
 import type { HostShell } from './host-shell.ts'
@@ -22,7 +21,7 @@ export interface DirectHook {
 }
 
 /** The programs that a hook needs beside those of every delivery. */
-export const HOOK_TOOLS = ['sed', 'tail'] as const
+export const HOOK_TOOLS = ['sed', 'tail', 'sleep', 'dd'] as const
 
 /** The most output that travels while the hook runs. */
 const MAX_SHOWN_BYTES = 2 * 1024 * 1024
@@ -44,17 +43,8 @@ export async function runHook(shell: HostShell, hook: DirectHook, call: HookCall
     new RegExp(`^\\n?(.*?)\\n(in-time|late) (\\d*)(\\S*) ${end}`, 's').exec(answer.raw('output')[0] ?? '') ?? []
   if (text === undefined) throw shell.malformed('the hook')
   const result = time === 'late' ? 'timed-out' : code === '0' ? 'done' : 'failed'
-  const killedBy = signal ? `SIG${signal}` : undefined
-  const exitCode = time === 'in-time' && killedBy === undefined ? Number(code) : undefined
-  const exited = exitCode !== undefined && { exitCode }
-  return {
-    name,
-    ...exited,
-    ...(killedBy && { signal: killedBy }),
-    output: lastText(Buffer.from(text, 'latin1')),
-    durationMs: Math.round(performance.now() - startedAt),
-    ...(result !== 'done' && { problem: problemOf({ result, ...exited, ...(killedBy && { killedBy }) }, timeoutMs) }),
-  }
+  const cause = signal ? { killedBy: `SIG${signal}` } : time === 'in-time' && { exitCode: Number(code) }
+  return resultOf(name, { result, output: Buffer.from(text, 'latin1'), ...cause }, startedAt, timeoutMs)
 }
 
 /**
@@ -62,8 +52,7 @@ export async function runHook(shell: HostShell, hook: DirectHook, call: HookCall
  * foreground, because a job in the background ignores SIGINT and SIGQUIT. With setsid it leads a group, so the timeout ends all its processes.
  */
 function waiter({ command, timeoutMs }: DirectHook, call: HookCall, hasSetsid: boolean): string {
-  const fields = Object.keys(HOOK_VARIABLES) as (keyof typeof HOOK_VARIABLES)[]
-  const variables = fields.map((field) => `${HOOK_VARIABLES[field]}=${shellWord(call[field] ?? '')}`)
+  const variables = Object.entries(variablesOf(call)).map(([name, value]) => `${name}=${shellWord(value)}`)
   const starting = shellWord('echo began $$ $PPID >&4; exec /bin/sh -c "$1" 4>&-')
   return `hook() {
   export ${variables.join(' ')}
@@ -112,7 +101,7 @@ function reader(shownBytes: number, end: string): string {
     while [ "$left" -gt 0 ] && piece=$(dd bs=${READ_BYTES} count=1 && echo .) && piece=${'${piece%.}'} && [ -n "$piece" ]; do
       printf %s "$piece"; printf %s "$piece" >&4
       case $piece in *${end}*) break ;; esac
-      [ $((left -= ${'${#piece}'})) -gt 0 ] || printf '\n%s' '(further output is not shown)' >&4
+      [ $((left -= ${'${#piece}'})) -gt 0 ] || printf '\n%s' '${NOT_SHOWN}' >&4
     done
     { echo; say output; } >&4; case $piece in *${end}*) ;; *) sed '/${end}/q' ;; esac
   ) | tail -c ${MAX_OUTPUT_BYTES + READ_BYTES + 128}; } 4>&1
