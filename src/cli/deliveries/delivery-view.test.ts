@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { DeliveryInfo, Receipt } from '../../agent/deliveries/orders/delivery-info.ts'
-import { receiptLines, stateText, summary, warningLines } from './delivery-view.ts'
+import type { Context } from '../client/context.ts'
+import { receiptLines, stateText, summary, viewOf, warningLines } from './delivery-view.ts'
 
 test('each entry that a delivery skipped gets a line, without control characters', () => {
   const delivery = { warnings: ['/srv/a\u001b[2J was left out: it is a pipe.', '3 more were left out.'] } as unknown as DeliveryInfo
@@ -51,4 +52,18 @@ test('where many fail for one reason, the first ones say why', () => {
     'n3: failed  dest-missing-directory\n',
     'n4: failed  dest-missing-directory\n',
   ])
+})
+
+test("a failed hook's output is printed once and without colours, and again only if its end was not shown", () => {
+  const printedAfter = (lines: string[]): string => {
+    let printed = ''
+    const print = (text: string): string => (printed += text)
+    const show = viewOf({ print, note: print, live: { draw: () => undefined } } as unknown as Context)
+    const hook = { output: '1 %\r\u001b[31mport taken\u001b[0m\n' }
+    show({ event: 'progress', id: 'send-1', sentBytes: 0, members: [], output: { member: 'n1', lines } })
+    show({ event: 'receipt', id: 'send-1', receipt: { member: 'n1', status: 'failed', hook } as Receipt })
+    return printed
+  }
+  assert.equal(printedAfter(['1 %', '\u001b[31mport taken\u001b[0m']), 'n1 | 1 %\nn1 | port taken\nn1: failed\n')
+  assert.equal(printedAfter(['1 %']), 'n1 | 1 %\nn1: failed\n    | 1 %\n    | port taken\n')
 })

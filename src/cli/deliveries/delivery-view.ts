@@ -1,4 +1,5 @@
 /** Shows a delivery on the command line: a redrawn line per member on a terminal, a line per receipt, and a summary at the end. */
+import { stripVTControlCharacters } from 'node:util'
 import { differenceSentences } from '../../core/lib/difference-terms.ts'
 import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { SshDelivery } from '../../ssh/operator/sending/send-report.ts'
@@ -30,8 +31,10 @@ export class DeliveryView {
   readonly #context: Context
   readonly #members = new Map<string, DeliveryMember>()
   readonly #paces = new Map<string, MemberPace>()
+  /** The last line of each member's hooks that was shown while they ran. */
+  readonly #lastOutput = new Map<string, string>()
   readonly #yielding: YieldingView
-  #receiptLine: (receipt: Receipt) => string
+  #receiptLine: ReturnType<typeof receiptLines>
   /** The last lines about batches and notices, so that each is printed once. */
   #rolloutLine = ''
   #noticeLine = ''
@@ -58,7 +61,7 @@ export class DeliveryView {
         this.#totalBytes = event.totalBytes ?? this.#totalBytes
         this.#sentBytes = event.sentBytes
         this.#tellNews(event)
-        if (event.output !== undefined) this.#context.note(outputLines(`${printable(event.output.member)} |`, event.output.lines))
+        if (event.output !== undefined) this.#tellOutput(event.output.member, event.output.lines)
         for (const member of event.members) {
           const { windowAt: toldAt, ...known } = this.#members.get(member.name) ?? { windowAt: undefined }
           if (member.windowAt !== undefined && member.windowAt !== toldAt) this.#context.print(readyLine(member))
@@ -70,7 +73,7 @@ export class DeliveryView {
         const { member, totalBytes, status } = event.receipt
         const haveBytes = status === 'done' ? totalBytes : (this.#members.get(member)?.haveBytes ?? 0)
         this.#members.set(member, { name: member, state: 'ended', haveBytes, receipt: event.receipt })
-        this.#context.print(this.#receiptLine(event.receipt))
+        this.#context.print(this.#receiptLine(event.receipt, this.#lastOutput.get(member)))
         break
       }
       case 'done':
@@ -105,8 +108,13 @@ export class DeliveryView {
     for (const { name, receipt } of members) {
       const printed = this.#members.get(name)?.receipt
       if (receipt !== undefined && printed !== undefined && printed.status !== receipt.status)
-        this.#context.print(this.#receiptLine(receipt))
+        this.#context.print(this.#receiptLine(receipt, this.#lastOutput.get(name)))
     }
+  }
+
+  #tellOutput(member: string, lines: readonly string[]): void {
+    this.#context.note(outputLines(`${printable(member)} |`, lines))
+    if (lines.length > 0) this.#lastOutput.set(member, lines.at(-1)!)
   }
 
   #tellNews({ rollout, notice, yielding }: Pick<DeliveryInfo, 'rollout' | 'notice' | 'yielding'>): void {
@@ -153,14 +161,15 @@ const MAX_EXPLAINED = 3
 
 /**
  * Returns a function that formats a receipt as a line. Over ssh, every failure is explained in full, because no later command can show it.
+ * The function's `lastShown` is the last line of the member's hooks that was shown while they ran.
  */
 export function receiptLines(
   isVerbose: boolean,
   { undoes }: Pick<DeliveryInfo, 'undoes'> = {},
   maxExplained: number = MAX_EXPLAINED,
-): (receipt: Receipt) => string {
+): (receipt: Receipt, lastShown?: string) => string {
   const counts = new Map<string, number>()
-  return (receipt) => {
+  return (receipt, lastShown) => {
     // The summary of a dry run shows its members in groups.
     if (receipt.preview !== undefined && receipt.status === 'done') return ''
     const { code = '' } = receipt.error ?? {}
@@ -168,9 +177,8 @@ export function receiptLines(
     counts.set(code, before + 1)
     const isExplained = isVerbose || before < maxExplained
     const line = undoes !== undefined && receipt.status === 'done' ? undoLine(receipt) : receiptLine(receipt, isExplained)
-    return (
-      line + leftLines(receipt) + warnedLines(receipt) + (isVerbose || (isExplained && receipt.status !== 'done') ? hookLines(receipt) : '')
-    )
+    const hooks = isVerbose || (isExplained && receipt.status !== 'done') ? hookLines(receipt, lastShown) : ''
+    return line + leftLines(receipt) + warnedLines(receipt) + hooks
   }
 }
 
@@ -210,15 +218,18 @@ function leftLines({ files }: Receipt): string {
   return head + pathLines('left', { paths: paths.slice(0, MAX_LEFT_SHOWN), count: all })
 }
 
-/** Formats the output of a receipt's hooks as indented lines. */
-function hookLines({ beforeHook, onceHook, hook, rollbackHook }: Receipt): string {
-  const results = [beforeHook, onceHook, hook, rollbackHook?.problem === undefined ? undefined : rollbackHook]
-  const lines = results.flatMap((result) => result?.output.split(/\r?\n/).filter((line) => line.trim() !== '') ?? [])
-  return outputLines('    |', lines)
+/** Formats the output of a receipt's hooks as indented lines, unless it was shown to its end while they ran. */
+function hookLines({ beforeHook, onceHook, hook, rollbackHook }: Receipt, lastShown: string | undefined): string {
+  const results = [beforeHook, onceHook, hook, rollbackHook].flatMap((result) => result ?? [])
+  const linesOf = ({ output }: { output: string }): string[] => output.split(/[\r\n]/).filter((line) => line.trim() !== '')
+  if (lastShown !== undefined && results.flatMap(linesOf).at(-1)?.endsWith(lastShown) === true) return ''
+  return outputLines('    |', results.filter((result) => result !== rollbackHook || result.problem !== undefined).flatMap(linesOf))
 }
 
+/** Colours and other escape sequences are dropped, because they would reach into the lines of other members. */
 function outputLines(prefix: string, lines: readonly string[]): string {
-  return lines.map((line) => `${prefix} ${printable(line.replaceAll('\t', '  '))}\n`).join('')
+  const plain = lines.map((line) => stripVTControlCharacters(line)).filter((line) => line.trim() !== '')
+  return plain.map((line) => `${prefix} ${printable(line.replaceAll('\t', '  '))}\n`).join('')
 }
 
 export function rolloutLine(rollout: RolloutInfo | undefined): string {
